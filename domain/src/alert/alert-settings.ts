@@ -21,8 +21,10 @@ const LIMIT_MAX = { '%': 100, s: 86_400, h: 72, days: 89 } as const;
 export const ALERT_RULES = {
   'node-down': { summary: 'A node or the endpoint’s machine is unreachable.', severity: 'critical', forSeconds: 30 },
   failover: { summary: 'A replica has taken over automatically.', severity: 'critical', forSeconds: 0 },
+  'data-unavailable': { summary: 'The servers report that they lack a quorum, or cannot serve some data.', severity: 'critical', forSeconds: 30 },
   'operation-stuck': { summary: 'An operation is stuck and needs an operator.', severity: 'critical', forSeconds: 60 },
-  degraded: { summary: 'A node is reachable but unhealthy, or its state is unknown.', severity: 'warning', forSeconds: 120 },
+  degraded: { summary: 'A node is reachable but unhealthy, its state is unknown, or some data lacks a copy.', severity: 'warning', forSeconds: 120 },
+  'engine-warning': { summary: 'The servers report something that needs attention, such as an overdue repair.', severity: 'warning', forSeconds: 300 },
   'operation-failed': { summary: 'An operation has failed and was undone.', severity: 'warning', forSeconds: 0 },
   'operation-not-started': { summary: 'A scheduled operation was refused, or has missed its window.', severity: 'warning', forSeconds: 0 },
   backups: { summary: 'A backup is overdue or cannot be restored, or archiving fails.', severity: 'critical', forSeconds: 120 },

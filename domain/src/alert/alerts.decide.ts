@@ -20,6 +20,7 @@ import { dnsFailuresOf } from './dns-name.js';
 import { addressFailuresOf } from './floating-address.js';
 import { missingBackupsOf } from './no-backups.js';
 import { notStartedOf } from './not-started.js';
+import { peerTroublesOf, withoutPeerTroubles } from './peer-alerts.js';
 import { slotTroublesOf } from './replication-slots.js';
 import { upgradeTroublesOf } from './upgrade-alerts.js';
 
@@ -190,7 +191,7 @@ const findAlerts = (subject: AlertSubject, alerts: ClusterAlerts): AlertFinding[
   const lagging = isServing ? laggingOf(subject) : [];
   const all = [...failures, ...lagging, ...operationsOf(subject, alerts, failed.length > 0), ...(isServing ? [...backupsOf(subject, failed), ...migrationOf(subject, failed.length > 0), ...valuesOf(subject, failed), ...certificatesOf(subject)] : [])];
   if (isServing) all.push(...missingBackupsOf(subject), ...slotTroublesOf(subject), ...dnsFailuresOf(subject), ...diskTroublesOf(subject));
-  if (isServing) all.push(...addressFailuresOf(subject), ...upgradeTroublesOf(subject), ...outdatedSoftwareOf(subject));
+  if (isServing) all.push(...addressFailuresOf(subject), ...upgradeTroublesOf(subject), ...outdatedSoftwareOf(subject), ...peerTroublesOf(subject));
   all.push(...notStartedOf(subject));
   const rests = (id = cluster.id): boolean => maintenanceOf(cluster, id, now) !== undefined;
   // An operation that fails beside a node in maintenance may have failed because of it.
@@ -211,7 +212,7 @@ export const howToResolve = (kind: string, operationId: string): Pick<AlertFindi
 const failuresOf = ({ cluster, spec, readings, signals, now }: AlertSubject): AlertFinding[] => {
   // The warnings about healthy nodes (disk, lag, certificate) have rules of their own.
   const nodes = ignoringLag(readings.nodes).map((reading) => (reading.condition === 'healthy' ? { ...reading, evidence: '' } : reading));
-  const health = healthOfCluster(spec, cluster, { ...readings, nodes }, now);
+  const health = healthOfCluster(spec, cluster, { ...readings, nodes: nodes.map(withoutPeerTroubles) }, now);
   if (health?.evidence === undefined) return [];
   const described = { cause: FAILURE, evidence: health.evidence, advice: health.advice ?? 'Check the state of the nodes.', command: showCluster(cluster) };
   if (health.state === 'unknown') return [{ ...described, rule: 'degraded', title: 'its state is unknown' }];

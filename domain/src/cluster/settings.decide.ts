@@ -5,7 +5,7 @@ import { alternativeNamesFault } from './certificates.js';
 import type { ClusterEvent } from './cluster.events.js';
 import type { ClusterSettings } from './cluster.shape.js';
 import { findNode, type Cluster, type ExistingCluster, type Maintenance } from './cluster.state.js';
-import { hasManagedFailover, isSingleNode, topologyOf } from './topology.js';
+import { hasManagedFailover, hasPeers, hasShardOnEachNode, isSingleNode, topologyOf } from './topology.js';
 
 /** Omitted settings are unchanged. */
 export type SettingsChange = { readonly [K in keyof ClusterSettings]?: ClusterSettings[K] | undefined };
@@ -17,16 +17,19 @@ export const FAILOVERS_PER_HOUR_MAX = 10;
 export const REPLACE_AFTER_MS = 30 * 60_000;
 
 /** Undefined in the modes in which no node is replaced automatically. */
-export const replaceAfterMsOf = ({ engine, mode, provider, replaceAfterMs = REPLACE_AFTER_MS }: ExistingCluster): number | undefined =>
-  topologyOf({ engine, mode }).replacesLostNodes || (isCloudProvider(provider) && !isSingleNode({ mode })) ? replaceAfterMs : undefined;
+export const replaceAfterMsOf = ({ engine, mode, provider, replaceAfterMs = REPLACE_AFTER_MS }: ExistingCluster): number | undefined => {
+  const hasCopies = !isSingleNode({ mode }) && !hasShardOnEachNode({ engine, mode });
+  return hasCopies && (topologyOf({ engine, mode }).replacesLostNodes || isCloudProvider(provider)) ? replaceAfterMs : undefined;
+};
 
 /** The default: twice as long as a PostgreSQL replica waits before it cancels the queries in its way. */
 export const MAX_LAG_MS = 60_000;
 /** Nodes are probed once a second. */
 export const MAX_LAG_RANGE_MS = { min: 1_000, max: 7 * 24 * 60 * 60_000 } as const;
 
-/** Undefined for a single node. */
-export const maxLagMsOf = ({ mode, maxLagMs = MAX_LAG_MS }: ExistingCluster): number | undefined => (isSingleNode({ mode }) ? undefined : maxLagMs);
+/** Undefined for a single node, and for peers. */
+export const maxLagMsOf = ({ engine, mode, maxLagMs = MAX_LAG_MS }: ExistingCluster): number | undefined =>
+  isSingleNode({ mode }) || hasPeers({ engine, mode }) ? undefined : maxLagMs;
 
 const MONTH_MS = 30 * 24 * 60 * 60_000;
 
@@ -40,9 +43,11 @@ export const decideSettings = (cluster: Cluster, settings: SettingsChange, now?:
     return refuse('conflict', 'no-failover-here', `Cluster ${cluster.name} is ${cluster.mode}: ${isSingleNode(cluster) ? 'it has no replica that could take over' : 'its servers handle failover themselves'}.`);
   }
   if (settings.replaceAfterMs !== undefined && replaceAfterMsOf(cluster) === undefined) {
+    if (hasPeers(cluster)) return refuse('conflict', 'no-replacement-here', `Cluster ${cluster.name} keeps no copies from which a node could be replaced.`);
     return refuse('conflict', 'no-replacement-here', `Cluster ${cluster.name} is ${cluster.mode}; only nodes of groups and shards, and cloud replicas, are replaced.`);
   }
   if (settings.maxLagMs !== undefined && maxLagMsOf(cluster) === undefined) {
+    if (hasPeers(cluster)) return refuse('conflict', 'no-replicas-here', `Holdfast does not route the clients of ${cluster.name}, so it has no lag limit.`);
     return refuse('conflict', 'no-replicas-here', `Cluster ${cluster.name} is a single node: it has no replica that could lag.`);
   }
   if (changes.terminationProtection === true && cluster.busyWith?.kind === 'delete-cluster') {

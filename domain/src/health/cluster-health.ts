@@ -6,13 +6,16 @@ import { maintenanceOf, replaceAfterMsOf } from '../cluster/settings.decide.js';
 import { confirmsCommits } from '../cluster/sync-policy.js';
 import { nextStepOf, writerOf } from '../migration/migration.state.js';
 import { needsPowerOff, POWER_OFF_MS, waitsForEndpoint } from './cloud-health.js';
+import { whyPending, whyUnconfirmed } from './cluster-warnings.js';
 import { ADVICE_FOR_FULL_DISK, adviceForDisk, hasFullDisk, isStoppedByDisk, waitsForDisk, whyDiskHoldsFailover } from './disk-health.js';
 import { hasWorkLeft, lostEndpoint } from './endpoint-health.js';
 import { adviceForEndpoint, canMoveEndpoint, endpointLosses } from './endpoint-loss.js';
 import type { FailoverTrigger } from './node-reading.js';
 import { healthOfNode, watchedNodes, type ClusterReadings, type NodeCondition, type NodeHealthNow, type NodeReading } from './node-health.js';
+import { adviceForPeerData, peerDataFault, peerWarnings } from './peer-health.js';
+import { adviceForPeer, isPeerLeftDown } from './peer-remedies.js';
 import { adviceForLag, ignoringLag } from './replica-lag.js';
-import { hasManagedFailover, topologyOf, type Topology } from '../cluster/topology.js';
+import { hasManagedFailover, hasPeers, topologyOf, type Topology } from '../cluster/topology.js';
 
 export interface ClusterHealth {
   readonly state: 'healthy' | 'degraded' | 'unknown';
@@ -43,6 +46,7 @@ const judge = (cluster: ExistingCluster, readings: ClusterReadings, advise: (fau
   const faults = isWatched ? faultsOf(cluster, readings.nodes) : [];
   const endpoint = isWatched ? lostEndpoint(cluster, readings.nodes) : undefined;
   const [worst] = faults;
+  const ofData = isWatched ? peerDataFault(cluster, readings.nodes)?.evidence : undefined;
   // A primary that is away comes first: its failover opens the cluster.
   if (cluster.migration?.isLeftClosed === true && !faults.some((fault) => isPrimary(fault) && fault.condition === 'unreachable')) {
     return { state: 'degraded', ...told(faults, 'Clients cannot write: the cut-over has not opened the cluster.'), advice: nextStepOf(cluster) };
@@ -52,9 +56,10 @@ const judge = (cluster: ExistingCluster, readings: ClusterReadings, advise: (fau
     const isEndpointFirst = endpoint !== undefined && (failure === undefined || canMoveEndpoint(cluster, readings.nodes));
     const advice = isEndpointFirst ? adviceForEndpoint(cluster, now) : failure === undefined ? adviceForLag(cluster) : advise(failure);
     const seen = endpoint === undefined || faults.some(({ nodeId }) => nodeId === endpoint.nodeId) ? faults : [...faults, endpoint];
-    const effects = [worst && (WITHOUT[worst.node.role] || whyCommitsWait(cluster, faults)), ...endpointLosses(cluster, readings.nodes)];
+    const effects = [ofData, worst && (WITHOUT[worst.node.role] || whyCommitsWait(cluster, faults)), ...endpointLosses(cluster, readings.nodes)];
     return { state: 'degraded', ...told(seen, effects.filter(Boolean).join(' ')), advice };
   }
+  if (ofData !== undefined) return { state: 'degraded', evidence: ofData, advice: adviceForPeerData(cluster) };
   const unknown = found.filter(({ condition }) => condition === 'unknown');
   if (unknown.length > 0) {
     return {
@@ -64,21 +69,10 @@ const judge = (cluster: ExistingCluster, readings: ClusterReadings, advise: (fau
     };
   }
   const warnings = [...found.flatMap(({ evidence }) => evidence ?? []), ...whyPending(cluster), ...whyUnconfirmed(cluster), ...whyDiffering(cluster)];
+  warnings.push(...peerWarnings(cluster, readings.nodes));
   if (warnings.length === 0) return { state: 'healthy' };
   return { state: 'degraded', evidence: warnings.join(' '), ...(readings.nodes.some(hasFullDisk) && { advice: ADVICE_FOR_FULL_DISK }) };
 };
-
-const whyPending = ({ name, endpoint }: ExistingCluster): string[] =>
-  endpoint?.isPending === true
-    ? [
-      'The endpoint has missed a routing update, so clients may not reach the primary. ' +
-        `If it is not replaced automatically, run ./holdfast clusters replace-endpoint ${name}`,
-    ]
-    : [];
-
-/** No warning for a single node: it has no replica by its owner's choice. */
-const whyUnconfirmed = ({ replication, unconfirmed, nodes }: ExistingCluster): string[] =>
-  replication === 'sync' && unconfirmed === true && nodes.length > 1 ? ['No replica acknowledges commits: until one replicates, they exist only on the primary and would be lost with it.'] : [];
 
 /** A synchronous cluster gives up availability, not durability. Empty while some replica may be confirming. */
 const whyCommitsWait = (cluster: ExistingCluster, faults: readonly Fault[]): string => {
@@ -129,6 +123,7 @@ const adviceFor = (spec: EngineSpec, cluster: ExistingCluster, fault: Fault, rea
   if (isStoppedByDisk(fault)) return adviceForDisk(cluster, silentPrimary(cluster, readings) !== undefined);
   const resting = restOf(cluster, node.id, now);
   if (resting !== undefined) return `${resting}: to bring it back now, run ./holdfast clusters repair ${name}`;
+  if (hasPeers(cluster)) return adviceForPeer(spec, cluster, node, condition);
   const last = Object.values(operations).at(-1);
   // A repair can succeed while nodes stay unreachable. After a successful failover, any fault is a new one.
   const begins = (kind: string, first: string): string =>
@@ -200,7 +195,7 @@ export const needsRepair = (spec: EngineSpec, cluster: ExistingCluster, found: r
   const isFaulty: IsFaulty = ({ condition, since }, lastedMs) =>
     condition !== 'healthy' && condition !== 'unknown' && now.getTime() - Date.parse(since) >= lastedMs;
   if (hasWorkLeft(cluster, readings)) return true;
-  const rules: Record<Topology, RepairRule> = { 'primary-replica': replicationNeedsRepair, group: isGroupDown, slots: () => false };
+  const rules: Record<Topology, RepairRule> = { 'primary-replica': replicationNeedsRepair, group: isGroupDown, slots: () => false, peers: isPeerLeftDown };
   return rules[topologyOf(cluster).name](cluster, readings, isFaulty, spec);
 };
 
@@ -240,7 +235,7 @@ export const canBeReplaced = ({ provider }: Pick<ExistingCluster, 'provider'>, n
 
 /**
  * The member or replica that shall be replaced now. Each node must be healthy or lost for long enough, and none in maintenance. The healthy ones
- * must include every primary, or be the majority of the group.
+ * must include every primary, or be the majority of the group. For peers, see `neededPeerReplacement`.
  */
 export const neededReplacement = (cluster: ExistingCluster, readings: readonly NodeReading[], now: Date): { readonly replace: string } | undefined => {
   const { nodes } = cluster;

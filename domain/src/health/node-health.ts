@@ -1,11 +1,12 @@
 import type { OperationAcceptedData } from '../cluster/cluster.events.js';
 import type { ClusterNode } from '../cluster/cluster.shape.js';
 import { statusWord, type ExistingCluster } from '../cluster/cluster.state.js';
+import { hasPeers } from '../cluster/topology.js';
 import { writerOf } from '../migration/migration.state.js';
 import type { OwnHealth } from '../ports/engine.js';
 import type { MachineMetrics } from '../ports/machine.js';
 import type { MemberHealth, ShardNodeHealth } from '../ports/group-engines.js';
-import type { NodeCondition, NodeFinding, NodeReading } from './node-reading.js';
+import type { NodeCondition, NodeFinding, NodeReading, PeerReading } from './node-reading.js';
 
 export type { NodeCondition, NodeFinding, NodeReading };
 
@@ -91,12 +92,16 @@ export type RunningOperation = Pick<OperationAcceptedData, 'input' | 'plan'>;
 export const EXPECTED_MS_MAX = 30_000;
 /** Downtime allowed for the target node of an operation, and for all nodes of a stopping cluster. Long enough for a reboot. */
 export const AWAY_MS_MAX = 30 * 60_000;
+/** A peer replays its log and opens its data before it listens. */
+export const PEER_START_MS = 10 * 60_000;
 
 /** Reports whether the running operation explains a fault of this duration. */
 export const isExpected = (cluster: ExistingCluster, { id, name, role, status }: ClusterNode, { input, plan }: RunningOperation, lastedMs: number): boolean => {
   const word = statusWord(cluster);
   if (word === 'deleting' || status === 'fenced') return true;
   if (word === 'stopping' || ('nodeId' in input && input.nodeId === id)) return lastedMs <= AWAY_MS_MAX;
+  // Peers are restarted in steps of their own. A step that works on several at once stops none.
+  if (hasPeers(cluster)) return lastedMs <= PEER_START_MS && (word === 'deploying' || plan.steps.some(({ nodes }) => nodes.join() === name));
   const mayPause = plan.expectedWritePauseMs > 0 || word === 'deploying' || role === 'replica' || role === 'shard-replica';
   return mayPause && plan.nodesTouched.includes(name) && lastedMs <= EXPECTED_MS_MAX;
 };
@@ -113,6 +118,7 @@ export interface NodeHealthNow {
   readonly evidence?: string;
   readonly since?: string;
   readonly pendingRestart?: readonly string[];
+  readonly peer?: PeerReading;
 }
 
 /** Undefined for a node that need not serve. */
@@ -121,6 +127,6 @@ export const healthOfNode = (node: ClusterNode, { nodes, lostAt }: ClusterReadin
   if (lostAt !== undefined) return { condition: 'unknown', evidence: `${node.name}: it is not monitored, because no worker is running.`, since: lostAt };
   const reading = nodes.find(({ nodeId }) => nodeId === node.id);
   if (reading === undefined) return { condition: 'unknown', evidence: `${node.name}: it has not been checked yet.` };
-  const { condition, evidence, since, pendingRestart } = reading;
-  return { condition, since, ...(evidence === '' ? {} : { evidence }), ...(pendingRestart && { pendingRestart }) };
+  const { condition, evidence, since, pendingRestart, peer } = reading;
+  return { condition, since, ...(evidence === '' ? {} : { evidence }), ...(pendingRestart && { pendingRestart }), ...(peer && { peer }) };
 };

@@ -48,6 +48,15 @@ export interface DiskReading {
   readonly outgrownBytes?: number;
 }
 
+/** What a peer says of its cluster. The fields are those of `PeerHealth`. */
+export interface PeerReading {
+  readonly data: 'complete' | 'degraded' | 'unavailable';
+  readonly detail: string;
+  readonly membersUp: number;
+  readonly isLeader: boolean;
+  readonly warnings: readonly string[];
+}
+
 export interface NodeFinding {
   readonly condition: NodeCondition;
   /** A sentence that begins with the node's name. For a healthy node: a warning, or empty. */
@@ -73,6 +82,8 @@ export interface NodeFinding {
   readonly slots?: readonly SlotReading[];
   /** Of a shard's primary by the facts: the servers have made it a replica. */
   readonly isDemoted?: boolean;
+  /** Of a peer that has answered its last probe. A healthy reading lacks it while an operation has the server down. */
+  readonly peer?: PeerReading;
 }
 
 /** A finding confirmed by several consecutive checks. */

@@ -20,6 +20,9 @@ export const scopeOfAddition = ({ traits }: EngineSpec, cluster: ClusterShape, {
 };
 
 /** A backup has one part for each shard. Any host may get the largest. */
-export const scopeOfRestore = ({ traits }: EngineSpec, { parts }: Pick<Backup, 'parts'>): SupplyScope => ({
-  restores: { bytes: Math.max(0, ...parts.map(({ dataBytes }) => dataBytes)), isInMemory: traits.dataFiles?.isInMemory === true },
-});
+export const scopeOfRestore = ({ traits }: EngineSpec, { parts, shape }: Pick<Backup, 'parts'> & Partial<Pick<Backup, 'shape'>>): SupplyScope => {
+  // The one part of peers is spread over all nodes, so this is the least that one of them gets.
+  const nodes = traits.peers !== undefined && shape !== undefined ? shape.nodes : 1;
+  const bytes = Math.ceil(Math.max(0, ...parts.map(({ dataBytes }) => dataBytes)) / nodes);
+  return { restores: { bytes, isInMemory: traits.dataFiles?.isInMemory === true } };
+};

@@ -320,4 +320,6 @@ export const MIGRATIONS: readonly Migration[] = [
       );
       create index updates_of_cluster on node_health.updates (cluster_id);`,
   },
+  // What a peer says of its cluster.
+  { breaksOlderPrograms: false, sql: 'alter table node_health.readings add column if not exists peer jsonb' },
 ];

@@ -1,4 +1,4 @@
-import type { ClusterReadings, DiskReading, NodeCondition, NodeReading, SlotReading } from '@holdfast/domain';
+import type { ClusterReadings, DiskReading, NodeCondition, NodeReading, PeerReading, SlotReading } from '@holdfast/domain';
 import type { Pool, QueryConfig, QueryResult, QueryResultRow } from 'pg';
 
 /** A cluster is watched by the worker that renewed its lease within this time. */
@@ -25,6 +25,7 @@ interface ReadingRow {
   is_silent: boolean | null;
   is_disk_short: boolean | null;
   disk: DiskReading | null;
+  peer: PeerReading | null;
 }
 
 const toRow = ({ nodeId, logBytes, pendingRestart, isSilent, isDiskShort, ...reading }: KeptReading): object =>
@@ -42,6 +43,7 @@ const toReading = (row: ReadingRow & { node_id: string }): KeptReading => ({
   ...(row.is_silent === null ? {} : { isSilent: row.is_silent }),
   ...(row.is_disk_short === null ? {} : { isDiskShort: row.is_disk_short }),
   ...(row.disk === null ? {} : { disk: row.disk }),
+  ...(row.peer === null ? {} : { peer: row.peer }),
 });
 
 /**
@@ -115,14 +117,14 @@ export class NodeReadings {
             and node_id not in (select node_id from jsonb_to_recordset($3::jsonb) as kept (node_id text))),
         stored as (
           insert into node_health.readings
-            (node_id, cluster_id, condition, evidence, since, announced, log_bytes, pending_restart, slots, is_silent, is_disk_short, disk)
-          select node_id, cluster_id, condition, evidence, since, announced, log_bytes, pending_restart, slots, is_silent, is_disk_short, disk
+            (node_id, cluster_id, condition, evidence, since, announced, log_bytes, pending_restart, slots, is_silent, is_disk_short, disk, peer)
+          select node_id, cluster_id, condition, evidence, since, announced, log_bytes, pending_restart, slots, is_silent, is_disk_short, disk, peer
           from held, jsonb_to_recordset($3::jsonb)
             as kept (node_id text, condition text, evidence text, since timestamptz, announced text, log_bytes bigint, pending_restart text[], slots jsonb,
-              is_silent boolean, is_disk_short boolean, disk jsonb)
+              is_silent boolean, is_disk_short boolean, disk jsonb, peer jsonb)
           on conflict (node_id) do update set condition = excluded.condition, evidence = excluded.evidence, since = excluded.since, announced = excluded.announced, log_bytes = excluded.log_bytes,
             pending_restart = excluded.pending_restart, slots = excluded.slots, is_silent = excluded.is_silent,
-            is_disk_short = excluded.is_disk_short, disk = excluded.disk)
+            is_disk_short = excluded.is_disk_short, disk = excluded.disk, peer = excluded.peer)
         select exists (select from held) as held`,
       values: [worker, clusterId, JSON.stringify(readings.map(toRow))],
     });
@@ -151,7 +153,7 @@ export class NodeReadings {
       name: 'readings-of-clusters',
       text: `
         select lease.cluster_id, case when lease.until <= now() then lease.until end as lost_at,
-               node_id, condition, evidence, since, announced, log_bytes, pending_restart, slots, is_silent, is_disk_short, disk
+               node_id, condition, evidence, since, announced, log_bytes, pending_restart, slots, is_silent, is_disk_short, disk, peer
         from node_health.leases lease left join node_health.readings using (cluster_id) where lease.cluster_id = any($1)`,
       values: [clusterIds],
     });

@@ -20,6 +20,7 @@ import {
   makesCluster,
   NO_BACKUPS,
   operationIdOf,
+  overlapsMemberChange,
   primaryOf,
   setUpPendingDefault,
   writerOf,
@@ -277,7 +278,7 @@ export class BackupKeeper {
   private async beginWhatIsDue(cluster: ExistingCluster, version: number): Promise<void> {
     const interrupted = await this.lastWork.settle(cluster);
     if (interrupted !== undefined) this.begunAt.delete(interrupted);
-    if (cluster.status !== 'running' || cluster.backupWork !== undefined) return;
+    if (cluster.status !== 'running' || cluster.backupWork !== undefined || overlapsMemberChange(cluster)) return;
     for (const [key, atMs] of this.begunAt) if (performance.now() - atMs >= RETRY_MS) this.begunAt.delete(key);
     // Read the backups after the cluster, so that they include what the last operation recorded.
     const state = await this.access.read();

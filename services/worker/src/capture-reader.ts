@@ -1,6 +1,6 @@
 import { findDriver } from '@holdfast/activities';
 import { findNode, replicasOf, type CaptureStatus, type ExistingCluster } from '@holdfast/domain';
-import { serverAndLogin } from './cluster-watch.js';
+import { serverAndLogin } from './node-probe.js';
 import type { SamplerParts } from './sampler.js';
 
 /** Asks primaries for the state of change data capture. Callers share a read that is under way, so that they cannot use up a server's connections. */

@@ -1,9 +1,8 @@
-import { factId, findDriver, presentable, type ProviderRegistry } from '@holdfast/activities';
+import { factId, findDriver, type ProviderRegistry } from '@holdfast/activities';
 import {
-  allowForMigration, authorityReference, certificateWarning, grantorOf, healthStream, HEALTHY, holderOf, identityIn, ignoringLag, isExpected, judgeMember,
-  judgeReplicated, judgeShardNode, LOGINS, secretReference, standbyHolderOf, statusWord, watchedNodes, type ClusterEvent, type ClusterNode,
-  type EngineCredentials, type EngineRegistry, type ExistingCluster, type HealthEvent, type LogPosition, type NodeCondition, type NodeFinding, type NodeProbe,
-  type ReaderGate, type RecordedFact, type RunningOperation, type Secrets, type ServerAddress,
+  allowForMigration, certificateWarning, grantorOf, healthStream, HEALTHY, holderOf, ignoringLag, isExpected, standbyHolderOf, statusWord, watchedNodes,
+  type ClusterEvent, type ClusterNode, type EngineRegistry, type ExistingCluster, type HealthEvent, type NodeCondition, type NodeFinding, type ReaderGate,
+  type RecordedFact, type RunningOperation, type Secrets,
 } from '@holdfast/domain';
 import { presentEpoch } from '@holdfast/infra/providers';
 import type { KeptReading, NodeReadings } from '@holdfast/infra/read-models';
@@ -12,6 +11,7 @@ import type { Admission } from './admission.js';
 import { DiskWatch } from './disk-watch.js';
 import { LagWatch, type ClusterGauge } from './lag-watch.js';
 import { MachineWatch } from './machine-watch.js';
+import { asEvidence, probeNode, serverAndLogin, type Positioned, type Watched } from './node-probe.js';
 import { Remedies, type RemedyParts } from './remedies.js';
 import { RenewalWatch } from './renewal-watch.js';
 import { Sleeper } from './sleeper.js';
@@ -27,7 +27,6 @@ const EPOCH_INTERVAL_MS = 60_000;
 /** After a fault, a new condition must last this long to be recorded, so that a flapping node produces only two facts. */
 const HEALTHY_MS_MIN = 10_000;
 const ACTOR = 'system:watcher';
-const EVIDENCE_CHARACTERS_MAX = 500;
 
 export interface WatchParts extends RemedyParts {
   readonly readings: NodeReadings;
@@ -43,16 +42,6 @@ export interface WatchParts extends RemedyParts {
   /** Reports whether this process has stalled since `time`. If so, a timeout may not be the server's fault. */
   stoodStillSince(time: number): boolean;
 }
-
-/** Probes a server and evaluates the result against the node's expected role. */
-interface Watched {
-  readonly address: string;
-  look(node: ClusterNode): Promise<Positioned>;
-  close(): void;
-}
-
-/** A finding with what the server has applied, if it answered. */
-type Positioned = NodeFinding & { readonly position?: LogPosition };
 
 /** The first of consecutive checks that found the same condition. */
 interface FirstFinding {
@@ -213,7 +202,11 @@ export class ClusterWatch {
     // No operation explains the loss of a machine on which the others depend.
     const isNeeded = finding.isSilent === true && cluster.nodes.length > 1 && [holderOf(cluster)?.id, grantorOf(cluster)?.id].includes(node.id);
     const explained = isNeeded && statusWord(cluster) !== 'deleting' ? undefined : operation;
-    return this.certain(node.id, finding, (lastedMs) => explained !== undefined && isExpected(cluster, node, explained, lastedMs));
+    const reading = this.certain(node.id, finding, (lastedMs) => explained !== undefined && isExpected(cluster, node, explained, lastedMs));
+    if (reading?.peer === undefined || finding.condition === 'healthy') return reading;
+    // What a peer has said of its cluster is out of date once it stops serving, even if its own reading stays.
+    const { peer: _, ...own } = reading;
+    return finding.peer !== undefined && reading.condition === finding.condition ? reading : own;
   }
 
   private logOf(nodeId: string): Pick<NodeFinding, 'logBytes'> {
@@ -242,14 +235,14 @@ export class ClusterWatch {
     return { nodeId, ...found, condition, since: first.at.toISOString(), announced: before?.announced ?? 'healthy', ...(condition === 'healthy' ? {} : this.logOf(nodeId)) };
   }
 
-  /** Like `ask`, but sanitizes the evidence: server messages are untrusted, and end up in facts, logs and terminals. */
+  /** Like `ask`, but sanitizes the evidence. */
   private async find(cluster: ExistingCluster, node: ClusterNode): Promise<NodeFinding | undefined> {
     const begun = performance.now();
     const seen = await this.ask(cluster, node);
     this.parts.onProbe?.(seen?.condition ?? 'unknown', (performance.now() - begun) / 1000);
     const finding = seen && this.withWarnings(cluster, node, this.withLag(cluster, node, seen, begun));
     if (finding === undefined || finding.evidence === '') return finding;
-    return { ...finding, evidence: presentable(finding.evidence).slice(0, EVIDENCE_CHARACTERS_MAX).replace(/[\ud800-\udbff]$/, '') };
+    return { ...finding, evidence: asEvidence(finding.evidence) };
   }
 
   private withLag(cluster: ExistingCluster, node: ClusterNode, { position, ...finding }: Positioned, askedAtMs: number): NodeFinding {
@@ -360,41 +353,3 @@ export class ClusterWatch {
     return { ...reading, announced: condition };
   }
 }
-
-/** Returns a read-only probe that uses the database's protocol. The caller must close it. */
-export const probeNode = async ({ secrets, engines }: Pick<WatchParts, 'secrets' | 'engines'>, cluster: ExistingCluster, node: ClusterNode, onBroken: () => void): Promise<Omit<Watched, 'address'>> =>
-  watched(engines, cluster, ...(await serverAndLogin(secrets, cluster, node)), onBroken);
-
-/** Where a node's server is, and the superuser's login. */
-export const serverAndLogin = async (secrets: WatchParts['secrets'], cluster: ExistingCluster, node: ClusterNode): Promise<[ServerAddress, EngineCredentials['superuser']]> => {
-  const { name, address = '', port = 0, certificate } = node;
-  const [password, authority] = await Promise.all([secrets.get(secretReference(cluster.id, 'superuser')), certificate === undefined ? undefined : secrets.get(authorityReference(cluster.id))]);
-  return [{ name, port, machine: { address }, ...(authority === undefined ? {} : { authority: identityIn(authority).certificate }) }, { ...LOGINS.superuser, password }];
-};
-
-const watched = (
-  engines: EngineRegistry,
-  cluster: ExistingCluster,
-  server: ServerAddress,
-  superuser: EngineCredentials['superuser'],
-  onBroken: () => void,
-): Omit<Watched, 'address'> => {
-  const driver = findDriver(engines, cluster);
-  if (driver === undefined) throw new Error(`this worker has no driver for ${cluster.engine} in mode ${cluster.mode}.`);
-  const by = <Health>(probe: NodeProbe<Health>, judge: (node: ClusterNode, health: Health) => NodeFinding): Omit<Watched, 'address'> => {
-    const look = async (node: ClusterNode): Promise<Positioned> => {
-      const seen = await probe.look();
-      const { logBytes, position } = seen as Pick<Positioned, 'logBytes' | 'position'>;
-      return { ...judge(node, seen), ...(logBytes === undefined ? {} : { logBytes }), ...(position === undefined ? {} : { position }) };
-    };
-    return { look, close: () => probe.close() };
-  };
-  switch (driver.topology) {
-    case 'primary-replica':
-      return by(driver.server.probe(server, superuser, onBroken), judgeReplicated);
-    case 'group':
-      return by(driver.server.probe(server, superuser), judgeMember);
-    case 'slots':
-      return by(driver.server.probe(server, superuser), judgeShardNode);
-  }
-};

@@ -9,7 +9,7 @@ import {
 import { serveCalls, type CallHandlers, type RequestOf } from '@holdfast/infra/relay';
 import type { Pool } from 'pg';
 import { CaptureReader } from './capture-reader.js';
-import { serverAndLogin } from './cluster-watch.js';
+import { serverAndLogin } from './node-probe.js';
 import { repeat } from './repeat.js';
 import type { Sampler, SamplerParts } from './sampler.js';
 import { sqlHandlers } from './sql-reader.js';

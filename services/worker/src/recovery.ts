@@ -14,7 +14,7 @@ import { readConfiguration } from '@holdfast/infra/configuration';
 import { digestOf } from '@holdfast/infra/digest';
 import { listAvailable, readEpoch, readStandings } from '@holdfast/infra/providers';
 import { fencingTokenOf } from '@holdfast/workflows/operations';
-import { probeNode } from './cluster-watch.js';
+import { probeNode } from './node-probe.js';
 import { readJournal } from './dispatch-table.js';
 import { wire, type Wiring } from './wiring.js';
 

@@ -4,7 +4,7 @@ import {
   acceptanceFacts, ADDITION, SHOWN_LOGINS, CLUSTER_FOLD, clusterStream, decideOperation, decideSettings, EMPTY_JOURNAL, evolveJournal, failoverTrigger,
   DISK_FAILOVER_INTERVAL_MS,
   healthWithoutAdvice, healthStream, loginsToRetire, lostEndpoint, neededFailover, neededRepair, neededReplacement, needsCertificates,
-  holderOf, needsEndpointMoved, needsEndpointTidied, operationIdOf,
+  hasPeers, holderOf, neededPeerReplacement, needsEndpointMoved, needsEndpointTidied, operationIdOf,
   operationStream, topologyOf, VersionConflict, type Clock, type ClusterEvent, type EventStore, type ExistingCluster, type FailoverTrigger,
   type HealthEvent, type NodeReading, type OperationEvent, type OperationJournal, type OperationPlan, type OperationRequest, type OperatorVerb,
   type Offer, type Provider, type RecordedFact, type SettingsChange,
@@ -78,7 +78,7 @@ export class Remedies {
         topologyOf(cluster).startsTogether && cluster.busyWith?.kind === ADDITION &&
         readings.every(({ nodeId, condition }) => condition !== 'healthy' || nodeId === cluster.endpoint?.machineId)),
       new Remedy(repairCluster.name, (cluster) => this.addresses.neededRetry(cluster), { min: 15_000, max: HOUR_MS }),
-      new Remedy(ADDITION, neededReplacement, { min: 5 * 60_000, max: HOUR_MS }),
+      new Remedy(ADDITION, neededNode, { min: 5 * 60_000, max: HOUR_MS }),
       new Remedy(renewCertificates.name, (cluster, _, now) => (needsCertificates(cluster, now) ? {} : undefined), { min: HOUR_MS, max: 24 * HOUR_MS }),
       // One remedy per login: neither retirement finishes while a node is down, so one would block the other.
       ...SHOWN_LOGINS.map(
@@ -344,6 +344,9 @@ const ofEngine =
   (rule: typeof neededFailover | typeof neededRepair) =>
   (cluster: ExistingCluster, readings: readonly NodeReading[], now: Date): object | undefined =>
     rule(specOf(cluster.engine), cluster, readings, now);
+
+const neededNode = (cluster: ExistingCluster, readings: readonly NodeReading[], now: Date): object | undefined =>
+  hasPeers(cluster) ? neededPeerReplacement(specOf(cluster.engine), cluster, readings, now) : neededReplacement(cluster, readings, now);
 
 const neededMachine = (cluster: ExistingCluster, readings: readonly NodeReading[]): object | undefined =>
   holderOf(cluster) === undefined ? (lostEndpoint(cluster, readings) ?? cluster.endpoint?.isPending) && {} : undefined;

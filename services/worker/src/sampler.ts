@@ -5,7 +5,7 @@ import {
 import { findDriver, type ProviderRegistry } from '@holdfast/activities';
 import { SAMPLE_INTERVAL_MS, type NodeSamples } from '@holdfast/infra/read-models';
 import type { Logger } from 'pino';
-import { serverAndLogin } from './cluster-watch.js';
+import { serverAndLogin } from './node-probe.js';
 import { pause, repeat } from './repeat.js';
 
 const TICK_MS = 1_000;

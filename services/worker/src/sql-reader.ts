@@ -1,7 +1,7 @@
 import { findDriver } from '@holdfast/activities';
 import { findNode, presentQuery, type ExistingCluster, type ServerAddress, type SqlAdministration, type SqlNodeCalls } from '@holdfast/domain';
 import type { CallHandlers } from '@holdfast/infra/relay';
-import { serverAndLogin } from './cluster-watch.js';
+import { serverAndLogin } from './node-probe.js';
 import type { SamplerParts } from './sampler.js';
 
 /** Reports use the connections that a server reserves for Holdfast, so each node gets one at a time. */

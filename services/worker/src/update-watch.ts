@@ -11,7 +11,7 @@ import {
   type UpdateReport,
 } from '@holdfast/domain';
 import type { UpdateReports } from '@holdfast/infra/read-models';
-import { serverAndLogin } from './cluster-watch.js';
+import { serverAndLogin } from './node-probe.js';
 import { repeat } from './repeat.js';
 import type { SamplerParts } from './sampler.js';
 

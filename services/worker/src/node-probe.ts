@@ -1,0 +1,103 @@
+// Asks a node's server over the database's protocol, and judges the answer.
+import { findDriver, presentable } from '@holdfast/activities';
+import {
+  authorityReference,
+  identityIn,
+  judgeMember,
+  judgePeer,
+  judgeReplicated,
+  judgeShardNode,
+  LOGINS,
+  secretReference,
+  type ClusterNode,
+  type EngineCredentials,
+  type EngineRegistry,
+  type ExistingCluster,
+  type LogPosition,
+  type NodeFinding,
+  type NodeProbe,
+  type PeerHealth,
+  type Secrets,
+  type ServerAddress,
+} from '@holdfast/domain';
+
+const EVIDENCE_CHARACTERS_MAX = 500;
+const WARNINGS_MAX = 10;
+
+interface ProbeParts {
+  readonly secrets: Pick<Secrets, 'get'>;
+  readonly engines: EngineRegistry;
+}
+
+/** Probes a server and evaluates the result against the node's expected role. */
+export interface Watched {
+  readonly address: string;
+  look(node: ClusterNode): Promise<Positioned>;
+  close(): void;
+}
+
+/** A finding with what the server has applied, if it answered. */
+export type Positioned = NodeFinding & { readonly position?: LogPosition };
+
+/** Server messages are untrusted, and end up in facts, logs and terminals. */
+export const asEvidence = (text: string): string =>
+  presentable(text)
+    .slice(0, EVIDENCE_CHARACTERS_MAX)
+    .replace(/[\ud800-\udbff]$/, '');
+
+const sanitized = (seen: PeerHealth): PeerHealth =>
+  seen.reachable ? { ...seen, detail: asEvidence(seen.detail), warnings: seen.warnings.slice(0, WARNINGS_MAX).map(asEvidence) } : seen;
+
+/** Returns a read-only probe that uses the database's protocol. The caller must close it. */
+export const probeNode = async (
+  { secrets, engines }: ProbeParts,
+  cluster: ExistingCluster,
+  node: ClusterNode,
+  onBroken: () => void,
+): Promise<Omit<Watched, 'address'>> => watched(engines, cluster, ...(await serverAndLogin(secrets, cluster, node)), onBroken);
+
+/** Where a node's server is, and the superuser's login. */
+export const serverAndLogin = async (
+  secrets: ProbeParts['secrets'],
+  cluster: ExistingCluster,
+  node: ClusterNode,
+): Promise<[ServerAddress, EngineCredentials['superuser']]> => {
+  const { name, address = '', port = 0, certificate } = node;
+  const [password, authority] = await Promise.all([
+    secrets.get(secretReference(cluster.id, 'superuser')),
+    certificate === undefined ? undefined : secrets.get(authorityReference(cluster.id)),
+  ]);
+  return [
+    { name, port, machine: { address }, ...(authority === undefined ? {} : { authority: identityIn(authority).certificate }) },
+    { ...LOGINS.superuser, password },
+  ];
+};
+
+const watched = (
+  engines: EngineRegistry,
+  cluster: ExistingCluster,
+  server: ServerAddress,
+  superuser: EngineCredentials['superuser'],
+  onBroken: () => void,
+): Omit<Watched, 'address'> => {
+  const driver = findDriver(engines, cluster);
+  if (driver === undefined) throw new Error(`this worker has no driver for ${cluster.engine} in mode ${cluster.mode}.`);
+  const by = <Health>(probe: NodeProbe<Health>, judge: (node: ClusterNode, health: Health) => NodeFinding): Omit<Watched, 'address'> => {
+    const look = async (node: ClusterNode): Promise<Positioned> => {
+      const seen = await probe.look();
+      const { logBytes, position } = seen as Pick<Positioned, 'logBytes' | 'position'>;
+      return { ...judge(node, seen), ...(logBytes === undefined ? {} : { logBytes }), ...(position === undefined ? {} : { position }) };
+    };
+    return { look, close: () => probe.close() };
+  };
+  switch (driver.topology) {
+    case 'primary-replica':
+      return by(driver.server.probe(server, superuser, onBroken), judgeReplicated);
+    case 'group':
+      return by(driver.server.probe(server, superuser), judgeMember);
+    case 'slots':
+      return by(driver.server.probe(server, superuser), judgeShardNode);
+    case 'peers':
+      return by(driver.server.probe(server, superuser), (node, seen) => judgePeer(node, sanitized(seen)));
+  }
+};
