@@ -1,14 +1,12 @@
 import { createHmac, randomUUID } from 'node:crypto';
 import {
-  authorityReference,
   backupKeyReference,
   backupSecretPrefix,
-  CLIENT_LOGINS,
   currentRepository,
   decideRepository,
   eraOf,
   findBackup,
-  loginOf,
+  hasPeers,
   newRepositoryId,
   objectPrefix,
   parentFor,
@@ -16,7 +14,6 @@ import {
   repositoryLoginReference,
   repositoryOf,
   repositoryRefusal,
-  SecretNotFound,
   servingPrimaryOf,
   setUpPendingDefault,
   shardPrimariesOf,
@@ -33,7 +30,6 @@ import {
   type RepositoryKind,
   type RestoreJob,
   type RestoreSource,
-  type Secrets,
   type ServerBackup,
   type TakenBackup,
 } from '@holdfast/domain';
@@ -45,9 +41,12 @@ import {
   outcomeOf, removeOtherAttempts, settleAbandoned, slotsBasisOf, tolerating, verifyOrReadBack, whileCaughtUp, writeManifest,
 } from './lib/backup-checks.js';
 import { accessFor, backupIdOf, backupOf, cleanUpNodes, onNodesInReach, progressOf, restoreJob, type Ports } from './lib/backup-jobs.js';
+import { expectAllInReach, expectDataInReach, withPeers, withRestoreGives } from './lib/backup-peers.js';
+import { clientSecrets, copySecret } from './lib/backup-secrets.js';
 import { BACKUPS, BackupWork } from './lib/backup-work.js';
 import { engineNode, hasServed, type ClusterAccess } from './lib/cluster-access.js';
 import { driverFor, replicated } from './lib/engine-drivers.js';
+import { peersOf } from './lib/peers-access.js';
 import { cancellationSignal, forAll } from './lib/poll.js';
 import { nodesAheadForBackup, verifyWithOwnVersion } from './lib/other-version.js';
 import { checkExtensions } from './lib/extensions.js';
@@ -105,7 +104,7 @@ export class BackupActivitiesOnRepositories implements Omit<BackupActivities, ke
     await tolerating(() => access.protect(target));
     if (proof) await this.publishProof(context, id, proof);
     const checked = backup.origin === 'last' ? ` ${proof?.detail ?? 'It was read back, but not test-restored: no space for a sandbox.'}` : '';
-    return { notice: `Backup ${id} holds the data of ${timeOf(backup)}.${checked}` };
+    return { notice: withRestoreGives(cluster, `Backup ${id} holds the data of ${timeOf(backup)}.${checked}`) };
   }
 
   async cleanUpBackup(context: StepContext): Promise<void> {
@@ -145,7 +144,8 @@ export class BackupActivitiesOnRepositories implements Omit<BackupActivities, ke
         for (const part of backup.parts.keys()) {
           sentences.push(await work.once(`proof ${part}`, async () => {
             const node = await access.node(cluster, (nodes[part % nodes.length] as ClusterNode).id);
-            const job = { ...(await restoreJob(access, context, node, backupId, part, work.elapsedMs)), credentials: await access.credentials(cluster), key, ...at };
+            const restore = await restoreJob(access, context, node, backupId, part, work.elapsedMs, await access.peers(cluster));
+            const job = { ...restore, credentials: await access.credentials(cluster), key, ...at };
             return work.onNode(() => verifyWithOwnVersion(access.driver(cluster), cluster, backup, job));
           }));
         }
@@ -211,17 +211,20 @@ export class BackupActivitiesOnRepositories implements Omit<BackupActivities, ke
     const node = await engineNode(open, nodeId);
     const part = Math.max(0, shardPrimariesOf(open.cluster).findIndex(({ id }) => id === nodeId));
     const credentials = await this.clusters.credentials(context);
+    const peers = hasPeers(open.cluster) ? await peersOf(open, credentials, this.ports.secrets) : undefined;
     const told = await checkExtensions(open, node, backupOf(await source.read(), backupId).parts[part]);
     await BackupWork.attempt(accessFor(this.ports, context), context, nodeId, async (work) => {
       await work.begin();
+      if (peers) expectAllInReach(peers, 'the backup cannot be restored');
       // The same after a failure: the driver knows whether its work is spoilt.
       const key = `${context.operationId} ${context.step}`;
-      const job = { ...(await restoreJob(source, context, node, backupId, part, work.elapsedMs)), credentials, key, ...(at !== undefined && { at }) };
+      const job = { ...(await restoreJob(source, context, node, backupId, part, work.elapsedMs, peers)), credentials, key, ...(at !== undefined && { at }) };
       await work.onNode(() => source.driver(open.cluster).restore({ ...job, ...(rehearsal && { withoutJobs: true }) }));
     });
     // The new cluster must not keep the key and login of the source.
     const state = await source.read();
-    await (await source.open(repositoryOf(state, backupOf(state, backupId)))).detach(node.machine);
+    const repository = await source.open(repositoryOf(state, backupOf(state, backupId)));
+    await forAll(peers?.members ?? [node], ({ machine }) => repository.detach(machine));
     return told;
   }
 
@@ -287,12 +290,15 @@ const take = async (clusters: ClusterAccess, { ports, context, access, work }: A
     return { nodes: await chooseNodes(ports, cluster, needsPrimary || work.failures >= ATTEMPTS_MAX - 1 ? 'primary' : 'replica') };
   });
   const progress = progressOf(access, context, state.backups.at(-1)?.parts.reduce((sum, { dataBytes }) => sum + dataBytes, 0), work.elapsedMs);
+  const peers = await access.peers(cluster);
+  if (peers) expectDataInReach(cluster, peers);
+  const members = withPeers(peers, (machine) => repository.attach(machine));
   // Each start writes its own objects, so that a stale attempt cannot overwrite the recorded ones.
   const attempt = randomUUID().slice(0, 8);
   const jobs = await forAll([...sources.entries()], async ([index, { id: nodeId, role }]): Promise<RestoreJob> => {
     const node = await access.node(cluster, nodeId);
     const primary = role === 'replica' ? cluster.nodes.find((other) => other.role === 'primary') : undefined;
-    const job = { node, credentials, repository: await repository.attach(node.machine), signal, key, onProgress: progress(index) };
+    const job = { node, credentials, repository: await repository.attach(node.machine), ...members, signal, key, onProgress: progress(index) };
     const before = parent?.parts[index];
     const part = { ...job, prefix: `${objectPrefix(id)}${attempt}-${index + 1}/`, ...(before && { parent: before }) };
     const takePart = (): Promise<ServerBackup> => work.once(`part ${index}`, () => work.onNode(() => driver.take(part)));
@@ -384,16 +390,4 @@ const purge = async (access: BackupAccess): Promise<{ notice?: string }> => {
   let lockedUntil: string | undefined;
   const failure = await tolerating(async () => (lockedUntil = await access.purge()));
   return lockedUntil === undefined ? failure : { notice: `The bucket locks objects until ${lockedUntil}. Holdfast removes them then.` };
-};
-
-/** The client secrets that an undeletion restores, as pairs of the name among the backup secrets and the cluster's reference. */
-const clientSecrets = (cluster: ExistingCluster): (readonly [string, string])[] => [['authority', authorityReference(cluster.id)], ...CLIENT_LOGINS.map((login) => [login, loginOf(cluster, login).reference] as const)];
-
-/** Not every cluster has an authority or an administrator, and imported backups have none of these secrets. */
-const copySecret = async (secrets: Secrets, from: string, to: string): Promise<void> => {
-  try {
-    await secrets.put(to, await secrets.get(from));
-  } catch (error) {
-    if (!(error instanceof SecretNotFound)) throw error;
-  }
 };

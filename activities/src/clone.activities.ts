@@ -1,6 +1,7 @@
 import { shardPrimariesOf, timeOf, type RestoreSource } from '@holdfast/domain';
 import type { BackupActivities, StepContext } from '@holdfast/workflows/contracts';
 import { accessFor, type Ports } from './lib/backup-jobs.js';
+import { withRestoreGives } from './lib/backup-peers.js';
 import type { ClusterLedger } from './lib/cluster-ledger.js';
 import { Refused } from './lib/failures.js';
 import { capturePresent } from './lib/present-data.js';
@@ -18,6 +19,7 @@ export class CloneActivities implements Pick<BackupActivities, 'captureSource'> 
       throw new Refused({ code: 'source-changed', detail: 'The version or the shards of the source have changed since the request. Clone it again.' });
     }
     const backupAt = timeOf(backup);
-    return { clusterId, backupId: backup.id, backupAt, ...(at !== undefined && { at }), notice: `${copy.name} has the data of ${at ?? backupAt}.` };
+    const notice = withRestoreGives(copy, `${copy.name} has the data of ${at ?? backupAt}.`);
+    return { clusterId, backupId: backup.id, backupAt, ...(at !== undefined && { at }), notice };
   }
 }

@@ -12,6 +12,7 @@ import {
   objectLocksOf,
   findBackup,
   hasManagedFailover,
+  hasPeers,
   objectPrefix,
   PROMOTIONS,
   readBackups,
@@ -39,6 +40,7 @@ import {
   type LogArchiving,
   type LogScope,
   type Machine,
+  type Peers,
   type Protection, type Repository,
   type Secrets,
 } from '@holdfast/domain';
@@ -48,6 +50,7 @@ import { Context } from '@temporalio/activity';
 import { engineNode, ensureCredentials, findAuthority, providerFor, type Drivers, type OpenCluster } from './cluster-access.js';
 import { driverFor, partOf } from './engine-drivers.js';
 import { ConditionNotMet } from './failures.js';
+import { peersOf } from './peers-access.js';
 import { forAll } from './poll.js';
 
 export interface BackupPorts {
@@ -118,9 +121,24 @@ export class BackupAccess {
 
   /** Without a fencing token: backups run beside the holder of the cluster's lock, and must neither end its commands nor be ended by them. */
   async node(cluster: ExistingCluster, nodeId: string): Promise<EngineNode> {
+    return this.guarded(await engineNode(await this.unfenced(cluster), nodeId));
+  }
+
+  /** All members, with machines as `node` gives them. Undefined in the other topologies. */
+  async peers(cluster: ExistingCluster): Promise<Peers | undefined> {
+    if (!hasPeers(cluster)) return undefined;
+    const open: OpenCluster = { ...(await this.unfenced(cluster)), engine: driverFor(this.ports.drivers.engines, cluster), silentIds: async () => [] };
+    const peers = await peersOf(open, await this.credentials(cluster), this.ports.secrets);
+    return { ...peers, members: peers.members.map((member) => this.guarded(member)) };
+  }
+
+  private async unfenced(cluster: ExistingCluster): Promise<Omit<OpenCluster, 'engine' | 'silentIds'>> {
     const { drivers, secrets } = this.ports;
     const authority = (await findAuthority(secrets, cluster))?.certificate;
-    const node = await engineNode({ cluster, provider: providerFor(drivers, cluster.provider), fencing: {}, authority }, nodeId);
+    return { cluster, provider: providerFor(drivers, cluster.provider), fencing: {}, authority };
+  }
+
+  private guarded<Node extends EngineNode>(node: Node): Node {
     return this.attempt ? { ...node, machine: checkingBeforeChanges(node.machine, () => this.expectNewestAttempt()) } : node;
   }
 

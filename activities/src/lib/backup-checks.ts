@@ -1,14 +1,16 @@
 import { createHmac } from 'node:crypto';
 import {
-  backupSecretPrefix, DELETION, deploymentLike, eraOf, findBackup, isObjectName, MANIFEST, objectPrefix, READ_BACK_JOB, REPAIR, RepositoryFailed, repositoryOf,
-  shardPrimariesOf, topologyOf, type Backup, type BackupEvent, type BackupJob, type BackupRepository, type ClusterBackups, type ClusterNode,
-  type EngineBackups, type EngineNode, type ExistingCluster, type Proof, type ReplicatedEngine, type RestoreJob, type ServerBackup,
+  backupSecretPrefix, DELETION, deploymentLike, eraOf, findBackup, isObjectName, MANIFEST, memberChangesOf, objectPrefix, overlapsMemberChange, READ_BACK_JOB,
+  REPAIR, RepositoryFailed, repositoryOf, shardPrimariesOf, topologyOf, type Backup, type BackupEvent, type BackupJob, type BackupRepository,
+  type ClusterBackups, type ClusterNode, type EngineBackups, type EngineNode, type ExistingCluster, type Proof, type ReplicatedEngine, type RestoreJob,
+  type ServerBackup,
 } from '@holdfast/domain';
 import { Context } from '@temporalio/activity';
 import { ApplicationFailure } from '@temporalio/common';
 import type { BackupAccess } from './backup-access.js';
 import { hasServed } from './cluster-access.js';
 import { ConditionNotMet, toApplicationFailure } from './failures.js';
+import { forAll } from './poll.js';
 import type { WatchRecord } from './watch-record.js';
 
 export const CATCH_UP_MS_MAX = 60_000;
@@ -36,12 +38,18 @@ export const chooseNodes = async ({ watches }: { readonly watches: WatchRecord }
 /** What `expectSameSlots` compares, for attempts that do not see each other's state. */
 export const slotsBasisOf = (cluster: ExistingCluster): unknown => [
   eraOf(cluster),
-  topologyOf(cluster).hasShards ? Object.values(cluster.operations).flatMap(({ id, kind }) => (kind === REPAIR || kind === DELETION ? [] : id)).sort() : [],
+  topologyOf(cluster).hasShards
+    ? Object.values(cluster.operations).flatMap(({ id, kind }) => (kind === REPAIR || kind === DELETION ? [] : id)).sort()
+    : memberChangesOf(cluster),
 ];
 
 /** Shards are copied one beside the other, so a key that moves meanwhile could be in none of the copies. After a swap, the copy is of nodes that no longer serve. */
 export const expectSameSlots = (before: ExistingCluster, after: ExistingCluster): void => {
   if (eraOf(before) !== eraOf(after)) throw new ConditionNotMet('nodes-swapped', `The data of ${after.name} was replaced during the backup. Back it up again.`, undefined, false);
+  if (overlapsMemberChange(before, after)) {
+    const problem = `Another operation moves data between the nodes of ${after.name}, so a backup could lack some. Back it up afterwards.`;
+    throw new ConditionNotMet('members-changing', problem, undefined, true);
+  }
   const moves = Object.values(after.operations).some(({ id, kind }) => kind !== REPAIR && kind !== DELETION && (before.operations[id]?.outcome ?? 'running') === 'running');
   if (topologyOf(after).hasShards && moves)
     throw new ConditionNotMet(
@@ -110,7 +118,7 @@ export const readBack = async (driver: EngineBackups, job: RestoreJob, once: Onc
     const place = job.key === undefined ? undefined : { name: READ_BACK_JOB, key: `${job.key} ${object.name}` };
     await once(`read ${index}`, () => job.repository.get(object, { argv: ['wc', '-c'] }, { ...job, place }));
   }
-  await driver.cleanUp(job.node);
+  await forAll(job.cluster?.peers.members ?? [job.node], (node) => driver.cleanUp(node));
 };
 
 export const outcomeOf = ({ type }: ApplicationFailure): Proof['outcome'] => (type === 'object-damaged' || type === 'object-missing' || type === 'backup-damaged' ? 'damaged' : 'failed');

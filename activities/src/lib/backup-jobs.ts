@@ -7,6 +7,7 @@ import {
   type CopyProgress,
   type EngineNode,
   type ExistingCluster,
+  type Peers,
   type RestoreJob,
   type ServerBackup,
 } from '@holdfast/domain';
@@ -14,6 +15,7 @@ import type { StepContext } from '@holdfast/workflows/contracts';
 import { Context } from '@temporalio/activity';
 import { BackupAccess, type BackupPorts } from './backup-access.js';
 import { tolerating } from './backup-checks.js';
+import { withPeers } from './backup-peers.js';
 import { hasServed } from './cluster-access.js';
 import { Refused } from './failures.js';
 import { cancellationSignal, forAll } from './poll.js';
@@ -40,12 +42,14 @@ export const restoreJob = async (
   backupId: string,
   part: number,
   earlierMs = 0,
+  peers?: Peers,
 ): Promise<Omit<RestoreJob, 'credentials'>> => {
   const state = await access.read();
   const backup = backupOf(state, backupId);
   const chain = chainOf(state, backup).map(({ parts }) => parts[part]) as [ServerBackup, ...ServerBackup[]];
   const repository = await attachForRestore(access, repositoryOf(state, backup), node.machine, backup.era);
-  return { node, chain, repository, signal: cancellationSignal(), onProgress: progressOf(access, context, chain[0].dataBytes, earlierMs)(0) };
+  const members = withPeers(peers, async (machine) => (await access.open(repositoryOf(state, backup))).attach(machine));
+  return { node, chain, repository, ...members, signal: cancellationSignal(), onProgress: progressOf(access, context, chain[0].dataBytes, earlierMs)(0) };
 };
 
 /** Adds up the progress of the parts, and shows it in Temporal and in the API. @param earlierMs how long earlier attempts have worked on it */

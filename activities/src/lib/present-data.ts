@@ -10,6 +10,7 @@ import {
   eraOf,
   messageOf,
   operationIdOf,
+  overlapsMemberChange,
   repositoryOf,
   servingPrimaryOf,
   VersionConflict,
@@ -95,6 +96,7 @@ const backUp = async (source: BackupAccess, operationId: string, context: StepCo
 
 const acceptIfFree = async (source: BackupAccess, operationId: string, { actor, operationId: forId }: StepContext): Promise<void> => {
   const { cluster, version } = await readSource(source);
+  if (overlapsMemberChange(cluster)) return;
   const request = { kind: BACKUP, input: { forCopy: true } };
   const place = { clusterId: cluster.id, generation: cluster.generation, offer: { engineVersions: [] } };
   const planned = planOperation(cluster, request, place);
