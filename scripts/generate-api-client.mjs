@@ -33,8 +33,8 @@ const declarations = OPERATIONS.map(({ name, summary, route, permission, command
 const roles = Object.fromEntries(Object.entries(LOWEST_ROLES).flatMap(([role, permissions]) => permissions.map((permission) => [permission, role])));
 const { ENGINES } = await import(pathToFileURL(join(root, 'engines/dist/specs.js')).href);
 const engines = ENGINES.filter(({ traits }) => traits !== undefined).map(({ id, title, traits }) => {
-  const { syncCommitSurvivesFailover, countsLogBytes, hasLocales, hasDefaultUser } = traits;
-  return [id, { title, syncCommitSurvivesFailover, countsLogBytes, hasLocales, hasDefaultUser, protocol: traits.migration.protocol }];
+  const { syncCommitSurvivesFailover, countsLogBytes, hasLocales, hasDefaultUser, peers } = traits;
+  return [id, { title, syncCommitSurvivesFailover, countsLogBytes, hasLocales, hasDefaultUser, protocol: traits.migration.protocol, peers }];
 });
 const { FACT_TYPES } = await import(pathToFileURL(join(root, 'domain/dist/fact-types.js')).href);
 const files = {

@@ -19,6 +19,7 @@ export interface ClusterTab extends Screen {
   readonly showsPast?: true;
   /** Hides the tab of a deleted cluster. */
   readonly needsServers?: true;
+  readonly notForPeers?: true;
 }
 
 /** In the order of the side bar. */
@@ -61,10 +62,13 @@ export const PAGES: readonly PageRoute[] = [
 export const CLUSTER_TABS: readonly ClusterTab[] = [
   { path: '/', label: 'Overview', showsPast: true, load: async () => (await import('./clusters/overview.tab.js')).OverviewTab },
   { path: '/nodes', label: 'Nodes', showsPast: true, needsServers: true, load: async () => (await import('./clusters/nodes.tab.js')).NodesTab },
-  { path: '/databases', label: 'Databases', needsServers: true, load: async () => (await import('./databases/databases.tab.js')).DatabasesTab },
+  {
+    ...{ path: '/databases', label: 'Databases', needsServers: true, notForPeers: true },
+    load: async () => (await import('./databases/databases.tab.js')).DatabasesTab,
+  },
   { path: '/backups', label: 'Backups', load: async () => (await import('./backups/backups.tab.js')).BackupsTab },
 
-  { path: '/migration', label: 'Migration', load: async () => (await import('./migration/migration.tab.js')).MigrationTab },
+  { path: '/migration', label: 'Migration', notForPeers: true, load: async () => (await import('./migration/migration.tab.js')).MigrationTab },
 
   { path: '/maintenance', label: 'Maintenance', needsServers: true, load: async () => (await import('./maintenance/maintenance.tab.js')).MaintenanceTab },
   { path: '/security', label: 'Security', showsPast: true, needsServers: true, load: async () => (await import('./clusters/security.tab.js')).SecurityTab },

@@ -47,7 +47,10 @@ export const credentialsView = z
     authority: z.string().optional().meta({ description: 'The CA certificate (PEM) with which clients verify the servers. The URLs require verification but omit its path: save it to a file and add the path. Absent without TLS.' }),
     seeds: z.array(z.string()).optional().meta({
       description:
-        'Only for a sharded cluster: `host:port` of each node in service. Both addresses are then the first of them, since clients discover the rest.',
+        'Only without an endpoint: `host:port` of each node in service. Both addresses are then the first of them.',
+    }),
+    snippet: z.object({ title: z.string(), text: z.string() }).optional().meta({
+      description: 'Code or settings for the usual client, where a URL is not enough. Contains the password, and reads `authority` from the file `ca.pem`.',
     }),
   })
   .meta({ id: 'Credentials' });
@@ -87,6 +90,7 @@ export class CredentialsService {
     const login = { user, password: await this.password(reference, name, kind), ...(traits.namedDatabases ? { database } : {}) };
     const authority = await this.authority(cluster);
     const isEncrypted = authority !== undefined;
+    const { snippet } = traits.client;
     const at = (to: Address): CredentialsView['readWrite'] => ({
       ...{ host: to.host, port: to.port, url: connectionUrl(traits, [to], login, isEncrypted) },
       ...(addresses.all && severalHostsOf(traits, addresses.all.map((host) => `${hostOf(host)}:${to.port}`), login, isEncrypted)),
@@ -98,6 +102,7 @@ export class CredentialsService {
       ...(formerValidUntil === undefined ? {} : { formerValidUntil }),
       ...(authority === undefined ? {} : { authority }),
       ...(addresses.seeds === undefined ? {} : { seeds: addresses.seeds }),
+      ...(snippet && { snippet: { title: snippet.title, text: snippet.text({ seeds: seedsOf(cluster), ...login, database, isEncrypted }) } }),
     };
   }
 
@@ -134,7 +139,7 @@ interface Addresses {
   readonly all?: readonly string[] | undefined;
 }
 
-/** The endpoint's addresses, or those of the nodes of a sharded cluster. */
+/** The endpoint's addresses, or those of the nodes of a cluster without one. */
 const addressesOf = (cluster: ExistingCluster): Addresses | undefined => {
   const { endpoint } = cluster;
   if (!topologyOf(cluster).hasEndpoint) {

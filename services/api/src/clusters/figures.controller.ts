@@ -1,5 +1,5 @@
 // The figures of a list of clusters that cost too much to be in every row: a client asks for those of the rows that it shows.
-import { costOfCluster, inMicroUsd, readBackups, timeOf, topologyOf, type ExistingCluster, type MetricValues } from '@holdfast/domain';
+import { costOfCluster, hasPeers, inMicroUsd, readBackups, timeOf, topologyOf, type ExistingCluster, type MetricValues } from '@holdfast/domain';
 import { Controller, Get, Inject, Query } from '@nestjs/common';
 import { ApiTags } from '@nestjs/swagger';
 import { z } from 'zod';
@@ -80,7 +80,7 @@ export class FiguresController {
   }
 
   private async lagsOf(clusters: readonly ExistingCluster[]): Promise<ReadonlyMap<string, Lag>> {
-    const replicating = clusters.filter((cluster) => followersOf(cluster).length > 0);
+    const replicating = clusters.filter((cluster) => !hasPeers(cluster) && followersOf(cluster).length > 0);
     const { samples } = this.ports.nodes;
     const to = new Date();
     const stored = await samples.series(replicating.flatMap(followersOf), { from: new Date(to.getTime() - LAG_RANGE_MS), to, points: LAG_POINTS });

@@ -2,9 +2,11 @@ import {
   ADDITION,
   chooseMachine,
   chooseResized,
+  defaultPlanFor,
   endpointOnNodesFor,
   findNode,
   floatingAddressIn,
+  hasPeers,
   HOST_PLAN,
   isCloudProvider,
   makesCluster,
@@ -90,7 +92,10 @@ export class CloudOrders {
     const source = input.source && (await this.locator.load({ project }, input.source.clusterId))?.cluster;
     const { id: accountId } = await this.accountFor(project, input, source?.cloudAccountId);
     const offer = await this.offerIn(accountId, input.region);
-    const nodes = chosen(offer, { ...input, model: source?.provider === provider ? usualMachineOf(source) : undefined, needs: needsOfRestore(scope) });
+    const model = source?.provider === provider ? usualMachineOf(source) : undefined;
+    // The cheapest size may have too little memory for the engine.
+    const isOpen = hasPeers(input) && plan === HOST_PLAN && (input.size ?? model) === undefined;
+    const nodes = chosen(offer, { ...input, ...(isOpen && { plan: defaultPlanFor(findEngine(engine), 'local') }), model, needs: needsOfRestore(scope) });
     if (!topologyOf(input).hasEndpoint) return { accountId, ...nodes };
     // An endpoint with a machine of its own needs the address's price when it moves onto the nodes.
     const order = { accountId, ...nodes, floatingAddress: floatingAddressIn(offer) };

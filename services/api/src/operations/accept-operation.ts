@@ -1,9 +1,9 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import {
-  acceptanceFacts, clusterStream, clusterToPlan, decideOperation, DEFAULT_PROJECT, DuplicateFact, hasFourEyes, inputReference, makesCluster, operationIdOf,
-  portsOfNode, PROPOSALS_FOLD, proposalsStream, statusWord, VersionConflict, type Cluster, type ClusterEvent, type DeployClusterInput, type EventStore,
-  type ExpectedVersion, type OperationContext, type OperationPlan, type OperationRequest, type OperatorVerb, type RecordedFact, type Secrets,
-  scopeOfAddition, withoutPriceDate, type SupplyScope,
+  acceptanceFacts, clusterStream, clusterToPlan, decideOperation, DEFAULT_PROJECT, DuplicateFact, hasFourEyes, hasPeers, inputReference, makesCluster,
+  modeOfPeers, operationIdOf, portsOfNode, PROPOSALS_FOLD, proposalsStream, scopeOfAddition, statusWord, VersionConflict, withoutPriceDate, type Cluster,
+  type ClusterEvent, type DeployClusterInput, type EventStore, type ExpectedVersion, type OperationContext, type OperationPlan, type OperationRequest,
+  type OperatorVerb, type RecordedFact, type Secrets, type SupplyScope,
 } from '@holdfast/domain';
 import { specOf } from '@holdfast/engines/specs';
 import { digestOf } from '@holdfast/infra/digest';
@@ -150,7 +150,7 @@ export class OperationPlanner {
     // Only a deployment needs the available versions; added nodes use the cluster's version.
     const machines =
       operationNamed(kind).makesNodes === true && cluster?.status === 'running'
-        ? await this.offers.machinesFor(cluster.provider, portsOfNode(specOf(cluster.engine), cluster.mode),
+        ? await this.offers.machinesFor(cluster.provider, portsOfNode(specOf(cluster.engine), hasPeers(cluster) ? modeOfPeers(cluster, 2) : cluster.mode),
             scope?.restores === undefined ? scopeOfAddition(specOf(cluster.engine), cluster, input) : { ...scope, address: cluster.endpointOnNodes?.address })
         : {};
     return {

@@ -1,4 +1,4 @@
-import { findNode, type ClusterNode, type ExistingCluster } from '@holdfast/domain';
+import { findNode, hasPeers, type ClusterNode, type ExistingCluster } from '@holdfast/domain';
 import { traitsOf } from '@holdfast/engines/specs';
 import type { AnswerOf, CallName, RequestOf } from '@holdfast/infra/relay';
 import { Inject, Injectable } from '@nestjs/common';
@@ -21,6 +21,10 @@ export class SqlNodes {
   async cluster(caller: InProject, idOrName: string): Promise<ExistingCluster> {
     const { cluster } = await this.locator.findOr404(caller, idOrName);
     const { name, engine, status } = cluster;
+    if (hasPeers(cluster)) {
+      const advice = `Use its own client as the administrator: ./holdfast credentials show ${name} --administrator`;
+      throw new Problem(409, 'not-an-sql-engine', `Holdfast does not manage the databases, users and queries of ${engine}. ${advice}`);
+    }
     if (!traitsOf(engine).namedDatabases) {
       throw new Problem(409, 'not-an-sql-engine', `Cluster ${name} runs ${engine}. Databases, users and queries are managed only for SQL engines.`);
     }

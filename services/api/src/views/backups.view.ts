@@ -54,6 +54,7 @@ export const backupsView = z
     problem: z.object({ text: z.string(), since: z.iso.datetime() }).optional(),
     restorable: z.array(z.object({ from: z.iso.datetime(), to: z.iso.datetime() })).meta({ description: 'Times between two ranges cannot be restored.' }),
     hasPointInTime: z.boolean().meta({ description: 'Whether the engine, in this mode, can be restored to times between its backups.' }),
+    restoreGives: z.string().optional().meta({ description: 'What a restore gives and what it does not, in sentences. Only for some engines.' }),
     needsRecoveryFile: z.boolean(),
     isScheduled: z.boolean().meta({ description: 'Whether Holdfast takes backups automatically, or is about to.' }),
     keptUntil: z.iso.datetime().optional().meta({ description: 'Only for a deleted cluster.' }),
@@ -67,12 +68,14 @@ export type BackupsView = z.infer<typeof backupsView>;
 
 export const viewBackups = (subject: BackupSubject): BackupsView => {
   const { cluster, backups, now } = subject;
+  const { peers } = specOf(cluster.engine).traits;
   return {
     cluster: { id: cluster.id, name: cluster.name },
     summary: summaryOf(subject, now),
     ...(backups.problem && { problem: backups.problem }),
     restorable: restorableRanges(subject),
     hasPointInTime: hasPointInTime(specOf(cluster.engine), cluster),
+    ...(peers && { restoreGives: peers.restoreGives }),
     needsRecoveryFile: (backups.repositories.length > 0 || isDefaultPending(cluster, backups)) && backups.isRevealed !== true,
     isScheduled: isScheduled(subject),
     ...(backups.retention && { keptUntil: backups.retention.until }),

@@ -1,7 +1,7 @@
 import {
   asideServedUntil, CLUSTER_STATUS_WORDS, hasManagedFailover, healthOfCluster, healthOfNode, maintenanceOf, MIGRATION_PHASES, nextStepOf,
   NODE_CONDITIONS, NODE_ROLES, localeChoiceOf, maxLagMsOf, replaceAfterMsOf, seedsOf, statusWord, topologyOf, withheldNodes, writerOf, type Caller,
-  costOfCluster, type ClusterNode, type ClusterReadings, type ExistingCluster,
+  costOfCluster, worstPeerReport, type ClusterNode, type ClusterReadings, type ExistingCluster,
 } from '@holdfast/domain';
 import { specOf } from '@holdfast/engines/specs';
 import { z } from 'zod';
@@ -28,6 +28,16 @@ const keptData = z
   .object({ path: z.string(), contents: z.enum(['data', 'log']), keptUntil: z.iso.datetime(), upstreamPosition: z.string().optional() })
   .meta({ id: 'KeptData', description: 'Data preserved on the machine when the node rejoined as a replica. Removed earlier when the disk is nearly full.' });
 
+const peerView = z
+  .object({
+    data: z.enum(['complete', 'degraded', 'unavailable']).meta({ description: '`degraded`: some data lacks a copy.' }),
+    detail: z.string().meta({ description: 'In the engine’s own terms.' }),
+    membersUp: z.int(),
+    isLeader: z.boolean(),
+    warnings: z.array(z.string()).readonly(),
+  })
+  .meta({ id: 'PeerReport', description: 'The cluster as this node sees it. Only for engines whose servers are peers.' });
+
 export const nodeView = z
   .object({
     id: z.string(),
@@ -50,7 +60,7 @@ export const nodeView = z
     kept: keptData.optional(),
     inspectionPort: z.int().optional().meta({ description: 'Port of the read-only server on its preserved data, while there is one.' }),
     health: z
-      .object({ condition: z.enum(NODE_CONDITIONS), evidence, since, pendingRestart })
+      .object({ condition: z.enum(NODE_CONDITIONS), evidence, since, pendingRestart, peer: peerView.optional() })
       .optional()
       .meta({
         description: 'Its server’s state as of a second ago. `unknown`: it cannot be determined. Absent for a node that is not yet in service, and with `at`.',
@@ -75,6 +85,14 @@ export const clusterView = z
       })
       .optional()
       .meta({ description: 'The servers’ state as of a second ago. `degraded`: at least one is not working as expected, and no running operation explains it. Absent with `at`.' }),
+    peers: z
+      .object({
+        report: z.string().optional().meta({ description: 'The cluster’s state in the engine’s own terms: the worst that a node reports.' }),
+        safeWrites: z.string().meta({ description: 'Which writes survive the loss of a node.' }),
+        restoreGives: z.string().meta({ description: 'What a restore gives, and what it does not.' }),
+      })
+      .optional()
+      .meta({ description: 'Only for engines whose servers elect leaders and move data by themselves. `replication` does not apply to them.' }),
     safety: safetyView.optional().meta({ description: 'Absent with `at`.' }),
     engine: z.string(),
     version: z.string(),
@@ -100,7 +118,7 @@ export const clusterView = z
     failoversPerHour: z.int().optional(),
     replaceAfterMs: z.int().optional().meta({ description: 'Groups, shards and clouds: after how long a lost node is replaced; 0: never.' }),
     diskLimitBytes: z.int().optional().meta({ description: 'Only on clouds: each node’s disk grows automatically up to this size; 0: never.' }),
-    maxLagMs: z.int().optional().meta({ description: 'How far a replica or member may be behind before it is `lagging`. Absent for a single node.' }),
+    maxLagMs: z.int().optional().meta({ description: 'How far a replica or member may be behind before it is `lagging`. Absent for a single node and peers.' }),
     settingsChanged: z.record(z.string(), changeNote).optional().meta({ description: 'Who last changed each setting, by setting name.' }),
     maintenance,
     ...scheduleFields.shape,
@@ -120,9 +138,9 @@ export const clusterView = z
       .meta({ description: 'Names of the nodes that a restore in place builds, or, with `servedUntil`, has replaced and keeps until it is accepted.' }),
     upgrade: upgradeView.optional().meta({ description: 'A live upgrade, until it is finished. The nodes of the other version are in `aside`.' }),
     migration: z.object({ phase: z.enum(MIGRATION_PHASES), next: z.string() }).optional().meta({ description: 'From its start until it is finished or cancelled.' }),
-    endpoint: endpointView.optional().meta({ description: 'Absent in a sharded cluster: see seeds.' }),
+    endpoint: endpointView.optional().meta({ description: 'Absent for shards and peers: see seeds.' }),
     seeds: z.array(z.string()).optional().meta({
-      description: 'Only for a sharded cluster: `host:port` of each node in service, primaries first. A client can connect to any of them.',
+      description: 'Only without an endpoint: `host:port` of each node in service, primaries first. A client can connect to any of them.',
     }),
     operation: z.object({ id: z.string(), kind: operationKind }).optional().meta({ description: 'The operation that is running now.' }),
     requestedAt: z.iso.datetime(),
@@ -159,6 +177,7 @@ export const viewCluster = (history: ExistingHistory, seen?: ClusterReadings, no
     status: statusWord(cluster),
     ...(health === undefined ? {} : { health }),
     ...(seen && { safety: viewSafety(cluster, seen) }),
+    ...viewPeers(cluster, seen),
     ...viewScheduleFields(cluster, now),
     engine: cluster.engine,
     version: cluster.version,
@@ -199,6 +218,13 @@ export const viewNode = (cluster: ExistingCluster, node: ClusterNode, seen?: Clu
   const health = seen === undefined || isStopped ? undefined : healthOfNode(node, seen);
   const shown = { ...node, cloud: node.cloud && viewCloudMachine(node.cloud) };
   return { ...shown, ...(isStopped ? { status: 'stopped' } : {}), ...(health === undefined ? {} : { health }), ...restOf(cluster, node.id, now) };
+};
+
+const viewPeers = (cluster: ExistingCluster, seen: ClusterReadings | undefined): Pick<ClusterView, 'peers'> => {
+  const { peers } = specOf(cluster.engine).traits;
+  if (peers === undefined) return {};
+  const report = seen !== undefined && seen.lostAt === undefined && cluster.status === 'running' ? worstPeerReport(cluster, seen.nodes) : undefined;
+  return { peers: { ...(report && { report: report.detail }), safeWrites: peers.safeWrites, restoreGives: peers.restoreGives } };
 };
 
 const restOf = (cluster: ExistingCluster, subjectId: string, now: Date): Pick<NodeView, 'maintenance'> => {

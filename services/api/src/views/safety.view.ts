@@ -1,8 +1,12 @@
 // What a cluster's page says first: whether clients can write, and what a failover could lose.
 import {
+  hasPeers,
   healthOfNode,
   lostEndpoint,
+  peerReportInWords,
+  peersModeOf,
   topologyOf,
+  worstPeerReport,
   writerOf,
   type ClusterNode,
   type ClusterReadings,
@@ -50,6 +54,7 @@ const writesOf = (cluster: ExistingCluster, seen: ClusterReadings): Writes => {
   if (cluster.migration?.isLeftClosed === true) return { state: 'no', detail: 'The migration’s cut-over did not finish opening the cluster.' };
   if (writerOf(cluster) === 'source') return { state: 'no', detail: 'Writes go to the source of the migration until the cut-over.' };
   if (seen.lostAt !== undefined) return { state: 'unknown', detail: UNWATCHED };
+  if (hasPeers(cluster)) return writesOfPeers(cluster, seen);
   const { allTakeWrites, hasShards } = topologyOf(cluster);
   const ofNodes = allTakeWrites
     ? writesOfGroup(cluster, seen)
@@ -103,6 +108,21 @@ const writesOfGroup = ({ nodes }: ExistingCluster, seen: ClusterReadings): Write
   return { state: 'no', detail: 'No member accepts writes. The group needs a majority of its members.' };
 };
 
+const keepsCopies = ({ engine, mode }: ExistingCluster): boolean => peersModeOf(specOf(engine), mode)?.keepsCopies === true;
+
+const writesOfPeers = (cluster: ExistingCluster, seen: ClusterReadings): Writes => {
+  const members = cluster.nodes.filter(({ status }) => status === 'active');
+  const serving = members.filter((node) => isWorking(node, seen) && healthOfNode(node, seen)?.peer !== undefined);
+  const report = worstPeerReport(cluster, seen.nodes);
+  const told = [`${serving.length} of ${members.length} nodes serve clients.`, ...(report ? [peerReportInWords(report)] : [])].join(' ');
+  const isKnown = !members.some((node) => isUndecided(node, seen));
+  if (serving.length === 0) return { state: isKnown ? 'no' : 'unknown', detail: told };
+  if (!keepsCopies(cluster) && serving.length < members.length) return { state: isKnown ? 'some-shards' : 'unknown', detail: told };
+  if (report?.data === 'unavailable') return { state: 'no', detail: `Some or all writes fail. ${told}` };
+  if (seen.nodes.some(({ disk }) => disk?.fullness === 'full')) return { state: 'unknown', detail: `A disk is full, so writes may fail. ${told}` };
+  return { state: 'yes', detail: told };
+};
+
 const writesOfShards = (cluster: ExistingCluster, seen: ClusterReadings): Writes => {
   // A shard that is being added or removed has no keys.
   const serving = primariesOf(cluster).filter(({ status, slots }) => (status === 'active' || status === 'fenced') && slots !== 0);
@@ -129,9 +149,20 @@ const LOSSES: readonly Loss['state'][] = ['no-copy', 'unknown', 'recent-writes',
 const lossOf = (cluster: ExistingCluster, seen: ClusterReadings): Loss => {
   const undecided: Loss = { state: 'unknown', detail: 'The cluster is not running.' };
   if (cluster.status !== 'running') return undecided;
+  if (hasPeers(cluster)) return lossOfPeers(cluster, seen);
   if (topologyOf(cluster).agreesOnCommits) return lossOfGroup(cluster, seen);
   const losses = primariesOf(cluster).flatMap((primary) => (primary.slots === 0 ? [] : lossOfPrimary(cluster, primary, seen)));
   return losses.toSorted((one, other) => LOSSES.indexOf(one.state) - LOSSES.indexOf(other.state))[0] ?? undecided;
+};
+
+/** Never `nothing`: clients choose how many copies their data has, and how many of them a write waits for. */
+const lossOfPeers = (cluster: ExistingCluster, seen: ClusterReadings): Loss => {
+  if (!keepsCopies(cluster)) return { state: 'no-copy', detail: `No other node has a copy of a node’s data. ${BACKUP_ONLY}` };
+  if (seen.lostAt !== undefined) return { state: 'unknown', detail: UNWATCHED };
+  const report = worstPeerReport(cluster, seen.nodes);
+  if (report === undefined) return { state: 'unknown', detail: 'No node reports on the copies of the data.' };
+  if (report.data !== 'complete') return { state: 'unknown', detail: `Some data lacks a copy already. ${peerReportInWords(report)}` };
+  return { state: 'recent-writes', detail: `${specOf(cluster.engine).traits.peers?.safeWrites} Other writes could be lost.` };
 };
 
 const lossOfGroup = ({ nodes }: ExistingCluster, seen: ClusterReadings): Loss => {

@@ -223,6 +223,7 @@ const print = (context: CliContext, view: Backups): void => {
   const lines = [
     `Cluster       ${cluster.name} (${cluster.id})`,
     `Backups       ${summary}`,
+    ...(view.restoreGives === undefined ? [] : [`Restores      ${view.restoreGives}`]),
     problem && `Problem       since ${problem.since}: ${problem.text}`,
     operationId && `Running       ./holdfast operations watch ${operationId}`,
     ...restorable.slice(0, -1).reverse().map(({ from, to }) => `Earlier       ${from === to ? `only ${from}` : `${from} to ${to}`}`),

@@ -19,6 +19,7 @@ export interface Whose {
   readonly direct?: boolean;
   readonly pooled?: boolean;
   readonly driver?: string;
+  readonly snippet?: boolean;
 }
 
 const directOption = (): Option => new Option('--direct', 'list all nodes instead of the endpoint, so that the client finds the primary (PostgreSQL)').conflicts('readOnly');
@@ -26,6 +27,8 @@ const pooledOption = (): Option =>
   new Option('--pooled', 'the pooled read-write address, which enable-pool opens (PostgreSQL)').conflicts(['readOnly', 'direct']);
 const driverOption = (): Option =>
   new Option('--driver <name>', 'print the node list in the format of libpq, jdbc, connector-j, mariadb-j or mariadb-c').conflicts('direct');
+const snippetOption = (): Option =>
+  new Option('--snippet', "print code or settings for the engine's usual client, where a URL is not enough").conflicts(['driver', 'direct', 'pooled']);
 const cdcOption = (): Option => new Option('--cdc', 'as the change data capture user').conflicts(['administrator', 'pooled']);
 export const whoseOptions = (): Option[] => [new Option('--read-only', 'use the read-only address, which balances across replicas'), new Option('--administrator', 'as the administrator, who manages databases and users')];
 
@@ -100,16 +103,27 @@ const warnOfOneNode = (context: CliContext, cluster: string, credentials: Creden
   context.say(escapeLine(`This URL names one node, and stops working when the endpoint moves. ${remedy}`));
 };
 
+/** Only the snippet goes to standard output, so that it can be saved as a file. */
+const printSnippet = (context: CliContext, { snippet, authorityFile }: Credentials): void => {
+  if (snippet === undefined) return;
+  context.say(escapeLine(`${snippet.title}${authorityFile === undefined ? '' : ` (copy ${authorityFile} to ca.pem)`}:`));
+  context.print(`${snippet.text.trimEnd().split('\n').map(escapeLine).join('\n')}\n`);
+};
+
 /** Implements both `clusters connect` and `credentials show`. */
 export const showCredentials = (usage: string, name: string): Leaf<Whose> => ({
   usage,
   summary: 'Show connection details (only the URL if piped); each use is audited',
   examples: [`DATABASE_URL="$(./holdfast ${name} shop)" npm start`, `./holdfast ${name} shop --read-only`, `./holdfast ${name} shop --direct`, `./holdfast ${name} shop --pooled`, `./holdfast ${name} shop --administrator`, `./holdfast ${name} shop --json`],
-  options: [...whoseOptions(), directOption(), pooledOption(), cdcOption(), driverOption()],
+  options: [...whoseOptions(), directOption(), pooledOption(), cdcOption(), driverOption(), snippetOption()],
   run: async (context, [cluster = ''], whose) => {
     const credentials = await readCredentials(context, cluster, whose);
     const forDriver = whose.driver === undefined ? undefined : textForDriver(cluster, credentials, whose.driver);
+    if (whose.snippet === true && credentials.snippet === undefined) {
+      throw new CliFailure(EXIT.refused, { title: 'No snippet', code: 'no-snippet', detail: `Clients of ${credentials.engine} take the URL. Omit --snippet.` });
+    }
     context.document(credentials);
+    if (whose.snippet === true) return printSnippet(context, credentials);
     if (forDriver !== undefined) return context.print(`${escapeLine(forDriver)}\n`);
     if (credentials.hosts !== undefined && whose.direct !== true) warnOfOneNode(context, cluster, credentials);
     if (!context.atTerminal) return context.print(`${escapeLine(credentials.url)}\n`);
@@ -120,6 +134,7 @@ export const showCredentials = (usage: string, name: string): Leaf<Whose> => ({
     const rows = Object.entries({ url, user, password, database, ...addresses, ...more, ...last });
     context.rows(rows, [{ header: 'what', cell: ([what]) => what }, { header: 'value', cell: ([, value]) => value }]);
     if (whose.cdc === true) return;
+    if (credentials.snippet !== undefined) return printSnippet(context, credentials);
     // A URL among the arguments of a program would show the password to every user of this computer.
     context.say(`To open a session: ./holdfast psql ${escapeLine(cluster)}${whose.administrator === true ? ' --administrator' : ''}`);
   },

@@ -167,7 +167,8 @@ const paintHealth = (context: CliContext, health: string, text = health): string
 };
 
 /** Such as `shard-primary 2, 5461 slots`. */
-const roleOf = ({ role, shard, slots }: NodeView): string => `${role}${shard === undefined ? '' : ` ${shard}`}${slots === undefined ? '' : `, ${slots} slots`}`;
+const roleOf = ({ role, shard, slots, health }: NodeView): string =>
+  `${role}${health?.peer?.isLeader === true ? ', leader' : ''}${shard === undefined ? '' : ` ${shard}`}${slots === undefined ? '' : `, ${slots} slots`}`;
 
 const nodeColumnsOf = (nodes: readonly NodeView[]): readonly Column<NodeView>[] => [
   { header: 'node', cell: (node) => node.name },
@@ -223,12 +224,14 @@ const asideLines = ({ name, aside }: ClusterView): string[] => {
 
 /** Summary, endpoints, running operation, health with what to do, nodes. */
 const renderCluster = async (cluster: ClusterView, context: CliContext, at: string | undefined): Promise<string> => {
-  const { endpoint, operation, backups } = cluster;
+  const { endpoint, operation, backups, peers } = cluster;
   const parameters = Object.entries(cluster.parameters);
   const lines = [
     ...(at === undefined ? [] : [`State at ${at}`]),
     `Cluster       ${cluster.name} (${cluster.id})`,
-    `Engine        ${cluster.engine} ${cluster.version}, ${cluster.mode}, ${cluster.replication}`,
+    `Engine        ${cluster.engine} ${cluster.version}, ${cluster.mode}${peers === undefined ? `, ${cluster.replication}` : ''}`,
+    ...(peers?.report === undefined ? [] : [`Engine state  ${peers.report}`]),
+    ...(peers === undefined ? [] : [`Safe writes   ${peers.safeWrites}`]),
     ...(cluster.locale === undefined ? [] : [`Locale        ${cluster.locale}`]),
     ...(cluster.encoding === undefined ? [] : [`Encoding      ${cluster.encoding}`]),
     `Machines      ${cluster.provider}/${cluster.region}${cluster.cost === undefined ? `, ${cluster.plan}` : ''}`,
@@ -242,6 +245,7 @@ const renderCluster = async (cluster: ClusterView, context: CliContext, at: stri
     ...(cluster.maxLagMs === undefined ? [] : [`Maximum lag   ${cluster.maxLagMs / 1000} s${noteText(cluster.settingsChanged?.['maxLagMs'], context)}`]),
     ...(cluster.migration === undefined ? [] : [`Migration     ${cluster.migration.phase}. ${cluster.migration.next}`]),
     ...(backups === undefined ? [] : [`Backups       ${backups.summary}${backups.failingSince === undefined ? '' : `; FAILING since ${backups.failingSince}: ./holdfast backups show ${cluster.name}`}`]),
+    ...(peers === undefined ? [] : [`Restores      ${peers.restoreGives}`]),
     ...(backups?.needsRecoveryFile === true ? [`To do         save the backup key: ./holdfast backups recovery-file ${cluster.name} FILE`] : []),
     ...maintenanceLines(cluster, context),
     ...scheduleLines(cluster, context),

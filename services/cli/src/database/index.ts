@@ -19,8 +19,12 @@ type Purpose = 'session' | 'dump';
 type Server = Pick<Credentials, 'engine' | 'version'>;
 
 /** Throws CliFailure if the engine has no client for the purpose. */
-const useOf = (engine: string, purpose: Purpose): ClientUse => {
+const useOf = (cluster: string, engine: string, purpose: Purpose): ClientUse => {
   const use = traitsOf(engine).client[purpose];
+  if (use === undefined && purpose === 'session') {
+    const detail = `Holdfast has no interactive client for ${engine}. Connect with a client of your own.`;
+    throw new CliFailure(EXIT.refused, { title: 'No client', code: 'no-client', detail }, `./holdfast credentials show ${cluster} --snippet`);
+  }
   if (use === undefined) throw new CliFailure(EXIT.refused, { title: 'No dump', code: 'no-dump', detail: `${engine} has no client that dumps data.` });
   return use;
 };
@@ -74,7 +78,7 @@ const run = async (context: CliContext, [cluster = '', ...more]: readonly string
   const address = whose.inspection === undefined ? {} : await inspectionAddress(context, cluster, whose.inspection);
   const credentials = { ...(await readCredentials(context, cluster, whose)), ...address };
   const { engine, database = '', authorityFile, seeds } = credentials;
-  const use = useOf(engine, purpose);
+  const use = useOf(cluster, engine, purpose);
   const client = use.command({ ...credentials, database, authorityFile, isSeed: seeds !== undefined });
   const program = await locate(credentials, use, client, context);
   const plan = purpose === 'dump' ? await planMysqlDump(context, credentials, more) : undefined;

@@ -1,5 +1,6 @@
 // What is settled before the self-test creates anything.
 import { DEPLOYMENT } from '@holdfast/domain';
+import { findTraits } from '@holdfast/engines/specs';
 import { cleanName } from '@holdfast/domain/grammar';
 import type { HoldfastApi, PlanAnswer } from '../client/holdfast-api.js';
 import { costLines } from '../output/render-cost.js';
@@ -36,6 +37,9 @@ export const planTest = async (api: HoldfastApi, { provider, account, region, si
   const engines = (await api.answer(api.http.GET('/v1/catalogue/engines'))).items.filter(({ deployable }) => deployable);
   const engine = engines.find(({ id }) => id === cleanName(wanted.engine ?? id));
   if (engine === undefined) throw refused(`Engine ${wanted.engine} cannot be deployed. Choose one of: ${engines.map(({ id }) => id).join(', ')}.`);
+  if (findTraits(engine.id)?.peers !== undefined) {
+    throw refused(`The self-test switches and fails over a primary, and ${engine.title} has none. Omit --engine: the provider is tested all the same.`);
+  }
   const available = engine.available[provider] ?? [];
   const version = wanted.version ?? (available.includes(engine.defaultVersion) ? undefined : available[0]) ?? engine.defaultVersion;
   const input = {

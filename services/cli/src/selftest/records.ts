@@ -44,7 +44,7 @@ export class Records {
   static async open(session: Session, server: Pick<Credentials, 'engine' | 'version'>): Promise<Records> {
     const { scheme, session: use } = traitsOf(server.engine).client;
     const dialect = DIALECTS[`${scheme}:`];
-    if (dialect === undefined) throw new Error(`The self-test cannot write to ${server.engine}. Choose another engine.`);
+    if (dialect === undefined || use === undefined) throw new Error(`The self-test cannot write to ${server.engine}. Choose another engine.`);
     const command = use.command({ host: '', port: 0, user: '', password: '', database: '', authorityFile: undefined, isSeed: false });
     return new Records(session, use, await locate(server, use, command, session.context), dialect);
   }

@@ -45,12 +45,12 @@ const whyDeleted = ({ status }: Cluster): string | undefined => (status === 'del
 const Restore = ({ cluster, backups }: { cluster: Cluster; backups: Backups }): ReactNode => {
   const { asNew, inPlace, inspect } = restoresOf(cluster, {}, backups.hasPointInTime ? ['at'] : []);
   return (
-    <Section title="Restore">
+    <Section title="Restore" description={backups.restoreGives}>
       <RestorableRanges backups={backups} />
       {backups.keptUntil !== undefined && <Text>The backups are kept until <Time at={backups.keptUntil} exact />.</Text>}
       <Group gap="xs">
         <OperationButton wish={asNew} variant="light" />
-        <OperationButton wish={inPlace} whyNot={whyDeleted(cluster)} />
+        {cluster.peers === undefined && <OperationButton wish={inPlace} whyNot={whyDeleted(cluster)} />}
         {backups.hasPointInTime && <OperationButton wish={inspect} whyNot={whyDeleted(cluster)}>Inspect a point in time</OperationButton>}
       </Group>
     </Section>
@@ -99,7 +99,7 @@ const BackupList = ({ cluster, backups: { items } }: { cluster: Cluster; backups
     return (
       <MoreMenu label={`Actions of backup ${id}`}>
         <OperationItem wish={{ ...asNew, omit: ['at'] }} />
-        <OperationItem wish={{ ...inPlace, omit: ['at'] }} whyNot={whyDeleted(cluster)} />
+        {cluster.peers === undefined && <OperationItem wish={{ ...inPlace, omit: ['at'] }} whyNot={whyDeleted(cluster)} />}
         <OperationItem wish={{ command: 'backups verify', verb: 'Verify with a test restore', title: `Verify backup ${id}`, cluster, input: { backup: id } }} />
         <ActionItem permission="backup.download" onClick={() => download.mutate(id)}>Download</ActionItem>
         <Menu.Divider />

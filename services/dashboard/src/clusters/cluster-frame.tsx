@@ -13,8 +13,8 @@ import type { ClusterTab } from '../routes.js';
 import { ClusterContext, ClusterState, engineTitle, useClusterQuery } from './cluster.js';
 import { EngineIcon } from './engine-icon.js';
 import { SafetySummary } from './safety.js';
-import { offersOf } from './wishes.js';
-import { MODES } from './modes.js';
+import { offersOf, type Offer } from './wishes.js';
+import { modeOf } from './modes.js';
 
 const TimeSlider = lazy(async () => ({ default: (await import('./time-slider.js')).TimeSlider }));
 
@@ -57,7 +57,7 @@ export const ClusterFrame = ({ tabs }: { tabs: readonly ClusterTab[] }): ReactNo
             {!showsPast && <HealthAlert cluster={cluster} isStuck={isStuck} />}
             {!showsPast && cluster.operation && <RunningOperation key={cluster.operation.id} id={cluster.operation.id} />}
             <nav className="tabs" aria-label="Cluster">
-              {tabs.map(({ path, label, needsServers }) => !(needsServers && cluster.status === 'deleted' && at === undefined) && (
+              {tabsOf(cluster, tabs).map(({ path, label, needsServers }) => !(needsServers && cluster.status === 'deleted' && at === undefined) && (
                 <RouterLink key={path} to={`/clusters/${name}${path}`} search={{ at }} resetScroll={false} activeOptions={{ exact: path === '/', includeSearch: false }}>{label}</RouterLink>
               ))}
             </nav>
@@ -69,10 +69,12 @@ export const ClusterFrame = ({ tabs }: { tabs: readonly ClusterTab[] }): ReactNo
   );
 };
 
+const tabsOf = ({ peers }: Cluster, tabs: readonly ClusterTab[]): ClusterTab[] => tabs.filter(({ notForPeers }) => !(notForPeers && peers));
+
 const describe = (cluster: Cluster): string =>
   [
     engineTitle(cluster),
-    MODES[cluster.mode].title,
+    modeOf(cluster).title,
     cluster.nodes.length > 1 && plural(cluster.nodes.length, 'node'),
     [...new Set([cluster.provider, cluster.region])].join(', '),
   ]
@@ -86,7 +88,7 @@ const Actions = ({ cluster }: { cluster: Cluster }): ReactNode => {
       <OperationButton {...backUp} />
       <OperationButton {...addNode} variant="filled" leftSection={<IconPlus size={16} />} />
       <MoreMenu label="More actions" size={36}>
-        {Object.values(others).map((offer) => <OperationItem key={offer.wish.command} {...offer} />)}
+        {Object.values(others).filter(({ isAbsent }: Offer) => !isAbsent).map((offer) => <OperationItem key={offer.wish.command} {...offer} />)}
         <Menu.Divider />
         <OperationItem {...deletion} />
       </MoreMenu>

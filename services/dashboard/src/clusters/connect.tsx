@@ -44,15 +44,15 @@ export const Connect = ({ cluster }: { cluster: Cluster }): ReactNode => {
 };
 
 export const Revealed = ({ name, credentials }: { name: string; credentials: Credentials }): ReactNode => {
-  const { user, password, database, authority, formerValidUntil } = credentials;
+  const { user, password, database, authority, formerValidUntil, snippet } = credentials;
   const addresses: Record<string, Address | undefined> = { 'Read-write': credentials.readWrite, 'Read-only': credentials.readOnly, ...(credentials.pooled && { Pooled: credentials.pooled }) };
   const [addressName, setAddressName] = useState('Read-write');
-  const [format, setFormat] = useState(credentials.readWrite.drivers?.[0]?.title ?? 'URL');
+  const [format, setFormat] = useState(snippet?.title ?? credentials.readWrite.drivers?.[0]?.title ?? 'URL');
   const [isVisible, setVisible] = useState(false);
-  const certificateFile = `${name}-ca.pem`;
+  const certificateFile = snippet === undefined ? `${name}-ca.pem` : 'ca.pem';
   const address = addresses[addressName] ?? credentials.readWrite;
   const ofAllNodes = driverFormatsOf(address, certificateFile);
-  const ofOneNode = formatsOf(credentials, address, authority && certificateFile);
+  const ofOneNode = snippet ? { [snippet.title]: snippet.text, URL: address.url } : formatsOf(credentials, address, authority && certificateFile);
   const formats: Record<string, string | undefined> = address.drivers?.[0] === undefined ? ofOneNode : { ...ofAllNodes, URL: ofOneNode['URL'] };
   const text = formats[format] ?? '';
   const inUrl = /^[^:]+:\/\/[^:]*:([^@]*)@/.exec(credentials.readWrite.url)?.[1] ?? password;
@@ -70,7 +70,12 @@ export const Revealed = ({ name, credentials }: { name: string; credentials: Cre
       </Facts>
       <Group gap="xs" justify="space-between">
         <SegmentedControl size="xs" aria-label="Format" data={Object.keys(formats)} value={format} onChange={setFormat} />
-        <NativeSelect size="xs" aria-label="Address" data={Object.keys(addresses)} value={addressName} onChange={(event) => setAddressName(event.target.value)} />
+        {snippet === undefined && (
+          <NativeSelect
+            size="xs" aria-label="Address" data={Object.keys(addresses)}
+            value={addressName} onChange={({ target }) => setAddressName(target.value)}
+          />
+        )}
       </Group>
       <Copyable block text={text} shown={masked(text)} what="the connection string" />
       {address.hosts !== undefined && !(format in ofAllNodes) && (

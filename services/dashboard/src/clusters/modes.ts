@@ -1,4 +1,5 @@
 import type { Cluster } from '../api/client.js';
+import { describeEngine, type PeersMode } from './engines.js';
 
 /** What the pages show and offer in a mode. The API decides what is allowed: see `domain/src/cluster/topology.ts`. */
 export interface ModeTraits {
@@ -15,6 +16,8 @@ export interface ModeTraits {
   readonly offersSync: boolean;
   /** A new node can take the place of a lost one. */
   readonly replacesLostNodes: boolean;
+  /** Only where the servers elect their leaders and move data by themselves. There is then no primary and no endpoint. */
+  readonly peers?: PeersMode;
 }
 
 /** In the order in which the modes are offered. */
@@ -59,4 +62,21 @@ export const MODES: Readonly<Record<Cluster['mode'], ModeTraits>> = {
     offersSync: true,
     replacesLostNodes: true,
   },
+};
+
+const WORDS_OF_PEERS: Readonly<Partial<Record<Cluster['mode'], Pick<ModeTraits, 'title' | 'description'>>>> = {
+  single: { title: 'Single node', description: 'One server, with no copy of its data.' },
+  'multi-primary': { title: 'Replicated', description: 'Every node serves clients, and data can have copies on several.' },
+  sharded: { title: 'Sharded', description: 'Each node holds a part of the data, with no copy.' },
+};
+
+/** The same mode means something else for an engine of peers. */
+export const modeOf = ({ engine, mode }: Pick<Cluster, 'engine' | 'mode'>): ModeTraits => {
+  const peers = describeEngine(engine)?.peers?.modes[mode];
+  if (peers === undefined) return MODES[mode];
+  return {
+    ...{ ...MODES[mode], ...WORDS_OF_PEERS[mode], peers },
+    ...{ hasOnePrimary: false, hasShards: false, agreesOnCommits: false, offersSync: false },
+    replacesLostNodes: peers.keepsCopies && peers.refusals?.replace === undefined,
+  };
 };

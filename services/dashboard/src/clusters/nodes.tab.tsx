@@ -7,8 +7,8 @@ import { Copyable, MoreMenu } from '../parts/controls.js';
 import { inWords, Time } from '../parts/format.js';
 import { DataTable, Link, Section, useUrlState } from '../parts/page.js';
 import { NodeState, useCluster, useClusterQuery } from './cluster.js';
-import { isReplica, nodeOffersOf } from './wishes.js';
-import { MODES } from './modes.js';
+import { isReplica, nodeOffersOf, roleOf } from './wishes.js';
+import { modeOf } from './modes.js';
 
 export const NodesTab = (): ReactNode => {
   const cluster = useCluster();
@@ -29,13 +29,15 @@ export const NodesTab = (): ReactNode => {
           Name: ({ name }) => <Link to={`/clusters/${cluster.name}/nodes/${name}`} fw={600} style={{ whiteSpace: 'nowrap' }}>{name}</Link>,
           Role: (node) => (
             <>
-              <Badge component="span" color={isReplica(node) ? 'gray' : 'indigo'} variant={isReplica(node) ? 'light' : 'filled'}>{inWords(node.role)}</Badge>
+              <Badge component="span" color={isReplica(node) ? 'gray' : 'indigo'} variant={isReplica(node) ? 'light' : 'filled'}>{inWords(roleOf(node))}</Badge>
               {changeOf(node) !== undefined && <Text size="xs" c="dimmed">{changeOf(node)}</Text>}
             </>
           ),
-          ...(MODES[cluster.mode].hasShards && { Shard: ({ shard, slots }: ClusterNode) => `${shard}${slots === undefined ? '' : ` (${slots} slots)`}` }),
+          ...(modeOf(cluster).hasShards && { Shard: ({ shard, slots }: ClusterNode) => `${shard}${slots === undefined ? '' : ` (${slots} slots)`}` }),
           State: (node) => <StateWithEvidence node={node} />,
-          Lag: (node) => (isReplica(node) || node.role === 'member' ? <Lag samples={lag} node={node} /> : '–'),
+          ...(cluster.peers
+            ? { Reports: ({ health }: ClusterNode) => health?.peer?.detail ?? '–' }
+            : { Lag: (node: ClusterNode) => (isReplica(node) || node.role === 'member' ? <Lag samples={lag} node={node} /> : '–') }),
           Load: (node) => <Load samples={lag} node={node} />,
           Address: ({ address, port, name }) =>
             address === undefined ? '–' : <div style={{ width: 'max-content' }}><Copyable text={`${address}:${port}`} what={`the address of ${name}`} /></div>,

@@ -18,7 +18,7 @@ import { Connect } from './connect.js';
 import { AutoFailoverRow, ProtectionRow, SupportRow } from './settings-rows.js';
 import { Topology } from './topology.js';
 import { isReplica, offersOf } from './wishes.js';
-import { MODES } from './modes.js';
+import { modeOf } from './modes.js';
 
 const Charts = lazy(async () => ({ default: (await import('../nodes/charts.js')).Charts }));
 
@@ -69,11 +69,12 @@ const cloudFactsOf = ({ nodes, region }: Cluster): Record<string, ReactNode> => 
   };
 };
 
-const describeNodes = ({ nodes, replication, mode }: Cluster): string => {
+const describeNodes = ({ nodes, replication, engine, mode, peers }: Cluster): string => {
   const count = (role: string): number => nodes.filter((node) => node.role === role).length;
   const roles = [...new Set(nodes.map(({ role }) => role))].sort().map((role) => plural(count(role), role.replace('-', ' ')).replace('primarys', 'primaries'));
-  const how = nodes.some(isReplica) && !MODES[mode].agreesOnCommits ? `, ${replication === 'sync' ? 'synchronous' : 'asynchronous'} replication` : '';
-  return nodes.length === 0 ? 'No nodes yet.' : `${roles.join(', ')}${how}`;
+  const hasReplicas = nodes.some(isReplica) && !modeOf({ engine, mode }).agreesOnCommits;
+  const how = hasReplicas ? `, ${replication === 'sync' ? 'synchronous' : 'asynchronous'} replication` : '';
+  return nodes.length === 0 ? 'No nodes yet.' : `${roles.join(', ')}${how}${peers?.report === undefined ? '' : ` · ${peers.report}`}`;
 };
 
 const Controls = ({ cluster, at }: { cluster: Cluster; at: string | undefined }): ReactNode => {
@@ -88,8 +89,12 @@ const Controls = ({ cluster, at }: { cluster: Cluster; at: string | undefined })
           {goTo('security', 'Edit allowlist')}
         </Row>
         <SupportRow />
-        <Row title="Migration" description="Import a database from another server.">{goTo('migration', 'Migrate database')}</Row>
-        <Row title="Resync" description="Find replicas that differ, and rebuild them."><OperationButton {...offersOf(cluster).resync} /></Row>
+        {cluster.peers === undefined && (
+          <>
+            <Row title="Migration" description="Import a database from another server.">{goTo('migration', 'Migrate database')}</Row>
+            <Row title="Resync" description="Find replicas that differ, and rebuild them."><OperationButton {...offersOf(cluster).resync} /></Row>
+          </>
+        )}
       </div>
     </Section>
   );
@@ -121,6 +126,7 @@ const Deleted = ({ cluster }: { cluster: Cluster }): ReactNode => (
         ) : (
           <Empty title="You can still restore it." action={<OperationButton variant="filled" wish={{ command: 'clusters undelete', verb: 'Undelete', cluster }} />} command={`./holdfast clusters undelete ${cluster.name}`}>
             {keptUntil !== undefined && <>Restorable until <Time at={keptUntil} exact />, with its name, topology and passwords.</>}
+            {cluster.peers && ` ${cluster.peers.restoreGives}`}
           </Empty>
         )
       }

@@ -39,7 +39,7 @@ export const SafetySummary = ({ cluster, operation }: { cluster: Cluster; operat
     <Paper component="section" aria-label="Data safety" withBorder px="md" py="sm">
       <SimpleGrid component="dl" cols={{ base: 1, sm: 3 }} spacing="lg" verticalSpacing="xs" m={0}>
         <Item question="Clients can write" {...writesOf(cluster, safety.writes, operation)} />
-        <Item question="A failover could lose" {...lossOf(cluster, safety.failoverLoss, operation)} />
+        <Item question={cluster.peers ? 'A lost node could cost' : 'A failover could lose'} {...lossOf(cluster, safety.failoverLoss, operation)} />
         {refusal === undefined ? <LastBackup cluster={cluster} /> : <Item question="Last backup" look="unknown" word="Not shown" detail={refusal} />}
       </SimpleGrid>
     </Paper>
@@ -59,7 +59,9 @@ const writesOf = (cluster: Cluster, { state, detail }: Safety['writes'], operati
 };
 
 /** The health of a node that an operation works on stays as it was, so that node does not count as a copy. */
-const lossOf = ({ nodes }: Cluster, { state, detail }: Safety['failoverLoss'], operation: Operation | undefined): Answer => {
+const lossOf = ({ nodes, peers }: Cluster, { state, detail }: Safety['failoverLoss'], operation: Operation | undefined): Answer => {
+  if (peers && state === 'recent-writes') return { look: 'waiting', word: 'Depends on the client', detail };
+  if (peers && state === 'no-copy') return { look: 'warning', word: 'All of its data', detail };
   const busy = nodes.find(({ id }) => id === operation?.input['nodeId']);
   const isNeeded = busy !== undefined && nodes.filter(({ shard, status }) => shard === busy.shard && status === 'active').length === 2;
   const [look, word] = LOSSES[isNeeded ? 'unknown' : state];
@@ -82,7 +84,7 @@ const LastBackup = ({ cluster }: { cluster: Cluster }): ReactNode => {
   const state = newest === undefined ? isScheduled && 'The first backup is due.' : VERIFICATIONS[newest.proof?.outcome ?? 'none'];
   const detail = (
     <>
-      {[state, ...warnings].filter(Boolean).join(' ')}{' '}
+      {[state, ...warnings, data.restoreGives].filter(Boolean).join(' ')}{' '}
       {newest && until !== undefined && until > newest.at && (
         <>
           Restorable up to <Time at={until} exact />.{' '}

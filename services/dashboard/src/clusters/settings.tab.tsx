@@ -21,6 +21,7 @@ import { offersOf } from './wishes.js';
 
 const MIB = 1024 ** 2;
 const MINUTE_MS = 60_000;
+const FINAL_BACKUP = 'A final backup is taken, from which you can undelete the cluster for 15 days.';
 
 export const SettingsTab = (): ReactNode => {
   const cluster = useCluster();
@@ -59,7 +60,7 @@ export const SettingsTab = (): ReactNode => {
         <div className="rows">
           <ProtectionRow />
           <Row title={`${offers.stopOrStart.wish.verb} the cluster`} description="A stopped cluster keeps its data and its machines, and refuses clients."><OperationButton {...offers.stopOrStart} /></Row>
-          <Row title="Delete the cluster" description={offers.delete.whyNot ?? 'A final backup is taken, from which you can undelete the cluster for 15 days.'}>
+          <Row title="Delete the cluster" description={offers.delete.whyNot ?? [FINAL_BACKUP, cluster.peers?.restoreGives].join(' ').trim()}>
             <OperationButton {...offers.delete} variant="filled" color="red">Delete cluster</OperationButton>
           </Row>
         </div>

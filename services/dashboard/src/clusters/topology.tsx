@@ -7,7 +7,7 @@ import { inWords } from '../parts/format.js';
 import { Link } from '../parts/page.js';
 import { NodeState } from './cluster.js';
 import { endpointRolesOf } from './endpoint.js';
-import { isPrimary, isReplica } from './wishes.js';
+import { isPrimary, isReplica, roleOf } from './wishes.js';
 
 const WIDTH = 208;
 const HEIGHT = 76;
@@ -82,7 +82,9 @@ export const Topology = ({ cluster, lagOf }: { cluster: Cluster; lagOf: (node: C
           <Card key={node.id} at={places.get(node.name) ?? readWrite} kind={isReplica(node) ? 'replica' : 'primary'}>
             <Link to={`/clusters/${cluster.name}/nodes/${node.name}`} fw={600} c="inherit" truncate="start">{node.name}</Link>
             <Group gap={4} justify="space-between" wrap="nowrap">
-              <Text size="xs" c="dimmed" truncate>{node.shard === undefined ? inWords(node.role) : `${isPrimary(node) ? 'Primary' : 'Replica'} ${node.shard}`}</Text>
+              <Text size="xs" c="dimmed" truncate>
+                {node.shard === undefined ? inWords(roleOf(node)) : `${isPrimary(node) ? 'Primary' : 'Replica'} ${node.shard}`}
+              </Text>
               <NodeState node={node} short />
             </Group>
             {endpointRolesOf(endpoint, node.name) && <Text size="xs" truncate>{endpointRolesOf(endpoint, node.name)}</Text>}

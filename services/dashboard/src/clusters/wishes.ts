@@ -1,11 +1,13 @@
 import type { Cluster, ClusterNode } from '../api/client.js';
 import type { OperationWish, WishCluster } from '../operations/declarations.js';
-import { MODES } from './modes.js';
+import { modeOf } from './modes.js';
 
 /** An operation as a control offers it, and why the control is disabled, if it is. The plan gives every other refusal. */
 export interface Offer {
   readonly wish: OperationWish;
   readonly whyNot?: string | undefined;
+  /** The engine has no such operation, so menus leave it out. */
+  readonly isAbsent?: true;
 }
 
 /** What a row of the fleet knows of a cluster, too. */
@@ -15,17 +17,18 @@ const whyNotServing = ({ status }: Subject): string | undefined => (status === '
 
 /** The operations on a whole cluster, for its pages, the fleet and the palette. */
 export const offersOf = (cluster: Subject) => {
-  const { name, mode, status } = cluster;
+  const { name, status } = cluster;
   const offer = (wish: Omit<OperationWish, 'cluster'>, whyNot = whyNotServing(cluster)): Offer => ({ wish: { ...wish, cluster }, whyNot });
-  const { isSingleNode } = MODES[mode];
+  const { isSingleNode, peers } = modeOf(cluster);
+  const ofPeers = peers && ({ isAbsent: true, whyNot: 'The servers do this by themselves.' } as const);
   const whyAlone = whyNotServing(cluster) ?? (isSingleNode ? 'The cluster has no replica.' : undefined);
   const whyProtected = cluster.terminationProtection ? 'Termination protection is on. Turn it off under Settings first.' : undefined;
   return {
-    addNode: offer({ command: 'nodes add', verb: 'Add node', title: `Add a node to ${name}` }),
+    addNode: offer({ command: 'nodes add', verb: 'Add node', title: `Add a node to ${name}` }, whyNotServing(cluster) ?? peers?.refusals?.add),
     backUp: offer({ command: 'backups create', verb: 'Back up now', title: `Back up ${name}` }),
-    resync: offer({ command: 'clusters resync', verb: 'Resync', ask: ['checkOnly', 'rows'] }, whyAlone),
+    resync: { ...offer({ command: 'clusters resync', verb: 'Resync', ask: ['checkOnly', 'rows'] }, whyAlone), ...ofPeers },
     repair: offer({ command: 'clusters repair', verb: 'Repair' }),
-    failOver: offer({ command: 'clusters fail-over', verb: 'Fail over' }, whyAlone),
+    failOver: { ...offer({ command: 'clusters fail-over', verb: 'Fail over' }, whyAlone), ...ofPeers },
     rotate: offer({ command: 'credentials rotate', verb: 'Rotate password', title: `Rotate a password of ${name}`, ask: ['login', 'graceMs'], typeName: true }),
     stopOrStart: status === 'stopped' ? { wish: { command: 'clusters start', verb: 'Start', cluster } } : offer({ command: 'clusters stop', verb: 'Stop' }),
     delete: { wish: { command: 'clusters delete', verb: 'Delete', cluster, ask: ['noBackup'], destroys: true }, whyNot: status === 'deleted' ? whyNotServing(cluster) : whyProtected },
@@ -33,21 +36,28 @@ export const offersOf = (cluster: Subject) => {
 };
 
 export const isPrimary = ({ role }: Pick<ClusterNode, 'role'>): boolean => role === 'primary' || role === 'shard-primary';
+export const roleOf = ({ role, health }: ClusterNode): string => (health?.peer?.isLeader === true ? 'leader' : role);
 export const isReplica = ({ role }: Pick<ClusterNode, 'role'>): boolean => role === 'replica' || role === 'shard-replica';
 
 /** The operations on one node. Those that can never apply to it are absent. */
 export const nodeOffersOf = (cluster: Cluster, node: ClusterNode): { promote: Offer | undefined; others: Offer[] } => {
   const offer = (wish: Omit<OperationWish, 'cluster'>, whyNot?: string): Offer => ({ wish: { cluster, node: node.name, ...wish }, whyNot: whyNotServing(cluster) ?? whyNot });
   const isLeading = node.role === 'primary';
+  const { peers } = modeOf(cluster);
+  const whyNeeded = peers && cluster.nodes.length === 1 ? 'It is the only node.' : undefined;
   const inspection = node.inspectionPort === undefined ? node.kept && offer({ command: 'nodes inspect', verb: 'Inspect preserved data' }) : offer({ command: 'nodes end-inspection', verb: 'End inspection' });
   const others = [
-    node.drained ? offer({ command: 'nodes undrain', verb: 'Undrain' }) : offer({ command: 'nodes drain', verb: 'Drain', typeName: isPrimary(node) }),
+    node.drained
+      ? offer({ command: 'nodes undrain', verb: 'Undrain' })
+      : offer({ command: 'nodes drain', verb: 'Drain', typeName: isPrimary(node) }, whyNeeded ?? peers?.refusals?.drain),
     offer({ command: 'nodes reboot', verb: 'Reboot', typeName: isPrimary(node) }),
-    isPrimary(node) ? undefined : offer({ command: 'clusters resync', verb: 'Resync', title: `Resync ${node.name}`, node: undefined, input: { node: node.name }, ask: ['checkOnly', 'copy'] }),
+    isPrimary(node) || peers
+      ? undefined
+      : offer({ command: 'clusters resync', verb: 'Resync', title: `Resync ${node.name}`, node: undefined, input: { node: node.name }, ask: ['checkOnly', 'copy'] }),
     inspection,
     offer(
       { command: 'nodes remove', verb: 'Remove', destroys: true },
-      isLeading ? 'It is the primary. Promote another node first, or delete the cluster.' : undefined,
+      isLeading ? 'It is the primary. Promote another node first, or delete the cluster.' : (whyNeeded ?? peers?.refusals?.remove),
     ),
   ];
   const whyUnfit = node.health?.condition === 'healthy' || node.health?.condition === 'unknown' ? undefined : node.health?.evidence;

@@ -12,7 +12,7 @@ import { Section, useUrlState, type UrlState } from '../parts/page.js';
 import { splitList } from '../parts/grammar.js';
 import { CloudChoice, cloudChoiceOf } from './cloud-choice.js';
 import { EndpointChoice, endpointChoiceOf } from './endpoint-choice.js';
-import { MODES } from '../clusters/modes.js';
+import { modeOf, MODES } from '../clusters/modes.js';
 import { isBuilt, needsPreview, SupportNotice } from './engine-support.js';
 import { HostChoice, placementOf } from './host-place.js';
 
@@ -30,6 +30,9 @@ export type Deployment = Omit<Schemas['DeployClusterBody'], 'reason' | 'planHash
 export const modesOf = ({ capabilities }: Engine, version: string): Cluster['mode'][] =>
   (Object.keys(MODES) as Cluster['mode'][]).filter((mode) => isBuilt(capabilities[version]?.modes[mode]));
 
+const plansFor = ({ id }: Engine, plans: Catalogue['plans']): Catalogue['plans'] =>
+  plans.filter(({ memoryBytes }) => memoryBytes >= (describeEngine(id)?.peers?.memoryBytesMin ?? 0));
+
 const hasLocale = ({ id }: Engine): boolean => describeEngine(id)?.hasLocales === true;
 
 /** The request that the choices in the address stand for. What is not chosen, or no longer possible, gets a value that works here. */
@@ -40,18 +43,22 @@ export const deploymentOf = (choices: UrlState, { engine, providers, plans, acco
   const versions = engine.available[provider?.id ?? ''] ?? [];
   const version = [choices['version'], engine.defaultVersion].find((each) => each !== undefined && versions.includes(each)) ?? versions[0] ?? engine.defaultVersion;
   const mode = modesOf(engine, version).find((each) => each === (choices['mode'] ?? 'primary-replica')) ?? 'single';
-  const { hasShards, isSingleNode, offersSync } = MODES[mode];
+  const { hasShards, isSingleNode, offersSync, peers } = modeOf({ engine: engine.id, mode });
   const count = (name: string, usual: number): number => Number(choices[name] ?? usual);
+  const fitting = plansFor(engine, plans);
+  const isDefaultTooSmall = plans.some((plan) => plan.id === provider?.defaultPlan && !fitting.includes(plan));
   const allow = splitList(choices['allow'] ?? '');
   const isSync = choices['replication'] === 'sync' && offersSync;
   return {
     ...{ name: choices['name'] ?? '', engine: engine.id, version, mode, provider: provider?.id ?? '' },
-    ...(hasShards ? { shards: count('shards', 3), replicasPerShard: count('replicasPerShard', 1) } : { nodes: isSingleNode ? 1 : count('nodes', 3) }),
+    ...(hasShards
+      ? { shards: count('shards', 3), replicasPerShard: count('replicasPerShard', 1) }
+      : { nodes: isSingleNode ? 1 : count('nodes', peers?.nodesMin ?? 3) }),
     ...(isSync && { replication: 'sync' }),
-    ...endpointChoiceOf(choices, { mode, provider: provider?.id ?? '' }),
+    ...endpointChoiceOf(choices, { engine: engine.id, mode, provider: provider?.id ?? '' }),
     ...(choices['preview'] !== undefined && needsPreview(engine, { version, mode, replication: isSync ? 'sync' : 'async' }) && { preview: true }),
     region: provider?.regions.find((region) => region === choices['region']),
-    plan: plans.find(({ id }) => id === choices['plan'])?.id ?? provider?.defaultPlan ?? '',
+    plan: fitting.find(({ id }) => id === choices['plan'])?.id ?? (isDefaultTooSmall ? fitting[0]?.id : provider?.defaultPlan) ?? '',
     ...(provider?.cloud && { plan: undefined, ...cloudChoiceOf(choices, provider, accounts) }),
     ...(choices['supportLevel'] !== undefined && { supportLevel: count('supportLevel', 1) as 1 | 2 | 3 }),
     ...(hasLocale(engine) && { locale: choices['locale']?.trim() || undefined, encoding: choices['encoding']?.trim() || undefined }),
@@ -65,7 +72,7 @@ export const deploymentOf = (choices: UrlState, { engine, providers, plans, acco
 export const fieldsWithErrors = (input: Deployment): string[] => [
   ...['name', 'version', 'mode', 'provider', 'supportLevel', 'allow', 'preview'],
   ...(isCloud(input.provider) ? CLOUD_CHOICES : ['plan']),
-  ...(MODES[input.mode].isSingleNode ? [] : ['nodes']),
+  ...(modeOf(input).isSingleNode ? [] : ['nodes']),
   ...(['shards', 'replicasPerShard', 'locale', 'encoding', 'hosts', 'hostLabels', 'zones', 'endpoint', 'address', 'dnsName'] as const).filter(
     (name) => input[name] !== undefined,
   ),
@@ -82,8 +89,8 @@ export const DeployForm = ({ isTaken, ...props }: FormProps & { isTaken: boolean
   const { catalogue: { engine }, input, error } = props;
   const [, change] = useUrlState();
   const count = (name: 'nodes' | 'shards' | 'replicasPerShard', label: string, min: number): ReactNode =>
-    input[name] !== undefined && <NumberInput key={name} label={label} min={min} max={16} hideControls allowDecimal={false} defaultValue={input[name]} error={faultOf(error, name)} onChange={(value) => change({ [name]: String(value) })} />;
-  const canWait = isBuilt(engine.capabilities[input.version]?.replication.sync) && MODES[input.mode].offersSync;
+    input[name] !== undefined && <NumberInput key={`${input.mode} ${name}`} label={label} min={min} max={16} hideControls allowDecimal={false} defaultValue={input[name]} error={faultOf(error, name)} onChange={(value) => change({ [name]: String(value) })} />;
+  const canWait = isBuilt(engine.capabilities[input.version]?.replication.sync) && modeOf(input).offersSync;
   return (
     <Stack>
       <Section title="Cluster">
@@ -102,11 +109,14 @@ export const DeployForm = ({ isTaken, ...props }: FormProps & { isTaken: boolean
           label="Topology"
           value={input.mode}
           error={error}
-          options={modesOf(engine, input.version).map((value) => ({ value, title: MODES[value].title, text: MODES[value].description }))}
+          options={modesOf(engine, input.version).map((mode) => {
+            const { title, description } = modeOf({ engine: engine.id, mode });
+            return { value: mode, title, text: description };
+          })}
         />
         <SimpleGrid cols={{ base: 1, xs: 2 }}>
           {[
-            !MODES[input.mode].isSingleNode && count('nodes', 'Nodes', 2),
+            !modeOf(input).isSingleNode && count('nodes', 'Nodes', modeOf(input).peers?.nodesMin ?? 2),
             count('shards', 'Shards', 3),
             count('replicasPerShard', 'Replicas per shard', 0),
           ]}
@@ -120,6 +130,7 @@ export const DeployForm = ({ isTaken, ...props }: FormProps & { isTaken: boolean
       <Machines {...props} />
       <Section title="Backups and access">
         <BackupChoice input={input} />
+        {modeOf(input).peers && <Text size="sm">{describeEngine(engine.id)?.peers?.restoreGives}</Text>}
         <Cards name="supportLevel" label="Support level" value={String(input.supportLevel ?? 1)} error={error} options={Object.entries(SUPPORT_LEVELS).map(([value, text]) => ({ value, title: `Level ${value}`, text }))} />
         <Allowed {...props} />
       </Section>
@@ -149,7 +160,7 @@ const Locale = ({ input, error }: FormProps): ReactNode => {
 const Machines = ({ catalogue: { engine, providers, plans }, input, error }: FormProps): ReactNode => {
   const { cloud, untested, prices = {}, defaultPlan = '' } = providers.find(({ id }) => id === input.provider) ?? {};
   const ofHost = { value: defaultPlan, title: 'Same as its host', text: 'Each server is tuned for its host.' };
-  const sizes = plans.map(({ id, cpuCount, memoryBytes, diskBytes }) => ({
+  const sizes = plansFor(engine, plans).map(({ id, cpuCount, memoryBytes, diskBytes }) => ({
     value: id,
     title: id,
     text: `${cpuCount} vCPU, ${showBytes(memoryBytes)} memory, ${showBytes(diskBytes)} disk. ${showUsd(prices[id]?.perMonthMicroUsd ?? 0)} a month`,

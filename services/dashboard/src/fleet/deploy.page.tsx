@@ -9,6 +9,7 @@ import { showMachine } from '../clouds/cost.js';
 import { useAccounts } from '../clouds/offers.js';
 import { canWaitForReplica, useEngines } from '../clusters/cluster.js';
 import { EngineIcon } from '../clusters/engine-icon.js';
+import { describeEngine } from '../clusters/engines.js';
 import { commandLineOf, type OperationWish } from '../operations/declarations.js';
 import { Disclosure, usePlan } from '../operations/plan-dialog.js';
 import { PlanComparison, PlanView, type Plan } from '../operations/plan-view.js';
@@ -19,7 +20,7 @@ import { CloudPrice } from './cloud-choice.js';
 import { DeployForm, deploymentOf, fieldsWithErrors, modesOf, type Catalogue, type Deployment, type Engine } from './deploy-form.js';
 import { SupportBadges } from './engine-support.js';
 import { useFleet } from './fleet.js';
-import { MODES } from '../clusters/modes.js';
+import { modeOf } from '../clusters/modes.js';
 import './fleet.css';
 
 const WISH: OperationWish = { command: 'clusters deploy', verb: 'Deploy' };
@@ -82,7 +83,7 @@ const Engines = ({ engines }: { engines: readonly Engine[] }): ReactNode => {
               <Text span size="xs">{engine.versions.length === 1 ? 'Version' : 'Versions'} {engine.versions.join(', ')}</Text>
               <Group component="span" gap={4}>
                 {modesOf(engine, engine.defaultVersion).map((mode) => (
-                  <Badge component="span" key={mode} color="gray" style={{ cursor: 'inherit' }}>{MODES[mode].title}</Badge>
+                  <Badge component="span" key={mode} color="gray" style={{ cursor: 'inherit' }}>{modeOf({ engine: engine.id, mode }).title}</Badge>
                 ))}
                 <SupportBadges engine={engine} />
               </Group>
@@ -150,8 +151,10 @@ const Configuration = ({ catalogue, isReview }: { catalogue: Catalogue; isReview
 };
 
 const promiseOf = ({ engine, mode, replication, replicasPerShard }: Deployment): string => {
-  if (MODES[mode].isSingleNode || replicasPerShard === 0) return 'None. If a machine is lost, its data can only be restored from a backup.';
-  if (MODES[mode].agreesOnCommits) return 'The group keeps serving while a majority of its members is up.';
+  const { isSingleNode, agreesOnCommits, peers } = modeOf({ engine, mode });
+  if (peers?.keepsCopies === true) return `The other nodes take over by themselves. ${describeEngine(engine)?.peers?.safeWrites}`;
+  if (isSingleNode || peers || replicasPerShard === 0) return 'None. If a machine is lost, its data can only be restored from a backup.';
+  if (agreesOnCommits) return 'The group keeps serving while a majority of its members is up.';
   return `A replica takes over if the primary fails. ${replication === 'sync' && canWaitForReplica(engine) ? 'Each commit waits for a replica.' : 'The latest writes can be lost.'}`;
 };
 
@@ -173,7 +176,7 @@ const Summary = ({ catalogue: { engine, providers }, input, plan, isRefused }: S
       <Facts>
         {{
           Engine: `${engine.title} ${input.version}`,
-          Topology: MODES[input.mode].title,
+          Topology: modeOf(input).title,
           Nodes: `${count} × ${size}`,
           Location: provider?.cloud ? `${provider.title}, ${input.region}` : provider?.title,
           Account: input.account,

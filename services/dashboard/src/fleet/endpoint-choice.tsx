@@ -2,11 +2,11 @@ import { NativeSelect, SimpleGrid, TextInput } from '@mantine/core';
 import type { ReactNode } from 'react';
 import { faultOf, type Cluster, type Schemas } from '../api/client.js';
 import { isCloud } from '../clouds/providers.js';
-import { MODES } from '../clusters/modes.js';
+import { modeOf } from '../clusters/modes.js';
 import { useUrlState, type UrlState } from '../parts/page.js';
 
 type Choice = Pick<Schemas['DeployClusterBody'], 'endpoint' | 'address' | 'dnsName'>;
-type Kind = Pick<Cluster, 'mode' | 'provider'>;
+type Kind = Pick<Cluster, 'engine' | 'mode' | 'provider'>;
 
 const PLACES = [
   { value: '', label: 'Automatic' },
@@ -14,7 +14,7 @@ const PLACES = [
   { value: 'machine', label: 'On a dedicated machine' },
 ];
 
-const canChoose = ({ mode, provider }: Kind): boolean => provider !== 'local' && !MODES[mode].hasShards;
+const canChoose = (kind: Kind): boolean => kind.provider !== 'local' && !modeOf(kind).hasShards && modeOf(kind).peers === undefined;
 
 /** The fields of a deployment that say where its endpoint is. */
 export const endpointChoiceOf = (choices: UrlState, kind: Kind): Choice => {

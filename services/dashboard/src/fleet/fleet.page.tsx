@@ -19,7 +19,7 @@ import { inWords, LOOKS, plural, showDuration, showTime, showUsd, Sparkline, Tim
 import { Empty, Link, Loaded, Page, Problem, useUrlState } from '../parts/page.js';
 import { FleetCosts } from './fleet-costs.js';
 import { IDS_MAX, matches, pathOf, useFigures, useFleet, type ClusterRow, type Figures, type Fleet } from './fleet.js';
-import { MODES } from '../clusters/modes.js';
+import { modeOf } from '../clusters/modes.js';
 
 export const FleetPage = (): ReactNode => {
   const navigate = useNavigate();
@@ -148,7 +148,7 @@ const Row = memo(({ row, index, isStuck, figures, loadedAt }: { row: ClusterRow;
     <div role="cell">
       <Text truncate><EngineIcon engine={row.engine} size={18} /> {engineTitle(row)}</Text>
       <Text size="xs" c="dimmed" truncate>
-        {MODES[row.mode].title}
+        {modeOf(row).title}
         {row.replication === 'sync' && ', sync'}
       </Text>
     </div>
@@ -196,7 +196,7 @@ const LastBackup = ({ backups: { newestAt, newestProof, failingSince } }: { back
 
 const RowActions = ({ row }: { row: ClusterRow }): ReactNode => {
   const { addNode, backUp, stopOrStart, delete: deletion } = offersOf(row);
-  const promotions = MODES[row.mode].hasOnePrimary && !MODES[row.mode].isSingleNode ? row.nodes.filter(isReplica) : [];
+  const promotions = modeOf(row).hasOnePrimary && !modeOf(row).isSingleNode ? row.nodes.filter(isReplica) : [];
   return (
     <>
       <OperationItem {...addNode} /><OperationItem {...backUp} /><OperationItem {...stopOrStart} />

@@ -3,7 +3,7 @@ import type { ReactNode } from 'react';
 import { answer, api, type Cluster } from '../api/client.js';
 import { useChange } from '../api/live.js';
 import { useCluster } from '../clusters/cluster.js';
-import { MODES } from '../clusters/modes.js';
+import { modeOf } from '../clusters/modes.js';
 import { useSettings } from '../clusters/settings-rows.js';
 import { OperationButton } from '../operations/operation-controls.js';
 import { FormButton } from '../parts/form-button.js';
@@ -21,7 +21,7 @@ export const MaintenanceTab = (): ReactNode => {
   return (
     <>
       <Updates cluster={cluster} />
-      <Upgrade cluster={cluster} />
+      {cluster.peers === undefined && <Upgrade cluster={cluster} />}
       <RehearsalReport cluster={cluster} />
       <WeeklyWindow cluster={cluster} />
       <Section title="Size and copies">
@@ -31,7 +31,7 @@ export const MaintenanceTab = (): ReactNode => {
           </Row>
           <DiskLimit cluster={cluster} />
           <Replication cluster={cluster} />
-          <Row title="Clone" description="A new cluster with this one’s data, as it is now or was at a time.">
+          <Row title="Clone" description={cluster.peers?.restoreGives ?? 'A new cluster with this one’s data, as it is now or was at a time.'}>
             <OperationButton wish={{ command: 'clusters clone', verb: 'Clone', cluster }} />
           </Row>
           <Expiry cluster={cluster} />
@@ -103,8 +103,8 @@ const DiskLimit = ({ cluster }: { cluster: Cluster }): ReactNode => {
 };
 
 const Replication = ({ cluster }: { cluster: Cluster }): ReactNode => {
-  const { isSingleNode, agreesOnCommits } = MODES[cluster.mode];
-  if (isSingleNode || agreesOnCommits) return null;
+  const { isSingleNode, agreesOnCommits } = modeOf(cluster);
+  if (isSingleNode || agreesOnCommits || cluster.peers) return null;
   const to = cluster.replication === 'sync' ? 'async' : 'sync';
   const word = to === 'sync' ? 'synchronous' : 'asynchronous';
   return (

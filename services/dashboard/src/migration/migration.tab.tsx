@@ -10,7 +10,7 @@ import { Warning } from '../operations/plan-view.js';
 import { useSession } from '../parts/controls.js';
 import { inWords, plural, showBytes, showDuration, State, Time, type Look } from '../parts/format.js';
 import { DataTable, Empty, Facts, Loaded, Section } from '../parts/page.js';
-import { MODES } from '../clusters/modes.js';
+import { modeOf } from '../clusters/modes.js';
 import { Checks } from './checks.js';
 
 type Migration = NonNullable<Schemas['Migration']['migration']>;
@@ -65,8 +65,8 @@ export const MigrationTab = (): ReactNode => {
   );
 };
 
-const whyNoMigration = ({ mode }: Cluster): string | undefined =>
-  MODES[mode].hasOnePrimary ? undefined : 'You can only migrate into a cluster with one primary.';
+const whyNoMigration = ({ engine, mode }: Cluster): string | undefined =>
+  modeOf({ engine, mode }).hasOnePrimary ? undefined : 'You can only migrate into a cluster with one primary.';
 const isFit = ({ validation }: Migration): boolean => validation?.checks.every(({ level }) => level !== 'red') === true;
 
 const Actions = ({ cluster, migration }: { cluster: Cluster; migration: Migration }): ReactNode => {

@@ -62,7 +62,9 @@ export const Charts = ({ cluster, node }: { cluster: Cluster; node?: ClusterNode
       const now = value == null ? 'unknown' : `${show(value)}${most == null ? '' : ` of ${show(most)}`}`;
       return { label: word ?? name, look: place + index, now, values: rounds.map(({ nodes }) => nodes[id]?.[metric] ?? null) };
     }));
-  const charts = CHARTS.filter(({ isOnOverview }) => node ?? isOnOverview).map((kind) => ({ kind, series: seriesOf(kind) })).filter(({ series }) => series.length > 0);
+  // The charts for some roles are those of lag, which peers do not measure.
+  const kinds = CHARTS.filter(({ isOnOverview, roles }) => (node ?? isOnOverview) && !(roles && cluster.peers));
+  const charts = kinds.map((kind) => ({ kind, series: seriesOf(kind) })).filter(({ series }) => series.length > 0);
   const actions = (
     <>
       <NativeSelect size="xs" aria-label="Range" value={range} data={Object.entries(RANGES).map(([value, [label]]) => ({ value, label }))} onChange={({ target }) => (setPaused(undefined), change({ range: target.value }))} />

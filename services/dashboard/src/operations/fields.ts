@@ -1,10 +1,10 @@
 // Joins an operation's declaration with its designed form, for one cluster.
 import { ApiProblem, faultOf } from '../api/client.js';
 import { describeEngine } from '../clusters/engines.js';
-import { MODES } from '../clusters/modes.js';
+import { modeOf } from '../clusters/modes.js';
 import { inWords } from '../parts/format.js';
 import { declarationOf, type Field, type Input, type OperationWish } from './declarations.js';
-import { ENGINE_FEATURES } from './forms/engine-features.js';
+import { ENGINE_FEATURES, FEATURES_OF_PEERS } from './forms/engine-features.js';
 import { OWN_FORM, resolve, type FieldDesign, type Situation } from './forms/form.js';
 import { FORMS } from './forms/index.js';
 
@@ -27,8 +27,8 @@ interface ShownForm {
 }
 
 const situationOf = ({ cluster }: OperationWish, input: Input): Situation | undefined => {
-  const engine = cluster && ENGINE_FEATURES[describeEngine(cluster.engine)?.protocol ?? ''];
-  return cluster && engine && { cluster, mode: MODES[cluster.mode], engine, input };
+  const engine = cluster && (modeOf(cluster).peers ? FEATURES_OF_PEERS : ENGINE_FEATURES[describeEngine(cluster.engine)?.protocol ?? '']);
+  return cluster && engine && { cluster, mode: modeOf(cluster), engine, input };
 };
 
 const undesigned = (name: string, declared: Field): ShownField => ({

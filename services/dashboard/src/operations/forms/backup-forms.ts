@@ -7,6 +7,7 @@ const TIME: FieldDesign = {
   hint: 'Includes every commit up to this time, and none after it.',
   fallback: 'the latest data',
   pick: 'time',
+  when: ({ mode }) => !mode.peers,
   refusals: ['time-not-restorable'],
 };
 
@@ -53,7 +54,7 @@ export const BACKUP_FORMS: Readonly<Record<string, Form>> = {
     fields: { name: NAME, at: TIME, backup: BACKUP, ...NEW_CLUSTER },
   },
   'clusters clone': {
-    intro: 'Creates a new cluster with a copy of the data. This cluster keeps serving.',
+    intro: ({ mode }) => `Creates a new cluster ${mode.peers ? 'from a new backup' : 'with a copy of the data'}. This cluster keeps serving.`,
     fields: {
       name: NAME,
       at: { ...TIME, fallback: 'now' },

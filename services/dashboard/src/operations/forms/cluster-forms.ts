@@ -12,7 +12,7 @@ const LOGIN: FieldDesign = {
 const RESTART_PRIMARY: FieldDesign = {
   label: 'Restart the primary instead of switching over',
   hint: 'It stays the primary, but its clients are disconnected until it is back.',
-  when: ({ mode }) => !mode.isSingleNode && !mode.agreesOnCommits,
+  when: ({ mode }) => !mode.isSingleNode && !mode.agreesOnCommits && !mode.peers,
 };
 
 export const CLUSTER_FORMS: Readonly<Record<string, Form>> = {
@@ -77,9 +77,9 @@ export const CLUSTER_FORMS: Readonly<Record<string, Form>> = {
       set: { label: 'Parameters to set', hint: 'One name=value per line.', example: ({ engine }) => engine.parameterExample },
       unset: { label: 'Parameters to reset', hint: 'One name per line. They return to Holdfast’s defaults.' },
       restart: {
-        label: 'Restart the primary if needed',
+        label: 'Restart if needed',
         hint: 'Some parameters take effect only after a restart, which disconnects clients.',
-        when: ({ engine }) => engine.hasRestartParameters,
+        when: ({ engine, mode }) => engine.hasRestartParameters || mode.peers !== undefined,
       },
       switchover: {
         label: 'Switch over if needed',

@@ -2,6 +2,12 @@ import type { EngineFeatures } from './form.js';
 
 const PLAIN = { hasTables: true, hasUnloggedTables: false, hasSlots: false, hasIncrementalBackups: false, hasRestartParameters: false, copiesFiles: false };
 
+/** They take no migration, so its fields stay empty. */
+export const FEATURES_OF_PEERS: EngineFeatures = {
+  ...PLAIN,
+  ...{ hasTables: false, port: '', urlStart: '', tableExample: '', parameterExample: 'name=value', migrationPage: '' },
+};
+
 /** By the protocol that an engine speaks. */
 export const ENGINE_FEATURES: Readonly<Record<string, EngineFeatures>> = {
   postgresql: {

@@ -16,7 +16,7 @@ const OFFLINE: FieldDesign = {
 const keepsMachines = ({ input, mode }: Situation): boolean => input['offline'] === true || mode.hasShards || mode.agreesOnCommits;
 
 export const MAINTENANCE_FORMS: Readonly<Record<string, Form>> = {
-  'clusters reboot': { intro: 'Reboots all nodes, one at a time, with a single switchover.', fields: ROLLING },
+  'clusters reboot': { intro: ({ mode }) => `Reboots all nodes, one at a time${mode.peers ? '' : ', with a single switchover'}.`, fields: ROLLING },
   'clusters update': { intro: 'Installs the newest minor version and security updates, one node at a time, and reboots where needed.', fields: ROLLING },
   'clusters set-replication': {
     intro: 'Changes whether writes need a replica, while the cluster keeps serving.',
@@ -26,7 +26,8 @@ export const MAINTENANCE_FORMS: Readonly<Record<string, Form>> = {
     },
   },
   'clusters resize': {
-    intro: (now) => `Choose another size${isOnCloud(now) ? ' or disk' : ''} for every node, to see the plan. The cluster keeps its address.`,
+    intro: (now) =>
+      `Choose another size${isOnCloud(now) ? ' or disk' : ''} for every node, to see the plan.${now.mode.peers ? '' : ' The cluster keeps its address.'}`,
     needsOneOf: ['plan', 'size', 'disk'],
     fields: {
       plan: { ...SIZE, hint: ({ cluster }) => `The present size is ${cluster.plan}.` },

@@ -20,14 +20,14 @@ export const NODE_FORMS: Readonly<Record<string, Form>> = {
         hint: 'It is removed once the new node is serving.',
         pick: 'replica',
         fallback: 'None',
-        when: (now) => now.mode.replacesLostNodes || (isOnCloud(now) && !now.mode.isSingleNode),
+        when: (now) => now.mode.replacesLostNodes || (isOnCloud(now) && !now.mode.isSingleNode && !now.mode.peers),
       },
       ...HOSTS,
     },
   },
   'nodes promote': { intro: 'Switches over to this replica. No acknowledged write is lost.', fields: { allowDataLoss: SWITCHOVER_LOSS } },
   'nodes remove': {
-    intro: 'Removes the node and deletes its data.',
+    intro: ({ mode }) => (mode.peers ? 'Removes the node. Refused if that would cost data or the quorum.' : 'Removes the node and deletes its data.'),
     fields: {
       wholeShard: { label: 'Remove the whole shard', hint: 'Its keys move to the other shards first.', when: hasShards, isMain: true },
       lost: { label: 'The machine is permanently lost', hint: 'Removes the node although it is unreachable.' },
@@ -35,15 +35,23 @@ export const NODE_FORMS: Readonly<Record<string, Form>> = {
   },
   'nodes drain': {
     intro: ({ mode }) =>
-      `Stops routing clients to this node until you undrain it.${mode.agreesOnCommits ? '' : ' A primary switches over to a replica first.'}`,
+      mode.peers
+        ? 'Moves this node’s data to the other nodes. It gets none until you undrain it.'
+        : `Stops routing clients to this node until you undrain it.${mode.agreesOnCommits ? '' : ' A primary switches over to a replica first.'}`,
     fields: {
-      graceMs: { label: 'Grace period', hint: 'Connections that are still open after this time are closed.', fallback: '1 minute' },
+      graceMs: {
+        label: 'Grace period',
+        hint: 'Connections that are still open after this time are closed.',
+        fallback: '1 minute',
+        when: ({ mode }) => !mode.peers,
+      },
       allowDataLoss: SWITCHOVER_LOSS,
     },
   },
-  'nodes undrain': { intro: 'Routes clients to this node again.' },
+  'nodes undrain': { intro: ({ mode }) => (mode.peers ? 'Lets this node hold data again.' : 'Routes clients to this node again.') },
   'nodes reboot': {
-    intro: ({ mode }) => `Restarts the node’s machine.${mode.agreesOnCommits || mode.isSingleNode ? '' : ' A primary switches over to a replica first.'}`,
+    intro: ({ mode }) =>
+      `Restarts the node’s machine.${mode.agreesOnCommits || mode.isSingleNode || mode.peers ? '' : ' A primary switches over to a replica first.'}`,
     fields: {
       allowDowntime: { label: 'Accept downtime', hint: 'Reboot even if no other node can take over. Clients wait until it is back.' },
       allowDataLoss: SWITCHOVER_LOSS,
