@@ -1,11 +1,12 @@
 import type { CertificateIssuer } from '@holdfast/domain';
 import type {
   BackupActivities, BackupInspectionActivities, ClusterActivities, EndpointActivities, EngineActivities, GroupActivities, JournalActivities, MachineActivities,
-  ChainJournalActivities, ConversionActivities, MigrationActivities, PoolActivities, RehearsalActivities, ShardActivities, UpgradeActivities,
+  ChainJournalActivities, ConversionActivities, MigrationActivities, PeersActivities, PoolActivities, RehearsalActivities, ShardActivities, UpgradeActivities,
 } from '@holdfast/workflows/contracts';
 import { BackupInspectionActivitiesOnDriver } from './backup-inspection.activities.js';
 import { BackupActivitiesOnRepositories } from './backup.activities.js';
 import { CaptureActivities } from './capture.activities.js';
+import { PeersActivitiesOnDriver } from './peers.activities.js';
 import { SqlActivities } from './sql.activities.js';
 import { CertificateActivities } from './certificate.activities.js';
 import { CloneActivities } from './clone.activities.js';
@@ -58,7 +59,7 @@ export { observeMigration } from './migration.activities.js';
 
 /** Every activity that workflows may call. */
 export type AllActivities = JournalActivities & ChainJournalActivities & BackupActivities & ClusterActivities & MachineActivities & EngineActivities &
-  GroupActivities & ShardActivities & EndpointActivities & MigrationActivities & UpgradeActivities & RehearsalActivities;
+  GroupActivities & PeersActivities & ShardActivities & EndpointActivities & MigrationActivities & UpgradeActivities & RehearsalActivities;
 
 export interface ActivityPorts extends BackupPorts, UpdatePorts, Pick<MigrationPorts, 'migrations' | 'whyNotSource'> {
   readonly certificates: CertificateIssuer;
@@ -94,6 +95,10 @@ export const createActivities = (ports: ActivityPorts): AllActivities => {
     ...methodsOf<UpgradeActivities>(new UpgradeActivitiesOnDriver(clusters, ports)),
     ...methodsOf<RehearsalActivities>(new RehearsalActivitiesOnDriver(clusters, store)),
     ...methodsOf<GroupActivities>(new GroupActivitiesOnDriver(clusters)),
+    ...methodsOf<PeersActivities>(
+      new PeersActivitiesOnDriver(clusters, ({ clusterId, operationId, step }, text) =>
+        ports.backups.readings.write(clusterId, { awaited: { operationId, step, text } })),
+    ),
     ...methodsOf<ShardActivities>(new ShardActivitiesOnDriver(clusters, watches)),
     ...methodsOf<Omit<EndpointActivities, keyof PoolActivities | keyof ConversionActivities>>(endpoint),
     ...methodsOf<ConversionActivities>(new ConversionActivitiesOnProviders(clusters)),

@@ -91,6 +91,7 @@ const start = async (open: OpenCluster, node: EngineNode, credentials: EngineCre
   const { engine } = open;
   // A member that starts alone could bootstrap a second group.
   if (engine.topology === 'group') throw new Refused({ code: 'started-as-group', detail: 'The members of a group are started together.' });
+  if (engine.topology === 'peers') throw new Refused({ code: 'started-as-group', detail: 'A peer is started with the list of its members.' });
   if (engine.topology !== 'primary-replica') return engine.server.start(node, credentials);
   await startUnlessPrimaryLost(open, node, credentials, (signal) => engine.server.start(node, credentials, signal));
 };

@@ -1,9 +1,21 @@
-import { confirmsCommits, holderOf, replicasOf, servingPrimaryOf, topologyOf, type ClusterNode, type Told, type Topology } from '@holdfast/domain';
+import {
+  allTold,
+  hasPeers,
+  confirmsCommits,
+  holderOf,
+  replicasOf,
+  servingPrimaryOf,
+  topologyOf,
+  type ClusterNode,
+  type Told,
+  type Topology,
+} from '@holdfast/domain';
 import type {
   EndpointActivities,
   EngineActivities,
   GroupActivities,
   MachineActivities,
+  PeersActivities,
   RollingActivities,
   ShardActivities,
   ShardOrder,
@@ -18,9 +30,11 @@ import { isLost } from './lib/lost-node.js';
 import { notBack, STOPS, unlessDown } from './lib/not-back.js';
 import { cancellationSignal } from './lib/poll.js';
 
-type Others = EngineActivities & GroupActivities & ShardActivities & MachineActivities & EndpointActivities;
+type Others = EngineActivities & GroupActivities & PeersActivities & ShardActivities & MachineActivities & EndpointActivities;
 
 const UNHEALTHY = ['verification-failed', 'quorum-at-risk', 'machine-unreachable'];
+/** Without a quorum, peers cannot be resumed. A repair does it later. */
+const RESUME_LIMIT = { limitMs: 2 * 60_000 };
 
 /** Chooses among the other activities by the node's present role, and turns a wait for a lost node into a failure that ends the operation. */
 export class RollingActivitiesOnOthers implements RollingActivities {
@@ -39,6 +53,7 @@ export class RollingActivitiesOnOthers implements RollingActivities {
       'primary-replica': () => others.verifyReplication(context, servingPrimaryOf(cluster).id, idsOf(nodes.filter(({ role }) => role === 'replica'))),
       group: () => (exceptId === undefined ? others.verifyGroup(context, idsOf(nodes)) : others.preflightLeave(context, idsOf(nodes))),
       slots: () => others.verifyShards(context, shardsAmong(nodes)),
+      peers: () => others.verifyPeers(context, exceptId),
     };
     try {
       await checks[topologyOf(cluster).name]();
@@ -66,6 +81,7 @@ export class RollingActivitiesOnOthers implements RollingActivities {
     const handsOver = role === 'replica' && status === 'active' && confirmsCommits(cluster) && hasStandIn;
     const writesWait = role === 'primary' || (role === 'replica' && confirmsCommits(cluster) && !hasStandIn);
     await unlessDown(open, nodeId, async () => {
+      if (hasPeers(cluster)) return others.stopPeer(context, nodeId);
       if (role === 'member') return others.leaveGroup(context, nodeId);
       // Such a server discards, when it restarts, log that it has confirmed and not applied.
       if (handsOver && replicated(open).setConfirming !== undefined) await others.handOverCommits(context, nodeId, servingPrimaryOf(cluster).id);
@@ -125,7 +141,8 @@ export class RollingActivitiesOnOthers implements RollingActivities {
       if (node.status === 'active') await this.clusters.ledger.record(context, [{ type: isSync ? 'NodeReturning' : 'NodeFenced', data }]);
       if (isSync) await others.confirmByFollowers(context, servingPrimaryOf(cluster).id);
     }
-    return { notice: `${node.name} is out of service until it is repaired. ${problem}` };
+    const notResumed = hasPeers(cluster) ? await problemOf(() => others.resumePeers(context, RESUME_LIMIT)) : undefined;
+    return allTold(`${node.name} is out of service until it is repaired. ${problem}`, notResumed);
   }
 }
 
@@ -136,7 +153,8 @@ const shardsAmong = (nodes: readonly ClusterNode[]): ShardOrder[] =>
     .filter(({ role }) => role === 'shard-primary')
     .map(({ id, shard }) => ({ primaryId: id, replicaIds: idsOf(nodes.filter((node) => node.shard === shard && node.id !== id)) }));
 
-const start = async (others: Others, context: StepContext, { cluster }: OpenCluster, { id, name, role, status }: ClusterNode): Promise<void> => {
+const start = async (others: Others, context: StepContext, open: OpenCluster, { id, name, role, status }: ClusterNode): Promise<void> => {
+  const { cluster } = open;
   const starts: Record<Topology, () => Promise<void>> = {
     'primary-replica': async () => {
       const primaryId = servingPrimaryOf(cluster).id;
@@ -151,6 +169,13 @@ const start = async (others: Others, context: StepContext, { cluster }: OpenClus
     slots: async () => {
       await others.startNode(context, id);
       await others.verifyShards(context, shardsAmong(cluster.nodes));
+    },
+    peers: async () => {
+      await others.startPeers(context, [id]);
+      await others.resumePeers(context);
+      await others.settlePeers(context);
+      // The cluster also settles without a machine that is lost meanwhile.
+      if (await isLost(open, id)) throw new ConditionNotMet('machine-unreachable', 'Its machine is unreachable.', name, false);
     },
   };
   await starts[topologyOf(cluster).name]();

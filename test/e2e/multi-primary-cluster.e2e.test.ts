@@ -12,6 +12,7 @@ const TABLE = 'holdfast_write_gap';
 /** Which engines to run, e.g. `mariadb,mysql`; default: every one that has the mode. */
 const wanted = process.env['HOLDFAST_TEST_ENGINES']?.split(',').map((entry) => entry.trim().split(' ')[0]);
 const able = deployableEngines()
+  .filter(({ traits }) => traits?.peers === undefined)
   .filter((engine) => workingModes(engine, defaultVersionOf(engine)).includes('multi-primary'))
   .map((engine) => ({ name: engine.id, version: defaultVersionOf(engine) }));
 const chosen = able.filter(({ name }) => wanted?.includes(name) ?? true).map(({ name, version }) => [name, version] as const);

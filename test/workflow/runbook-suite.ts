@@ -31,7 +31,7 @@ type Outcomes = ReadonlyMap<string, FakeOperation>;
 const describeScene = (harness: Harness, { request, brief }: Scene): void => {
   const { plan } = request.input;
   // A rolling change has the same steps for each node: those of the last are tried.
-  const kindOf = ({ name, afterPointOfNoReturn }: PlannedStep): string => `${name.replace(/(?<=-node|take-over)-\d+$/, '')} ${afterPointOfNoReturn}`;
+  const kindOf = ({ name, afterPointOfNoReturn }: PlannedStep): string => `${name.replace(/(?<=-node|-turn|take-over)-\d+$/, '')} ${afterPointOfNoReturn}`;
   const tried = plan.steps.filter((step) => plan.steps.findLast((other) => kindOf(other) === kindOf(step)) === step);
   const before = tried.filter((step) => !step.afterPointOfNoReturn);
   const after = plan.steps.filter((step) => step.afterPointOfNoReturn);

@@ -128,7 +128,7 @@ export const hasServed = ({ status }: ClusterNode): boolean => status === 'activ
 export const engineNodes = (open: OpenCluster, nodeIds: readonly string[]): Promise<EngineNode[]> => Promise.all(nodeIds.map((id) => engineNode(open, id)));
 
 /** Returns the nodes whose machines are reachable. */
-export const nodesInReach = async (open: OpenCluster, nodeIds: readonly string[]): Promise<EngineNode[]> => {
+export const nodesInReach = async (open: Omit<OpenCluster, 'engine'>, nodeIds: readonly string[]): Promise<EngineNode[]> => {
   const silentIds = await open.silentIds();
   const found = await Promise.all(
     nodeIds.filter((id) => !silentIds.includes(id)).map(async (id) => {

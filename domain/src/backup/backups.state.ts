@@ -318,6 +318,8 @@ export interface BackupReading {
   /** The attempt that may use the nodes' work folders. `order` grows within a run. */
   readonly attempt?: { readonly run: string; readonly order: number };
   readonly progress?: { readonly operationId: string; readonly step: string; readonly doneBytes: number; readonly totalBytes?: number; readonly elapsedMs: number };
+  /** What a step of a cluster of peers waits for. */
+  readonly awaited?: { readonly operationId: string; readonly step: string; readonly text: string };
   readonly [work: `work ${string}`]: BackupProgressNote | null;
 }
 

@@ -21,6 +21,8 @@ export interface PeersTrait {
   readonly modes: Readonly<Partial<Record<ClusterMode, PeersMode>>>;
   /** The least memory of a node's plan or host. */
   readonly memoryBytesMin: number;
+  /** A server loads its certificate only when it starts, so `certify` restarts it. Only for engines with a single node. */
+  readonly renewalRestarts?: true;
   /** A sentence that says which writes survive the loss of a node. */
   readonly safeWrites: string;
   /** Sentences that say exactly what a restore gives, and what it does not. */

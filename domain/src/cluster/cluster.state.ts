@@ -11,7 +11,7 @@ import { withinAside, type ClusterEvent, type ClusterLifeEvent, type ClusterNode
 import { exchangeNodes, withVersionOfSet, type ChangeNote, type ClusterNode, type ClusterSettings, type ClusterShape } from './cluster.shape.js';
 import { evolveEndpoint, withoutFormerHolder, withoutLeaseToken } from './endpoint.state.js';
 import { loginOf, LOGINS } from './logins.js';
-import { modeWithOnePrimary, topologyOf } from './topology.js';
+import { hasPeers, modeOfPeers, modeWithOnePrimary, topologyOf } from './topology.js';
 import { withTuning } from './tuning.js';
 
 export type OperationOutcome = 'running' | 'succeeded' | 'failed' | 'cancelled' | 'undone';
@@ -250,7 +250,8 @@ const evolveNode = (cluster: ExistingCluster, event: ClusterNodeEvent): Existing
     case 'NodeReserved': {
       const { clusterId: _, nodeId, ...reserved } = event.data;
       const node: ClusterNode = { id: nodeId, ...reserved, status: 'reserved' };
-      return { ...withVersionOfSet(cluster, node), nodes: [...cluster.nodes, node], nodesEverReserved: Math.max(cluster.nodesEverReserved, node.ordinal) };
+      const grown = { ...withVersionOfSet(cluster, node), nodes: [...cluster.nodes, node] };
+      return withModeOfPeers({ ...grown, nodesEverReserved: Math.max(cluster.nodesEverReserved, node.ordinal) });
     }
     case 'NodeReleased':
     case 'NodeRemoved':
@@ -341,9 +342,13 @@ const promoted = (cluster: ExistingCluster, { nodeId, demotedId }: { nodeId: str
 const handSlots = (cluster: ExistingCluster, from: string, to: string): ExistingCluster =>
   spread(cluster, cluster.nodes.flatMap(({ id, slots }) => (slots === undefined ? [] : [{ nodeId: id === from ? to : id, count: slots }])));
 
-/** A cluster of one node is `single`; it becomes `primary-replica` with its second node, and back. The other modes stay what they are. */
+/** A cluster of one node is `single`; it becomes `primary-replica` with its second node, and back. Groups and shards keep their mode. */
 const withMode = (cluster: ExistingCluster): ExistingCluster =>
-  topologyOf(cluster).hasOnePrimary ? { ...cluster, mode: modeWithOnePrimary(cluster.nodes.length) } : cluster;
+  topologyOf(cluster).hasOnePrimary ? { ...cluster, mode: modeWithOnePrimary(cluster.nodes.length) } : withModeOfPeers(cluster);
+
+/** Changes as soon as a second peer is reserved, since its machine and server need the ports and settings of the new mode. */
+const withModeOfPeers = (cluster: ExistingCluster): ExistingCluster =>
+  hasPeers(cluster) && cluster.status === 'running' ? { ...cluster, mode: modeOfPeers(cluster, cluster.nodes.length) } : cluster;
 
 type NamedNodes = Pick<ClusterShape, 'name' | 'nodes'>;
 
@@ -358,9 +363,9 @@ export const replicasOf = (cluster: NamedNodes): readonly ClusterNode[] => clust
 /** The primaries of all shards, in the order of the shards. */
 export const shardPrimariesOf = (cluster: NamedNodes): readonly ClusterNode[] =>
   cluster.nodes.filter((node) => node.role === 'shard-primary').sort((one, other) => Number(one.shard) - Number(other.shard));
-/** Returns the seed addresses of a sharded cluster: all serving nodes, primaries first in shard order. Clients discover the other nodes from any seed. */
+/** Returns the seed addresses of a cluster without an endpoint: all serving nodes, primaries first in shard order. */
 export const seedsOf = (cluster: NamedNodes): { readonly host: string; readonly port: number }[] =>
-  [...shardPrimariesOf(cluster), ...cluster.nodes.filter((node) => node.role === 'shard-replica')].flatMap(({ status, drained, address, port }) =>
+  [...shardPrimariesOf(cluster), ...cluster.nodes.filter(({ role }) => role === 'shard-replica' || role === 'member')].flatMap(({ status, drained, address, port }) =>
     status === 'active' && drained !== true && address !== undefined && port !== undefined ? [{ host: address, port }] : [],
   );
 

@@ -12,7 +12,8 @@ import { alternativeNamesFault } from './certificates.js';
 import type { ServerParameters } from './cluster.shape.js';
 import { endpointFaults, type EndpointChoice } from './endpoint.rules.js';
 import { localeFaults, type LocaleChoice } from './locale.js';
-import { isSingleNode, topologyOf, type Topology } from './topology.js';
+import { memoryFaults, peersFaults } from './peers.rules.js';
+import { hasPeers, isSingleNode, topologyOf, type Topology } from './topology.js';
 
 /** A request for a new cluster, with all defaults filled in. */
 export interface DeployClusterInput extends LocaleChoice, EndpointChoice, PlacementRequest, CloudChoice {
@@ -92,7 +93,7 @@ export const deploymentFaults = (engines: readonly CatalogueEngine[], input: Dep
   ...nameFaults(input.name),
   ...engineFaults(engines, input, offer),
   // A stored request can have a mode of a later version, which `engineFaults` refuses.
-  ...(CLUSTER_MODES.includes(input.mode) ? [...sizeFaults(input), ...endpointFaults(input)] : []),
+  ...(CLUSTER_MODES.includes(input.mode) ? [...sizeFaults(input, engines.find(({ id }) => id === input.engine)), ...endpointFaults(input)] : []),
   ...placeFaults(input, offer),
   ...localeFaults(engines, input),
   ...extensionFaults(engines.find(({ id }) => id === input.engine), input.extensions),
@@ -154,7 +155,7 @@ export const replicationFaults = (engine: CatalogueEngine, input: DeployClusterI
   }
 };
 
-const NODE_COUNT_FAULTS: Readonly<Record<Topology, (input: DeployClusterInput) => Fault[]>> = {
+const NODE_COUNT_FAULTS: Readonly<Record<Topology, (input: DeployClusterInput, engine: CatalogueEngine | undefined) => Fault[]>> = {
   'primary-replica': (input) => {
     const { nodes } = input;
     if (isSingleNode(input)) {
@@ -168,16 +169,17 @@ const NODE_COUNT_FAULTS: Readonly<Record<Topology, (input: DeployClusterInput) =
   },
   // The count follows from the shards and their replicas: see `shardFaults`.
   slots: () => [],
+  peers: (input, engine) => peersFaults(engine, input),
 };
 
-const sizeFaults = (input: DeployClusterInput): Fault[] => {
+const sizeFaults = (input: DeployClusterInput, engine: CatalogueEngine | undefined): Fault[] => {
   const faults: Fault[] = [];
   if (!Number.isInteger(input.nodes) || input.nodes < NODES_MIN || input.nodes > NODES_MAX) {
     faults.push(fault('nodes', 'invalid-node-count', `A cluster has ${NODES_MIN} to ${NODES_MAX} nodes, not ${input.nodes}.`));
   } else {
-    faults.push(...NODE_COUNT_FAULTS[topologyOf(input).name](input));
+    faults.push(...NODE_COUNT_FAULTS[topologyOf(input).name](input, engine));
   }
-  return [...faults, ...shardFaults(input), ...syncFaults(input)];
+  return [...faults, ...(hasPeers(input) ? memoryFaults(engine, input) : shardFaults(input)), ...syncFaults(input)];
 };
 
 const syncFaults = (input: DeployClusterInput): Fault[] => {

@@ -113,5 +113,14 @@ export const isSingleNode = ({ mode }: Pick<EngineAndMode, 'mode'>): boolean => 
 /** Reports whether the cluster has replicas of which Holdfast promotes one when the primary is lost. */
 export const hasManagedFailover = (cluster: EngineAndMode): boolean => topologyOf(cluster).failoverBy === 'holdfast' && !isSingleNode(cluster);
 
+/** Reports whether the servers elect their leaders and move data by themselves. See docs/explanation/peers.md. */
+export const hasPeers = (cluster: EngineAndMode): boolean => topologyOf(cluster).name === 'peers';
+
+export const hasShardOnEachNode = (cluster: EngineAndMode): boolean => hasPeers(cluster) && cluster.mode === 'sharded';
+
+/** The mode of a cluster of peers once it has so many nodes. Shards stay shards. */
+export const modeOfPeers = ({ mode }: Pick<EngineAndMode, 'mode'>, nodes: number): ClusterMode =>
+  mode === 'sharded' ? mode : nodes > 1 ? 'multi-primary' : 'single';
+
 /** The mode of a cluster that has one primary and so many nodes in all. */
 export const modeWithOnePrimary = (nodes: number): ClusterMode => (nodes > 1 ? 'primary-replica' : 'single');

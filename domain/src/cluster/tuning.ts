@@ -4,6 +4,7 @@ import { DEFAULT_PLAN, findPlan, HOST_PLAN, type CataloguePlan } from '../catalo
 import { memoryForServer, type MachineSize, type ServerSize, type TunedFor, type TunedSettings } from '../catalogue/tuning-spec.js';
 import type { MachineMetrics } from '../ports/machine.js';
 import type { ClusterNode, ClusterShape, ServerParameters } from './cluster.shape.js';
+import { whyBelowLeastMemory } from './peers.rules.js';
 import { topologyOf } from './topology.js';
 
 type Sized = Pick<ClusterNode, 'plan' | 'tunedFor'>;
@@ -57,6 +58,8 @@ export const firstTuning = (cluster: Tuned, machine: MachineSize, newMachines: r
 
 /** Returns why a machine with this much memory cannot become a node of the plan HOST. */
 export const whyTooSmallToJoin = (spec: EngineSpec, cluster: Tuned, memoryBytes: number): string | undefined => {
+  const below = whyBelowLeastMemory(spec, memoryBytes);
+  if (below !== undefined) return `${below} Use a larger host.`;
   const machine = { memoryBytes, cpuCount: 1, diskBytes: 0 };
   const node = { plan: HOST_PLAN, tunedFor: firstTuning(cluster, machine, [machine]) };
   const why = spec.traits.tuning?.whyTooLarge?.(valuesOn(spec, cluster, node), memoryBytes);

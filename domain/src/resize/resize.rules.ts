@@ -5,6 +5,7 @@ import { bytesInWords, whyMemoryIsShort, type MachineSize } from '../catalogue/t
 import type { CloudMachine, CloudOrder } from '../cloud/cloud-machine.js';
 import type { ClusterNode, ClusterShape, ServerParameters } from '../cluster/cluster.shape.js';
 import { ADDITION, RESIZE, type ExistingCluster } from '../cluster/cluster.state.js';
+import { whyBelowLeastMemory } from '../cluster/peers.rules.js';
 import { serverSizeOf, tunedSettingsOf } from '../cluster/tuning.js';
 import type { MetricValues } from '../node/samples.js';
 
@@ -63,6 +64,8 @@ export const dataAtRiskOfResize = (spec: EngineSpec, cluster: ClusterShape, resi
 export const whyTooLittleMemory = (spec: EngineSpec, cluster: ClusterShape, resize: NodeResize, { used }: ResizeOrder): string | undefined => {
   if (!lowersMemory(resize)) return undefined;
   const memoryBytes = memoryOfSize(resize.to);
+  const below = whyBelowLeastMemory(spec, memoryBytes);
+  if (below !== undefined) return `${below} Choose a larger size.`;
   const parameter = spec.traits.tuning?.whyTooLarge?.(usersParameters(cluster), memoryBytes);
   if (parameter !== undefined) return `${parameter} Choose a larger size, or first set a lower value with ./holdfast clusters configure ${cluster.name}.`;
   if (spec.traits.dataFiles?.isInMemory !== true || dataAtRiskOfResize(spec, cluster, resize) !== undefined) return undefined;

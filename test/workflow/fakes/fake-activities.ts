@@ -2,12 +2,12 @@ import { aboutAside, type ClusterEvent, type OperationEvent } from '@holdfast/do
 import type { ChainJournalActivities, SignedAnswer, StepContext } from '@holdfast/workflows/contracts';
 import { chainActivities } from '../../../services/worker/src/chained-steps.js';
 import { BACKUP_TIMEOUTS, CLUSTER_TIMEOUTS, ENDPOINT_TIMEOUTS, ENGINE_TIMEOUTS, GROUP_TIMEOUTS, MACHINE_TIMEOUTS, MIGRATION_TIMEOUTS, SHARD_TIMEOUTS } from '../../../workflows/src/lib/timeouts.js';
-import { REHEARSAL_TIMEOUTS, UPGRADE_TIMEOUTS } from '../../../workflows/src/lib/timeouts.js';
+import { PEERS_TIMEOUTS, REHEARSAL_TIMEOUTS, UPGRADE_TIMEOUTS } from '../../../workflows/src/lib/timeouts.js';
 import { journalOf, verifyFake, type FakeOperation } from './fake-world.js';
 
 type Activity = (context: StepContext, ...args: never[]) => Promise<unknown>;
 
-const EFFECTS = [UPGRADE_TIMEOUTS, REHEARSAL_TIMEOUTS,
+const EFFECTS = [PEERS_TIMEOUTS, UPGRADE_TIMEOUTS, REHEARSAL_TIMEOUTS,
   BACKUP_TIMEOUTS, MIGRATION_TIMEOUTS, MACHINE_TIMEOUTS, ENGINE_TIMEOUTS, GROUP_TIMEOUTS, SHARD_TIMEOUTS, ENDPOINT_TIMEOUTS, CLUSTER_TIMEOUTS].flatMap((timeouts) => Object.keys(timeouts));
 
 /** Where the primary's log ended; the candidate must be asked for just this. */
@@ -15,6 +15,7 @@ export const LOG_POSITION = '0/3000148';
 
 /** What activities answer on which later steps depend. */
 const ANSWERS: Readonly<Record<string, (args: readonly unknown[]) => unknown>> = {
+  chooseNextPeer: ([nodeIds]) => (nodeIds as string[]).at(-1),
   takeBackup: () => ({ id: 'b-1' }),
   verifyBackup: () => ({ outcome: 'proven' }),
   openPool: () => ({ port: 6432 }),

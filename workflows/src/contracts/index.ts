@@ -10,6 +10,7 @@ export type * from './extension-activities.js';
 export type * from './tuning-activities.js';
 export * from './machine-activities.js';
 export * from './operation-start.js';
+export type * from './peers-activities.js';
 export type * from './rolling-activities.js';
 export type * from './in-place-activities.js';
 export type * from './upgrade-activities.js';

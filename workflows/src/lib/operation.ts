@@ -1,4 +1,5 @@
 import type { BackupSubject, Caller, ClusterEvent, ClusterNode, ClusterShape, Fault, NodeReading, Offer, OperationPlan, Refusal } from '@holdfast/domain';
+import type { PeersActivities } from '../contracts/peers-activities.js';
 import type { RehearsalActivities } from '../contracts/rehearsal-activities.js';
 import type { UpgradeActivities } from '../contracts/upgrade-activities.js';
 import type { BackupActivities } from '../contracts/backup-activities.js';
@@ -228,6 +229,7 @@ export interface ActivityTools {
   readonly rehearsal: InStep<RehearsalActivities>;
   readonly upgrade: InStep<UpgradeActivities>;
   readonly group: InStep<GroupActivities>;
+  readonly peers: InStep<PeersActivities>;
   readonly shards: InStep<ShardActivities>;
   readonly endpoint: InStep<EndpointActivities>;
   /** Records facts of the cluster, all or none. What is recorded already is skipped. */

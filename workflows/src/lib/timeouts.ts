@@ -1,4 +1,5 @@
 import type { ClusterEvent } from '@holdfast/domain';
+import type { PeersActivities } from '../contracts/peers-activities.js';
 import type { RehearsalActivities } from '../contracts/rehearsal-activities.js';
 import type { UpgradeActivities } from '../contracts/upgrade-activities.js';
 import type { BackupActivities } from '../contracts/backup-activities.js';
@@ -119,6 +120,13 @@ export const SHARD_TIMEOUTS: TimeoutsOf<ShardActivities> = {
   verifyShards: '2m',
 };
 
+export const PEERS_TIMEOUTS: TimeoutsOf<PeersActivities> = {
+  ...{ bootstrapPeers: '1h', formPeers: '1h', settlePeers: '24d', resumePeers: '24d', rebalancePeers: '24d' },
+  ...{ verifyPeers: '3m', expectSafeToAdd: '5m', expectSafeToStop: '5m', expectSafeToRemove: '5m', expectPeerLost: '5m' },
+  ...{ joinPeer: '24d', dismissPeer: '24d', drainPeer: '24d', decommissionPeer: '24d', forgetPeer: '24d' },
+  ...{ chooseNextPeer: '2m', stopPeer: '2h', startPeers: '24d' },
+};
+
 export const ENDPOINT_TIMEOUTS: TimeoutsOf<EndpointActivities> = {
   ...{ installEndpoint: '15m', openEndpoint: '2m', routeEndpoint: '30s', drainNode: '24d', waiveLeases: '30s', closeEndpoint: '1m' },
   ...{ checkAddress: '2m', moveEndpoint: '3m', takeOverAddress: '1m', moveLeases: '1m', awaitFreeAddress: '24d', freeEndpointMachine: '10m' },
@@ -169,6 +177,7 @@ const toolsOn = (clusterId: string, call: Call, side: Parameters<Call>[3]): Acti
     rehearsal: bound<RehearsalActivities>(REHEARSAL_TIMEOUTS),
     upgrade: bound<UpgradeActivities>(UPGRADE_TIMEOUTS),
     group: bound<GroupActivities>(GROUP_TIMEOUTS),
+    peers: bound<PeersActivities>(PEERS_TIMEOUTS),
     shards: bound<ShardActivities>(SHARD_TIMEOUTS),
     endpoint: bound<EndpointActivities>(ENDPOINT_TIMEOUTS),
     record: (...facts) => recordFacts(facts.map(({ type, ...data }) => ({ type, data: { clusterId, ...data } }) as unknown as ClusterEvent)),

@@ -1,5 +1,5 @@
 import {
-  capabilitiesOf, canBeReplaced, findNode, NODES_MAX, planFaults, replicasOf, servingPrimaryOf, shardPrimariesOf, topologyOf, type ClusterNode,
+  hasPeers, capabilitiesOf, canBeReplaced, findNode, NODES_MAX, planFaults, replicasOf, servingPrimaryOf, shardPrimariesOf, topologyOf, type ClusterNode,
   type CloudChoice, type ClusterShape, type Refusal, type Topology,
 } from '@holdfast/domain';
 import { findEngine, traitsOf } from '@holdfast/engines/specs';
@@ -10,6 +10,8 @@ import { SIZE_FIELDS } from './cloud-fields.js';
 import { evenGroupWarnings, GOES_WITH_THE_MACHINE, makeNodes, newNodes, newShards, ONLY_READS, shardsOf, shareOfShard } from './common-steps.js';
 import { certifyForEndpoint, clientsListNodes, FINISH_MOVE } from './endpoint-steps.js';
 import { refuseWhileMixed, versionToReplace } from './add-node.mixed-versions.js';
+import { refusePeerRequest } from './peers-rules.js';
+import { addPeer } from './peers-steps.js';
 import { HOST_FIELDS } from './placement-fields.js';
 import { replaceReplica, type ReplacementSteps } from './replace-replica.js';
 
@@ -45,7 +47,8 @@ export const addNode = operation({
     const { name, mode, nodes } = cluster;
     const [fault] = input.plan === undefined ? [] : planFaults('plan', input.plan, cluster.provider);
     if (fault !== undefined) return invalid(fault);
-    const engine = findEngine(cluster.engine);
+    const [engine, ofPeers] = [findEngine(cluster.engine), refusePeerRequest(cluster, input)];
+    if (ofPeers !== undefined) return ofPeers;
     if (engine !== undefined && capabilitiesOf(engine, cluster.version).onlineAdd !== 'works') {
       return conflict('add-node-not-built', `Nodes cannot be added to a cluster of ${engine.title} ${cluster.version}.`);
     }
@@ -56,7 +59,8 @@ export const addNode = operation({
     if (nodes.length + added > NODES_MAX) return conflict('too-many-nodes', `Cluster ${name} has ${nodes.length} nodes; the maximum is ${NODES_MAX}.`);
     if (!topologyOf(cluster).hasShards) {
       const field = input.shard !== undefined ? 'shard' : 'newShard';
-      return input[field] === undefined ? undefined : invalid({ field, code: 'shards-not-in-mode', detail: `Cluster ${name} is ${mode}; it has no shards.` });
+      if (input[field] === undefined || hasPeers(cluster)) return undefined;
+      return invalid({ field, code: 'shards-not-in-mode', detail: `Cluster ${name} is ${mode}; it has no shards.` });
     }
     if ((input.shard === undefined) === (input.newShard !== true)) {
       return invalid({ field: 'shard', code: 'shard-or-new-shard', detail: `Cluster ${name} is sharded: give either the shard that gets a replica, or newShard.` });
@@ -71,12 +75,13 @@ export const addNode = operation({
     const machine = (input as CloudChoice).cloudOrder?.machine ?? lost?.cloud;
     // Not spread, since reading `node` throws here.
     const given = machine === undefined ? asked : Object.assign(asked, { cluster: { ...cluster, cloud: { ...cluster.cloud, machine } } });
-    if (lost !== undefined) return replaceNode(given, input.plan ?? lost.plan, lost);
+    if (lost !== undefined) return (hasPeers(cluster) ? addPeer : replaceNode)(given, input.plan ?? lost.plan, lost);
     const plan = input.plan ?? cluster.plan;
     const runbooks: Record<Topology, () => RunbookSummary> = {
       'primary-replica': () => addReplica(given, plan),
       group: () => addMember(given, plan),
       slots: () => (input.shard === undefined ? addShard(given, plan) : addReplicaToShard(given, input.shard, plan)),
+      peers: () => addPeer(given, plan),
     };
     return runbooks[topologyOf(cluster).name]();
   },

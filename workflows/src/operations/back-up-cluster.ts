@@ -1,5 +1,6 @@
 import { REPOSITORY_KINDS, repositoryRefusal } from '@holdfast/domain';
 import { operation, type InputOf, type StepUndo } from '../lib/operation.js';
+import { restoreWarnings } from './peers-rules.js';
 
 const INPUT = {
   to: { type: 'choice', of: REPOSITORY_KINDS, description: 'The repository to use. Default: the first of s3, borg and local that is configured.' },
@@ -20,7 +21,7 @@ export const backUpCluster = operation<typeof INPUT, InputOf<typeof INPUT> & { r
   confirm: false,
   input: INPUT,
   withBackups: (input, subject) => ({ input, refusal: repositoryRefusal(subject, input.to) }),
-  runbook: ({ input: { to, incremental, scheduled, forCopy }, step, forwardStep }) => {
+  runbook: ({ cluster, input: { to, incremental, scheduled, forCopy }, step, forwardStep }) => {
     const taken = step('take-backup', {
       title: `Stream the data, compressed and encrypted, to the ${to ?? 'backup'} repository.`,
       deadline: '12h',
@@ -29,7 +30,7 @@ export const backUpCluster = operation<typeof INPUT, InputOf<typeof INPUT> & { r
       undo: CLEAN_UP,
     });
     forwardStep('publish', { title: 'Record the backup.', deadline: '1h', do: ({ backups }) => backups.publishBackup(taken.result) });
-    return { nodesTouched: [], dataAtRisk: 'Nothing: the data is only read.', undo: 'Delete the backup.' };
+    return { nodesTouched: [], dataAtRisk: 'Nothing: the data is only read.', warnings: restoreWarnings(cluster), undo: 'Delete the backup.' };
   },
 });
 

@@ -1,5 +1,5 @@
 import {
-  sizeInWords, topologyOf, type ClusterNode, type ClusterShape, type DeployClusterInput, type NodeRole, type RestoreSource, type ServerParameters,
+  hasPeers, sizeInWords, topologyOf, type ClusterNode, type ClusterShape, type DeployClusterInput, type NodeRole, type RestoreSource, type ServerParameters,
 } from '@holdfast/domain';
 import { traitsOf } from '@holdfast/engines/specs';
 import type { ShardOrder } from '../contracts/engine-activities.js';
@@ -30,7 +30,7 @@ export const makeNodes = (
   { cluster, step }: Pick<RunbookGiven, 'cluster' | 'step'>,
   nodes: readonly ClusterNode[],
   made: { readonly endpoint: boolean; readonly source?: RestoreSource | undefined },
-): void => {
+): ClaimedSource | undefined => {
   const { source } = made;
   const endpoint = made.endpoint && cluster.endpointOnNodes === undefined;
   const [{ plan }] = nodes as [ClusterNode];
@@ -86,7 +86,8 @@ export const makeNodes = (
       each([...(endpoint && patched('endpoint-installed-with-nodes') ? [undefined] : []), ...nodes], (node) => (node === undefined ? installEndpoint() : engine.installEngine(node.id))),
     noUndo: GOES_WITH_THE_MACHINE,
   });
-  if (claimed === undefined) return;
+  // Peers are restored once their cluster has formed.
+  if (claimed === undefined || hasPeers(cluster)) return claimed;
   // The other nodes copy their data from these.
   const filled = topologyOf(cluster).hasShards ? nodes.filter(({ role }) => role === 'shard-primary') : nodes.slice(0, 1);
   step('restore-data', {
@@ -96,10 +97,16 @@ export const makeNodes = (
     do: async ({ backups, each }) => (await each(filled, ({ id }) => backups.restoreNode(id, claimed.point()))).find((told) => told !== undefined),
     noUndo: GOES_WITH_THE_MACHINE,
   });
+  return claimed;
 };
 
-/** Call `point` only inside a later step. */
-const claimSource = ({ step }: Pick<RunbookGiven, 'step'>, source: RestoreSource): { readonly what: string; readonly point: () => RestoreSource } => {
+export interface ClaimedSource {
+  readonly what: string;
+  /** Call it only inside a later step. */
+  readonly point: () => RestoreSource;
+}
+
+const claimSource = ({ step }: Pick<RunbookGiven, 'step'>, source: RestoreSource): ClaimedSource => {
   const captured = source.isPresent && step('capture-source', {
     title: 'Archive the source’s log up to now. If that is not possible, back the source up.',
     deadline: '12h',
@@ -182,7 +189,7 @@ export const stopNodes = (
   const { startsTogether } = topologyOf(cluster);
   // A cluster whose deployment did not finish may have no primary.
   const primaries = nodes.filter(({ role }) => role === 'primary' || role === 'shard-primary');
-  const replicas = nodes.filter(({ role }) => role === 'replica' || role === 'shard-replica');
+  const replicas = nodes.filter((node) => !primaries.includes(node));
   step('stop-nodes', {
     title: `Stop ${namesOf(nodes).join(', ')}.`,
     nodes,
@@ -205,7 +212,8 @@ export const stopNodes = (
     },
     undo: {
       title: 'Start the nodes again.',
-      do: async ({ engine, group, each }) => {
+      do: async ({ engine, group, peers, each }) => {
+        if (hasPeers(cluster)) return cluster.status === 'running' ? peers.startPeers(nodes.map(({ id }) => id), 'unless-lost') : undefined;
         if (startsTogether) return group.startGroup(nodes.map(({ id }) => id));
         // A primary that is lost meanwhile can be replaced only once this operation has ended.
         await each(primaries, ({ id }) => engine.startNode(id, 'unless-lost'));
@@ -249,7 +257,7 @@ export const setParameters = ({ cluster, step }: Pick<RunbookGiven, 'cluster' | 
 
 /** Point of no return: clients may have written, so the cluster is only ended by delete-cluster. */
 export const publishCluster = ({ cluster, input: { source }, step, forwardStep }: RunbookGiven<DeployClusterInput>, nodes: readonly ClusterNode[]): void => {
-  if (source?.parameters !== undefined) setParameters({ cluster, step }, nodes, source.parameters);
+  if (source?.parameters !== undefined && !hasPeers(cluster)) setParameters({ cluster, step }, nodes, source.parameters);
   forwardStep('publish', { title: 'Mark the cluster as running.', deadline: '1m', writes: 'possible', do: ({ record }) => record({ type: 'ClusterDeployed' }) });
   if (source?.isUndeletion !== true) return;
   forwardStep('resume-backups', { title: 'Restore its backup repositories and schedules.', deadline: '15m', writes: 'possible', skippable: true, do: ({ backups }) => backups.inheritRepositories(source) });

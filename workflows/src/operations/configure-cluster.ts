@@ -1,10 +1,11 @@
 import {
-  LOGINS, loweredLimits, parameterNameOf, readParameter, replicasOf, servingPrimaryOf, topologyOf, whyParametersConflict, type ClusterShape, type Configured,
-  dataAtRiskOfParameters, whyParametersDoNotFit, writerOf, type Fault, type Refusal, type ServerParameters,
+  hasPeers, LOGINS, loweredLimits, parameterNameOf, readParameter, replicasOf, servingPrimaryOf, topologyOf, whyParametersConflict, dataAtRiskOfParameters,
+  whyParametersDoNotFit, writerOf, type ClusterNode, type ClusterShape, type Configured, type Fault, type Refusal, type ServerParameters,
 } from '@holdfast/domain';
 import { specOf, traitsOf } from '@holdfast/engines/specs';
 import { operation, type InputOf, type RunbookGiven, type RunbookSummary, type StepResult, type StepTools } from '../lib/operation.js';
 import { conflict, invalid } from '../lib/plan-operation.js';
+import { pendingOnPeers, publishAndRestartPeers, restartsPeers } from './configure-cluster.peers.js';
 import { restartInPlace, restartWithSwitchover, type Restarting } from './configure-cluster.restarts.js';
 import { successorOf } from './drain-node.js';
 import { PROMOTION_INPUT } from './promote-node.js';
@@ -17,7 +18,7 @@ import { unfinishedRotation } from './rotate-credentials.js';
 const INPUT = {
   set: { type: 'pairs', option: '--set <name=value>', description: 'Server parameters to set, using the engine’s own names.' },
   unset: { type: 'texts', option: '--unset <name>', description: 'Parameters to reset to Holdfast’s defaults.' },
-  restart: { type: 'flag', description: 'PostgreSQL: also restart the primary if a parameter is pending a restart. Its clients are disconnected.' },
+  restart: { type: 'flag', description: 'Also restart a PostgreSQL primary, or peers, if a parameter is pending a restart. Clients are disconnected.' },
   switchover: { type: 'flag', description: 'PostgreSQL: switch over to a restarted replica if a parameter is pending a restart on the primary.' },
   ...PROMOTION_INPUT,
   resetPassword: { type: 'choice', of: ['application', 'administrator'], description: 'The login whose password to reset. Holdfast then shows the new one. `administrator` also needs the permission `credentials.administrator`.' },
@@ -61,6 +62,11 @@ const NAME = /^[a-z][a-z0-9_.-]{0,99}$/;
 const hasRestarts = ({ engine, mode }: ClusterShape): boolean =>
   traitsOf(engine).sharedLimits !== undefined && topologyOf({ engine, mode }).hasOnePrimary;
 
+const whyNoRestart = (cluster: ClusterShape, flag: 'restart' | 'switchover'): string | undefined => {
+  if (hasPeers(cluster)) return flag === 'restart' ? undefined : `Cluster ${cluster.name} has no primary to switch over. Use --restart.`;
+  return hasRestarts(cluster) ? undefined : `${NO_RESTART} --${flag}.`;
+};
+
 /** The change in the spelling that is recorded, and that the servers accept. */
 const changeOf = (cluster: ClusterShape, { set = {}, unset = [] }: Input): ServerParameters => {
   const values = Object.entries(set).map(([given, text]) => {
@@ -85,7 +91,7 @@ const faultsOf = (cluster: ClusterShape, input: Input): Fault[] => {
   const count = Object.keys({ ...cluster.parameters, ...change }).length;
   const fault = (code: string, detail: string | undefined, field = 'set'): Fault[] => (detail === undefined ? [] : [{ field, code, detail }]);
   return [
-    ...flags.flatMap((flag) => fault('no-restart', hasRestarts(cluster) ? undefined : `${NO_RESTART} --${flag}.`, flag)),
+    ...flags.flatMap((flag) => fault('no-restart', whyNoRestart(cluster, flag), flag)),
     ...fault('restart-and-switchover', flags.length > 1 ? 'Give either --restart or --switchover.' : undefined, 'switchover'),
     ...wrong.flatMap((name) => fault('invalid-parameter', `No parameter has the name ${JSON.stringify(name)}: ${NAME_RULE}`)),
     ...[...refused, whyParametersConflict(specOf(cluster.engine), cluster, change)].flatMap((why) => fault('parameter-refused', why)),
@@ -139,16 +145,19 @@ const configure = (given: RunbookGiven<Input>): RunbookSummary => {
       : {
           undo: {
             title: `Restore the previous values${input.switchover === true ? ', unless the new ones are recorded' : ''}.`,
-            do: async ({ engine, each }) => (published.hasEnded ? KEPT : each(nodes, ({ id }) => engine.restoreParameters(id, former))),
+            do: async ({ engine, each }) => (published?.hasEnded === true ? KEPT : each(nodes, ({ id }) => engine.restoreParameters(id, former))),
             // The next run corrects any value that was not restored.
             skippable: true,
           },
         }),
   });
 
-  const published = publish(given, change, former);
+  const rollsPeers = hasPeers(cluster) && restartsPeers(given, names);
+  const published: StepResult<void> | undefined = rollsPeers ? undefined : publish(given, change, former);
+  const isPending = ({ id }: ClusterNode): boolean => configured.result.restarts[id]?.restartNeeded.length !== 0;
+  const rolled = rollsPeers ? publishAndRestartPeers(given, { change, former }, isPending) : undefined;
   const restarting = restartingOf(given, names, mayRestartPrimary, configured);
-  const switched = input.switchover === true ? restartWithSwitchover(given, restarting) : undefined;
+  const switched = input.switchover === true ? restartWithSwitchover(given, restarting) : rolled;
   if (switched === undefined && hasRestarts(cluster)) restartInPlace(given, restarting);
   if (resetPassword !== undefined) {
     forwardStep('reset-password', {
@@ -170,7 +179,7 @@ const configure = (given: RunbookGiven<Input>): RunbookSummary => {
     dataAtRisk:
       dataAtRiskOfParameters(specOf(cluster.engine), cluster, change) ??
       switched?.dataAtRisk ??
-      (mayRestartPrimary ? 'Nothing: servers are shut down cleanly.' : 'Nothing: the primary is not restarted.'),
+      nothingAtRisk(cluster, mayRestartPrimary),
     warnings: [
       ...(switched?.warnings ?? replicaWarnings(cluster, restarting)),
       ...(mayRestartPrimary ? [primaryWarning(given, change)] : []),
@@ -178,6 +187,11 @@ const configure = (given: RunbookGiven<Input>): RunbookSummary => {
     ],
     undo: names.length === 0 ? 'There is nothing to undo.' : 'Restore the previous values.',
   };
+};
+
+const nothingAtRisk = (cluster: ClusterShape, mayRestartPrimary: boolean): string => {
+  if (mayRestartPrimary) return 'Nothing: servers are shut down cleanly.';
+  return hasPeers(cluster) ? 'Nothing: no server is restarted.' : 'Nothing: the primary is not restarted.';
 };
 
 /** `restarts` is absent in the journal of an operation that an earlier release began. */
@@ -230,8 +244,9 @@ const primaryWarning = ({ cluster, input }: RunbookGiven<Input>, change: ServerP
 };
 
 /** Reports the restart that stays pending, and passwords that users have changed. @param found the primary's first */
-const noticeOf = ({ cluster, input }: RunbookGiven<Input>, found: readonly Configured[], mayRestartPrimary: boolean): string | undefined => {
-  const [primary] = found;
+const noticeOf = (given: RunbookGiven<Input>, found: readonly Configured[], mayRestartPrimary: boolean): string | undefined => {
+  const { cluster, input } = given;
+  const primary = hasPeers(cluster) ? undefined : found[0];
   const left = input.switchover === true ? primary?.stillHigher : primary?.restartNeeded;
   const pending = left === undefined || (mayRestartPrimary && needsRestart(input, primary)) ? [] : left;
   const flag = replicasOf(cluster).length > 0 && primary?.stillHigher === undefined ? '--switchover (or --restart)' : '--restart';
@@ -239,6 +254,7 @@ const noticeOf = ({ cluster, input }: RunbookGiven<Input>, found: readonly Confi
   const changed = [...new Set(found.flatMap(({ changedPasswords }) => changedPasswords))].filter((login) => login !== input.resetPassword);
   const sentences = [
     ...(pending.length === 0 ? [] : [`Not yet in effect on the primary: ${pending.join(', ')}. ${advice}.`]),
+    ...(hasPeers(cluster) ? pendingOnPeers(given, Object.keys(changeOf(cluster, input)), found) : []),
     ...changed.map((login) => `${LOGINS[login].user} has changed its password, so the one that Holdfast shows is outdated (resetPassword sets a new one).`),
     ...new Set(found.flatMap(({ notice }) => notice ?? [])),
   ];

@@ -1,8 +1,11 @@
-import { allNodesOf, asideServedUntil, chooseBackup, DELETED_DAYS, holderOf, repositoryRefusal, topologyOf, type ClusterShape } from '@holdfast/domain';
+import {
+  hasPeers, allNodesOf, asideServedUntil, chooseBackup, DELETED_DAYS, holderOf, repositoryRefusal, topologyOf, type ClusterShape,
+} from '@holdfast/domain';
 import { operation, type InputOf, type RunbookGiven, type RunbookSummary } from '../lib/operation.js';
 import { conflict, invalid, namesOf } from '../lib/plan-operation.js';
 import { CLEAN_UP } from './back-up-cluster.js';
 import { closeEndpoint, ONLY_READS, stopNodes } from './common-steps.js';
+import { restoreWarnings } from './peers-rules.js';
 
 const INPUT = {
   noBackup: { type: 'flag', description: 'Take no last backup, and destroy all earlier backups immediately. Nothing can be recovered.' },
@@ -47,13 +50,13 @@ export const deleteCluster = operation({
     if (given.input.hostIsGone === true) return forgetCluster(given);
     const { cluster, input, step, forwardStep } = given;
     const { name } = cluster;
-    const { hasEndpoint } = topologyOf(cluster);
+    const { hasEndpoint, hasShards } = topologyOf(cluster);
     const nodes = allNodesOf(cluster);
     if (takesLastBackup(cluster, input)) {
       step('check-repository', { title: 'Check that the repository accepts a backup.', deadline: '15m', do: ({ backups }) => backups.checkRepository(), noUndo: 'It does not change the cluster.' });
     }
     if (cluster.status !== 'stopped' && hasEndpoint) closeEndpoint(given);
-    if (!hasEndpoint && takesLastBackup(cluster, input)) disconnectClients(given);
+    if (hasShards && takesLastBackup(cluster, input)) disconnectClients(given);
     const last = takesLastBackup(cluster, input) && step('take-last-backup', { title: 'Take a last backup, and verify it in a sandbox if there is enough space.', deadline: '12h', do: ({ backups }) => backups.takeBackup({ origin: 'last' }), undo: CLEAN_UP });
     if (cluster.status === 'running' && input.skipLastBackup === true) {
       step('flush-log', { title: 'Archive the rest of the log, if archiving is on and the primary is reachable.', deadline: '5m', do: ({ backups }) => backups.flushLog(), noUndo: 'It does not change the cluster.' });
@@ -82,6 +85,7 @@ export const deleteCluster = operation({
       dataAtRisk: dataAtRisk(cluster, input),
       warnings: [
         input.noBackup === true ? `All data of ${name} is destroyed, and all its backups.` : `After ${DELETED_DAYS} days all backups of ${name} are destroyed, manual ones too.`,
+        ...(input.noBackup === true ? [] : restoreWarnings(cluster)),
         ...(cluster.aside && !cluster.upgrade
           ? [`The data that a restore in place has set aside on ${namesOf(cluster.aside.nodes).join(', ')} is destroyed without a last backup.`] : []),
         ...(cluster.settingsChanged?.terminationProtection === undefined ? [] : [`Its termination protection was switched off${protectedBy(cluster)}.`]),
@@ -98,6 +102,8 @@ const hasData = ({ status }: ClusterShape): boolean => status === 'running' || s
 const takesLastBackup = (cluster: ClusterShape, { noBackup, skipLastBackup, hostIsGone }: Input): boolean => hasData(cluster) && (noBackup ?? skipLastBackup ?? hostIsGone) === undefined;
 
 const dataAtRisk = (cluster: ClusterShape, input: Input): string => {
+  if (takesLastBackup(cluster, input) && hasPeers(cluster))
+    return 'Writes after the last backup has begun, so stop the clients first; and what a restore does not give: see the warnings.';
   if (takesLastBackup(cluster, input) && !topologyOf(cluster).hasEndpoint)
     return 'Writes to a server that restarts after the last backup has begun.';
   if (takesLastBackup(cluster, input)) return 'Writes sent directly to a node after the last backup has begun, and unlogged tables.';

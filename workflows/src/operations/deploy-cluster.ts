@@ -1,7 +1,7 @@
 import {
-  allowlistFaults, canonicalEndpointChoice, canonicalLocaleChoice, DEFAULT_PLAN, defaultVersionOf, DEPLOYMENT, deploymentFaults,
-  defaultPlanOf, findProvider, isSingleNode, MEMBERS_MIN, SHARDS_MIN, topologyOf,
-  extensionNames, previewFaults, supportWarnings, type ClusterNode, type ClusterShape, type DeployClusterInput, type Fault, type Topology,
+  shapeOfPeers, allowlistFaults, canonicalEndpointChoice, canonicalLocaleChoice, DEFAULT_PLAN, defaultVersionOf, DEPLOYMENT, deploymentFaults, defaultPlanFor,
+  findProvider, isSingleNode, MEMBERS_MIN, SHARDS_MIN, topologyOf, extensionNames, previewFaults, supportWarnings, type ClusterNode, type ClusterShape,
+  type DeployClusterInput, type Fault, type Topology,
 } from '@holdfast/domain';
 import { ENGINES, findEngine, specOf } from '@holdfast/engines/specs';
 import { CLOUD_FIELDS, cloudChoiceOf } from './cloud-fields.js';
@@ -10,6 +10,7 @@ import { ENDPOINT_FIELDS, endpointDemand, endpointWarnings } from './endpoint-ch
 import { operation, type InputOf, type RunbookGiven, type RunbookSummary } from '../lib/operation.js';
 import { invalid, namesOf } from '../lib/plan-operation.js';
 import { evenGroupWarnings, GOES_WITH_THE_MACHINE, makeNodes, NEW_CLUSTER, newNodes, newShards, ONLY_READS, openEndpoint, publishCluster, shardsOf } from './common-steps.js';
+import { deployPeers } from './peers-steps.js';
 import { PLACEMENT_FIELDS, placementOf } from './placement-fields.js';
 import { ALLOW_LOCKOUT, enforcementOf } from './restrict-access.js';
 
@@ -67,7 +68,7 @@ export const deployCluster = operation<typeof INPUT, DeployClusterInput>({
       replication: input.replication ?? 'async',
       provider,
       region: input.region ?? findProvider(provider)?.regions[0] ?? '',
-      plan: input.plan ?? defaultPlanOf(provider),
+      plan: input.plan ?? defaultPlanFor(engine, provider),
       supportLevel: input.supportLevel ?? 1,
       ...(input.noBackups && DECLINED),
       ...(input.preview && { preview: true }),
@@ -89,7 +90,7 @@ export const deployCluster = operation<typeof INPUT, DeployClusterInput>({
   },
   runbook: (given) => {
     const { cluster } = given;
-    const runbooks: Record<Topology, typeof deployReplicated> = { 'primary-replica': deployReplicated, group: deployGroup, slots: deployShards };
+    const runbooks: Record<Topology, typeof deployReplicated> = { 'primary-replica': deployReplicated, group: deployGroup, slots: deployShards, peers: deployPeers };
     const { warnings = [], ...summary } = runbooks[topologyOf(cluster).name](given);
     const engine = findEngine(cluster.engine);
     const support = engine === undefined ? [] : supportWarnings(engine, given.input);
@@ -101,6 +102,8 @@ export const deployCluster = operation<typeof INPUT, DeployClusterInput>({
 /** Derives the shard count and the node count from each other. Validation rejects inconsistent values. */
 const shapeOf = (input: InputOf<typeof INPUT>): Pick<DeployClusterInput, 'mode' | 'nodes' | 'shards' | 'replicasPerShard'> => {
   const { engine, nodes, shards, replicasPerShard } = input;
+  const peers = findEngine(engine)?.traits?.peers;
+  if (peers !== undefined) return shapeOfPeers(peers, input);
   const mode = input.mode ?? (shards !== undefined ? 'sharded' : (nodes ?? 1) === 1 ? 'single' : 'primary-replica');
   const { hasShards, agreesOnCommits } = topologyOf({ engine, mode });
   if (hasShards) {

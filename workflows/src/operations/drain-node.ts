@@ -1,7 +1,9 @@
-import { topologyOf, type ClusterNode, type ClusterShape } from '@holdfast/domain';
+import { hasPeers, topologyOf, type ClusterNode, type ClusterShape } from '@holdfast/domain';
 import { operation, type InputOf, type RunbookGiven } from '../lib/operation.js';
 import { conflict, invalid } from '../lib/plan-operation.js';
 import { isHolder, moveEndpointAway, withMove } from './endpoint-steps.js';
+import { refusePeerDrain } from './peers-rules.js';
+import { drainPeer } from './peers-steps.js';
 import { plannedSuccessor, PROMOTION_INPUT, refuseInspected, switchOver, takeShardOver, type Switchover } from './promote-node.js';
 
 const INPUT = {
@@ -28,6 +30,7 @@ export const drainNode = operation({
     if (!(graceMs >= 0 && graceMs <= GRACE_MS_MAX)) return invalid({ field: 'graceMs', code: 'invalid-grace', detail: 'The grace period is at most 24 hours.' });
     if (node.drained === true) return conflict('already-drained', `${node.name} is already drained.`);
     if (node.status !== 'active') return conflict('node-not-active', `${node.name} is ${node.status}; it has no clients.`);
+    if (hasPeers(cluster)) return refusePeerDrain(cluster, node);
     if (node.role === 'replica' || node.role === 'shard-replica') return undefined;
     const successor = successorOf(cluster, node);
     if (successor !== undefined) return refuseInspected(successor);
@@ -35,6 +38,7 @@ export const drainNode = operation({
   },
   runbook: (given) => {
     const { cluster, node, forwardStep } = given;
+    if (hasPeers(cluster)) return drainPeer(given);
     const moved = moveRoleAway(given);
     // Clients of a sharded cluster learn from its servers where to go.
     const { hasEndpoint } = topologyOf(cluster);

@@ -2,6 +2,7 @@ import { capabilitiesOf, POOL_MODES, POOL_PORT, POOL_SIZES, previewWarnings, pri
 import { findEngine, specOf } from '@holdfast/engines/specs';
 import { operation } from '../lib/operation.js';
 import { conflict } from '../lib/plan-operation.js';
+import { refuseForPeers } from './peers-rules.js';
 
 const TRANSACTION_WARNING =
   'Pooled clients share sessions: SET, LISTEN, temporary tables and session locks do not last beyond a transaction. ' +
@@ -29,7 +30,8 @@ export const enablePool = operation({
   refuse: ({ cluster }) => {
     const engine = findEngine(cluster.engine);
     if (engine !== undefined && primaryOf(cluster) !== undefined && capabilitiesOf(engine, cluster.version).pool === 'works') return undefined;
-    return conflict('no-pool', `Holdfast has no pool for ${cluster.engine}. Let clients reconnect: new connections wait during a switchover.`);
+    const ofPeers = refuseForPeers(cluster, 'no-pool', 'has no pool: its clients connect to the nodes, and keep their own connections.');
+    return ofPeers ?? conflict('no-pool', `Holdfast has no pool for ${cluster.engine}. Let clients reconnect: new connections wait during a switchover.`);
   },
   runbook: ({ cluster, input, step, forwardStep }) => {
     const before = cluster.pool?.mode ?? 'transaction';

@@ -1,4 +1,4 @@
-import { topologyOf, type ClusterNode, type ClusterShape } from '@holdfast/domain';
+import { hasPeers, topologyOf, type ClusterNode, type ClusterShape } from '@holdfast/domain';
 import { traitsOf } from '@holdfast/engines/specs';
 import { operation, type RunbookGiven } from '../lib/operation.js';
 import { conflict } from '../lib/plan-operation.js';
@@ -6,8 +6,9 @@ import { ONLY_READS } from './common-steps.js';
 import { moveRoleAway, successorOf } from './drain-node.js';
 import { hasEndpointRole, isHolder, leaving, moveEndpointAway, withMove } from './endpoint-steps.js';
 import { plannedSuccessor, refuseInspected, type Switchover } from './promote-node.js';
-import { ROLLING_INPUT, type RollingInput } from './rolling-change.js';
+import { downtimeAdvice, rebootMachine, ROLLING_INPUT, type RollingInput } from './rolling-change.js';
 import { outageWithout } from './rolling-order.js';
+import { rollPeers } from './rolling-peers.js';
 import { RESTART_MS } from './rolling-summary.js';
 
 type Given = RunbookGiven<RollingInput>;
@@ -32,10 +33,15 @@ export const rebootNode = operation({
     const inspected = node.role === 'primary' ? refuseInspected(successorOf(cluster, node)) : undefined;
     if (inspected !== undefined) return inspected;
     const pause = pauseWithout(cluster, node);
-    return pause === undefined || input.allowDowntime === true ? undefined : conflict('no-other-node', `While ${node.name} restarts, ${pause}. Add a node first, or accept the downtime (--allow-downtime).`);
+    return pause === undefined || input.allowDowntime === true ? undefined : conflict('no-other-node', `While ${node.name} restarts, ${pause}. ${downtimeAdvice(cluster)}`);
   },
   runbook: (given) => {
     const { cluster, node, forwardStep } = given;
+    if (hasPeers(cluster)) {
+      const change = { verb: 'reboot', stops: 'machine', nodes: [node], whileStopped: rebootMachine } as const;
+      const { whenLate: _, ...rolled } = rollPeers(given, change, 'even-if-unhealthy');
+      return { ...rolled, undo: 'There is nothing to undo.' };
+    }
     const pause = pauseWithout(cluster, node);
     const moved = moveRoleAway(given);
     if (moved === undefined) prepare(given, pause !== undefined);

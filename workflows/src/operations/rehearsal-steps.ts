@@ -2,6 +2,7 @@
 import { topologyOf, type ClusterNode, type DeployClusterInput, type Rehearsal, type RestoreSource, type Topology } from '@holdfast/domain';
 import type { RunbookGiven, StepTools } from '../lib/operation.js';
 import { GOES_WITH_THE_MACHINE, makeNodes, newNodes, newShards, setParameters, shardsOf } from './common-steps.js';
+import { neverForPeers } from './peers-rules.js';
 import { onNodesAside } from './restore-in-place.js';
 import { startEmpty } from './upgrade-live.js';
 
@@ -36,6 +37,7 @@ export const startCopy = (given: Given): ClusterNode[] => {
   const nodes = hasShards ? newShards(cluster, { first: 1, count: input.shards ?? 0, plan: cluster.plan }) : newNodes(cluster, places, cluster.plan);
   const [firstId = '', ...otherIds] = idsOf(nodes);
   const starts: Record<Topology, Work> = {
+    peers: neverForPeers,
     'primary-replica': ({ engine }) => engine.startPrimary(firstId),
     group: async ({ group }) => {
       await group.bootstrapGroup(firstId, idsOf(nodes));

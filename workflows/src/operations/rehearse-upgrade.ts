@@ -97,6 +97,7 @@ const resolve = (input: InputOf<typeof INPUT>, subject: BackupSubject): Resolved
     'primary-replica': { nodes: 1, endpoint: 'machine' },
     group: { nodes: MEMBERS_MIN, endpoint: 'machine' },
     slots: { nodes: backup.parts.length, replicasPerShard: 0, replication: 'async' },
+    peers: { nodes: backup.shape.nodes },
   };
   const shape = shapes[topologyOf(cluster).name];
   const source = { clusterId: cluster.id, backupId: backup.id, backupAt: timeOf(backup), ...(at !== undefined && { at }) };

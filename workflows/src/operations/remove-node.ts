@@ -1,11 +1,14 @@
 import {
-  MEMBERS_MIN, replicasOf, servingPrimaryOf, shardPrimariesOf, SHARDS_MIN, SYNC_REPLICAS_REQUIRED, topologyOf, type ClusterNode, type Refusal, type Topology,
+  hasShardOnEachNode, MEMBERS_MIN, replicasOf, servingPrimaryOf, shardPrimariesOf, SHARDS_MIN, SYNC_REPLICAS_REQUIRED, topologyOf, type ClusterNode,
+  type Refusal, type Topology,
 } from '@holdfast/domain';
 import { traitsOf } from '@holdfast/engines/specs';
 import { operation, type Given, type RunbookGiven, type RunbookSummary } from '../lib/operation.js';
 import { conflict, invalid, namesOf } from '../lib/plan-operation.js';
 import { destroyNodes, evenGroupWarnings, ONLY_READS, shardsOf, shareOfShard } from './common-steps.js';
 import { clientsListNodes, leaving, moveEndpointAway, withMove } from './endpoint-steps.js';
+import { refusePeerRemoval } from './peers-rules.js';
+import { removePeer } from './peers-steps.js';
 
 const INPUT = {
   wholeShard: { type: 'flag', description: 'Sharded cluster: remove the node’s whole shard. Its data moves to the other shards first.' },
@@ -27,12 +30,13 @@ export const removeNode = operation({
     const topology = topologyOf(given.cluster);
     if (lost === true && topology.hasShards)
       return invalid({ field: 'lost', code: 'lost-not-in-mode', detail: `Cluster ${name} is sharded; remove a lost node without --lost.` });
-    if (wholeShard === true && !topology.hasShards)
+    if (wholeShard === true && !topology.hasShards && !hasShardOnEachNode(given.cluster))
       return invalid({ field: 'wholeShard', code: 'shards-not-in-mode', detail: `Cluster ${name} is ${mode}; it has no shards.` });
     const refusals: Record<Topology, () => Refusal | undefined> = {
       'primary-replica': () => refuseReplicaRemoval(given),
       group: () => refuseMemberRemoval(given, lost === true),
       slots: () => refuseShardRemoval(given, wholeShard === true),
+      peers: () => refusePeerRemoval(given.cluster, given.node, lost === true),
     };
     return refusals[topology.name]();
   },
@@ -42,6 +46,7 @@ export const removeNode = operation({
       'primary-replica': () => removeReplica(given, lost === true),
       group: () => (lost === true ? removeLostMember(given) : removeMember(given)),
       slots: () => (wholeShard === true ? removeShard(given) : removeShardReplica(given)),
+      peers: () => removePeer(given, lost === true),
     };
     const { cluster, node } = given;
     const summary = withMove(cluster, node, runbooks[topologyOf(cluster).name]());

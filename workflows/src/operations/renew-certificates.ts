@@ -1,14 +1,21 @@
-import { allEncrypt, capabilitiesOf, primaryOf, replicasOf, topologyOf, type ClusterNode } from '@holdfast/domain';
+import { hasPeers, allEncrypt, capabilitiesOf, primaryOf, replicasOf, topologyOf, type ClusterNode } from '@holdfast/domain';
 import { findEngine, traitsOf } from '@holdfast/engines/specs';
 import { operation, type InputOf } from '../lib/operation.js';
 import { conflict } from '../lib/plan-operation.js';
 import { certifiedFacts, type Certified } from './endpoint-steps.js';
 import { rollNodesForward, type NodeWork } from './rolling-change.js';
 import { oneAtATime } from './rolling-steps.js';
+import { RESTART_MS } from './rolling-summary.js';
 
 const INPUT = {
   refuseClear: { type: 'flag', description: 'Require TLS for all connections except local ones. This is the default for new clusters.' },
 } as const;
+
+const INTERRUPTED = {
+  writePauseMs: RESTART_MS.server,
+  dataAtRisk: 'Nothing: the server is shut down cleanly.',
+  warnings: ['The server loads a certificate only when it starts. While it restarts, clients can neither read nor write.'],
+};
 
 /** Starts automatically when certificates have passed two thirds of their lifetime: see `Remedies` in the worker. */
 export const renewCertificates = operation<typeof INPUT, InputOf<typeof INPUT>>({
@@ -48,10 +55,13 @@ export const renewCertificates = operation<typeof INPUT, InputOf<typeof INPUT>>(
     const reloaded = nodes.filter((node) => !restarted.includes(node));
     // Earlier releases restarted the replicas within the first step.
     const isFormerPlan = restarts && plan?.steps.every(({ name }) => name !== 'finish-rolling') === true;
+    const interrupts = runs && traitsOf(cluster.engine).peers?.renewalRestarts === true;
+    const connections = interrupts ? 'It is restarted to load it.' : 'Existing connections stay open.';
     const certified = step('certify-servers', {
-      title: `Give each server a new certificate${restarts ? ' if that needs no restart' : ''}. Existing connections stay open.`,
+      title: `Give each server a new certificate${restarts ? ' if that needs no restart' : ''}. ${connections}`,
       nodes: reloaded,
-      deadline: '1m',
+      // Peers have no failover that waits for the lock, and some reload their files only periodically.
+      deadline: hasPeers(cluster) ? '10m' : '1m',
       do: async (tools) => {
         const { engine, each } = tools;
         const certify = async ({ id }: ClusterNode): Promise<Certified> => ({ nodeId: id, certificate: await engine.certifyNode(id, false) });
@@ -113,6 +123,7 @@ export const renewCertificates = operation<typeof INPUT, InputOf<typeof INPUT>>(
         ...(input.refuseClear === true ? ['Clients without TLS are refused when they reconnect.'] : []),
       ],
       undo: 'There is nothing to undo.',
+      ...(interrupts && INTERRUPTED),
     };
   },
 });

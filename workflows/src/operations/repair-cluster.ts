@@ -1,13 +1,17 @@
-import { changesAddresses, findNode, replicasOf, servingPrimaryOf, topologyOf, type ClusterNode, type ClusterShape, type Topology } from '@holdfast/domain';
+import {
+  hasPeers, changesAddresses, findNode, replicasOf, servingPrimaryOf, topologyOf, type ClusterNode, type ClusterShape, type Topology,
+} from '@holdfast/domain';
 import { operation, type InputOf, type RunbookGiven, type RunbookSummary, type StepUndo } from '../lib/operation.js';
 import { invalid, notFound } from '../lib/plan-operation.js';
 import { updateAddresses } from './cloud-steps.js';
+import { rebalance, YIELDING } from './peers-steps.js';
 import { settleUpgrade } from './upgrade-switch.js';
 
 const INPUT = {
   leaveOut: { type: 'texts', option: '--leave-out <node>', description: 'Nodes to leave untouched, by id or name, for example during manual work on them.' },
   withoutSilent: { type: 'flag', description: 'Do not wait for unreachable nodes. Data that exists only on them is lost.' },
   addressesOnly: { type: 'flag', description: 'On AWS: only update the addresses and certificates of instances that were stopped and started.' },
+  rebalance: { type: 'flag', description: 'Clusters of peers: also spread the data over the nodes, for example after that step was skipped.' },
 } as const;
 
 type Input = InputOf<typeof INPUT>;
@@ -23,7 +27,10 @@ export const repairCluster = operation({
   confirm: false,
   duringMigration: 'always',
   input: INPUT,
-  refuse: ({ cluster, input: { leaveOut = [], addressesOnly } }) => {
+  refuse: ({ cluster, input: { leaveOut = [], addressesOnly, ...input } }) => {
+    if (input.rebalance === true && (!hasPeers(cluster) || addressesOnly === true || leaveOut.length > 0)) {
+      return invalid({ field: 'rebalance', code: 'no-rebalancing', detail: 'Only a repair of all nodes of a cluster of peers can rebalance.' });
+    }
     if (addressesOnly === true && !changesAddresses(cluster)) {
       return invalid({ field: 'addressesOnly', code: 'addresses-are-fixed', detail: `Machines of provider ${cluster.provider} keep their addresses.` });
     }
@@ -42,8 +49,8 @@ export const repairCluster = operation({
     }
     // The other steps wait for lost nodes, and would keep a failover waiting.
     if (input.addressesOnly === true) return { nodesTouched: cluster.nodes, whenLate: 'undo', dataAtRisk: 'Nothing.', undo: 'There is nothing to undo.' };
-    // A shard's node that is passed over keeps its data.
-    const passesOver = input.withoutSilent === true && topologyOf(cluster).hasShards;
+    // A peer or a shard's node that is passed over keeps its data.
+    const passesOver = hasPeers(cluster) || (input.withoutSilent === true && topologyOf(cluster).hasShards);
     startServers(given, { noUndo: 'Recovered nodes keep running.' }, passesOver ? 'unless-lost' : undefined);
     if (cluster.upgrade?.isUnsettled === true) settleUpgrade(given);
     // Clients of a sharded cluster find its nodes by themselves.
@@ -52,6 +59,7 @@ export const repairCluster = operation({
     if (cluster.restricted === true) {
       forwardStep('restrict-access', { ...restricting, do: ({ machines }) => machines.enforceAllowlist() });
     }
+    if (input.rebalance === true) rebalance(given, cluster.nodes);
     return {
       nodesTouched: cluster.nodes,
       dataAtRisk: input.withoutSilent === true && !passesOver
@@ -72,7 +80,7 @@ type Start = (given: StartGiven, nodes: readonly ClusterNode[], undoing: Undoing
 export const startServers = (given: StartGiven, undoing: Undoing, how?: 'unless-lost'): void => {
   const { cluster, input } = given;
   const nodes = cluster.nodes.filter((node) => !isLeftOut(cluster, input, node));
-  const starts: Record<Topology, Start> = { 'primary-replica': startPrimaryAndReplicas, group: startGroup, slots: startShards };
+  const starts: Record<Topology, Start> = { 'primary-replica': startPrimaryAndReplicas, group: startGroup, slots: startShards, peers: startPeers };
   starts[topologyOf(cluster).name](given, nodes, undoing, how);
 };
 
@@ -94,6 +102,32 @@ const startShards: Start = ({ forwardStep }, nodes, _, how) => {
     deadline: '1h',
     do: ({ engine, each }) => each(nodes.map(({ id }) => id), (id) => (how === undefined ? engine.startNode(id) : engine.startNode(id, how))),
     skippable: true,
+  });
+};
+
+/** A repair gives up after this long, since the replacement of a node needs the lock. */
+const REPAIR_LIMIT_MS = 30 * 60_000;
+
+const startPeers: Start = ({ cluster, input, step, forwardStep }, nodes, undoing, how) => {
+  const ids = nodes.map(({ id }) => id);
+  const isRepair = cluster.status === 'running';
+  const scope = { leaveOut: cluster.nodes.map(({ id }) => id).filter((id) => !ids.includes(id)), ...(isRepair && { limitMs: REPAIR_LIMIT_MS }) };
+  step('start-nodes', {
+    title: 'Start every server that is down.',
+    nodes,
+    deadline: '15m',
+    do: ({ peers }) => ((how ?? input.withoutSilent) === undefined ? peers.startPeers(ids) : peers.startPeers(ids, 'unless-lost')),
+    ...undoing,
+  });
+  forwardStep('settle', {
+    title: 'Undo what an interrupted restart or drain has left, and wait until the members serve.',
+    nodes,
+    deadline: '2h',
+    do: async ({ peers }) => {
+      await peers.resumePeers(scope);
+      await peers.settlePeers(scope);
+    },
+    ...(isRepair ? YIELDING : { skippable: 'by-watcher' }),
   });
 };
 

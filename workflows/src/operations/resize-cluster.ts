@@ -26,6 +26,7 @@ import { specOf, traitsOf } from '@holdfast/engines/specs';
 import { operation, type InputOf, type RunbookGiven, type RunbookSummary, type StepResult } from '../lib/operation.js';
 import { cloudFieldFault } from '../lib/plan-costs.js';
 import { conflict, invalid, namesOf } from '../lib/plan-operation.js';
+import { refuseForPeers } from './peers-rules.js';
 import { NEW_ADDRESSES, refuseReplacing, replaceNodes } from './resize-cluster.replacing.js';
 import { refuseRolling, ROLLING_INPUT, rollNodes, type NodeWork } from './rolling-change.js';
 import { isPrimary, type RollingScope } from './rolling-order.js';
@@ -45,6 +46,10 @@ type Asked = Pick<Given, 'cluster' | 'input'>;
 const OTHER_HOSTS =
   'To move to other hosts, register them, run ./holdfast nodes add --host for each, promote a new node, and remove the old ones. ' +
   'After enlarging a host, run ./holdfast clusters retune.';
+
+const ONE_BY_ONE =
+  'is resized only on its present machines, whose disks cannot shrink. ' +
+  'For other machines, add and remove nodes one at a time, or restore a backup with the new size.';
 
 export const resizeCluster = operation<typeof INPUT, Input>({
   name: 'resize-cluster',
@@ -141,6 +146,8 @@ const refuseNow = (asked: Asked): Refusal | undefined => {
   if (cluster.status === 'stopped' && (replaces(asked) || resizes.some(lowersMemory) || findProvider(cluster.provider)?.hasHosts === true)) {
     return conflict('cluster-stopped', `Cluster ${name} is stopped, so only its machines can be enlarged. First run ./holdfast clusters start ${name}.`);
   }
+  const ofPeers = replaces(asked) ? refuseForPeers(cluster, 'no-replacement-here', ONE_BY_ONE) : undefined;
+  if (ofPeers !== undefined) return ofPeers;
   if (replaces(asked) && input.newNodes !== true) {
     return conflict('new-nodes-required', `The disks of ${name} would get smaller, and a disk cannot shrink. To replace the nodes, add --new-nodes.`);
   }
@@ -207,7 +214,7 @@ const changeInPlace = (given: Given, resizes: readonly NodeResize[]): Partial<Ru
       undo: { title, do: async (tools) => (done.hasEnded ? undefined : revert(tools, node)), skippable: true },
     });
   }
-  const losesSeeds = changed.length > 0 && changesAddresses(cluster) && topologyOf(cluster).hasShards;
+  const losesSeeds = changed.length > 0 && changesAddresses(cluster) && !topologyOf(cluster).hasEndpoint;
   return {
     ...rolled,
     resized: resizes.map(({ node, to }) => ({ ...node, ...to })),

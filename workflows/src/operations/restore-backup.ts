@@ -1,6 +1,6 @@
 import {
-  chooseRestorePoint, deploymentFaults, deploymentLike, findProvider, timeOf, topologyOf, type BackupSubject, type DeployClusterInput, type Fault,
-  defaultPlanOf, HOST_PLAN, isCloudProvider, type RestoreSource, parametersFor,
+  hasPeers, hasShardOnEachNode, isSingleNode, modeOfPeers, chooseRestorePoint, deploymentFaults, deploymentLike, findProvider, timeOf, topologyOf,
+  defaultPlanFor, HOST_PLAN, isCloudProvider, parametersFor, type BackupSubject, type DeployClusterInput, type Fault, type RestoreSource,
 } from '@holdfast/domain';
 import { ENGINES, specOf } from '@holdfast/engines/specs';
 import { CLOUD_FIELDS, cloudChoiceOf } from './cloud-fields.js';
@@ -10,6 +10,7 @@ import { endpointLike } from './endpoint-steps.js';
 import { operation, type InputOf, type Operation, type Resolved } from '../lib/operation.js';
 import { invalid } from '../lib/plan-operation.js';
 import { deployCluster } from './deploy-cluster.js';
+import { refuseGrowth } from './peers-rules.js';
 import { inheritedPlacement, PLACEMENT_FIELDS, placementOf } from './placement-fields.js';
 
 export const RESTORE_POINT = {
@@ -62,6 +63,12 @@ export const deploymentFrom = (subject: BackupSubject, asked: InputOf<typeof RES
   return { input: deploymentOf(subject.cluster, asked, backup, source) };
 };
 
+/** Where the data does not fit another number of nodes, the result is a shape that the rules refuse. */
+const otherShapeOfPeers = (like: DeployClusterInput, count: number): Partial<DeployClusterInput> => {
+  if (hasShardOnEachNode(like)) return count < like.nodes ? { shards: like.nodes } : {};
+  return isSingleNode(like) && refuseGrowth(like) !== undefined ? {} : { mode: modeOfPeers(like, count) };
+};
+
 export const deploymentOf = (
   cluster: BackupSubject['cluster'],
   { name, nodes, provider, plan, noBackups, ...asked }: InputOf<typeof RESTORE_INPUT>,
@@ -74,10 +81,12 @@ export const deploymentOf = (
   const { hasOnePrimary } = topologyOf(like);
   const staysOnCloud = isCloudProvider(like.provider) && (provider ?? like.provider) === like.provider;
   const count = nodes ?? like.nodes;
+  const defaultPlan = defaultPlanFor(specOf(engine), provider ?? like.provider);
   return {
-    ...{ ...like, name, nodes: count, plan: plan ?? (like.plan === HOST_PLAN && !staysOnCloud ? defaultPlanOf(provider ?? like.provider) : like.plan) },
+    ...{ ...like, name, nodes: count, plan: plan ?? (like.plan === HOST_PLAN && !staysOnCloud ? defaultPlan : like.plan) },
     ...endpointLike(cluster, asked, provider),
     ...(hasOnePrimary && (count === 1 ? { mode: 'single', replication: 'async' } : { mode: 'primary-replica' })),
+    ...(hasPeers(like) && count !== like.nodes && otherShapeOfPeers(like, count)),
     ...(provider !== undefined && !staysOnCloud && { provider, region: findProvider(provider)?.regions[0] ?? '' }),
     ...(asked.region !== undefined && { region: asked.region }),
     ...cloudChoiceOf(asked),

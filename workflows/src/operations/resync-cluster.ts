@@ -3,6 +3,7 @@ import { traitsOf } from '@holdfast/engines/specs';
 import { operation, type InputOf, type RunbookGiven, type RunbookSummary, type StepTools } from '../lib/operation.js';
 import { conflict, invalid, namesOf, notFound } from '../lib/plan-operation.js';
 import { FINISH_MOVE, isHolder, whatClientsDo } from './endpoint-steps.js';
+import { neverForPeers, refuseForPeers } from './peers-rules.js';
 
 const INPUT = {
   node: { type: 'text', description: 'Only this replica or member, by id or name. Default: all.', example: 'shop-2' },
@@ -29,6 +30,8 @@ export const resyncCluster = operation({
   input: INPUT,
   refuse: ({ cluster, input }) => {
     const { name } = cluster;
+    const ofPeers = refuseForPeers(cluster, 'no-replica', `has no primary to resync from. Run ./holdfast clusters repair ${name}, or replace a damaged node.`);
+    if (ofPeers !== undefined) return ofPeers;
     if (topologyOf(cluster).allTakeWrites && input.copy === true && input.node === undefined) {
       return invalid({ field: 'node', code: 'copy-needs-node', detail: 'Copying every member would spread the unchecked data of one to all. Name the member (--node), or compare them (--rows).' });
     }
@@ -40,7 +43,7 @@ export const resyncCluster = operation({
     return canBeAligned(node) ? undefined : conflict('not-a-replica', `${node.name} is the primary, which the others are resynced from. If its data is damaged, promote a replica first.`);
   },
   runbook: (given) => {
-    const runbooks: Record<Topology, typeof resyncNodes> = { 'primary-replica': resyncReplicas, group: resyncNodes, slots: resyncNodes };
+    const runbooks: Record<Topology, typeof resyncNodes> = { 'primary-replica': resyncReplicas, group: resyncNodes, slots: resyncNodes, peers: neverForPeers };
     return runbooks[topologyOf(given.cluster).name](given);
   },
 });

@@ -1,4 +1,5 @@
 import {
+  hasPeers,
   asideServedUntil,
   bytesInWords,
   hasOwnSizes,
@@ -18,6 +19,7 @@ import { conflict } from '../lib/plan-operation.js';
 import { RESTARTED } from './add-extensions.js';
 import { successorOf } from './drain-node.js';
 import { plannedSuccessor, PROMOTION_INPUT, refuseInspected, switchOver, type Switchover } from './promote-node.js';
+import { rollNodes, type Rolled } from './rolling-change.js';
 import { checkNodes, restartPrimary } from './rolling-steps.js';
 
 const INPUT = {
@@ -59,6 +61,7 @@ export const retuneCluster = operation<typeof INPUT, Input>({
     const { cluster, input, forwardStep } = given;
     checkNodes(given);
     tuneServers(given);
+    const rolled = hasPeers(cluster) && needsRestart(cluster) ? restartPeers(given) : undefined;
     const primary = primaryToRestart(cluster, input);
     const successor = plannedSuccessor(given, nextPrimary(cluster, input));
     const switched = successor && switchOver({ cluster, input, node: successor, step: given.step, forwardStep });
@@ -74,10 +77,11 @@ export const retuneCluster = operation<typeof INPUT, Input>({
     return {
       dataAtRisk: retunings(cluster, input).find(({ dataAtRisk }) => dataAtRisk)?.dataAtRisk ?? 'Nothing: servers that must restart are shut down cleanly.',
       ...(topologyOf(cluster).agreesOnCommits && { writePauseMs: traitsOf(cluster.engine).groupChangePauseMs ?? 0 }),
+      ...(rolled && { writePauseMs: rolled.writePauseMs }),
       ...switched,
       ...restarted,
       nodesTouched: cluster.nodes,
-      warnings: [...retunings(cluster, input).map(inWords), ...restartWarnings(cluster, input), ...((switched ?? restarted)?.warnings ?? [])],
+      warnings: [...retunings(cluster, input).map(inWords), ...restartWarnings(cluster, input), ...((switched ?? restarted ?? rolled)?.warnings ?? [])],
       undo: 'Restore the previous values with ./holdfast clusters configure.',
     } satisfies RunbookSummary;
   },
@@ -146,7 +150,7 @@ const tuneServers = ({ cluster, input, step }: Given): void => {
     await tools.record(...sizes.map(({ id, plan, tunedFor }) => ({ type: 'NodeTuned' as const, nodeId: id, plan, ...(tunedFor && { tunedFor }) })));
     for (const node of order) {
       if (needsRestart(cluster) && node.role === 'replica') await tuneReplica(tools, cluster, node, servingPrimaryOf(cluster));
-      else if (needsRestart(cluster) && node.role === 'member') await tuneMember(tools, node, nodes);
+      else if (needsRestart(cluster) && node.role === 'member' && !hasPeers(cluster)) await tuneMember(tools, node, nodes);
       else await tools.engine.applyTuning(node.id);
     }
   };
@@ -168,6 +172,20 @@ const tuneServers = ({ cluster, input, step }: Given): void => {
     },
   });
 };
+
+const restartPeers = ({ cluster, step, forwardStep }: Given): Rolled =>
+  rollNodes(
+    { cluster, input: {}, step, forwardStep },
+    {
+      verb: 'retune',
+      stops: 'server',
+      isNeeded: async ({ engine }, { id }) => (await engine.applyTuning(id)).restartNeeded.length > 0,
+      undo: {
+        title: 'Restore its previous settings.',
+        do: ({ record }, { id, plan, tunedFor }) => record({ type: 'NodeTuned', nodeId: id, plan, ...(tunedFor && { tunedFor }) }),
+      },
+    },
+  );
 
 const restartFormerPrimary = ({ cluster, forwardStep }: Given, primary: ClusterNode, switched: Switchover | undefined): void => {
   const former = servingPrimaryOf(cluster);

@@ -1,14 +1,16 @@
-import { allTold, topologyOf, type ClusterNode, type ClusterShape, type Refusal, type StepProblem, type Told } from '@holdfast/domain';
+import { hasPeers, allTold, topologyOf, type ClusterNode, type ClusterShape, type Refusal, type StepProblem, type Told } from '@holdfast/domain';
 import { NOBODY } from '../contracts/activity-context.js';
-import type { Duration, ForwardStep, InputOf, RunbookGiven, RunbookSummary, Step, StepResult, StepTools } from '../lib/operation.js';
+import type { ForwardStep, InputOf, RunbookGiven, RunbookSummary, Step, StepResult, StepTools } from '../lib/operation.js';
 import { conflict } from '../lib/plan-operation.js';
 import { ONLY_READS } from './common-steps.js';
 import { leaving } from './endpoint-steps.js';
 import { PROMOTION_INPUT, refuseInspected, switchOver } from './promote-node.js';
 import { turnsOf, type RollingScope, type Turn } from './rolling-order.js';
+import { rollPeers } from './rolling-peers.js';
 import { summaryOf, type Rolled } from './rolling-summary.js';
+import { noticesOf, type NodeWork, type RollingChange } from './rolling-work.js';
 
-export type { Rolled };
+export type { NodeWork, Rolled, RollingChange };
 
 export const ROLLING_INPUT = {
   allowDowntime: { type: 'flag', description: 'Continue even if clients have to wait because no other node can take over.' },
@@ -17,32 +19,13 @@ export const ROLLING_INPUT = {
 
 export type RollingInput = InputOf<typeof ROLLING_INPUT>;
 
-/** Must be safe to repeat. A `notice` in the result is shown. A retryable failure is retried until the deadline. */
-export type NodeWork<R = unknown> = (tools: StepTools, node: ClusterNode) => Promise<R>;
-
-export interface RollingChange extends RollingScope {
-  /** Such as `update`. It names and describes the step of `whileStopped`. */
-  readonly verb: string;
-  /** For `prepare`, and for each node's `whileStopped` and start. Two hours when absent. */
-  readonly deadline?: Duration;
-  /** Runs on all nodes at once, before any is stopped. */
-  readonly prepare?: { readonly title: string; readonly do: NodeWork };
-  /** Asked first, from the results of earlier steps. If false, the node is passed over without a health check. */
-  readonly concerns?: (node: ClusterNode) => boolean;
-  /** Asked at the node's turn, while it serves. If false, it is neither stopped nor switched over. */
-  readonly isNeeded?: NodeWork<boolean>;
-  /** The machine must be up when this returns. */
-  readonly whileStopped?: NodeWork;
-  /** Runs when the server has caught up, before clients are routed to it. */
-  readonly afterStart?: NodeWork;
-  /** Reverts the node at which the change stopped, while its server is stopped. Nodes that were finished stay changed. */
-  readonly undo?: { readonly title: string; readonly do: NodeWork; /** It also runs if the machine is off. */ readonly powersOn?: boolean };
-}
-
 type Given = Pick<RunbookGiven<RollingInput>, 'cluster' | 'input' | 'plan' | 'step' | 'forwardStep'>;
 
 /** For `whileStopped`. */
 export const rebootMachine: NodeWork<void> = ({ engine }, { id }) => engine.restartMachine(id);
+
+export const downtimeAdvice = (cluster: ClusterShape): string =>
+  hasPeers(cluster) ? 'To accept the downtime, add --allow-downtime.' : 'Add a node first, or accept the downtime (--allow-downtime).';
 
 export const refuseRolling = ({ cluster, input }: Pick<Given, 'cluster' | 'input'>, scope: RollingScope): Refusal | undefined => {
   const inactive = cluster.nodes.find(({ status }) => status !== 'active');
@@ -53,7 +36,7 @@ export const refuseRolling = ({ cluster, input }: Pick<Given, 'cluster' | 'input
   const turns = turnsOf({ cluster }, scope);
   const down = input.allowDowntime === true ? undefined : turns.find(({ outage }) => outage !== undefined);
   if (down === undefined) return refuseInspected(turns.at(-1)?.successor);
-  return conflict('no-other-node', `While ${down.node.name} restarts, ${down.outage}. Add a node first, or accept the downtime (--allow-downtime).`);
+  return conflict('no-other-node', `While ${down.node.name} restarts, ${down.outage}. ${downtimeAdvice(cluster)}`);
 };
 
 /**
@@ -81,6 +64,7 @@ export const rollNodes = (given: Given, change: RollingChange): Rolled => {
       noUndo: 'The servers keep running as they were.',
     });
   }
+  if (hasPeers(cluster)) return rollPeers(given, change);
   for (const turn of turns) {
     const isNeeded = checkTurn(given, change, turn);
     const { node, successor } = turn;
@@ -137,8 +121,6 @@ type Switched = Turn & { readonly successor: ClusterNode };
 
 /** Past the point of no return, no step may keep the lock from a failover or a repair. */
 const YIELDING = { skippable: 'by-watcher', givesUp: true } as const;
-
-const noticesOf = (...results: readonly unknown[]): Told => allTold(...results.map((result) => (result as Told | null)?.notice));
 
 /** Makes a step and its undo do nothing unless the condition holds when they run. */
 const onlyIf = <S extends ForwardStep<unknown> & Partial<Pick<Step<unknown>, 'undo'>>>(holds: () => boolean, listed: S): S => {

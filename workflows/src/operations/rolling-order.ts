@@ -1,7 +1,8 @@
-import { findNode, holderOf, replicasOf, SYNC_REPLICAS_REQUIRED, topologyOf, type ClusterNode, type ClusterShape } from '@holdfast/domain';
+import { hasPeers, findNode, holderOf, replicasOf, SYNC_REPLICAS_REQUIRED, topologyOf, type ClusterNode, type ClusterShape } from '@holdfast/domain';
 import type { Given } from '../lib/operation.js';
 import { successorOf } from './drain-node.js';
 import { isHolder } from './endpoint-steps.js';
+import { outageOfPeer } from './peers-rules.js';
 import { plannedSuccessor } from './promote-node.js';
 
 /** What the order of a rolling change depends on. */
@@ -72,6 +73,7 @@ const refugeOf = (cluster: ClusterShape, node: ClusterNode, waiting: readonly Cl
 
 /** Describes the outage that clients see while the node is down. Returns undefined if there is none. */
 export const outageWithout = (cluster: ClusterShape, node: ClusterNode, successor: ClusterNode | undefined): string | undefined => {
+  if (hasPeers(cluster)) return outageOfPeer(cluster);
   const { role, name } = node;
   if (isPrimary(node) && successor === undefined) return `clients can neither read nor write ${role === 'primary' ? cluster.name : `shard ${node.shard}`}`;
   if (role === 'member') {

@@ -11,11 +11,12 @@ export const checkNodes = ({ cluster, step }: Pick<RunbookGiven, 'cluster' | 'st
     title: 'Check that every node is up.',
     nodes,
     deadline: '1m',
-    do: ({ engine, group, shards }) => {
+    do: ({ engine, group, shards, peers }) => {
       const checks: Record<Topology, () => Promise<unknown>> = {
         'primary-replica': () => engine.verifyReplication(servingPrimaryOf(cluster).id, idsOf(replicasOf(cluster)), 'before-a-change'),
         group: () => group.verifyGroup(idsOf(nodes)),
         slots: () => shards.verifyShards(shardsOf(nodes)),
+        peers: () => peers.verifyPeers(),
       };
       return checks[topologyOf(cluster).name]();
     },

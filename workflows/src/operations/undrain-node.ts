@@ -1,6 +1,7 @@
-import { topologyOf } from '@holdfast/domain';
+import { hasPeers, topologyOf } from '@holdfast/domain';
 import { operation } from '../lib/operation.js';
 import { conflict } from '../lib/plan-operation.js';
+import { undrainPeer } from './peers-steps.js';
 
 /** Returns a drained node to service. The endpoint checks the node every second, and routes clients to it only once it is healthy. */
 export const undrainNode = operation({
@@ -13,7 +14,9 @@ export const undrainNode = operation({
   confirm: false,
   input: {},
   refuse: ({ node }) => (node.drained === true ? undefined : conflict('not-drained', `${node.name} is not drained.`)),
-  runbook: ({ cluster, node, forwardStep }) => {
+  runbook: (given) => {
+    const { cluster, node, forwardStep } = given;
+    if (hasPeers(cluster)) return undrainPeer(given);
     const { hasEndpoint } = topologyOf(cluster);
     forwardStep('put-back', {
       title: `Record that ${node.name} is back in service${hasEndpoint ? ', and route clients to it' : ''}.`,

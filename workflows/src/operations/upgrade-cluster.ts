@@ -15,6 +15,7 @@ import { specOf } from '@holdfast/engines/specs';
 import { operation, type InputOf } from '../lib/operation.js';
 import { conflict, invalid } from '../lib/plan-operation.js';
 import { SIZE_FIELDS } from './cloud-fields.js';
+import { refuseForPeers } from './peers-rules.js';
 import { HOST_FIELDS } from './placement-fields.js';
 import { ROLLING_INPUT } from './rolling-change.js';
 import { refuseWhileInspected } from './stop-cluster.js';
@@ -75,6 +76,8 @@ export const choose = (cluster: ClusterShape, { version, offline }: Input): Choi
   }
   const path = upgradePathOf(specOf(cluster.engine), cluster, version);
   if ('refusal' in path) return path;
+  const refusal = refuseForPeers(cluster, 'upgrade-not-built', 'cannot be upgraded by Holdfast. Deploy a new cluster, and copy the data.');
+  if (refusal !== undefined) return { refusal };
   const isBuilt = { live: topologyOf(cluster).hasOnePrimary, offline: !topologyOf(cluster).hasShards, rolling: true };
   const method = path.methods.find((each) => (each === 'offline') === (offline === true) && isBuilt[each]);
   if (method !== undefined) return { ...path, method };

@@ -80,7 +80,9 @@ class OperationsController {
   async show(@Context() context: RequestContext, @Param('operation') operation: string): Promise<OperationView> {
     const view = viewOperation(await this.reader.read(context, operation));
     if (this.ports.temporalWorkflowsUrl !== undefined) view.temporalUrl = `${this.ports.temporalWorkflowsUrl}/${encodeURIComponent(workflowIdOf(view.id))}`;
-    const { progress } = view.endedAt === undefined ? await this.ports.backups.readings.read(view.cluster.id) : {};
+    const { progress, awaited } = view.endedAt === undefined ? await this.ports.backups.readings.read(view.cluster.id) : {};
+    const waiting = view.steps.find(({ name, status }) => awaited?.operationId === view.id && name === awaited.step && status === 'running');
+    if (waiting !== undefined) waiting.notice = `Waiting: ${awaited?.text}`;
     if (progress?.operationId !== view.id) return view;
     const { doneBytes, totalBytes = 0, elapsedMs } = progress;
     const remainingMs = remainingMsOf(doneBytes / totalBytes, elapsedMs);

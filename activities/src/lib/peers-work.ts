@@ -1,0 +1,92 @@
+import { setTimeout as delay } from 'node:timers/promises';
+import { MachineUnreachable, StaleFencingToken, type PeerNode, type Peers, type PeersDriver, type PeerWait } from '@holdfast/domain';
+import type { PeersScope, StepContext } from '@holdfast/workflows/contracts';
+import { Context } from '@temporalio/activity';
+import { ApplicationFailure } from '@temporalio/common';
+import { memberOf, type ClusterAccess, type OpenCluster } from './cluster-access.js';
+import { serverAs } from './engine-drivers.js';
+import { ConditionNotMet, presentableNotice, Refused, toApplicationFailure } from './failures.js';
+import { isLost } from './lost-node.js';
+import { peersOf, type Membership } from './peers-access.js';
+import { cancellationSignal, forAll } from './poll.js';
+
+const GUARD_INTERVAL_MS = 15_000;
+const SHOW_INTERVAL_MS = 2_000;
+
+export interface OpenPeers {
+  readonly open: OpenCluster;
+  readonly driver: PeersDriver;
+  readonly peers: Peers;
+}
+
+/** Stores what a step waits for, where the API reads it. */
+export type ShowAwaited = (context: StepContext, text: string) => Promise<unknown>;
+
+export const openPeers = async (clusters: ClusterAccess, context: StepContext, scope: Membership & PeersScope = {}): Promise<OpenPeers> => {
+  const open = await clusters.open(context);
+  const silentIds = async (): Promise<readonly string[]> => scope.leaveOut ?? [];
+  return { open, driver: serverAs(open, 'peers'), peers: await peersOf({ ...open, silentIds }, await clusters.credentials(context), clusters.secrets, scope) };
+};
+
+export const findPeer = ({ peers }: OpenPeers, nodeId: string): PeerNode | undefined => peers.members.find(({ machine }) => machine.id === nodeId);
+
+/** Throws MachineUnreachable. */
+export const reachablePeer = (opened: OpenPeers, nodeId: string): PeerNode => {
+  const node = findPeer(opened, nodeId);
+  if (node === undefined) throw new MachineUnreachable(`The machine of ${memberOf(opened.open.cluster, nodeId).name} is unreachable.`);
+  return node;
+};
+
+/**
+ * Runs calls of the driver, which may take hours. They use the engine's protocol, which knows no fencing tokens, so every machine gets the token first.
+ * They are aborted when this attempt is overtaken, or when a member is lost: the next attempt then sees it as unreachable.
+ */
+export const changePeers = async <R>(
+  { clusters, show }: { readonly clusters: ClusterAccess; readonly show: ShowAwaited },
+  context: StepContext,
+  scope: Membership & PeersScope,
+  work: (opened: OpenPeers, wait: PeerWait) => Promise<R>,
+): Promise<R> => {
+  const opened = await openPeers(clusters, context, scope);
+  if (opened.peers.members.length === 0) throw new MachineUnreachable(`No machine of ${opened.peers.clusterName} is reachable.`);
+  await forAll(opened.peers.members, ({ machine }) => machine.assertFencingToken());
+  const [{ heartbeat, log }, over] = [Context.current(), new AbortController()];
+  let [awaited, shownAt] = ['', performance.now()];
+  const onProgress = (text: string): void => {
+    awaited = presentableNotice(text);
+    if (performance.now() - shownAt < SHOW_INTERVAL_MS) return;
+    shownAt = performance.now();
+    heartbeat({ awaited });
+    show(context, awaited).catch((error: unknown) => void log.warn('Progress was not stored.', { err: error }));
+  };
+  const giveUp = (): void => over.abort(new ConditionNotMet('not-settled', `${opened.peers.clusterName} did not settle in time: ${awaited}`, undefined, true));
+  const limit = scope.limitMs === undefined ? undefined : setTimeout(giveUp, scope.limitMs);
+  guard(clusters, context, opened, over.signal).catch((reason: unknown) => over.abort(reason));
+  try {
+    return await work(opened, { signal: AbortSignal.any([cancellationSignal(), over.signal]), onProgress });
+  } catch (error) {
+    over.signal.throwIfAborted();
+    const { type, message, details } = toApplicationFailure(error);
+    // Its machine has already started it several times.
+    throw type === 'server-did-not-start' ? ApplicationFailure.nonRetryable(message, type, ...(details ?? [])) : error;
+  } finally {
+    clearTimeout(limit);
+    over.abort();
+  }
+};
+
+/** Ends only by throwing. A check that fails for another reason decides nothing. */
+const guard = async (clusters: ClusterAccess, context: StepContext, { open, peers }: OpenPeers, signal: AbortSignal): Promise<never> => {
+  for (;;) {
+    await delay(GUARD_INTERVAL_MS, undefined, { signal });
+    await clusters.ledger.held(context).catch((error: unknown) => {
+      if (error instanceof Refused) throw error;
+    });
+    await forAll(peers.members, ({ machine }) =>
+      machine.assertFencingToken().catch(async (error: unknown) => {
+        if (error instanceof StaleFencingToken) throw error;
+        if (error instanceof MachineUnreachable && (await isLost(open, machine.id))) throw new MachineUnreachable(error.message);
+      }),
+    );
+  }
+};

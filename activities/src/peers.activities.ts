@@ -1,0 +1,177 @@
+import { allTold, findNode, type PeerWait, type Told } from '@holdfast/domain';
+import type { PeersActivities, PeersScope, StepContext } from '@holdfast/workflows/contracts';
+import { memberOf, type ClusterAccess } from './lib/cluster-access.js';
+import { updateFormerRules } from './lib/firewall.js';
+import { isLost } from './lib/lost-node.js';
+import { failIfLost } from './lib/not-back.js';
+import { recordedPeer, type Membership } from './lib/peers-access.js';
+import { expectAllServe, expectLostToAll, expectNoObjection, lookAtPeer } from './lib/peers-checks.js';
+import { changePeers, findPeer, openPeers, reachablePeer, type OpenPeers, type ShowAwaited } from './lib/peers-work.js';
+import { forAll } from './lib/poll.js';
+import { adoptParameters, STOP_TIMEOUT_MS } from './lib/restarts.js';
+
+type Work<R> = (opened: OpenPeers, wait: PeerWait) => Promise<R>;
+
+/** Manages the members of a cluster of peers. */
+export class PeersActivitiesOnDriver implements PeersActivities {
+  constructor(
+    private readonly clusters: ClusterAccess,
+    private readonly show: ShowAwaited,
+  ) {}
+
+  bootstrapPeers(context: StepContext): Promise<Told> {
+    return this.#changeNew(context, async ({ driver, peers }, wait) => {
+      await forAll(peers.members, (node) => driver.start(node, peers, 'bootstrap', wait));
+      return driver.noticeOfFirstStart?.();
+    });
+  }
+
+  formPeers(context: StepContext): Promise<void> {
+    return this.#changeNew(context, async ({ open, driver, peers }, wait) => {
+      await driver.createAccounts(peers, wait);
+      const joined = open.cluster.nodes.map(({ id }) => ({ type: 'MemberJoined' as const, data: { clusterId: context.clusterId, nodeId: id } }));
+      await this.clusters.ledger.record(context, joined);
+    });
+  }
+
+  settlePeers(context: StepContext, scope: PeersScope = {}): Promise<void> {
+    return this.#change(context, scope, ({ driver, peers }, wait) => driver.awaitSettled(peers, wait));
+  }
+
+  resumePeers(context: StepContext, scope: PeersScope = {}): Promise<void> {
+    return this.#change(context, scope, async ({ driver, peers }, wait) => driver.resume?.(peers, wait));
+  }
+
+  rebalancePeers(context: StepContext): Promise<void> {
+    return this.#change(context, {}, async ({ driver, peers }, wait) => driver.rebalance?.(peers, wait));
+  }
+
+  async verifyPeers(context: StepContext, exceptId?: string): Promise<void> {
+    await expectAllServe(await openPeers(this.clusters, context, { without: exceptId }));
+  }
+
+  async expectSafeToAdd(context: StepContext): Promise<void> {
+    const opened = await openPeers(this.clusters, context);
+    await expectAllServe(opened);
+    await expectNoObjection('unsafe-to-add', undefined, async () => opened.driver.whyUnsafeToAdd?.(opened.peers));
+  }
+
+  async expectSafeToStop(context: StepContext, nodeId: string, allowsDowntime: boolean): Promise<Told> {
+    const opened = await openPeers(this.clusters, context);
+    const node = findPeer(opened, nodeId) ?? (await failIfLost(opened.open, nodeId, async () => reachablePeer(opened, nodeId)));
+    const ask = (): Promise<string | undefined> => opened.driver.whyUnsafeToStop(node, opened.peers);
+    if (allowsDowntime) return allTold(await ask());
+    await expectNoObjection('unsafe-to-stop', node.name, ask);
+    return undefined;
+  }
+
+  async expectSafeToRemove(context: StepContext, nodeId: string): Promise<void> {
+    const opened = await openPeers(this.clusters, context);
+    const node = findPeer(opened, nodeId) ?? recordedPeer(opened.open, nodeId);
+    await expectNoObjection('unsafe-to-remove', node.name, () => opened.driver.whyUnsafeToRemove(node, opened.peers));
+  }
+
+  async expectPeerLost(context: StepContext, nodeId: string): Promise<void> {
+    await expectLostToAll(await openPeers(this.clusters, context, { without: nodeId }), nodeId);
+  }
+
+  joinPeer(context: StepContext, nodeId: string, lostId?: string): Promise<void> {
+    return this.#changeOne(context, nodeId, { including: [nodeId], without: lostId }, async (opened, wait) => {
+      const [{ open, driver, peers }, node] = [opened, reachablePeer(opened, nodeId)];
+      await admitEachOther(opened, context);
+      await this.clusters.ledger.record(context, [{ type: 'NodeReturning', data: { clusterId: context.clusterId, nodeId, isNew: true } }]);
+      await driver.start(node, peers, lostId === undefined ? 'join' : { replaces: recordedPeer(open, lostId) }, wait);
+      await driver.admit(node, peers, wait);
+      await adoptParameters(open, node, peers.credentials);
+    });
+  }
+
+  async dismissPeer(context: StepContext, nodeId: string): Promise<void> {
+    const open = await this.clusters.open(context);
+    if (findNode(open.cluster, nodeId)?.returning !== true) return;
+    if (!(await isLost(open, nodeId))) return this.decommissionPeer(context, nodeId);
+    await this.expectSafeToRemove(context, nodeId);
+    await this.#forget(context, nodeId);
+    await this.#recordLeft(context, nodeId);
+  }
+
+  drainPeer(context: StepContext, nodeId: string): Promise<void> {
+    return this.#changeOne(context, nodeId, {}, async (opened, wait) => {
+      const node = reachablePeer(opened, nodeId);
+      await opened.driver.drain?.(node, opened.peers, wait);
+    });
+  }
+
+  async decommissionPeer(context: StepContext, nodeId: string): Promise<void> {
+    if (memberOf(await this.clusters.ledger.held(context), nodeId).status === 'fenced') return;
+    await this.#changeOne(context, nodeId, {}, (opened, wait) => opened.driver.decommission(reachablePeer(opened, nodeId), opened.peers, wait));
+    await this.#recordLeft(context, nodeId);
+  }
+
+  async forgetPeer(context: StepContext, nodeId: string): Promise<void> {
+    await this.#recordLeft(context, nodeId);
+    await this.#forget(context, nodeId);
+  }
+
+  async chooseNextPeer(context: StepContext, nodeIds: readonly string[]): Promise<string> {
+    const opened = await openPeers(this.clusters, context);
+    for (const id of nodeIds) {
+      const health = await lookAtPeer(opened, recordedPeer(opened.open, id));
+      if (health.reachable && !health.isLeader) return id;
+    }
+    return nodeIds[0] as string;
+  }
+
+  stopPeer(context: StepContext, nodeId: string): Promise<void> {
+    return this.#change(context, {}, async (opened, wait) => {
+      const [{ driver, peers }, node] = [opened, reachablePeer(opened, nodeId)];
+      // An earlier attempt may have stopped it, or it hangs.
+      if ((await lookAtPeer(opened, node)).reachable) await driver.prepareStop?.(node, peers, wait);
+      await driver.stop(node, peers.credentials, STOP_TIMEOUT_MS, 'while-flushing', wait.signal);
+    });
+  }
+
+  startPeers(context: StepContext, nodeIds: readonly string[], how?: 'unless-lost'): Promise<Told> {
+    return this.#change(context, {}, async (opened, wait) => {
+      const { open, driver, peers } = opened;
+      const wanted = nodeIds.map((id) => memberOf(open.cluster, id)).filter(({ status }) => status === 'active');
+      const lost = wanted.filter(({ id }) => how === 'unless-lost' && findPeer(opened, id) === undefined);
+      await admitEachOther(opened, context);
+      await forAll(wanted, async (node) => (lost.includes(node) ? undefined : driver.start(reachablePeer(opened, node.id), peers, 'restart', wait)));
+      return allTold(...lost.map(({ name }) => `${name} is unreachable and was left out. Once its machine is up, repair the cluster.`));
+    });
+  }
+
+  #change<R>(context: StepContext, scope: Membership & PeersScope, work: Work<R>): Promise<R> {
+    return changePeers({ clusters: this.clusters, show: this.show }, context, scope, work);
+  }
+
+  /** Fails for good if the node is lost. */
+  async #changeOne(context: StepContext, nodeId: string, scope: Membership, work: Work<void>): Promise<void> {
+    await failIfLost(await this.clusters.open(context), nodeId, () => this.#change(context, scope, work));
+  }
+
+  /** The founders must agree on who they are, so every machine has to be reachable. */
+  async #changeNew<R>(context: StepContext, work: Work<R>): Promise<R> {
+    const including = (await this.clusters.ledger.held(context)).nodes.map(({ id }) => id);
+    return this.#change(context, { including }, (opened, wait) => {
+      for (const id of including) reachablePeer(opened, id);
+      return work(opened, wait);
+    });
+  }
+
+  #forget(context: StepContext, nodeId: string): Promise<void> {
+    return this.#change(context, { without: nodeId }, ({ open, driver, peers }, wait) => driver.forget(recordedPeer(open, nodeId), peers, wait));
+  }
+
+  #recordLeft(context: StepContext, nodeId: string): Promise<void> {
+    return this.clusters.ledger.record(context, [{ type: 'NodeFenced', data: { clusterId: context.clusterId, nodeId } }]);
+  }
+}
+
+const admitEachOther = ({ open, peers }: OpenPeers, context: StepContext): Promise<void> =>
+  updateFormerRules(
+    open,
+    context,
+    peers.members.map(({ machine }) => machine.id),
+  );
