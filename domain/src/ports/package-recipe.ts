@@ -35,11 +35,38 @@ export interface MakerOffer {
  */
 export type PidFiles = Readonly<Record<string, readonly string[]>>;
 
+/** Files of a Maven repository. */
+export interface ArtifactPins {
+  readonly release: string;
+  /** Counts the changes of the files within one release. */
+  readonly revision: number;
+  /** For each folder of the installation, the SHA-256 of each `GROUP:NAME:VERSION:TYPE[:CLASSIFIER]`. A zip is unpacked; for `.`, without its top folder. */
+  readonly folders: Readonly<Record<string, Readonly<Record<string, string>>>>;
+}
+
+/** One version of an engine that runs on Java. A machine keeps the build that it got first, until an update moves it to this one. */
+export interface PinnedBuild {
+  readonly version: string;
+  /** The major versions that it runs on, the preferred one first. */
+  readonly java: readonly string[];
+  readonly pins: ArtifactPins;
+  /** Texts by their paths in the installation. */
+  readonly files?: Readonly<Record<string, string>>;
+  /** Other software that a Debian machine gets with it. */
+  readonly tools?: readonly string[];
+  /** Holdfast raises `mapCount` (vm.max_map_count) where it may. If `areRequired`, the server would not start with less. */
+  readonly limits: { readonly mapCount: number; readonly openFiles: number; readonly areRequired: boolean };
+}
+
 /** How a software is installed on a Debian or Ubuntu machine. */
 export interface PackageRecipe {
   readonly software: string;
   /** One that is installed stays. Otherwise the first that has the requested version is used. */
-  readonly packagings: readonly [Packaging, ...Packaging[]];
+  readonly packagings: readonly Packaging[];
+  /** Owners install it for their own purposes too. A released host loses it only if Holdfast installed it and nothing depends on it. */
+  readonly isGeneral?: true;
+  /** In place of packages. */
+  readonly pinned?: readonly PinnedBuild[];
   /** How many components of a package's version a request specifies. */
   readonly versionParts: 1 | 2;
   /** How many components an update keeps. Default: `versionParts` for an engine, and none for other software. */

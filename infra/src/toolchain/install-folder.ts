@@ -1,7 +1,7 @@
 import { existsSync, readdirSync } from 'node:fs';
 import { chmod, mkdir, mkdtemp, rename, rm, stat, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import type { AddOn } from '@holdfast/domain';
+import type { AddOn, PinnedBuild } from '@holdfast/domain';
 import { readProgram, runProgram, runWithRetries, type Report } from './command.js';
 
 const CHMOD_MS = 60_000;
@@ -192,5 +192,6 @@ export interface ProgramOffers {
   readonly offered: Readonly<Record<string, ListOffered>>;
   /** For software whose version apt decides: what is unpacked already. It stays available when apt does not answer, or has moved on to another version. */
   readonly unpacked?: Readonly<Record<string, (tools: string) => readonly OfferedSoftware[]>>;
+  readonly pinned?: Readonly<Record<string, readonly PinnedBuild[]>>;
   readonly findAddOn?: (software: string, version: string, addOn: AddOn, tools: string) => Promise<InstalledSoftware>;
 }

@@ -1,5 +1,5 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import { SoftwareNotAvailable, type AddOn } from '@holdfast/domain';
+import { SoftwareNotAvailable, type AddOn, type PinnedBuild } from '@holdfast/domain';
 import { ToolInstallFailed, type Report } from './command.js';
 import { compareVersions, type InstalledSoftware, type OfferedSoftware, type ProgramOffers } from './install-folder.js';
 import type { ProgramOrigins } from './origins.js';
@@ -57,6 +57,10 @@ export class LocalSoftware {
     const find = this.offers.find((offers) => offers.findAddOn !== undefined)?.findAddOn;
     if (find === undefined) throw new SoftwareNotAvailable(software, version, []);
     return find(software, version, addOn, tools);
+  }
+
+  pinnedBuild(software: string, version: string): PinnedBuild | undefined {
+    return this.offersOf(software)?.pinned?.[software]?.find((build) => build.version === version);
   }
 
   private offersOf(software: string): ProgramOffers | undefined {

@@ -5,6 +5,7 @@ import { hasApt, installPackage, keepServiceOff, unpackPackage, unpackPackages }
 import { locateHaproxy, locateWheelPostgres, runProgram, ToolInstallFailed, type Report } from './command.js';
 import { findCondaClient } from './conda.js';
 import { askVersion, installFolder, unpackedVersions, writeStarter, type ListOffered, type OfferedSoftware, type ProgramOffers } from './install-folder.js';
+import { offeredJava } from './java.js';
 import { offeredPgbouncer } from './pgbouncer-programs.js';
 import { ensureStoreBuild, locatePostgres } from './postgresql-builds.js';
 import { newestPostgresqlIsThere, offeredPostgresql } from './postgresql-programs.js';
@@ -54,7 +55,9 @@ const SOFTWARE: Readonly<Record<string, ListOffered>> = {
   borg: unpacked('borg', ['borgbackup'], ['python3']),
   rclone: offeredRclone,
   ssh: unpacked('ssh', ['openssh-client'], ['ssh'], '-V'),
+  unzip: unpacked('unzip', ['unzip'], ['unzip'], '-v'),
   haproxy: offeredHaproxy,
+  java: offeredJava,
   pgbouncer: offeredPgbouncer,
   postgresql: offeredPostgresql,
 };

@@ -47,7 +47,7 @@ void storage.whenWrong().then(({ message }) => {
 });
 const temporal = connectTemporal({ ...configuration.temporal, dataConverter: createDataConverter(configuration.keys.codec, configuration.temporal.encrypt) });
 const secrets = new PostgresSecrets(pool, loadOrCreateKeyFile(configuration.keys.secrets));
-const dockerMachines = new DockerProvider({ recipes: PACKAGE_RECIPES, installation: configuration.installation });
+const dockerMachines = new DockerProvider({ recipes: PACKAGE_RECIPES, makerSources: configuration.makerSources, installation: configuration.installation });
 const packages = { recipes: PACKAGE_RECIPES, makerSources: configuration.makerSources };
 const sshHosts = new SshProvider({ ...packages, registry: new EventStoreHostRegistry(store, secrets, { actor: 'system:api', correlationId: 'ssh' }) });
 const clouds = openCloudAccounts(storage, secrets, configuration);

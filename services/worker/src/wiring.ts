@@ -74,7 +74,7 @@ export const wire = (configuration: Configuration, logger?: Pick<Logger, 'warn'>
     providers: {
       local: inEpoch(localProvider(configuration, workerHost), store),
       ssh: inEpoch(ssh, store),
-      docker: inEpoch(new DockerProvider({ recipes: PACKAGE_RECIPES, installation: configuration.installation, workerHost }), store),
+      docker: inEpoch(new DockerProvider({ ...packages, installation: configuration.installation, workerHost }), store),
       ...Object.fromEntries(clouds.map((cloud) => [cloud.name, inEpoch(cloud, store)])),
     },
     endpoint: new HaproxyEndpoint(),

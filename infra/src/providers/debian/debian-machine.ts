@@ -24,6 +24,7 @@ import { DATA_DIRECTORY, type Transport } from './transport.js';
 import { DebianServices } from './debian-services.js';
 import { DebianSoftware, type PackageOffers } from './debian-software.js';
 import { DebianUpdates } from './debian-updates.js';
+import { PinnedSoftware } from './pinned-software.js';
 import { EXCHANGE_EXIT_CODES, EXCHANGE_PATH } from './machine-scripts.js';
 import type { PackageSettings } from './package-recipes.js';
 import { machineToken } from './fencing.js';
@@ -48,6 +49,7 @@ export class DebianMachine implements Machine {
   readonly firewall: DebianFirewall;
   readonly leases: DebianLeases;
   readonly updates: DebianUpdates;
+  private readonly pinned: PinnedSoftware;
   readonly movingAddress: MovingAddress;
   private readonly files: DebianFiles;
   private readonly services: DebianServices;
@@ -65,7 +67,8 @@ export class DebianMachine implements Machine {
     this.services = new DebianServices(runner, fencingToken);
     this.firewall = new DebianFirewall(runner, software, fencingToken);
     this.leases = new DebianLeases(runner, software, this.addresses, fencingToken);
-    this.updates = new DebianUpdates(runner, software.settings.recipes, fencingToken);
+    this.pinned = new PinnedSoftware(runner, software, fencingToken);
+    this.updates = new DebianUpdates(runner, software.settings.recipes, this.pinned, fencingToken);
     this.movingAddress = network.movingAddressOf?.(this) ?? new DebianAddress(runner, fencingToken);
   }
 
@@ -151,7 +154,7 @@ export class DebianMachine implements Machine {
 
   async ensureSoftware(software: string, version: string, addOn?: AddOn): Promise<{ binDirectory: string }> {
     if (addOn?.onlyDownload === true) return this.software.download(software, version).then(() => ({ binDirectory: addOn.to }));
-    return { binDirectory: await this.software.ensure(software, version) };
+    return { binDirectory: (await this.pinned.ensure(software, version)) ?? (await this.software.ensure(software, version)) };
   }
 
   downloadSoftware(software: string, version: string): Promise<void> {

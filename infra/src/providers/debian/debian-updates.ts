@@ -1,7 +1,9 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { CommandFailed, UpdateFailed, type CommandResult, type MachineUpdates, type PackageRecipe, type PendingUpdates } from '@holdfast/domain';
 import { UPDATE, withoutCredentials } from './debian-software.js';
+import { JAVA_RECIPE } from './java-recipe.js';
 import { capture, type MachineRunner } from './machine-runner.js';
+import type { PinnedSoftware } from './pinned-software.js';
 import { unitName } from './unit-name.js';
 import { chooseUpdates, type UpdateChoice } from './update-choice.js';
 import { ASK_INSTALLING, DOWNLOAD, LIST_PACKAGES, LIST_REPLACED, SIMULATE, START_INSTALLING, UPDATE_LOG } from './update-scripts.js';
@@ -11,11 +13,12 @@ const FETCH_MS = 1_200_000;
 const LOOK_MS = 1_000;
 const SHOWN_LINES = 12;
 
-/** Updates through the machine's apt. */
+/** Updates through the machine's apt, and of pinned builds. */
 export class DebianUpdates implements MachineUpdates {
   constructor(
     private readonly runner: MachineRunner,
     private readonly recipes: readonly PackageRecipe[],
+    private readonly pinned: PinnedSoftware,
     private readonly fencingToken?: bigint,
   ) {}
 
@@ -26,10 +29,12 @@ export class DebianUpdates implements MachineUpdates {
 
   async pending(): Promise<PendingUpdates> {
     const { packages, unfinished, leftOut } = await this.choose();
-    return { packages, unfinished, leftOut, ...(await this.restarts()) };
+    const builds = (await this.pinned.installed()).flatMap(({ update }) => update ?? []);
+    return { packages: [...builds, ...packages], unfinished, leftOut, ...(await this.restarts()) };
   }
 
   async download(signal: AbortSignal): Promise<void> {
+    await this.pinned.update('download', signal);
     const choice = await this.choose();
     // After an interrupted installation, apt refuses even to download.
     if (choice.packages.length === 0 || choice.unfinished.length > 0) return;
@@ -40,6 +45,7 @@ export class DebianUpdates implements MachineUpdates {
   async install(signal: AbortSignal): Promise<void> {
     // That of an earlier attempt. What it has left undone is chosen again.
     await this.endOfInstallation(signal);
+    await this.pinned.update('install', signal);
     const choice = await this.choose();
     if (choice.packages.length + choice.unfinished.length === 0) return;
     await this.run('systemd-run', START_INSTALLING, await this.checked(choice));
@@ -53,7 +59,8 @@ export class DebianUpdates implements MachineUpdates {
   }
 
   private async choose(): Promise<UpdateChoice> {
-    return chooseUpdates(await this.run('apt-cache policy', LIST_PACKAGES), this.recipes);
+    const java = (await this.pinned.installed()).length > 0 ? [JAVA_RECIPE] : [];
+    return chooseUpdates(await this.run('apt-cache policy', LIST_PACKAGES), [...this.recipes, ...java]);
   }
 
   /** Not all of the system's own services survive a restart, so they get their fixes by a reboot. */

@@ -1,4 +1,5 @@
 import type { MakerSourcePolicy, PackageRecipe } from '@holdfast/domain';
+import { JAVA_RECIPE } from './java-recipe.js';
 
 /** What a machine may install. */
 export interface PackageSettings {
@@ -6,7 +7,15 @@ export interface PackageSettings {
   readonly recipes: readonly PackageRecipe[];
   /** Default: no maker's source is added, but the pinned rclone is downloaded. */
   readonly makerSources?: MakerSourcePolicy;
+  /** For pinned builds. Default: `makerSources`. */
+  readonly artifactSources?: MakerSourcePolicy | undefined;
 }
+
+export const artifactPolicy = (settings: PackageSettings): MakerSourcePolicy | undefined => settings.artifactSources ?? settings.makerSources;
+
+/** The versions of a recipe's pinned builds that a machine can install, given the versions of Java that it can get. */
+export const pinnedVersions = ({ pinned = [] }: PackageRecipe, javas: readonly string[], settings: PackageSettings): string[] =>
+  artifactPolicy(settings)?.isAllowed === false ? [] : pinned.filter(({ java }) => java.some((one) => javas.includes(one))).map(({ version }) => version);
 
 const tool = (software: string, [leading, ...companions]: readonly [string, ...string[]], more: Partial<PackageRecipe> = {}): PackageRecipe => ({
   software,
@@ -28,6 +37,9 @@ const TOOL_RECIPES: readonly PackageRecipe[] = [
   tool('certificates', ['ca-certificates']),
   tool('ssh', ['openssh-client']),
   tool('gpg', ['gpg', 'ca-certificates']),
+  tool('curl', ['curl'], { isGeneral: true }),
+  tool('unzip', ['unzip'], { isGeneral: true }),
+  JAVA_RECIPE,
   // Its unit is not masked: the machine's owner may use it to load rules.
   tool('nftables', ['nftables'], IN_SBIN),
 ];

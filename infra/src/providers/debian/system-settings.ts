@@ -1,6 +1,7 @@
 // Settings of the operating system for Holdfast's services. They stand beside the units, so that running services get them without a restart.
 import type { PackageRecipe } from '@holdfast/domain';
 import { REMOVE_STALE_PID_FILES } from '../../machine-files/index.js';
+import { SYSCTL_PATH } from './kernel-limits.js';
 import { pidFilesIn } from './package-recipes.js';
 import { unitName } from './unit-name.js';
 
@@ -53,5 +54,5 @@ done
 };
 
 /** As root, when a host is given back. The package needrestart has a file of its own in each of these folders. */
-export const REMOVE_SYSTEM_SETTINGS = `rm -rf ${UNITS}/holdfast-*.service.d ${NEEDRESTART_PATH}*
+export const REMOVE_SYSTEM_SETTINGS = `rm -rf ${UNITS}/holdfast-*.service.d ${NEEDRESTART_PATH}* ${SYSCTL_PATH}
 rmdir /etc/needrestart/conf.d /etc/needrestart 2> /dev/null`;

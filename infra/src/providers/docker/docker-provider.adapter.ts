@@ -17,7 +17,7 @@ import type Docker from 'dockerode';
 import { DebianMachine } from '../debian/debian-machine.js';
 import { exclusively } from '../debian/exclusively.js';
 import { offeredPackages, PackageOffers } from '../debian/debian-software.js';
-import { policyScript, recipeOf } from '../debian/package-recipes.js';
+import { pinnedVersions, policyScript, recipeOf, type PackageSettings } from '../debian/package-recipes.js';
 import { ContainerMaker } from './container-maker.js';
 import { askDocker, connectDocker, DockerTransport, unlessStatus } from './docker-api.js';
 import { requireImage } from './machine-image.js';
@@ -40,6 +40,8 @@ export interface DockerProviderOptions {
   readonly installation: string;
   /** The engines' recipes. Machines use the package sources of their image, and get no maker's. */
   readonly recipes: readonly PackageRecipe[];
+  /** Applies only to pinned builds. */
+  readonly makerSources?: PackageSettings['makerSources'];
   /** Docker's socket; default as DOCKER_HOST says. */
   readonly socketPath?: string;
   readonly clock?: Clock;
@@ -168,10 +170,15 @@ export class DockerProvider implements Provider {
   async softwareVersions(software: string): Promise<string[]> {
     const entry = recipeOf(this.options.recipes, software);
     if (!entry) return [];
+    if (entry.pinned !== undefined) return pinnedVersions(entry, await this.softwareVersions('java'), this.packages());
     const image = await requireImage(this.docker);
     const argv: [string, ...string[]] = ['sh', '-c', policyScript(this.options.recipes)];
     const policy = await this.offersOf(image.id).read(() => runErrand(this.docker, this.options.installation, { image: image.id, argv }));
     return offeredPackages(entry, policy).map(({ version }) => version);
+  }
+
+  private packages(): PackageSettings {
+    return { recipes: this.options.recipes, artifactSources: this.options.makerSources };
   }
 
   /** A volume cannot be marked, so one without a machine gets a container that is never started. */
@@ -217,7 +224,7 @@ export class DockerProvider implements Provider {
     if (known) return known;
     const machineId = labels[LABEL.machine] ?? '';
     const transport = new DockerTransport(this.docker, machineId, id);
-    const machine = DebianMachine.over(transport, machineId, labels[LABEL.address] ?? '', { recipes: this.options.recipes }, this.offersOf(image));
+    const machine = DebianMachine.over(transport, machineId, labels[LABEL.address] ?? '', this.packages(), this.offersOf(image));
     this.machines.set(id, machine);
     return machine;
   }

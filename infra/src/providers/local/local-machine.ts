@@ -14,6 +14,7 @@ import { CondaSeries } from '../../toolchain/conda-updates.js';
 import type { LocalSoftware } from '../../toolchain/local-software.js';
 import { networkBytesIn } from '../debian/debian-machine.js';
 import { endOrphanedCommands, Fence } from './fencing.js';
+import { LocalBuilds } from './local-builds.js';
 import { LocalServices } from './local-services.js';
 import { LocalUpdates } from './local-updates.js';
 import type { MachinePlace } from './machine-directory.js';
@@ -25,6 +26,7 @@ export class LocalMachine implements Machine {
   readonly dataDirectory: string;
   readonly addresses: MachineAddresses;
   readonly updates: LocalUpdates;
+  private readonly builds: LocalBuilds;
   private readonly files: MachineFiles;
   private readonly services: LocalServices;
   private readonly fence: Fence;
@@ -42,7 +44,8 @@ export class LocalMachine implements Machine {
     this.fence = new Fence(place, fencingToken);
     this.files = new MachineFiles(place, this.fence);
     this.services = new LocalServices(place, this.fence);
-    this.updates = new LocalUpdates(place, toolsDirectory, this.fence);
+    this.builds = new LocalBuilds(place, toolsDirectory, software, this.fence);
+    this.updates = new LocalUpdates(place, toolsDirectory, this.fence, this.builds);
   }
 
   async assertFencingToken(): Promise<void> {
@@ -89,6 +92,8 @@ export class LocalMachine implements Machine {
 
   async ensureSoftware(software: string, version: string, addOn?: AddOn): Promise<{ binDirectory: string }> {
     if (addOn !== undefined) return { binDirectory: (await this.software.findAddOn(software, version, addOn, this.toolsDirectory)).binDirectory };
+    const pinned = await this.builds.ensure(software, version);
+    if (pinned !== undefined) return { binDirectory: pinned };
     const wanted = version === 'newest' ? 'any' : version;
     const inUse = this.services.programFolders().map((folder) => CondaSeries.of(folder, this.toolsDirectory)?.firstBuild ?? folder);
     const { binDirectory } = await this.software.findSoftware(software, wanted, this.toolsDirectory, undefined, inUse);

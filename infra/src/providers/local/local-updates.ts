@@ -6,6 +6,7 @@ import { ToolInstallFailed } from '../../toolchain/command.js';
 import { CondaSeries } from '../../toolchain/conda-updates.js';
 import { compareVersions } from '../../toolchain/install-folder.js';
 import type { Fence } from './fencing.js';
+import type { LocalBuilds } from './local-builds.js';
 import type { MachinePlace } from './machine-directory.js';
 import { ServiceFiles } from './supervisor.js';
 
@@ -25,6 +26,7 @@ export class LocalUpdates implements MachineUpdates {
     private readonly place: MachinePlace,
     private readonly tools: string,
     private readonly fence: Fence,
+    private readonly builds: LocalBuilds,
   ) {
     this.link = join(place.directory, 'build');
   }
@@ -40,6 +42,8 @@ export class LocalUpdates implements MachineUpdates {
   }
 
   async pending(): Promise<PendingUpdates> {
+    const pinned = this.builds.installed();
+    if (pinned.length > 0) return { ...NOTHING_PENDING, packages: pinned.flatMap(({ update }) => update ?? []) };
     const series = this.programs().at(-1)?.series;
     if (series === undefined) return { ...NOTHING_PENDING, leftOut: [ONLY_CONDA] };
     const from = series.versionOf(this.buildFor(series.firstBuild));
@@ -49,10 +53,12 @@ export class LocalUpdates implements MachineUpdates {
   }
 
   async download(): Promise<void> {
+    await this.builds.update('download');
     await this.fetch();
   }
 
   async install(): Promise<void> {
+    await this.builds.update('install');
     const build = await this.fetch();
     if (build === undefined) return;
     await this.fence.during(async () => {
@@ -81,8 +87,9 @@ export class LocalUpdates implements MachineUpdates {
     return existsSync(this.link) ? [readlinkSync(this.link)] : [];
   }
 
-  /** The programs from conda-forge in the machine's services. */
+  /** The programs from conda-forge in the machine's services, unless they are only the Java of a pinned build. */
   private programs(): Program[] {
+    if (this.builds.installed().length > 0) return [];
     const words = ServiceFiles.namesOn(this.place).flatMap((name) => new ServiceFiles(this.place, name).definition()?.spec.argv ?? []);
     return words.flatMap((path) => [CondaSeries.of(dirname(path), this.tools) ?? []].flat().map((series) => ({ path, series })));
   }

@@ -1,8 +1,9 @@
 import { MachineUnreachable, type PackageRecipe } from '@holdfast/domain';
 import { newestFirst, offeredPackages } from '../debian/debian-software.js';
+import { JAVA_RECIPE } from '../debian/java-recipe.js';
 import { ASK_PLATFORM, LISTS_OF, makerOffers, platformIn } from '../debian/maker-sources.js';
 import { askOwnersPackages, ownersVersionIn } from '../debian/owners-packages.js';
-import { policyScript, recipeOf, type PackageSettings } from '../debian/package-recipes.js';
+import { pinnedVersions, policyScript, recipeOf, type PackageSettings } from '../debian/package-recipes.js';
 import { askHost, problemOf, tellHost } from './hosts.js';
 import type { SshTransport } from './ssh-transport.js';
 
@@ -47,7 +48,9 @@ const updateLists = (transport: SshTransport): Promise<unknown> => {
   return running;
 };
 
-const versionsOn = async (transport: SshTransport, recipe: PackageRecipe, { recipes, makerSources }: PackageSettings): Promise<string[]> => {
+const versionsOn = async (transport: SshTransport, recipe: PackageRecipe, settings: PackageSettings): Promise<string[]> => {
+  if (recipe.pinned !== undefined) return pinnedVersions(recipe, await versionsOn(transport, JAVA_RECIPE, settings), settings);
+  const { recipes, makerSources } = settings;
   const script = `${policyScript(recipes)} || exit\n${ASK_LISTS}\n${askOwnersPackages(recipe, 'free')}\n${ASK_PLATFORM}`;
   const ask = (): Promise<string> => tellHost(transport, 'Listing available packages', { script, as: 'login', timeoutMs: ASK_MS });
   let answer = await ask();

@@ -4,6 +4,7 @@ import { NO_LONGER_ADMIT } from '../debian/debian-software.js';
 import { REMOVE_LEASES } from '../debian/lease-script.js';
 import { REMOVE_SOURCES } from '../debian/maker-sources.js';
 import { withTools } from '../debian/package-recipes.js';
+import { BROUGHT_PATH } from '../debian/pinned-software.js';
 import { REMOVE_SYSTEM_SETTINGS } from '../debian/system-settings.js';
 import { ACCOUNT, ROOT_DIRECTORY } from '../debian/transport.js';
 import { REMOVE_DATA_DISK } from './data-disk.js';
@@ -42,6 +43,7 @@ exit 0`;
 /** Packages that engines and endpoints bring, as extended regular expressions of their names. */
 const packagesIn = (recipes: readonly PackageRecipe[]): string =>
   withTools(recipes)
+    .filter(({ isGeneral }) => !isGeneral)
     .flatMap(({ packagings }) => packagings.flatMap(({ leading, companions }) => [leading, ...companions]))
     .join('|')
     .replaceAll('#', '[0-9]+');
@@ -77,10 +79,12 @@ if [ -f $before/packages ]; then
     ${APT} purge $ours || exit 1
     systemctl --quiet unmask ${unitsIn(recipes)}
   fi
+  brought=$(new | grep -sxFf ${BROUGHT_PATH} 2> /dev/null)
+  [ -z "$brought" ] || apt-mark auto $brought || exit 1
   # What is only recommended or suggested by others came for ours alone.
   apt-get -s -o APT::AutoRemove::RecommendsImportant=false -o APT::AutoRemove::SuggestsImportant=false autoremove 2> /dev/null | sed -n 's/^Remv \\([^ ]*\\).*/\\1/p' | sort -u > $before/unneeded
   theirs=$(new | comm -12 - $before/unneeded)
-  if [ -n "$ours" ] && [ -n "$theirs" ]; then ${APT} purge $theirs || exit 1; fi
+  if [ -n "$ours$brought" ] && [ -n "$theirs" ]; then ${APT} purge $theirs || exit 1; fi
 fi
 ${REMOVE_SOURCES}
 if grep -qs '^# holdfast' /usr/sbin/policy-rc.d; then rm -f /usr/sbin/policy-rc.d; fi

@@ -1,0 +1,17 @@
+import type { PackageRecipe, PinnedBuild } from '@holdfast/domain';
+import { pinnedRecipe } from '../kit/pinned-recipe.js';
+import { moduleFiles } from './modules.js';
+import { PINS } from './pins.js';
+
+export const BUILDS: readonly PinnedBuild[] = [
+  {
+    version: '2',
+    java: ['17', '21'],
+    pins: PINS,
+    files: moduleFiles(PINS.release),
+    tools: ['curl'],
+    limits: { mapCount: 262_144, openFiles: 65_535, areRequired: true },
+  },
+];
+
+export const OPENSEARCH_RECIPES: readonly PackageRecipe[] = [pinnedRecipe('opensearch', BUILDS)];

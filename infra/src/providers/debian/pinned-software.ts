@@ -1,0 +1,160 @@
+import { CommandFailed, SoftwareNotAvailable, UpdateFailed, type PackageUpdate, type PinnedBuild } from '@holdfast/domain';
+import { ARTIFACTS_INSTALL_MS, buildName, installCommand, isBuildName, MAVEN_CENTRAL, needsUnzip } from '../../toolchain/artifacts.js';
+import { JAVA_VERSIONS } from '../../toolchain/java.js';
+import { pinnedUpdate, whyBuildIsLost } from '../pinned-update.js';
+import { offeredPackages, UPDATE, withoutCredentials, type DebianSoftware } from './debian-software.js';
+import { FIND_JAVA, JAVA_RECIPE } from './java-recipe.js';
+import { RAISE_LIMITS, whyLimitsAreTooLow } from './kernel-limits.js';
+import { capture, type Job, type MachineRunner, type ShortJob } from './machine-runner.js';
+import { mirrored } from './maker-sources.js';
+import { artifactPolicy, policyScript, recipeOf } from './package-recipes.js';
+import { ROOT_DIRECTORY } from './transport.js';
+
+/** Beside the data, so that a Docker machine keeps its build when its container is made again. */
+const SOFTWARE = `${ROOT_DIRECTORY}/software`;
+/** Lists the general packages that the machine lacked when Holdfast needed them. */
+export const BROUGHT_PATH = `${SOFTWARE}/brought`;
+const ASK_MS = 60_000;
+const UPDATE_MS = 300_000;
+
+/** Arguments: PACKAGE…. */
+const NOTE_MISSING = `set -eu
+install -d -m 755 ${SOFTWARE}
+for name; do
+  [ "$(dpkg-query --show --showformat='\${db:Status-Status}' "$name" 2> /dev/null)" = installed ] || echo "$name" >> ${BROUGHT_PATH}
+done`;
+/** Argument: FOLDER. */
+const READ_CHOICE = 'readlink "$1/chosen" || exit 0; [ -d "$1/chosen" ] || echo lost';
+/** Arguments: FOLDER BUILD [FORMER]. Removes all other builds. */
+const CHOOSE = `set -eu
+cd "$1"
+ln -sfn "$2" "chosen.$$"
+mv -T "chosen.$$" chosen
+sync .
+for build in [0-9]*; do
+  [ "$build" = "$2" ] || [ "$build" = "\${3:-}" ] || { rm -rf .removed; mv -T "$build" .removed; rm -rf .removed; }
+done`;
+const SURVEY = `for link in ${SOFTWARE}/*/chosen; do [ ! -L "$link" ] || echo "$link=$(readlink "$link")"; done
+grep -ohs '${SOFTWARE}/[a-z0-9.-]*/[0-9.-]*' /etc/systemd/system/holdfast-*.service | sort -u`;
+
+interface Installed {
+  readonly software: string;
+  readonly build: PinnedBuild;
+  readonly update: PackageUpdate | undefined;
+}
+
+const folderOf = (software: string, { version }: PinnedBuild): string => `${SOFTWARE}/${software}-${version}`;
+
+/** Pinned builds on a Debian machine, and the packages that they need. Their folders are not cached: another worker may update the machine. */
+export class PinnedSoftware {
+  constructor(
+    private readonly runner: MachineRunner,
+    private readonly packages: DebianSoftware,
+    private readonly fencingToken?: bigint,
+  ) {}
+
+  /** Returns the folder of the programs; undefined for software that is an ordinary package. */
+  async ensure(software: string, version: string): Promise<string | undefined> {
+    if (software === JAVA_RECIPE.software) return this.ensureJava(version === 'any' ? JAVA_VERSIONS : [version]);
+    const { pinned, isGeneral } = recipeOf(this.packages.settings.recipes, software) ?? {};
+    if (pinned === undefined) return isGeneral ? this.ensureGeneral(software, version) : undefined;
+    const versions = pinned.map((one) => one.version);
+    const build = pinned[versions.indexOf(version)];
+    if (build === undefined) throw new SoftwareNotAvailable(software, version, versions);
+    const { limits } = build;
+    const tooLow = whyLimitsAreTooLow(limits, await this.short('sysctl', RAISE_LIMITS, String(limits.mapCount), String(limits.openFiles)));
+    if (tooLow !== undefined) throw new SoftwareNotAvailable(software, version, [], tooLow);
+    const home = await this.ensureBuild(software, build);
+    await this.ensureJava(build.java);
+    for (const tool of build.tools ?? []) await this.ensureGeneral(tool, 'any');
+    return home;
+  }
+
+  async installed(): Promise<Installed[]> {
+    const known = this.packages.settings.recipes.flatMap(({ software, pinned = [] }) => pinned.map((build) => ({ software, build })));
+    const survey = known.length === 0 ? '' : await this.short('readlink', SURVEY);
+    return known.flatMap(({ software, build }) => {
+      const chosen = new RegExp(`^${folderOf(software, build)}/chosen=(.*)`, 'm').exec(survey)?.[1] ?? '';
+      return isBuildName(chosen) ? [{ software, build, update: pinnedUpdate(software, build, chosen, survey) }] : [];
+    });
+  }
+
+  /** `install` also chooses the new build for the next start. Throws UpdateFailed. */
+  async update(step: 'download' | 'install', signal: AbortSignal): Promise<void> {
+    for (const { software, build, update } of await this.installed()) {
+      if (update === undefined) continue;
+      await this.fetch(software, build, signal).catch((error: unknown) => {
+        throw !signal.aborted && (error instanceof CommandFailed || error instanceof SoftwareNotAvailable) ? new UpdateFailed(error.message) : error;
+      });
+      if (step === 'install') await this.choose(folderOf(software, build), update.to, update.from);
+    }
+  }
+
+  private async ensureBuild(software: string, build: PinnedBuild): Promise<string> {
+    const [folder, pinned] = [folderOf(software, build), buildName(build.pins)];
+    const [chosen = '', lost] = (await this.short('readlink', READ_CHOICE, folder)).split('\n');
+    if (isBuildName(chosen) && lost === undefined) return `${folder}/${chosen}`;
+    if (isBuildName(chosen) && chosen !== pinned)
+      throw new SoftwareNotAvailable(software, build.version, [], whyBuildIsLost(`${folder}/${chosen}`, `${folder}/chosen`, build));
+    await this.fetch(software, build);
+    await this.choose(folder, pinned);
+    return `${folder}/${pinned}`;
+  }
+
+  private async fetch(software: string, build: PinnedBuild, signal?: AbortSignal): Promise<void> {
+    const policy = artifactPolicy(this.packages.settings);
+    const advice = 'If hosts cannot reach Maven Central, set HOLDFAST_PACKAGE_MIRROR.';
+    if (policy?.isAllowed === false)
+      throw new SoftwareNotAvailable(software, build.version, [], `Only its makers publish it, so set HOLDFAST_MAKER_SOURCES=yes. ${advice}`);
+    await this.packages.ensure('certificates', 'any');
+    if (needsUnzip(build)) await this.ensureGeneral('unzip', 'any');
+    const argv = installCommand(build, `${folderOf(software, build)}/${buildName(build.pins)}`, mirrored(MAVEN_CENTRAL, policy));
+    await this.run(`install ${software} ${build.pins.release}`, { argv, as: 'root', timeoutMs: ARTIFACTS_INSTALL_MS, ...(signal && { signal }) }, advice);
+  }
+
+  private async choose(...args: readonly string[]): Promise<void> {
+    await this.run('ln', { argv: ['sh', '-c', CHOOSE, 'sh', ...args], as: 'root', timeoutMs: ASK_MS, fencingToken: this.fencingToken });
+  }
+
+  /** Prefers one that is installed, then one from the machine's own sources. */
+  private async ensureJava(versions: readonly string[]): Promise<string> {
+    const find = (): Promise<string> => this.short('dpkg-query', FIND_JAVA, ...versions);
+    const installed = await find();
+    if (installed !== '') return installed;
+    let own = await this.offeredJavas();
+    if (own.length === 0) {
+      await this.run('apt-get update', { argv: ['sh', '-c', UPDATE], as: 'root', timeoutMs: UPDATE_MS });
+      own = await this.offeredJavas();
+    }
+    const [version = ''] = [...versions.filter((one) => own.includes(one)), ...versions];
+    await this.ensureGeneral(JAVA_RECIPE.software, version);
+    const folder = await find();
+    if (folder === '') throw new SoftwareNotAvailable('java', version, [], 'Its package was removed or is damaged. Install it again with apt-get.');
+    return folder;
+  }
+
+  private async offeredJavas(): Promise<string[]> {
+    return offeredPackages(JAVA_RECIPE, await this.short('apt-cache policy', policyScript([]))).map(({ version }) => version);
+  }
+
+  private async ensureGeneral(software: string, version: string): Promise<string> {
+    const names = recipeOf(this.packages.settings.recipes, software)?.packagings.map(({ leading }) => leading.replace('#', version)) ?? [];
+    await this.short('dpkg-query', NOTE_MISSING, ...names);
+    return this.packages.ensure(software, version);
+  }
+
+  private short(shownAs: string, script: string, ...args: readonly string[]): Promise<string> {
+    return this.run(shownAs, { argv: ['sh', '-c', script, 'sh', ...args], as: 'root', isShort: true, timeoutMs: ASK_MS });
+  }
+
+  /** Errors leave out the arguments, which are whole scripts. */
+  private async run(shownAs: string, job: Job | ShortJob, advice = ''): Promise<string> {
+    const failed = (code: CommandFailed['exitCode'], said: string): CommandFailed =>
+      new CommandFailed(this.runner.machineId, [shownAs], code, `${withoutCredentials(said).trim().slice(-1500)}\n${advice}`);
+    const { exitCode, stdout, stderr } = await capture(this.runner, job).catch((error: unknown) => {
+      throw error instanceof CommandFailed ? failed(error.exitCode, error.outputTail) : error;
+    });
+    if (exitCode !== 0) throw failed(exitCode, stderr);
+    return stdout.trim();
+  }
+}
