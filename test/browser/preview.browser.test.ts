@@ -38,3 +38,20 @@ it('asks for consent to a preview and only to that, and says what is untested an
   await page.getByText(/clusters deploy shop .*--preview/).waitFor();
   expect(faults).toEqual([]);
 });
+
+it('finds engines by category and by words, and says what to use for one that cannot be deployed', async () => {
+  const page = await browser.open(await listen(api), '/deploy', api.token);
+  const card = (title: string) => page.getByRole('button').filter({ has: page.getByText(title, { exact: true }) });
+  const choose = (category: string) => page.getByRole('radiogroup', { name: 'Category' }).getByText(category).click();
+  await card('Valkey').waitFor();
+  await choose('Time series');
+  await card('Valkey').waitFor({ state: 'detached' });
+  await page.getByLabel('Search engines').fill('measurements metrics');
+  await card('TimescaleDB').waitFor({ state: 'detached' });
+  await card('InfluxDB').waitFor();
+  await choose('Wide column');
+  await page.getByText('No engine matches.').waitFor();
+  await page.reload();
+  await page.getByText('Use Cassandra (cassandra)').waitFor();
+  expect(await checkScreen(page, 'deploy-category')).toEqual([]);
+});

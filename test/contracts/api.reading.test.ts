@@ -21,9 +21,17 @@ describe('the catalogue', () => {
       replication: ['async', 'sync'],
       capabilities: { '18': { modes: { sharded: 'not-in-engine' }, pointInTimeRecovery: 'works' } },
     });
-    expect(engine('clickhouse')).toMatchObject({ deployable: false, modes: [], notDeployable: expect.stringContaining('not built yet') });
-    expect(engine('clickhouse')).toMatchObject({ available: {} });
-    expect((await api.get('/catalogue/engines?search=CLICK')).body.items.map((item: { id: string }) => item.id)).toEqual(['clickhouse']);
+    expect(engine('scylladb')).toMatchObject({ deployable: false, modes: [], notDeployable: expect.stringContaining('not built yet') });
+    expect(engine('scylladb')).toMatchObject({ available: {} });
+  });
+
+  it('finds engines by category and by words', async () => {
+    const found = async (query: string) => (await api.get(`/catalogue/engines?${query}`)).body.items.map((item: { id: string }) => item.id);
+    expect(await found('search=SCYL')).toContain('scylladb');
+    expect(await found('search=pgsql')).toEqual(['postgresql']);
+    expect(await found('category=time-series')).toEqual(['timescaledb', 'influxdb']);
+    expect(await found('category=key-value&search=fork%20redis')).toEqual(['valkey', 'keydb']);
+    expect(JSON.stringify((await api.get('/catalogue/engines?category=graph')).body.errors)).toContain('time-series');
   });
 
   it('lists sizes and providers', async () => {

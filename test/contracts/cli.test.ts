@@ -82,10 +82,24 @@ describe('lists and documents', () => {
   it('offer the versions of engines that can be had, and where', async () => {
     const engine = { id: 'postgresql', title: 'PostgreSQL', versions: ['18', '17', '14'], defaultVersion: '18', modes: ['single'], replication: ['async'], capabilities: {}, available: { local: ['18', '17'], docker: ['18'], ssh: [] } };
     api.on('GET /v1/catalogue/engines', { body: { items: [engine] } });
-    expect((await api.holdfast(['catalogue', 'engines'])).out).toBe('postgresql\tPostgreSQL\tlocal: 18, 17; docker: 18\tsingle\tasync\t-\tyes\t-\t-\n');
+    expect((await api.holdfast(['catalogue', 'engines'])).out).toBe('postgresql\tPostgreSQL\tlocal: 18, 17; docker: 18\tsingle\tasync\t-\tyes\t-\t-\t-\n');
     const support = { '17': { untested: ['mode single'], needsPreview: ['single'] }, '14': { unmaintained: { instead: '18' } } };
     api.on('GET /v1/catalogue/engines', { body: { items: [{ ...engine, support }] } });
-    expect((await api.holdfast(['catalogue', 'engines'])).out).toContain('\tyes\t14: use 18\t17 (--preview for single): mode single\n');
+    expect((await api.holdfast(['catalogue', 'engines'])).out).toContain('\tyes\t14: use 18\t17 (--preview for single): mode single\t-\n');
+  });
+
+  it('find engines by category, by words and by any text of a row', async () => {
+    const common = { title: '', versions: [], modes: [], replication: [], capabilities: {}, available: {} };
+    const items = [
+      { ...common, id: 'oak', category: 'relational', description: 'Tables of rows.', modes: ['sharded'] },
+      { ...common, id: 'elm', category: 'time-series', description: 'Rows by time.' },
+    ];
+    api.on('GET /v1/catalogue/engines', { body: { items } });
+    const found = async (...options: string[]) => (await api.holdfast(['catalogue', 'engines', ...options])).out.match(/^\w+/gm);
+    expect(await found('--category', 'time-series', '--search', 'rows')).toEqual(['elm']);
+    expect(await found('--search', 'rows tables')).toEqual(['oak']);
+    expect(await found('--search', 'sharded')).toEqual(['oak']);
+    expect((await api.holdfast(['catalogue', 'engines', '--category', 'graph'])).err).toContain('time-series');
   });
 
   it('send the token from its file', async () => {

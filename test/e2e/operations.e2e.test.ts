@@ -100,7 +100,7 @@ describe('deploy-cluster and remove-node on real servers', () => {
   it('is refused by its name while it is in use, and by what it asks for', async () => {
     const body = { name: 'shop', engine: 'postgresql', version: '18', mode: 'primary-replica', nodes: 3, provider: 'local' };
     expect((await stack.api.post('/clusters', body)).body).toMatchObject({ status: 409, code: 'name-in-use' });
-    expect((await stack.api.post('/clusters', { ...body, name: 'other', engine: 'clickhouse', version: '25' })).body).toMatchObject({
+    expect((await stack.api.post('/clusters', { ...body, name: 'other', engine: 'scylladb', version: '6' })).body).toMatchObject({
       status: 422,
       code: 'engine-not-deployable',
     });

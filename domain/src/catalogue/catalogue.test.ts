@@ -31,7 +31,11 @@ describe('the catalogue', () => {
     expect(deployable.map((engine) => engine.id)).toContain('postgresql');
     for (const engine of deployable) for (const version of engine.versions) expect(workingModes(engine, version)).not.toEqual([]);
     for (const engine of ENGINES) if (engine.notDeployable !== undefined) expect(engine.notDeployable).toMatch(/\.$/);
-    expect(findEngine('clickhouse')?.notDeployable).toContain('not built yet');
+    expect(findEngine('scylladb')?.notDeployable).toContain('not built yet');
+  });
+  it('names a deployable engine of the same category for each that cannot be deployed', () => {
+    for (const { notDeployable = '', category } of ENGINES.filter((engine) => engine.notDeployable !== undefined))
+      expect(specOf(/Use \w+ \((\w+)\)/.exec(notDeployable)?.[1] ?? '').category).toBe(category);
   });
   it('claims nothing to work for an engine that cannot be deployed', () => {
     for (const engine of ENGINES.filter(({ notDeployable }) => notDeployable !== undefined)) {

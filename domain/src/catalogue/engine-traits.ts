@@ -1,6 +1,7 @@
 import type { DataFiles } from '../host/host-offer.js';
 import type { CaptureTrait } from '../cluster/change-capture.js';
 import type { PROTOCOLS } from '../grammar/connection-url.js';
+import type { EngineCategory } from '../grammar/engine-search.js';
 import type { MemberCheck } from '../ports/endpoint.js';
 import type { UpgradePath } from '../upgrade/upgrade-method.js';
 import type { ClusterMode, EngineCapabilities } from './capabilities.js';
@@ -12,15 +13,12 @@ import type { TuningSpec } from './tuning-spec.js';
 
 export * from './capabilities.js';
 
-export const ENGINE_CATEGORIES = ['relational', 'key-value', 'analytics', 'time-series', 'wide-column', 'search', 'streaming'] as const;
-export type EngineCategory = (typeof ENGINE_CATEGORIES)[number];
-
 /** One engine as people see it, and as plans and activities need it. */
 export interface CatalogueEngine {
   readonly id: string;
   readonly title: string;
   readonly description: string;
-  readonly category?: EngineCategory;
+  readonly category: EngineCategory;
   /** Other names that people type for it. */
   readonly aliases?: readonly string[];
   /** Versions that a request names, newest first. */

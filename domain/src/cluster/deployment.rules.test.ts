@@ -33,7 +33,7 @@ describe('a deployment', () => {
     ['a name with a line end', { name: 'orders\n' }, ['name', 'invalid-name']],
     ['an empty name', { name: '' }, ['name', 'invalid-name']],
     ['an unknown engine', { engine: 'oracle' }, ['engine', 'unknown-engine']],
-    ['an engine that is not built', { engine: 'clickhouse', version: '25' }, ['engine', 'engine-not-deployable']],
+    ['an engine that is not built', { engine: 'scylladb', version: '6' }, ['engine', 'engine-not-deployable']],
     ['an unknown version', { version: '9.6' }, ['version', 'unknown-version']],
     ['a version that these machines cannot get', { version: '16' }, ['version', 'version-not-available']],
     ['a mode the engine lacks', { mode: 'multi-primary' }, ['mode', 'unknown-mode']],
@@ -70,7 +70,7 @@ describe('a deployment', () => {
     expect(detailOf([])).toContain('Available: none.');
   });
   it('is told which engines can be had', () => {
-    expect(deploymentFaults(deployInput({ engine: 'clickhouse' }), OFFER)[0]?.detail).toMatch(/^ClickHouse cannot be deployed: .* Deployable: postgresql, /);
+    expect(deploymentFaults(deployInput({ engine: 'scylladb' }), OFFER)[0]?.detail).toMatch(/^ScyllaDB cannot be deployed: .* Deployable: postgresql, /);
     expect(deploymentFaults(deployInput({ engine: 'keydb', version: '6' }), OFFER)[0]?.detail).toMatch(/^KeyDB 6 is not .* none\. .* HOLDFAST_KEYDB to its folder\.$/);
   });
   it('never passes a name that is no DNS label', () => {

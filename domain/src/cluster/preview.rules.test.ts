@@ -15,7 +15,7 @@ const tested: Evidence[] = [
   { version: '2', suite: 'c', shows: ['single', 'primary-replica', 'async'], byHand: 'SERVER' },
 ];
 const UNTESTED: CatalogueEngine = {
-  ...{ id: 'x', title: 'X', description: '', versions: ['3', '2', '1'] },
+  ...{ id: 'x', title: 'X', description: '', category: 'relational', versions: ['3', '2', '1'] },
   capabilities: {
     ...{ modes, encryption: modes, replication: { async: 'works', sync: 'works' } },
     ...{ sharding: 'works', pointInTimeRecovery: 'works', onlineAdd: 'works', allowlist: 'works', pool: 'works' },

@@ -3,6 +3,7 @@ export * from './addresses.js';
 export * from './cloud-credentials.js';
 export * from './command-name.js';
 export * from './connection-url.js';
+export * from './engine-search.js';
 export * from './json-depth.js';
 export * from './names.js';
 export * from './quantities.js';

@@ -69,6 +69,7 @@ export const MYSQL_FAMILY: readonly CatalogueEngine[] = [
   {
     id: 'mysql',
     title: 'MySQL',
+    category: 'relational',
     description: 'Oracle’s SQL database, with InnoDB storage and binary log replication.',
     versions: ['9.7', '8.4', '8.0'],
     endOfLife: { '8.4': '2032-04-30', '8.0': '2026-04-30' },
@@ -86,6 +87,7 @@ export const MYSQL_FAMILY: readonly CatalogueEngine[] = [
   {
     id: 'mariadb',
     title: 'MariaDB',
+    category: 'relational',
     aliases: ['maria'],
     description: 'A community fork of MySQL that works with most MySQL clients.',
     versions: ['11.8', '10.11'],

@@ -59,6 +59,7 @@ export const POSTGRESQL_FAMILY: readonly CatalogueEngine[] = [
   {
     id: 'postgresql',
     title: 'PostgreSQL',
+    category: 'relational',
     aliases: ['postgres', 'pg', 'pgsql', 'psql'],
     description: 'A general-purpose SQL database with transactions, JSON and many extensions.',
     versions: ['18', '17', '16', '15', '14'],
@@ -71,6 +72,7 @@ export const POSTGRESQL_FAMILY: readonly CatalogueEngine[] = [
   {
     id: 'timescaledb',
     title: 'TimescaleDB',
+    category: 'time-series',
     aliases: ['timescale'],
     description:
       "PostgreSQL for time-series data. Its version is that of PostgreSQL; the extension's features depend on its licence (docs/reference/engines/postgresql.md).",

@@ -65,6 +65,7 @@ export const REDIS_FAMILY: readonly CatalogueEngine[] = [
   {
     id: 'redis',
     title: 'Redis',
+    category: 'key-value',
     description: 'Keeps keys and data structures in memory, for caches, sessions and queues.',
     versions: ['8', '7'],
     // Of 7.2 and 7.4: https://endoflife.date/redis
@@ -76,6 +77,7 @@ export const REDIS_FAMILY: readonly CatalogueEngine[] = [
   {
     id: 'valkey',
     title: 'Valkey',
+    category: 'key-value',
     description: 'The Linux Foundation’s fork of Redis, which works with Redis clients.',
     versions: ['9', '8'],
     // Of 8.1: https://endoflife.date/valkey
@@ -87,6 +89,7 @@ export const REDIS_FAMILY: readonly CatalogueEngine[] = [
   {
     id: 'keydb',
     title: 'KeyDB',
+    category: 'key-value',
     description: 'A fork of Redis 6, which Holdfast runs with one thread.',
     versions: ['6'],
     tested: KEYDB_TESTED,

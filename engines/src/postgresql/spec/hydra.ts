@@ -7,6 +7,7 @@ const BY_HAND = { version: '16', byHand: 'HOLDFAST_HYDRA' } as const;
 export const HYDRA: Omit<CatalogueEngine, 'capabilities'> = {
   id: 'hydra',
   title: 'Hydra',
+  category: 'analytics',
   description: 'PostgreSQL with the extension columnar, for analytical queries. Its version is that of PostgreSQL.',
   versions: ['16'],
   tested: [

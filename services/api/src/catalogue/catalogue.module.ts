@@ -2,6 +2,7 @@ import {
   defaultPlanOf,
   choicesNeedingPreview, DEFAULT_PLAN, defaultVersionOf, PLANS, PROVIDERS, supportOf, workingModes, workingReplication, type CatalogueEngine,
 } from '@holdfast/domain';
+import { ENGINE_CATEGORIES, searchEngines } from '@holdfast/domain/grammar';
 import { ENGINES } from '@holdfast/engines/specs';
 import { Controller, Get, Inject, Module, Query } from '@nestjs/common';
 import { ApiTags } from '@nestjs/swagger';
@@ -43,6 +44,8 @@ const engineList = z
         id: z.string(),
         title: z.string(),
         description: z.string(),
+        category: z.enum(ENGINE_CATEGORIES),
+        aliases: z.array(z.string()).meta({ description: 'Other names for it.' }),
         versions: z.array(z.string()).meta({ description: 'Versions that the driver supports, newest first.' }),
         defaultVersion: z.string(),
         modes: z.array(mode).meta({ description: 'Modes of the default version that need no `preview`.' }),
@@ -84,6 +87,10 @@ const providerList = z
 
 const searchQuery = z.strictObject({ search: z.string().max(200).optional().meta({ description: 'Part of an id or title.' }) });
 type Search = z.infer<typeof searchQuery>;
+const engineQuery = z.strictObject({
+  search: z.string().max(200).optional().meta({ description: 'Words that must all occur in the names, category or description. Matches by name come first.' }),
+  category: z.enum(ENGINE_CATEGORIES).optional().meta({ description: 'Only engines of this category.' }),
+});
 
 @ApiTags('catalogue')
 @Controller('v1/catalogue')
@@ -92,9 +99,10 @@ class CatalogueController {
 
   @Get('engines')
   @Answers(200, 'Lists engines, whether they can be deployed, and which versions are available here.', engineList)
-  async engines(@Query({ schema: searchQuery }) query: Search): Promise<z.infer<typeof engineList>> {
-    const items = ENGINES.filter((engine) => found(query, engine.id, engine.title)).map(async (engine) => ({
+  async engines(@Query({ schema: engineQuery }) query: z.infer<typeof engineQuery>): Promise<z.infer<typeof engineList>> {
+    const items = searchEngines(ENGINES, query).map(async (engine) => ({
       ...{ id: engine.id, title: engine.title, description: engine.description, versions: [...engine.versions] },
+      ...{ category: engine.category, aliases: [...(engine.aliases ?? [])] },
       ...abilitiesOf(engine),
       deployable: engine.notDeployable === undefined,
       ...(engine.notDeployable === undefined ? { support: viewSupport(engine) } : { notDeployable: engine.notDeployable }),

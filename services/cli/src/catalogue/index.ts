@@ -1,3 +1,4 @@
+import { ENGINE_CATEGORIES, searchEngines, type EngineSearch } from '@holdfast/domain/grammar';
 import { Option, type Command } from 'commander';
 import type { components } from '../api/schema.generated.js';
 import { HoldfastApi } from '../client/holdfast-api.js';
@@ -55,10 +56,11 @@ const unmaintainedOf = ({ support = {} }: EngineRow): string =>
 /** The API asks every free host, and a fresh one must first read its package lists. */
 const ENGINES_MS = 90_000;
 
-const engines = leaf('engines', 'What can be deployed, in which versions and modes', async (context, _args, options) => {
+const printEngines: Leaf<SearchOptions & EngineSearch>['run'] = async (context, _args, options) => {
   const api = new HoldfastApi(context, ENGINES_MS);
   const { items } = await api.answer(api.http.GET('/v1/catalogue/engines'));
-  context.rows(matching(items, options), [
+  const inOtherFields = searchEngines(matching(items, options), { category: options.category });
+  context.rows([...new Set([...searchEngines(items, options), ...inOtherFields])], [
     { header: 'engine', cell: (row) => row.id },
     { header: 'title', cell: (row) => row.title },
     { header: 'available versions', cell: (row) => availableOf(row) },
@@ -68,8 +70,17 @@ const engines = leaf('engines', 'What can be deployed, in which versions and mod
     { header: 'deployable', cell: (row) => row.notDeployable ?? 'yes', paint: (text, row) => context.paint(row.notDeployable === undefined ? 'green' : 'dim', text) },
     { header: 'no longer maintained', cell: unmaintainedOf },
     { header: 'preview, not tested', cell: previewsOf },
+    { header: 'category', cell: (row) => row.category },
   ]);
-});
+};
+
+const engines: Leaf<SearchOptions & EngineSearch> = {
+  usage: 'engines',
+  summary: 'What can be deployed, in which versions and modes',
+  examples: ['./holdfast catalogue engines', './holdfast catalogue engines --category time-series', './holdfast catalogue engines --search sql --json'],
+  options: [new Option('--category <category>', 'only engines of this category').choices(ENGINE_CATEGORIES), searchOption()],
+  run: printEngines,
+};
 
 const plans = leaf('plans', 'Machine sizes', async (context, _args, options) => {
   const api = new HoldfastApi(context);

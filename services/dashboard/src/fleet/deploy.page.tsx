@@ -1,4 +1,5 @@
-import { Alert, Badge, Button, Grid, Group, Paper, SimpleGrid, Skeleton, Stack, Stepper, Text, TextInput, UnstyledButton } from '@mantine/core';
+import { ENGINE_CATEGORIES, searchEngines } from '@holdfast/domain/grammar';
+import { Alert, Badge, Button, Chip, Grid, Group, Paper, SimpleGrid, Skeleton, Stack, Stepper, Text, TextInput, UnstyledButton } from '@mantine/core';
 import { IconSearch } from '@tabler/icons-react';
 import { useNavigate } from '@tanstack/react-router';
 import { useState, type ReactNode } from 'react';
@@ -14,7 +15,7 @@ import { commandLineOf, type OperationWish } from '../operations/declarations.js
 import { Disclosure, usePlan } from '../operations/plan-dialog.js';
 import { PlanComparison, PlanView, type Plan } from '../operations/plan-view.js';
 import { ActionButton, Copyable } from '../parts/controls.js';
-import { showUsd } from '../parts/format.js';
+import { inWords, showUsd } from '../parts/format.js';
 import { Empty, Facts, Loaded, Page, Problem, Section, useUrlState } from '../parts/page.js';
 import { CloudPrice } from './cloud-choice.js';
 import { DeployForm, deploymentOf, fieldsWithErrors, modesOf, type Catalogue, type Deployment, type Engine } from './deploy-form.js';
@@ -55,9 +56,10 @@ export const DeployPage = (): ReactNode => {
 const withoutManualPath = (text: string): string => text.replace(/ \((?:see )?docs\/[^)]*\)/, '');
 
 const Engines = ({ engines }: { engines: readonly Engine[] }): ReactNode => {
-  const [{ engine: before }, change] = useUrlState();
+  const [{ engine: before, category: chosen }, change] = useUrlState();
   const [search, setSearch] = useState('');
-  const found = engines.filter(({ title, description }) => `${title} ${description}`.toLowerCase().includes(search.toLowerCase()));
+  const category = ENGINE_CATEGORIES.find((each) => each === chosen);
+  const found = searchEngines(engines, { search, category });
   const later = found.filter(({ deployable }) => !deployable);
   const choose = ({ id }: Engine): void => {
     const anew = id !== before && {
@@ -73,6 +75,11 @@ const Engines = ({ engines }: { engines: readonly Engine[] }): ReactNode => {
   return (
     <>
       <TextInput type="search" aria-label="Search engines" placeholder="Search engines" leftSection={<IconSearch size={16} />} maw={320} value={search} onChange={(event) => setSearch(event.target.value)} />
+      <Chip.Group value={category ?? ''} onChange={(value) => change({ category: String(value) })}>
+        <Group gap={6} role="radiogroup" aria-label="Category">
+          {['', ...ENGINE_CATEGORIES].map((each) => <Chip key={each} name="category" value={each} variant="outline">{inWords(each || 'all')}</Chip>)}
+        </Group>
+      </Chip.Group>
       {found.length === 0 && <Empty title="No engine matches." />}
       <SimpleGrid cols={{ base: 1, xs: 2, lg: 3 }}>
         {found.filter(({ deployable }) => deployable).map((engine) => (
@@ -92,7 +99,7 @@ const Engines = ({ engines }: { engines: readonly Engine[] }): ReactNode => {
         ))}
       </SimpleGrid>
       {later.length > 0 && (
-        <Disclosure title={`Engines that cannot be deployed (${later.length})`} open={search !== ''}>
+        <Disclosure title={`Engines that cannot be deployed (${later.length})`} open={search !== '' || category !== undefined}>
           <Facts>{Object.fromEntries(later.map(({ title, notDeployable }) => [title, notDeployable]))}</Facts>
         </Disclosure>
       )}
