@@ -1,5 +1,5 @@
 import type { FieldDesign, Form, Situation } from './form.js';
-import { ADDRESS, DNS_NAME, hasShards, isOnCloud, peerOf, SWITCHOVER_LOSS, WITHOUT_UNREACHABLE } from './shared-fields.js';
+import { ADDRESS, DNS_NAME, hasPeers, hasShards, isOnCloud, peerOf, SWITCHOVER_LOSS, WITHOUT_UNREACHABLE } from './shared-fields.js';
 
 const hasSlots = ({ engine }: Situation): boolean => engine.hasSlots;
 
@@ -59,6 +59,7 @@ export const CLUSTER_FORMS: Readonly<Record<string, Form>> = {
     fields: {
       leaveOut: { label: 'Nodes to skip', hint: 'One name per line. Skip a node that you are working on.', when: ({ mode }) => !mode.isSingleNode },
       withoutSilent: WITHOUT_UNREACHABLE,
+      rebalance: { label: 'Rebalance the data', hint: 'Spreads it over the nodes that are not drained.', when: hasPeers },
       addressesOnly: { label: 'Only update changed addresses', when: ({ cluster }) => cluster.provider === 'aws' },
     },
   },

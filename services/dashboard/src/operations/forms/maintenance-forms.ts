@@ -33,7 +33,11 @@ export const MAINTENANCE_FORMS: Readonly<Record<string, Form>> = {
       plan: { ...SIZE, hint: ({ cluster }) => `The present size is ${cluster.plan}.` },
       size: CLOUD_SIZE.size,
       disk: { ...CLOUD_SIZE.disk, hint: 'For each node, such as 200GB or 1TB.' },
-      newNodes: { label: 'Replace the nodes', hint: 'Otherwise they are changed in place where possible. A smaller disk needs new nodes.' },
+      newNodes: {
+        label: 'Replace the nodes',
+        hint: 'Otherwise they are changed in place where possible. A smaller disk needs new nodes.',
+        when: ({ mode }) => !mode.peers,
+      },
       ...ROLLING,
     },
   },
