@@ -1,0 +1,88 @@
+// The clients' users and what they may do.
+import { randomBytes } from 'node:crypto';
+import { alternateUser, type AcceptedLogins, type ClientPasswords, type EngineCredentials, type LoginWithOwnPassword } from '@holdfast/domain';
+import { WrongNodeState } from '../kit/node-errors.js';
+import { REAUTHENTICATE_MINUTES } from './configuration.js';
+import { ALTER_USERS, CODES, CREATE_ACLS, DESCRIBE_USERS, type Acl } from './wire/requests.js';
+import { acceptsLogin, saltedPassword } from './wire/scram.js';
+import { withSession, type Session } from './wire/session.js';
+
+const SHA_512 = 2;
+const ITERATIONS = 4096;
+const RESOURCES = { topic: 2, group: 3, cluster: 4, transaction: 5 };
+const OPERATIONS = { all: 2, write: 4, delete: 6, alter: 7, describe: 8, describeConfigs: 10, alterConfigs: 11 };
+const [DENY, ALLOW, LITERAL] = [2, 3, 3];
+const INTERNAL_TOPICS = ['__consumer_offsets', '__transaction_state', '__share_group_state'];
+
+const namesOf = (account: string): string[] => [account, alternateUser(account)];
+
+/** Nobody gets Alter on the cluster: it allows setting any user's password, including a superuser's. */
+const aclsOf = (kind: LoginWithOwnPassword, user: string): Acl[] => {
+  const rules = (permission: number, type: keyof typeof RESOURCES, name: string, ...operations: (keyof typeof OPERATIONS)[]): Acl[] =>
+    operations.map((operation) => ({
+      type: RESOURCES[type],
+      name,
+      patternType: LITERAL,
+      principal: `User:${user}`,
+      host: '*',
+      operation: OPERATIONS[operation],
+      permission,
+    }));
+  return [
+    ...(['topic', 'group', 'transaction'] as const).flatMap((type) => rules(ALLOW, type, '*', 'all')),
+    ...INTERNAL_TOPICS.flatMap((topic) => rules(DENY, 'topic', topic, 'write', 'delete', 'alter', 'alterConfigs')),
+    ...(kind === 'administrator' ? rules(ALLOW, 'cluster', 'kafka-cluster', 'describe', 'describeConfigs') : []),
+  ];
+};
+
+export const usersOf = async (session: Session): Promise<string[]> => (await session.ask(DESCRIBE_USERS, { users: null })).users.map(({ name }) => name);
+
+const retiredNames = (account: string, logins: AcceptedLogins): string[] => namesOf(account).filter((name) => !logins.some(({ user }) => user === name));
+
+const setLogins = async (session: Session, account: string, logins: AcceptedLogins): Promise<void> => {
+  const hashes = logins.map(async ({ user, password }) => {
+    const salt = randomBytes(24);
+    return { name: user, mechanism: SHA_512, iterations: ITERATIONS, salt, salted: await saltedPassword(password, salt, ITERATIONS) };
+  });
+  const remove = retiredNames(account, logins).map((name) => ({ name, mechanism: SHA_512 }));
+  await session.ask(ALTER_USERS, { remove, set: await Promise.all(hashes) }, CODES.notFound);
+};
+
+/** Creates what is missing. Returns the accounts whose stored password does not work. */
+export const ensureAccounts = async (
+  session: Session,
+  credentials: EngineCredentials,
+  reset: readonly LoginWithOwnPassword[] = [],
+): Promise<LoginWithOwnPassword[]> => {
+  const { application, administrator, rotated } = credentials;
+  const accounts = [
+    { kind: 'application' as const, ...application },
+    ...(administrator === undefined ? [] : [{ kind: 'administrator' as const, user: administrator.username, password: administrator.password }]),
+  ];
+  await session.ask(CREATE_ACLS, { acls: accounts.flatMap(({ kind, user }) => namesOf(user).flatMap((name) => aclsOf(kind, name))) });
+  const [existing, changed] = [await usersOf(session), [] as LoginWithOwnPassword[]];
+  for (const { kind, user, password } of accounts) {
+    const logins: AcceptedLogins = rotated?.[kind] ?? [{ user, password }];
+    if (reset.includes(kind) || !existing.includes(logins[0].user)) await setLogins(session, user, logins);
+    else if (!(await acceptsLogin(session.node, logins[0]))) changed.push(kind);
+  }
+  return changed;
+};
+
+export const PASSWORDS: ClientPasswords = {
+  areReplicated: true,
+  set: (node, account, logins, { superuser }) => withSession(node, superuser, (session) => setLogins(session, account, logins)),
+  compare: async (node, account, logins, { superuser }) => {
+    const existing = await withSession(node, superuser, usersOf);
+    const accepted = await Promise.all(logins.map((login) => acceptsLogin(node, login)));
+    const others = [...retiredNames(account, logins), ...logins.filter((_, at) => !accepted[at]).map(({ user }) => user)];
+    return { hasAll: !accepted.includes(false), hasOthers: others.some((name) => existing.includes(name)) };
+  },
+  endSessions: ({ name }) =>
+    Promise.reject(
+      new WrongNodeState(
+        name,
+        `Kafka cannot end sessions. Those of a former password end within ${REAUTHENTICATE_MINUTES} minutes, or when you restart the cluster.`,
+      ),
+    ),
+};

@@ -1,0 +1,121 @@
+import { randomUUID } from 'node:crypto';
+import { text } from 'node:stream/consumers';
+import type { BackupJob, EngineBackups, PeerNode, Peers, PeerWait, RestoreJob } from '@holdfast/domain';
+import {
+  backupFor,
+  BackupRefused,
+  clearWorkspace,
+  marked,
+  requireResources,
+  runFor,
+  startSandbox,
+  timeOn,
+  WORKSPACE,
+  WORKSPACE_DATA,
+} from '../kit/backup-workspace.js';
+import { withCluster, type Cluster } from './cluster.js';
+import { CORDON, PRIVATE, renderProperties, serverSettings } from './configuration.js';
+import { applyDefinitions, promisesOf, readDefinitions, type Definitions } from './definitions.js';
+import { LAYOUT, SERVICE } from './layout.js';
+import { formatCommand, javaCommand } from './server.js';
+import { SANDBOX_PORT } from './spec/ports.js';
+import { brokersOf, counted, unfenced } from './view.js';
+import { unlessSilent, withSession } from './wire/session.js';
+
+const OBJECT = 'definitions.json';
+const FILE = `${WORKSPACE}/${OBJECT}`;
+const MIB = 1024 ** 2;
+const STALLED_MS = 120_000;
+/** The sandbox starts empty, so nothing in its log shows a damaged backup. */
+const NO_DAMAGE = /(?!)/;
+
+const peersOf = ({ cluster, node }: BackupJob): Peers => {
+  if (cluster === undefined) throw new BackupRefused(node.name, 'a backup of Kafka needs all members of its cluster.');
+  return cluster.peers;
+};
+
+/** Gives up when the same thing has been awaited for minutes. */
+const waitOf = ({ signal, node }: BackupJob): PeerWait => {
+  const firstSeen = new Map<string, number>();
+  const onProgress = (awaited: string): void => {
+    const since = firstSeen.get(awaited) ?? performance.now();
+    firstSeen.set(awaited, since);
+    if (performance.now() - since > STALLED_MS) throw new BackupRefused(node.name, `Kafka is not ready. ${awaited} Try again when the cluster is healthy.`);
+  };
+  return { signal, onProgress };
+};
+
+/** Definitions are small, so an interrupted call starts over. */
+const inWorkspace = async <T>(job: BackupJob, work: () => Promise<T>): Promise<T> => {
+  await clearWorkspace(job.node);
+  await runFor(job, ['mkdir', '-m', '700', WORKSPACE]);
+  return work().finally(() => clearWorkspace(job.node));
+};
+
+const read = async (job: BackupJob, cluster: Cluster): Promise<Definitions> => {
+  let found!: Definitions;
+  await cluster.until(waitOf(job), async () => void (found = await readDefinitions(cluster)));
+  return found;
+};
+
+const fetchDefinitions = async (job: RestoreJob): Promise<Definitions> => {
+  const { node, repository, signal } = job;
+  for (const object of backupFor(job, SERVICE).objects) await repository.get(object, marked(node, ['sh', '-c', 'cat > "$0"', FILE]), { signal });
+  return JSON.parse(await text(node.machine.download(FILE))) as Definitions;
+};
+
+const restoreInto = (job: RestoreJob, peers: Peers, saved: Definitions): Promise<void> =>
+  withCluster(peers, async (cluster) => {
+    await applyDefinitions(cluster, saved, waitOf(job));
+    const given = new Set(promisesOf(await read(job, cluster)));
+    const missing = promisesOf(saved).filter((promise) => !given.has(promise));
+    if (missing.length > 0)
+      throw new BackupRefused(job.node.name, `the restored server lacks ${counted(missing.length, 'item')} of the backup:`, missing.slice(0, 10));
+  });
+
+/** Starts an empty cluster of one node beside the node's own server, with its certificate. */
+const startEmpty = async (job: RestoreJob, partitions: number): Promise<Peers> => {
+  const heap = 128 + Math.ceil(partitions / 16);
+  await requireResources(job.node, (32 + partitions / 16) * MIB, (heap + 128) * MIB);
+  const node: PeerNode = { ...job.node, number: 1, port: SANDBOX_PORT, memoryBytes: heap * MIB, tunedFor: undefined };
+  const peers: Peers = { ...peersOf(job), identity: randomUUID(), members: [node], unreachable: [], parameters: {} };
+  const file = `${WORKSPACE}/${LAYOUT.settings}`;
+  await node.machine.writeFile(
+    file,
+    renderProperties({ ...serverSettings(node, peers, WORKSPACE_DATA), [CORDON]: '', 'offsets.topic.num.partitions': '1' }),
+    PRIVATE,
+  );
+  await runFor(job, await formatCommand(node, peers, file, true));
+  const isReady = async (): Promise<boolean> =>
+    unfenced((await withSession(node, peers.credentials.superuser, brokersOf).catch(unlessSilent)) ?? []).length > 0;
+  await startSandbox(job, [...(await javaCommand(node, 'toolFlags')), `-Xmx${heap}m`, 'kafka.Kafka', file], NO_DAMAGE, isReady);
+  return peers;
+};
+
+export const BACKUPS: EngineBackups = {
+  take: (job) =>
+    inWorkspace(job, async () => {
+      const { node, repository, prefix, signal } = job;
+      await node.machine.writeFile(FILE, JSON.stringify(await withCluster(peersOf(job), (cluster) => read(job, cluster))), PRIVATE);
+      const consistentAt = new Date(await timeOn(node)).toISOString();
+      const object = await repository.put(`${prefix}${OBJECT}`, marked(node, ['cat', FILE]), { signal });
+      return { objects: [object], isIncremental: false, consistentAt, dataBytes: object.bytes, details: { engine: `${SERVICE} ${node.engineVersion}` } };
+    }),
+  restore: (job) => inWorkspace(job, async () => restoreInto(job, peersOf(job), await fetchDefinitions(job))),
+  verify: (job) =>
+    inWorkspace(job, async () => {
+      const saved = await fetchDefinitions(job);
+      const { topics, acls, quotas, groups } = saved;
+      await restoreInto(
+        job,
+        await startEmpty(
+          job,
+          topics.reduce((sum, { partitions }) => sum + partitions, 0),
+        ),
+        saved,
+      );
+      const counts = [counted(topics.length, 'topic'), counted(acls.length, 'ACL'), counted(quotas.length, 'quota'), counted(groups.length, 'consumer group')];
+      return `Restored into an empty server and read back: ${counts.join(', ')}. The backup holds no messages.`;
+    }),
+  cleanUp: clearWorkspace,
+};

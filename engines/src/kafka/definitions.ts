@@ -1,0 +1,123 @@
+// What a backup holds: all that defines a cluster, without its messages.
+import type { PeerWait } from '@holdfast/domain';
+import { usersOf } from './accounts.js';
+import type { Cluster } from './cluster.js';
+import type { Settings } from './configuration.js';
+import { THROTTLES } from './moves.js';
+import { applyDynamic } from './parameters.js';
+import { ALL_BROKERS, batchesOf, brokerSettings, readSettings, SOURCES, TOPIC } from './settings.js';
+import { isDynamic } from './spec/parameters.js';
+import { byTopic, catchUp, flattened, inWords, keyOf, MARKER, movesOf, partitionsOf, topicsOf, type Partition, type PartitionName } from './view.js';
+import * as wire from './wire/requests.js';
+import { REQUEST_MS, type Session } from './wire/session.js';
+
+interface Group {
+  readonly name: string;
+  readonly offsets: readonly (PartitionName & { readonly offset: number })[];
+}
+
+/** Stored as JSON, so later releases must still read it. */
+export interface Definitions {
+  readonly topics: readonly { readonly name: string; readonly partitions: number; readonly copies: number; readonly settings: Settings }[];
+  readonly parameters: Settings;
+  readonly acls: readonly wire.Acl[];
+  readonly quotas: readonly wire.Quota[];
+  readonly groups: readonly Group[];
+  /** Kafka does not give out their password hashes. */
+  readonly users: readonly string[];
+}
+
+const ANY = 1;
+const only = (settings: Settings, keeps: (name: string) => boolean): Settings => Object.fromEntries(Object.entries(settings).filter(([name]) => keeps(name)));
+
+/** Each group is known only to the leader of its partition of the offsets. */
+const groupsOf = async (cluster: Cluster, partitions: readonly Partition[]): Promise<Group[]> => {
+  const stores = partitions.filter(({ topic }) => topic === '__consumer_offsets');
+  const offline = stores.filter(({ leader }) => leader < 0);
+  if (offline.length > 0) throw (await cluster.any()).silence(`there is no leader for ${inWords(offline)}`);
+  const [saved, groups] = [new Set(partitions.filter(({ isInternal }) => !isInternal).map(keyOf)), [] as Group[]];
+  for (const id of new Set(stores.map(({ leader }) => leader))) {
+    const session = await cluster.on(cluster.member(id));
+    for (const { name } of (await session.ask(wire.LIST_GROUPS, { states: [] })).groups) {
+      const all = flattened((await session.ask(wire.FETCH_OFFSETS, { group: name, topics: null, onlyStable: false }, wire.CODES.groupNotFound)).topics);
+      const offsets = all.filter((each) => each.offset >= 0 && saved.has(keyOf(each))).map(({ topic, index, offset }) => ({ topic, index, offset }));
+      if (offsets.length > 0) groups.push({ name, offsets });
+    }
+  }
+  const session = await cluster.any();
+  const leaders = new Map((await partitionsOf(session, [])).map((partition) => [keyOf(partition), partition.leader]));
+  if (stores.some((store) => leaders.get(keyOf(store)) !== store.leader)) throw session.silence('groups moved while they were read');
+  return groups;
+};
+
+export const readDefinitions = async (cluster: Cluster): Promise<Definitions> => {
+  const session = await cluster.any();
+  const all = await partitionsOf(session, await movesOf(session));
+  const own = all.filter(({ isInternal }) => !isInternal);
+  const settings = await readSettings(session, TOPIC, topicsOf(own), { source: SOURCES.topic });
+  const { resources } = await session.ask(wire.DESCRIBE_ACLS, {
+    type: ANY,
+    name: null,
+    patternType: ANY,
+    principal: null,
+    host: null,
+    operation: ANY,
+    permission: ANY,
+  });
+  const { quotas } = await session.ask(wire.DESCRIBE_QUOTAS, { filters: [], isStrict: false });
+  return {
+    topics: byTopic(own).map(({ name, partitions }) => ({
+      name,
+      partitions: partitions.length,
+      copies: Math.min(...partitions.map(({ replicas }) => replicas.length)),
+      settings: only(settings.get(name) ?? {}, (setting) => !THROTTLES.includes(setting)),
+    })),
+    parameters: only(await brokerSettings(session, ALL_BROKERS), isDynamic),
+    acls: resources.flatMap(({ grants, ...pattern }) => grants.map((grant) => ({ ...pattern, ...grant }))),
+    quotas: quotas.filter(({ entity }) => entity[0]?.name !== MARKER.name),
+    groups: await groupsOf(cluster, all),
+    users: await usersOf(session),
+  };
+};
+
+/** Restored topics begin at 0. With its former offset, a group would skip that many new messages. */
+const createGroup = async (cluster: Cluster, session: Session, { name, offsets }: Group): Promise<void> => {
+  const topics = byTopic(offsets.map((each) => ({ ...each, offset: 0, epoch: -1, note: '' })));
+  for (const { id } of (await session.ask(wire.FIND_COORDINATORS, { type: 0, keys: [name] })).coordinators)
+    await (await cluster.on(cluster.member(id))).ask(wire.COMMIT_OFFSETS, { group: name, generation: -1, member: '', instance: null, topics });
+};
+
+export const applyDefinitions = async (cluster: Cluster, saved: Definitions, wait: PeerWait): Promise<void> => {
+  const step = (work: (session: Session) => Promise<unknown>): Promise<void> => cluster.until(wait, async (session) => void (await work(session)));
+  await step((session) => applyDynamic(session, { ...saved.parameters, ...cluster.peers.parameters }));
+  // One by one, since the controller limits the partitions of a request.
+  for (const topic of saved.topics) {
+    const settings = Object.entries(topic.settings).map(([name, value]) => ({ name, value }));
+    const topics = [{ ...topic, copies: Math.min(topic.copies, cluster.peers.members.length), assignments: [], settings }];
+    await step((session) => session.ask(wire.CREATE_TOPICS, { topics, timeoutMs: REQUEST_MS, validateOnly: false }, wire.CODES.topicExists));
+  }
+  for (const acls of batchesOf(saved.acls)) await step((session) => session.ask(wire.CREATE_ACLS, { acls }));
+  for (const quotas of batchesOf(saved.quotas.map(({ entity, limits }) => ({ entity, limits: limits.map((limit) => ({ ...limit, remove: false })) }))))
+    await step((session) => session.ask(wire.ALTER_QUOTAS, { quotas, validateOnly: false }));
+  await step(async () => catchUp(await cluster.all()));
+  for (const group of saved.groups) await step((session) => createGroup(cluster, session, group));
+};
+
+/** One line for each thing that a restore must give. Parameters are left out, since the new cluster's own take precedence. */
+export const promisesOf = ({ topics, acls, quotas, groups }: Definitions): string[] => [
+  ...topics.flatMap(({ name, partitions, settings }) => [
+    `topic ${name} with ${partitions} partitions`,
+    ...Object.entries(settings).map((setting) => `${setting.join('=')} of topic ${name}`),
+  ]),
+  ...acls.map((acl) => `ACL ${JSON.stringify(acl)}`),
+  ...quotas.flatMap(({ entity, limits }) =>
+    limits.map(
+      ({ name, value }) =>
+        `quota ${name}=${value} of ${entity
+          .map((part) => `${part.type} ${part.name}`)
+          .sort()
+          .join(', ')}`,
+    ),
+  ),
+  ...groups.flatMap(({ name, offsets }) => offsets.map((offset) => `group ${name} on ${keyOf(offset)}`)),
+];

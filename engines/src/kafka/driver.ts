@@ -1,0 +1,29 @@
+import type { EngineRegistry, PeersDriver } from '@holdfast/domain';
+import { surveyOf } from '../kit/disk-survey.js';
+import { PASSWORDS } from './accounts.js';
+import { BACKUPS } from './backups.js';
+import { LAYOUT } from './layout.js';
+import * as membership from './membership.js';
+import { configure, KAFKA_TUNING } from './parameters.js';
+import { MONITOR, probe } from './probe.js';
+import * as safety from './safety.js';
+import { certify, javaCommand, start, stop } from './server.js';
+import { terminal } from './terminal.js';
+
+/** It has no `prepareStop`, because a broker that is asked to stop hands its partitions over by itself. */
+const server: PeersDriver = {
+  install: async (node) => void (await javaCommand(node, 'flags')),
+  certify,
+  configure,
+  start,
+  stop,
+  probe,
+  ...membership,
+  ...safety,
+};
+
+const disk = { survey: surveyOf(LAYOUT.data, '__cluster_metadata-0') };
+
+export const KAFKA_DRIVERS: EngineRegistry = {
+  kafka: [{ topology: 'peers', server, passwords: PASSWORDS, monitor: MONITOR, disk, backups: BACKUPS, tuning: KAFKA_TUNING, terminal }],
+};

@@ -1,0 +1,33 @@
+import type { PeerHealth } from '@holdfast/domain';
+import { counted, inWords, unfenced, type Broker, type Minimums, type Partition, type Quorum } from './view.js';
+
+export interface Observed {
+  readonly brokers: readonly Broker[];
+  /** Absent if the active controller does not answer. */
+  readonly quorum: Quorum | undefined;
+  readonly partitions: readonly Partition[];
+  readonly minimum: Minimums;
+}
+
+type Verdict = Pick<Extract<PeerHealth, { reachable: true }>, 'data' | 'detail'>;
+
+export const verdictOn = ({ brokers, quorum, partitions, minimum }: Observed): Verdict => {
+  if (quorum === undefined) return { data: 'unavailable', detail: 'the quorum has no leader' };
+  const offline = partitions.filter(({ leader }) => leader < 0);
+  if (offline.length > 0) return { data: 'unavailable', detail: `offline: ${inWords(offline)}` };
+  const short = partitions.filter(({ replicas, inSync }) => inSync.length < replicas.length);
+  const closed = short.filter((partition) => partition.inSync.length < minimum(partition));
+  if (closed.length > 0) return { data: 'unavailable', detail: `below min.insync.replicas: ${inWords(closed)}` };
+  if (short.length > 0) return { data: 'degraded', detail: `under-replicated: ${inWords(short)}` };
+  const away = quorum.voters.filter(({ id, isCaughtUp }) => !isCaughtUp && !unfenced(brokers).includes(id));
+  if (away.length > 0) return { data: 'degraded', detail: `down: ${away.length} of ${quorum.voters.length} voters` };
+  return { data: 'complete', detail: `${counted(partitions.length, 'partition')} in sync, ${counted(quorum.voters.length, 'voter')}` };
+};
+
+export const warningsOn = ({ brokers, partitions, minimum }: Observed): string[] => {
+  if (brokers.length < 3) return [];
+  const tight = partitions.filter((partition) => !partition.isInternal && partition.replicas.length > 1 && partition.replicas.length <= minimum(partition));
+  return tight.length === 0
+    ? []
+    : [`Writes to ${inWords(tight)} stop whenever a node with a replica restarts. Add replicas, or lower the topic's min.insync.replicas.`];
+};

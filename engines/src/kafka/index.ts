@@ -1,0 +1,6 @@
+// With which tests look into a running cluster.
+export { withCluster } from './cluster.js';
+export { readDefinitions } from './definitions.js';
+export { alterSettings, readSettings, SOURCES, TOPIC } from './settings.js';
+export { brokersOf, movesOf, partitionsOf, quorumOf, type Partition } from './view.js';
+export { withSession, type Session } from './wire/session.js';

@@ -1,0 +1,58 @@
+import type { Configured, EngineCredentials, EngineNode, EngineTuning, NodeSettings, ServerParameters } from '@holdfast/domain';
+import { ParameterRefused } from '../kit/node-errors.js';
+import { ensureAccounts } from './accounts.js';
+import { DEFAULT_COPIES, updateServerFile, type Settings } from './configuration.js';
+import { LAYOUT, SERVICE } from './layout.js';
+import { ALL_BROKERS, alterSettings, BROKER, brokerSettings, SOURCES } from './settings.js';
+import { DYNAMIC_DEFAULTS, isDynamic, PARAMETERS, STATIC_NAMES } from './spec/parameters.js';
+import { heapFor, serverSettingsFor } from './spec/tuning.js';
+import { KafkaRefused, REQUEST_MS, withSession, type Session } from './wire/session.js';
+
+/** Sets those parameters that need no restart, for all brokers. */
+export const applyDynamic = async (session: Session, parameters: ServerParameters): Promise<void> => {
+  const current = await brokerSettings(session, ALL_BROKERS);
+  const missing = Object.entries(DYNAMIC_DEFAULTS).filter(([name]) => !(name in current));
+  const given = Object.entries(parameters)
+    .filter(([name]) => isDynamic(name))
+    .map(([name, value]) => [name, value ?? DYNAMIC_DEFAULTS[name] ?? null] as const);
+  await alterSettings(session, BROKER, [[ALL_BROKERS, Object.fromEntries([...missing, ...given])]]).catch((error: unknown) => {
+    throw error instanceof KafkaRefused ? new ParameterRefused(session.node.name, `the server rejected the parameters: ${error.reason}`) : error;
+  });
+};
+
+/** Those of the names that had another value in the file when the server started. */
+const changedSinceStart = async (session: Session, file: Settings, names: readonly string[]): Promise<string[]> => {
+  const started = await brokerSettings(session, Number(file['node.id']), { names, source: SOURCES.file });
+  return names.filter((name) => started[name] !== file[name]);
+};
+
+/** A bad value in the file would only show when the server fails to start. */
+const checked = (node: EngineNode, name: string, text: string | null): string | null => {
+  const rule = PARAMETERS.ruleOf(name, node.engineVersion);
+  if (typeof rule === 'string') throw new ParameterRefused(node.name, rule);
+  const read = text === null ? { value: null } : rule(text);
+  if ('expected' in read) throw new ParameterRefused(node.name, `${name} cannot be ${JSON.stringify(text)}: it must be ${read.expected}.`);
+  return read.value;
+};
+
+export const configure = async (node: EngineNode, settings: NodeSettings, credentials: EngineCredentials): Promise<Configured> => {
+  const parameters = Object.fromEntries(Object.entries(settings.parameters ?? {}).map(([name, text]) => [name, checked(node, name, text)]));
+  return withSession(node, credentials.superuser, async (session) => {
+    await applyDynamic(session, parameters);
+    const restartNeeded = await changedSinceStart(session, await updateServerFile(node, {}, parameters), [...STATIC_NAMES, DEFAULT_COPIES]);
+    return { restartNeeded, changedPasswords: await ensureAccounts(session, credentials, settings.resetPasswords) };
+  });
+};
+
+export const KAFKA_TUNING: EngineTuning = {
+  apply: async (node, { superuser }) => {
+    const [{ machine }, tuned, heap] = [node, serverSettingsFor(node), heapFor(node)];
+    const { state, pid } = await machine.serviceStatus(SERVICE);
+    if (state === 'absent') return [];
+    const file = await updateServerFile(node, tuned);
+    await machine.writeFile(LAYOUT.heap, heap);
+    if (pid === undefined) return [];
+    const { exitCode } = await machine.exec({ argv: ['grep', '-qzxF', '--', `-Xmx${heap}`, `/proc/${pid}/cmdline`], timeoutMs: REQUEST_MS });
+    return [...(exitCode === 0 ? [] : ['heap']), ...(await withSession(node, superuser, (session) => changedSinceStart(session, file, Object.keys(tuned))))];
+  },
+};

@@ -1,0 +1,59 @@
+import { ruleAmong, whyNotOpen, type ParameterSpec } from '@holdfast/domain';
+import { matching, switchOf, wholeNumber, type ValueRule } from '@holdfast/domain/value-rules';
+
+const MIB = 1024 ** 2;
+const INT_MAX = 2 ** 31 - 1;
+const flag = switchOf(/^(?:true|false)$/, 'true', 'false');
+const long = (least: number): ValueRule => wholeNumber(least, Number.MAX_SAFE_INTEGER);
+/** Kafka minds the case. */
+const oneOf = (...words: string[]): ValueRule => matching(new RegExp(`^(?:${words.join('|')})$`), `one of ${words.join(', ')}`);
+
+/** Stored in the cluster's metadata, and in force at once on every node. */
+const DYNAMIC: Readonly<Record<string, ValueRule>> = {
+  'compression.type': oneOf('producer', 'uncompressed', 'gzip', 'snappy', 'lz4', 'zstd'),
+  'follower.replication.throttled.rate': long(1024),
+  'leader.replication.throttled.rate': long(1024),
+  'log.cleaner.delete.retention.ms': long(0),
+  'log.cleaner.min.compaction.lag.ms': long(0),
+  'log.cleanup.policy': oneOf('delete', 'compact', 'compact,delete'),
+  'log.flush.interval.messages': long(1),
+  'log.message.timestamp.type': oneOf('CreateTime', 'LogAppendTime'),
+  'log.retention.bytes': long(-1),
+  'log.retention.ms': long(-1),
+  'log.roll.ms': long(60_000),
+  'log.segment.bytes': wholeNumber(MIB, INT_MAX),
+  'message.max.bytes': wholeNumber(64 * 1024, 64 * MIB),
+};
+
+/** Read from a node's file when its server starts. */
+const STATIC: Readonly<Record<string, ValueRule>> = {
+  'auto.create.topics.enable': flag,
+  'delete.topic.enable': flag,
+  'group.initial.rebalance.delay.ms': wholeNumber(0, 300_000),
+  'num.io.threads': wholeNumber(2, 256),
+  'num.network.threads': wholeNumber(1, 128),
+  'num.partitions': wholeNumber(1, 1000),
+  'num.replica.fetchers': wholeNumber(1, 32),
+  'offsets.retention.minutes': wholeNumber(1, INT_MAX),
+  'replica.lag.time.max.ms': wholeNumber(5000, 600_000),
+  'transaction.max.timeout.ms': wholeNumber(1000, INT_MAX),
+};
+
+const RULES = { ...DYNAMIC, ...STATIC };
+
+export const STATIC_NAMES: readonly string[] = Object.keys(STATIC);
+export const isDynamic = (name: string): boolean => Object.hasOwn(DYNAMIC, name);
+
+/** Bytes per second. They limit only the replicas that a move lists in their topic's settings. */
+export const DYNAMIC_DEFAULTS: Readonly<Record<string, string>> = {
+  'follower.replication.throttled.rate': String(50 * MIB),
+  'leader.replication.throttled.rate': String(50 * MIB),
+};
+
+export const PARAMETERS: ParameterSpec = {
+  nameOf: (name) => name.replaceAll(/[_-]/g, '.'),
+  ruleOf: ruleAmong(RULES),
+  whyClosed: (name) => whyNotOpen(name, Object.keys(RULES)),
+  quotes: `'"`,
+  mayNeedRestart: (name) => !isDynamic(name),
+};
