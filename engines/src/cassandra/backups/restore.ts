@@ -1,0 +1,107 @@
+// Reading a backup into a running cluster of any size, or into a sandbox.
+import type { RestoreJob, StoredObject } from '@holdfast/domain';
+import { execIn, requireSuccess } from '@holdfast/infra/node-jobs';
+import {
+  backupFor,
+  EXEC_AS_SANDBOX,
+  expecting,
+  inResumedWorkspace,
+  marked,
+  runFor,
+  runJobFor,
+  throwIfDamaged,
+  withinRoom,
+  WORKSPACE,
+} from '../../kit/backup-workspace.js';
+import { nextJob, once } from '../../kit/resumable.js';
+import { baseSettings } from '../configuration.js';
+import { install } from '../installation.js';
+import { LAYOUT, SOFTWARE } from '../layout.js';
+import { FREE_PORT, serverCommand } from '../scripts.js';
+import { withSession } from '../session.js';
+import { heapMibFor } from '../spec/tuning.js';
+import { awaitSchema } from '../status.js';
+import { restoreAccess, schemaFor, type Manifest } from './manifest.js';
+import { clusterOf, MANIFEST } from './take.js';
+
+const MIB = 1024 ** 2;
+/** Archives that are larger together are unpacked one at a time. */
+const BATCH_BYTES_MAX = 1024 * MIB;
+const BATCH = `${WORKSPACE}/batch`;
+const UNPACKED = `${BATCH}/unpacked`;
+const SCHEMA = `${WORKSPACE}/schema`;
+const DAMAGE = /CorruptSSTableException|CorruptBlockException|Invalid SSTable/;
+
+const bytesOf = (objects: readonly StoredObject[]): number => objects.reduce((sum, { bytes }) => sum + bytes, 0);
+
+const fetchManifest = async (job: RestoreJob): Promise<Manifest> => {
+  await job.repository.get(backupFor(job, SOFTWARE).objects[0] as StoredObject, marked(job.node, ['sh', '-c', `cat > ${MANIFEST}`]), { signal: job.signal });
+  return JSON.parse(await job.node.machine.readFile(MANIFEST)) as Manifest;
+};
+
+const forEachBatch = async <T>(order: RestoreJob, memoryBytes: number, use: (job: RestoreJob) => Promise<T>): Promise<T[]> => {
+  const archives = order.chain[0].objects.slice(1);
+  const results: T[] = [];
+  for (const batch of bytesOf(archives) > BATCH_BYTES_MAX ? archives.map((each) => [each]) : [archives]) {
+    const unpackAndUse = async (job: RestoreJob): Promise<T> => {
+      for (const [index, archive] of batch.entries()) {
+        const consumer = marked(job.node, ['sh', '-c', 'mkdir -p "$1" && tar -C "$1" -xf -', 'sh', `${UNPACKED}/${index}`]);
+        await job.repository.get(archive, consumer, expecting(job, archive.bytes));
+      }
+      return use(job);
+    };
+    results.push(await once('batch', () => withinRoom(order, { diskBytes: bytesOf(batch), memoryBytes }, unpackAndUse)));
+    await once('discard', () => order.node.machine.removePath(BATCH));
+  }
+  return results;
+};
+
+/** Cells keep their timestamps, so loading a copy twice changes nothing. */
+export const restore = (order: RestoreJob): Promise<void> =>
+  inResumedWorkspace(order, async (job) => {
+    const [{ peers }, manifest] = [clusterOf(job), await fetchManifest(job)];
+    await once('schema', () =>
+      withSession(job.node, job.credentials.superuser, async (session) => {
+        for (const statement of schemaFor(manifest, peers.members.length)) await session.rows(statement);
+        await restoreAccess(session, manifest, job.credentials);
+      }),
+    );
+    await awaitSchema(peers, { signal: job.signal, onProgress: () => undefined });
+    await forEachBatch(job, 0, (batch) => runJobFor(batch, 'load', ['sh', LAYOUT.tool, 'holdfast.Load', UNPACKED]));
+  });
+
+const SANDBOX_SETTINGS = {
+  ...baseSettings('sandbox', ['127.0.0.1']),
+  listen_address: '127.0.0.1',
+  rpc_address: '127.0.0.1',
+  start_native_transport: false,
+  num_tokens: 1,
+  initial_token: '0',
+  tombstone_warn_threshold: 2 ** 31 - 1,
+  tombstone_failure_threshold: 2 ** 31 - 1,
+};
+
+/** Returns the number of rows. */
+const readInSandbox = async (job: RestoreJob, heapMib: number): Promise<number> => {
+  const { node, signal } = job;
+  const port = Number(await runFor(job, ['sh', '-c', `mkdir -p ${BATCH}/tmp && ${FREE_PORT}`]));
+  await once('configure', () => node.machine.writeFile(`${BATCH}/${LAYOUT.config}`, JSON.stringify({ ...SANDBOX_SETTINGS, storage_port: port })));
+  const properties = { ring_delay_ms: 0, skip_wait_for_gossip_to_settle: 0, unsafesystem: true };
+  const server = serverCommand(await install(node), `${node.machine.dataDirectory}/${BATCH}`, `${heapMib}m`, properties);
+  const script = `set -- ${server} -Dholdfast.log=ERROR holdfast.Prove ${UNPACKED} ${SCHEMA}\n${EXEC_AS_SANDBOX}`;
+  const result = await execIn(node.machine, nextJob('prove'), marked(node, ['sh', '-c', script]), { signal });
+  throwIfDamaged(node, result.stdout + result.stderr, DAMAGE);
+  const rows = /^rows read: (\d+)$/m.exec(requireSuccess(node.machine, ['the sandbox'], result).stdout)?.[1];
+  if (rows === undefined) throw new Error(`${node.name}: the sandbox ended before it had read the backup. Verify the backup again.`);
+  return Number(rows);
+};
+
+export const verify = (order: RestoreJob): Promise<string> =>
+  inResumedWorkspace(order, async (job) => {
+    const manifest = await fetchManifest(job);
+    const heapMib = Math.max(256, Math.floor(heapMibFor(job.node) / 4));
+    await job.node.machine.writeFile(SCHEMA, schemaFor(manifest, 1).join('\0'));
+    const counts = await forEachBatch(job, (heapMib + 256) * MIB, (batch) => readInSandbox(batch, heapMib));
+    const rows = `${counts.reduce((sum, each) => sum + each)} rows${counts.length > 1 ? ', counting each copy' : ''}`;
+    return `A sandbox imported ${manifest.folders.length} tables, checked their SSTables, and read ${rows}.`;
+  });

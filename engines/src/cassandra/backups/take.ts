@@ -1,0 +1,106 @@
+// A backup is the manifest and one archive of SSTables from each node.
+import { type BackupJob, type EngineNode, type PeerNode, type ServerBackup, type StoredObject } from '@holdfast/domain';
+import { allEnded } from '@holdfast/infra/waiting';
+import { BackupRefused, clearWorkspace, inResumedWorkspace, marked, runFor, timeOn, withinRoom, WORKSPACE } from '../../kit/backup-workspace.js';
+import { nearlyFull } from '../../kit/kept-data.js';
+import { once } from '../../kit/resumable.js';
+import { LAYOUT, SOFTWARE } from '../layout.js';
+import { addressOf, entryOf, nameAt, withoutQuorum } from '../ring.js';
+import { withSession } from '../session.js';
+import { statusOf } from '../status.js';
+import { definitionsOf, readManifest, type Manifest } from './manifest.js';
+
+export const MANIFEST = `${WORKSPACE}/manifest.json`;
+const FILES = `${WORKSPACE}/files`;
+
+/**
+ * Moves a snapshot's hard links into the workspace, so that removing that frees them. The server deletes the rest when the snapshot expires.
+ * Indexes are left out, since a restore builds them. Arguments: keyspaces. Input: the tables' folders.
+ */
+const SNAPSHOT = `set -e
+tag=holdfast-$(date +%s%N)
+rm -rf ${FILES}
+mkdir -p ${FILES}
+[ $# = 0 ] || sh ${LAYOUT.nodetool} snapshot --ttl 6h -t "$tag" -- "$@" < /dev/null
+while read -r folder; do
+  from=${LAYOUT.tables}/$folder/snapshots/$tag to=${FILES}/\${folder%-*}
+  mkdir -p "$to"
+  find "$from" -maxdepth 1 -type f -name '*-*' ! -name '*-SAI+*' ! -name '*-TOC.txt' -exec mv -t "$to" {} +
+  find "$from" -type f -name '*-*' -delete
+done`;
+
+type TakeJob = BackupJob & { readonly prefix: string };
+
+export const clusterOf = ({ cluster, node }: BackupJob): NonNullable<BackupJob['cluster']> => {
+  if (cluster === undefined) throw new BackupRefused(node.name, 'a backup of Cassandra needs all members of the cluster, and only this one was given.');
+  return cluster;
+};
+
+interface Snapshots {
+  readonly consistentAt: string;
+  /** The names of the nodes that took one. */
+  readonly sources: readonly string[];
+}
+
+/** The members that are up. A majority of each range's replicas has every write at QUORUM. */
+const sourcesOf = async (job: TakeJob): Promise<PeerNode[]> => {
+  const { peers } = clusterOf(job);
+  const ring = await statusOf(job.node, peers);
+  const sources = peers.members.filter((node) => entryOf(ring, node)?.isUp === true && ring.owners.includes(addressOf(node)));
+  const absent = [...new Set(ring.owners)].filter((address) => !sources.map(addressOf).includes(address));
+  const short = withoutQuorum(ring, absent);
+  if (short.length === 0) return sources;
+  const names = absent.map((address) => nameAt(peers, address)).join(', ');
+  throw new BackupRefused(job.node.name, `without ${names}, a backup could lack rows of ${short.join(', ')}. Start or replace what is down first.`);
+};
+
+const snapshotAll = async (job: TakeJob): Promise<Snapshots> => {
+  const { node, credentials } = job;
+  const members = await sourcesOf(job);
+  const manifest = await withSession(node, credentials.superuser, (session) => readManifest(session, credentials));
+  await allEnded(members.map((member) => snapshot(job, member, manifest)));
+  if ((await withSession(node, credentials.superuser, definitionsOf)).join() !== manifest.definitions.join()) {
+    throw new Error(`${node.name}: the schema changed while the nodes took their snapshots. Take the backup again.`);
+  }
+  await node.machine.writeFile(MANIFEST, JSON.stringify(manifest), { mode: 0o600 });
+  return { consistentAt: new Date(Math.max(...(await allEnded(members.map(timeOn))))).toISOString(), sources: members.map(({ name }) => name) };
+};
+
+const snapshot = async (job: TakeJob, node: EngineNode, { keyspaces, folders }: Manifest): Promise<void> => {
+  await runFor({ ...job, node }, ['sh', '-c', SNAPSHOT, 'sh', ...keyspaces.map(({ name }) => name)], { stdin: folders.map((each) => `${each}\n`).join('') });
+};
+
+/** Compaction unlinks the originals meanwhile, which tar reports as a change with exit code 1. An SSTable's content never changes. */
+const ARCHIVE = `tar -C ${FILES} --warning=no-file-changed -cf - . || [ $? = 1 ]`;
+
+const uploadAll = (job: TakeJob, { consistentAt: key, sources }: Snapshots): Promise<StoredObject[]> => {
+  const sent = new Map<string, number>();
+  const upload = async (source: string): Promise<StoredObject> => {
+    const node = clusterOf(job).peers.members.find(({ name }) => name === source);
+    if (node === undefined) throw new BackupRefused(source, 'it became unreachable after its snapshot. Take the backup again.');
+    const onProgress: BackupJob['onProgress'] = (progress) => {
+      const doneBytes = [...sent.set(node.name, progress.doneBytes).values()].reduce((sum, each) => sum + each);
+      job.onProgress?.({ ...progress, doneBytes });
+    };
+    const repository = await clusterOf(job).repositoryOn(node);
+    // The snapshot keeps compacted files on the disk.
+    const place = { name: `${WORKSPACE}-upload`, key, guard: `${nearlyFull('.')}\nnearly_full` };
+    return repository.put(`${job.prefix}node-${node.number}.tar`, marked(node, ['sh', '-c', ARCHIVE]), { signal: job.signal, onProgress, place });
+  };
+  return allEnded(sources.map(upload));
+};
+
+export const take = async (order: TakeJob): Promise<ServerBackup> => {
+  const { members } = clusterOf(order).peers;
+  const work = async (job: TakeJob): Promise<ServerBackup> => {
+    const snapshots = await once('snapshot', () => snapshotAll(job));
+    const { consistentAt } = snapshots;
+    const manifest = await job.repository.put(`${job.prefix}manifest.json`, marked(job.node, ['cat', MANIFEST]), { signal: job.signal });
+    const archives = await withinRoom(job, { diskBytes: 0 }, (watched) => uploadAll(watched, snapshots));
+    const dataBytes = archives.reduce((sum, { bytes }) => sum + bytes, 0);
+    return { objects: [manifest, ...archives], isIncremental: false, consistentAt, dataBytes, details: { engine: `${SOFTWARE} ${job.node.engineVersion}` } };
+  };
+  return inResumedWorkspace(order, work, async () => {
+    await allEnded(members.map(clearWorkspace));
+  });
+};

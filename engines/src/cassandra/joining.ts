@@ -1,0 +1,109 @@
+// Starting servers, and giving a new one its share of the data.
+import type { PeerAddress, PeerNode, Peers, PeerStart, PeerWait } from '@holdfast/domain';
+import { awaitPeers } from '../kit/peer-wait.js';
+import { hashOf, replicationOf } from './accounts.js';
+import { APPLICATION_COPIES, foundingTokens, writeConfiguration } from './configuration.js';
+import { changeState, LAYOUT, requireState, SERVICE, stateOf, TOOL_TIMEOUT_MS, type NodeState } from './layout.js';
+import { seedsFor, writeBans, writeSeeds } from './member-lists.js';
+import { longNodetool } from './nodetool.js';
+import { addressOf, entryOf, everyMember } from './ring.js';
+import { run } from './server.js';
+import { quoteName, withSession } from './session.js';
+import { anyStatus, awaitSchema, awaitViews, statusIfUp, statusOf, without } from './status.js';
+
+const CHECK_STREAMS_MS = 120_000;
+
+export const awaitDown = (lost: PeerAddress, peers: Peers, wait: PeerWait): Promise<void> =>
+  awaitPeers(wait, async () => (entryOf(await anyStatus(peers), lost)?.isUp ? `the server of ${lost.name} is still up, and must stop first` : undefined));
+
+const firstState = async (node: PeerNode, peers: Peers, why: Exclude<PeerStart, 'restart'>, wait: PeerWait): Promise<NodeState> => {
+  // A server refuses to start under another cluster name, and users may rename a cluster.
+  const base = { clusterName: peers.identity, seeds: [], parameters: peers.parameters };
+  if (why === 'bootstrap') {
+    const founders = everyMember(peers);
+    return { ...base, tokens: foundingTokens(node, founders.filter(({ number }) => number < node.number).length, founders.length) };
+  }
+  const others = without(peers, node);
+  if (why === 'join' || entryOf(await anyStatus(others), why.replaces) === undefined) {
+    await writeBans(peers);
+    return { ...base, isJoining: true, hasGrownRing: true };
+  }
+  await awaitDown(why.replaces, others, wait);
+  await writeBans(peers, why.replaces);
+  return { ...base, isJoining: true, needsRepair: true, replaces: addressOf(why.replaces) };
+};
+
+export const start = async (node: PeerNode, peers: Peers, why: PeerStart, wait: PeerWait): Promise<void> => {
+  const state = why === 'restart' ? await requireState(node) : ((await stateOf(node)) ?? (await firstState(node, peers, why, wait)));
+  const { user, password } = peers.credentials.superuser;
+  await node.machine.writeFile(LAYOUT.superuser, `${user}\n${await hashOf(password)}\n`, { mode: 0o600 });
+  await writeConfiguration(node, { ...state, seeds: seedsFor(node, peers, state.isJoining) });
+  await run(node);
+};
+
+/** The server fetches its data by itself, and takes no CQL until it has all. After a broken stream it only waits. */
+const awaitBootstrap = async (node: PeerNode, peers: Peers, wait: PeerWait): Promise<void> => {
+  const awaited = `${node.name} is joining the ring and fetching its data`;
+  let checkedAt = performance.now();
+  const look = async (): Promise<string | undefined> => {
+    if ((await statusIfUp(node, peers)) !== undefined) return undefined;
+    if (performance.now() - checkedAt < CHECK_STREAMS_MS) return awaited;
+    const argv = ['sh', '-c', `sh ${LAYOUT.nodetool} netstats | grep -q JOINING_FAILED`] as const;
+    const hasFailed = (await node.machine.exec({ argv, timeoutMs: TOOL_TIMEOUT_MS, signal: wait.signal })).exitCode === 0;
+    if (hasFailed) await longNodetool(node, { words: ['bootstrap', 'resume', '--force'], awaited }, wait);
+    checkedAt = performance.now();
+    return awaited;
+  };
+  await awaitPeers(wait, look, { service: SERVICE, nodes: [node] });
+};
+
+export const admit = async (node: PeerNode, peers: Peers, wait: PeerWait): Promise<void> => {
+  await awaitBootstrap(node, peers, wait);
+  await awaitViews(peers, wait, (status, { name }) => {
+    const entry = entryOf(status, node);
+    return entry?.state === 'normal' && entry.isUp ? undefined : `${name} does not see ${node.name} as up and normal`;
+  });
+  await changeState(node, { isJoining: false, replaces: undefined });
+  await writeSeeds(peers);
+};
+
+export const repairWhereNeeded = async (peers: Peers, wait: PeerWait): Promise<void> => {
+  for (const node of peers.members) {
+    if ((await stateOf(node))?.needsRepair !== true) continue;
+    const words = ['repair', '--full', ...(peers.unreachable.length > 0 ? ['--force'] : [])] as const;
+    await longNodetool(node, { words, awaited: `${node.name} is repairing its data` }, wait);
+    await changeState(node, { needsRepair: false });
+  }
+};
+
+/** One copy at a time, so that every quorum includes a replica that has the data. */
+const addCopies = async (node: PeerNode, peers: Peers, wait: PeerWait): Promise<void> => {
+  const { superuser, application } = peers.credentials;
+  const { members, copies } = await statusOf(node, peers);
+  const present = copies[application.database];
+  if (present === undefined || members.length > APPLICATION_COPIES) return;
+  for (let count = present; count <= members.length; count += 1) {
+    const statement = `ALTER KEYSPACE ${quoteName(application.database)} WITH replication = ${replicationOf(count)}`;
+    await node.machine.assertFencingToken();
+    if (count > present) await withSession(node, superuser, (session) => session.rows(statement));
+    await awaitSchema(peers, wait);
+    const repair = { words: ['repair', '--full', application.database] as const, key: `${node.number} ${count}` };
+    // The present factor is repaired too, since an interrupted call may have set it.
+    const repairing = count === 1 ? [] : count === members.length ? [node] : peers.members;
+    for (const each of repairing)
+      await longNodetool(each, { ...repair, awaited: `${each.name} is repairing ${count} copies of ${application.database}` }, wait);
+  }
+};
+
+export const rebalance = async (peers: Peers, wait: PeerWait): Promise<void> => {
+  await repairWhereNeeded(peers, wait);
+  for (const added of peers.members) {
+    if ((await stateOf(added))?.hasGrownRing !== true) continue;
+    await addCopies(added, peers, wait);
+    for (const node of without(peers, added).members) {
+      const awaited = `${node.name} is deleting the data that moved to ${added.name}`;
+      await longNodetool(node, { words: ['cleanup', '--jobs', '1'], key: String(added.number), awaited }, wait);
+    }
+    await changeState(added, { hasGrownRing: false });
+  }
+};

@@ -1,0 +1,72 @@
+// Taking live and lost nodes out of the ring.
+import type { PeerAddress, PeerNode, Peers, PeerWait } from '@holdfast/domain';
+import { awaitPeers } from '../kit/peer-wait.js';
+import { awaitDown, repairWhereNeeded } from './joining.js';
+import { changeState, SERVICE, stateOf, TOOL_TIMEOUT_MS } from './layout.js';
+import { writeBans, writeSeeds } from './member-lists.js';
+import { longNodetool, nodetool } from './nodetool.js';
+import { addressOf, entryOf, everyMember } from './ring.js';
+import { run, stop } from './server.js';
+import { anyStatus, awaitViews, oldestOf, statusIfUp, without } from './status.js';
+
+const ASK_AGAIN_MS = 60_000;
+
+const awaitGone = (node: PeerAddress, others: Peers, wait: PeerWait): Promise<void> =>
+  awaitViews(others, wait, (status, { name }) => entryOf(status, node) && `${name} still has ${node.name} in its ring`);
+
+/** The server goes on with a removal whose command was killed, so `ask` may return early. */
+const askUntilGone = async (node: PeerAddress, others: Peers, wait: PeerWait, ask: () => Promise<void>): Promise<void> => {
+  let askedAt = -Infinity;
+  await awaitPeers(wait, async () => {
+    if (entryOf(await anyStatus(others), node) === undefined) return undefined;
+    if (performance.now() - askedAt > ASK_AGAIN_MS) {
+      await ask();
+      askedAt = performance.now();
+    }
+    return `${node.name} is leaving the ring`;
+  });
+};
+
+const leave = async (node: PeerNode, others: Peers, wait: PeerWait): Promise<void> => {
+  // The others drop a joining node once it is silent.
+  if (entryOf(await anyStatus(others), node)?.state === 'joining') return stop(node, TOOL_TIMEOUT_MS);
+  await run(node);
+  const look = async (): Promise<string | undefined> =>
+    (await statusIfUp(node, others)) === undefined && entryOf(await anyStatus(others), node) !== undefined ? `${node.name} is starting` : undefined;
+  await awaitPeers(wait, look, { service: SERVICE, nodes: [node] });
+  // Without --force, the system keyspaces' replication factors forbid small clusters. `whyUnsafeToRemove` has checked the users' own.
+  await longNodetool(node, { words: ['decommission', '--force'], awaited: `${node.name} is streaming its data to the other nodes` }, wait);
+};
+
+export const decommission = async (node: PeerNode, peers: Peers, wait: PeerWait): Promise<void> => {
+  const [others, state] = [without(peers, node), await stateOf(node)];
+  // A replacement with the lost node's address has no entry of its own, and the lost node's must stay.
+  if (state !== undefined && state.replaces !== addressOf(node)) {
+    await askUntilGone(node, others, wait, () => leave(node, others, wait));
+    await stop(node, TOOL_TIMEOUT_MS);
+    await awaitGone(node, others, wait);
+  }
+  await stop(node, TOOL_TIMEOUT_MS);
+  await writeBans(others);
+  await writeSeeds(others);
+};
+
+const removeLost = async (lost: PeerAddress, peers: Peers, wait: PeerWait): Promise<void> => {
+  const [entry, coordinator] = [entryOf(await anyStatus(peers), lost), oldestOf(peers)];
+  if (entry === undefined || entry.state === 'joining') return;
+  if (entry.state === 'leaving' && (await nodetool(coordinator, 'removenode', 'status')).includes('Removing token')) return;
+  for (const node of peers.members) await changeState(node, { needsRepair: true });
+  await longNodetool(coordinator, { words: ['removenode', entry.id], awaited: `the data of ${lost.name} is being rebuilt from its other copies` }, wait);
+};
+
+export const forget = async (lost: PeerAddress, peers: Peers, wait: PeerWait): Promise<void> => {
+  const isAddressReused = everyMember(peers).some((node) => addressOf(node) === addressOf(lost));
+  if (!isAddressReused) {
+    await awaitDown(lost, peers, wait);
+    await writeBans(peers, lost);
+    await writeSeeds(peers);
+    await askUntilGone(lost, peers, wait, () => removeLost(lost, peers, wait));
+    await awaitGone(lost, peers, wait);
+  }
+  await repairWhereNeeded(peers, wait);
+};

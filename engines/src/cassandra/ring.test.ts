@@ -1,0 +1,37 @@
+import { describe, expect, it } from '@jest/globals';
+import type { PeerAddress, Peers } from '@holdfast/domain';
+import { withoutQuorum, type Ring } from './ring.js';
+import { whyUnsafeToAdd, whyUnsafeToRemove, whyUnsafeToStop } from './safety.js';
+
+const nodeAt = (address: string): PeerAddress => ({ name: `node-${address}`, number: 1, port: 9042, machine: { address } });
+const PEERS = { members: [], unreachable: ['a', 'b', 'c', 'd'].map(nodeAt) } as unknown as Peers;
+
+/** Each letter is a token's owner. */
+const ringOf = (letters: string, copies: Ring['copies'], down = ''): Ring => {
+  const owners = letters.split('');
+  return { owners, copies, members: [...new Set(owners)].map((address) => ({ address, id: address, state: 'normal', isUp: !down.includes(address) })) };
+};
+
+describe('a ring', () => {
+  it('loses a quorum only where absent nodes share a range', () => {
+    const ring = ringOf('aabcdef', { one: 1, three: 3, five: 5 });
+    expect(withoutQuorum(ring, ['a', 'd'])).toEqual(['one']);
+    expect(withoutQuorum(ring, ['b', 'f'])).toEqual(['one', 'three']);
+  });
+
+  it('is not kept from restarting by keyspaces with few copies', () => {
+    expect(whyUnsafeToStop(ringOf('abc', { one: 1, two: 2 }), nodeAt('a'), PEERS)).toBeUndefined();
+  });
+
+  it('gives up a node with an only copy while that node can hand it over', () => {
+    expect(whyUnsafeToRemove(ringOf('abcd', { one: 1 }), nodeAt('a'), PEERS)).toBeUndefined();
+    expect(whyUnsafeToRemove(ringOf('abcd', { one: 1 }, 'a'), nodeAt('a'), PEERS)).toMatch(/only copy of some rows of one/);
+  });
+
+  it('allows only the removal of a node that is down', () => {
+    const ring = ringOf('abcd', { app: 3 }, 'b');
+    expect(whyUnsafeToAdd(ring, PEERS)).toMatch(/node-b is down/);
+    expect(whyUnsafeToRemove(ring, nodeAt('a'), PEERS)).toMatch(/node-b is down/);
+    expect(whyUnsafeToRemove(ring, nodeAt('b'), PEERS)).toBeUndefined();
+  });
+});

@@ -1,0 +1,83 @@
+// One server's service, certificate and parameters.
+import type { Configured, EngineCredentials, EngineNode, NodeSettings, ServerIdentity, ServerParameters } from '@holdfast/domain';
+import { CERTIFICATE_FILES } from '../kit/connection-checks.js';
+import { ParameterRefused } from '../kit/node-errors.js';
+import { accountsOf, hasLogin, setLogins } from './accounts.js';
+import { writeConfiguration } from './configuration.js';
+import { isRunning, LAYOUT, requireState, SERVICE, stateOf } from './layout.js';
+import { nodetool } from './nodetool.js';
+import { pendingRestartOf, type Status } from './ring.js';
+import { withSession } from './session.js';
+import { LIVE_DEFAULTS, PARAMETERS } from './spec/parameters.js';
+
+const FLUSH_MS = 60 * 60_000;
+
+/** The definition never changes, so that a running server is left alone. */
+export const run = ({ machine }: EngineNode): Promise<void> => machine.ensureService({ name: SERVICE, argv: ['sh', LAYOUT.starter], stopSignal: 'SIGTERM' });
+
+/** On SIGTERM the server tells the others that it goes, and syncs its commit log. */
+export const stop = async ({ machine }: EngineNode, timeoutMs: number, patience?: 'while-flushing'): Promise<void> => {
+  if ((await machine.serviceStatus(SERVICE)).state === 'absent') return;
+  await machine.stopService(SERVICE, { timeoutMs: patience === undefined ? timeoutMs : FLUSH_MS, killAfterTimeout: false });
+};
+
+const restartNeeded = async (node: EngineNode): Promise<string[]> => {
+  const read = async (path: string): Promise<Status['wanted']> => JSON.parse(await node.machine.readFile(path)) as Status['wanted'];
+  return (await isRunning(node)) ? pendingRestartOf({ wanted: await read(LAYOUT.wanted), started: await read(LAYOUT.started) }) : [];
+};
+
+/** Writes what follows from the node's size and addresses. */
+export const refresh = async (node: EngineNode): Promise<string[]> => {
+  const state = await stateOf(node);
+  if (state !== undefined) await writeConfiguration(node, state);
+  return restartNeeded(node);
+};
+
+export const certify = async (node: EngineNode, { key, certificate, authority }: ServerIdentity): Promise<boolean> => {
+  await node.machine.writeFile(CERTIFICATE_FILES.authority, authority);
+  await node.machine.writeFile(CERTIFICATE_FILES.identity, `${key.trim()}\n${certificate.trim()}\n`, { mode: 0o600 });
+  await refresh(node);
+  if (await isRunning(node)) await nodetool(node, 'reloadssl');
+  return true;
+};
+
+const mibOf = (rate: string): string => String(Number.parseInt(rate, 10));
+
+const LIVE_COMMANDS: Readonly<Record<keyof typeof LIVE_DEFAULTS, (value: string) => string[][]>> = {
+  repair_interval: (value) => [['setautorepairconfig', '-t', 'full', 'min_repair_interval', value]],
+  compaction_throughput: (value) => [['setcompactionthroughput', mibOf(value)]],
+  stream_throughput_outbound: (value) => ['--mib', '--entire-sstable-throughput'].map((kind) => ['setstreamthroughput', kind, mibOf(value)]),
+};
+
+const checked = (node: EngineNode, name: string, value: string | null): string | null => {
+  const rule = PARAMETERS.ruleOf(name, node.engineVersion);
+  if (typeof rule === 'string') throw new ParameterRefused(node.name, rule);
+  const read = value === null ? { value } : rule(value);
+  if ('expected' in read) throw new ParameterRefused(node.name, `${name} cannot be ${JSON.stringify(value)}: it must be ${read.expected}.`);
+  return read.value;
+};
+
+const setParameters = async (node: EngineNode, given: ServerParameters): Promise<void> => {
+  const changes = Object.fromEntries(Object.entries(given).map(([name, value]) => [name, checked(node, name, value)]));
+  const state = await requireState(node);
+  await writeConfiguration(node, { ...state, parameters: { ...state.parameters, ...changes } });
+  for (const name of Object.keys(LIVE_DEFAULTS) as (keyof typeof LIVE_DEFAULTS)[]) {
+    if (name in changes) for (const words of LIVE_COMMANDS[name](changes[name] ?? LIVE_DEFAULTS[name])) await nodetool(node, ...words);
+  }
+};
+
+export const configure = async (
+  node: EngineNode,
+  { parameters = {}, resetPasswords = [] }: NodeSettings,
+  credentials: EngineCredentials,
+): Promise<Configured> => {
+  await setParameters(node, parameters);
+  const changedPasswords: Configured['changedPasswords'][number][] = [];
+  await withSession(node, credentials.superuser, async (session) => {
+    for (const { kind, name, logins } of accountsOf(credentials)) {
+      if (resetPasswords.includes(kind)) await setLogins(session, name, logins);
+      else if (!(await hasLogin(session, logins[0]))) changedPasswords.push(kind);
+    }
+  });
+  return { restartNeeded: await restartNeeded(node), changedPasswords };
+};

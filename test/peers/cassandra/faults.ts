@@ -1,0 +1,71 @@
+import { expect } from '@jest/globals';
+import { WorkerStopping } from '@holdfast/domain';
+import { holdsSoon } from '../../support/holds-soon.js';
+import { folderRepository } from '../../support/repositories.js';
+import type { PeersContext } from '../peers.contract.js';
+import { STOP_MS, type PeersScene } from '../peers.scene.js';
+import { cql } from './cql.js';
+
+const NOTICED_MS = 180_000;
+
+/** The contract's removal of the founder then continues this one. */
+export const afterAdding = ({ scene, change }: PeersContext): void => {
+  change('goes on with a decommission without its worker, and refuses to grow meanwhile', async () => {
+    const worker = new AbortController();
+    const wait = { signal: worker.signal, onProgress: (awaited: string) => awaited.includes('streaming') && worker.abort(new WorkerStopping()) };
+    await expect(scene.driver.decommission(scene.member(), scene.peers, wait)).rejects.toThrow(WorkerStopping);
+    await holdsSoon(async () => expect(await scene.driver.whyUnsafeToAdd?.(scene.peers)).toMatch(/is still leaving/), NOTICED_MS);
+  });
+};
+
+export const afterReplacing = ({ scene, check, change, writes }: PeersContext): void => {
+  const warned = async (): Promise<string> => {
+    const health = await scene.health(scene.member());
+    if (!health.reachable) throw new Error(health.problem);
+    return health.warnings.join();
+  };
+  const repairEvery = (interval: string | null, nodes = scene.members): Promise<unknown> =>
+    Promise.all(nodes.map((node) => scene.driver.configure(node, { parameters: { repair_interval: interval } }, scene.credentials)));
+
+  check('repairs on its own schedule', async () => {
+    const since = Date.now();
+    await repairEvery('10s');
+    await holdsSoon(async () => {
+      const repairs = await cql(scene, scene.credentials.superuser, 'SELECT * FROM system_distributed.parent_repair_history');
+      expect(repairs.some((row) => row['keyspace_name'] === 'app' && Number(row['started_at']) > since && row['successful_ranges'] !== null)).toBe(true);
+    }, NOTICED_MS);
+  });
+
+  change('warns of failed and overdue repairs while a node is down', async () => {
+    await scene.driver.stop(scene.member(-1), scene.credentials, STOP_MS);
+    await scene.member().machine.exec({ argv: ['sh', 'nodetool.sh', 'repair', '--full', 'app'], timeoutMs: NOTICED_MS });
+    await holdsSoon(async () => expect(await warned()).toMatch(/overdue.*last repair of .*app.* failed/), NOTICED_MS);
+  });
+
+  check('takes a backup while a node is down, and finds a damaged SSTable in it', async () => {
+    const damage = `sh nodetool.sh flush app && for file in data/data/app/${writes.name}-*/*-Data.db; do printf damage | dd of="$file" bs=1 seek=8 conv=notrunc; done`;
+    await scene.member().machine.run({ argv: ['sh', '-c', `sh nodetool.sh disableautocompaction && ${damage}`], timeoutMs: NOTICED_MS });
+    const [store, backups] = [await folderRepository(), scene.part('backups')];
+    try {
+      const job = await scene.backupJob(store);
+      const backup = await backups.take({ ...job, prefix: 'base/damaged/' });
+      await expect(backups.verify({ ...job, chain: [backup] })).rejects.toMatchObject({ name: 'BackupDamaged' });
+    } finally {
+      await store.destroy();
+    }
+  });
+};
+
+/** The second node must have all rows and logins, since it is all that remains. */
+export const growsAndLosesItsFounder = async (scene: PeersScene): Promise<void> => {
+  const read = (): Promise<number[]> => scene.connected((client) => client.read('kept'));
+  const [founder, before] = [scene.member(), await read()];
+  scene.mode = 'multi-primary';
+  await scene.add();
+  await scene.driver.stop(founder, scene.credentials, STOP_MS);
+  scene.leaveOut(founder);
+  await scene.twice((peers, wait) => scene.driver.forget(founder, peers, wait));
+  await scene.settled();
+  await cql(scene, scene.credentials.application, "ALTER KEYSPACE app WITH replication = {'class': 'NetworkTopologyStrategy', 'datacenter1': 1}");
+  expect(await read()).toEqual(before);
+};
