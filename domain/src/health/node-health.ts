@@ -95,13 +95,16 @@ export const AWAY_MS_MAX = 30 * 60_000;
 /** A peer replays its log and opens its data before it listens. */
 export const PEER_START_MS = 10 * 60_000;
 
+/** A step that works on several peers stops none, except in a rolling change, which chooses each turn's node as it runs. */
+const mayStopPeer = ({ steps }: RunningOperation['plan'], peer: string): boolean =>
+  steps.some(({ name, nodes }) => nodes.includes(peer) && (nodes.length === 1 || name.startsWith('stop-turn-')));
+
 /** Reports whether the running operation explains a fault of this duration. */
 export const isExpected = (cluster: ExistingCluster, { id, name, role, status }: ClusterNode, { input, plan }: RunningOperation, lastedMs: number): boolean => {
   const word = statusWord(cluster);
   if (word === 'deleting' || status === 'fenced') return true;
   if (word === 'stopping' || ('nodeId' in input && input.nodeId === id)) return lastedMs <= AWAY_MS_MAX;
-  // Peers are restarted in steps of their own. A step that works on several at once stops none.
-  if (hasPeers(cluster)) return lastedMs <= PEER_START_MS && (word === 'deploying' || plan.steps.some(({ nodes }) => nodes.join() === name));
+  if (hasPeers(cluster)) return lastedMs <= PEER_START_MS && (word === 'deploying' || mayStopPeer(plan, name));
   const mayPause = plan.expectedWritePauseMs > 0 || word === 'deploying' || role === 'replica' || role === 'shard-replica';
   return mayPause && plan.nodesTouched.includes(name) && lastedMs <= EXPECTED_MS_MAX;
 };

@@ -76,9 +76,10 @@ describe('the health of peers', () => {
   });
 
   it('is patient with a server that a step restarts', () => {
-    const excuses = (nodes: string[], ms: number, of = busy('reboot-cluster')): boolean =>
-      isExpected(of, cluster.nodes[0]!, { input: {}, plan: { steps: [{ nodes }] } } as unknown as RunningOperation, ms);
+    const excuses = (nodes: string[], ms: number, of = busy('reboot-cluster'), name = 'a-step'): boolean =>
+      isExpected(of, cluster.nodes[0]!, { input: {}, plan: { steps: [{ name, nodes }] } } as unknown as RunningOperation, ms);
     expect([excuses([FIRST], PEER_START_MS), excuses([FIRST], PEER_START_MS + 1), excuses([FIRST, node(2).name], 0)]).toEqual([true, false, false]);
+    expect(excuses([FIRST, node(2).name], 0, undefined, 'stop-turn-1')).toBe(true);
     expect(excuses([], 0, { ...cluster, status: 'deploying' })).toBe(true);
   });
 

@@ -22,7 +22,7 @@ export class SqlNodes {
     const { cluster } = await this.locator.findOr404(caller, idOrName);
     const { name, engine, status } = cluster;
     if (hasPeers(cluster)) {
-      const advice = `Use its own client as the administrator: ./holdfast credentials show ${name} --administrator`;
+      const advice = `Use its own client, with the login from ./holdfast credentials show ${name} --administrator.`;
       throw new Problem(409, 'not-an-sql-engine', `Holdfast does not manage the databases, users and queries of ${engine}. ${advice}`);
     }
     if (!traitsOf(engine).namedDatabases) {

@@ -3055,7 +3055,7 @@ export interface components {
                 because: string;
             };
             /** @enum {string} */
-            rule: "node-down" | "failover" | "operation-stuck" | "degraded" | "operation-failed" | "operation-not-started" | "backups" | "dns-name" | "no-backups" | "migration" | "upgrade-broken" | "upgrade-unfinished" | "slot-lost" | "slot-abandoned" | "slot-unprotected" | "disk-limit" | "log-dropped" | "disk-full" | "disk-filling" | "disk" | "memory" | "cpu" | "connections" | "lag" | "certificate" | "updates" | "end-of-life";
+            rule: "node-down" | "failover" | "data-unavailable" | "operation-stuck" | "degraded" | "engine-warning" | "operation-failed" | "operation-not-started" | "backups" | "dns-name" | "no-backups" | "migration" | "upgrade-broken" | "upgrade-unfinished" | "slot-lost" | "slot-abandoned" | "slot-unprotected" | "disk-limit" | "log-dropped" | "disk-full" | "disk-filling" | "disk" | "memory" | "cpu" | "connections" | "lag" | "certificate" | "updates" | "end-of-life";
             /** @enum {string} */
             severity: "critical" | "warning";
             /**
@@ -3137,7 +3137,7 @@ export interface components {
             /** @description Only for rules that have a unit. */
             limit?: number;
             /** @enum {string} */
-            name: "node-down" | "failover" | "operation-stuck" | "degraded" | "operation-failed" | "operation-not-started" | "backups" | "dns-name" | "no-backups" | "migration" | "upgrade-broken" | "upgrade-unfinished" | "slot-lost" | "slot-abandoned" | "slot-unprotected" | "disk-limit" | "log-dropped" | "disk-full" | "disk-filling" | "disk" | "memory" | "cpu" | "connections" | "lag" | "certificate" | "updates" | "end-of-life";
+            name: "node-down" | "failover" | "data-unavailable" | "operation-stuck" | "degraded" | "engine-warning" | "operation-failed" | "operation-not-started" | "backups" | "dns-name" | "no-backups" | "migration" | "upgrade-broken" | "upgrade-unfinished" | "slot-lost" | "slot-abandoned" | "slot-unprotected" | "disk-limit" | "log-dropped" | "disk-full" | "disk-filling" | "disk" | "memory" | "cpu" | "connections" | "lag" | "certificate" | "updates" | "end-of-life";
             /** @enum {string} */
             severity: "critical" | "warning";
             summary: string;
@@ -3398,6 +3398,8 @@ export interface components {
                 /** Format: date-time */
                 to: string;
             }[];
+            /** @description What a restore gives and what it does not, in sentences. Only for some engines. */
+            restoreGives?: string;
             /** @description What can be restored and when that was verified, as a sentence. */
             summary: string;
         };
@@ -3519,6 +3521,19 @@ export interface components {
              * @example 2026-11-21T12:00:01Z
              */
             at?: string;
+            /** @description Engines with their data in a bucket: s3://bucket/prefix. Default for a restore: that of the source. */
+            bucket?: string;
+            /** @description The address of the bucket’s service, as https://host. Default: Amazon’s. */
+            bucketEndpoint?: string;
+            /** @description Engines with their data in a bucket: the id of the access key that the nodes use from now on. */
+            bucketKeyId?: string;
+            /** @description The bucket’s region. Default: us-east-1. */
+            bucketRegion?: string;
+            /**
+             * Format: password
+             * @description The secret of that access key. It is never shown again.
+             */
+            bucketSecret?: string;
             /** @description Delete the clone when it has run for this long, such as 2d. Default: keep it. */
             deleteAfterMs?: number;
             /** @description Clouds: the disk size, such as 200GB or 1TB. Where the disk comes with the machine type, it is a minimum. */
@@ -3706,7 +3721,7 @@ export interface components {
             /** @description Only on clouds: each node’s disk grows automatically up to this size; 0: never. */
             diskLimitBytes?: number;
             encoding?: string;
-            /** @description Absent in a sharded cluster: see seeds. */
+            /** @description Absent for shards and peers: see seeds. */
             endpoint?: components["schemas"]["Endpoint"];
             /** @description Only for an endpoint on a dedicated machine. */
             endpointSoftware?: components["schemas"]["MachineSoftware"];
@@ -3742,7 +3757,7 @@ export interface components {
                 /** Format: date-time */
                 until: string;
             };
-            /** @description How far a replica or member may be behind before it is `lagging`. Absent for a single node. */
+            /** @description How far a replica or member may be behind before it is `lagging`. Absent for a single node and peers. */
             maxLagMs?: number;
             maxLossBytes?: number;
             /** @description From its start until it is finished or cancelled. */
@@ -3764,6 +3779,15 @@ export interface components {
             parameters: {
                 [key: string]: string;
             };
+            /** @description Only for engines whose servers elect leaders and move data by themselves. `replication` does not apply to them. */
+            peers?: {
+                /** @description The cluster’s state in the engine’s own terms: the worst that a node reports. */
+                report?: string;
+                /** @description What a restore gives, and what it does not. */
+                restoreGives: string;
+                /** @description Which writes survive the loss of a node. */
+                safeWrites: string;
+            };
             plan: string;
             /** @description Of the newest event. */
             position: string;
@@ -3777,7 +3801,7 @@ export interface components {
             requestedAt: string;
             /** @description Absent with `at`. */
             safety?: components["schemas"]["ClusterSafety"];
-            /** @description Only for a sharded cluster: `host:port` of each node in service, primaries first. A client can connect to any of them. */
+            /** @description Only without an endpoint: `host:port` of each node in service, primaries first. A client can connect to any of them. */
             seeds?: string[];
             /** @description Who last changed each setting, by setting name. */
             settingsChanged?: {
@@ -4052,8 +4076,20 @@ export interface components {
                  * @enum {boolean}
                  */
                 addressesOnly?: true;
+                /** @description Engines with their data in a bucket: the id of the access key that the nodes use from now on. */
+                bucketKeyId?: string;
+                /**
+                 * Format: password
+                 * @description The secret of that access key. It is never shown again.
+                 */
+                bucketSecret?: string;
                 /** @description Nodes to leave untouched, by id or name, for example during manual work on them. */
                 leaveOut?: string[];
+                /**
+                 * @description Clusters of peers: also spread the data over the nodes, for example after that step was skipped.
+                 * @enum {boolean}
+                 */
+                rebalance?: true;
                 /**
                  * @description Do not wait for unreachable nodes. Data that exists only on them is lost.
                  * @enum {boolean}
@@ -4079,7 +4115,7 @@ export interface components {
                  */
                 resetPassword?: "application" | "administrator";
                 /**
-                 * @description PostgreSQL: also restart the primary if a parameter is pending a restart. Its clients are disconnected.
+                 * @description Also restart a PostgreSQL primary, or peers, if a parameter is pending a restart. Clients are disconnected.
                  * @enum {boolean}
                  */
                 restart?: true;
@@ -4561,6 +4597,19 @@ export interface components {
                 at?: string;
                 /** @description The backup’s id. Without an id or a time, the latest data is restored. */
                 backup?: string;
+                /** @description Engines with their data in a bucket: s3://bucket/prefix. Default for a restore: that of the source. */
+                bucket?: string;
+                /** @description The address of the bucket’s service, as https://host. Default: Amazon’s. */
+                bucketEndpoint?: string;
+                /** @description Engines with their data in a bucket: the id of the access key that the nodes use from now on. */
+                bucketKeyId?: string;
+                /** @description The bucket’s region. Default: us-east-1. */
+                bucketRegion?: string;
+                /**
+                 * Format: password
+                 * @description The secret of that access key. It is never shown again.
+                 */
+                bucketSecret?: string;
                 /** @description Clouds: the disk size, such as 200GB or 1TB. Where the disk comes with the machine type, it is a minimum. */
                 disk?: string;
                 /**
@@ -4623,6 +4672,19 @@ export interface components {
                  * @example 10.0.0.100
                  */
                 address?: string;
+                /** @description Engines with their data in a bucket: s3://bucket/prefix. Default for a restore: that of the source. */
+                bucket?: string;
+                /** @description The address of the bucket’s service, as https://host. Default: Amazon’s. */
+                bucketEndpoint?: string;
+                /** @description Engines with their data in a bucket: the id of the access key that the nodes use from now on. */
+                bucketKeyId?: string;
+                /** @description The bucket’s region. Default: us-east-1. */
+                bucketRegion?: string;
+                /**
+                 * Format: password
+                 * @description The secret of that access key. It is never shown again.
+                 */
+                bucketSecret?: string;
                 /** @description Clouds: the disk size, such as 200GB or 1TB. Where the disk comes with the machine type, it is a minimum. */
                 disk?: string;
                 /**
@@ -4667,6 +4729,19 @@ export interface components {
                  * @example 2026-11-21T12:00:01Z
                  */
                 at?: string;
+                /** @description Engines with their data in a bucket: s3://bucket/prefix. Default for a restore: that of the source. */
+                bucket?: string;
+                /** @description The address of the bucket’s service, as https://host. Default: Amazon’s. */
+                bucketEndpoint?: string;
+                /** @description Engines with their data in a bucket: the id of the access key that the nodes use from now on. */
+                bucketKeyId?: string;
+                /** @description The bucket’s region. Default: us-east-1. */
+                bucketRegion?: string;
+                /**
+                 * Format: password
+                 * @description The secret of that access key. It is never shown again.
+                 */
+                bucketSecret?: string;
                 /** @description Delete the clone when it has run for this long, such as 2d. Default: keep it. */
                 deleteAfterMs?: number;
                 /** @description Clouds: the disk size, such as 200GB or 1TB. Where the disk comes with the machine type, it is a minimum. */
@@ -4961,7 +5036,7 @@ export interface components {
              */
             resetPassword?: "application" | "administrator";
             /**
-             * @description PostgreSQL: also restart the primary if a parameter is pending a restart. Its clients are disconnected.
+             * @description Also restart a PostgreSQL primary, or peers, if a parameter is pending a restart. Clients are disconnected.
              * @enum {boolean}
              */
             restart?: true;
@@ -5145,8 +5220,13 @@ export interface components {
                 /** @description Contains the password. */
                 url: string;
             };
-            /** @description Only for a sharded cluster: `host:port` of each node in service. Both addresses are then the first of them, since clients discover the rest. */
+            /** @description Only without an endpoint: `host:port` of each node in service. Both addresses are then the first of them. */
             seeds?: string[];
+            /** @description Code or settings for the usual client, where a URL is not enough. Contains the password, and reads `authority` from the file `ca.pem`. */
+            snippet?: {
+                text: string;
+                title: string;
+            };
             user: string;
             /**
              * @description Valkey and Redis with `default-user=yes`: clients may send the password alone.
@@ -5299,6 +5379,19 @@ export interface components {
              * @example db.example.com
              */
             alternativeNames?: string[];
+            /** @description Engines with their data in a bucket: s3://bucket/prefix. Default for a restore: that of the source. */
+            bucket?: string;
+            /** @description The address of the bucket’s service, as https://host. Default: Amazon’s. */
+            bucketEndpoint?: string;
+            /** @description Engines with their data in a bucket: the id of the access key that the nodes use from now on. */
+            bucketKeyId?: string;
+            /** @description The bucket’s region. Default: us-east-1. */
+            bucketRegion?: string;
+            /**
+             * Format: password
+             * @description The secret of that access key. It is never shown again.
+             */
+            bucketSecret?: string;
             /** @description Clouds: the disk size, such as 200GB or 1TB. Where the disk comes with the machine type, it is a minimum. */
             disk?: string;
             /**
@@ -5411,6 +5504,19 @@ export interface components {
                  * @example db.example.com
                  */
                 alternativeNames?: string[];
+                /** @description Engines with their data in a bucket: s3://bucket/prefix. Default for a restore: that of the source. */
+                bucket?: string;
+                /** @description The address of the bucket’s service, as https://host. Default: Amazon’s. */
+                bucketEndpoint?: string;
+                /** @description Engines with their data in a bucket: the id of the access key that the nodes use from now on. */
+                bucketKeyId?: string;
+                /** @description The bucket’s region. Default: us-east-1. */
+                bucketRegion?: string;
+                /**
+                 * Format: password
+                 * @description The secret of that access key. It is never shown again.
+                 */
+                bucketSecret?: string;
                 /** @description Clouds: the disk size, such as 200GB or 1TB. Where the disk comes with the machine type, it is a minimum. */
                 disk?: string;
                 /**
@@ -5739,6 +5845,8 @@ export interface components {
         };
         EngineList: {
             items: {
+                /** @description Other names for it. */
+                aliases: string[];
                 /** @description Versions available now, by provider. */
                 available: {
                     [key: string]: string[];
@@ -5747,6 +5855,8 @@ export interface components {
                 capabilities: {
                     [key: string]: components["schemas"]["EngineCapabilities"];
                 };
+                /** @enum {string} */
+                category: "relational" | "key-value" | "analytics" | "time-series" | "wide-column" | "search" | "streaming";
                 defaultVersion: string;
                 deployable: boolean;
                 description: string;
@@ -5955,6 +6065,7 @@ export interface components {
                 condition: "healthy" | "closed" | "replication-broken" | "wrong-role" | "not-serving" | "unreachable" | "unknown" | "lagging";
                 /** @description What was observed; absent if healthy. */
                 evidence?: string;
+                peer?: components["schemas"]["PeerReport"];
                 /** @description Parameters that take effect only after a restart. */
                 readonly pendingRestart?: string[];
                 /** Format: date-time */
@@ -6423,6 +6534,7 @@ export interface components {
                 condition: "healthy" | "closed" | "replication-broken" | "wrong-role" | "not-serving" | "unreachable" | "unknown" | "lagging";
                 /** @description What was observed; absent if healthy. */
                 evidence?: string;
+                peer?: components["schemas"]["PeerReport"];
                 /** @description Parameters that take effect only after a restart. */
                 readonly pendingRestart?: string[];
                 /** Format: date-time */
@@ -6692,6 +6804,19 @@ export interface components {
         Payloads: {
             payloads: components["schemas"]["Payload"][];
         };
+        /** @description The cluster as this node sees it. Only for engines whose servers are peers. */
+        PeerReport: {
+            /**
+             * @description `degraded`: some data lacks a copy.
+             * @enum {string}
+             */
+            data: "complete" | "degraded" | "unavailable";
+            /** @description In the engine’s own terms. */
+            detail: string;
+            isLeader: boolean;
+            membersUp: number;
+            readonly warnings: string[];
+        };
         PendingDeviceLogin: {
             address: string;
             /** @description The name that the client reports; not verified. */
@@ -6913,6 +7038,19 @@ export interface components {
                  * @example db.example.com
                  */
                 alternativeNames?: string[];
+                /** @description Engines with their data in a bucket: s3://bucket/prefix. Default for a restore: that of the source. */
+                bucket?: string;
+                /** @description The address of the bucket’s service, as https://host. Default: Amazon’s. */
+                bucketEndpoint?: string;
+                /** @description Engines with their data in a bucket: the id of the access key that the nodes use from now on. */
+                bucketKeyId?: string;
+                /** @description The bucket’s region. Default: us-east-1. */
+                bucketRegion?: string;
+                /**
+                 * Format: password
+                 * @description The secret of that access key. It is never shown again.
+                 */
+                bucketSecret?: string;
                 /** @description Clouds: the disk size, such as 200GB or 1TB. Where the disk comes with the machine type, it is a minimum. */
                 disk?: string;
                 /**
@@ -7284,8 +7422,20 @@ export interface components {
                  * @enum {boolean}
                  */
                 addressesOnly?: true;
+                /** @description Engines with their data in a bucket: the id of the access key that the nodes use from now on. */
+                bucketKeyId?: string;
+                /**
+                 * Format: password
+                 * @description The secret of that access key. It is never shown again.
+                 */
+                bucketSecret?: string;
                 /** @description Nodes to leave untouched, by id or name, for example during manual work on them. */
                 leaveOut?: string[];
+                /**
+                 * @description Clusters of peers: also spread the data over the nodes, for example after that step was skipped.
+                 * @enum {boolean}
+                 */
+                rebalance?: true;
                 /**
                  * @description Do not wait for unreachable nodes. Data that exists only on them is lost.
                  * @enum {boolean}
@@ -7327,7 +7477,7 @@ export interface components {
                  */
                 resetPassword?: "application" | "administrator";
                 /**
-                 * @description PostgreSQL: also restart the primary if a parameter is pending a restart. Its clients are disconnected.
+                 * @description Also restart a PostgreSQL primary, or peers, if a parameter is pending a restart. Clients are disconnected.
                  * @enum {boolean}
                  */
                 restart?: true;
@@ -8073,6 +8223,19 @@ export interface components {
                 at?: string;
                 /** @description The backup’s id. Without an id or a time, the latest data is restored. */
                 backup?: string;
+                /** @description Engines with their data in a bucket: s3://bucket/prefix. Default for a restore: that of the source. */
+                bucket?: string;
+                /** @description The address of the bucket’s service, as https://host. Default: Amazon’s. */
+                bucketEndpoint?: string;
+                /** @description Engines with their data in a bucket: the id of the access key that the nodes use from now on. */
+                bucketKeyId?: string;
+                /** @description The bucket’s region. Default: us-east-1. */
+                bucketRegion?: string;
+                /**
+                 * Format: password
+                 * @description The secret of that access key. It is never shown again.
+                 */
+                bucketSecret?: string;
                 /** @description Clouds: the disk size, such as 200GB or 1TB. Where the disk comes with the machine type, it is a minimum. */
                 disk?: string;
                 /**
@@ -8151,6 +8314,19 @@ export interface components {
                  * @example 10.0.0.100
                  */
                 address?: string;
+                /** @description Engines with their data in a bucket: s3://bucket/prefix. Default for a restore: that of the source. */
+                bucket?: string;
+                /** @description The address of the bucket’s service, as https://host. Default: Amazon’s. */
+                bucketEndpoint?: string;
+                /** @description Engines with their data in a bucket: the id of the access key that the nodes use from now on. */
+                bucketKeyId?: string;
+                /** @description The bucket’s region. Default: us-east-1. */
+                bucketRegion?: string;
+                /**
+                 * Format: password
+                 * @description The secret of that access key. It is never shown again.
+                 */
+                bucketSecret?: string;
                 /** @description Clouds: the disk size, such as 200GB or 1TB. Where the disk comes with the machine type, it is a minimum. */
                 disk?: string;
                 /**
@@ -8203,6 +8379,19 @@ export interface components {
                  * @example 2026-11-21T12:00:01Z
                  */
                 at?: string;
+                /** @description Engines with their data in a bucket: s3://bucket/prefix. Default for a restore: that of the source. */
+                bucket?: string;
+                /** @description The address of the bucket’s service, as https://host. Default: Amazon’s. */
+                bucketEndpoint?: string;
+                /** @description Engines with their data in a bucket: the id of the access key that the nodes use from now on. */
+                bucketKeyId?: string;
+                /** @description The bucket’s region. Default: us-east-1. */
+                bucketRegion?: string;
+                /**
+                 * Format: password
+                 * @description The secret of that access key. It is never shown again.
+                 */
+                bucketSecret?: string;
                 /** @description Delete the clone when it has run for this long, such as 2d. Default: keep it. */
                 deleteAfterMs?: number;
                 /** @description Clouds: the disk size, such as 200GB or 1TB. Where the disk comes with the machine type, it is a minimum. */
@@ -8748,6 +8937,13 @@ export interface components {
              * @enum {boolean}
              */
             addressesOnly?: true;
+            /** @description Engines with their data in a bucket: the id of the access key that the nodes use from now on. */
+            bucketKeyId?: string;
+            /**
+             * Format: password
+             * @description The secret of that access key. It is never shown again.
+             */
+            bucketSecret?: string;
             /** @description Start it in the cluster’s next maintenance window. */
             inWindow?: boolean;
             /** @description Nodes to leave untouched, by id or name, for example during manual work on them. */
@@ -8756,6 +8952,11 @@ export interface components {
             planHash?: string;
             /** @description The reason, recorded in the events. */
             reason?: string;
+            /**
+             * @description Clusters of peers: also spread the data over the nodes, for example after that step was skipped.
+             * @enum {boolean}
+             */
+            rebalance?: true;
             /**
              * @description Do not wait for unreachable nodes. Data that exists only on them is lost.
              * @enum {boolean}
@@ -8830,6 +9031,19 @@ export interface components {
             at?: string;
             /** @description The backup’s id. Without an id or a time, the latest data is restored. */
             backup?: string;
+            /** @description Engines with their data in a bucket: s3://bucket/prefix. Default for a restore: that of the source. */
+            bucket?: string;
+            /** @description The address of the bucket’s service, as https://host. Default: Amazon’s. */
+            bucketEndpoint?: string;
+            /** @description Engines with their data in a bucket: the id of the access key that the nodes use from now on. */
+            bucketKeyId?: string;
+            /** @description The bucket’s region. Default: us-east-1. */
+            bucketRegion?: string;
+            /**
+             * Format: password
+             * @description The secret of that access key. It is never shown again.
+             */
+            bucketSecret?: string;
             /** @description Clouds: the disk size, such as 200GB or 1TB. Where the disk comes with the machine type, it is a minimum. */
             disk?: string;
             /**
@@ -9369,6 +9583,19 @@ export interface components {
              * @example 10.0.0.100
              */
             address?: string;
+            /** @description Engines with their data in a bucket: s3://bucket/prefix. Default for a restore: that of the source. */
+            bucket?: string;
+            /** @description The address of the bucket’s service, as https://host. Default: Amazon’s. */
+            bucketEndpoint?: string;
+            /** @description Engines with their data in a bucket: the id of the access key that the nodes use from now on. */
+            bucketKeyId?: string;
+            /** @description The bucket’s region. Default: us-east-1. */
+            bucketRegion?: string;
+            /**
+             * Format: password
+             * @description The secret of that access key. It is never shown again.
+             */
+            bucketSecret?: string;
             /** @description Clouds: the disk size, such as 200GB or 1TB. Where the disk comes with the machine type, it is a minimum. */
             disk?: string;
             /**
@@ -10232,7 +10459,9 @@ export interface operations {
     "catalogue.engines": {
         parameters: {
             query?: {
-                /** @description Part of an id or title. */
+                /** @description Only engines of this category. */
+                category?: "relational" | "key-value" | "analytics" | "time-series" | "wide-column" | "search" | "streaming";
+                /** @description Words that must all occur in the names, category or description. Matches by name come first. */
                 search?: string;
             };
             header?: never;

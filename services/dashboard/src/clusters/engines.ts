@@ -18,6 +18,7 @@ interface EngineDescription {
   readonly peers?: {
     readonly modes: Readonly<Record<string, PeersMode | undefined>>;
     readonly memoryBytesMin: number;
+    readonly needsBucket?: boolean;
     readonly safeWrites: string;
     readonly restoreGives: string;
   };

@@ -1,3 +1,4 @@
+import { BUCKET_KEY } from './bucket-fields.js';
 import type { FieldDesign, Form, Situation } from './form.js';
 import { ADDRESS, DNS_NAME, hasPeers, hasShards, isOnCloud, peerOf, SWITCHOVER_LOSS, WITHOUT_UNREACHABLE } from './shared-fields.js';
 
@@ -60,6 +61,7 @@ export const CLUSTER_FORMS: Readonly<Record<string, Form>> = {
       leaveOut: { label: 'Nodes to skip', hint: 'One name per line. Skip a node that you are working on.', when: ({ mode }) => !mode.isSingleNode },
       withoutSilent: WITHOUT_UNREACHABLE,
       rebalance: { label: 'Rebalance the data', hint: 'Spreads it over the nodes that are not drained.', when: hasPeers },
+      ...BUCKET_KEY,
       addressesOnly: { label: 'Only update changed addresses', when: ({ cluster }) => cluster.provider === 'aws' },
     },
   },
