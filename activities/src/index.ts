@@ -22,6 +22,7 @@ import type { BackupPorts } from './lib/backup-access.js';
 import { Certifier } from './lib/certifier.js';
 import { updatingAddressesOnFailure } from './lib/changed-addresses.js';
 import { ClusterAccess } from './lib/cluster-access.js';
+import { DataBuckets } from './lib/data-buckets.js';
 import { ClusterLedger } from './lib/cluster-ledger.js';
 import type { WatchRecord } from './lib/watch-record.js';
 import { MachineActivitiesOnProviders } from './machine.activities.js';
@@ -72,6 +73,7 @@ export const createActivities = (ports: ActivityPorts): AllActivities => {
   const { store, secrets, certificates, clock, signatures, drivers, watches } = ports;
   const ledger = new ClusterLedger(store);
   const clusters = new ClusterAccess(ledger, drivers, secrets, watches);
+  const buckets = new DataBuckets(clusters, ports.backups);
   const certifier = new Certifier(clusters, certificates, clock);
   const endpoint = new EndpointActivitiesOnDriver(clusters, certifier);
   const all: AllActivities = updatingAddressesOnFailure(certifier, {
@@ -80,7 +82,7 @@ export const createActivities = (ports: ActivityPorts): AllActivities => {
     ...methodsOf<ClusterActivities>(new ClusterActivitiesOnLedger(ledger, secrets)),
     ...methodsOf<Pick<MachineActivities, keyof ResizeActivitiesOnProviders>>(new ResizeActivitiesOnProviders(clusters, certifier)),
     ...methodsOf<Pick<MachineActivities, keyof MachineActivitiesOnProviders>>(
-      new MachineActivitiesOnProviders(clusters),
+      new MachineActivitiesOnProviders(clusters, buckets),
     ),
     ...methodsOf<Pick<MachineActivities, keyof CloudActivitiesOnProviders>>(new CloudActivitiesOnProviders(clusters, certifier)),
     ...methodsOf<Pick<MachineActivities, keyof UpdateActivitiesOnMachines>>(new UpdateActivitiesOnMachines(clusters, ports)),
@@ -96,7 +98,7 @@ export const createActivities = (ports: ActivityPorts): AllActivities => {
     ...methodsOf<RehearsalActivities>(new RehearsalActivitiesOnDriver(clusters, store)),
     ...methodsOf<GroupActivities>(new GroupActivitiesOnDriver(clusters)),
     ...methodsOf<PeersActivities>(
-      new PeersActivitiesOnDriver(clusters, ({ clusterId, operationId, step }, text) =>
+      new PeersActivitiesOnDriver(clusters, buckets, ({ clusterId, operationId, step }, text) =>
         ports.backups.readings.write(clusterId, { awaited: { operationId, step, text } })),
     ),
     ...methodsOf<ShardActivities>(new ShardActivitiesOnDriver(clusters, watches)),
@@ -107,7 +109,7 @@ export const createActivities = (ports: ActivityPorts): AllActivities => {
     ...methodsOf<Pick<EngineActivities, keyof ExtensionActivitiesOnDriver>>(new ExtensionActivitiesOnDriver(clusters)),
     ...methodsOf<Pick<EngineActivities, keyof TuningActivitiesOnDriver>>(new TuningActivitiesOnDriver(clusters)),
     ...methodsOf<Pick<EngineActivities, keyof InPlaceActivitiesOnDriver>>(new InPlaceActivitiesOnDriver(clusters)),
-    ...methodsOf<Pick<EngineActivities, keyof NodeActivities>>(new NodeActivities(certifier)),
+    ...methodsOf<Pick<EngineActivities, keyof NodeActivities>>(new NodeActivities(certifier, buckets)),
     ...methodsOf<Pick<EngineActivities, keyof CertificateActivities>>(new CertificateActivities(certifier)),
     ...methodsOf<Pick<EngineActivities, keyof ConfigurationActivities>>(new ConfigurationActivities(clusters, ports)),
     ...methodsOf<Pick<EngineActivities, keyof CredentialActivities>>(new CredentialActivities(clusters, ports)),

@@ -8,6 +8,7 @@ import {
 } from '@holdfast/workflows/contracts';
 import { ApplicationFailure } from '@temporalio/common';
 import { ClusterLedger, factId } from './lib/cluster-ledger.js';
+import { dataBucketReference } from './lib/data-buckets.js';
 import { Refused } from './lib/failures.js';
 import type { Drivers } from './lib/cluster-access.js';
 import type { WatchRecord } from './lib/watch-record.js';
@@ -145,7 +146,8 @@ export class ClusterActivitiesOnLedger implements ClusterActivities {
   async recordFacts(context: StepContext, events: readonly ClusterEvent[]): Promise<void> {
     await this.ledger.record(context, events);
     // The certificate authority is created before the step whose undo destroys the secrets, so it may still exist.
-    if (events.some(({ type }) => type === 'ClusterDiscarded')) await this.secrets.destroy(secretPrefix(context.clusterId));
+    if (!events.some(({ type }) => type === 'ClusterDiscarded')) return;
+    for (const prefixOf of [secretPrefix, dataBucketReference]) await this.secrets.destroy(prefixOf(context.clusterId));
   }
 
   async destroySecrets(context: StepContext): Promise<void> {

@@ -7,6 +7,7 @@ import type { CloudActivities, MachineActivities, ResizeActivities, StepContext,
 import { Context } from '@temporalio/activity';
 import { cloudWishOf, copiesOf } from './lib/cloud-wish.js';
 import { memberOf, sizeOf, type ClusterAccess, type OpenCluster } from './lib/cluster-access.js';
+import type { DataBuckets } from './lib/data-buckets.js';
 import { hostWishOf, hostWishOfNode } from './lib/host-wish.js';
 import { expectNotCutOff, isLost, unlessFailoverWaits } from './lib/lost-node.js';
 import { endSessionsThrough } from './lib/lost-proxy.js';
@@ -25,12 +26,13 @@ const LOOK_MS_MIN = 5_000;
 /** Creates and destroys machines by node id, so a repeated creation returns the existing machine. */
 export class MachineActivitiesOnProviders
   implements Omit<MachineActivities, 'enforceAllowlist' | keyof CloudActivities | keyof ResizeActivities | keyof UpdateActivities> {
-  constructor(private readonly clusters: ClusterAccess) {}
+  constructor(private readonly clusters: ClusterAccess, private readonly buckets: DataBuckets) {}
 
   async provisionNode(context: StepContext, nodeId: string): Promise<void> {
     const { cluster, provider } = await this.clusters.open(context);
     const member = memberOf(cluster, nodeId);
     const accepted = await this.clusters.ledger.accepted(context);
+    await this.buckets.adopt(context, { cluster });
     const { serverPort: port } = traitsOf(cluster.engine);
     const machine = await createMachine(provider, {
       machineId: nodeId,
@@ -85,6 +87,7 @@ export class MachineActivitiesOnProviders
     if (outlivesUndo(cluster, nodeId)) return;
     const destroying = provider.destroy(nodeId, takenBack(context, findNode(cluster, nodeId)?.status !== 'reserved'));
     await unlessFailoverWaits(this.clusters, { cluster, provider }, destroying);
+    await this.buckets.empty({ cluster }, nodeId);
   }
 
   async destroyEndpoint(context: StepContext): Promise<void> {

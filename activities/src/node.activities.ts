@@ -13,6 +13,7 @@ import type { Certifier } from './lib/certifier.js';
 import {
   acceptedLogins, claimedNode, endpointMachine, engineNode, hasServed, isGone, memberOf, nodesInReach, type ClusterAccess, type OpenCluster,
 } from './lib/cluster-access.js';
+import type { DataBuckets } from './lib/data-buckets.js';
 import { partOf, replicated } from './lib/engine-drivers.js';
 import { ConditionNotMet, problemOf, Refused, toApplicationFailure } from './lib/failures.js';
 import { admitOnlyPeers } from './lib/firewall.js';
@@ -30,7 +31,7 @@ const FLUSH_AGAIN_MS = 5_000;
 export class NodeActivities implements Pick<EngineActivities, 'installEngine' | 'startPrimary' | 'stopNode' | 'startNode'> {
   private readonly clusters: ClusterAccess;
 
-  constructor(private readonly certifier: Certifier) {
+  constructor(private readonly certifier: Certifier, private readonly buckets: DataBuckets) {
     this.clusters = certifier.clusters;
   }
 
@@ -40,6 +41,7 @@ export class NodeActivities implements Pick<EngineActivities, 'installEngine' | 
     const tuned = await measureNewNode(open, nodeId);
     if (tuned.length > 0) await this.clusters.ledger.record(context, tuned);
     await open.engine.server.install(node);
+    await this.buckets.attach(open, nodeId);
     await node.machine.leases?.install().catch((error: unknown) => {
       // The cluster works without leases. The user gets a notice when this node would need one.
       if (!(error instanceof CommandFailed) && !(error instanceof SoftwareNotAvailable)) throw error;

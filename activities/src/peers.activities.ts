@@ -1,6 +1,7 @@
 import { allTold, findNode, type PeerWait, type Told } from '@holdfast/domain';
 import type { PeersActivities, PeersScope, StepContext } from '@holdfast/workflows/contracts';
 import { memberOf, type ClusterAccess } from './lib/cluster-access.js';
+import type { DataBuckets } from './lib/data-buckets.js';
 import { updateFormerRules } from './lib/firewall.js';
 import { isLost } from './lib/lost-node.js';
 import { failIfLost } from './lib/not-back.js';
@@ -16,6 +17,7 @@ type Work<R> = (opened: OpenPeers, wait: PeerWait) => Promise<R>;
 export class PeersActivitiesOnDriver implements PeersActivities {
   constructor(
     private readonly clusters: ClusterAccess,
+    private readonly buckets: DataBuckets,
     private readonly show: ShowAwaited,
   ) {}
 
@@ -137,6 +139,7 @@ export class PeersActivitiesOnDriver implements PeersActivities {
       const wanted = nodeIds.map((id) => memberOf(open.cluster, id)).filter(({ status }) => status === 'active');
       const lost = wanted.filter(({ id }) => how === 'unless-lost' && findPeer(opened, id) === undefined);
       await admitEachOther(opened, context);
+      await this.buckets.renewKey(context, open, nodeIds);
       await forAll(wanted, async (node) => (lost.includes(node) ? undefined : driver.start(reachablePeer(opened, node.id), peers, 'restart', wait)));
       return allTold(...lost.map(({ name }) => `${name} is unreachable and was left out. Once its machine is up, repair the cluster.`));
     });

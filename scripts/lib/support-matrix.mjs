@@ -59,9 +59,10 @@ const noticeRows = (versions, { choicesNeedingPreview, unmaintainedNoticeOf }) =
 
 const evidenceRows = (versions, { FEATURE_TITLES, providerOf }) => {
   const tiers = new Map(fileSuites({}).map(({ name, tier }) => [name, tier]));
-  const runs = ({ suite, byHand }) => {
+  const runs = ({ suite, byHand, standIn }) => {
     if (byHand !== undefined) return `by hand, on a server built outside the project and named by \`${byHand}\``;
-    return tiers.get(suite) === 'first' ? 'in every run of CI' : 'in CI, by change and in rotation';
+    const when = tiers.get(suite) === 'first' ? 'in every run of CI' : 'in CI, by change and in rotation';
+    return standIn === undefined ? when : `${when}, on ${standIn}`;
   };
   return versions.flatMap((each) =>
     (each.engine.tested ?? [])

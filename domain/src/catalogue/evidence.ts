@@ -16,6 +16,8 @@ export interface Evidence {
   readonly provider?: string;
   /** The variable that names a server built outside the project. CI has no such server, so the suite is run by hand. */
   readonly byHand?: string;
+  /** What the suite runs on, if not on the server that users get. Completes "on …". */
+  readonly standIn?: string;
 }
 
 /** Says that the maker no longer fixes an engine, or some of its versions. */

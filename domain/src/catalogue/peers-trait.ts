@@ -21,6 +21,8 @@ export interface PeersTrait {
   readonly modes: Readonly<Partial<Record<ClusterMode, PeersMode>>>;
   /** The least memory of a node's plan or host. */
   readonly memoryBytesMin: number;
+  /** The nodes keep their data in an S3 bucket, which a deployment names. */
+  readonly needsBucket?: true;
   /** A server loads its certificate only when it starts, so `certify` restarts it. Only for engines with a single node. */
   readonly renewalRestarts?: true;
   /** A sentence that says which writes survive the loss of a node. */

@@ -11,12 +11,13 @@ import type { Rehearsal } from '../upgrade/rehearsal.js';
 import { alternativeNamesFault } from './certificates.js';
 import type { ServerParameters } from './cluster.shape.js';
 import { endpointFaults, type EndpointChoice } from './endpoint.rules.js';
+import { bucketFaults, type BucketChoice } from './data-bucket.js';
 import { localeFaults, type LocaleChoice } from './locale.js';
 import { memoryFaults, peersFaults } from './peers.rules.js';
 import { hasPeers, isSingleNode, topologyOf, type Topology } from './topology.js';
 
 /** A request for a new cluster, with all defaults filled in. */
-export interface DeployClusterInput extends LocaleChoice, EndpointChoice, PlacementRequest, CloudChoice {
+export interface DeployClusterInput extends BucketChoice, LocaleChoice, EndpointChoice, PlacementRequest, CloudChoice {
   readonly name: string;
   readonly engine: string;
   readonly version: string;
@@ -96,6 +97,7 @@ export const deploymentFaults = (engines: readonly CatalogueEngine[], input: Dep
   ...(CLUSTER_MODES.includes(input.mode) ? [...sizeFaults(input, engines.find(({ id }) => id === input.engine)), ...endpointFaults(input)] : []),
   ...placeFaults(input, offer),
   ...localeFaults(engines, input),
+  ...bucketFaults(engines.find(({ id }) => id === input.engine), input, input.source !== undefined),
   ...extensionFaults(engines.find(({ id }) => id === input.engine), input.extensions),
   ...[alternativeNamesFault(input.alternativeNames ?? [])].filter((found) => found !== undefined),
 ];
@@ -144,6 +146,8 @@ const modeFaults = (engine: CatalogueEngine, input: DeployClusterInput): Fault[]
 
 /** Checks that the engine supports the requested replication. */
 export const replicationFaults = (engine: CatalogueEngine, input: DeployClusterInput): Fault[] => {
+  // `async` is the default of every request, and means nothing to peers.
+  if (hasPeers(input) && input.replication === 'async') return [];
   const works = `Supported: ${workingReplication(engine, input.version).join(', ') || 'none'}.`;
   switch (capabilitiesOf(engine, input.version).replication[input.replication]) {
     case 'works':

@@ -1,6 +1,7 @@
 import type { Topology } from '../cluster/topology.js';
 import type { EngineBackups } from './backups.js';
 import type { ChangeCapture } from './change-capture.js';
+import type { BucketUse } from './data-bucket.js';
 import type { DiskKeeper } from './disk-keeper.js';
 import type { ClientPasswords, ReplicatedEngine } from './engine.js';
 import type { EngineExtensions } from './extensions.js';
@@ -30,6 +31,8 @@ export interface DriverParts {
   readonly passwords?: ClientPasswords;
   readonly monitor?: EngineMonitor;
   readonly disk?: DiskKeeper;
+  /** Present where the trait `peers` has `needsBucket`. */
+  readonly useBucket?: BucketUse;
   /** If absent, lag is not watched. */
   readonly lag?: LagGauge;
   readonly backups?: EngineBackups;

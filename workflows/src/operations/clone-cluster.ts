@@ -11,6 +11,7 @@ import {
 } from '@holdfast/domain';
 import { operation, type InputOf, type Resolved } from '../lib/operation.js';
 import { conflict, invalid } from '../lib/plan-operation.js';
+import { requireWholeKey } from './bucket-fields.js';
 import { deploymentFrom, deploymentOf, refuseDeployment, RESTORE_INPUT, restoreBackup } from './restore-backup.js';
 
 const { backup: _, ...AS_RESTORE } = RESTORE_INPUT;
@@ -33,6 +34,7 @@ export const cloneCluster = operation<typeof INPUT, DeployClusterInput>({
   examples: ['shop --name shop-copy', 'shop --name shop-test --nodes 1 --no-backups --delete-after 2d', 'shop --name shop-before --at 2026-11-21T12:00:01Z'],
   confirm: false,
   input: INPUT,
+  expand: requireWholeKey,
   withBackups: ({ deleteAfterMs, ...asked }, subject) => {
     if (deleteAfterMs !== undefined && (deleteAfterMs < DELETE_AFTER_MS.min || deleteAfterMs > DELETE_AFTER_MS.max)) {
       return { refusal: invalid({ field: 'deleteAfterMs', code: 'invalid-duration', detail: DELETE_AFTER_RULE }) };

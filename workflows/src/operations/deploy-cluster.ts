@@ -2,8 +2,10 @@ import {
   shapeOfPeers, allowlistFaults, canonicalEndpointChoice, canonicalLocaleChoice, DEFAULT_PLAN, defaultVersionOf, DEPLOYMENT, deploymentFaults, defaultPlanFor,
   findProvider, isSingleNode, MEMBERS_MIN, SHARDS_MIN, topologyOf, extensionNames, previewFaults, supportWarnings, type ClusterNode, type ClusterShape,
   type DeployClusterInput, type Fault, type Topology,
+  bucketChoiceOf,
 } from '@holdfast/domain';
 import { ENGINES, findEngine, specOf } from '@holdfast/engines/specs';
+import { BUCKET_FIELDS, bucketWarningsOf, requireWholeKey } from './bucket-fields.js';
 import { CLOUD_FIELDS, cloudChoiceOf } from './cloud-fields.js';
 import { backupWarningsOf, DECLINED, NO_BACKUPS_FIELD } from './default-backups.js';
 import { ENDPOINT_FIELDS, endpointDemand, endpointWarnings } from './endpoint-choice.js';
@@ -31,6 +33,7 @@ const INPUT = {
   allowLockout: ALLOW_LOCKOUT,
   ...ENDPOINT_FIELDS,
   ...PLACEMENT_FIELDS,
+  ...BUCKET_FIELDS,
   locale: { type: 'text', description: 'PostgreSQL: C.UTF-8 (the default) sorts by code point; a language such as en-US sorts by its rules.' },
   encoding: { type: 'text', description: 'PostgreSQL: the encoding of new databases, such as LATIN1. Default: UTF8.' },
   extensions: { type: 'texts', option: '--extension <name>', description: 'PostgreSQL: an extension to install, such as postgis.' },
@@ -56,6 +59,7 @@ export const deployCluster = operation<typeof INPUT, DeployClusterInput>({
   ],
   confirm: false,
   input: INPUT,
+  expand: requireWholeKey,
   complete: (input) => {
     const provider = input.provider ?? 'local';
     const engine = findEngine(input.engine);
@@ -80,6 +84,7 @@ export const deployCluster = operation<typeof INPUT, DeployClusterInput>({
       ...canonicalEndpointChoice(input),
       ...placementOf(input),
       ...cloudChoiceOf(input),
+      ...bucketChoiceOf(input),
     };
   },
   refuse: ({ input, offer, caller }) => {
@@ -93,7 +98,7 @@ export const deployCluster = operation<typeof INPUT, DeployClusterInput>({
     const runbooks: Record<Topology, typeof deployReplicated> = { 'primary-replica': deployReplicated, group: deployGroup, slots: deployShards, peers: deployPeers };
     const { warnings = [], ...summary } = runbooks[topologyOf(cluster).name](given);
     const engine = findEngine(cluster.engine);
-    const support = engine === undefined ? [] : supportWarnings(engine, given.input);
+    const support = engine === undefined ? [] : [...supportWarnings(engine, given.input), ...bucketWarningsOf(given.input)];
     const enforcement = cluster.restricted === true ? enforcementOf(cluster) : [];
     return { ...summary, warnings: [...support, ...warnings, ...endpointWarnings(cluster), ...enforcement, ...backupWarningsOf(given.input)] };
   },

@@ -1,8 +1,10 @@
 import {
-  hasPeers, changesAddresses, findNode, replicasOf, servingPrimaryOf, topologyOf, type ClusterNode, type ClusterShape, type Topology,
+  bucketFaults, hasPeers, changesAddresses, findNode, replicasOf, servingPrimaryOf, topologyOf, type ClusterNode, type ClusterShape, type Topology,
 } from '@holdfast/domain';
+import { findEngine } from '@holdfast/engines/specs';
 import { operation, type InputOf, type RunbookGiven, type RunbookSummary, type StepUndo } from '../lib/operation.js';
 import { invalid, notFound } from '../lib/plan-operation.js';
+import { BUCKET_KEY_FIELDS, requireWholeKey } from './bucket-fields.js';
 import { updateAddresses } from './cloud-steps.js';
 import { rebalance, YIELDING } from './peers-steps.js';
 import { settleUpgrade } from './upgrade-switch.js';
@@ -12,6 +14,7 @@ const INPUT = {
   withoutSilent: { type: 'flag', description: 'Do not wait for unreachable nodes. Data that exists only on them is lost.' },
   addressesOnly: { type: 'flag', description: 'On AWS: only update the addresses and certificates of instances that were stopped and started.' },
   rebalance: { type: 'flag', description: 'Clusters of peers: also spread the data over the nodes, for example after that step was skipped.' },
+  ...BUCKET_KEY_FIELDS,
 } as const;
 
 type Input = InputOf<typeof INPUT>;
@@ -27,7 +30,13 @@ export const repairCluster = operation({
   confirm: false,
   duringMigration: 'always',
   input: INPUT,
+  expand: requireWholeKey,
   refuse: ({ cluster, input: { leaveOut = [], addressesOnly, ...input } }) => {
+    const [ofKey] = bucketFaults(findEngine(cluster.engine), input, true);
+    if (ofKey !== undefined) return invalid(ofKey);
+    if (input.bucketKeyId !== undefined && addressesOnly === true) {
+      return invalid({ field: 'addressesOnly', code: 'contradicting-options', detail: 'A new key needs a whole repair. Leave out addressesOnly.' });
+    }
     if (input.rebalance === true && (!hasPeers(cluster) || addressesOnly === true || leaveOut.length > 0)) {
       return invalid({ field: 'rebalance', code: 'no-rebalancing', detail: 'Only a repair of all nodes of a cluster of peers can rebalance.' });
     }

@@ -1,8 +1,10 @@
 import {
   hasPeers, hasShardOnEachNode, isSingleNode, modeOfPeers, chooseRestorePoint, deploymentFaults, deploymentLike, findProvider, timeOf, topologyOf,
   defaultPlanFor, HOST_PLAN, isCloudProvider, parametersFor, type BackupSubject, type DeployClusterInput, type Fault, type RestoreSource,
+  bucketChoiceOf,
 } from '@holdfast/domain';
 import { ENGINES, specOf } from '@holdfast/engines/specs';
+import { BUCKET_FIELDS, requireWholeKey } from './bucket-fields.js';
 import { CLOUD_FIELDS, cloudChoiceOf } from './cloud-fields.js';
 import { DECLINED, NO_BACKUPS_FIELD } from './default-backups.js';
 import { ENDPOINT_FIELDS } from './endpoint-choice.js';
@@ -29,6 +31,7 @@ export const RESTORE_INPUT = {
   ...CLOUD_FIELDS,
   noBackups: NO_BACKUPS_FIELD,
   ...PLACEMENT_FIELDS,
+  ...BUCKET_FIELDS,
 } as const;
 
 export const refuseDeployment: NonNullable<Operation<never, DeployClusterInput>['refuse']> = ({ input, offer }) => {
@@ -47,6 +50,7 @@ export const restoreBackup = operation<typeof RESTORE_INPUT, DeployClusterInput>
   examples: ['shop --name shop-copy', 'shop --name before-the-drop --at 2026-11-21T12:00:01Z --nodes 1', 'shop --name shop-copy --backup b-6f2b8f8e7a11', 'shop --in-place --at 2026-11-21T12:00:01Z'],
   confirm: false,
   input: RESTORE_INPUT,
+  expand: requireWholeKey,
   withBackups: (input, subject) => deploymentFrom(subject, input),
   refuse: refuseDeployment,
   runbook: (given) => {
@@ -90,6 +94,7 @@ export const deploymentOf = (
     ...(provider !== undefined && !staysOnCloud && { provider, region: findProvider(provider)?.regions[0] ?? '' }),
     ...(asked.region !== undefined && { region: asked.region }),
     ...cloudChoiceOf(asked),
+    ...bucketChoiceOf(asked),
     ...(noBackups && DECLINED),
     ...((provider ?? like.provider) === like.provider && inheritedPlacement(cluster, count)),
     ...placementOf(asked),

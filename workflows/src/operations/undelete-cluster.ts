@@ -1,4 +1,5 @@
 import type { BackupSubject, DeployClusterInput } from '@holdfast/domain';
+import { BUCKET_FIELDS, requireWholeKey } from './bucket-fields.js';
 import { CLOUD_FIELDS } from './cloud-fields.js';
 import { DECLINED, NO_BACKUPS_FIELD } from './default-backups.js';
 import { operation } from '../lib/operation.js';
@@ -13,6 +14,7 @@ const INPUT = {
   ...ENDPOINT_FIELDS,
   ...PLACEMENT_FIELDS,
   ...CLOUD_FIELDS,
+  ...BUCKET_FIELDS,
 } as const;
 
 /** A cluster keeps its schedules, and also the decision to have none. One that had neither is treated as a new cluster. */
@@ -32,6 +34,7 @@ export const undeleteCluster = operation<typeof INPUT, DeployClusterInput>({
   examples: ['shop', 'shop --plan-only'],
   confirm: false,
   input: INPUT,
+  expand: requireWholeKey,
   withBackups: (input, subject) => {
     const { name, status } = subject.cluster;
     if (status === 'deleted') {

@@ -10,6 +10,7 @@ import { SUPPORT_LEVELS } from '../clusters/settings-rows.js';
 import { Sentence, showBytes, showUsd } from '../parts/format.js';
 import { Section, useUrlState, type UrlState } from '../parts/page.js';
 import { splitList } from '../parts/grammar.js';
+import { BUCKET_CHOICES } from './bucket-choice.js';
 import { CloudChoice, cloudChoiceOf } from './cloud-choice.js';
 import { EndpointChoice, endpointChoiceOf } from './endpoint-choice.js';
 import { modeOf, MODES } from '../clusters/modes.js';
@@ -70,7 +71,7 @@ export const deploymentOf = (choices: UrlState, { engine, providers, plans, acco
 
 /** The fields whose errors the form shows at their inputs. The others have an input only in some cases. */
 export const fieldsWithErrors = (input: Deployment): string[] => [
-  ...['name', 'version', 'mode', 'provider', 'supportLevel', 'allow', 'preview'],
+  ...['name', 'version', 'mode', 'provider', 'supportLevel', 'allow', 'preview', ...BUCKET_CHOICES],
   ...(isCloud(input.provider) ? CLOUD_CHOICES : ['plan']),
   ...(modeOf(input).isSingleNode ? [] : ['nodes']),
   ...(['shards', 'replicasPerShard', 'locale', 'encoding', 'hosts', 'hostLabels', 'zones', 'endpoint', 'address', 'dnsName'] as const).filter(
@@ -85,7 +86,7 @@ interface FormProps {
   readonly error: unknown;
 }
 
-export const DeployForm = ({ isTaken, ...props }: FormProps & { isTaken: boolean }): ReactNode => {
+export const DeployForm = ({ isTaken, bucket, ...props }: FormProps & { isTaken: boolean; bucket?: ReactNode }): ReactNode => {
   const { catalogue: { engine }, input, error } = props;
   const [, change] = useUrlState();
   const count = (name: 'nodes' | 'shards' | 'replicasPerShard', label: string, min: number): ReactNode =>
@@ -128,6 +129,7 @@ export const DeployForm = ({ isTaken, ...props }: FormProps & { isTaken: boolean
         {hasLocale(engine) && <Locale {...props} />}
       </Section>
       <Machines {...props} />
+      {bucket}
       <Section title="Backups and access">
         <BackupChoice input={input} />
         {modeOf(input).peers && <Text size="sm">{describeEngine(engine.id)?.peers?.restoreGives}</Text>}

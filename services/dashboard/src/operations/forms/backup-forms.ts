@@ -1,4 +1,5 @@
 import { CLOUD_CHOICES } from '../../clouds/providers.js';
+import { BUCKET } from './bucket-fields.js';
 import type { FieldDesign, Form } from './form.js';
 import { ACCOUNT, CLOUD_SIZE, HOSTS, PLACEMENT, REGION, SIZE, WITHOUT_UNREACHABLE } from './shared-fields.js';
 
@@ -32,6 +33,7 @@ const NEW_CLUSTER: Readonly<Record<string, FieldDesign>> = {
   region: REGION,
   ...CLOUD_SIZE,
   ...PLACEMENT,
+  ...BUCKET,
   noBackups: { label: 'Do not back up the new cluster', hint: 'Otherwise it is backed up to the default repository immediately, then daily.' },
 };
 
@@ -84,6 +86,9 @@ export const BACKUP_FORMS: Readonly<Record<string, Form>> = {
   'backups end-inspection': { intro: 'Removes the read-only copy. The backups are not changed.' },
   'clusters undelete': {
     intro: 'Restores the cluster with its name, topology, passwords and backup schedules.',
-    fields: { account: ACCOUNT, ...CLOUD_SIZE, ...PLACEMENT, noBackups: { label: 'Do not resume backups', hint: 'Its backup schedules are not restored.' } },
+    fields: {
+      ...{ account: ACCOUNT, ...CLOUD_SIZE, ...PLACEMENT, ...BUCKET },
+      noBackups: { label: 'Do not resume backups', hint: 'Its backup schedules are not restored.' },
+    },
   },
 };

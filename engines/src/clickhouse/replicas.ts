@@ -1,0 +1,124 @@
+// Joining and leaving, where each node is a replica and a member of Keeper.
+import type { PeerAddress, PeerNode, Peers, PeerWait } from '@holdfast/domain';
+import { WrongNodeState } from '../kit/node-errors.js';
+import { awaitPeers } from '../kit/peer-wait.js';
+import { replicaNameOf } from './configuration.js';
+import { everyone, FILES, OWN_DATABASES, SERVICE, without } from './layout.js';
+import { awaitFetched, copyTables } from './replica-tables.js';
+import { answering, answers, awaitAnswer, publish, stop, STOP_MS } from './server.js';
+import { CODES, failedWith, identifier, literal, qualified, sqlOn, StatementFailed, type Sql, type TableName } from './sql.js';
+import { mayHaveRows, tablesOn, titleOf } from './tables.js';
+
+const QUERY_ID = 'holdfast-sync';
+
+export const replicatedEngineOf = (database: string): string => `Replicated(${literal(`/clickhouse/databases/${database}`)}, '{shard}', '{replica}')`;
+
+export const firstAnswering = async (peers: Peers): Promise<PeerNode> => {
+  const [first] = await answering(peers);
+  if (first === undefined) throw new WrongNodeState(peers.clusterName, 'no other node answers. Repair the cluster first.');
+  return first;
+};
+
+/** The members that Keeper has agreed on. Undefined while it has no quorum. */
+const votersOn = async (sql: Sql): Promise<number[] | undefined> => {
+  try {
+    const [lines = ''] = await sql.column("SELECT value FROM system.zookeeper WHERE path = '/keeper' AND name = 'config'");
+    return [...lines.matchAll(/^server\.(\d+)=/gm)].map(([, id]) => Number(id)).sort((one, other) => one - other);
+  } catch (error) {
+    if (failedWith(error, CODES.keeper, CODES.noKeeper)) return undefined;
+    throw error;
+  }
+};
+
+export const awaitVoters = (node: PeerNode, peers: Peers, wait: PeerWait): Promise<void> => {
+  const wanted = everyone(peers)
+    .map(({ number }) => number)
+    .join(', ');
+  const awaited = async (): Promise<string | undefined> => {
+    const voters = (await votersOn(sqlOn(node, peers)))?.join(', ');
+    if (voters === undefined) return 'Keeper has no quorum';
+    return voters === wanted ? undefined : `Keeper has the members ${voters}, and not yet ${wanted}`;
+  };
+  return awaitPeers(wait, awaited, { service: SERVICE, nodes: [node] });
+};
+
+export const whyMajorityIsLost = async (node: PeerAddress, peers: Peers): Promise<string | undefined> => {
+  const [up, all] = [(await answering(without(peers, node))).length, everyone(peers).length];
+  return up * 2 > all
+    ? undefined
+    : `Without ${node.name}, ${up} of ${all} Keeper members are up, and writes need a majority. Repair or replace the others first.`;
+};
+
+export const whyReplicaStays = async (node: PeerAddress, peers: Peers): Promise<string | undefined> => {
+  if (everyone(peers).length <= 3) return 'Keeper needs three members to survive the loss of one. Add a node first, or replace this one.';
+  const why = await whyMajorityIsLost(node, peers);
+  if (why !== undefined || !(await answers(node, peers))) return why;
+  const only = (await tablesOn(sqlOn(node, peers))).find((table) => mayHaveRows(table) && !table.engine.startsWith('Replicated'));
+  return only && `${node.name} has the only copy of its rows in ${titleOf(only)}. Copy them into a Replicated table, and truncate this one.`;
+};
+
+/** A Replicated database fetches its tables itself. */
+export const copyReplica = async (source: Sql, target: Sql, wait: PeerWait): Promise<void> => {
+  const databases = await source.run<Record<'name' | 'uuid' | 'engine' | 'engine_full', string>>(
+    `SELECT name, uuid, engine, engine_full FROM system.databases WHERE engine IN ('Atomic', 'Replicated') AND name NOT IN ${OWN_DATABASES}`,
+  );
+  await target.end(QUERY_ID);
+  for (const { name, uuid, engine, engine_full: full } of databases) {
+    await target.run(`CREATE DATABASE IF NOT EXISTS ${identifier(name)} UUID ${literal(uuid)} ENGINE = ${full}`);
+    if (engine === 'Replicated') await target.runLong(QUERY_ID, `SYSTEM SYNC DATABASE REPLICA ${identifier(name)}`, wait.signal);
+  }
+  await copyTables(source, target);
+  await catchUp(target, wait);
+};
+
+/** The wait reports progress for hours. The statement is the proof: system.replicas shows a log with one entry as it shows an empty one. */
+const catchUp = async (sql: Sql, wait: PeerWait): Promise<void> => {
+  await awaitFetched(sql, wait);
+  await sql.end(QUERY_ID);
+  for (const table of await sql.run<TableName>('SELECT database, table FROM system.replicas')) {
+    await sql.runLong(QUERY_ID, `SYSTEM SYNC REPLICA ${qualified(table)} LIGHTWEIGHT`, wait.signal);
+  }
+};
+
+export const admitReplica = async (node: PeerNode, source: PeerNode, peers: Peers, wait: PeerWait): Promise<void> => {
+  if (!(await node.machine.fileExists(FILES.joining))) return;
+  const voters = await votersOn(sqlOn(source, peers));
+  if (voters === undefined) throw new WrongNodeState(source.name, 'Keeper has no quorum, so no node can join. Repair the cluster first.');
+  // One change at a time. A replaced member leaves first: its successor may have its address, and would count towards the inserts' quorum with it.
+  for (const number of voters.filter((voter) => everyone(peers).every((member) => member.number !== voter)))
+    await forgetReplica({ number }, without(peers, node), wait);
+  await publish(peers, node);
+  await awaitVoters(source, peers, wait);
+  await awaitAnswer(node, peers, wait);
+  await copyReplica(sqlOn(source, peers), sqlOn(node, peers), wait);
+};
+
+export const forgetReplica = async (lost: Pick<PeerAddress, 'number'>, peers: Peers, wait: PeerWait): Promise<void> => {
+  await publish(peers);
+  const survivor = await firstAnswering(peers);
+  await awaitVoters(survivor, peers, wait);
+  const [sql, replica] = [sqlOn(survivor, peers), replicaNameOf(lost)];
+  await awaitPeers(wait, async () => {
+    try {
+      await sql.run(`SYSTEM DROP REPLICA '${replica}'`);
+      const databases = `SELECT name FROM system.databases WHERE name IN (SELECT cluster FROM system.clusters WHERE database_replica_name = '${replica}')`;
+      for (const name of await sql.column(databases)) await sql.run(`SYSTEM DROP DATABASE REPLICA '1|${replica}' FROM DATABASE ${identifier(name)}`);
+      return undefined;
+    } catch (error) {
+      // A replica counts as active until its session has expired, and a new list of Keepers renews the survivor's session.
+      const isActive = error instanceof StatementFailed && /\bactive\b/.test(error.message);
+      if (isActive || failedWith(error, CODES.keeper, CODES.readOnlyTable)) return `Keeper still has the replica ${replica}`;
+      throw error;
+    }
+  });
+};
+
+export const removeReplica = async (node: PeerNode, peers: Peers, wait: PeerWait): Promise<void> => {
+  const rest = without(peers, node);
+  if (await answers(node, peers)) {
+    await publish(peers, node);
+    for (const member of await answering(rest)) await catchUp(sqlOn(member, peers), wait);
+  }
+  await stop(node, STOP_MS);
+  await forgetReplica(node, rest, wait);
+};

@@ -1,0 +1,106 @@
+import { NOTHING_BUILT, type CatalogueEngine, type EngineTraits, type PeersTrait } from '@holdfast/domain';
+import { noMigration, WITHOUT_PRIMARY } from '../kit/spec/peers.js';
+import { CLIENT } from './spec/client.js';
+import { PARAMETERS } from './spec/parameters.js';
+import { PORTS } from './spec/ports.js';
+import { TESTED, TESTED_ON_S3 } from './spec/tested.js';
+import { TUNING } from './spec/tuning.js';
+
+const ONLY_NODE = 'The only node has all the data. Delete the cluster, or restore a backup as a new one.';
+const KEYS_MOVE = 'Rows with one sharding key may then be on several shards, which FINAL, local joins and optimize_skip_unused_shards do not expect.';
+const ROWS_MOVE = `The shard’s rows move one part at a time, and a query may miss a part, or count it twice, at the moment when it moves. ${KEYS_MOVE}`;
+
+const PEERS: PeersTrait = {
+  modes: {
+    single: {
+      nodesMin: 1,
+      hasVoters: false,
+      keepsCopies: false,
+      refusals: {
+        add: 'A single ClickHouse node cannot get a second one. Resize it, or deploy with --mode sharded, which grows from one node.',
+        remove: ONLY_NODE,
+        drain: ONLY_NODE,
+        replace: ONLY_NODE,
+      },
+    },
+    sharded: {
+      nodesMin: 1,
+      hasVoters: false,
+      keepsCopies: false,
+      refusals: { replace: 'A shard has no copy to rebuild it from. Add a node and remove this one, or restore a backup if it is lost.' },
+      warnings: {
+        deploy: 'Shards run without Keeper, so ON CLUSTER is not available: create tables and users on every node.',
+        add:
+          'The new shard gets the schema and its share of new rows. Existing rows stay, because ClickHouse cannot move them between shards atomically. ' +
+          `${KEYS_MOVE} Do not change the schema meanwhile.`,
+        remove: ROWS_MOVE,
+        drain: ROWS_MOVE,
+      },
+    },
+    'multi-primary': {
+      nodesMin: 3,
+      hasVoters: true,
+      keepsCopies: true,
+      refusals: { drain: 'Every replica has all the data, so there is nothing to move. Remove the node instead.' },
+      warnings: { deploy: 'Only tables with a Replicated engine are copied. Keeper’s ports accept connections without a password, so set an allowlist.' },
+    },
+  },
+  memoryBytesMin: 2 * 1024 ** 3,
+  safeWrites: 'In mode multi-primary, a majority of nodes has each acknowledged insert into a Replicated table. In the other modes a row is on one node only.',
+  restoreGives:
+    'A restore gives the databases, tables, views, rows, functions and the users that were created with SQL. ' +
+    'Each partition is from one moment during the backup, but not all from the same. Shards need at least as many nodes as they had.',
+};
+
+const TRAITS: EngineTraits = {
+  ...WITHOUT_PRIMARY,
+  shortName: 'ch',
+  serverPort: PORTS.https,
+  peerPorts: { single: [PORTS.native], sharded: [PORTS.native], 'multi-primary': [PORTS.native, PORTS.parts, PORTS.keeper, PORTS.raft] },
+  endpointPorts: { readWrite: PORTS.https, readOnly: PORTS.https },
+  peers: PEERS,
+  client: CLIENT,
+  parameters: PARAMETERS,
+  tuning: TUNING,
+  migration: noMigration('Holdfast cannot migrate into ClickHouse. Copy each table with INSERT … SELECT FROM remoteSecure(…).'),
+  hasDualPasswords: true,
+  limitsOwnMemory: true,
+  namedDatabases: true,
+};
+
+const MODES = { single: 'works', 'primary-replica': 'not-in-engine', 'multi-primary': 'works', sharded: 'works' } as const;
+
+const CLICKHOUSE: CatalogueEngine = {
+  id: 'clickhouse',
+  title: 'ClickHouse',
+  description: 'Stores tables by column, for SQL reports over large tables.',
+  category: 'analytics',
+  versions: ['26'],
+  tested: TESTED,
+  howToInstall: 'Hosts get it from packages.clickhouse.com. For provider local, put clickhouse on the PATH or set HOLDFAST_CLICKHOUSE to its folder.',
+  capabilities: {
+    ...NOTHING_BUILT,
+    modes: MODES,
+    encryption: MODES,
+    replication: { async: 'works', sync: 'not-in-engine' },
+    sharding: 'works',
+    pointInTimeRecovery: 'not-in-engine',
+    onlineAdd: 'works',
+    allowlist: 'works',
+    extensions: 'not-in-engine',
+    changeCapture: 'not-in-engine',
+  },
+  traits: TRAITS,
+};
+
+export const CLICKHOUSE_FAMILY: readonly CatalogueEngine[] = [
+  CLICKHOUSE,
+  {
+    ...CLICKHOUSE,
+    id: 'clickhouse-s3',
+    title: 'ClickHouse on S3',
+    description: 'ClickHouse with the data of its tables in an S3 bucket.',
+    tested: TESTED_ON_S3,
+    traits: { ...TRAITS, peers: { ...PEERS, needsBucket: true } },
+  },
+];

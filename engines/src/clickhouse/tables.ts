@@ -1,0 +1,31 @@
+import { OWN_DATABASES } from './layout.js';
+import type { Sql, TableName } from './sql.js';
+
+export interface Table extends TableName {
+  readonly uuid: string;
+  readonly engine: string;
+  /** The engine with its arguments, keys and settings. */
+  readonly engineFull: string;
+  readonly definition: string;
+  /** Null where the engine does not count them. */
+  readonly rows: number | null;
+  readonly bytes: number | null;
+}
+
+/** Databases of other engines show the tables of other servers. */
+const HERE = `database IN (SELECT name FROM system.databases WHERE engine IN ('Atomic', 'Replicated', 'Ordinary', 'Memory') AND name NOT IN ${OWN_DATABASES})`;
+
+export const tablesOn = (sql: Sql): Promise<Table[]> =>
+  sql.run(`SELECT database, name AS table, uuid, engine, engine_full AS engineFull, create_table_query AS definition, total_rows AS rows, total_bytes AS bytes
+    FROM system.tables WHERE ${HERE} ORDER BY database, name`);
+
+export const isMergeTree = ({ engine }: Table): boolean => engine.endsWith('MergeTree');
+
+export const storesRows = (table: Table): boolean => isMergeTree(table) || /^(?:\w*Log|Memory|Set|Join|EmbeddedRocksDB|File)$/.test(table.engine);
+
+export const mayHaveRows = (table: Table): boolean => storesRows(table) && (table.rows ?? table.bytes) !== 0;
+
+/** The table in which a materialized view without TO keeps its rows. Its name differs between servers. */
+export const isInner = ({ table }: TableName): boolean => /^(?:\.tmp)?\.inner/.test(table);
+
+export const titleOf = ({ database, table }: TableName): string => `${database}.${table}`;

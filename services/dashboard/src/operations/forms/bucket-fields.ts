@@ -1,0 +1,16 @@
+import { describeEngine } from '../../clusters/engines.js';
+import type { FieldDesign, Situation } from './form.js';
+
+const when = ({ cluster }: Situation): boolean => describeEngine(cluster.engine)?.peers?.needsBucket === true;
+
+export const BUCKET_KEY: Readonly<Record<string, FieldDesign>> = {
+  bucketKeyId: { label: 'Access key id for the bucket', fallback: 'the present key', when },
+  bucketSecret: { label: 'Secret access key', when },
+};
+
+export const BUCKET: Readonly<Record<string, FieldDesign>> = {
+  bucket: { label: 'Bucket for the data', hint: 'Such as s3://bucket/prefix.', fallback: 'that of the source', when },
+  bucketEndpoint: { label: 'S3 endpoint', when },
+  bucketRegion: { label: 'Region of the bucket', when },
+  ...BUCKET_KEY,
+};

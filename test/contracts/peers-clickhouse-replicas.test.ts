@@ -1,0 +1,62 @@
+// The steps of a joining replica that an old server can run. It shows nothing of Keeper, Replicated databases or SYSTEM DROP REPLICA.
+import { afterAll, describe, expect } from '@jest/globals';
+import type { PeerWait } from '@holdfast/domain';
+import { awaitFetched, copyTables, replicaNameOf, type Sql } from '@holdfast/engines/clickhouse';
+import { OldServers } from '../peers/clickhouse/old-servers.js';
+import { inOrder, STEP_MS } from '../peers/in-order.js';
+import { holdsSoon } from '../support/holds-soon.js';
+
+const patiently = (ms = 120_000): PeerWait => ({ signal: AbortSignal.timeout(ms), onProgress: () => undefined });
+const idsOn = (sql: Sql): Promise<number[]> => sql.column('SELECT id FROM a_view ORDER BY id');
+
+describe('replicas of ClickHouse 18.16', () => {
+  const servers = new OldServers();
+  const { change } = inOrder(async () => '');
+  const start = (number: number): Promise<Sql> => servers.start(replicaNameOf({ number }));
+  let founder: Sql, second: Sql, third: Sql;
+  afterAll(() => servers.close(), STEP_MS);
+
+  change('gives a new replica the tables, also when repeated', async () => {
+    await servers.startKeeper();
+    [founder, second, third] = [await start(1), await start(2), await start(3)];
+    await founder.run("CREATE TABLE kept (id UInt32) ENGINE = ReplicatedMergeTree('/tables/kept', '{replica}') ORDER BY id");
+    await founder.run('CREATE VIEW a_view AS SELECT id FROM kept');
+    await copyTables(founder, second);
+    await copyTables(founder, second);
+    await awaitFetched(second, patiently());
+    for (const id of [1, 2, 3]) await founder.run(`INSERT INTO kept VALUES (${id})`);
+    expect(await idsOn(second)).toEqual([1, 2, 3]);
+  });
+
+  change('waits for a replica that answers queries before it has the rows', async () => {
+    for (const sql of [founder, second]) await sql.run('SYSTEM STOP REPLICATED SENDS');
+    await copyTables(founder, third);
+    await expect(awaitFetched(third, patiently(3_000))).rejects.toMatchObject({ name: 'TimeoutError' });
+    expect(await idsOn(third)).toEqual([]);
+    for (const sql of [founder, second]) await sql.run('SYSTEM START REPLICATED SENDS');
+    await awaitFetched(third, patiently());
+    expect(await idsOn(third)).toEqual([1, 2, 3]);
+  });
+
+  change('keeps what a killed founder has acknowledged with a quorum, and takes more', async () => {
+    await founder.run('INSERT INTO kept VALUES (4)');
+    await servers.kill(founder);
+    await second.run('INSERT INTO kept VALUES (5)');
+    await awaitFetched(third, patiently());
+    expect(await idsOn(third)).toEqual([1, 2, 3, 4, 5]);
+  });
+
+  change('cannot replace a lost disk under its former name, and does under a new one', async () => {
+    await expect(copyTables(second, await start(1))).rejects.toThrow(/already exists/);
+    const successor = await start(4);
+    await copyTables(second, successor);
+    await awaitFetched(successor, patiently());
+    expect(await idsOn(successor)).toEqual([1, 2, 3, 4, 5]);
+  });
+
+  change('still answers without its coordinator, which only is_readonly shows', async () => {
+    await servers.kill('keeper');
+    await holdsSoon(async () => expect(await second.column('SELECT is_readonly FROM system.replicas')).toEqual([1]), 120_000);
+    expect(await idsOn(second)).toHaveLength(5);
+  });
+});
