@@ -48,3 +48,9 @@ describe('certificates of an authority', () => {
     expect(await greet({ ...forged, certificate: forged.certificate + node.certificate }, ours, '127.0.0.1')).not.toBe('authorized');
   });
 });
+
+describe('an authority', () => {
+  it('has a name, without which Java refuses its certificates', async () => {
+    expect(new X509Certificate((await authorityOf('Holdfast shop')).certificate).subject).toBe('CN=Holdfast shop');
+  });
+});

@@ -17,6 +17,8 @@ export class X509Issuer implements CertificateIssuer {
     const keys = await subtle.generateKey(KEYS, true, ['sign', 'verify']);
     const certificate = await x509.X509CertificateGenerator.createSelfSigned({
       ...common(name, issuedAt, expiresAt),
+      // In place of `subject`. Java refuses certificates whose issuer has no name.
+      name: [{ CN: [name] }],
       keys,
       extensions: [
         new x509.BasicConstraintsExtension(true, 0, true),
