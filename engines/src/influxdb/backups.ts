@@ -1,14 +1,13 @@
-import { buffer } from 'node:stream/consumers';
-import { CLIENT_LOGINS, type EngineBackups, type RestoreJob, type ServerBackup } from '@holdfast/domain';
+import type { EngineBackups, RestoreJob, ServerBackup } from '@holdfast/domain';
 import { readIfThere } from '@holdfast/infra/machine-files';
 import {
-  BackupDamaged,
   backupFor,
   BackupRefused,
   clearWorkspace,
   expecting,
   inResumedWorkspace,
   marked,
+  runFor,
   runJobFor,
   timeOn,
   unpack,
@@ -16,15 +15,14 @@ import {
   WORKSPACE,
   WORKSPACE_DATA,
 } from '../kit/backup-workspace.js';
+import { HttpSession } from '../kit/http.js';
 import { sizeOnDisk } from '../kit/kept-data.js';
 import { once, removeReadBack } from '../kit/resumable.js';
+import { editionOf } from './editions.js';
 import { LAYOUT, SOFTWARE } from './layout.js';
-import { MetadataDamaged, restoredMetadata } from './metadata.js';
-import { checkInSandbox } from './sandbox.js';
 import { awaitServing, ensureRunning, stopServer } from './server.js';
-import { query } from './session.js';
 import { PACK, SNAPSHOT } from './snapshot.js';
-import { ensureAccounts, managedUsers } from './users.js';
+import { readStatistics } from './statistics.js';
 
 /** Names the backup. It is inside the data, so that both appear at once. */
 const RESTORED = 'restored-from';
@@ -39,24 +37,31 @@ const backupOf = (job: RestoreJob): ServerBackup => {
 /** Makes a data directory for the job's cluster in the workspace. */
 const unpackForCluster = (job: RestoreJob): Promise<void> =>
   once('unpack', async () => {
-    const [{ node, credentials }, path] = [job, `${WORKSPACE_DATA}/meta.db`];
     await unpack(job, ['tar', '-xf', '-', '-C', WORKSPACE_DATA]);
-    const metadata = await restoredMetadata(await buffer(node.machine.download(path)), credentials.superuser, managedUsers(credentials)).catch(
-      (error: unknown) => {
-        throw error instanceof MetadataDamaged ? new BackupDamaged(node.name, [error.message]) : error;
-      },
-    );
-    await node.machine.writeFile(path, metadata, { mode: 0o600 });
+    await editionOf(job.node).prepareCopy(job);
   });
+
+const check = async (job: RestoreJob): Promise<string> => {
+  await unpackForCluster(job);
+  const setAside = await once('set aside', async () => (await runFor(job, ['find', WORKSPACE_DATA, '-name', '*.tsm.bad', '-printf', 'x'])).length);
+  const lacking = setAside === 0 ? '' : ` The node's server had set aside corrupt files (*.tsm.bad), whose points are missing. Files: ${setAside}.`;
+  return `InfluxDB opened the backup and read every shard. Field values: ${await editionOf(job.node).countInSandbox(job)}.${lacking}`;
+};
+
+const serve = async ({ node, signal, onProgress, chain: [{ dataBytes }] }: RestoreJob): Promise<void> => {
+  await ensureRunning(node);
+  await awaitServing(node, { signal, onProgress: () => onProgress?.({ doneBytes: dataBytes, totalBytes: dataBytes }) });
+};
 
 const takeSnapshot: EngineBackups['take'] = async (job) => {
   const { node, credentials, repository, prefix } = job;
-  const [runtime] = await once('memory', () => query(node, credentials.superuser, "SHOW STATS FOR 'runtime'"));
+  const session = new HttpSession(node, credentials.superuser);
+  const { heapBytes } = await once('memory', () => readStatistics(node, session)).finally(() => session.close());
   await runJobFor(job, 'snapshot', ['bash', '-c', SNAPSHOT, 'bash', LAYOUT.data, WORKSPACE_DATA]);
   const consistentAt = new Date(await once('time', () => timeOn(node))).toISOString();
   const dataBytes = await sizeOnDisk(node.machine, WORKSPACE_DATA);
   const object = await repository.put(`${prefix}snapshot.tar`, marked(node, ['sh', '-c', PACK, 'sh', WORKSPACE_DATA]), expecting(job, dataBytes));
-  const details = { engine: `${SOFTWARE} ${node.engineVersion}`, memoryBytes: String(runtime?.['HeapAlloc']) };
+  const details = { engine: `${SOFTWARE} ${node.engineVersion}`, memoryBytes: String(heapBytes) };
   return { objects: [object], isIncremental: false, consistentAt, dataBytes, details };
 };
 
@@ -67,11 +72,11 @@ export const BACKUPS: EngineBackups = {
   async verify(job) {
     const { dataBytes, details } = backupOf(job);
     const room = { diskBytes: dataBytes, memoryBytes: Number(details['memoryBytes']) };
-    return inResumedWorkspace(job, (resumed) => withinRoom(resumed, room, (watched) => unpackForCluster(watched).then(() => checkInSandbox(watched))));
+    return inResumedWorkspace(job, (resumed) => withinRoom(resumed, room, check));
   },
 
   async restore(job) {
-    const { node, credentials, signal } = job;
+    const { node } = job;
     const { objects, dataBytes } = backupOf(job);
     await inResumedWorkspace(job, async (resumed) => {
       if ((await readIfThere(node.machine, `${LAYOUT.data}/${RESTORED}`)) === JSON.stringify(objects)) return;
@@ -80,9 +85,9 @@ export const BACKUPS: EngineBackups = {
       await stopServer(node);
       await runJobFor(resumed, 'move', ['sh', '-c', MOVE]);
     });
-    await ensureRunning(node);
-    await awaitServing(node, credentials.superuser, { signal, onProgress: () => job.onProgress?.({ doneBytes: dataBytes, totalBytes: dataBytes }) });
-    await ensureAccounts(node, credentials, CLIENT_LOGINS);
+    await serve(job);
+    await editionOf(node).adoptCopy(job);
+    await serve(job);
   },
 
   async cleanUp(node) {

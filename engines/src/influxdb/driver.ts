@@ -2,11 +2,11 @@ import type { EngineRegistry } from '@holdfast/domain';
 import { surveyOf } from '../kit/disk-survey.js';
 import { BACKUPS } from './backups.js';
 import { changeConfiguration } from './configuration.js';
+import { PASSWORDS } from './editions.js';
 import { MONITOR } from './health.js';
 import { INFLUXDB_SERVER } from './influxdb.adapter.js';
 import { LAYOUT } from './layout.js';
 import { TERMINAL } from './terminal.js';
-import { PASSWORDS } from './users.js';
 
 export const INFLUXDB_DRIVERS: EngineRegistry = {
   influxdb: [

@@ -1,13 +1,13 @@
 import type { PeerAddress, PeersDriver } from '@holdfast/domain';
 import { CERTIFICATE_FILES } from '../kit/connection-checks.js';
 import { WrongNodeState } from '../kit/node-errors.js';
+import { changedPasswords } from './accounts.js';
 import { changeConfiguration, writeConfiguration } from './configuration.js';
+import { editionOf } from './editions.js';
 import { probeHealth } from './health.js';
-import { LAYOUT, TOOL_TIMEOUT_MS } from './layout.js';
-import { firstMetadata } from './metadata.js';
+import { LAYOUT } from './layout.js';
 import { awaitServing, ensureRunning, isRunning, programsOf, stopServer } from './server.js';
 import { REFUSALS } from './spec.js';
-import { changedPasswords, ensureAccounts } from './users.js';
 
 /** Exists while the server is stopped for a new certificate, so that the next attempt starts it again. */
 const RENEWING = 'renewing-certificate';
@@ -36,34 +36,31 @@ export const INFLUXDB_SERVER: PeersDriver = {
     await stopServer(node);
     await ensureRunning(node);
     await machine.removePath(RENEWING);
-    await awaitServing({ ...node, authority }, credentials.superuser, { signal: AbortSignal.timeout(RESTART_MS), onProgress: () => undefined });
+    await awaitServing({ ...node, authority }, { signal: AbortSignal.timeout(RESTART_MS), onProgress: () => undefined });
     return true;
   },
 
   async start(node, { credentials, parameters }, why) {
     const { machine } = node;
-    if (why === 'bootstrap' && !(await machine.fileExists(LAYOUT.runningConfig))) {
-      await machine.run({ argv: ['mkdir', '-p', '-m', '700', LAYOUT.data], timeoutMs: TOOL_TIMEOUT_MS });
-      await machine.writeFile(LAYOUT.metadata, await firstMetadata(credentials.superuser), { mode: 0o600 });
-    }
+    if (why === 'bootstrap' && !(await machine.fileExists(LAYOUT.runningConfig))) await editionOf(node).initialize(node, credentials);
     await writeConfiguration(node, parameters);
     await ensureRunning(node);
   },
 
   async createAccounts({ members, credentials }, wait) {
     for (const node of members) {
-      await awaitServing(node, credentials.superuser, wait);
-      await ensureAccounts(node, credentials);
+      await awaitServing(node, wait);
+      await editionOf(node).ensureAccounts(node, credentials);
     }
   },
 
-  async awaitSettled({ members, credentials }, wait) {
-    for (const node of members) await awaitServing(node, credentials.superuser, wait);
+  async awaitSettled({ members }, wait) {
+    for (const node of members) await awaitServing(node, wait);
   },
 
   async configure(node, { parameters, resetPasswords }, credentials) {
     const restartNeeded = await changeConfiguration(node, parameters);
-    await ensureAccounts(node, credentials, resetPasswords);
+    await editionOf(node).ensureAccounts(node, credentials, resetPasswords);
     return { restartNeeded, changedPasswords: await changedPasswords(node, credentials) };
   },
 

@@ -6,6 +6,7 @@ import {
   hasApt,
   installFolder,
   isExecutable,
+  namedFolder,
   ORIGINS,
   unpackWithoutNeeds,
   type ListOffered,
@@ -18,11 +19,13 @@ const BIN = 'usr/bin';
 
 const majorIn = (folder: string): Promise<string> => askVersion(join(folder, 'influxd'), /InfluxDB v?(\d+)\./, 'version');
 
-/** Backups are verified with the client, so the server alone is not enough. */
 const systemFolders = (): string[] => {
-  const server = findProgram('influxd');
-  return server !== undefined && isExecutable(join(dirname(server), 'influx')) ? [dirname(server)] : [];
+  const [named, server] = [namedFolder('HOLDFAST_INFLUXDB', process.env['HOLDFAST_INFLUXDB'], 'influxd'), findProgram('influxd')];
+  return [named, server && dirname(server)].filter((folder) => folder !== undefined);
 };
+
+/** Backups of version 1 are verified with its client. */
+const isComplete = ({ version, binDirectory }: OfferedSoftware): boolean => version !== VERSION || isExecutable(join(binDirectory, 'influx'));
 
 const fromPackages = (folder: string): OfferedSoftware => ({
   version: VERSION,
@@ -37,7 +40,7 @@ const fromPackages = (folder: string): OfferedSoftware => ({
 });
 
 const offered: ListOffered = async (tools) => [
-  ...(await Promise.all(systemFolders().map(async (binDirectory) => ({ version: await majorIn(binDirectory), binDirectory })))),
+  ...(await Promise.all(systemFolders().map(async (binDirectory) => ({ version: await majorIn(binDirectory), binDirectory })))).filter(isComplete),
   ...(hasApt() ? [fromPackages(join(tools, 'influxdb', VERSION))] : []),
 ];
 

@@ -1,13 +1,14 @@
-import { CommandFailed, type EngineNode, type PasswordLogin, type PeerWait } from '@holdfast/domain';
+import { CommandFailed, type EngineNode, type PeerWait } from '@holdfast/domain';
+import { callHttp } from '../kit/http.js';
 import { LOG_TAIL_LINES, StopTimedOut } from '../kit/node-errors.js';
 import { awaitPeers } from '../kit/peer-wait.js';
-import { LAYOUT, SERVICE, SOFTWARE } from './layout.js';
-import { query } from './session.js';
+import { LAYOUT, SERVICE, SOFTWARE, TASKS_PAUSED } from './layout.js';
 
 /** The server gives up a clean stop after 30 seconds. */
 const STOP_MS = 60_000;
 
 /**
+ * Arguments: the program and its major version.
  * Without metadata the server would start with no users. And it finds the end of a log segment before it cuts off a torn entry, so that later
  * writes would follow a hole, and be lost at the next start. An empty segment makes it begin a new one instead.
  */
@@ -25,7 +26,10 @@ fi
   : >> "$shard/$(printf '_%05d.wal' "$(expr "\${last%.wal}" + 1)")"
 done
 ln -f ${LAYOUT.config} ${LAYOUT.runningConfig}
-exec "$1" run -config "$PWD/${LAYOUT.runningConfig}"
+[ "$2" != 1 ] || exec "$1" run -config "$PWD/${LAYOUT.runningConfig}"
+[ ! -e ${LAYOUT.data}/${TASKS_PAUSED} ] || export INFLUXD_NO_TASKS=true
+export INFLUXD_CONFIG_PATH="$PWD/${LAYOUT.runningConfig}"
+exec "$1" run
 `;
 
 export const programsOf = async ({ machine, engineVersion }: EngineNode): Promise<string> =>
@@ -34,15 +38,19 @@ export const programsOf = async ({ machine, engineVersion }: EngineNode): Promis
 export const isRunning = async ({ machine }: EngineNode): Promise<boolean> => (await machine.serviceStatus(SERVICE)).state === 'running';
 
 export const ensureRunning = async (node: EngineNode): Promise<void> => {
-  const { machine } = node;
+  const { machine, engineVersion } = node;
   if (await isRunning(node)) return;
   const [programs] = await Promise.all([programsOf(node), machine.writeFile(LAYOUT.starter, STARTER)]);
-  await machine.ensureService({ name: SERVICE, argv: ['sh', `${machine.dataDirectory}/${LAYOUT.starter}`, `${programs}/influxd`], stopSignal: 'SIGTERM' });
+  await machine.ensureService({
+    name: SERVICE,
+    argv: ['sh', `${machine.dataDirectory}/${LAYOUT.starter}`, `${programs}/influxd`, engineVersion],
+    stopSignal: engineVersion === '1' ? 'SIGTERM' : 'SIGINT',
+  });
 };
 
 /** The server listens only when it has opened all shards. */
-export const awaitServing = (node: EngineNode, superuser: PasswordLogin, wait: PeerWait): Promise<void> =>
-  awaitPeers(wait, () => query(node, superuser, 'SHOW DATABASES').then(() => undefined), { service: SERVICE, nodes: [node] });
+export const awaitServing = (node: EngineNode, wait: PeerWait): Promise<void> =>
+  awaitPeers(wait, () => callHttp(node, undefined, { path: '/ping' }).then(() => undefined), { service: SERVICE, nodes: [node] });
 
 export const stopServer = async ({ machine, name }: EngineNode, timeoutMs = STOP_MS): Promise<void> => {
   try {

@@ -22,11 +22,12 @@ const TRAITS: EngineTraits = {
   endpointPorts: { readWrite: 8086, readOnly: 8086 },
   peers: {
     modes: { single: { nodesMin: 1, hasVoters: false, keepsCopies: false, refusals: REFUSALS, warnings: { deploy: RESTARTS } } },
+    renewalRestarts: true,
     memoryBytesMin: 512 * 1024 ** 2,
     safeWrites: 'A write is on disk when it is acknowledged, but only backups survive the loss of the node.',
     restoreGives:
-      'A restore gives all databases with the points written before the backup began, retention policies, continuous queries and users, ' +
-      'but no subscriptions. Points that have outlived their retention policy are deleted at its next check.',
+      'A restore gives all databases with the points written before the backup began, retention policies, continuous queries or tasks, users and tokens, ' +
+      'but no subscriptions or replications. Points that have outlived their retention policy are deleted at its next check.',
   },
   client: CLIENT,
   parameters: PARAMETERS,
@@ -45,9 +46,13 @@ export const INFLUXDB_FAMILY: readonly CatalogueEngine[] = [
     title: 'InfluxDB',
     description: 'Stores metrics and other timestamped measurements.',
     category: 'time-series',
-    versions: ['1'],
+    versions: ['2', '1'],
+    // The only one that every provider can install.
+    defaultVersion: '1',
     tested: TESTED,
-    howToInstall: 'Hosts need a source with the packages influxdb and influxdb-client. For provider local without apt, put influxd and influx on the PATH.',
+    howToInstall:
+      'Debian has version 1, and its vendor has packages of version 2. ' +
+      'For version 2 on provider local, put influxd on the PATH or set HOLDFAST_INFLUXDB to its folder.',
     capabilities: {
       ...NOTHING_BUILT,
       modes: ONLY_SINGLE,

@@ -1,10 +1,11 @@
-import type { TerminalStartup } from '@holdfast/domain';
+import type { TerminalNode, TerminalStartup } from '@holdfast/domain';
 import { CERTIFICATE_FILES } from '../kit/connection-checks.js';
 import { greetingLine, pathLine, quoteForBash } from '../kit/terminal-startup.js';
-import { SOFTWARE } from './layout.js';
+import { LAYOUT, OPERATOR_TOKEN, SOFTWARE } from './layout.js';
 import { trusting } from './spec/client.js';
+import { bindAddressOf } from './toml.js';
 
-export const TERMINAL: TerminalStartup = async (node, { user, password }) => {
+const withShell: TerminalStartup = async (node, { user, password }) => {
   const { addresses, dataDirectory } = node.machine;
   const options = ['-host', addresses.bind, '-port', String(node.port), '-username', user, ...(node.authority === undefined ? [] : ['-ssl'])];
   // Without a home, the client keeps no history.
@@ -18,3 +19,16 @@ export const TERMINAL: TerminalStartup = async (node, { user, password }) => {
     greetingLine('influx'),
   ].join('\n');
 };
+
+/** The server of version 2 comes without a client. */
+const withCurl = (node: TerminalNode): string => {
+  const file = (path: string): string => quoteForBash(`${node.machine.dataDirectory}/${path}`);
+  const url = quoteForBash(`${node.authority === undefined ? 'http' : 'https'}://${bindAddressOf(node)}/api/v2/`);
+  const header = `@<(printf 'Authorization: Token '; cat ${file(`${LAYOUT.data}/${OPERATOR_TOKEN}`)})`;
+  return [
+    `influx_api() { curl -gsS --noproxy '*' --cacert ${file(CERTIFICATE_FILES.authority)} -H ${header} ${url}"$@"; }`,
+    `echo "Type influx_api ROUTE [curl's options], such as influx_api buckets, to call this node's API as the operator."`,
+  ].join('\n');
+};
+
+export const TERMINAL: TerminalStartup = async (node, superuser) => (node.engineVersion === '1' ? withShell(node, superuser) : withCurl(node));

@@ -26,8 +26,8 @@ export const CLIENT: ClientSpec = {
       argv: ['-host', host, '-port', String(port), '-username', user, '-database', database, ...(authorityFile === undefined ? [] : ['-ssl'])],
       env: { INFLUX_PASSWORD: password, ...(authorityFile !== undefined && trusting(authorityFile)) },
     }),
-    // The client of version 2 has the same name, and other options.
+    // The shell of version 1 serves both versions. The client of version 2 has the same name, and other options.
     fits: (printed) => printed.includes('InfluxDB shell version'),
-    sources: (version) => [['influxdb', version]],
+    sources: () => [['influxdb', '1']],
   },
 };

@@ -33,7 +33,7 @@ const duration =
 
 const flag = switchOf(/^(?:true|false)$/, 'true', 'false');
 
-/** What users may set, by section of the configuration file. The server checks them only when it starts, so these rules must be as strict. */
+/** What users may set, by section of version 1's configuration file. A wrong value would keep the server from starting. */
 export const OPEN_SETTINGS: Readonly<Record<string, Readonly<Record<string, ValueRule>>>> = {
   data: {
     [CACHE]: cacheSize,
@@ -59,9 +59,24 @@ export const OPEN_SETTINGS: Readonly<Record<string, Readonly<Record<string, Valu
 
 const RULES = Object.fromEntries(Object.values(OPEN_SETTINGS).flatMap((section) => Object.entries(section)));
 
+/** Those that version 2 has, with what it puts before their names. */
+const PREFIXES: Readonly<Record<string, string>> = {
+  [CACHE]: 'storage-',
+  'cache-snapshot-write-cold-duration': 'storage-',
+  'compact-full-write-cold-duration': 'storage-',
+  'max-concurrent-compactions': 'storage-',
+  'write-timeout': 'storage-',
+  'check-interval': 'storage-retention-',
+  'max-select-buckets': 'influxql-',
+  'max-select-point': 'influxql-',
+  'max-select-series': 'influxql-',
+};
+
+export const serverNameOf = (name: string, version: string): string => (version === '1' ? name : `${PREFIXES[name] ?? ''}${name}`);
+
 export const PARAMETERS: ParameterSpec = {
-  nameOf: (name) => name.replaceAll('_', '-'),
-  ruleOf: ruleAmong(RULES),
+  nameOf: (name) => name.replaceAll('_', '-').replace(/^(?:storage-retention|storage|influxql)-/, ''),
+  ruleOf: (name, version) => whyNotOpen(name, Object.keys(version === '1' ? RULES : PREFIXES)) ?? ruleAmong(RULES)(name),
   whyClosed: (name) => whyNotOpen(name, Object.keys(RULES)),
   quotes: `'"`,
   mayNeedRestart: () => true,

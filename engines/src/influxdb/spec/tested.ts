@@ -1,3 +1,5 @@
 import type { Evidence } from '@holdfast/domain';
 
-export const TESTED: readonly Evidence[] = [];
+const shows = ['single', 'encryption:single'] as const;
+
+export const TESTED: readonly Evidence[] = [{ version: '1', suite: 'contract/peers-influxdb', shows }];

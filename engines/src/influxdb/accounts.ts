@@ -1,0 +1,30 @@
+import { alternateUser, type AcceptedLogins, type EngineCredentials, type EngineNode, type LoginWithOwnPassword } from '@holdfast/domain';
+import { admits } from './session.js';
+
+interface Account {
+  readonly kind: LoginWithOwnPassword;
+  readonly name: string;
+  readonly logins: AcceptedLogins;
+}
+
+export const accountsOf = ({ application, administrator, rotated }: EngineCredentials): Account[] => {
+  const account = (kind: LoginWithOwnPassword, user: string, password: string): Account => ({
+    kind,
+    name: user,
+    logins: rotated?.[kind] ?? [{ user, password }],
+  });
+  return [
+    account('application', application.user, application.password),
+    ...(administrator ? [account('administrator', administrator.username, administrator.password)] : []),
+  ];
+};
+
+/** A rotation with a grace period alternates between them. */
+export const usersOf = (account: string): string[] => [account, alternateUser(account)];
+
+export const managedUsers = (credentials: EngineCredentials): string[] => accountsOf(credentials).flatMap(({ name }) => usersOf(name));
+
+export const isAmong = (logins: AcceptedLogins, name: string): boolean => logins.some(({ user }) => user === name);
+
+export const changedPasswords = async (node: EngineNode, credentials: EngineCredentials): Promise<LoginWithOwnPassword[]> =>
+  (await Promise.all(accountsOf(credentials).map(async ({ kind, logins }) => ((await admits(node, logins[0])) ? [] : [kind])))).flat();

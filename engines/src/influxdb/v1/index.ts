@@ -1,0 +1,34 @@
+import { buffer } from 'node:stream/consumers';
+import { CLIENT_LOGINS } from '@holdfast/domain';
+import { BackupDamaged, WORKSPACE_DATA } from '../../kit/backup-workspace.js';
+import { managedUsers } from '../accounts.js';
+import type { Edition } from '../edition.js';
+import { LAYOUT, TOOL_TIMEOUT_MS } from '../layout.js';
+import { configuration } from './configuration.js';
+import { firstMetadata, MetadataDamaged, restoredMetadata } from './metadata.js';
+import { countInSandbox } from './sandbox.js';
+import { ensureAccounts, listLogins, setLogins } from './users.js';
+
+export const VERSION_1: Edition = {
+  configuration,
+  ensureAccounts,
+  setLogins,
+  listLogins,
+  countInSandbox,
+
+  async initialize({ machine }, { superuser }) {
+    await machine.run({ argv: ['mkdir', '-p', '-m', '700', LAYOUT.data], timeoutMs: TOOL_TIMEOUT_MS });
+    await machine.writeFile(LAYOUT.metadata, await firstMetadata(superuser), { mode: 0o600 });
+  },
+
+  async prepareCopy({ node: { machine, name }, credentials }) {
+    const path = `${WORKSPACE_DATA}/meta.db`;
+    const saved = await buffer(machine.download(path));
+    const metadata = await restoredMetadata(saved, credentials.superuser, managedUsers(credentials)).catch((error: unknown) => {
+      throw error instanceof MetadataDamaged ? new BackupDamaged(name, [error.message]) : error;
+    });
+    await machine.writeFile(path, metadata, { mode: 0o600 });
+  },
+
+  adoptCopy: ({ node, credentials }) => ensureAccounts(node, credentials, CLIENT_LOGINS),
+};

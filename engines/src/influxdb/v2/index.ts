@@ -1,0 +1,46 @@
+import { CLIENT_LOGINS, type RestoreJob } from '@holdfast/domain';
+import { WORKSPACE_DATA } from '../../kit/backup-workspace.js';
+import type { Edition } from '../edition.js';
+import { LAYOUT, OPERATOR_TOKEN, TASKS_PAUSED } from '../layout.js';
+import { stopServer } from '../server.js';
+import { Api } from './api.js';
+import { configuration } from './configuration.js';
+import { countInSandbox, initialize } from './private-server.js';
+import { ensureAccounts, listLogins, OWN_ORGANIZATION, setLogins } from './users.js';
+
+/** A backup brings its source's tokens. The new one is stored before the old one is deleted, so Holdfast is never locked out. */
+const replaceOperatorToken = async ({ node, credentials }: RestoreJob): Promise<Api> => {
+  const before = await Api.on(node);
+  const former = await before.list('authorizations', { user: credentials.superuser.user, org: OWN_ORGANIZATION });
+  const [{ orgID, permissions } = {}] = former;
+  const { token } = await before.call<{ token: string }>('POST', 'authorizations', { orgID, permissions, description: 'Holdfast' });
+  await node.machine.writeFile(`${LAYOUT.data}/${OPERATOR_TOKEN}`, token, { mode: 0o600 });
+  const api = await Api.on(node);
+  for (const { id } of former) await api.call('DELETE', `authorizations/${id}`);
+  return api;
+};
+
+export const VERSION_2: Edition = {
+  configuration,
+  initialize,
+  ensureAccounts,
+  setLogins,
+  listLogins,
+  countInSandbox,
+
+  prepareCopy: ({ node }) => node.machine.writeFile(`${WORKSPACE_DATA}/${TASKS_PAUSED}`, ''),
+
+  async adoptCopy(job) {
+    const { node, credentials, withoutJobs } = job;
+    if (!(await node.machine.fileExists(`${LAYOUT.data}/${TASKS_PAUSED}`))) return;
+    const api = await replaceOperatorToken(job);
+    // They would send the copy's writes to the source's receivers.
+    for (const { id: orgID } of await api.listAll('orgs', 'offset')) {
+      for (const { id } of await api.list('replications', { orgID })) await api.call('DELETE', `replications/${id}`);
+    }
+    for (const { id } of withoutJobs ? await api.listAll('tasks', 'after') : []) await api.call('PATCH', `tasks/${id}`, { status: 'inactive' });
+    await ensureAccounts(node, credentials, CLIENT_LOGINS);
+    await stopServer(node);
+    await node.machine.removePath(`${LAYOUT.data}/${TASKS_PAUSED}`);
+  },
+};
