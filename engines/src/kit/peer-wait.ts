@@ -7,6 +7,7 @@ const CHECK_SERVICES_MS = 3_000;
 const EXITS_MAX = 4;
 /** A server that has run this long was not failing to start. */
 const STABLE_MS = 10 * 60_000;
+const STACK_FRAME = /(?:^|\s)\s(?:at|\.\.\.) |\tat /;
 
 /** Servers that must keep running for a wait to end. */
 export interface Watched {
@@ -48,6 +49,7 @@ const exitCheck = ({ name, machine }: EngineNode, service: string): (() => Promi
     exits = performance.now() - changedAt > STABLE_MS ? 1 : exits + 1;
     changedAt = performance.now();
     if (exits < EXITS_MAX) return;
-    throw new ServerDidNotStart(name, 'its server is stopped or keeps exiting. Its log ends with:', await machine.serviceLog(service, 2 * LOG_TAIL_LINES));
+    const lines = (await machine.serviceLog(service, 300)).filter((line) => !STACK_FRAME.test(line));
+    throw new ServerDidNotStart(name, 'its server is stopped or keeps exiting. Its log ends with:', lines.slice(-2 * LOG_TAIL_LINES));
   };
 };
