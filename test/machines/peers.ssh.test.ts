@@ -1,0 +1,29 @@
+import { expect } from '@jest/globals';
+import { peersOnHosts } from '../peers/on-hosts.contract.js';
+import { startSshContainers } from '../support/ssh-containers.js';
+import { chosenSystem, systemImage } from '../support/system-images.js';
+
+peersOnHosts(async () => {
+  const containers = await startSshContainers();
+  const asTheyWere = new Map<string, readonly string[]>();
+  return {
+    containers: { ...containers, gateway: containers.clientAddress.replace(/\d+$/, '1') },
+    env: {},
+    placement: { provider: 'ssh' },
+    supply: async (stack, count, prepare, operation) => {
+      const image = await systemImage(chosenSystem(), containers.socketPath);
+      const add = async (): Promise<void> => {
+        const { address, user } = await containers.start({ image, memory: '3g', sudo: 'without-password' });
+        await prepare(address);
+        asTheyWere.set(address, await containers.stateOf(address));
+        expect((await stack.api.post('/hosts', { address, user, privateKey: containers.privateKey })).body).toMatchObject({ status: 'free', problems: [] });
+      };
+      await Promise.all(Array.from({ length: count }, add));
+      await operation();
+    },
+    expectNothingLeft: async (addresses) => {
+      for (const address of addresses) expect(await containers.stateOf(address)).toEqual(asTheyWere.get(address));
+    },
+    stop: () => containers.stop(),
+  };
+});
