@@ -1,0 +1,39 @@
+import type { RestoreJob, StoredObject } from '@holdfast/domain';
+import { readIfThere } from '@holdfast/infra/machine-files';
+import { allEnded } from '@holdfast/infra/waiting';
+import { backupFor } from '../../kit/backup-workspace.js';
+import { once } from '../../kit/resumable.js';
+import { SERVICE } from '../layout.js';
+import { bytesOf, partsOf } from './groups.js';
+import { loadGlobalState, loadIndexes, openSnapshot, repositoryOf } from './load.js';
+import { restoreSecurity } from './security.js';
+import { adminApi, clusterOf, fetchParts, folderOf, requireRoom, transfersOf, unregister, withStaging, type Transfers } from './staging.js';
+
+/** Says what was restored, so that a repeated call does not replace what clients have written since. */
+const RESTORED = 'restored-backup';
+
+/** The server chooses which node restores a shard, so every node needs the whole group. */
+const restoreGroup = async (job: RestoreJob, group: number, parts: readonly StoredObject[], transfers: Transfers): Promise<void> => {
+  const [api, repository, { members }] = [adminApi(job), repositoryOf(group), clusterOf(job).peers];
+  await once('room', () => allEnded(members.map((member) => requireRoom(member, bytesOf(parts) * (1 + 1 / members.length)))));
+  await allEnded(members.map((member) => fetchParts(job, member, parts, folderOf(repository), transfers)));
+  const snapshot = await once('open', () => openSnapshot(job, api, repository));
+  if (group === 0) await once('global state', () => loadGlobalState(api, repository));
+  await loadIndexes(job, api, repository, snapshot);
+  await unregister(api, repository);
+};
+
+export const restore = async (order: RestoreJob): Promise<void> => {
+  const backup = backupFor(order, SERVICE);
+  const [{ machine }, { members }, names] = [order.node, clusterOf(order).peers, JSON.stringify(backup.objects)];
+  await withStaging(order, async (job) => {
+    if ((await readIfThere(machine, RESTORED)) === names) return;
+    const transfers = transfersOf(job, backup.dataBytes * members.length);
+    for (const [group, parts] of partsOf(backup).entries()) {
+      await once('group', () => restoreGroup(job, group, parts, transfers));
+      await allEnded(members.map((member) => member.machine.removePath(folderOf(repositoryOf(group)))));
+    }
+    await restoreSecurity(adminApi(job), job);
+    await machine.writeFile(RESTORED, names);
+  });
+};

@@ -1,0 +1,123 @@
+// In the first snapshot of a repository no node reads what another has written: each writes its primary shards, and the cluster manager the metadata.
+// So every snapshot gets a new repository, and the nodes' folders together are what a shared one would hold.
+import { randomBytes } from 'node:crypto';
+import type { BackupJob, EngineNode, ServerBackup, StoredObject } from '@holdfast/domain';
+import { allEnded } from '@holdfast/infra/waiting';
+import { BackupRefused, marked, timeOn, whileChecking } from '../../kit/backup-workspace.js';
+import { once } from '../../kit/resumable.js';
+import { unlessStatus, type Api } from '../api.js';
+import { SERVICE, TOOL_TIMEOUT_MS } from '../layout.js';
+import { bytesOf, groupsOf, partName, primariesOn } from './groups.js';
+import { saveSecurity } from './security.js';
+import {
+  adminApi,
+  clusterOf,
+  folderOf,
+  pollUntil,
+  register,
+  requireRoom,
+  SNAPSHOT,
+  TAKING,
+  tarIn,
+  transfersOf,
+  unregister,
+  withStaging,
+  type Transfers,
+} from './staging.js';
+
+/** For each node. The default of 40 MB/s is meant for a network. */
+const WRITE_RATE = '200mb';
+
+type TakeJob = BackupJob & { readonly prefix: string };
+
+interface Group {
+  readonly number: number;
+  readonly repository: string;
+  readonly owners: readonly string[];
+}
+
+export interface Snapshot {
+  readonly state: string;
+  readonly indices: readonly string[];
+  readonly data_streams: readonly string[];
+  readonly shards: { readonly total: number };
+  readonly failures: readonly { readonly index: string; readonly reason: string }[];
+}
+
+export const snapshotIn = async (api: Api, repository: string): Promise<Snapshot | undefined> =>
+  (await api<{ snapshots: Snapshot[] }>('GET', `/_snapshot/${repository}/${SNAPSHOT}`).catch(unlessStatus(404)))?.snapshots[0];
+
+const begin = async (job: TakeJob, api: Api, { number, repository, owners }: Group): Promise<void> => {
+  const primaries = (await primariesOn(api)).filter(({ owner }) => owners.includes(owner));
+  const red = primaries.find(({ node }) => node === null);
+  if (red !== undefined)
+    throw new BackupRefused(job.node.name, `a primary shard of ${red.owner} is unassigned. Start the node that has it, or delete that index.`);
+  await allEnded(clusterOf(job).peers.members.map((member) => requireRoom(member, bytesOf(primaries.filter(({ node }) => node === member.name)))));
+  await register(api, repository, { max_snapshot_bytes_per_sec: WRITE_RATE, shard_path_type: 'FIXED' });
+  // An index may have been deleted since the backup began. No name at all would mean every index.
+  await api('PUT', `/_snapshot/${repository}/${SNAPSHOT}`, {
+    indices: owners.length === 0 ? ['*', '-*'] : owners,
+    ignore_unavailable: true,
+    include_global_state: number === 0,
+  });
+};
+
+/** A snapshot has one such file for each shard, and one for itself. */
+const countRecords = async ({ machine }: EngineNode, folder: string): Promise<number> =>
+  Number((await machine.run({ argv: ['sh', '-c', 'mkdir -p "$0" && find "$0" -name "snap-*.dat" | wc -l', folder], timeoutMs: TOOL_TIMEOUT_MS })).stdout);
+
+/** Returns the names of the members that have a part of it. */
+const makeSnapshot = async (job: TakeJob, api: Api, group: Group): Promise<string[]> => {
+  const [{ members }, { repository }] = [clusterOf(job).peers, group];
+  if ((await snapshotIn(api, repository)) === undefined) await begin(job, api, group);
+  const hasEnded = async (): Promise<boolean> => (await api<{ snapshots: unknown[] }>('GET', `/_snapshot/${repository}/_current`)).snapshots.length === 0;
+  await whileChecking(
+    job,
+    () => allEnded(members.map((member) => requireRoom(member, 0))),
+    (checked) => pollUntil(checked, hasEnded),
+  );
+  const snapshot = await snapshotIn(api, repository);
+  if (snapshot?.state !== 'SUCCESS') {
+    const failures = snapshot?.failures.slice(0, 3).map(({ index, reason }) => `${index}: ${reason}`);
+    throw new BackupRefused(job.node.name, `the snapshot is ${snapshot?.state.toLowerCase() ?? 'gone'}. Take another backup when all nodes are up.`, failures);
+  }
+  const counts = await Promise.all(members.map((member) => countRecords(member, folderOf(repository))));
+  if (counts.reduce((sum, count) => sum + count) !== snapshot.shards.total + 1) {
+    throw new BackupRefused(
+      job.node.name,
+      'a part of the snapshot is on a node that Holdfast cannot reach, or the cluster manager has changed. Take another backup when all nodes are up.',
+    );
+  }
+  return members.filter((_, at) => counts[at] !== 0).map(({ name }) => name);
+};
+
+const storeGroup = async (job: TakeJob, api: Api, group: Group, transfers: Transfers): Promise<StoredObject[]> => {
+  const cluster = clusterOf(job);
+  const writers = await once('snapshot', () => makeSnapshot(job, api, group));
+  await unregister(api, group.repository);
+  const uploads = writers.map(async (writer) => {
+    const member = cluster.peers.members.find(({ name }) => name === writer);
+    if (member === undefined) throw new BackupRefused(writer, 'it has a part of the snapshot, and can no longer be reached. Take another backup.');
+    const name = partName(job.prefix, group.number, member.number);
+    return (await cluster.repositoryOn(member)).put(name, marked(member, tarIn(folderOf(group.repository), '-c', '.')), transfers(member, name));
+  });
+  return allEnded(uploads);
+};
+
+/** @param groupBytesMin indexes of up to this size in all get one snapshot */
+export const take = (order: TakeJob, groupBytesMin?: number): Promise<ServerBackup> =>
+  withStaging(order, async (job) => {
+    const api = adminApi(job);
+    const plan = await once('plan', async () => {
+      const primaries = await primariesOn(api);
+      return { id: randomBytes(6).toString('hex'), groups: groupsOf(primaries, groupBytesMin), bytes: bytesOf(primaries) };
+    });
+    const [objects, transfers] = [[await saveSecurity(api, job, job.prefix)], transfersOf(job, plan.bytes)];
+    for (const [number, owners] of plan.groups.entries()) {
+      const repository = `${TAKING}${plan.id}-${number}`;
+      objects.push(...(await once('group', () => storeGroup(job, api, { number, repository, owners }, transfers))));
+      await allEnded(clusterOf(job).peers.members.map(({ machine }) => machine.removePath(folderOf(repository))));
+    }
+    const details = { engine: `${SERVICE} ${job.node.engineVersion}`, groups: String(plan.groups.length) };
+    return { objects, isIncremental: false, consistentAt: new Date(await timeOn(job.node)).toISOString(), dataBytes: bytesOf(objects), details };
+  });

@@ -1,0 +1,36 @@
+import type { EngineNode, ServerParameters } from '@holdfast/domain';
+import { ParameterRefused } from '../kit/node-errors.js';
+import { RequestRefused, type Api } from './api.js';
+import { PARAMETERS } from './spec/parameters.js';
+
+export const ALLOCATION = 'cluster.routing.allocation.enable';
+/** Drained members, and all former ones. */
+export const EXCLUDED = 'cluster.routing.allocation.exclude._name';
+/** The server keeps no list of its members. Probes need one to tell a lost node from a single one, and to notice a former member. */
+export const MEMBERS = 'cluster.metadata.holdfast_members';
+
+export type ClusterSettings = Readonly<Record<string, string>>;
+
+/** @param isLocal asks the node itself, and not the cluster manager */
+export const settingsOn = async (api: Api, isLocal = false): Promise<ClusterSettings> => {
+  const { persistent, transient } = await api<Record<string, ClusterSettings>>('GET', `/_cluster/settings?flat_settings=true&local=${isLocal}`);
+  return { ...persistent, ...transient };
+};
+
+export const namesIn = (list = ''): string[] => list.split(',').filter((name) => name !== '');
+
+/** Sets those that differ; `null` resets one. A transient value would take precedence, so it is removed. */
+export const changeSettings = async (api: Api, wanted: ServerParameters): Promise<void> => {
+  const now = await settingsOn(api);
+  const changes = Object.entries(wanted).filter(([name, value]) => (now[name] ?? null) !== value);
+  if (changes.length === 0) return;
+  await api('PUT', '/_cluster/settings', { persistent: Object.fromEntries(changes), transient: Object.fromEntries(changes.map(([name]) => [name, null])) });
+};
+
+export const setParameters = async (api: Api, node: EngineNode, parameters: ServerParameters): Promise<void> => {
+  const [closed] = Object.entries(parameters).flatMap(([name, value]) => PARAMETERS.whyClosed(name, value) ?? []);
+  if (closed !== undefined) throw new ParameterRefused(node.name, closed);
+  await changeSettings(api, parameters).catch((error: unknown) => {
+    throw error instanceof RequestRefused && error.status === 400 ? new ParameterRefused(node.name, `the server rejected a parameter: ${error.reason}`) : error;
+  });
+};

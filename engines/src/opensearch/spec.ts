@@ -1,0 +1,63 @@
+import { NOTHING_BUILT, type CatalogueEngine, type EngineTraits, type PeersTrait } from '@holdfast/domain';
+import { noMigration, WITHOUT_PRIMARY } from '../kit/spec/peers.js';
+import { CLIENT } from './spec/client.js';
+import { PARAMETERS } from './spec/parameters.js';
+import { OPENSEARCH_TESTED } from './spec/tested.js';
+import { TUNING } from './spec/tuning.js';
+
+const HTTP_PORT = 9200;
+export const TRANSPORT_PORT = 9300;
+
+const PEERS: PeersTrait = {
+  modes: {
+    single: { nodesMin: 1, hasVoters: true, keepsCopies: false },
+    'multi-primary': { nodesMin: 2, hasVoters: true, keepsCopies: true },
+  },
+  memoryBytesMin: 1024 ** 3,
+  safeWrites: 'An acknowledged write survives the loss of a node if its index is green and has at least one replica, which is the default.',
+  restoreGives:
+    'A restore gives the indexes, data streams, aliases, templates, pipelines, stored scripts, users and roles. ' +
+    'It has every write from before the backup began; shards are not saved at the same instant, so it may have some later ones.',
+};
+
+const TRAITS: EngineTraits = {
+  ...WITHOUT_PRIMARY,
+  shortName: 'os',
+  serverPort: HTTP_PORT,
+  peerPorts: { single: [TRANSPORT_PORT], 'multi-primary': [TRANSPORT_PORT] },
+  endpointPorts: { readWrite: HTTP_PORT, readOnly: HTTP_PORT },
+  peers: PEERS,
+  client: CLIENT,
+  parameters: PARAMETERS,
+  tuning: TUNING,
+  migration: noMigration('Holdfast cannot follow the changes of another OpenSearch cluster. Deploy a cluster, and load the documents with the bulk API.'),
+  minorsChangeFormat: true,
+  hasDualPasswords: false,
+  limitsOwnMemory: false,
+  namedDatabases: false,
+};
+
+const MODES = { single: 'works', 'primary-replica': 'not-in-engine', 'multi-primary': 'works', sharded: 'not-in-engine' } as const;
+
+export const OPENSEARCH_FAMILY: readonly CatalogueEngine[] = [
+  {
+    id: 'opensearch',
+    title: 'OpenSearch',
+    description: 'A fork of Elasticsearch that indexes JSON documents, for full-text search and log analysis.',
+    category: 'search',
+    versions: ['2'],
+    howToInstall: 'It needs Java 17, and on hosts HOLDFAST_MAKER_SOURCES=yes: see docs/reference/java-engines.md.',
+    tested: OPENSEARCH_TESTED,
+    capabilities: {
+      ...NOTHING_BUILT,
+      modes: MODES,
+      encryption: MODES,
+      replication: { async: 'not-in-engine', sync: 'works' },
+      syncPromise: 'A write is acknowledged when every in-sync copy of its shard has it on disk.',
+      pointInTimeRecovery: 'not-in-engine',
+      onlineAdd: 'works',
+      allowlist: 'works',
+    },
+    traits: TRAITS,
+  },
+];

@@ -1,0 +1,8 @@
+import { SUBJECT } from '../peers/opensearch/client.js';
+import { expectFilled } from '../peers/opensearch/contents.js';
+import { growing } from '../peers/opensearch/growing.js';
+import { afterAdding, afterReplacing, specifics } from '../peers/opensearch/specifics.js';
+import { peersContract } from '../peers/peers.contract.js';
+
+growing();
+peersContract({ subject: SUBJECT, specifics, afterAdding, afterReplacing, restored: expectFilled });
