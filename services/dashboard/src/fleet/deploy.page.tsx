@@ -17,6 +17,7 @@ import { PlanComparison, PlanView, type Plan } from '../operations/plan-view.js'
 import { ActionButton, Copyable } from '../parts/controls.js';
 import { inWords, showUsd } from '../parts/format.js';
 import { Empty, Facts, Loaded, Page, Problem, Section, useUrlState } from '../parts/page.js';
+import { useBucketChoice } from './bucket-choice.js';
 import { CloudPrice } from './cloud-choice.js';
 import { DeployForm, deploymentOf, fieldsWithErrors, modesOf, type Catalogue, type Deployment, type Engine } from './deploy-form.js';
 import { SupportBadges } from './engine-support.js';
@@ -110,7 +111,8 @@ const Engines = ({ engines }: { engines: readonly Engine[] }): ReactNode => {
 const Configuration = ({ catalogue, isReview }: { catalogue: Catalogue; isReview: boolean }): ReactNode => {
   const [choices, change] = useUrlState();
   const navigate = useNavigate();
-  const input = deploymentOf(choices, catalogue);
+  const bucket = useBucketChoice(catalogue.engine.id);
+  const input = { ...deploymentOf(choices, catalogue), ...bucket.values };
   const { planned, request, former, isCurrent } = usePlan(WISH, input, ({ id }) => void navigate({ to: `/operations/${id}` }));
   const isTaken = useFleet().data?.rows.some(({ name, status }) => name === input.name && status !== 'deleted') === true && !request.isPending && !request.isSuccess;
   const go = (step: string | undefined): void => {
@@ -130,7 +132,7 @@ const Configuration = ({ catalogue, isReview }: { catalogue: Catalogue; isReview
             <Copyable block text={commandLineOf(WISH, input)} what="the command" />
             {planned.data && <Text size="xs" c="dimmed" style={{ overflowWrap: 'anywhere' }}>Plan hash: {planned.data.planHash}</Text>}
           </Section>
-        ) : <DeployForm catalogue={catalogue} input={input} error={planned.error} isTaken={isTaken} />}
+        ) : <DeployForm catalogue={catalogue} input={input} error={planned.error} isTaken={isTaken} bucket={bucket.section(planned.error)} />}
       </Grid.Col>
       <Grid.Col span={{ base: 12, lg: 4 }}>
         <Stack pos="sticky" top={72} gap="xs">
