@@ -116,7 +116,6 @@ export const clientSettings = (node: PeerNode, { credentials: { superuser } }: P
 /** Starts and stops, elections, log recovery, refused logins and denied requests. */
 const INFORMATIVE = [
   'kafka.server.KafkaRaftServer',
-  'kafka.server.BrokerServer',
   'org.apache.kafka.raft.QuorumState',
   'org.apache.kafka.storage.internals.log.LogLoader',
   'org.apache.kafka.common.network.Selector',

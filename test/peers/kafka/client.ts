@@ -18,7 +18,7 @@ type Ask = (...words: (string | number)[]) => Promise<string>;
 /** Java with Kafka's classes, and the flags of a small server. */
 export const javaWithKafka = async (tools: string): Promise<[string, ...string[]]> => {
   const [java, kafka] = [await findSoftware('java', 'any', tools), await findSoftware('kafka', '4', tools)];
-  return [`${java}/java`, '-XX:-UsePerfData', '-XX:TieredStopAtLevel=1', '-XX:+UseSerialGC', '-cp', `${kafka}/lib/*`];
+  return [`${java.binDirectory}/java`, '-XX:-UsePerfData', '-XX:TieredStopAtLevel=1', '-XX:+UseSerialGC', '-cp', `${kafka.binDirectory}/lib/*`];
 };
 
 const startJava = async (): Promise<Ask> => {

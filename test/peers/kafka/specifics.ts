@@ -166,6 +166,11 @@ export const afterReplacing = ({ scene, writes, check }: PeersContext): void => 
     expect(await brokers(scene)).toEqual(members());
   });
 
+  check('undoes the addition of a node that never started', async () => {
+    await scene.remove(await scene.newMember());
+    expect([await voters(scene), await brokers(scene)]).toEqual([members(), members()]);
+  });
+
   check('has kept a group’s offsets through every change', async () => {
     const unread = await asClient(scene, (client) => client.read(writes.name, 'billing'));
     expect([unread.includes(1), unread.includes(writes.acknowledged.at(-1) ?? 0)]).toEqual([false, true]);
@@ -201,6 +206,18 @@ const expectLastReplicaKept = async (copy: PeersScene): Promise<void> => {
   );
 };
 
+/** Begins with one of three nodes killed. */
+const expectStopWithoutQuorum = async (copy: PeersScene): Promise<void> => {
+  const [last, lost] = [copy.member(), copy.member(-1)];
+  await expect(copy.driver.drain?.(lost, copy.peers, copy.wait())).rejects.toThrow(/has the only replica of .* kept/);
+  await lost.machine.removePath('data');
+  await expect(copy.driver.start(lost, copy.peers, 'restart', copy.wait())).rejects.toThrow(/has lost Kafka's files/);
+  await copy.kill(copy.member(1));
+  await holdsSoon(async () => expect(await copy.health(last)).toMatchObject({ data: 'unavailable', detail: 'the quorum has no leader' }), SLOW_MS);
+  await copy.driver.stop(last, copy.credentials, SLOW_MS);
+  expect(await copy.health(last)).toMatchObject({ reachable: false, because: 'down' });
+};
+
 const expectRenewalAfterExpiry = async (copy: PeersScene): Promise<void> => {
   const node = copy.member();
   await copy.driver.certify?.(node, await identityFor(node, { expiresAt: new Date(Date.now() + 10_000) }), copy.credentials);
@@ -222,4 +239,5 @@ export const restored = async (copy: PeersScene): Promise<void> => {
   await expectRenewalAfterExpiry(copy);
   await expectGrowth(copy);
   await expectLastReplicaKept(copy);
+  await expectStopWithoutQuorum(copy);
 };
