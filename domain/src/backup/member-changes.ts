@@ -1,8 +1,6 @@
 // Peers are copied side by side, so data that moves between them meanwhile could be in none of the copies.
-import { ADDITION, RESIZE, type ExistingCluster } from '../cluster/cluster.state.js';
+import { MOVING_DATA, type ExistingCluster } from '../cluster/cluster.state.js';
 import { hasPeers } from '../cluster/topology.js';
-
-const MOVING_DATA: readonly string[] = [ADDITION, RESIZE, 'remove-node', 'drain-node', 'undrain-node'];
 
 /** The ids of the recent operations that move data between peers, sorted. Those that were undone have moved data too. */
 export const memberChangesOf = (cluster: ExistingCluster): string[] =>

@@ -53,7 +53,9 @@ export const nodeOffersOf = (cluster: Cluster, node: ClusterNode): { promote: Of
     offer({ command: 'nodes reboot', verb: 'Reboot', typeName: isPrimary(node) }),
     isPrimary(node) || peers
       ? undefined
-      : offer({ command: 'clusters resync', verb: 'Resync', title: `Resync ${node.name}`, node: undefined, input: { node: node.name }, ask: ['checkOnly', 'copy'] }),
+      : offer({
+        command: 'clusters resync', verb: 'Resync', title: `Resync ${node.name}`, node: undefined, input: { node: node.name }, ask: ['checkOnly', 'copy'],
+      }),
     inspection,
     offer(
       { command: 'nodes remove', verb: 'Remove', destroys: true },
