@@ -6,6 +6,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
 import { parseArgs } from 'node:util';
 import { countCheck, countJest } from './lib/counts.mjs';
+import { withinEngineBudgets } from './lib/engine-budget.mjs';
 import { inOrder } from './lib/order.mjs';
 import { makeOwnFolder, removeOwnFolder } from './lib/own-folder.mjs';
 import { openRecord } from './lib/record.mjs';
@@ -167,7 +168,8 @@ const main = async () => {
   };
   const cells = options.all && process.env.HOLDFAST_CHAOS === undefined ? await prepare('cells', listCellSuites, []) : [];
   const chosen = choose([...fileSuites(), ...cells], options).filter(canRun);
-  const suites = inOrder(chosen.map(record.expect), { paths: changedPaths(root, options.since), turn: turnOf() });
+  const ordered = inOrder(chosen.map(record.expect), { paths: changedPaths(root, options.since), turn: turnOf() });
+  const suites = options.within === undefined || options.names.length > 0 ? ordered : withinEngineBudgets(ordered, turnOf());
   if (options.list) return say(listOf(suites, options.within));
 
   const isDone = (suite) => options.all && !options.again && record.passedBefore(suite) !== undefined;

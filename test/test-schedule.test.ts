@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { repository } from './tidy/repository-files.js';
 
 const MINUTE = 60_000;
-const MODULES = ['durations', 'order', 'run-suites', 'schedule-faults', 'suites', 'working-tree'];
+const MODULES = ['durations', 'engine-budget', 'order', 'run-suites', 'schedule-faults', 'suites', 'working-tree'];
 
 let runner: ReturnType<typeof JSON.parse>;
 let suites: { name: string; tier: string; files: string[] }[];
@@ -31,6 +31,17 @@ describe('CI', () => {
   it.each([0, 1, 17, 400])('tests a change to the migration of MySQL on real MySQL and MariaDB, in turn %i', (turn) => {
     const wanted = ['contract/migration-mysql mysql', 'e2e/migration mysql', 'contract/migration-mysql mariadb', 'e2e/migration mariadb'];
     expect(chosenFor(['engines/src/mysql/migration/applier.ts'], turn)).toEqual(expect.arrayContaining(wanted));
+  });
+
+  it('tests an engine of peers only when it changed, for ten minutes, and gives each of its suites a turn', () => {
+    const isKafka = (each: object) => runner.peersEngineOf(each) === 'kafka';
+    const chosen = (path: string, turn: number): { name: string; expectedMs: number }[] =>
+      runner.withinEngineBudgets(runner.inOrder(suites, { paths: [path], turn }), turn).filter(isKafka);
+    const turns = suites.filter(isKafka).map((_, turn) => chosen('engines/src/kafka/driver.ts', turn));
+    expect(chosen('engines/src/opensearch/driver.ts', 0)).toEqual([]);
+    for (const turn of turns) expect(turn.reduce((sum, { expectedMs }) => sum + expectedMs, 0)).toBeLessThanOrEqual(10 * MINUTE);
+    expect(turns.length).toBeGreaterThan(1);
+    expect(new Set(turns.flat().map(({ name }) => name)).size).toBe(turns.length);
   });
 
   it('gives each changed folder its first suite before any gets its second', () => {

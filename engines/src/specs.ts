@@ -1,12 +1,27 @@
 // The catalogue of engines: one line for each family. It is pure, and runs inside workflows.
 import { topologyOf, type CaptureTrait, type CatalogueEngine, type ClusterShape, type EngineSpec, type EngineTraits } from '@holdfast/domain';
+import { INFLUXDB_FAMILY } from './influxdb/spec.js';
+import { CASSANDRA_FAMILY } from './cassandra/spec.js';
+import { OPENSEARCH_FAMILY } from './opensearch/spec.js';
+import { CLICKHOUSE_FAMILY } from './clickhouse/spec.js';
+import { KAFKA_FAMILY } from './kafka/spec.js';
 import { MYSQL_FAMILY } from './mysql/spec.js';
 import { PLANNED_ENGINES } from './planned/spec.js';
 import { POSTGRESQL_FAMILY } from './postgresql/spec.js';
 import { REDIS_FAMILY } from './redis/spec.js';
 
 /** All engines of the catalogue, including those that cannot be deployed. */
-export const ENGINES: readonly CatalogueEngine[] = [...POSTGRESQL_FAMILY, ...MYSQL_FAMILY, ...REDIS_FAMILY, ...PLANNED_ENGINES];
+export const ENGINES: readonly CatalogueEngine[] = [
+  ...POSTGRESQL_FAMILY,
+  ...MYSQL_FAMILY,
+  ...REDIS_FAMILY,
+  ...INFLUXDB_FAMILY,
+  ...CASSANDRA_FAMILY,
+  ...OPENSEARCH_FAMILY,
+  ...CLICKHOUSE_FAMILY,
+  ...KAFKA_FAMILY,
+  ...PLANNED_ENGINES,
+];
 
 export const findEngine = (id: string): CatalogueEngine | undefined => ENGINES.find((engine) => engine.id === id);
 

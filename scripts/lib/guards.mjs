@@ -35,10 +35,23 @@ const GROUPS = ['e2e/multi-primary-cluster', 'e2e/groups-and-shards', 'e2e/five-
 const CLOUD_LIVES = ['clouds/hetzner.cluster', 'clouds/*.cluster', 'clouds/*.cluster-*'];
 const CLOUD_ACCOUNTS = ['contract/cloud-accounts', 'clouds/costs', 'browser/cloud-accounts'];
 const ofCloud = (name) => [`clouds/${name}.driver`, `clouds/${name}.orders`, `clouds/${name}.*`];
+const ofPeers = (engine) => [`contract/peers-${engine}*`, `*peers* ${engine}*`];
 const POSTGRESQL_BACKUPS = ['contract/backups-postgresql*', 'contract/backup-inspection postgresql-*', 'contract/backups-node-faults', ...BACKUPS];
 
 export const GUARDS = {
   '*-migration.ts': MIGRATIONS,
+  '*peer': ['workflow/runbooks.peers', 'e2e/peers influxdb*', 'e2e/peers kafka*', 'browser/peers'],
+  '*pinned': ['contract/pinned-software', 'machines/pinned-software.ssh'],
+  '*data-bucket': ['e2e/data-bucket'],
+  ...Object.fromEntries(
+    ['cassandra', 'clickhouse', 'influxdb', 'kafka', 'opensearch'].flatMap((engine) => [
+      [`engines/src/${engine}/`, ofPeers(engine)],
+      [`test/peers/${engine}/`, ofPeers(engine)],
+    ]),
+  ),
+  'engines/src/kit/http': ['contract/peers-influxdb', 'contract/peers-clickhouse'],
+  'engines/src/kit/java': ['contract/peers-kafka', 'contract/peers-opensearch', 'contract/peers-cassandra'],
+  'test/peers/': ['contract/peers-*'],
   '*lag.ts': ['contract/replica-lag'],
   '*dns': ['contract/dns-hook', 'contract/endpoint-on-nodes', 'machines/dns-name.ssh'],
   '*endpoint': ['machines/lost-servers.ssh'],

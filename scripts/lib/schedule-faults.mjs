@@ -1,4 +1,5 @@
 // Finds what would keep a test out of CI.
+import { ENGINE_BUDGET_MS, peersEngineOf } from './engine-budget.mjs';
 import { GUARDS } from './guards.mjs';
 import { covers, inOrder, rowsOf, standsFor, TURN_MS } from './order.mjs';
 import { predictRun } from './run-suites.mjs';
@@ -24,9 +25,11 @@ export const scheduleFaults = ({ suites, files, guards = GUARDS }) => {
   const names = [...new Set(Object.values(guards).flat())];
   const unknownNames = names.filter((name) => !suites.some((suite) => standsFor(name, suite)));
   const inNoRow = suites.filter((suite) => suite.tier !== 'first' && !suite.isCells && !names.some((name) => standsFor(name, suite)));
+  const overBudget = suites.filter((suite) => peersEngineOf(suite) !== undefined && suite.expectedMs > ENGINE_BUDGET_MS);
+  const unchosen = [...neverChosen(suites.filter((suite) => peersEngineOf(suite) === undefined)), ...overBudget];
   return [
     ...withoutSuite.map((file) => `${file} is in no suite, so it never runs. Name and place it as scripts/lib/suites.mjs expects.`),
-    ...neverChosen(suites).map(({ name, expectedMs }) => `CI never chooses ${name}, which takes ${Math.ceil(expectedMs / 60_000)} minutes. Split it.`),
+    ...unchosen.map(({ name, expectedMs }) => `CI never chooses ${name}, which takes ${Math.ceil(expectedMs / 60_000)} minutes. Split it.`),
     ...inNoRow.map(({ name }) => `No change makes CI choose ${name}. Add it to a row of scripts/lib/guards.mjs.`),
     ...withoutRow.map((file) => `No suite guards ${file}. Add a row to scripts/lib/guards.mjs.`),
     ...emptyRows.map((prefix) => `scripts/lib/guards.mjs has a row for ${prefix}, which covers no file.`),

@@ -17,12 +17,16 @@ export const TIERS = ['first', 'usual', 'further', 'last'];
 const UNSET = Symbol('unset');
 
 const CLOUD_SCENES = { setting: 'HOLDFAST_TEST_CLOUD_SCENE', usual: ['operations', 'losses', 'refusals'] };
+const PEERS = { setting: 'HOLDFAST_TEST_ENGINES', usual: ['influxdb'], further: ['kafka', 'opensearch', 'cassandra'] };
 
 /** Files that run once for each value of a setting. Without the setting, as when jest is run by hand, a file chooses by itself. */
 const CHOICES = {
   'workflow/runbooks.groups': { setting: 'HOLDFAST_TEST_RUNBOOKS', usual: ['short'], further: ['all'] },
   'workflow/runbooks.replicated': { setting: 'HOLDFAST_TEST_RUNBOOKS', usual: ['short'], further: ['all'] },
   'workflow/runbooks.sharded': { setting: 'HOLDFAST_TEST_RUNBOOKS', usual: ['short'], further: ['all'] },
+  'e2e/peers': { ...PEERS, further: [...PEERS.further, 'clickhouse', 'influxdb-killed', 'kafka-killed'] },
+  'machines/peers.ssh': PEERS,
+  'clouds/hetzner.peers': PEERS,
   'machines/lost-servers.ssh': { setting: 'HOLDFAST_TEST_ENDPOINT', usual: ['address'], further: ['nodes'] },
   'clouds/hetzner.cluster': CLOUD_SCENES,
   'clouds/digitalocean.cluster': CLOUD_SCENES,
@@ -183,7 +187,7 @@ const suite = (name, { choice, ...changes } = {}) => {
     env: {},
     lanes: 1,
     // Each Docker changes the same packet filter when it starts.
-    uses: part === 'machines' || /^clouds\/.*(?:cluster|containers|provider|selftest)/.test(name) ? ['docker'] : [],
+    uses: part === 'machines' || /^clouds\/.*(?:cluster|containers|peers|provider|selftest)/.test(name) ? ['docker'] : [],
     ...changes,
   };
 };
