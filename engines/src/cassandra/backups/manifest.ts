@@ -32,8 +32,8 @@ const accessOf = async (session: Session, credentials: EngineCredentials): Promi
 };
 
 export const definitionsOf = async (session: Session): Promise<Manifest['definitions']> =>
-  (await session.rows<{ type: string; create_statement: string }>('DESCRIBE SCHEMA WITH INTERNALS'))
-    .filter(({ type }) => type !== 'keyspace')
+  (await session.rows<{ keyspace_name: string; type: string; create_statement: string }>('DESCRIBE SCHEMA WITH INTERNALS'))
+    .filter((row) => row.type !== 'keyspace' && row.keyspace_name !== 'holdfast_views')
     .flatMap((row) => statementsIn(row.create_statement));
 
 export const readManifest = async (session: Session, credentials: EngineCredentials): Promise<Manifest> => {

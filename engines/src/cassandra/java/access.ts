@@ -1,4 +1,5 @@
 // Java classes that decide who may connect to a server. See ../README.md.
+import { CERTIFICATE_FILES } from '../../kit/connection-checks.js';
 import { LAYOUT } from '../layout.js';
 
 /** Creates Holdfast's superuser in place of the default one. The write is local, so it needs no other node. */
@@ -29,14 +30,34 @@ public class Roles extends org.apache.cassandra.auth.CassandraRoleManager {
   }
 }`;
 
-/** Gossip answers on a connection of its own, so a server that nobody connects to can neither learn nor spread anything. */
+/**
+ * Every message arrives on a connection that its sender opened, so refusing those silences a server. It is known by its certificate,
+ * because its source address may be another. Refusing outgoing connections would make the server retry them for ever.
+ */
 export const BANS = `
-import java.net.InetAddress;
+import java.security.cert.*;
+import java.util.List;
 import com.google.common.net.InetAddresses;
 
 public class Bans extends org.apache.cassandra.auth.AllowAllInternodeAuthenticator {
-  @Override public boolean authenticate(InetAddress address, int port, java.security.cert.Certificate[] chain, InternodeConnectionDirection direction) {
-    return direction == InternodeConnectionDirection.INBOUND || Roles.read("${LAYOUT.banned}").lines().noneMatch(InetAddresses.toAddrString(address)::equals);
+  private static final Integer IP_ADDRESS = 7;
+
+  @Override public boolean authenticate(java.net.InetAddress source, int port, Certificate[] chain, InternodeConnectionDirection direction) {
+    if (direction != InternodeConnectionDirection.INBOUND) return true;
+    if (chain == null) return false;
+    try {
+      List<String> names = addressesIn(chain);
+      // A cluster's alternative names are in all its certificates.
+      List<String> own = addressesIn(org.apache.cassandra.security.PEMReader.extractCertificates(Roles.read("${CERTIFICATE_FILES.identity}")));
+      return Roles.read("${LAYOUT.banned}").lines().noneMatch(banned -> names.contains(banned) && !own.contains(banned));
+    } catch (java.security.GeneralSecurityException error) {
+      throw new IllegalStateException(error);
+    }
+  }
+
+  private static List<String> addressesIn(Certificate[] chain) throws CertificateParsingException {
+    return ((X509Certificate) chain[0]).getSubjectAlternativeNames().stream().filter(name -> IP_ADDRESS.equals(name.get(0)))
+      .map(name -> InetAddresses.toAddrString(InetAddresses.forString((String) name.get(1)))).toList();
   }
 }`;
 
