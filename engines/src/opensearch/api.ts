@@ -8,7 +8,7 @@ const REASON_LENGTH_MAX = 600;
 /** The code of a server that runs, and has no cluster manager or users yet, or is overloaded. */
 export const NOT_READY = 'not-ready';
 const PASSING =
-  /node_(?:closed|disconnected|not_connected)_exception|connect_transport_exception|failed_to_commit|not_(?:cluster_manager|master)_|not initialized/;
+  /node_(?:closed|disconnected|not_connected)_exception|connect_transport|timeout_exception|failed_to_commit|not_(?:cluster_manager|master)_|not initialized/;
 
 export class RequestRefused extends EngineNodeError {
   override readonly name = 'RequestRefused';

@@ -48,7 +48,7 @@ export const requireRoom = async (node: EngineNode, bytes: number): Promise<void
   const { diskFreeBytes, diskTotalBytes } = await node.machine.metrics();
   const needed = bytes + FREE_SHARE_MIN * diskTotalBytes;
   if (diskFreeBytes >= needed) return;
-  const sizes = `${bytesInWords(needed)} of free disk space, including the tenth of the disk that OpenSearch keeps free, and ${bytesInWords(diskFreeBytes)} are free`;
+  const sizes = `${bytesInWords(needed)} of disk space, including the tenth that OpenSearch keeps free, and ${bytesInWords(diskFreeBytes)} are free`;
   throw new NoRoomForBackup(node.name, `a snapshot needs ${sizes}. Free disk space, or use a larger machine.`);
 };
 

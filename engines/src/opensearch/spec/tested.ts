@@ -1,3 +1,9 @@
 import type { Evidence } from '@holdfast/domain';
 
-export const OPENSEARCH_TESTED: readonly Evidence[] = [];
+export const OPENSEARCH_TESTED: readonly Evidence[] = [
+  {
+    version: '2',
+    suite: 'contract/peers-opensearch',
+    shows: ['single', 'multi-primary', 'encryption:single', 'encryption:multi-primary', 'sync', 'onlineAdd'],
+  },
+];
