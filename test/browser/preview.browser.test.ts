@@ -7,12 +7,14 @@ import { button, checkScreen, DashboardBrowser, LAUNCH_MS, listen } from './brow
 jest.setTimeout(120_000);
 
 let api: ApiHarness;
+let url: string;
 let browser: DashboardBrowser;
 
 beforeAll(async () => {
   browser = await DashboardBrowser.launch();
   api = await ApiHarness.open({ versionSources: { local: async () => ['18', '14'], ssh: async () => [] } });
   api.project();
+  url = await listen(api);
 }, LAUNCH_MS);
 afterEach(() => browser.closePages());
 afterAll(() => Promise.all([browser.close(), api.close()]), 60_000);
@@ -21,7 +23,7 @@ it('asks for consent to a preview and only to that, and says what is untested an
   const engine = specOf('postgresql');
   const tested = engine.tested?.filter(({ version }) => version !== '14');
   jest.replaceProperty(engine, 'tested', tested);
-  const page = await browser.open(await listen(api), '/deploy?step=configure&engine=postgresql&name=shop', api.token);
+  const page = await browser.open(url, '/deploy?step=configure&engine=postgresql&name=shop', api.token);
   const consent = page.getByLabel('Deploy this preview');
   await page.getByLabel('Version of PostgreSQL').waitFor();
   expect(await consent.count()).toBe(0);
@@ -40,7 +42,7 @@ it('asks for consent to a preview and only to that, and says what is untested an
 });
 
 it('finds engines by category and by words, and says what to use for one that cannot be deployed', async () => {
-  const page = await browser.open(await listen(api), '/deploy', api.token);
+  const page = await browser.open(url, '/deploy', api.token);
   const card = (title: string) => page.getByRole('button').filter({ has: page.getByText(title, { exact: true }) });
   const choose = (category: string) => page.getByRole('radiogroup', { name: 'Category' }).getByText(category).click();
   await card('Valkey').waitFor();

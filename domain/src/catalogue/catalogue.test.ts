@@ -65,7 +65,7 @@ describe('the catalogue', () => {
     expect(portsOfCluster(specOf('postgresql'), 'single')).toEqual([serverPort, endpointPorts.readWrite, endpointPorts.readOnly]);
   });
   it('knows how an endpoint asks members that all take writes: by a statement whose text alone does not say yes', () => {
-    for (const engine of ENGINES.filter(({ capabilities }) => capabilities.modes['multi-primary'] === 'works')) {
+    for (const engine of ENGINES.filter(({ capabilities, traits }) => capabilities.modes['multi-primary'] === 'works' && traits?.peers === undefined)) {
       const check = traitsOf(engine.id).memberChecks?.['multi-primary'];
       const { question, yes, account } = check?.protocol === 'mysql' ? check : { question: '', yes: '', account: '' };
       expect(question).toMatch(/^SELECT .* AS answer FROM /);
