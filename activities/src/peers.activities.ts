@@ -73,8 +73,8 @@ export class PeersActivitiesOnDriver implements PeersActivities {
     await expectNoObjection('unsafe-to-remove', node.name, () => opened.driver.whyUnsafeToRemove(node, opened.peers));
   }
 
-  async expectPeerLost(context: StepContext, nodeId: string): Promise<void> {
-    await expectLostToAll(await openPeers(this.clusters, context, { without: nodeId }), nodeId);
+  async expectPeerLost(context: StepContext, nodeId: string, allowsLoss = false): Promise<void> {
+    await expectLostToAll(await openPeers(this.clusters, context, { without: nodeId }), nodeId, allowsLoss);
   }
 
   joinPeer(context: StepContext, nodeId: string, lostId?: string): Promise<void> {

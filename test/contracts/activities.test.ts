@@ -1,6 +1,6 @@
 import { describe, expect, it } from '@jest/globals';
 import type { AllActivities } from '@holdfast/activities';
-import { UPGRADE_TIMEOUTS, MIGRATION_TIMEOUTS, REHEARSAL_TIMEOUTS } from '../../workflows/src/lib/timeouts.js';
+import { PEERS_TIMEOUTS, UPGRADE_TIMEOUTS, MIGRATION_TIMEOUTS, REHEARSAL_TIMEOUTS } from '../../workflows/src/lib/timeouts.js';
 import { BACKUP_ACTIVITIES } from './activities.backup-stages.js';
 import { CAPTURE_ACTIVITIES } from './activities.capture-fakes.js';
 import { SQL_ACTIVITIES } from './activities.sql-fakes.js';
@@ -119,6 +119,8 @@ describe('every activity', () => {
     others.push('finishUpdates', 'downloadUpdates', 'readUpdates', 'installUpdates', 'restartUpdated');
     // test/e2e/major-upgrade-faults.e2e.test.ts kills these.
     others.push(...Object.keys(UPGRADE_TIMEOUTS));
+    // activities.peers.test.ts has these, and test/e2e/peers.e2e.test.ts kills them.
+    others.push(...Object.keys(PEERS_TIMEOUTS));
     // test/e2e/rehearsal.e2e.test.ts kills these.
     others.push(...Object.keys(REHEARSAL_TIMEOUTS));
     expect([...new Set(ACTIVITIES.map(([name]) => name)), ...others].sort()).toEqual(Object.keys(activitiesOf()).sort());

@@ -147,9 +147,24 @@ describe(`a cluster of ${CHOSEN}`, () => {
 
   if (KILLS) return;
 
+  // These runbooks are the same for every engine, so those that start quickly stand for all.
+  if (!keepsCopies) {
+    change('is stopped, started, repaired, resized and updated', async () => {
+      await operate('POST', `${PATH}/stop`, { confirm: NAME });
+      expect((await leftovers(stack, (await oldest()).id)).processes).toEqual([]);
+      await operate('POST', `${PATH}/start`);
+      await operate('POST', `${PATH}/repair`, { rebalance: true });
+      await operate('POST', `${PATH}/configure`, { unset: [subject.parameter.name], restart: true });
+      await operate('POST', `${PATH}/resize`, { plan: 'LARGE-4C-8G', allowDowntime: true });
+      await operate('POST', `${PATH}/update`, { allowDowntime: true });
+      await expectWhole();
+    });
+  }
+
   change('is backed up with proof, deleted and undeleted', async () => {
     const [{ id }, { password }] = [await readCluster(stack, NAME), await targetOf(stack, subject, NAME)];
     await run(stack, `backups configure ${NAME} local`);
+    await operate('POST', `${PATH}/backups`);
     await provenBackups(stack, NAME, 1);
     await connected((client) => writes.add(client, 5));
     await operate('DELETE', PATH, { confirm: NAME });

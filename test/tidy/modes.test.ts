@@ -12,6 +12,7 @@ const NAMES: Readonly<Record<ClusterMode | Topology, 'mode' | 'topology'>> = {
   sharded: 'mode',
   group: 'topology',
   slots: 'topology',
+  peers: 'topology',
 };
 
 /** The files that may compare modes, each with its reason. */

@@ -20,8 +20,7 @@ const CAUSE = 'Its workflow was terminated in Temporal.';
  */
 export const describeRunbooks = (sort: Parameters<typeof scenesOf>[0]): void => describeScenes(scenesOf(sort));
 
-export const describeScenes = (scenes: readonly Scene[]): void => {
-  const harness = new Harness();
+export const describeScenes = (scenes: readonly Scene[], harness = new Harness()): void => {
   describe.each(scenes)('$name', (scene) => describeScene(harness, scene));
 };
 

@@ -3,6 +3,7 @@ import { writeFileSync } from 'node:fs';
 import type { PlannedStep } from '@holdfast/domain';
 import { OPERATIONS } from '@holdfast/workflows/operations';
 import { node } from '../../domain/src/cluster/cluster.test-support.js';
+import { PEERS_SCENES } from './peers-scenes.js';
 import { namesOf, scenesOf, type Scene } from './scenes.js';
 
 const PAGE = new URL('../../docs/reference/operations/steps.generated.md', import.meta.url);
@@ -12,7 +13,7 @@ const INTRODUCTION = `# Steps of operations
 This page lists the steps of every operation, and what undoes each. \`scripts/generate-operation-steps.mjs\` generates it from real plans.
 
 The first table of an operation is for a synchronous PostgreSQL cluster of three nodes; an operation on a node is planned for a replica.
-A group (MariaDB) and a sharded cluster (Valkey) have a table only where their steps differ. Names and values are examples.
+A group (MariaDB), a sharded cluster (Valkey) and peers (OpenSearch) have a table only where their steps differ. Names and values are examples.
 Options, a node's role and the endpoint's location add or remove steps: \`--plan-only\` prints the plan for your cluster.
 
 A failure or a cancellation before the **point of no return** undoes the steps so far, in reverse order. From that step on, each is retried until it is done.
@@ -22,6 +23,7 @@ const MODES: readonly { readonly title: string; readonly scenes: readonly Scene[
   { title: 'One primary', scenes: scenesOf('replicated') },
   { title: 'Group', scenes: scenesOf('groups') },
   { title: 'Sharded cluster', scenes: scenesOf('sharded') },
+  { title: 'Peers', scenes: PEERS_SCENES },
 ];
 
 const undoOf = (step: PlannedStep, steps: readonly PlannedStep[]): string => {

@@ -54,7 +54,7 @@ export const expectNoObjection = async (code: string, node: string | undefined, 
 };
 
 /** Holdfast cannot tell a dead machine from a broken network, so the other members must have lost it too. @param others the cluster without the node */
-export const expectLostToAll = async (others: OpenPeers, lostId: string): Promise<void> => {
+export const expectLostToAll = async (others: OpenPeers, lostId: string, allowsLoss: boolean): Promise<void> => {
   const { open, peers } = others;
   const { name } = recordedPeer(open, lostId);
   const refusal = (code: string, sentence: string): ConditionNotMet => new ConditionNotMet(code, sentence, name, true);
@@ -71,8 +71,8 @@ export const expectLostToAll = async (others: OpenPeers, lostId: string): Promis
     if (serving.some(({ membersUp }) => membersUp > up.length))
       return refusal('member-still-in-group', `The other members still see ${name}: it may be running. Check the network between Holdfast and its machine.`);
     // Without copies, the removal of a lost node gives up its data, and the plan says so.
-    const lacking = rules?.keepsCopies === true ? serving.find(({ data }) => data === 'unavailable') : undefined;
-    const advice = 'Bring the node back, delete the data that only it had, or restore a backup.';
-    return lacking && refusal('data-at-risk', `Without ${name}, the quorum or some data is unavailable (${lacking.detail}). ${advice}`);
+    const lacking = rules?.keepsCopies === true && !allowsLoss ? serving.find(({ data }) => data === 'unavailable') : undefined;
+    const advice = 'Bring the node back, or add --allow-data-loss: data that has another copy is then rebuilt, and the rest is given up.';
+    return lacking && refusal('data-at-risk', `Without ${name}, some data cannot be read or written (${lacking.detail}). ${advice}`);
   }, NOTICED);
 };

@@ -6,6 +6,7 @@ import { foldCluster, type ExistingCluster } from './cluster.state.js';
 import type { DeployClusterInput } from './deployment.rules.js';
 import { nextNodes } from './node-identity.js';
 import type { NodeRole } from './cluster.shape.js';
+import { topologyOf } from './topology.js';
 
 export const CLUSTER_ID = 'c-orders-1';
 export const given = givenOf(foldCluster);
@@ -74,9 +75,12 @@ export const requestedCluster = (changes: Partial<DeployClusterInput> = {}): Clu
   return [{ type: 'ClusterRequested', data: { ...rest, clusterId: CLUSTER_ID, generation: 1 } }, acceptedOperation('op-deploy', 'deploy-cluster')];
 };
 
+const hasMembers = (shape: Partial<DeployClusterInput>): boolean => topologyOf(deployInput(shape)).allTakeWrites;
+
 /** Place of a node in a cluster of this shape: shard after shard, each its primary first. */
-const placeOf = ({ mode, replicasPerShard = 1 }: Partial<DeployClusterInput>, ordinal: number): { role: NodeRole; shard?: number } => {
-  if (mode === 'multi-primary') return { role: 'member' };
+const placeOf = (shape: Partial<DeployClusterInput>, ordinal: number): { role: NodeRole; shard?: number } => {
+  const { mode, replicasPerShard = 1 } = shape;
+  if (hasMembers(shape)) return { role: 'member' };
   if (mode !== 'sharded') return { role: ordinal === 1 ? 'primary' : 'replica' };
   const at = ordinal - 1;
   return { role: at % (1 + replicasPerShard) === 0 ? 'shard-primary' : 'shard-replica', shard: 1 + Math.floor(at / (1 + replicasPerShard)) };
@@ -88,10 +92,10 @@ export const reservedIn = (shape: Partial<DeployClusterInput>, ordinal: number):
   data: { clusterId: CLUSTER_ID, ...node(ordinal), ...placeOf(shape, ordinal), plan: 'SMALL-1C-1G' },
 });
 
-const activatedIn = ({ mode }: Partial<DeployClusterInput>, ordinal: number): ClusterEvent => {
+const activatedIn = (shape: Partial<DeployClusterInput>, ordinal: number): ClusterEvent => {
   const data = { clusterId: CLUSTER_ID, nodeId: node(ordinal).nodeId };
-  if (mode === 'multi-primary') return { type: 'MemberJoined', data };
-  return mode === 'sharded' ? { type: 'ShardNodeJoined', data } : activated(ordinal);
+  if (hasMembers(shape)) return { type: 'MemberJoined', data };
+  return shape.mode === 'sharded' ? { type: 'ShardNodeJoined', data } : activated(ordinal);
 };
 
 const upTo = (count: number): number[] => Array.from({ length: count }, (_, index) => index + 1);
@@ -136,9 +140,9 @@ const keptFor = (kind: string, { mode = 'primary-replica' }: Partial<DeployClust
   return kind === 'inspect-node' ? [rejoined] : [rejoined, { type: 'InspectionStarted', data: { ...about, port: 5452 } }];
 };
 
-/** A restore in place has replaced every node. Sharded clusters have none. */
+/** A restore in place has replaced every node. Clusters without an endpoint have none. */
 const swappedFor = (kind: string, shape: Partial<DeployClusterInput>): ClusterEvent[] => {
-  if (!['revert-restore', 'accept-restore'].includes(kind) || shape.mode === 'sharded') return [];
+  if (!['revert-restore', 'accept-restore'].includes(kind) || !topologyOf(deployInput(shape)).hasEndpoint) return [];
   const ordinals = upTo(shape.nodes ?? 3);
   const built = ordinals.flatMap((ordinal) => [reservedIn(shape, ordinal), activatedIn(shape, ordinal)].map(({ type, data }) => ({ type, data: { ...data, ...node(ordinals.length + ordinal), aside: true } })));
   const swapped = { type: 'NodesSwapped', at: '2027-01-02T00:00:00.000Z', data: { clusterId: CLUSTER_ID, era: 1, replacedIds: ordinals.map((ordinal) => node(ordinal).nodeId) } };

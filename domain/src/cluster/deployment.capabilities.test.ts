@@ -21,7 +21,7 @@ describe('the capability table is what a deployment is judged by', () => {
     }
     for (const kind of Object.keys(replication) as Replication[]) {
       const codes = deploymentFaults(deployInput({ engine: engine.id, version, replication: kind }), offer).map(({ code }) => code);
-      const expected = REPLICATION_CODES[replication[kind]];
+      const expected = engine.traits?.peers !== undefined && kind === 'async' ? undefined : REPLICATION_CODES[replication[kind]];
       expect(codes.filter((code) => Object.values(REPLICATION_CODES).includes(code))).toEqual(expected === undefined ? [] : [expected]);
       if (expected !== undefined) expect(workingReplication(engine, version)).not.toContain(kind);
     }

@@ -19,12 +19,15 @@ const peersTraitOf = (engine: CatalogueEngine | undefined): PeersTrait | undefin
 /** Undefined unless the engine's servers are peers and have this mode. */
 export const peersModeOf = (engine: CatalogueEngine | undefined, mode: ClusterMode): PeersMode | undefined => peersTraitOf(engine)?.modes[mode];
 
+/** Two voters have no majority without either. */
+export const fewestPeers = (rules: PeersMode | undefined): number => (rules?.hasVoters === true && rules.nodesMin === 2 ? 3 : (rules?.nodesMin ?? 1));
+
 /** Fills in the mode and the node count. Keeps `shards` and `replicasPerShard` only if they are wrong, so that `peersFaults` refuses them. */
 export const shapeOfPeers = ({ modes }: PeersTrait, asked: Partial<Shape> & Pick<EngineAndMode, 'engine'>): Shape => {
   const { engine, shards, replicasPerShard } = asked;
   const several = (Object.keys(modes) as ClusterMode[]).find((mode) => !isSingleNode({ mode })) ?? 'single';
   const mode = asked.mode ?? (shards !== undefined ? 'sharded' : (asked.nodes ?? 1) === 1 ? 'single' : several);
-  const nodes = asked.nodes ?? shards ?? modes[mode]?.nodesMin ?? 1;
+  const nodes = asked.nodes ?? shards ?? fewestPeers(modes[mode]);
   const fits = hasShardOnEachNode({ engine, mode }) && (shards ?? nodes) === nodes && (replicasPerShard ?? 0) === 0;
   return { mode, nodes, ...(!fits && shards !== undefined && { shards }), ...(!fits && replicasPerShard !== undefined && { replicasPerShard }) };
 };

@@ -114,7 +114,7 @@ export const isSingleNode = ({ mode }: Pick<EngineAndMode, 'mode'>): boolean => 
 export const hasManagedFailover = (cluster: EngineAndMode): boolean => topologyOf(cluster).failoverBy === 'holdfast' && !isSingleNode(cluster);
 
 /** Reports whether the servers elect their leaders and move data by themselves. See docs/explanation/peers.md. */
-export const hasPeers = (cluster: EngineAndMode): boolean => topologyOf(cluster).name === 'peers';
+export const hasPeers = ({ engine }: EngineAndMode): boolean => ENGINES_OF_PEERS.has(engine);
 
 export const hasShardOnEachNode = (cluster: EngineAndMode): boolean => hasPeers(cluster) && cluster.mode === 'sharded';
 

@@ -25,8 +25,8 @@ export interface PeersActivities {
   /** With `allowsDowntime`, the engine's objection becomes a notice. */
   expectSafeToStop(context: StepContext, nodeId: string, allowsDowntime: boolean): Promise<Told>;
   expectSafeToRemove(context: StepContext, nodeId: string): Promise<void>;
-  /** Checks that neither Holdfast nor the other members reach the node, and that they serve all data without it. */
-  expectPeerLost(context: StepContext, nodeId: string): Promise<void>;
+  /** Checks that neither Holdfast nor the other members reach the node, and, unless `allowsLoss`, that they serve all data without it. */
+  expectPeerLost(context: StepContext, nodeId: string, allowsLoss?: boolean): Promise<void>;
 
   /** Starts and admits a new node. The fact NodeReturning comes first, so that no undo destroys a node that may have data. */
   joinPeer(context: StepContext, nodeId: string, lostId?: string): Promise<void>;

@@ -10,7 +10,7 @@ import { SIZE_FIELDS } from './cloud-fields.js';
 import { evenGroupWarnings, GOES_WITH_THE_MACHINE, makeNodes, newNodes, newShards, ONLY_READS, shardsOf, shareOfShard } from './common-steps.js';
 import { certifyForEndpoint, clientsListNodes, FINISH_MOVE } from './endpoint-steps.js';
 import { refuseWhileMixed, versionToReplace } from './add-node.mixed-versions.js';
-import { refusePeerRequest } from './peers-rules.js';
+import { ALLOW_DATA_LOSS, refusePeerRequest } from './peers-rules.js';
 import { addPeer } from './peers-steps.js';
 import { HOST_FIELDS } from './placement-fields.js';
 import { replaceReplica, type ReplacementSteps } from './replace-replica.js';
@@ -25,6 +25,7 @@ const INPUT = {
       'The lost group member, shard replica or cloud replica to replace, by id or name. ' +
       'It is removed once the new node is in service. Also needs the permission `node.remove`.',
   },
+  allowDataLoss: ALLOW_DATA_LOSS,
   ...HOST_FIELDS,
   ...SIZE_FIELDS,
   region: { type: 'text', description: 'Clouds: a region that shares the cluster’s private network. Default: the cluster’s region.' },

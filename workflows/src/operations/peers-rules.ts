@@ -1,5 +1,6 @@
 // What plans refuse and warn of in a cluster of peers. What depends on its data is asked of the engine in a plan's first step.
 import {
+  fewestPeers,
   findNode,
   hasShardOnEachNode,
   memoryFaults,
@@ -40,16 +41,31 @@ const refuseUnfinished = (nodes: readonly ClusterNode[]): Refusal | undefined =>
   return name === undefined ? undefined : conflict('node-not-active', `${name} has not finished joining or leaving. First run ./holdfast nodes remove ${name}`);
 };
 
+export const ALLOW_DATA_LOSS = {
+  type: 'flag',
+  description: 'Give up a lost peer although some data cannot be read or written without it. Data that has no other copy is lost.',
+} as const;
+
+export const refuseUnusedConsent = (cluster: EngineAndMode, allowDataLoss: true | undefined, isLost: boolean): Refusal | undefined =>
+  allowDataLoss !== true || (hasPeers(cluster) && isLost)
+    ? undefined
+    : invalid({
+        field: 'allowDataLoss',
+        code: 'contradicting-options',
+        detail: '--allow-data-loss applies only to a lost node of a cluster of peers. Leave it out.',
+      });
+
 interface Addition extends CloudChoice {
+  readonly allowDataLoss?: true;
   readonly plan?: string;
   readonly replace?: string;
   readonly shard?: number;
   readonly newShard?: true;
 }
 
-/** Undefined for other topologies. */
 export const refusePeerRequest = (cluster: ClusterShape, input: Addition): Refusal | undefined => {
-  if (!hasPeers(cluster)) return undefined;
+  const unused = refuseUnusedConsent(cluster, input.allowDataLoss, input.replace !== undefined);
+  if (unused !== undefined || !hasPeers(cluster)) return unused;
   const [fault] = memoryFaults(findEngine(cluster.engine), input);
   if (fault !== undefined) return invalid(fault);
   if (input.shard === undefined && (input.newShard !== true || hasShardOnEachNode(cluster)))
@@ -75,7 +91,7 @@ export const refusePeerRemoval = (cluster: ClusterShape, node: ClusterNode, isLo
   if (node.status !== 'active') return undefined;
   const refusal = refuseByTrait(cluster, 'remove') ?? refuseLast(cluster, node);
   if (refusal !== undefined) return refusal;
-  const [left, least] = [othersThan(cluster, node).length, rulesOf(cluster)?.nodesMin ?? 1];
+  const [left, least] = [othersThan(cluster, node).length, fewestPeers(rulesOf(cluster))];
   const after = withCount(cluster, left);
   // A single node that has got a second one can go back.
   if (isSingleNode(after) ? refuseGrowth(after) === undefined : isLost || left >= least) return undefined;

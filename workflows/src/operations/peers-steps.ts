@@ -6,7 +6,7 @@ import { billedInQuarantine } from './cloud-steps.js';
 import { destroyNodes, GOES_WITH_THE_MACHINE, makeNodes, NEW_CLUSTER, newNodes, ONLY_READS, publishCluster } from './common-steps.js';
 import { othersThan, peersWarnings, restoreWarnings, rulesOf } from './peers-rules.js';
 
-type Lists = Pick<RunbookGiven, 'cluster' | 'step' | 'forwardStep'>;
+type Lists = Pick<RunbookGiven, 'cluster' | 'input' | 'step' | 'forwardStep'>;
 
 /** A terabyte at 6 MB/s. */
 const MOVE_DEADLINE = '48h';
@@ -109,7 +109,7 @@ export const addPeer = (given: Lists, plan: string, lost?: ClusterNode): Runbook
     stillBilled: billedInQuarantine(lost),
     // Nobody may be watching, and a repair needs the lock.
     whenLate: 'undo',
-    dataAtRisk: `Writes that only ${lost.name} has. If its machine comes back, it is stopped and quarantined with its data.`,
+    dataAtRisk: `Data that only ${lost.name} has. If its machine comes back, it is stopped and quarantined with its data.`,
     warnings: [...warnings, seedWarning(lost)],
     undo: `It cannot be undone: ${lost.name} cannot rejoin.`,
   };
@@ -143,7 +143,7 @@ export const removePeer = (given: RunbookGiven, isLost: boolean): RunbookSummary
   }
   destroyNodes(given, [node]);
   forwardStep('settle', { title: SETTLE, nodes: rest, deadline: MOVE_DEADLINE, do: ({ peers }) => peers.settlePeers(), ...YIELDING });
-  const lostData = rulesOf(cluster)?.keepsCopies === true ? `Writes that only ${node.name} has.` : `All data of ${node.name}: no other node has a copy.`;
+  const lostData = rulesOf(cluster)?.keepsCopies === true ? `Data that only ${node.name} has.` : `All data of ${node.name}: no other node has a copy.`;
   return {
     nodesTouched: [node, ...rest],
     destroys: [node],
@@ -205,9 +205,15 @@ export const rebalance = ({ forwardStep }: Lists, nodes: readonly ClusterNode[])
 
 const seedWarning = ({ name }: ClusterNode): string => `Remove the address of ${name} from your clients' host lists: see ./holdfast clusters connect.`;
 
-const expectLost = ({ cluster, step }: Lists, name: string, lost: ClusterNode): void => {
+const expectLost = ({ cluster, input, step }: Lists, name: string, lost: ClusterNode): void => {
   const title = `Check that neither Holdfast nor the other members reach ${lost.name}, and that they serve without it.`;
-  step(name, { title, nodes: othersThan(cluster, lost), deadline: '5m', do: ({ peers }) => peers.expectPeerLost(lost.id), noUndo: ONLY_READS });
+  step(name, {
+    title,
+    nodes: othersThan(cluster, lost),
+    deadline: '5m',
+    do: ({ peers }) => peers.expectPeerLost(lost.id, 'allowDataLoss' in input && input.allowDataLoss === true),
+    noUndo: ONLY_READS,
+  });
 };
 
 const expectDispensable = ({ cluster, node, step }: RunbookGiven, name: string): void => {

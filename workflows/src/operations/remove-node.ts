@@ -7,12 +7,13 @@ import { operation, type Given, type RunbookGiven, type RunbookSummary } from '.
 import { conflict, invalid, namesOf } from '../lib/plan-operation.js';
 import { destroyNodes, evenGroupWarnings, ONLY_READS, shardsOf, shareOfShard } from './common-steps.js';
 import { clientsListNodes, leaving, moveEndpointAway, withMove } from './endpoint-steps.js';
-import { refusePeerRemoval } from './peers-rules.js';
+import { ALLOW_DATA_LOSS, refuseUnusedConsent, refusePeerRemoval } from './peers-rules.js';
 import { removePeer } from './peers-steps.js';
 
 const INPUT = {
   wholeShard: { type: 'flag', description: 'Sharded cluster: remove the node’s whole shard. Its data moves to the other shards first.' },
   lost: { type: 'flag', description: 'The node’s machine is permanently lost. In a group, the remaining members must be up and must have evicted it.' },
+  allowDataLoss: ALLOW_DATA_LOSS,
 } as const;
 
 export const removeNode = operation({
@@ -38,7 +39,7 @@ export const removeNode = operation({
       slots: () => refuseShardRemoval(given, wholeShard === true),
       peers: () => refusePeerRemoval(given.cluster, given.node, lost === true),
     };
-    return refusals[topology.name]();
+    return refuseUnusedConsent(given.cluster, given.input.allowDataLoss, lost === true) ?? refusals[topology.name]();
   },
   runbook: (given) => {
     const { lost, wholeShard } = given.input;

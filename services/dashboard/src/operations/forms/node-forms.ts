@@ -1,5 +1,7 @@
 import type { Form } from './form.js';
-import { CLOUD_SIZE, hasShards, HOSTS, isOnCloud, peerOf, REGION, SIZE, SWITCHOVER_LOSS } from './shared-fields.js';
+import { CLOUD_SIZE, hasPeers, hasShards, HOSTS, isOnCloud, peerOf, REGION, SIZE, SWITCHOVER_LOSS } from './shared-fields.js';
+
+const LOSS_OF_PEER = { label: 'Accept data loss', hint: 'Continue although some data is unavailable. Data that only the lost node has is given up.' };
 
 export const NODE_FORMS: Readonly<Record<string, Form>> = {
   'nodes add': {
@@ -22,6 +24,7 @@ export const NODE_FORMS: Readonly<Record<string, Form>> = {
         fallback: 'None',
         when: (now) => now.mode.replacesLostNodes || (isOnCloud(now) && !now.mode.isSingleNode && !now.mode.peers),
       },
+      allowDataLoss: { ...LOSS_OF_PEER, when: (now) => hasPeers(now) && Boolean(now.input['replace']) },
       ...HOSTS,
     },
   },
@@ -31,6 +34,7 @@ export const NODE_FORMS: Readonly<Record<string, Form>> = {
     fields: {
       wholeShard: { label: 'Remove the whole shard', hint: 'Its keys move to the other shards first.', when: hasShards, isMain: true },
       lost: { label: 'The machine is permanently lost', hint: 'Removes the node although it is unreachable.' },
+      allowDataLoss: { ...LOSS_OF_PEER, when: (now) => hasPeers(now) && now.input['lost'] === true },
     },
   },
   'nodes drain': {
