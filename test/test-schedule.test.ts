@@ -33,7 +33,7 @@ describe('CI', () => {
     expect(chosenFor(['engines/src/mysql/migration/applier.ts'], turn)).toEqual(expect.arrayContaining(wanted));
   });
 
-  it('tests an engine of peers only when it changed, for ten minutes, and gives each of its suites a turn', () => {
+  it('tests an engine of peers only when it changed, for ten minutes, and always by its contract', () => {
     const isKafka = (each: object) => runner.peersEngineOf(each) === 'kafka';
     const chosen = (path: string, turn: number): { name: string; expectedMs: number }[] =>
       runner.withinEngineBudgets(runner.inOrder(suites, { paths: [path], turn }), turn).filter(isKafka);
@@ -41,7 +41,7 @@ describe('CI', () => {
     expect(chosen('engines/src/opensearch/driver.ts', 0)).toEqual([]);
     for (const turn of turns) expect(turn.reduce((sum, { expectedMs }) => sum + expectedMs, 0)).toBeLessThanOrEqual(10 * MINUTE);
     expect(turns.length).toBeGreaterThan(1);
-    expect(new Set(turns.flat().map(({ name }) => name)).size).toBe(turns.length);
+    for (const turn of turns) expect(turn.map(({ name }) => name)).toContain('contract/peers-kafka');
   });
 
   it('gives each changed folder its first suite before any gets its second', () => {

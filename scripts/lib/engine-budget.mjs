@@ -5,14 +5,15 @@ export const ENGINE_BUDGET_MS = 10 * 60_000;
 /** Returns the engine of a suite such as `contract/peers-kafka` or `e2e/peers kafka-killed`, and undefined for other suites. */
 export const peersEngineOf = ({ name }) => /peers(?:-|(?:\.ssh)? )([a-z]+)/.exec(name)?.[1];
 
-/** Filters the result of `inOrder`. If an engine's suites do not all fit, they take turns. */
+/** Filters the result of `inOrder`. An engine's contract comes first, and its other suites take turns for the time that is left. */
 export const withinEngineBudgets = (suites, turn) => {
   const changed = suites.filter((suite) => suite.reason === 'changed' && peersEngineOf(suite) !== undefined);
   const kept = new Set();
   for (const engine of new Set(changed.map(peersEngineOf))) {
     const own = changed.filter((suite) => peersEngineOf(suite) === engine).sort((one, other) => one.name.localeCompare(other.name));
     let leftMs = ENGINE_BUDGET_MS;
-    for (const suite of [...own.slice(turn % own.length), ...own.slice(0, turn % own.length)]) {
+    const contract = own.filter(({ name }) => name === `contract/peers-${engine}`);
+    for (const suite of new Set([...contract, ...own.slice(turn % own.length), ...own.slice(0, turn % own.length)])) {
       if (suite.expectedMs > leftMs) continue;
       leftMs -= suite.expectedMs;
       kept.add(suite);

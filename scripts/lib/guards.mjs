@@ -13,6 +13,7 @@ const BACKUPS = [
   'e2e/restore-in-place',
   'e2e/inspect-backup',
   'e2e/backup-faults',
+  'e2e/peers influxdb',
 ];
 const FAILOVERS = [
   'chaos/failover',
@@ -29,7 +30,7 @@ const PARAMETERS = ['contract/parameters-*', 'e2e/parameters'];
 const PEOPLE = ['contract/api*', 'contract/cli', 'browser/device-login', 'contract/proposals', 'browser/people'];
 const LIVE_UPGRADES = ['e2e/major-upgrade', 'e2e/major-upgrade-faults', 'machines/major-upgrade.ssh'];
 const UPGRADES = ['e2e/upgrade b7a1cc57', 'e2e/upgrade 738a419b'];
-const OPERATIONS = ['e2e/operations', 'e2e/add-node', 'e2e/restrict-access', 'e2e/resync-cluster'];
+const OPERATIONS = ['e2e/operations', 'e2e/add-node', 'e2e/restrict-access', 'e2e/resync-cluster', 'e2e/peers kafka'];
 const SHARDS = ['e2e/sharded-cluster', 'e2e/synchronous-shards', 'chaos/resharding', 'e2e/groups-and-shards valkey'];
 const GROUPS = ['e2e/multi-primary-cluster', 'e2e/groups-and-shards', 'e2e/five-members'];
 const CLOUD_LIVES = ['clouds/hetzner.cluster', 'clouds/*.cluster', 'clouds/*.cluster-*'];
