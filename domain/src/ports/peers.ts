@@ -8,6 +8,8 @@ export interface PeerAddress extends ServerAddress {
   readonly number: number;
   /** A user has drained it, so it must get no data. */
   readonly isDrained?: boolean;
+  /** Its join has begun and was never recorded as finished. It may have data. */
+  readonly isJoining?: boolean;
 }
 
 export type PeerNode = EngineNode & PeerAddress;
@@ -42,6 +44,8 @@ export type PeerHealth =
       readonly isServing: boolean;
       /** `degraded`: some data lacks a copy. `unavailable`: there is no quorum, or some data cannot be read or written. */
       readonly data: 'complete' | 'degraded' | 'unavailable';
+      /** With `unavailable`: the voters have a quorum and all data has a current copy, so a replacement loses nothing. */
+      readonly hasAllData?: boolean;
       /** In the engine's terms, such as `yellow: 3 replica shards are unassigned`. */
       readonly detail: string;
       /** How many members it sees as up, itself included. */
