@@ -1,4 +1,4 @@
-import type { EngineTraits, MigrationTraits } from '@holdfast/domain';
+import type { EngineCapabilities, EngineTraits, MigrationTraits } from '@holdfast/domain';
 
 /** The traits that concern primaries and their logs, for engines that have none. */
 export const WITHOUT_PRIMARY = {
@@ -19,3 +19,6 @@ export const noMigration = (refusal: string): MigrationTraits => ({
   isFenceReplicated: false,
   wayBackTrustsSource: false,
 });
+
+/** Both values describe a primary's commits, so peers offer neither. `traits.peers.safeWrites` says which of their writes are safe. */
+export const NO_REPLICATION_CHOICE: EngineCapabilities['replication'] = { async: 'not-in-engine', sync: 'not-in-engine' };
