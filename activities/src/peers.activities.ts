@@ -3,12 +3,11 @@ import type { PeersActivities, PeersScope, StepContext } from '@holdfast/workflo
 import { memberOf, type ClusterAccess } from './lib/cluster-access.js';
 import type { DataBuckets } from './lib/data-buckets.js';
 import { updateFormerRules } from './lib/firewall.js';
-import { isLost } from './lib/lost-node.js';
 import { failIfLost } from './lib/not-back.js';
 import { recordedPeer, type Membership } from './lib/peers-access.js';
-import { expectAllServe, expectLostToAll, expectNoObjection, lookAtPeer } from './lib/peers-checks.js';
+import { staysLost, expectAllServe, expectLostToAll, expectNoObjection, lookAtPeer } from './lib/peers-checks.js';
 import { changePeers, findPeer, openPeers, reachablePeer, type OpenPeers, type ShowAwaited } from './lib/peers-work.js';
-import { forAll } from './lib/poll.js';
+import { cancellationSignal, forAll } from './lib/poll.js';
 import { adoptParameters, STOP_TIMEOUT_MS } from './lib/restarts.js';
 
 type Work<R> = (opened: OpenPeers, wait: PeerWait) => Promise<R>;
@@ -91,7 +90,8 @@ export class PeersActivitiesOnDriver implements PeersActivities {
   async dismissPeer(context: StepContext, nodeId: string): Promise<void> {
     const open = await this.clusters.open(context);
     if (findNode(open.cluster, nodeId)?.returning !== true) return;
-    if (!(await isLost(open, nodeId))) return this.decommissionPeer(context, nodeId);
+    if (!(await staysLost(open, nodeId))) return this.decommissionPeer(context, nodeId);
+    await this.expectPeerLost(context, nodeId, true);
     await this.expectSafeToRemove(context, nodeId);
     await this.#forget(context, nodeId);
     await this.#recordLeft(context, nodeId);
@@ -151,7 +151,21 @@ export class PeersActivitiesOnDriver implements PeersActivities {
 
   /** Fails for good if the node is lost. */
   async #changeOne(context: StepContext, nodeId: string, scope: Membership, work: Work<void>): Promise<void> {
-    await failIfLost(await this.clusters.open(context), nodeId, () => this.#change(context, scope, work));
+    const open = await this.clusters.open(context);
+    await this.#changeMembers(context, scope, work).catch(async (error: unknown) => {
+      if (cancellationSignal().aborted || !(await staysLost(open, nodeId))) throw error;
+      await failIfLost(open, nodeId, () => Promise.reject(error));
+    });
+  }
+
+  /** A member that misses the change is recorded like one that missed an allowlist, so that the watcher repairs it when it returns. */
+  #changeMembers(context: StepContext, scope: Membership, work: Work<void>): Promise<void> {
+    return this.#change(context, scope, async (opened, wait) => {
+      await work(opened, wait);
+      const { cluster } = opened.open;
+      const missing = [...new Set([...(cluster.withFormerRules ?? []), ...opened.peers.unreachable.map(({ name }) => memberOf(cluster, name).id)])];
+      await this.clusters.ledger.record(context, [{ type: 'AllowlistEnforced', data: { clusterId: cluster.id, missing } }]);
+    });
   }
 
   /** The founders must agree on who they are, so every machine has to be reachable. */
@@ -164,7 +178,7 @@ export class PeersActivitiesOnDriver implements PeersActivities {
   }
 
   #forget(context: StepContext, nodeId: string): Promise<void> {
-    return this.#change(context, { without: nodeId }, ({ open, driver, peers }, wait) => driver.forget(recordedPeer(open, nodeId), peers, wait));
+    return this.#changeMembers(context, { without: nodeId }, ({ open, driver, peers }, wait) => driver.forget(recordedPeer(open, nodeId), peers, wait));
   }
 
   #recordLeft(context: StepContext, nodeId: string): Promise<void> {

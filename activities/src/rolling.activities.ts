@@ -16,6 +16,7 @@ import type {
   GroupActivities,
   MachineActivities,
   PeersActivities,
+  PeersScope,
   RollingActivities,
   ShardActivities,
   ShardOrder,
@@ -28,11 +29,15 @@ import { replicated } from './lib/engine-drivers.js';
 import { ConditionNotMet, problemOf, toApplicationFailure } from './lib/failures.js';
 import { isLost } from './lib/lost-node.js';
 import { notBack, STOPS, unlessDown } from './lib/not-back.js';
+import { isIndispensable } from './lib/peers-checks.js';
+import { openPeers } from './lib/peers-work.js';
 import { cancellationSignal } from './lib/poll.js';
 
 type Others = EngineActivities & GroupActivities & PeersActivities & ShardActivities & MachineActivities & EndpointActivities;
 
 const UNHEALTHY = ['verification-failed', 'quorum-at-risk', 'machine-unreachable'];
+/** An undo must not wait without end for what its step could not get. */
+const RECOVERY_LIMIT = { limitMs: 10 * 60_000 };
 /** Without a quorum, peers cannot be resumed. A repair does it later. */
 const RESUME_LIMIT = { limitMs: 2 * 60_000 };
 
@@ -121,6 +126,7 @@ export class RollingActivitiesOnOthers implements RollingActivities {
     const open = await this.clusters.open(context);
     const isFailoverDue = memberOf(open.cluster, nodeId).role === 'replica' && (await this.clusters.isPrimaryUnreachable(open.cluster));
     if (isFailoverDue || (await isLost(open, nodeId))) return false;
+    if (hasPeers(open.cluster) && (await isIndispensable(await openPeers(this.clusters, context), nodeId))) return false;
     await this.takeOutNode(context, nodeId);
     return true;
   }
@@ -132,7 +138,7 @@ export class RollingActivitiesOnOthers implements RollingActivities {
     const isReplica = node.role === 'replica';
     if (isReplica) await others.settleReplicas(context, [nodeId]);
     if (isReplica && (await this.clusters.isPrimaryUnreachable(cluster))) return undefined;
-    const problem = await problemOf(() => start(others, context, open, node));
+    const problem = await problemOf(() => start(others, context, open, node, RECOVERY_LIMIT));
     if (problem === undefined) return undefined;
     // If the primary is what failed, this replica may be its successor.
     if (isReplica && !(await isLost(open, servingPrimaryOf(cluster).id, await this.clusters.credentials(context)))) {
@@ -153,7 +159,7 @@ const shardsAmong = (nodes: readonly ClusterNode[]): ShardOrder[] =>
     .filter(({ role }) => role === 'shard-primary')
     .map(({ id, shard }) => ({ primaryId: id, replicaIds: idsOf(nodes.filter((node) => node.shard === shard && node.id !== id)) }));
 
-const start = async (others: Others, context: StepContext, open: OpenCluster, { id, name, role, status }: ClusterNode): Promise<void> => {
+const start = async (others: Others, context: StepContext, open: OpenCluster, { id, name, role, status }: ClusterNode, limit?: PeersScope): Promise<void> => {
   const { cluster } = open;
   const starts: Record<Topology, () => Promise<void>> = {
     'primary-replica': async () => {
@@ -172,8 +178,8 @@ const start = async (others: Others, context: StepContext, open: OpenCluster, { 
     },
     peers: async () => {
       await others.startPeers(context, [id]);
-      await others.resumePeers(context);
-      await others.settlePeers(context);
+      await others.resumePeers(context, limit);
+      await others.settlePeers(context, limit);
       // The cluster also settles without a machine that is lost meanwhile.
       if (await isLost(open, id)) throw new ConditionNotMet('machine-unreachable', 'Its machine is unreachable.', name, false);
     },

@@ -133,6 +133,32 @@ describe('the activities of peers', () => {
     ]);
   });
 
+  it('do not stop a node for an undo while the others need it', async () => {
+    const { scene, calls } = await staged({ whyUnsafeToStop: async () => 'No quorum.' });
+    expect([await scene.run((a, c, id) => a.stopForRevert(c, id(1))), calls]).toEqual([false, []]);
+  });
+
+  it('record a member that missed a join', async () => {
+    const { scene, lose } = await staged();
+    lose(2);
+    await scene.run((a, c, id) => a.joinPeer(c, id(4)));
+    expect((await scene.facts()).at(-1)?.data).toMatchObject({ missing: [scene.id(2)] });
+  });
+
+  it('continue a move when a machine returns, be it the moving node’s or another', async () => {
+    const ended = async (ordinal: number) => {
+      const { scene } = await staged({ drain: (_, __, { signal }) => once(signal, 'abort').then(() => signal.throwIfAborted()) });
+      scene.world.silent.add(scene.id(ordinal));
+      setTimeout(() => scene.world.silent.clear(), 13_000);
+      const { type, nonRetryable } = await scene.failureOf((a, c, id) => a.drainPeer(c, id(1)));
+      return [type, nonRetryable];
+    };
+    expect(await Promise.all([1, 2].map(ended))).toEqual([
+      ['machine-unreachable', false],
+      ['cluster-in-motion', false],
+    ]);
+  });
+
   it('give up a node that the others need only with consent', async () => {
     const { scene, lose } = await staged({}, { membersUp: 2, data: 'unavailable' });
     lose(1);

@@ -74,7 +74,7 @@ describe(`a cluster of ${CHOSEN}`, () => {
   check('shows a snippet, metrics and logs, and refuses what needs a primary', async () => {
     const { name, address = '' } = await oldest();
     expect(JSON.stringify((await shown('/credentials')).snippet)).toContain(address);
-    await holdsSoon(async () => expect((await shown('/metrics')).nodes[0].latest).toHaveProperty('diskTotalBytes'), NOTICED_MS);
+    await holdsSoon(async () => expect((await shown('/metrics')).nodes[0].latest).toHaveProperty('writesPerSecond'), NOTICED_MS);
     expect((await shown(`/nodes/${name}/logs`)).items.length).toBeGreaterThan(0);
     for (const path of [`/nodes/${name}/promote`, '/enable-pool'])
       expect([409, 422]).toContain((await stack.api.post(`${PATH}${path}`, { ...(path.endsWith('promote') && { confirm: name }) })).status);
@@ -98,7 +98,7 @@ describe(`a cluster of ${CHOSEN}`, () => {
     change('drains and removes its founding node while a client writes', async () => {
       const { id, name } = await oldest();
       await unnoticed(async () => {
-        if (can('drain')) await operate('POST', `${PATH}/nodes/${name}/drain`);
+        for (const verb of can('drain') ? ['drain', 'undrain'] : []) await operate('POST', `${PATH}/nodes/${name}/${verb}`);
         await operate('DELETE', `${PATH}/nodes/${name}`, { confirm: name });
       });
       await expectWhole();
@@ -145,10 +145,10 @@ describe(`a cluster of ${CHOSEN}`, () => {
     });
   }
 
-  if (KILLS) return;
+  if (KILLS && keepsCopies) return;
 
   // These runbooks are the same for every engine, so those that start quickly stand for all.
-  if (!keepsCopies) {
+  if (!keepsCopies && !KILLS) {
     change('is stopped, started, repaired, resized and updated', async () => {
       await operate('POST', `${PATH}/stop`, { confirm: NAME });
       expect((await leftovers(stack, (await oldest()).id)).processes).toEqual([]);

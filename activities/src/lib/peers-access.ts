@@ -11,7 +11,11 @@ export interface Membership {
   readonly without?: string | undefined;
 }
 
-const numbered = ({ ordinal, drained }: ClusterNode): Pick<PeerAddress, 'number' | 'isDrained'> => ({ number: ordinal, ...(drained && { isDrained: true }) });
+const numbered = ({ ordinal, drained, returning }: ClusterNode): Pick<PeerAddress, 'number' | 'isDrained' | 'isJoining'> => ({
+  number: ordinal,
+  ...(drained && { isDrained: true }),
+  ...(returning && { isJoining: true }),
+});
 
 /** Uses only the facts. Throws Refused if the node never had a machine. */
 export const recordedPeer = ({ cluster, authority }: Pick<OpenCluster, 'cluster' | 'authority'>, nodeId: string): PeerAddress => {

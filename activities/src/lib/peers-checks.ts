@@ -1,10 +1,11 @@
 import { peersModeOf, type PeerAddress, type PeerHealth } from '@holdfast/domain';
 import { specOf } from '@holdfast/engines/specs';
 import { Context } from '@temporalio/activity';
-import { nodesInReach } from './cluster-access.js';
+import { isGone, nodesInReach, type OpenCluster } from './cluster-access.js';
 import { ConditionNotMet } from './failures.js';
+import { isLost } from './lost-node.js';
 import { recordedPeer } from './peers-access.js';
-import type { OpenPeers } from './peers-work.js';
+import { findPeer, type OpenPeers } from './peers-work.js';
 import { forAll, untilContent } from './poll.js';
 
 /** The engines take up to half a minute to notice that a member has come or gone. */
@@ -13,6 +14,7 @@ const NOTICED = { timeoutMs: 45_000, intervalMs: 500 };
 const LOOKS_MAX = 4;
 /** A copy of data that was just created may be missing for a moment. */
 const OBJECTIONS_MAX = 4;
+const REBOOT_MS = 5 * 60_000;
 const OBJECTION_PAUSE_MS = 2_000;
 
 export const lookAtPeer = async ({ driver, peers }: OpenPeers, node: PeerAddress): Promise<PeerHealth> => {
@@ -43,6 +45,31 @@ export const expectAllServe = async (opened: OpenPeers): Promise<void> => {
   );
 };
 
+/** Reports whether the node serves and the others need it now. */
+export const isIndispensable = async (opened: OpenPeers, nodeId: string): Promise<boolean> => {
+  const node = findPeer(opened, nodeId);
+  if (node === undefined || opened.open.cluster.nodes.length === 1 || !(await lookAtPeer(opened, node)).reachable) return false;
+  return (await opened.driver.whyUnsafeToStop(node, opened.peers)) !== undefined;
+};
+
+/** Giving a node up undoes hours of work, so this outlasts a reboot. False while no other machine answers, since the worker may be cut off. */
+export const staysLost = async (open: OpenCluster, nodeId: string): Promise<boolean> => {
+  const deadline = performance.now() + REBOOT_MS;
+  while (await isLost(open, nodeId)) {
+    if (await isGone(open.provider, nodeId)) return true;
+    if (performance.now() >= deadline)
+      return (
+        (
+          await nodesInReach(
+            open,
+            open.cluster.nodes.map(({ id }) => id),
+          )
+        ).length > 0
+      );
+  }
+  return false;
+};
+
 /** Throws if the engine keeps objecting. */
 export const expectNoObjection = async (code: string, node: string | undefined, ask: () => Promise<string | undefined>): Promise<void> => {
   for (let asked = 1; ; asked += 1) {
@@ -71,7 +98,8 @@ export const expectLostToAll = async (others: OpenPeers, lostId: string, allowsL
     if (serving.some(({ membersUp }) => membersUp > up.length))
       return refusal('member-still-in-group', `The other members still see ${name}: it may be running. Check the network between Holdfast and its machine.`);
     // Without copies, the removal of a lost node gives up its data, and the plan says so.
-    const lacking = rules?.keepsCopies === true && !allowsLoss ? serving.find(({ data }) => data === 'unavailable') : undefined;
+    const lacking =
+      rules?.keepsCopies === true && !allowsLoss ? serving.find(({ data, hasAllData }) => data === 'unavailable' && hasAllData !== true) : undefined;
     const advice = 'Bring the node back, or add --allow-data-loss: data that has another copy is then rebuilt, and the rest is given up.';
     return lacking && refusal('data-at-risk', `Without ${name}, some data cannot be read or written (${lacking.detail}). ${advice}`);
   }, NOTICED);

@@ -3,7 +3,7 @@ import { MachineUnreachable, StaleFencingToken, type PeerNode, type Peers, type 
 import type { PeersScope, StepContext } from '@holdfast/workflows/contracts';
 import { Context } from '@temporalio/activity';
 import { ApplicationFailure } from '@temporalio/common';
-import { memberOf, type ClusterAccess, type OpenCluster } from './cluster-access.js';
+import { nodesInReach, memberOf, type ClusterAccess, type OpenCluster } from './cluster-access.js';
 import { serverAs } from './engine-drivers.js';
 import { ConditionNotMet, presentableNotice, Refused, toApplicationFailure } from './failures.js';
 import { isLost } from './lost-node.js';
@@ -11,6 +11,8 @@ import { peersOf, type Membership } from './peers-access.js';
 import { cancellationSignal, forAll } from './poll.js';
 
 const GUARD_INTERVAL_MS = 15_000;
+/** A wait that stands still for this long while a member is unreachable ends, since the replacement of that member needs the lock. */
+const STANDSTILL_MS = 30 * 60_000;
 const SHOW_INTERVAL_MS = 2_000;
 
 export interface OpenPeers {
@@ -39,7 +41,7 @@ export const reachablePeer = (opened: OpenPeers, nodeId: string): PeerNode => {
 
 /**
  * Runs calls of the driver, which may take hours. They use the engine's protocol, which knows no fencing tokens, so every machine gets the token first.
- * They are aborted when this attempt is overtaken, or when a member is lost: the next attempt then sees it as unreachable.
+ * They are aborted when this attempt is overtaken, or when a member goes or returns, so that the next attempt sees that.
  */
 export const changePeers = async <R>(
   { clusters, show }: { readonly clusters: ClusterAccess; readonly show: ShowAwaited },
@@ -53,6 +55,7 @@ export const changePeers = async <R>(
   const [{ heartbeat, log }, over] = [Context.current(), new AbortController()];
   let [awaited, shownAt] = ['', performance.now()];
   const onProgress = (text: string): void => {
+    if (presentableNotice(text) !== awaited) standstill?.refresh();
     awaited = presentableNotice(text);
     if (performance.now() - shownAt < SHOW_INTERVAL_MS) return;
     shownAt = performance.now();
@@ -61,7 +64,9 @@ export const changePeers = async <R>(
   };
   const giveUp = (): void => over.abort(new ConditionNotMet('not-settled', `${opened.peers.clusterName} did not settle in time: ${awaited}`, undefined, true));
   const limit = scope.limitMs === undefined ? undefined : setTimeout(giveUp, scope.limitMs);
-  guard(clusters, context, opened, over.signal).catch((reason: unknown) => over.abort(reason));
+  const awayIds = opened.peers.unreachable.map(({ name }) => memberOf(opened.open.cluster, name).id).filter((id) => scope.leaveOut?.includes(id) !== true);
+  const standstill = awayIds.length === 0 ? undefined : setTimeout(giveUp, STANDSTILL_MS);
+  guard(clusters, context, { ...opened, awayIds }, over.signal).catch((reason: unknown) => over.abort(reason));
   try {
     return await work(opened, { signal: AbortSignal.any([cancellationSignal(), over.signal]), onProgress });
   } catch (error) {
@@ -71,17 +76,25 @@ export const changePeers = async <R>(
     throw type === 'server-did-not-start' ? ApplicationFailure.nonRetryable(message, type, ...(details ?? [])) : error;
   } finally {
     clearTimeout(limit);
+    clearTimeout(standstill);
     over.abort();
   }
 };
 
 /** Ends only by throwing. A check that fails for another reason decides nothing. */
-const guard = async (clusters: ClusterAccess, context: StepContext, { open, peers }: OpenPeers, signal: AbortSignal): Promise<never> => {
+const guard = async (
+  clusters: ClusterAccess,
+  context: StepContext,
+  { open, peers, awayIds }: OpenPeers & { readonly awayIds: readonly string[] },
+  signal: AbortSignal,
+): Promise<never> => {
   for (;;) {
     await delay(GUARD_INTERVAL_MS, undefined, { signal });
     await clusters.ledger.held(context).catch((error: unknown) => {
       if (error instanceof Refused) throw error;
     });
+    const [back] = await nodesInReach(open, awayIds);
+    if (back !== undefined) throw new ConditionNotMet('cluster-in-motion', `${back.name} is reachable again, so the step continues with it.`, back.name, false);
     await forAll(peers.members, ({ machine }) =>
       machine.assertFencingToken().catch(async (error: unknown) => {
         if (error instanceof StaleFencingToken) throw error;

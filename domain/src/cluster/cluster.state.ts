@@ -386,7 +386,7 @@ export const REPAIR = 'repair-cluster';
 export const DELETION = 'delete-cluster';
 export const RESIZE = 'resize-cluster';
 export const ADDITION = 'add-node';
-export const MOVING_DATA: readonly string[] = [ADDITION, RESIZE, 'remove-node', 'drain-node', 'undrain-node'];
+export const MOVING_DATA: readonly string[] = [ADDITION, REPAIR, 'remove-node', 'drain-node', 'undrain-node'];
 export const BACKUP = 'back-up-cluster';
 export const PROMOTIONS: readonly string[] = [
   ...[FAILOVER, 'promote-node', 'drain-node', 'reboot-node', 'reboot-cluster', 'retune-cluster', 'resize-cluster', 'update-cluster'],

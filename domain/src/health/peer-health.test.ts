@@ -111,6 +111,11 @@ describe('the watcher', () => {
     ).toBeUndefined();
   });
 
+  it('replaces a node beside one that is drained or has left', () => {
+    const nodes = [...cluster.nodes.with(1, { ...cluster.nodes[1]!, drained: true }), { ...cluster.nodes[1]!, id: 'left', status: 'fenced' as const }];
+    expect(replaces({ of: { ...cluster, nodes } })).toEqual({ replace: FIRST });
+  });
+
   it('replaces a silent machine', () => expect(replaces({})).toEqual({ replace: FIRST }));
 
   it.each<[string, Parameters<typeof replaces>[0]]>([

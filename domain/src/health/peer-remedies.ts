@@ -37,15 +37,15 @@ export const neededPeerReplacement = (
   readings: readonly NodeReading[],
   now: Date,
 ): { readonly replace: string } | undefined => {
-  const { nodes } = cluster;
+  const nodes = cluster.nodes.filter(({ status }) => status !== 'fenced');
   const afterMs = replaceAfterMsOf(cluster) ?? 0;
   if (afterMs === 0 || whyPeerIsIrreplaceable(spec, cluster) !== undefined) return undefined;
-  if (readings.some(waitsForDisk) || nodes.some((node) => !isInService(node) || maintenanceOf(cluster, node.id, now) !== undefined)) return undefined;
+  if (readings.some(waitsForDisk) || nodes.some((node) => node.status !== 'active' || maintenanceOf(cluster, node.id, now) !== undefined)) return undefined;
   const seenAs = (is: (reading: NodeReading) => boolean): ClusterNode[] =>
     nodes.filter(({ id }) => readings.some((reading) => reading.nodeId === id && is(reading)));
   const [lost] = seenAs(({ condition, isDown, since }) => condition === 'unreachable' && isDown === false && now.getTime() - Date.parse(since) >= afterMs);
   const others = seenAs(({ condition, peer }) => condition === 'healthy' && peer !== undefined && peer.data !== 'unavailable' && peer.membersUp < nodes.length);
-  return lost !== undefined && others.length === nodes.length - 1 && others.length > 1 ? { replace: lost.name } : undefined;
+  return lost !== undefined && isInService(lost) && others.length === nodes.length - 1 && others.length > 1 ? { replace: lost.name } : undefined;
 };
 
 export const adviceForPeer = (spec: EngineSpec, cluster: ExistingCluster, node: ClusterNode, condition: NodeCondition): string => {

@@ -8,6 +8,7 @@ import {
   newClusterInput,
   node,
   requiredOf,
+  reservedIn,
   servingCluster,
 } from '../../../domain/src/cluster/cluster.test-support.js';
 import { peersShape } from '../../../domain/src/cluster/peers.test-support.js';
@@ -78,14 +79,21 @@ describe('peers', () => {
   });
 
   it('remove the founder only after its data has moved', () => {
-    expect(planOf('remove-node', voters(4)).names).toBe('preflight drain check-again decommission check-left destroy-machine publish settle');
+    expect(planOf('remove-node', voters(4)).names).toBe('preflight drain check-again decommission check-left settle destroy-machine publish');
   });
 
   it('finish a removal before they grow', () => {
     const history = [...servingCluster(voters(3)), FENCED];
     for (const input of [{}, { replace: FIRST.name }])
       expect(ask('add-node', voters(3), input, history)).toMatchObject({ refusal: { code: 'node-not-active' } });
-    expect(planOf('remove-node', voters(3), {}, history).names).toMatch(/^forget-member check-left destroy-machine/);
+    expect(planOf('remove-node', voters(3), {}, history).names).toMatch(/^forget-member check-left settle destroy-machine/);
+  });
+
+  it('check a node that was kept in its join before removing it, or finish the join', () => {
+    const joining: ClusterEvent = { type: 'NodeReturning', data: { clusterId: CLUSTER_ID, nodeId: node(4).nodeId, isNew: true } };
+    const history = [...servingCluster(voters(3)), reservedIn(voters(3), 4), joining];
+    expect(planOf('remove-node', voters(3), { nodeId: node(4).nodeId, confirm: node(4).name }, history).names).toMatch(/^preflight decommission/);
+    expect(planOf('repair-cluster', voters(3), { rebalance: true }, history).names).toBe('start-nodes finish-join-4 settle rebalance');
   });
 
   it('are restored after their cluster has formed, into a shape that fits the data', () => {

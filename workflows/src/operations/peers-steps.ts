@@ -124,9 +124,9 @@ export const removePeer = (given: RunbookGiven, isLost: boolean): RunbookSummary
     expectDispensable(given, 'check-copies');
     forget(given, node);
   } else {
+    expectDispensable(given, 'preflight');
     // One that has joined only in part cannot be drained.
     if (node.status === 'active') {
-      expectDispensable(given, 'preflight');
       step('drain', {
         title: `Move the data of ${node.name} to the others, as far as the engine can while it is a member.`,
         nodes: cluster.nodes,
@@ -141,8 +141,9 @@ export const removePeer = (given: RunbookGiven, isLost: boolean): RunbookSummary
       peers.decommissionPeer(node.id),
     );
   }
-  destroyNodes(given, [node]);
   forwardStep('settle', { title: SETTLE, nodes: rest, deadline: MOVE_DEADLINE, do: ({ peers }) => peers.settlePeers(), ...YIELDING });
+  // Until then its disk may have the only spare copy.
+  destroyNodes(given, [node]);
   const lostData = rulesOf(cluster)?.keepsCopies === true ? `Data that only ${node.name} has.` : `All data of ${node.name}: no other node has a copy.`;
   return {
     nodesTouched: [node, ...rest],
@@ -201,6 +202,22 @@ export const rebalance = ({ forwardStep }: Lists, nodes: readonly ClusterNode[])
     },
     ...YIELDING,
   });
+};
+
+/** For nodes that were kept when the undo of their join was skipped. */
+export const finishJoins = ({ cluster, forwardStep }: Lists): void => {
+  for (const node of cluster.nodes.filter(({ returning }) => returning)) {
+    forwardStep(`finish-join-${node.ordinal}`, {
+      title: `Wait until ${node.name} has joined, and record that it is in service.`,
+      nodes: [node],
+      deadline: MOVE_DEADLINE,
+      do: async ({ peers, record }) => {
+        await peers.joinPeer(node.id);
+        await record({ type: 'MemberJoined', nodeId: node.id }, { type: 'NodeAdded', nodeId: node.id });
+      },
+      ...YIELDING,
+    });
+  }
 };
 
 const seedWarning = ({ name }: ClusterNode): string => `Remove the address of ${name} from your clients' host lists: see ./holdfast clusters connect.`;

@@ -6,7 +6,7 @@ import { operation, type InputOf, type RunbookGiven, type RunbookSummary, type S
 import { invalid, notFound } from '../lib/plan-operation.js';
 import { BUCKET_KEY_FIELDS, requireWholeKey } from './bucket-fields.js';
 import { updateAddresses } from './cloud-steps.js';
-import { rebalance, YIELDING } from './peers-steps.js';
+import { finishJoins, rebalance, YIELDING } from './peers-steps.js';
 import { settleUpgrade } from './upgrade-switch.js';
 
 const INPUT = {
@@ -117,7 +117,8 @@ const startShards: Start = ({ forwardStep }, nodes, _, how) => {
 /** A repair gives up after this long, since the replacement of a node needs the lock. */
 const REPAIR_LIMIT_MS = 30 * 60_000;
 
-const startPeers: Start = ({ cluster, input, step, forwardStep }, nodes, undoing, how) => {
+const startPeers: Start = (given, nodes, undoing, how) => {
+  const { cluster, input, step, forwardStep } = given;
   const ids = nodes.map(({ id }) => id);
   const isRepair = cluster.status === 'running';
   const scope = { leaveOut: cluster.nodes.map(({ id }) => id).filter((id) => !ids.includes(id)), ...(isRepair && { limitMs: REPAIR_LIMIT_MS }) };
@@ -128,6 +129,7 @@ const startPeers: Start = ({ cluster, input, step, forwardStep }, nodes, undoing
     do: ({ peers }) => ((how ?? input.withoutSilent) === undefined ? peers.startPeers(ids) : peers.startPeers(ids, 'unless-lost')),
     ...undoing,
   });
+  if (input.rebalance === true) finishJoins(given);
   forwardStep('settle', {
     title: 'Undo what an interrupted restart or drain has left, and wait until the members serve.',
     nodes,

@@ -77,7 +77,7 @@ const restart = ({ cluster, step }: Given, change: RollingChange, { number, node
   const revert: NodeWork<Told> = async (tools, node) => {
     if (undo === undefined || started.hasEnded) return undefined;
     if ((await tools.engine.stopForRevert(node.id)) || undo.powersOn === true) return noticesOf(await undo.do(tools, node));
-    return { notice: `${node.name} was not changed back, since its machine is unreachable.` };
+    return { notice: `${node.name} was not changed back, since its machine is unreachable or the others cannot spare it.` };
   };
   step(`stop-turn-${number}`, {
     ...common,
