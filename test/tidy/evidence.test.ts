@@ -1,7 +1,7 @@
 // The catalogue says `works` on the strength of these lists. `check-schedule.mjs` shows that CI chooses every suite that exists.
 import { join } from 'node:path';
 import { describe, expect, it } from '@jest/globals';
-import { defaultVersionOf, evidenceFor, featuresOf, findProvider, providerOf } from '@holdfast/domain';
+import { defaultVersionOf, evidenceFor, featuresOf, findProvider, providerOf, workingReplication } from '@holdfast/domain';
 import { deployableEngines, ENGINES } from '@holdfast/engines/specs';
 import { repository, repositoryFiles } from './repository-files.js';
 
@@ -53,11 +53,16 @@ it('nothing works without a suite', () => {
     for (const version of engine.versions) {
       const working = featuresOf(engine, version).flatMap(([feature, support]) => (support === 'works' ? [feature] : []));
       const unproven = working
-        .filter((feature) => !known.has(SHARED_SUITES[feature] ?? ''))
+        .filter((feature) => engine.traits?.peers !== undefined || !known.has(SHARED_SUITES[feature] ?? ''))
         .filter((feature) => !evidenceFor(engine, version, feature).some(({ suite }) => known.has(withoutVariant(suite))));
       expect([engine.id, version, unproven]).toEqual([engine.id, version, []]);
     }
   }
+});
+
+it('peers offer no choice of replication', () => {
+  const offering = ENGINES.filter((engine) => engine.traits?.peers !== undefined && workingReplication(engine, defaultVersionOf(engine)).length > 0);
+  expect(offering.map(({ id }) => id)).toEqual([]);
 });
 
 it('exemptions from --preview and ends of life name versions that exist', () => {

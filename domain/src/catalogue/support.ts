@@ -43,7 +43,9 @@ const mapValues = (row: object, change: (key: string, standing: Standing) => Sup
 /** The capabilities of one version, in which `works` remains only where there is evidence. */
 export const supportOf = (engine: CatalogueEngine, version: string): EngineSupport => {
   const { modes, replication, encryption, syncPromise, ...plain } = capabilitiesOf(engine, version);
-  const isShown = (feature: Feature): boolean => INDEPENDENT_OF_SERVER.includes(feature) || evidenceFor(engine, version, feature).length > 0;
+  // Peers have no endpoint, and each engine has its own ports to close.
+  const shared = engine.traits?.peers === undefined ? INDEPENDENT_OF_SERVER : [];
+  const isShown = (feature: Feature): boolean => shared.includes(feature) || evidenceFor(engine, version, feature).length > 0;
   const judge = (feature: string, standing: Standing): Support => (standing === 'works' && !isShown(feature as Feature) ? 'preview' : standing);
   return {
     modes: mapValues(modes, judge),
