@@ -1,6 +1,7 @@
 // The clients' users and what they may do.
 import { randomBytes } from 'node:crypto';
 import { alternateUser, type AcceptedLogins, type ClientPasswords, type EngineCredentials, type LoginWithOwnPassword } from '@holdfast/domain';
+import { accountsOf } from '../kit/accounts.js';
 import { WrongNodeState } from '../kit/node-errors.js';
 import { REAUTHENTICATE_MINUTES } from './configuration.js';
 import { ALTER_USERS, CODES, CREATE_ACLS, DESCRIBE_USERS, type Acl } from './wire/requests.js';
@@ -54,16 +55,11 @@ export const ensureAccounts = async (
   credentials: EngineCredentials,
   reset: readonly LoginWithOwnPassword[] = [],
 ): Promise<LoginWithOwnPassword[]> => {
-  const { application, administrator, rotated } = credentials;
-  const accounts = [
-    { kind: 'application' as const, ...application },
-    ...(administrator === undefined ? [] : [{ kind: 'administrator' as const, user: administrator.username, password: administrator.password }]),
-  ];
-  await session.ask(CREATE_ACLS, { acls: accounts.flatMap(({ kind, user }) => namesOf(user).flatMap((name) => aclsOf(kind, name))) });
+  const accounts = accountsOf(credentials);
+  await session.ask(CREATE_ACLS, { acls: accounts.flatMap(({ kind, name }) => namesOf(name).flatMap((user) => aclsOf(kind, user))) });
   const [existing, changed] = [await usersOf(session), [] as LoginWithOwnPassword[]];
-  for (const { kind, user, password } of accounts) {
-    const logins: AcceptedLogins = rotated?.[kind] ?? [{ user, password }];
-    if (reset.includes(kind) || !existing.includes(logins[0].user)) await setLogins(session, user, logins);
+  for (const { kind, name, logins } of accounts) {
+    if (reset.includes(kind) || !existing.includes(logins[0].user)) await setLogins(session, name, logins);
     else if (!(await acceptsLogin(session.node, logins[0]))) changed.push(kind);
   }
   return changed;

@@ -1,6 +1,7 @@
 import { randomUUID } from 'node:crypto';
 import { text } from 'node:stream/consumers';
 import type { BackupJob, EngineBackups, PeerNode, Peers, PeerWait, RestoreJob } from '@holdfast/domain';
+import { clusterOf } from '../kit/backup-cluster.js';
 import {
   backupFor,
   BackupRefused,
@@ -28,11 +29,6 @@ const MIB = 1024 ** 2;
 const STALLED_MS = 120_000;
 /** The sandbox starts empty, so nothing in its log shows a damaged backup. */
 const NO_DAMAGE = /(?!)/;
-
-const peersOf = ({ cluster, node }: BackupJob): Peers => {
-  if (cluster === undefined) throw new BackupRefused(node.name, 'a backup of Kafka needs all members of its cluster.');
-  return cluster.peers;
-};
 
 /** Gives up when the same thing has been awaited for minutes. */
 const waitOf = ({ signal, node }: BackupJob): PeerWait => {
@@ -78,7 +74,7 @@ const startEmpty = async (job: RestoreJob, partitions: number): Promise<Peers> =
   const heap = 128 + Math.ceil(partitions / 16);
   await requireResources(job.node, (32 + partitions / 16) * MIB, (heap + 128) * MIB);
   const node: PeerNode = { ...job.node, number: 1, port: SANDBOX_PORT, memoryBytes: heap * MIB, tunedFor: undefined };
-  const peers: Peers = { ...peersOf(job), identity: randomUUID(), members: [node], unreachable: [], parameters: {} };
+  const peers: Peers = { ...clusterOf(job).peers, identity: randomUUID(), members: [node], unreachable: [], parameters: {} };
   const file = `${WORKSPACE}/${LAYOUT.settings}`;
   await node.machine.writeFile(
     file,
@@ -96,12 +92,12 @@ export const BACKUPS: EngineBackups = {
   take: (job) =>
     inWorkspace(job, async () => {
       const { node, repository, prefix, signal } = job;
-      await node.machine.writeFile(FILE, JSON.stringify(await withCluster(peersOf(job), (cluster) => read(job, cluster))), PRIVATE);
+      await node.machine.writeFile(FILE, JSON.stringify(await withCluster(clusterOf(job).peers, (cluster) => read(job, cluster))), PRIVATE);
       const consistentAt = new Date(await timeOn(node)).toISOString();
       const object = await repository.put(`${prefix}${OBJECT}`, marked(node, ['cat', FILE]), { signal });
       return { objects: [object], isIncremental: false, consistentAt, dataBytes: object.bytes, details: { engine: `${SERVICE} ${node.engineVersion}` } };
     }),
-  restore: (job) => inWorkspace(job, async () => restoreInto(job, peersOf(job), await fetchDefinitions(job))),
+  restore: (job) => inWorkspace(job, async () => restoreInto(job, clusterOf(job).peers, await fetchDefinitions(job))),
   verify: (job) =>
     inWorkspace(job, async () => {
       const saved = await fetchDefinitions(job);

@@ -1,8 +1,9 @@
 // The files that a server reads when it starts.
 import { peerAddressOf, type EngineNode, type PeerAddress, type PeerNode, type Peers, type ServerParameters } from '@holdfast/domain';
 import { CERTIFICATE_FILES } from '../kit/connection-checks.js';
+import { hostAndPort } from '../kit/spec/values.js';
 import { controllerOf, copiesFor, everyMember, LAYOUT, pathOn, without } from './layout.js';
-import { hostAndPort, jaasOf } from './spec/client.js';
+import { jaasOf } from './spec/client.js';
 import { isDynamic } from './spec/parameters.js';
 import { listenersAt } from './spec/ports.js';
 import { serverSettingsFor } from './spec/tuning.js';

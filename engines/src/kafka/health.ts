@@ -9,7 +9,7 @@ export interface Observed {
   readonly minimum: Minimums;
 }
 
-type Verdict = Pick<Extract<PeerHealth, { reachable: true }>, 'data' | 'detail'>;
+type Verdict = Pick<Extract<PeerHealth, { reachable: true }>, 'data' | 'hasAllData' | 'detail'>;
 
 export const verdictOn = ({ brokers, quorum, partitions, minimum }: Observed): Verdict => {
   if (quorum === undefined) return { data: 'unavailable', detail: 'the quorum has no leader' };
@@ -17,7 +17,7 @@ export const verdictOn = ({ brokers, quorum, partitions, minimum }: Observed): V
   if (offline.length > 0) return { data: 'unavailable', detail: `offline: ${inWords(offline)}` };
   const short = partitions.filter(({ replicas, inSync }) => inSync.length < replicas.length);
   const closed = short.filter((partition) => partition.inSync.length < minimum(partition));
-  if (closed.length > 0) return { data: 'unavailable', detail: `below min.insync.replicas: ${inWords(closed)}` };
+  if (closed.length > 0) return { data: 'unavailable', hasAllData: true, detail: `refusing writes below min.insync.replicas: ${inWords(closed)}` };
   if (short.length > 0) return { data: 'degraded', detail: `under-replicated: ${inWords(short)}` };
   const away = quorum.voters.filter(({ id, isCaughtUp }) => !isCaughtUp && !unfenced(brokers).includes(id));
   if (away.length > 0) return { data: 'degraded', detail: `down: ${away.length} of ${quorum.voters.length} voters` };

@@ -3,8 +3,8 @@ import { ensureAccounts } from './accounts.js';
 import { withCluster, type Cluster } from './cluster.js';
 import { membershipSettings, updateServerFile } from './configuration.js';
 import { openBrokers, setCordon, takesPartitions } from './cordon.js';
-import { everyMember, idsOf, without } from './layout.js';
-import { movePartitions, tidyTopics } from './moves.js';
+import { everyMember, idsOf, SERVICE, votersFor, without } from './layout.js';
+import { abandonMoves, movePartitions } from './moves.js';
 import { applyDynamic } from './parameters.js';
 import { halt } from './server.js';
 import { brokersOf, catchUp, inWords, movesOf, partitionsOf, quorumOf, unfenced } from './view.js';
@@ -60,16 +60,23 @@ export const drain = async (node: PeerAddress, peers: Peers, wait: PeerWait): Pr
       return (await takesPartitions(session, node.number)) ? `${node.name} still takes new partitions` : undefined;
     }),
   );
-  await withCluster(without(peers, node), (cluster) => movePartitions(cluster, wait, { spreads: false }));
+  const members = peers.members.map((member) => (member.number === node.number ? { ...member, isDrained: true } : member));
+  await withCluster({ ...without(peers, node), members }, (cluster) => movePartitions(cluster, wait, { spreads: false }));
 };
 
-/** Without a quorum nothing can be changed, and the next `resume` or `rebalance` does it. */
-export const resume = (peers: Peers): Promise<void> =>
+/** Waits for a quorum while most servers run. Otherwise nothing can be changed, and the `resume` that follows their start does it. */
+export const resume = (peers: Peers, wait: PeerWait): Promise<void> =>
   withCluster(peers, async (cluster) => {
-    const session = await cluster.any();
-    for (const node of peers.members) if (!node.isDrained && (await isRegistered(session, node))) await setCordon(cluster, node.number, false);
-    await tidyTopics(session);
-  }).catch(unlessSilent);
+    const undo = async (session: Session): Promise<void> => {
+      for (const node of peers.members) if (!node.isDrained && (await isRegistered(session, node))) await setCordon(cluster, node.number, false);
+      await abandonMoves(session);
+    };
+    const states = await Promise.all(peers.members.map(({ machine }) => machine.serviceStatus(SERVICE)));
+    const running = peers.members.filter((_, at) => states[at]?.state === 'running');
+    const all = everyMember(peers).length;
+    // Any of those that are down may be a voter.
+    await (2 * (all - running.length) < votersFor(all) ? cluster.until(wait, undo, running) : cluster.any().then(undo).catch(unlessSilent));
+  });
 
 /** A controller that stays registered would hold back upgrades of the metadata's version. */
 const unregister = async (cluster: Cluster, id: number): Promise<void> => {

@@ -1,4 +1,5 @@
 import type { Configured, EngineCredentials, EngineNode, EngineTuning, NodeSettings, ServerParameters } from '@holdfast/domain';
+import { checkedParameters } from '../kit/checked-parameters.js';
 import { ParameterRefused } from '../kit/node-errors.js';
 import { ensureAccounts } from './accounts.js';
 import { DEFAULT_COPIES, updateServerFile, type Settings } from './configuration.js';
@@ -26,17 +27,8 @@ const changedSinceStart = async (session: Session, file: Settings, names: readon
   return names.filter((name) => started[name] !== file[name]);
 };
 
-/** A bad value in the file would only show when the server fails to start. */
-const checked = (node: EngineNode, name: string, text: string | null): string | null => {
-  const rule = PARAMETERS.ruleOf(name, node.engineVersion);
-  if (typeof rule === 'string') throw new ParameterRefused(node.name, rule);
-  const read = text === null ? { value: null } : rule(text);
-  if ('expected' in read) throw new ParameterRefused(node.name, `${name} cannot be ${JSON.stringify(text)}: it must be ${read.expected}.`);
-  return read.value;
-};
-
 export const configure = async (node: EngineNode, settings: NodeSettings, credentials: EngineCredentials): Promise<Configured> => {
-  const parameters = Object.fromEntries(Object.entries(settings.parameters ?? {}).map(([name, text]) => [name, checked(node, name, text)]));
+  const parameters = checkedParameters(PARAMETERS, node, settings.parameters ?? {});
   return withSession(node, credentials.superuser, async (session) => {
     await applyDynamic(session, parameters);
     const restartNeeded = await changedSinceStart(session, await updateServerFile(node, {}, parameters), [...STATIC_NAMES, DEFAULT_COPIES]);

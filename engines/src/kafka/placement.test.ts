@@ -1,5 +1,6 @@
 import { describe, expect, it } from '@jest/globals';
 import { planMoves, type Goal } from './placement.js';
+import { planWithinRoom, type Room } from './room.js';
 import { keyOf, type Partition } from './view.js';
 
 const topic = (name: string, count: number, replicas: number[]): Partition[] =>
@@ -34,5 +35,22 @@ describe('planMoves', () => {
   it('fits internal topics to the cluster', () => {
     expect(planMoves(topic('__offsets', 1, [1]), onto([1, 2, 3])).moves[0]?.target).toHaveLength(3);
     expect(planMoves(topic('__offsets', 1, [1, 2, 3]), onto([1, 2])).moves[0]?.target).toHaveLength(1);
+  });
+});
+
+describe('planWithinRoom', () => {
+  const partitions = topic('a', 6, [1]);
+  const room = (...spare: number[]): Room => ({
+    sizes: new Map(partitions.map((each) => [keyOf(each), 10])),
+    spare: new Map(spare.map((bytes, at) => [at + 1, bytes])),
+  });
+
+  it('gives a small node only what fits', () => {
+    expect(planWithinRoom(partitions, onto([1, 2]), room(0, 15))).toMatchObject({ moves: [{ target: [2] }], tooLarge: [] });
+  });
+
+  it('passes over a full node, and names what fits nowhere', () => {
+    const { moves, tooLarge } = planWithinRoom(partitions, onto([2, 3], false), room(0, 0, 50));
+    expect([moves.flatMap(({ target }) => target), tooLarge.length]).toEqual([[3, 3, 3, 3, 3], 1]);
   });
 });

@@ -1,10 +1,10 @@
 // Says what a stop, a removal or a join would cost.
-import { bytesInWords, type PeerAddress, type Peers } from '@holdfast/domain';
+import type { PeerAddress, Peers } from '@holdfast/domain';
 import { NodeNotAnswering } from '../kit/node-errors.js';
 import { withCluster } from './cluster.js';
 import { everyMember, idsOf, without } from './layout.js';
-import { planMoves, type Move } from './placement.js';
-import { brokersOf, counted, diskOf, inWords, keyOf, minimumsOf, movesOf, partitionsOf, quorumOf, unfenced, type Partition, type Quorum } from './view.js';
+import { planWithinRoom, roomOf } from './room.js';
+import { brokersOf, counted, inWords, minimumsOf, movesOf, partitionsOf, quorumOf, unfenced, type Partition, type Quorum } from './view.js';
 import type { Session } from './wire/session.js';
 
 const ANSWER_MS = 10_000;
@@ -57,22 +57,6 @@ export const whyUnsafeToStop = async (node: PeerAddress, peers: Peers): Promise<
   });
 };
 
-const whyNoRoom = async (moves: readonly Move[], { members }: Peers, { sessions }: State): Promise<string | undefined> => {
-  const [sizes, free] = [new Map<string, number>(), new Map<number, number>()];
-  for (const [id, session] of sessions) {
-    const { freeBytes, partitions } = await diskOf(session);
-    free.set(id, freeBytes);
-    for (const partition of partitions) sizes.set(keyOf(partition), Math.max(partition.bytes, sizes.get(keyOf(partition)) ?? 0));
-  }
-  for (const { name, number } of members) {
-    const arriving = moves.filter(({ target, replicas }) => target.includes(number) && !replicas.includes(number));
-    const [bytes, room] = [arriving.reduce((sum, move) => sum + (sizes.get(keyOf(move)) ?? 0), 0), free.get(number) ?? 0];
-    if (bytes > 0.9 * room)
-      return `${name} would get ${bytesInWords(bytes)} of partitions, and has ${bytesInWords(room)} free. Add a node or disk space first.`;
-  }
-  return undefined;
-};
-
 export const whyUnsafeToRemove = (node: PeerAddress, peers: Peers): Promise<string | undefined> =>
   judging(peers, async (state) => {
     const keepers = idsOf(everyMember(without(peers, node)).filter(({ isDrained }) => !isDrained));
@@ -80,8 +64,10 @@ export const whyUnsafeToRemove = (node: PeerAddress, peers: Peers): Promise<stri
     const held = state.partitions.filter(({ replicas }) => replicas.includes(node.number));
     const last = held.filter(({ inSync }) => !inSync.some((id) => state.up.includes(id)));
     if (last.length > 0) return `No running node has a current replica of ${inWords(last)}. Start ${node.name}, or delete these topics.`;
-    const crowded = held.filter(({ replicas }) => takers.every((id) => replicas.includes(id)));
-    if (crowded.length > 0)
-      return `Without ${node.name}, ${counted(takers.length, 'running node')} could not hold all replicas of ${inWords(crowded)}. Add a node first, or replace this one.`;
-    return whyQuorumIsLost(node, state) ?? whyNoRoom(planMoves(state.partitions, { keepers, takers, spreads: false }).moves, peers, state);
+    const crowded = held.filter(({ replicas, isInternal }) => !(isInternal && node.isJoining) && takers.every((id) => replicas.includes(id)));
+    const rest = counted(takers.length, 'running node');
+    if (crowded.length > 0) return `Without ${node.name}, ${rest} could not hold all replicas of ${inWords(crowded)}. Add a node first, or replace this one.`;
+    const { tooLarge } = planWithinRoom(state.partitions, { keepers, takers, spreads: false }, await roomOf(state.sessions));
+    if (tooLarge.length > 0) return `No other node has disk space for ${inWords(tooLarge)}. Add a node or disk space first.`;
+    return whyQuorumIsLost(node, state);
   });

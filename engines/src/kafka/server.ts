@@ -13,9 +13,9 @@ import {
 } from '@holdfast/domain';
 import { CERTIFICATE_FILES, ServerNotProven } from '../kit/connection-checks.js';
 import { javaOf } from '../kit/java.js';
-import { EngineNodeError, fieldOf, LOG_TAIL_LINES, StopTimedOut, WrongNodeState } from '../kit/node-errors.js';
+import { EngineNodeError, LOG_TAIL_LINES, StopTimedOut, WrongNodeState } from '../kit/node-errors.js';
 import { clientSettings, LOGGING, PRIVATE, quorumAddressOf, RELEASE, renderProperties, renderServerFile, serverSettings } from './configuration.js';
-import { clusterIdOf, directoryIdOf, everyMember, LAYOUT, pathOn, SERVICE, votersFor } from './layout.js';
+import { clusterIdOf, controllerOf, directoryIdOf, everyMember, LAYOUT, pathOn, SERVICE, votersFor } from './layout.js';
 import { alterSettings, BROKER } from './settings.js';
 import { listenersAt } from './spec/ports.js';
 import { heapFor } from './spec/tuning.js';
@@ -129,6 +129,8 @@ export const halt = async ({ machine }: EngineNode): Promise<void> => {
 const reloadCertificate = async (node: EngineNode, { superuser }: EngineCredentials): Promise<void> => {
   const names = Object.keys(listenersAt(node.port)).map((listener) => `listener.name.${listener.toLowerCase()}.ssl.keystore.location`);
   const paths = Object.fromEntries(names.map((name) => [name, pathOn(node, CERTIFICATE_FILES.identity)]));
+  // The controller shows an expired certificate even while that keeps the broker from starting.
+  await withSession(controllerOf(node), superuser, () => Promise.resolve());
   await withSession(node, superuser, async (session) => alterSettings(session, BROKER, [[String(await ownIdOf(session)), paths]]));
 };
 
@@ -139,8 +141,8 @@ export const certify = async (node: EngineNode, { key, certificate, authority }:
   try {
     await reloadCertificate({ ...node, authority }, credentials);
   } catch (error) {
-    if (!(error instanceof ServerNotProven) && fieldOf(error, 'code') !== 'ECONNREFUSED') throw error;
-    // Its certificate has expired, or its broker has not started. It serves nobody, and cannot be asked to reload.
+    if (!(error instanceof ServerNotProven)) throw error;
+    // Nobody can connect to ask for a reload.
     await halt(node);
     await run(node);
   }

@@ -1,12 +1,12 @@
 import { NOTHING_BUILT, type CatalogueEngine, type EngineCapabilities, type EngineTraits, type PeersTrait } from '@holdfast/domain';
-import { noMigration, WITHOUT_PRIMARY } from '../kit/spec/peers.js';
+import { NO_REPLICATION_CHOICE, noMigration, WITHOUT_PRIMARY } from '../kit/spec/peers.js';
 import { CLIENT } from './spec/client.js';
 import { PARAMETERS } from './spec/parameters.js';
 import { CLIENT_PORT, OTHER_PORTS } from './spec/ports.js';
 import { KAFKA_TESTED } from './spec/tested.js';
 import { TUNING } from './spec/tuning.js';
 
-const THROTTLED = 'Partitions are copied at 50 MiB/s for each node, unless the parameters *.replication.throttled.rate say otherwise.';
+const THROTTLED = 'Each node receives partitions at 50 MiB/s, unless the parameter follower.replication.throttled.rate says otherwise.';
 const NO_MESSAGES = 'Backups of Kafka hold no messages.';
 
 const PEERS: PeersTrait = {
@@ -17,7 +17,7 @@ const PEERS: PeersTrait = {
       keepsCopies: false,
       warnings: {
         deploy: `${NO_MESSAGES} If the only node is lost, so are they.`,
-        add: 'Existing topics keep one replica. Once the cluster has three nodes, restart it so that new topics get three by default.',
+        add: 'Existing topics keep one replica, so losing any node loses messages. With three nodes, restart the cluster so that new topics get three.',
       },
     },
     'multi-primary': {
@@ -60,12 +60,12 @@ export const KAFKA_FAMILY: readonly CatalogueEngine[] = [
     category: 'streaming',
     versions: ['4'],
     tested: KAFKA_TESTED,
-    howToInstall: 'It needs Java 17, and on hosts HOLDFAST_MAKER_SOURCES=yes: see docs/reference/java-engines.md.',
+    howToInstall: 'It needs Java 17: see docs/reference/java-engines.md.',
     capabilities: {
       ...NOTHING_BUILT,
       modes: MODES,
       encryption: MODES,
-      replication: { async: 'not-in-engine', sync: 'not-in-engine' },
+      replication: NO_REPLICATION_CHOICE,
       pointInTimeRecovery: 'not-in-engine',
       changeCapture: 'not-in-engine',
       onlineAdd: 'works',

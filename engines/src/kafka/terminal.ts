@@ -1,8 +1,8 @@
 import type { TerminalStartup } from '@holdfast/domain';
+import { hostAndPort } from '../kit/spec/values.js';
 import { quoteForBash } from '../kit/terminal-startup.js';
 import { LAYOUT, pathOn } from './layout.js';
 import { javaCommand } from './server.js';
-import { hostAndPort } from './spec/client.js';
 import { listenersAt } from './spec/ports.js';
 
 const TOOLS: Readonly<Record<string, string>> = {

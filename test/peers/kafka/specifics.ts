@@ -123,10 +123,9 @@ export const afterAdding = (context: PeersContext): void => {
     for (const topic of ['kept', '__consumer_offsets', '__transaction_state', '__share_group_state']) expect(await holders(scene, topic)).toEqual([1, 2, 3, 4]);
   });
 
-  change('throttles a drain, takes writes to a moving topic with one replica, and goes on after an interruption', async () => {
+  change('throttles a drain, takes writes to a moving topic with one replica, and undoes an interrupted one', async () => {
     const [node, bulk, interruption] = [scene.member(-1), new Writes('bulk'), new AbortController()];
-    const limit = (rate: string | null): Promise<unknown> =>
-      configure(scene, { 'leader.replication.throttled.rate': rate, 'follower.replication.throttled.rate': rate });
+    const limit = (rate: string | null): Promise<unknown> => configure(scene, { 'follower.replication.throttled.rate': rate });
     await asClient(scene, async (client) => {
       await client.create(bulk.name, 1);
       for (let id = 1000; id < 1032; id += 1) await client.write(bulk.name, id, 600_000);
@@ -136,9 +135,11 @@ export const afterAdding = (context: PeersContext): void => {
       await bulk.add(client, 100);
       expect(await scene.health(scene.member())).toMatchObject({ data: 'complete' });
       expect(await asHoldfast(scene, kafka.movesOf)).toContainEqual(expect.objectContaining({ topic: bulk.name }));
+      await scene.driver.resume?.(scene.peers, scene.wait());
+      await holdsSoon(async () => expect([await asHoldfast(scene, kafka.movesOf), await topicSettings(scene, bulk.name)]).toEqual([[], {}]));
       await limit(null);
       await scene.driver.drain?.(node, scene.peers, scene.wait());
-      expect([await holders(scene), await topicSettings(scene, bulk.name)]).toEqual([[1, 2, 3], { 'min.insync.replicas': '1' }]);
+      await holdsSoon(async () => expect([await holders(scene), await topicSettings(scene, bulk.name)]).toEqual([[1, 2, 3], {}]));
       expect(await client.read(bulk.name)).toHaveLength(132);
       await expect(client.create('wide', 4)).rejects.toThrow(/cordoned/);
       await scene.driver.resume?.(scene.peers, scene.wait());
@@ -189,7 +190,7 @@ const expectGrowth = async (copy: PeersScene): Promise<void> => {
     expect([errors, await writes.missing(client), await voters(copy)]).toEqual([[], [], [1, 2, 3]]);
   });
   expect(sorted((await partitions(copy)).filter(({ isInternal }) => isInternal).map(({ inSync }) => inSync.length))).toEqual([3]);
-  expect(await topicSettings(copy, '__consumer_offsets')).toMatchObject({ 'min.insync.replicas': '2' });
+  expect(await topicSettings(copy, '__consumer_offsets')).not.toHaveProperty(['min.insync.replicas']);
   expect(await copy.health(copy.member())).toMatchObject({
     pendingRestart: ['default.replication.factor'],
     serverVersion: expect.stringMatching(/^4\.\d+\.\d+$/),

@@ -1,6 +1,5 @@
 import type { ClientSpec, SnippetTarget } from '@holdfast/domain';
-
-export const hostAndPort = (host: string, port: number): string => `${host.includes(':') ? `[${host}]` : host}:${port}`;
+import { hostAndPort } from '../../kit/spec/values.js';
 
 /** A login module's entry, escaped for a properties file. */
 export const jaasOf = (module: 'plain.Plain' | 'scram.Scram', options: Readonly<Record<string, string>>): string => {

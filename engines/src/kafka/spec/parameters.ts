@@ -1,9 +1,9 @@
 import { ruleAmong, whyNotOpen, type ParameterSpec } from '@holdfast/domain';
-import { matching, switchOf, wholeNumber, type ValueRule } from '@holdfast/domain/value-rules';
+import { matching, wholeNumber, type ValueRule } from '@holdfast/domain/value-rules';
+import { flag } from '../../kit/spec/values.js';
 
 const MIB = 1024 ** 2;
 const INT_MAX = 2 ** 31 - 1;
-const flag = switchOf(/^(?:true|false)$/, 'true', 'false');
 const long = (least: number): ValueRule => wholeNumber(least, Number.MAX_SAFE_INTEGER);
 /** Kafka minds the case. */
 const oneOf = (...words: string[]): ValueRule => matching(new RegExp(`^(?:${words.join('|')})$`), `one of ${words.join(', ')}`);
@@ -12,7 +12,6 @@ const oneOf = (...words: string[]): ValueRule => matching(new RegExp(`^(?:${word
 const DYNAMIC: Readonly<Record<string, ValueRule>> = {
   'compression.type': oneOf('producer', 'uncompressed', 'gzip', 'snappy', 'lz4', 'zstd'),
   'follower.replication.throttled.rate': long(1024),
-  'leader.replication.throttled.rate': long(1024),
   'log.cleaner.delete.retention.ms': long(0),
   'log.cleaner.min.compaction.lag.ms': long(0),
   'log.cleanup.policy': oneOf('delete', 'compact', 'compact,delete'),
@@ -44,10 +43,9 @@ const RULES = { ...DYNAMIC, ...STATIC };
 export const STATIC_NAMES: readonly string[] = Object.keys(STATIC);
 export const isDynamic = (name: string): boolean => Object.hasOwn(DYNAMIC, name);
 
-/** Bytes per second. They limit only the replicas that a move lists in their topic's settings. */
+/** Bytes per second. It limits only the replicas that a move lists in their topic's settings. */
 export const DYNAMIC_DEFAULTS: Readonly<Record<string, string>> = {
   'follower.replication.throttled.rate': String(50 * MIB),
-  'leader.replication.throttled.rate': String(50 * MIB),
 };
 
 export const PARAMETERS: ParameterSpec = {
