@@ -35,6 +35,7 @@ export * from './cluster/cluster.state.js';
 export * from './cluster/node-identity.js';
 export * from './cluster/data-bucket.js';
 export * from './cluster/locale.js';
+export * from './cluster/needed-allowlist.js';
 export * from './ports/data-bucket.js';
 export * from './cluster/client-hosts.js';
 export * from './cluster/dns-name.js';

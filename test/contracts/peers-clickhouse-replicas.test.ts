@@ -6,12 +6,14 @@ import { OldServers } from '../peers/clickhouse/old-servers.js';
 import { inOrder, STEP_MS } from '../peers/in-order.js';
 import { holdsSoon } from '../support/holds-soon.js';
 
-const patiently = (ms = 120_000): PeerWait => ({ signal: AbortSignal.timeout(ms), onProgress: () => undefined });
+const patiently = (ms = 60_000): PeerWait => ({ signal: AbortSignal.timeout(ms), onProgress: () => undefined });
 const idsOn = (sql: Sql): Promise<number[]> => sql.column('SELECT id FROM a_view ORDER BY id');
 
 describe('replicas of ClickHouse 18.16', () => {
   const servers = new OldServers();
-  const { change } = inOrder(async () => '');
+  const { change } = inOrder(async () =>
+    JSON.stringify(await Promise.all(['replicas', 'replication_queue'].map((table) => third.run(`SELECT * FROM system.${table}`)))),
+  );
   const start = (number: number): Promise<Sql> => servers.start(replicaNameOf({ number }));
   let founder: Sql, second: Sql, third: Sql;
   afterAll(() => servers.close(), STEP_MS);
@@ -29,11 +31,13 @@ describe('replicas of ClickHouse 18.16', () => {
   });
 
   change('waits for a replica that answers queries before it has the rows', async () => {
-    for (const sql of [founder, second]) await sql.run('SYSTEM STOP REPLICATED SENDS');
+    servers.signal(second, 'SIGSTOP');
+    await founder.run('SYSTEM STOP REPLICATED SENDS');
     await copyTables(founder, third);
     await expect(awaitFetched(third, patiently(3_000))).rejects.toMatchObject({ name: 'TimeoutError' });
     expect(await idsOn(third)).toEqual([]);
-    for (const sql of [founder, second]) await sql.run('SYSTEM START REPLICATED SENDS');
+    servers.signal(second, 'SIGCONT');
+    for (const verb of ['DETACH', 'ATTACH']) await founder.run(`${verb} TABLE kept`);
     await awaitFetched(third, patiently());
     expect(await idsOn(third)).toEqual([1, 2, 3]);
   });

@@ -70,7 +70,8 @@ describe('ClickHouse on S3', () => {
       'CREATE TABLE shop.notes (id UInt8) ENGINE = Log',
       'CREATE MATERIALIZED VIEW shop.noted ENGINE = MergeTree ORDER BY id AS SELECT id FROM shop.notes',
     );
-    await runOn(scene, scene.members, 'INSERT INTO shop.notes VALUES (7)');
+    await runOn(scene, scene.members, 'INSERT INTO shop.notes VALUES (7)', 'CREATE TABLE shop.sink (id UInt8) ENGINE = Null');
+    await runOn(scene, scene.members, 'CREATE MATERIALIZED VIEW shop.job REFRESH EVERY 1 YEAR APPEND TO shop.sink AS SELECT 1 AS id');
     backup = await backups.take({ ...(await scene.backupJob(store)), prefix: 'base/first/' });
     expect(backup.objects.length).toBeGreaterThan(4);
   });
@@ -79,12 +80,24 @@ describe('ClickHouse on S3', () => {
     s3.whileAway(async () => {
       expect(await backups.verify({ ...(await scene.backupJob(store)), chain: [backup] })).toMatch(/ 10\d\d rows/);
       await copy.deploy(1);
-      await copy.twice(async () => backups.restore({ ...(await copy.backupJob(store)), chain: [backup] }));
+      for (const [jobs, how] of [{ withoutJobs: true } as const, {}].entries()) {
+        await backups.restore({ ...(await copy.backupJob(store)), chain: [backup], ...how });
+        expect(await valuesOn(copy, 0, 'EXISTS shop.job')).toEqual([jobs]);
+      }
       expect(await valuesOn(copy, 0, SHOP_SUMMARY)).toEqual(summary);
       expect(await valuesOn(copy, 0, 'SELECT id FROM shop.notes UNION ALL SELECT id FROM shop.noted')).toEqual([7, 7]);
       expect(await copy.connected((client) => writes.missing(client))).toEqual([]);
     }),
   );
+
+  check('refuses a backup during which a column is renamed', async () => {
+    await runOn(copy, copy.members, 'CREATE TABLE app.renamed (id UInt8, a UInt8) ORDER BY id', 'INSERT INTO app.renamed VALUES (1, 1)');
+    const job = await copy.backupJob(store);
+    const repositoryOn = () => runOn(copy, copy.members, 'ALTER TABLE app.renamed RENAME COLUMN IF EXISTS a TO b').then(() => job.repository);
+    await expect(copy.part('backups').take({ ...job, cluster: { peers: copy.peers, repositoryOn }, prefix: 'base/refused/' })).rejects.toThrow(
+      /during the backup/,
+    );
+  });
 
   check('finds a part that was damaged before it was backed up', async () => {
     const [path] = await valuesOn(copy, 0, "SELECT path FROM system.parts WHERE active AND rows = 500 AND database = 'shop'");

@@ -25,6 +25,12 @@ const accounts = ({ scene, check }: PeersContext): void => {
     await expect(new Sql(node, application).run('SELECT * FROM cluster(default, shop.totals_local)')).rejects.toThrow(/ACCESS_DENIED/);
   });
 
+  check('lets no client choose a disk or skip the check of a mutation', async () => {
+    for (const statement of ["CREATE TABLE app.d (id UInt8) ORDER BY id SETTINGS disk = 'default'", 'SELECT 1 SETTINGS validate_mutation_query = 0']) {
+      await expect(valuesOn(scene, 0, statement)).rejects.toThrow(/SETTING_CONSTRAINT_VIOLATION/);
+    }
+  });
+
   check('accepts two passwords during a grace period', async () => {
     const [node, passwords, { application }] = [scene.member(), scene.part('passwords'), scene.credentials];
     const both: AcceptedLogins = [application, { user: 'app', password: newPassword() }];
@@ -57,6 +63,13 @@ const refusals = (context: PeersContext): void => {
       await expect(scene.driver.drain?.(scene.member(), scene.peers, scene.wait())).rejects.toThrow(why);
       await runOn(scene, [scene.member()], 'DROP DATABASE odd SYNC');
     }
+  });
+
+  check('refuses to remove a shard with a partition that fits on no other', async () => {
+    const metrics = { ...(await scene.member().machine.metrics()), diskFreeBytes: 1_000 };
+    const spies = scene.members.map(({ machine }) => jest.spyOn(machine, 'metrics').mockResolvedValue(metrics));
+    const why = await scene.driver.whyUnsafeToRemove(scene.member(), scene.peers).finally(() => spies.forEach((spy) => spy.mockRestore()));
+    expect(why).toMatch(/left for the partition/);
   });
 
   check('refuses to remove the last shard', async () => {
@@ -103,7 +116,7 @@ const moving = (context: PeersContext): void => {
   });
 
   change('has each row once when a drain is interrupted after any statement of a move', async () => {
-    for (const words of ['INSERT INTO', 'DETACH PART', 'MOVE PARTITION', 'DROP DATABASE', 'DROP DETACHED']) {
+    for (const words of ['INSERT INTO', 'DETACH PART', 'MOVE PARTITION', 'DROP DETACHED', 'DROP TABLE']) {
       await expect(drainWith(context, words, () => Promise.reject(new Error('interrupted')))).rejects.toThrow('interrupted');
       await scene.settled();
       await expectEachRowOnce(context);
@@ -112,13 +125,25 @@ const moving = (context: PeersContext): void => {
 
   change('has each row once when a part is merged while it is copied, and fills a drained shard only when it is resumed', async () => {
     await runOn(scene, [scene.member()], 'INSERT INTO app.kept_local VALUES (1000000)');
-    await drainWith(context, 'INSERT INTO', () => runOn(scene, [scene.member()], 'OPTIMIZE TABLE app.kept_local FINAL'));
+    await drainWith(context, '`kept_local` WHERE _part', () => runOn(scene, [scene.member()], 'OPTIMIZE TABLE app.kept_local FINAL'));
     await scene.connected((client) => writes.add(client, 4));
     expect(await rowsOn(0)).toBe(0);
     await expectEachRowOnce(context);
     await scene.driver.resume?.(scene.peers, scene.wait());
     await scene.connected((client) => writes.add(client, 8));
     expect(await rowsOn(0)).toBe(2);
+  });
+
+  change('keeps a shard’s rows visible when its removal fails, and takes writes again when it is resumed', async () => {
+    const node = scene.member();
+    const spy = jest.spyOn(node.machine, 'stopService').mockImplementationOnce(async () => {
+      await new Sql(node, scene.credentials.superuser).run('INSERT INTO app.kept_local VALUES (2000000)');
+      throw new Error('interrupted');
+    });
+    await expect(scene.driver.decommission(node, scene.peers, scene.wait()).finally(() => spy.mockRestore())).rejects.toThrow('interrupted');
+    expect(await valuesOn(scene, -1, 'SELECT max(id) FROM app.kept')).toEqual([2_000_000]);
+    await scene.driver.resume?.(scene.peers, scene.wait());
+    await scene.connected((client) => writes.add(client, 8));
   });
 
   change('gives up a node that never started', async () => {

@@ -16,12 +16,12 @@ const s3 = await startS3();
 const NAME = 'on-bucket';
 const PATH = `/clusters/${NAME}`;
 const KEY = { bucketKeyId: s3.login.accessKeyId, bucketSecret: s3.login.secretAccessKey ?? '' };
-const PLAIN = { name: NAME, engine: 'clickhouse-s3', provider: 'local' };
+const PLAIN = { name: NAME, engine: 'clickhouse-s3', provider: 'local', preview: true };
 const bucketAt = (prefix: string): object => ({ bucket: `s3://${BUCKET}/${prefix}`, bucketEndpoint: s3.location.endpoint, ...KEY });
 
 const folders = async (): Promise<string[]> => {
   const { Contents = [] } = await s3.client.send(new ListObjectsV2Command({ Bucket: BUCKET }));
-  return [...new Set(Contents.map(({ Key = '' }) => Key.split('/', 3).join('/')))];
+  return [...new Set(Contents.map(({ Key = '' }) => Key.split('/', 4).join('/')))];
 };
 
 describe('a cluster with its data in a bucket', () => {
@@ -40,7 +40,7 @@ describe('a cluster with its data in a bucket', () => {
   const expectRows = async (name: string, prefix: string): Promise<string> => {
     expect(await connectedTo(stack, SUBJECT, name, (client) => writes.missing(client))).toEqual([]);
     const { id, nodes } = await readCluster(stack, name);
-    return `${prefix}/data-${id}/${nodes[0]?.id}`;
+    return `${prefix}/data-${id}/nodes/${nodes[0]?.id}`;
   };
 
   beforeAll(async () => void (stack = await TestStack.start()), STEP_MS);
@@ -69,6 +69,7 @@ describe('a cluster with its data in a bucket', () => {
 
   change('leaves no object when it is deleted, and is undeleted into the same bucket', async () => {
     await run(stack, `backups configure ${NAME} local`);
+    await operate('POST', `${PATH}/backups`);
     await provenBackups(stack, NAME, 1);
     await operate('POST', `${PATH}/restores`, { name: 'elsewhere', ...bucketAt('second') });
     await operate('DELETE', PATH, { confirm: NAME });

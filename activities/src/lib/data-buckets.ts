@@ -1,6 +1,7 @@
 // A node's folder in its cluster's bucket is treated like its disk: checked before the machine is made, attached with the software, and emptied with the machine.
 import {
   backupSecretPrefix,
+  DELETION,
   inputReference,
   needsBucket,
   RepositoryFailed,
@@ -24,10 +25,11 @@ interface DataBucket {
 /** It lasts as long as the cluster's backups, so that a deleted cluster can be restored. */
 export const dataBucketReference = (clusterId: string): string => `${backupSecretPrefix(clusterId)}data-bucket`;
 
+const NODES = 'nodes/';
 const folderOf = (clusterId: string): string => `data-${clusterId}`;
 
 const partOf = ({ location: { url, endpoint, region = 'us-east-1' }, login }: DataBucket, clusterId: string, nodeId: string): NodeBucket => {
-  const parts = [endpoint ?? `https://s3.${region}.amazonaws.com`, url.slice('s3://'.length), folderOf(clusterId), nodeId];
+  const parts = [endpoint ?? `https://s3.${region}.amazonaws.com`, url.slice('s3://'.length), folderOf(clusterId), NODES, nodeId];
   return { url: parts.map((part) => part.replace(/\/?$/, '/')).join(''), region, ...login };
 };
 
@@ -82,10 +84,10 @@ export class DataBuckets {
     for (const nodeId of nodeIds) for (const node of await nodesInReach(open, [nodeId])) await useBucket(node, partOf(bucket, id, nodeId), credentials);
   }
 
-  /** For a node whose machine is destroyed. */
+  /** For a node whose machine is destroyed. A deletion also removes the folders of nodes that were given up as lost. */
   async empty({ cluster }: Pick<OpenCluster, 'cluster'>, nodeId: string): Promise<void> {
     const bucket = needsBucket(findEngine(cluster.engine)) ? await this.find(cluster.id) : undefined;
-    if (bucket !== undefined) await (await this.open(bucket, cluster.id)).purge(`${nodeId}/`);
+    if (bucket !== undefined) await (await this.open(bucket, cluster.id)).purge(cluster.busyWith?.kind === DELETION ? NODES : `${NODES}${nodeId}/`);
   }
 
   /** Only the test object is encrypted with the key. */

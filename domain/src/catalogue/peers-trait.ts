@@ -10,6 +10,8 @@ export interface PeersMode {
   readonly hasVoters: boolean;
   /** Data can have copies on several members. If not, a member's data is unavailable while it is down. */
   readonly keepsCopies: boolean;
+  /** A sentence. With it, a cluster that others can reach must have an allowlist. */
+  readonly whyNeedsAllowlist?: string;
   /** What the engine cannot do in this mode, each with sentences that say why and what to do instead. */
   readonly refusals?: Readonly<Partial<Record<PeerChange, string>>>;
   /** Sentences for the plans of these changes. */

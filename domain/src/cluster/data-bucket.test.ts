@@ -1,4 +1,5 @@
-import type { CatalogueEngine } from '../catalogue/engine-traits.js';
+import type { CatalogueEngine, EngineSpec } from '../catalogue/engine-traits.js';
+import { scopeOfRestore } from '../host/supply-scope.js';
 import { bucketChoiceOf, bucketFaults, type BucketChoice } from './data-bucket.js';
 
 const ON_BUCKET = { traits: { peers: { needsBucket: true } } } as CatalogueEngine;
@@ -20,6 +21,10 @@ it.each<[BucketChoice, boolean, string[]]>([
 it('refuses a bucket for other engines', () => {
   expect(bucketFaults(undefined, {}, false)).toEqual([]);
   expect(bucketFaults({} as CatalogueEngine, { bucket: 's3://tables' }, false)).toMatchObject([{ code: 'bucket-not-in-engine' }]);
+});
+
+it('asks hosts for no disk space for data that is restored into a bucket', () => {
+  expect(scopeOfRestore(ON_BUCKET as EngineSpec, { parts: [{ dataBytes: 1024 ** 4 }] } as never)).toEqual({});
 });
 
 it('records no secret', () => {

@@ -13,6 +13,7 @@ import type { ServerParameters } from './cluster.shape.js';
 import { endpointFaults, type EndpointChoice } from './endpoint.rules.js';
 import { bucketFaults, type BucketChoice } from './data-bucket.js';
 import { localeFaults, type LocaleChoice } from './locale.js';
+import { openAccessFaults } from './needed-allowlist.js';
 import { memoryFaults, peersFaults } from './peers.rules.js';
 import { hasPeers, isSingleNode, topologyOf, type Topology } from './topology.js';
 
@@ -97,6 +98,7 @@ export const deploymentFaults = (engines: readonly CatalogueEngine[], input: Dep
   ...(CLUSTER_MODES.includes(input.mode) ? [...sizeFaults(input, engines.find(({ id }) => id === input.engine)), ...endpointFaults(input)] : []),
   ...placeFaults(input, offer),
   ...localeFaults(engines, input),
+  ...openAccessFaults(engines.find(({ id }) => id === input.engine), input, input.allowlist),
   ...bucketFaults(engines.find(({ id }) => id === input.engine), input, input.source !== undefined),
   ...extensionFaults(engines.find(({ id }) => id === input.engine), input.extensions),
   ...[alternativeNamesFault(input.alternativeNames ?? [])].filter((found) => found !== undefined),

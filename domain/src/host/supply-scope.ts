@@ -21,6 +21,7 @@ export const scopeOfAddition = ({ traits }: EngineSpec, cluster: ClusterShape, {
 
 /** A backup has one part for each shard. Any host may get the largest. */
 export const scopeOfRestore = ({ traits }: EngineSpec, { parts, shape }: Pick<Backup, 'parts'> & Partial<Pick<Backup, 'shape'>>): SupplyScope => {
+  if (traits.peers?.needsBucket === true) return {};
   // The one part of peers is spread over all nodes, so this is the least that one of them gets.
   const nodes = traits.peers !== undefined && shape !== undefined ? shape.nodes : 1;
   const bytes = Math.ceil(Math.max(0, ...parts.map(({ dataBytes }) => dataBytes)) / nodes);

@@ -2,7 +2,8 @@
 import { createHash } from 'node:crypto';
 import type { ClientPasswords, EngineCredentials, EngineNode, NodeSettings, PasswordLogin, ServerParameters } from '@holdfast/domain';
 import { readIfThere } from '@holdfast/infra/machine-files';
-import { ParameterRefused } from '../kit/node-errors.js';
+import { accountsOf } from '../kit/accounts.js';
+import { checkedParameters } from '../kit/checked-parameters.js';
 import { OWN_PROFILE } from './configuration.js';
 import { FILES } from './layout.js';
 import { PARAMETERS, QUERY_SETTINGS } from './spec/parameters.js';
@@ -20,20 +21,20 @@ interface Access {
 
 const ON_TABLES =
   'SHOW, SELECT, INSERT, ALTER TABLE, ALTER VIEW, CREATE TABLE, CREATE VIEW, DROP TABLE, DROP VIEW, UNDROP TABLE, TRUNCATE, OPTIMIZE, CHECK, dictGet, ' +
-  'CREATE DICTIONARY, DROP DICTIONARY, SYSTEM MERGES, SYSTEM VIEWS, SYSTEM FLUSH DISTRIBUTED, SYSTEM SYNC REPLICA';
+  'SYSTEM MERGES, SYSTEM VIEWS, SYSTEM FLUSH DISTRIBUTED, SYSTEM SYNC REPLICA';
 const MERGE_TREES = ['', 'Replacing', 'Summing', 'Aggregating', 'Collapsing', 'VersionedCollapsing', 'Coalescing'].map((kind) => `${kind}MergeTree`);
 const ENGINES = [
   ...MERGE_TREES,
   ...MERGE_TREES.map((name) => `Replicated${name}`),
   ...'Distributed Memory Null Merge Buffer Log TinyLog StripeLog Set Join'.split(' '),
 ];
-const FOR_BOTH = ['CREATE TEMPORARY TABLE, REMOTE, CLUSTER ON *.*', ...ENGINES.map((name) => `TABLE ENGINE ON ${name}`)];
+const FOR_BOTH = ['CREATE TEMPORARY TABLE, REMOTE ON *.*', ...ENGINES.map((name) => `TABLE ENGINE ON ${name}`)];
 
 /** Without files, programs, IMPERSONATE and SET DEFINER, by which it could act as the superuser. */
 const FOR_ADMINISTRATOR = [
   ...FOR_BOTH,
   `${ON_TABLES}, CREATE DATABASE, DROP DATABASE, CREATE FUNCTION, DROP FUNCTION, KILL QUERY, SYSTEM RELOAD DICTIONARY, SYSTEM FLUSH LOGS ON *.*`,
-  'S3, URL, KAFKA, MYSQL, POSTGRES, SHOW ACCESS, ROLE ADMIN ON *.*',
+  'CLUSTER, CREATE DICTIONARY, DROP DICTIONARY, S3, URL, KAFKA, MYSQL, POSTGRES, SHOW ACCESS, ROLE ADMIN ON *.*',
   ...['USER', 'ROLE'].map((kind) => `CREATE ${kind}, ALTER ${kind}, DROP ${kind} ON *.*`),
 ].map((grant) => `${grant} WITH GRANT OPTION`);
 
@@ -43,6 +44,9 @@ const forApplication = (database: string): string[] => [
   ...['parts', 'mutations', 'merges', 'replicas', 'clusters'].map((table) => `SELECT ON system.${table}`),
 ];
 
+/** With these, a table's definition could name the node's files, and a mutation could read any table. */
+const FIXED = ['merge_tree_disk', 'dynamic_disk_allow_from_env', 'dynamic_disk_allow_include', 'dynamic_disk_allow_from_zk', 'validate_mutation_query'];
+
 const hashOf = ({ password }: Pick<PasswordLogin, 'password'>): string => createHash('sha256').update(password).digest('hex');
 
 const userOf = (hashes: readonly string[], profile: string, grants: readonly string[]): Elements => {
@@ -51,7 +55,7 @@ const userOf = (hashes: readonly string[], profile: string, grants: readonly str
     ...(methods.length === 1 ? methods[0] : { auth_methods: Object.fromEntries(methods.map((method, at) => [`password${at}`, method])) }),
     networks: { ip: '::/0' },
     profile,
-    grants: { query: grants.map((grant) => `GRANT ${grant}`) },
+    grants: { query: [...grants.map((grant) => `GRANT ${grant}`), ...(profile === OWN_PROFILE ? [] : ['REVOKE ALL ON system.zookeeper'])] },
   };
 };
 
@@ -65,6 +69,7 @@ const usersOf = ({ hashes = {}, parameters = {}, isReplicated, isClosed }: Acces
         ...(isReplicated === true && { insert_quorum: 'auto', default_table_engine: 'ReplicatedMergeTree' }),
         ...Object.fromEntries(Object.entries(parameters).flatMap(([name, value]) => (value === null ? [] : [[name, value]]))),
         readonly: isClosed === true ? 2 : 0,
+        constraints: Object.fromEntries(FIXED.map((name) => [name, { const: '' }])),
       },
       [OWN_PROFILE]: {
         ...Object.fromEntries(Object.keys(QUERY_SETTINGS).map((name) => [name, 0])),
@@ -79,10 +84,8 @@ const usersOf = ({ hashes = {}, parameters = {}, isReplicated, isClosed }: Acces
   };
 };
 
-const hashesIn = ({ application, administrator, rotated }: EngineCredentials, kinds: readonly string[]): Access['hashes'] => ({
-  ...(kinds.includes('application') && { [application.user]: (rotated?.application ?? [application]).map(hashOf) }),
-  ...(kinds.includes('administrator') && administrator && { [administrator.username]: (rotated?.administrator ?? [administrator]).map(hashOf) }),
-});
+const hashesIn = (credentials: EngineCredentials, kinds: readonly string[]): Access['hashes'] =>
+  Object.fromEntries(accountsOf(credentials).flatMap(({ kind, name, logins }) => (kinds.includes(kind) ? [[name, logins.map(hashOf)]] : [])));
 
 const readAccess = async ({ machine }: EngineNode): Promise<Access> => JSON.parse((await readIfThere(machine, FILES.access)) ?? '{}') as Access;
 
@@ -90,26 +93,21 @@ const readAccess = async ({ machine }: EngineNode): Promise<Access> => JSON.pars
 export const changeAccess = async (node: EngineNode, credentials: EngineCredentials, change: Access): Promise<void> => {
   const before = await readAccess(node);
   const hashes = { ...hashesIn(credentials, ['application', 'administrator']), ...before.hashes, ...change.hashes };
-  const access = { ...before, ...change, hashes, parameters: { ...before.parameters, ...checked(node, change.parameters ?? {}) } };
+  const access = { ...before, ...change, hashes, parameters: { ...before.parameters, ...checkedParameters(PARAMETERS, node, change.parameters ?? {}) } };
   await node.machine.writeFile(FILES.access, JSON.stringify(access), { mode: 0o600 });
   await writeXml(node, FILES.users, usersOf(access, credentials));
 };
 
-/** A server does not start with a value that it cannot read. */
-const checked = (node: EngineNode, parameters: ServerParameters): ServerParameters =>
-  Object.fromEntries(
-    Object.entries(parameters).map(([name, value]) => {
-      const rule = PARAMETERS.ruleOf(name, node.engineVersion);
-      if (typeof rule === 'string') throw new ParameterRefused(node.name, rule);
-      const read = value === null ? { value } : rule(value);
-      if ('expected' in read) throw new ParameterRefused(node.name, `${name} cannot be ${value}: it must be ${read.expected}.`);
-      return [name, read.value];
-    }),
-  );
-
 export const applyAccess = async (node: EngineNode, credentials: EngineCredentials, change: Access): Promise<void> => {
   await changeAccess(node, credentials, change);
   await sqlOn(node, { credentials }).reload();
+};
+
+/** Lets clients write again, from the server's next reload or start. */
+export const reopen = async (node: EngineNode, credentials: EngineCredentials): Promise<void> => {
+  if ((await readAccess(node)).isClosed !== true) return;
+  await node.machine.removePath(FILES.emptied);
+  await changeAccess(node, credentials, { isClosed: false });
 };
 
 export const applySettings = (node: EngineNode, { parameters = {}, resetPasswords = [] }: NodeSettings, credentials: EngineCredentials): Promise<void> =>

@@ -50,7 +50,13 @@ export const serverConfiguration = (node: PeerNode, peers: Peers): Elements => (
   access_control_improvements: { select_from_system_db_requires_grant: true, table_engines_require_grant: true },
   macros: { cluster: CLUSTER, shard: isReplicated(peers) ? 1 : node.number, replica: replicaNameOf(node) },
   // By default the server acknowledges an insert, and drops merged parts, before the new part is on the disk.
-  merge_tree: { fsync_after_insert: 1, fsync_part_directory: 1, min_rows_to_fsync_after_merge: 1, allow_remote_fs_zero_copy_replication: 0 },
+  merge_tree: {
+    fsync_after_insert: 1,
+    fsync_part_directory: 1,
+    min_rows_to_fsync_after_merge: 1,
+    min_compressed_bytes_to_fsync_after_fetch: 1,
+    allow_remote_fs_zero_copy_replication: 0,
+  },
   query_log: { database: 'system', table: 'query_log', partition_by: 'event_date', ttl: 'event_date + INTERVAL 7 DAY', storage_policy: 'local' },
   ...(isReplicated(peers) && replicationOf(node, peers)),
 });

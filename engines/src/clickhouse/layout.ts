@@ -18,6 +18,8 @@ export const FILES = {
   emptied: 'emptied',
   /** The part that is on its way to another shard. */
   move: 'move.json',
+  /** Which shard gets which partition. */
+  receivers: 'receivers.json',
 } as const;
 
 /** The name by which `Distributed` tables and `ON CLUSTER` reach all nodes. It is the same everywhere, so that restored tables work. */
@@ -29,7 +31,7 @@ export const MOVES_DATABASE = 'holdfast_moves';
 /** In SQL: the databases that are not the users'. */
 export const OWN_DATABASES = `('', 'system', 'information_schema', 'INFORMATION_SCHEMA', '${MOVES_DATABASE}')`;
 
-/** The machine supervises the server itself. Queries must not get the machine's cloud role. */
+/** The machine supervises the server itself. Its S3 client must not use the machine's cloud role. */
 export const ENVIRONMENT = { CLICKHOUSE_WATCHDOG_ENABLE: '0', AWS_EC2_METADATA_DISABLED: 'true' } as const;
 
 export const pathOn = ({ machine }: Pick<EngineNode, 'machine'>, path: string): string => `${machine.dataDirectory}/${path}`;

@@ -1,15 +1,16 @@
 // Moves a shard's rows to other shards, each exactly once. A part is copied into a staging table on the target, detached here, and only then
 // published there. Detaching decides: it fails if a merge or mutation has changed the part, and it tells a later attempt whether the copy counts.
+import { randomUUID } from 'node:crypto';
 import type { PeerNode, Peers, PeerWait } from '@holdfast/domain';
 import { readIfThere } from '@holdfast/infra/machine-files';
-import { WrongNodeState } from '../kit/node-errors.js';
+import { NotEnoughDisk, WrongNodeState } from '../kit/node-errors.js';
 import { awaitPeers } from '../kit/peer-wait.js';
-import { clusterOf, FILES, MOVES_DATABASE, OWN_DATABASES, without } from './layout.js';
+import { clusterOf, FILES, MOVES_DATABASE } from './layout.js';
+import { keepChoices, PARTS, placePartitions, ROOM_FACTOR, roomOn } from './placement.js';
 import { CODES, failedWith, identifier, isTable, literal, qualified, sqlOn, type TableName } from './sql.js';
 
 const QUERY_ID = 'holdfast-move';
 const PROGRESS_MS = 3_000;
-const PARTS = `system.parts WHERE active AND rows > 0 AND database NOT IN ${OWN_DATABASES}`;
 
 interface Part extends TableName {
   readonly name: string;
@@ -17,11 +18,9 @@ interface Part extends TableName {
 
 interface Move extends Part {
   readonly target: string;
+  /** Each move has its own, so that a late statement of another attempt cannot touch it. */
+  readonly staging: TableName;
 }
-
-const stagingOf = ({ number }: PeerNode): TableName => ({ database: MOVES_DATABASE, table: `from_${number}` });
-
-export const receiversOf = (node: PeerNode, peers: Peers): PeerNode[] => without(peers, node).members.filter(({ isDrained }) => isDrained !== true);
 
 export const pendingMove = async ({ machine }: PeerNode): Promise<Move | undefined> => {
   const text = await readIfThere(machine, FILES.move);
@@ -35,7 +34,7 @@ export const settleMove = async (node: PeerNode, peers: Peers, signal: AbortSign
   const receiver = [...peers.members, ...peers.unreachable].find(({ name }) => name === move.target);
   if (receiver === undefined)
     throw new WrongNodeState(node.name, `its part ${move.name} was on its way to ${move.target}, which is no member. See system.detached_parts.`);
-  const [source, target, staging] = [sqlOn(node, peers), sqlOn(receiver, peers), stagingOf(node)];
+  const [source, target, staging] = [sqlOn(node, peers), sqlOn(receiver, peers), move.staging];
   await node.machine.assertFencingToken();
   await Promise.all([source.end(QUERY_ID), target.end(QUERY_ID)]);
   const isPart = `${isTable(move)} AND name = ${literal(move.name)}`;
@@ -43,25 +42,29 @@ export const settleMove = async (node: PeerNode, peers: Peers, signal: AbortSign
     `SELECT (SELECT count() FROM ${PARTS} AND ${isPart}) AS here, (SELECT count() FROM system.detached_parts WHERE ${isPart}) AS detached`,
   );
   if (detached !== 0 && active === 0) {
+    // An empty staging table proves that the copy was published. This fails if it is missing, and the detached part stays.
+    await target.run(`SELECT count() FROM ${qualified(staging)}`);
     for (const id of await target.column(`SELECT DISTINCT partition_id FROM system.parts WHERE active AND rows > 0 AND ${isTable(staging)}`)) {
       await target.runLong(QUERY_ID, `ALTER TABLE ${qualified(staging)} MOVE PARTITION ID ${literal(id)} TO TABLE ${qualified(move)}`, signal);
     }
   }
-  await target.runLong(QUERY_ID, `DROP DATABASE IF EXISTS ${MOVES_DATABASE} SYNC`, signal);
   if (detached !== 0)
     await source.runLong(QUERY_ID, `ALTER TABLE ${qualified(move)} DROP DETACHED PART ${literal(move.name)} SETTINGS allow_drop_detached = 1`, signal);
+  await target.runLong(QUERY_ID, `DROP TABLE IF EXISTS ${qualified(staging)} SYNC`, signal);
   await node.machine.removePath(FILES.move);
 };
 
 /** Publishing a staged part triggers no materialized view, whose own rows move too. */
 const movePart = async (node: PeerNode, receiver: PeerNode, part: Part, peers: Peers, signal: AbortSignal): Promise<void> => {
-  const [source, target, staging] = [sqlOn(node, peers), sqlOn(receiver, peers), qualified(stagingOf(node))];
-  await node.machine.writeFile(FILES.move, JSON.stringify({ ...part, target: receiver.name } satisfies Move));
+  const move: Move = { ...part, target: receiver.name, staging: { database: MOVES_DATABASE, table: randomUUID() } };
+  const [source, target, staging] = [sqlOn(node, peers), sqlOn(receiver, peers), qualified(move.staging)];
+  await node.machine.writeFile(FILES.move, JSON.stringify(move));
   await target.run(`CREATE DATABASE IF NOT EXISTS ${MOVES_DATABASE}`);
   await target.run(`CREATE TABLE ${staging} AS ${qualified(part)}`);
   const stored = await source.column(`SELECT name FROM system.columns WHERE ${isTable(part)} AND default_kind NOT IN ('ALIAS', 'EPHEMERAL')`);
   const columns = stored.map(identifier).join(', ');
-  const copy = `INSERT INTO ${staging} (${columns}) SETTINGS insert_allow_materialized_columns = 1, insert_deduplicate = 0
+  const copy = `INSERT INTO ${staging} (${columns})
+    SETTINGS insert_allow_materialized_columns = 1, insert_deduplicate = 0, parallel_distributed_insert_select = 0
     SELECT ${columns} FROM cluster('${clusterOf(node)}', view(SELECT ${columns} FROM ${qualified(part)} WHERE _part = ${literal(part.name)}))`;
   await target.runLong(QUERY_ID, copy, signal);
   await node.machine.assertFencingToken();
@@ -74,35 +77,25 @@ const movePart = async (node: PeerNode, receiver: PeerNode, part: Part, peers: P
   await settleMove(node, peers, signal);
 };
 
-const emptiest = async (node: PeerNode, peers: Peers): Promise<PeerNode> => {
-  const sizes = receiversOf(node, peers).map(async (receiver) => {
-    const [bytes = 0] = await sqlOn(receiver, peers).column<number>(`SELECT sum(bytes_on_disk) FROM ${PARTS}`);
-    const { diskTotalBytes } = await receiver.machine.metrics();
-    return { receiver, share: bytes / diskTotalBytes };
-  });
-  const [first] = (await Promise.all(sizes)).sort((one, other) => one.share - other.share);
-  if (first === undefined) throw new WrongNodeState(node.name, 'no other shard can take its rows. Add a node first.');
-  return first.receiver;
-};
-
 /** Moves the rows that the node has now. Clients that write to its own tables may add more. */
 export const moveParts = async (node: PeerNode, peers: Peers, wait: PeerWait): Promise<void> => {
   const source = sqlOn(node, peers);
-  const partitions = await source.run<TableName & { id: string; last: number }>(
-    `SELECT database, table, partition_id AS id, max(max_block_number) AS last FROM ${PARTS} GROUP BY ALL ORDER BY ALL`,
-  );
-  for (const [done, { id, last, ...table }] of partitions.entries()) {
-    // Rows that replace or sum each other must stay together.
-    const receiver = await emptiest(node, peers);
+  const { placed: partitions, whyNot } = await placePartitions(node, peers);
+  if (whyNot !== undefined) throw new WrongNodeState(node.name, whyNot);
+  await keepChoices(node, partitions);
+  for (const [done, { id, last, receiver, ...table }] of partitions.entries()) {
     const report = (): void => wait.onProgress(`${partitions.length - done} partitions are still on ${node.name}`);
-    const next = `SELECT name FROM ${PARTS} AND ${isTable(table)} AND partition_id = ${literal(id)} AND min_block_number <= ${last} ORDER BY min_block_number LIMIT 1`;
+    const next = `SELECT name, bytes_on_disk AS size FROM ${PARTS} AND ${isTable(table)} AND partition_id = ${literal(id)} AND min_block_number <= ${last}
+      ORDER BY min_block_number LIMIT 1`;
     for (;;) {
       await awaitPeers(wait, async () => {
         const [mutation] = await source.column(`SELECT mutation_id FROM system.mutations WHERE NOT is_done AND ${isTable(table)}`);
         return mutation && `${mutation} of ${qualified(table)} is still running on ${node.name}`;
       });
-      const [name] = await source.column(next);
-      if (name === undefined) break;
+      const [part] = await source.run<{ name: string; size: number }>(next);
+      if (part === undefined) break;
+      const [{ name, size }, room] = [part, await roomOn(receiver)];
+      if (room < ROOM_FACTOR * size) throw new NotEnoughDisk(receiver.name, `the part ${name} of ${node.name}`, ROOM_FACTOR * size, room);
       report();
       const timer = setInterval(report, PROGRESS_MS);
       await movePart(node, receiver, { ...table, name }, peers, wait.signal).finally(() => clearInterval(timer));

@@ -62,8 +62,6 @@ export const PEERS_DRIVER: PeersDriver = {
 
   admit: async (node, peers, wait) => {
     await (isReplicated(peers) ? admitReplica : admitShard)(node, await firstAnswering(without(peers, node)), peers, wait);
-    await node.machine.removePath(FILES.joining);
-    await publish(peers);
   },
 
   awaitSettled: async (peers, wait) => {

@@ -1,5 +1,6 @@
 // Replicated tables outside Replicated databases. These statements also run on old servers, where the tests have real replication.
 import type { PeerWait } from '@holdfast/domain';
+import { WrongNodeState } from '../kit/node-errors.js';
 import { awaitPeers } from '../kit/peer-wait.js';
 import { OWN_DATABASES } from './layout.js';
 import { qualified, StatementFailed, type Sql, type TableName } from './sql.js';
@@ -12,6 +13,9 @@ const DEFINITIONS = `SELECT database, name AS table, create_table_query AS defin
 export const copyTables = async (source: Sql, target: Sql): Promise<void> => {
   const there = new Set((await target.run<TableName>(DEFINITIONS)).map(qualified));
   let missing = (await source.run<TableName & { definition: string }>(DEFINITIONS)).filter((table) => !there.has(qualified(table)) && !isInner(table));
+  const masked = missing.find(({ definition }) => definition.includes('[HIDDEN]'));
+  if (masked !== undefined)
+    throw new WrongNodeState(source.server.name, `${qualified(masked)} has a password that cannot be copied. Move it into a Replicated database.`);
   while (missing.length > 0) {
     const failed: typeof missing = [];
     for (const table of missing) {

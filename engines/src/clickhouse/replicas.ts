@@ -30,14 +30,16 @@ const votersOn = async (sql: Sql): Promise<number[] | undefined> => {
   }
 };
 
+const hasStranger = (voters: readonly number[], peers: Peers): boolean => voters.some((voter) => everyone(peers).every(({ number }) => number !== voter));
+
 export const awaitVoters = (node: PeerNode, peers: Peers, wait: PeerWait): Promise<void> => {
-  const wanted = everyone(peers)
-    .map(({ number }) => number)
-    .join(', ');
   const awaited = async (): Promise<string | undefined> => {
-    const voters = (await votersOn(sqlOn(node, peers)))?.join(', ');
+    const voters = await votersOn(sqlOn(node, peers));
     if (voters === undefined) return 'Keeper has no quorum';
-    return voters === wanted ? undefined : `Keeper has the members ${voters}, and not yet ${wanted}`;
+    // An unreachable member may be missing: Keeper cannot take it back after a replacement that was undone.
+    const missing = peers.members.find(({ number }) => !voters.includes(number));
+    if (missing !== undefined) return `${missing.name} is not a member of Keeper yet`;
+    return hasStranger(voters, peers) ? 'Keeper still has a former member' : undefined;
   };
   return awaitPeers(wait, awaited, { service: SERVICE, nodes: [node] });
 };
@@ -50,9 +52,12 @@ export const whyMajorityIsLost = async (node: PeerAddress, peers: Peers): Promis
 };
 
 export const whyReplicaStays = async (node: PeerAddress, peers: Peers): Promise<string | undefined> => {
+  if (node.isJoining === true) return undefined;
   if (everyone(peers).length <= 3) return 'Keeper needs three members to survive the loss of one. Add a node first, or replace this one.';
   const why = await whyMajorityIsLost(node, peers);
-  if (why !== undefined || !(await answers(node, peers))) return why;
+  const member = peers.members.find(({ name }) => name === node.name);
+  if (why !== undefined || member === undefined) return why;
+  if (!(await answers(node, peers))) return `${node.name} does not answer, and may have tables that are not replicated. Repair the cluster first.`;
   const only = (await tablesOn(sqlOn(node, peers))).find((table) => mayHaveRows(table) && !table.engine.startsWith('Replicated'));
   return only && `${node.name} has the only copy of its rows in ${titleOf(only)}. Copy them into a Replicated table, and truncate this one.`;
 };
@@ -81,16 +86,20 @@ const catchUp = async (sql: Sql, wait: PeerWait): Promise<void> => {
 };
 
 export const admitReplica = async (node: PeerNode, source: PeerNode, peers: Peers, wait: PeerWait): Promise<void> => {
-  if (!(await node.machine.fileExists(FILES.joining))) return;
+  if (!(await node.machine.fileExists(FILES.joining))) return publish(peers);
   const voters = await votersOn(sqlOn(source, peers));
   if (voters === undefined) throw new WrongNodeState(source.name, 'Keeper has no quorum, so no node can join. Repair the cluster first.');
-  // One change at a time. A replaced member leaves first: its successor may have its address, and would count towards the inserts' quorum with it.
-  for (const number of voters.filter((voter) => everyone(peers).every((member) => member.number !== voter)))
-    await forgetReplica({ number }, without(peers, node), wait);
+  // One change at a time. A replaced member leaves first, since its successor may have its address.
+  if (hasStranger(voters, peers)) {
+    await publish(without(peers, node));
+    await awaitVoters(source, without(peers, node), wait);
+  }
   await publish(peers, node);
   await awaitVoters(source, peers, wait);
   await awaitAnswer(node, peers, wait);
   await copyReplica(sqlOn(source, peers), sqlOn(node, peers), wait);
+  await node.machine.removePath(FILES.joining);
+  await publish(peers);
 };
 
 export const forgetReplica = async (lost: Pick<PeerAddress, 'number'>, peers: Peers, wait: PeerWait): Promise<void> => {

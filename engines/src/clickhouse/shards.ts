@@ -1,15 +1,15 @@
 // Joining and leaving, where each node is one shard.
-import type { PeerAddress, PeerNode, Peers, PeerWait } from '@holdfast/domain';
+import { MachineUnreachable, type PeerAddress, type PeerNode, type Peers, type PeerWait } from '@holdfast/domain';
 import { NodeNotAnswering, WrongNodeState } from '../kit/node-errors.js';
 import { awaitPeers } from '../kit/peer-wait.js';
-import { changeAccess } from './access.js';
+import { changeAccess, reopen } from './access.js';
 import { copySchema } from './backups/schema.js';
 import { everyone, FILES, without } from './layout.js';
 import { moveParts, settleMove } from './part-moves.js';
 import { answering, awaitAnswer, launch, publish, stop, STOP_MS } from './server.js';
 import { whyRowsCannotMove } from './shard-checks.js';
 import { qualified, sqlOn } from './sql.js';
-import { mayHaveRows, tablesOn, titleOf } from './tables.js';
+import { feedersAmong, mayHaveRows, tablesOn, titleOf } from './tables.js';
 
 export const whyNotAllAnswer = async (peers: Peers): Promise<string | undefined> => {
   const up = (await answering(peers)).map(({ name }) => name);
@@ -17,17 +17,27 @@ export const whyNotAllAnswer = async (peers: Peers): Promise<string | undefined>
   return silent && `${silent.name} does not answer, and has the only copy of its shard. Repair the cluster first, or restore a backup if the node is lost.`;
 };
 
-export const whyShardStays = async ({ name }: PeerAddress, peers: Peers): Promise<string | undefined> => {
-  const node = peers.members.find((member) => member.name === name);
-  return (await whyNotAllAnswer(peers)) ?? (node && whyRowsCannotMove(node, peers));
+/** A shard whose machine is unreachable can only be given up, to which its plan asks for consent. */
+export const whyShardStays = async (leaving: PeerAddress, peers: Peers): Promise<string | undefined> => {
+  const node = peers.members.find(({ name }) => name === leaving.name);
+  if (node === undefined || (await node.machine.fileExists(FILES.joining))) return whyNotAllAnswer({ ...without(peers, leaving), unreachable: [] });
+  return (await whyNotAllAnswer(peers)) ?? whyRowsCannotMove(node, peers);
 };
 
 export const admitShard = async (node: PeerNode, source: PeerNode, peers: Peers, wait: PeerWait): Promise<void> => {
   await awaitAnswer(node, peers, wait);
-  if (await node.machine.fileExists(FILES.joining)) await copySchema(source, node, { ...peers, signal: wait.signal });
+  // A shard that missed the new list would leave out the new one's rows.
+  for (const member of everyone(peers)) await sqlOn(member, peers).run('SELECT 1');
+  const [away] = peers.unreachable;
+  if (away !== undefined) throw new MachineUnreachable(`The machine of ${away.name} is unreachable, and must learn of the new shard.`);
+  const caller = { credentials: peers.credentials, signal: wait.signal };
+  if (await node.machine.fileExists(FILES.joining)) await copySchema(source, node, caller, false);
+  await node.machine.removePath(FILES.joining);
+  await publish(peers);
+  if (feedersAmong(await tablesOn(sqlOn(source, peers))).length > 0) await copySchema(source, node, caller, true);
 };
 
-/** Sends what clients have inserted in the background, and what Buffer tables hold. The queues are named by the shards' places in the list. */
+/** Sends what clients have inserted in the background, and what Buffer tables hold. */
 const flush = async (peers: Peers, { signal }: PeerWait): Promise<void> => {
   for (const sql of peers.members.map((member) => sqlOn(member, peers))) {
     await sql.end('holdfast-flush');
@@ -58,21 +68,40 @@ const empty = async (node: PeerNode, peers: Peers, wait: PeerWait): Promise<void
   await moveParts(node, peers, wait);
 };
 
+const withDrained = (peers: Peers, { name }: PeerNode): Peers => ({
+  ...peers,
+  members: peers.members.map((member) => (member.name === name ? { ...member, isDrained: true } : member)),
+});
+
 export const drainShard = async (node: PeerNode, peers: Peers, wait: PeerWait): Promise<void> => {
+  if (await node.machine.fileExists(FILES.joining)) return;
   const why = await whyShardStays(node, peers);
   if (why !== undefined) throw new WrongNodeState(node.name, why);
-  await publish({ ...peers, members: peers.members.map((member) => (member.name === node.name ? { ...member, isDrained: true } : member)) });
+  await publish(withDrained(peers, node));
   await awaitEarlierQueries(peers, wait);
   await empty(node, peers, wait);
 };
 
 export const resumeShards = async (peers: Peers, { signal }: PeerWait): Promise<void> => {
   for (const member of peers.members) {
+    await reopen(member, peers.credentials);
     await settleMove(member, peers, signal).catch((error: unknown) => {
       // The move stays noted, and `awaitSettled` completes it.
       if (!(error instanceof NodeNotAnswering)) throw error;
     });
   }
+};
+
+/** Clients may write to the node's own tables. Open sessions keep their settings, so only a restart stops them all. */
+const closeAndEmpty = async (node: PeerNode, peers: Peers, wait: PeerWait): Promise<void> => {
+  await awaitEarlierQueries(peers, wait);
+  await changeAccess(node, peers.credentials, { isClosed: true });
+  await stop(node, STOP_MS);
+  await launch(node);
+  await awaitAnswer(node, peers, wait);
+  await empty(node, peers, wait);
+  const left = (await tablesOn(sqlOn(node, peers))).find(mayHaveRows);
+  if (left !== undefined) throw new WrongNodeState(node.name, `${titleOf(left)} still gets rows. Stop what writes them, and retry.`);
 };
 
 export const removeShard = async (node: PeerNode, peers: Peers, wait: PeerWait): Promise<void> => {
@@ -82,16 +111,11 @@ export const removeShard = async (node: PeerNode, peers: Peers, wait: PeerWait):
     await awaitAnswer(node, peers, wait);
     await drainShard(node, peers, wait);
     await publish(peers, node);
-    await awaitEarlierQueries(peers, wait);
-    // Clients may write to the node's own tables. Open sessions keep their settings, so only a restart stops them all.
-    await changeAccess(node, peers.credentials, { isClosed: true });
-    await stop(node, STOP_MS);
-    await launch(node);
-    await awaitAnswer(node, peers, wait);
-    await empty(node, peers, wait);
-    const left = (await tablesOn(sqlOn(node, peers))).find(mayHaveRows);
-    if (left !== undefined)
-      throw new WrongNodeState(node.name, `${titleOf(left)} still gets rows. Drop the view or stop the client that writes them, and retry.`);
+    await closeAndEmpty(node, peers, wait).catch(async (error: unknown) => {
+      // Queries must see the rows that it still has.
+      await publish(withDrained(peers, node));
+      throw error;
+    });
     await machine.writeFile(FILES.emptied, '');
   }
   await publish(without(peers, node));

@@ -1,11 +1,12 @@
 import { NOTHING_BUILT, type CatalogueEngine, type EngineTraits, type PeersTrait } from '@holdfast/domain';
-import { noMigration, WITHOUT_PRIMARY } from '../kit/spec/peers.js';
+import { NO_REPLICATION_CHOICE, noMigration, WITHOUT_PRIMARY } from '../kit/spec/peers.js';
 import { CLIENT } from './spec/client.js';
 import { PARAMETERS } from './spec/parameters.js';
 import { PORTS } from './spec/ports.js';
 import { TESTED, TESTED_ON_S3 } from './spec/tested.js';
 import { TUNING } from './spec/tuning.js';
 
+const ON_LIBRARY = 'Holdfast was tested with ClickHouse’s library, and not with its server or package.';
 const ONLY_NODE = 'The only node has all the data. Delete the cluster, or restore a backup as a new one.';
 const KEYS_MOVE = 'Rows with one sharding key may then be on several shards, which FINAL, local joins and optimize_skip_unused_shards do not expect.';
 const ROWS_MOVE = `The shard’s rows move one part at a time, and a query may miss a part, or count it twice, at the moment when it moves. ${KEYS_MOVE}`;
@@ -22,18 +23,19 @@ const PEERS: PeersTrait = {
         drain: ONLY_NODE,
         replace: ONLY_NODE,
       },
+      warnings: { deploy: ON_LIBRARY },
     },
     sharded: {
       nodesMin: 1,
       hasVoters: false,
       keepsCopies: false,
-      refusals: { replace: 'A shard has no copy to rebuild it from. Add a node and remove this one, or restore a backup if it is lost.' },
+      refusals: { replace: 'A shard has no copy to rebuild it from. Bring its machine back, or restore a backup.' },
       warnings: {
-        deploy: 'Shards run without Keeper, so ON CLUSTER is not available: create tables and users on every node.',
+        deploy: `${ON_LIBRARY} Shards run without Keeper, so ON CLUSTER is not available: create tables and users on every node.`,
         add:
           'The new shard gets the schema and its share of new rows. Existing rows stay, because ClickHouse cannot move them between shards atomically. ' +
           `${KEYS_MOVE} Do not change the schema meanwhile.`,
-        remove: ROWS_MOVE,
+        remove: `${ROWS_MOVE} Most clients do not fail over: point them to another node first.`,
         drain: ROWS_MOVE,
       },
     },
@@ -41,15 +43,20 @@ const PEERS: PeersTrait = {
       nodesMin: 3,
       hasVoters: true,
       keepsCopies: true,
+      whyNeedsAllowlist: 'Keeper’s ports accept connections without a password.',
       refusals: { drain: 'Every replica has all the data, so there is nothing to move. Remove the node instead.' },
-      warnings: { deploy: 'Only tables with a Replicated engine are copied. Keeper’s ports accept connections without a password, so set an allowlist.' },
+      warnings: {
+        deploy:
+          'Only tables with a Replicated engine are copied. Keeper’s ports accept connections without a password, so allow only addresses that you trust fully.',
+      },
     },
   },
   memoryBytesMin: 2 * 1024 ** 3,
   safeWrites: 'In mode multi-primary, a majority of nodes has each acknowledged insert into a Replicated table. In the other modes a row is on one node only.',
   restoreGives:
     'A restore gives the databases, tables, views, rows, functions and the users that were created with SQL. ' +
-    'Each partition is from one moment during the backup, but not all from the same. Shards need at least as many nodes as they had.',
+    'Each partition is from one moment during the backup, but not all from the same. Shards need at least as many nodes as they had. ' +
+    'Kafka tables resume in the source’s consumer groups, and so take messages from a source that still runs.',
 };
 
 const TRAITS: EngineTraits = {
@@ -82,7 +89,7 @@ const CLICKHOUSE: CatalogueEngine = {
     ...NOTHING_BUILT,
     modes: MODES,
     encryption: MODES,
-    replication: { async: 'works', sync: 'not-in-engine' },
+    replication: NO_REPLICATION_CHOICE,
     sharding: 'works',
     pointInTimeRecovery: 'not-in-engine',
     onlineAdd: 'works',

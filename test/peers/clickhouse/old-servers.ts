@@ -56,6 +56,10 @@ export class OldServers {
     return sql;
   }
 
+  signal(sql: Sql, signal: 'SIGSTOP' | 'SIGCONT'): void {
+    this.processes.get(sql)?.kill(signal);
+  }
+
   async kill(which: Sql | 'keeper'): Promise<void> {
     const child = this.processes.get(which);
     if (child?.kill('SIGKILL') === true) await once(child, 'exit');

@@ -71,8 +71,10 @@ class Library:
         # The process dies with the thread that started it.
         self.starter = ThreadPoolExecutor(1)
         os.makedirs(self.own, exist_ok=True)
-        # Without this folder the library never removes dropped tables.
+        # As on a server. Otherwise this database is in memory, and users and functions cannot be backed up.
         os.makedirs(self.config.findtext('path') + 'metadata', exist_ok=True)
+        with open(self.config.findtext('path') + 'metadata/system.sql', 'w') as file:
+            file.write("ATTACH DATABASE _ UUID '11111111-1111-4111-8111-111111111111' ENGINE = Atomic")
         with contextlib.suppress(FileExistsError):
             os.symlink('../config.d', f'{self.own}/config.d')
 

@@ -22,9 +22,13 @@ export const requireWholeKey = (input: object): Expansion => {
   return { faults: [{ field, code: 'bucket-key-incomplete', detail: 'Give both the id and the secret of the bucket’s access key.' }] };
 };
 
-export const bucketWarningsOf = ({ engine, bucket = 'the bucket of the source' }: DeployClusterInput): string[] =>
-  needsBucket(findEngine(engine))
-    ? [
-        `Each node keeps its data in a new folder of ${bucket}, which is emptied when the node is destroyed. It is unreadable without the node’s disk, so it is no backup.`,
-      ]
-    : [];
+export const bucketWarningsOf = ({ engine, bucket = 'the bucket of the source', bucketEndpoint, bucketKeyId, source }: DeployClusterInput): string[] => {
+  if (!needsBucket(findEngine(engine))) return [];
+  const sharesKey = bucketKeyId === undefined && source?.isUndeletion !== true;
+  return [
+    `Each node keeps its data in a new folder of ${bucket}, which is emptied when the node is destroyed.`,
+    'The bucket is no backup: its objects cannot be restored without the nodes’ disks.',
+    ...(sharesKey ? ['The new nodes get the source’s key, which can read and delete the source’s data. To avoid that, give --bucket and another key.'] : []),
+    ...(/^http:/i.test(bucketEndpoint ?? '') ? ['The bucket’s endpoint has no TLS, so all rows travel to it unencrypted.'] : []),
+  ];
+};

@@ -25,6 +25,7 @@ export const repairCluster = operation({
   summary: 'Recovers nodes that are down or not replicating, for example after a power cut, crash or failover. Does nothing on a healthy cluster.',
   route: 'POST /v1/clusters/{cluster}/repair',
   permission: 'cluster.repair',
+  furtherPermission: ({ bucketKeyId }) => (bucketKeyId === undefined ? undefined : 'backup.configure'),
   command: 'clusters repair <cluster>',
   examples: ['shop', 'shop --plan-only', 'shop --without-silent --wait'],
   confirm: false,

@@ -1,4 +1,5 @@
-import { ALLOWLIST_ENTRIES_MAX, allowlistFaults, findProvider, topologyOf, type Caller, type ClusterShape, type Fault } from '@holdfast/domain';
+import { ALLOWLIST_ENTRIES_MAX, allowlistFaults, findProvider, openAccessFaults, topologyOf, type Caller, type ClusterShape, type Fault } from '@holdfast/domain';
+import { findEngine } from '@holdfast/engines/specs';
 import { operation, type Allowlist, type Resolved } from '../lib/operation.js';
 import { invalid } from '../lib/plan-operation.js';
 
@@ -33,8 +34,8 @@ export const restrictAccess = operation<typeof INPUT, AllowlistOrder>({
   expand: (input) => ({ faults: wishFaults(input) }),
   withAllowlist: (input, allowlist) => changeAllowlist(input, allowlist),
   removes: ({ input }) => lossOf(input),
-  refuse: ({ input, caller }) => {
-    const faults = faultsOf(input, caller);
+  refuse: ({ cluster, input, caller }) => {
+    const faults = [...faultsOf(input, caller), ...openAccessFaults(findEngine(cluster.engine), cluster, input.allow)];
     return faults.length === 0 ? undefined : invalid(...(faults as [Fault, ...Fault[]]));
   },
   runbook: ({ cluster, input, step, forwardStep }) => {

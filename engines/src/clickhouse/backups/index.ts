@@ -2,6 +2,7 @@
 import { randomBytes } from 'node:crypto';
 import type { BackupJob, EngineBackups, EngineNode, PeerNode, RestoreJob, ServerBackup, StoredObject, TransferOptions } from '@holdfast/domain';
 import { allEnded } from '@holdfast/infra/waiting';
+import { clusterOf } from '../../kit/backup-cluster.js';
 import {
   backupFor,
   BackupRefused,
@@ -23,19 +24,15 @@ import { answering } from '../server.js';
 import { whyNotAllAnswer } from '../shards.js';
 import { sqlOn } from '../sql.js';
 import { emptyFolder, PIECE, readContents, runAll, takeFolder, writeContents } from './folder.js';
-import { backupStatement, bytesOf, piecesOf, restoreStatements, slicesOn, type Piece } from './pieces.js';
+import { backupStatement, bytesOf, piecesOf, requireSameTables, restoreStatements, shapesOn, slicesOn, type Piece } from './pieces.js';
 import { checkPiece, checkSchema, SANDBOX_MEMORY_BYTES } from './sandbox.js';
 import { saveSchema, schemaStatements } from './schema.js';
 
 const ENGINE = 'clickhouse';
+const CATCH_UP_MS = 120_000;
 
 type TakeJob = Parameters<EngineBackups['take']>[0];
 type NodeBackup = readonly [schema: StoredObject, ...pieces: StoredObject[]];
-
-const clusterOf = ({ cluster, node }: BackupJob): NonNullable<BackupJob['cluster']> => {
-  if (cluster === undefined) throw new BackupRefused(node.name, 'the job names no cluster, which is a bug in Holdfast.');
-  return cluster;
-};
 
 const inWorkspaces = <Job extends BackupJob, T>(job: Job, work: (job: Job) => Promise<T>): Promise<T> =>
   inResumedWorkspace(job, work, async () => void (await allEnded(clusterOf(job).peers.members.map(clearWorkspace))));
@@ -62,12 +59,14 @@ const unpack = async (job: BackupJob, node: EngineNode, object: StoredObject): P
   (await clusterOf(job).repositoryOn(node)).get(object, marked(node, ['tar', '-xf', '-', '-C', PIECE]), transferOf(job, object.name));
 
 const takeOf = async (job: TakeJob, node: PeerNode, isFirst: boolean, pieceBytes: number): Promise<StoredObject[]> => {
+  const shapes = await once(`shapes ${node.name}`, () => shapesOn(sqlOn(node, job)));
   const pieces = await once(`plan ${node.name}`, async () => piecesOf(await slicesOn(sqlOn(node, job), isFirst), pieceBytes));
   if (!isFirst && pieces.length === 0 && isReplicated(clusterOf(job).peers)) return [];
   const objects: StoredObject[] = [];
   for (const [at, piece] of pieces.entries()) {
     const save = async (): Promise<StoredObject> => {
       await takeFolder(node, job);
+      await requireSameTables(sqlOn(node, job), piece, shapes);
       await requireResources(node, bytesOf(piece));
       await whileChecking(
         job,
@@ -80,18 +79,45 @@ const takeOf = async (job: TakeJob, node: PeerNode, isFirst: boolean, pieceBytes
     objects.push(await once(`rows ${node.name}`, save));
   }
   // Last, so that it has the columns that were added meanwhile.
-  return [await once(`schema ${node.name}`, () => saveSchema(node, job).then(() => store(job, node, `${node.number}-schema`))), ...objects];
+  return [
+    await once(`schema ${node.name}`, () =>
+      saveSchema(node, job)
+        .then(() => requireSameTables(sqlOn(node, job), pieces.flat(), shapes))
+        .then(() => store(job, node, `${node.number}-schema`)),
+    ),
+    ...objects,
+  ];
+};
+
+const memberNamed = (job: BackupJob, name: string): PeerNode => {
+  const member = clusterOf(job).peers.members.find((each) => each.name === name);
+  if (member === undefined) throw new BackupRefused(name, 'it became unreachable during the backup. Take another.');
+  return member;
+};
+
+/** The names of the replicas that answer, beginning with one that has all rows. */
+const replicasInOrder = async (job: BackupJob): Promise<string[]> => {
+  const nodes = await answering(clusterOf(job).peers);
+  let awaited = 'none answers';
+  for (const node of nodes) {
+    const limit = AbortSignal.timeout(CATCH_UP_MS);
+    try {
+      await awaitFetched(sqlOn(node, job), { signal: AbortSignal.any([job.signal, limit]), onProgress: (text) => void (awaited = text) });
+      return [...new Set([node, ...nodes])].map(({ name }) => name);
+    } catch (error) {
+      if (error !== limit.reason) throw error;
+    }
+  }
+  throw new BackupRefused(job.node.name, `no replica has all rows: ${awaited}. Repair the cluster, and try again.`);
 };
 
 const take = async (job: TakeJob, pieceBytes: number): Promise<ServerBackup> => {
   const { peers } = clusterOf(job);
   const why = isReplicated(peers) ? undefined : await whyNotAllAnswer(peers);
   if (why !== undefined) throw new BackupRefused(job.node.name, why);
-  const nodes = isReplicated(peers) ? await answering(peers) : peers.members;
-  const first = await once('first', async () => nodes[0]?.name);
-  if (nodes[0] === undefined || nodes[0].name !== first)
-    throw new BackupRefused(job.node.name, 'the node that is backed up does not answer. Repair the cluster, and try again.');
-  if (isReplicated(peers)) await awaitFetched(sqlOn(nodes[0], job), { signal: job.signal, onProgress: () => undefined });
+  const nodes = isReplicated(peers)
+    ? await once('replicas', () => replicasInOrder(job)).then((names) => names.map((name) => memberNamed(job, name)))
+    : peers.members;
   for (const node of nodes) await settleMove(node, peers, job.signal);
   const parts = (await allEnded(nodes.map((node, at) => takeOf(job, node, at === 0, pieceBytes)))).filter(({ length }) => length > 0);
   return {
@@ -115,23 +141,28 @@ const restore = async (job: RestoreJob): Promise<void> => {
   const [{ peers }, parts] = [clusterOf(job), partsOf(job)];
   if (parts.length > peers.members.length)
     throw new BackupRefused(job.node.name, `the backup has rows of ${parts.length} nodes. Restore it into at least as many.`);
+  const into = isReplicated(peers) ? 'replica' : 'shard';
+  const apply = (node: PeerNode, object: StoredObject, statements: () => Promise<string[]>): Promise<void> =>
+    once(`restore ${node.name}`, async () => {
+      await endMarked(node);
+      await takeFolder(node, job);
+      await unpack(job, node, object);
+      await runAll(node, job, await statements());
+    });
+  const partOf = (at: number): NodeBackup => parts[at] ?? [(parts[0] as NodeBackup)[0]];
   const fill = async (node: PeerNode, at: number): Promise<void> => {
-    for (const [index, object] of (parts[at] ?? parts[0]?.slice(0, 1) ?? []).entries()) {
-      await once(`restore ${node.name}`, async () => {
-        await endMarked(node);
-        await takeFolder(node, job);
-        await unpack(job, node, object);
-        const statements =
-          index === 0 ? await schemaStatements(node, isReplicated(peers) ? 'replica' : 'shard') : restoreStatements(node, await readContents<Piece>(node));
-        await runAll(node, job, statements);
-      });
+    const [schema, ...pieces] = partOf(at);
+    await apply(node, schema, () => schemaStatements(node, into));
+    for (const piece of pieces) await apply(node, piece, async () => restoreStatements(node, await readContents<Piece>(node)));
+  };
+  const feed = (node: PeerNode, at: number): Promise<void> => apply(node, partOf(at)[0], () => schemaStatements(node, into, true));
+  const inTurn = async (work: typeof fill): Promise<void> => {
+    for (const [at, node] of peers.members.entries()) {
+      if (at > 0) await copyReplica(sqlOn(peers.members[0] as PeerNode, job), sqlOn(node, job), { signal: job.signal, onProgress: () => undefined });
+      if (at < parts.length) await work(node, at);
     }
   };
-  if (!isReplicated(peers)) return void (await allEnded(peers.members.map(fill)));
-  for (const [at, node] of peers.members.entries()) {
-    if (at > 0) await copyReplica(sqlOn(peers.members[0] as PeerNode, job), sqlOn(node, job), { signal: job.signal, onProgress: () => undefined });
-    if (at < parts.length) await fill(node, at);
-  }
+  for (const work of job.withoutJobs ? [fill] : [fill, feed]) await (isReplicated(peers) ? inTurn(work) : allEnded(peers.members.map(work)));
 };
 
 const verifyOn = async (job: RestoreJob, node: PeerNode, [schema, ...pieces]: NodeBackup): Promise<number> => {

@@ -1,7 +1,8 @@
 // Rows are backed up in pieces of whole partitions, so that a node needs room for one piece and not for a second copy of its data.
 import type { EngineNode } from '@holdfast/domain';
+import { BackupRefused } from '../../kit/backup-workspace.js';
 import { literal, qualified, type Sql, type TableName } from '../sql.js';
-import { isInner, isMergeTree, mayHaveRows, tablesOn } from '../tables.js';
+import { columnsOn, isInner, isMergeTree, mayHaveRows, tablesOn } from '../tables.js';
 import { placeOf } from './folder.js';
 import { INTO_EXISTING } from './schema.js';
 
@@ -51,8 +52,28 @@ export const piecesOf = (slices: readonly Slice[], bytesMin: number): Piece[] =>
 
 export const tablesIn = (piece: Piece): string[] => [...new Set(piece.map(qualified))];
 
+/** By qualified name: a table's UUID and columns. */
+type Shapes = Readonly<Record<string, readonly string[]>>;
+
+export const shapesOn = async (sql: Sql): Promise<Shapes> => {
+  const columns = await columnsOn(sql);
+  return Object.fromEntries((await tablesOn(sql)).map((table) => [qualified(table), [table.uuid, ...(columns.get(qualified(table)) ?? [])]]));
+};
+
+/** Earlier pieces are restored into the later schema, which is right only if it has merely gained columns. */
+export const requireSameTables = async (sql: Sql, piece: Piece, before: Shapes): Promise<void> => {
+  const now = await shapesOn(sql);
+  const changed = tablesIn(piece).find((table) => before[table]?.some((part) => now[table]?.includes(part) !== true));
+  if (changed !== undefined)
+    throw new BackupRefused(sql.server.name, `${changed} or one of its columns was dropped, renamed or changed during the backup. Take another.`);
+};
+
 export const backupStatement = (node: EngineNode, piece: Piece): string => {
-  const elements = piece.map((slice) => `TABLE ${qualified(slice)}${slice.partition === undefined ? '' : ` PARTITION ID ${literal(slice.partition)}`}`);
+  // Of several elements for one table, the server silently keeps only one.
+  const elements = tablesIn(piece).map((table) => {
+    const ids = piece.flatMap((slice) => (qualified(slice) === table && slice.partition !== undefined ? [`ID ${literal(slice.partition)}`] : []));
+    return `TABLE ${table}${ids.length === 0 ? '' : ` PARTITIONS ${ids.join(', ')}`}`;
+  });
   return `BACKUP ${elements.join(', ')} TO ${placeOf(node, 'rows')}`;
 };
 
@@ -61,6 +82,6 @@ export const restoreStatements = (node: EngineNode, piece: Piece): string[] => {
   const restore = `RESTORE ALL FROM ${placeOf(node, 'rows')} SETTINGS ${INTO_EXISTING}`;
   const removal = ({ partition, ...table }: Slice): string =>
     partition === undefined ? `TRUNCATE TABLE ${qualified(table)}` : `ALTER TABLE ${qualified(table)} DROP PARTITION ID ${literal(partition)}`;
-  // A table may have been dropped before the schema was saved.
+  // The schema was restored without some views, which may have rows of their own.
   return [`${restore}, structure_only = 1`, ...piece.map(removal), `${restore}, allow_non_empty_tables = 1`];
 };

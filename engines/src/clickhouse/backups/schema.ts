@@ -3,17 +3,26 @@ import type { EngineNode } from '@holdfast/domain';
 import { OWN_DATABASES } from '../layout.js';
 import { TOOL_MS } from '../server.js';
 import { identifier, qualified, sqlOn, type TableName } from '../sql.js';
-import { isInner, storesRows, tablesOn, type Table } from '../tables.js';
+import { feedersAmong, isInner, storesRows, tablesOn, type Table } from '../tables.js';
 import { PIECE, placeOf, readContents, runAll, takeFolder, writeContents, type Caller } from './folder.js';
 
-const ACCESS = ['users', 'roles', 'settings_profiles', 'row_policies', 'quotas', 'functions'].map((table) => `TABLE system.${table}`).join(', ');
+/** The system tables that hold something which was created with SQL. */
+const ACCESS_TABLES = [
+  ...['users', 'roles', 'settings_profiles', 'row_policies', 'quotas'].map((table) => `'${table}' FROM system.${table} WHERE storage != 'users_xml'`),
+  "'functions' FROM system.functions WHERE create_query != ''",
+]
+  .map((rest) => `SELECT DISTINCT ${rest}`)
+  .join(' UNION ALL ');
 export const INTO_EXISTING = 'allow_different_database_def = 1, allow_different_table_def = 1';
 
 export interface Schema {
+  readonly hasAccess: boolean;
+  /** They add rows by themselves, so they are created last. */
+  readonly feeders: readonly TableName[];
   readonly databases: readonly { readonly name: string; readonly engine: string }[];
   /** Creates the replicated tables as plain ones, for a server without Keeper. */
   readonly unreplicated: readonly string[];
-  /** Tables that reach other servers. A sandbox must not consume their messages. */
+  /** Left out of a sandbox: tables that reach other servers, whose messages it must not consume, and views that run as a user. */
   readonly external: readonly TableName[];
 }
 
@@ -23,21 +32,25 @@ const REPLICATED = new RegExp(String.raw`ENGINE = Replicated(\w*MergeTree)\(${TE
 export const withoutReplication = (definition: string): string =>
   definition.replace(REPLICATED, 'ENGINE = $1(').replace(/^CREATE (?:TABLE|MATERIALIZED VIEW)/, '$& IF NOT EXISTS');
 
-const isExternal = (table: Table): boolean => !storesRows(table) && !/^(?:\w*View|Dictionary|Null|Merge)$/.test(table.engine);
+const isExternal = (table: Table): boolean =>
+  !storesRows(table) && (!/^(?:\w*View|Dictionary|Null|Merge)$/.test(table.engine) || table.definition.includes(' DEFINER = '));
 
 export const saveSchema = async (node: EngineNode, caller: Caller): Promise<void> => {
   const tables = (await tablesOn(sqlOn(node, caller))).filter((table) => !isInner(table));
   const all = await sqlOn(node, caller).run<Schema['databases'][number]>(`SELECT name, engine FROM system.databases WHERE name NOT IN ${OWN_DATABASES}`);
   const databases = all.filter(({ name }) => name !== 'default' || tables.some(({ database }) => database === name));
   const elements = databases.map(({ name }) => `DATABASE ${identifier(name)}`).join(', ');
+  const access = (await sqlOn(node, caller).column(ACCESS_TABLES)).map((table) => `TABLE system.${table}`).join(', ');
   await takeFolder(node, caller);
   await runAll(node, caller, [
-    `BACKUP ${ACCESS} TO ${placeOf(node, 'access')}`,
+    ...(access === '' ? [] : [`BACKUP ${access} TO ${placeOf(node, 'access')}`]),
     ...(elements === '' ? [] : [`BACKUP ${elements} TO ${placeOf(node, 'tables')} SETTINGS structure_only = 1`]),
   ]);
   const viewsLast = [...tables.filter(storesRows), ...tables.filter((table) => !storesRows(table))];
   const unreplicated = viewsLast.flatMap(({ definition }) => (REPLICATED.test(definition) ? [withoutReplication(definition)] : []));
   await writeContents(node, {
+    hasAccess: access !== '',
+    feeders: feedersAmong(tables),
     databases,
     unreplicated,
     external: tables.filter(isExternal).map(({ database, table }) => ({ database, table })),
@@ -45,25 +58,26 @@ export const saveSchema = async (node: EngineNode, caller: Caller): Promise<void
 };
 
 /** The statements that create the schema in the node's folder. They leave what exists. */
-export const schemaStatements = async (node: EngineNode, into: 'replica' | 'shard' | 'sandbox'): Promise<string[]> => {
-  const { databases, unreplicated, external } = await readContents<Schema>(node);
+export const schemaStatements = async (node: EngineNode, into: 'replica' | 'shard' | 'sandbox', withFeeders = false): Promise<string[]> => {
+  const { hasAccess, feeders, databases, unreplicated, external } = await readContents<Schema>(node);
   const own = databases.filter(({ engine }) => ['Atomic', 'Replicated', 'Ordinary', 'Memory'].includes(engine));
-  const except = (kind: string, names: readonly string[]): string => (into === 'sandbox' && names.length > 0 ? ` EXCEPT ${kind} ${names.join(', ')}` : '');
-  const foreign = databases.filter((database) => !own.includes(database)).map(({ name }) => identifier(name));
-  const all = `ALL${except('DATABASES', foreign)}${except('TABLES', external.map(qualified))}`;
+  const except = (kind: string, names: readonly string[]): string => (names.length > 0 ? ` EXCEPT ${kind} ${names.join(', ')}` : '');
+  const foreign = databases.filter((database) => into === 'sandbox' && !own.includes(database)).map(({ name }) => identifier(name));
+  const leftOut = [...(into === 'sandbox' ? external : []), ...(withFeeders ? [] : feeders)];
+  const all = `ALL${except('DATABASES', foreign)}${except('TABLES', leftOut.map(qualified))}`;
   return [
-    ...(into === 'sandbox' ? [] : [`RESTORE ALL FROM ${placeOf(node, 'access')}`]),
+    ...(into === 'sandbox' || !hasAccess ? [] : [`RESTORE ALL FROM ${placeOf(node, 'access')}`]),
     ...(into === 'replica' ? [] : [...own.map(({ name }) => `CREATE DATABASE IF NOT EXISTS ${identifier(name)}`), ...unreplicated]),
     ...(databases.length === 0 ? [] : [`RESTORE ${all} FROM ${placeOf(node, 'tables')} SETTINGS structure_only = 1, ${INTO_EXISTING}`]),
   ];
 };
 
-export const copySchema = async (source: EngineNode, target: EngineNode, caller: Caller): Promise<void> => {
+export const copySchema = async (source: EngineNode, target: EngineNode, caller: Caller, withFeeders: boolean): Promise<void> => {
   const archive = `${PIECE}.tar`;
   await saveSchema(source, caller);
   await source.machine.run({ argv: ['tar', '-cf', archive, '-C', PIECE, '.'], timeoutMs: TOOL_MS });
   await takeFolder(target, caller);
   await target.machine.run({ argv: ['tar', '-xf', '-', '-C', PIECE], stdin: source.machine.download(archive), timeoutMs: TOOL_MS });
-  await runAll(target, caller, await schemaStatements(target, 'shard'));
+  await runAll(target, caller, await schemaStatements(target, 'shard', withFeeders));
   await Promise.all([source.machine.removePath(archive), source.machine.removePath(PIECE), target.machine.removePath(PIECE)]);
 };

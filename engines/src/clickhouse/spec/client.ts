@@ -1,4 +1,5 @@
 import type { ClientSpec } from '@holdfast/domain';
+import { hostAndPort } from '../../kit/spec/values.js';
 import { PORTS } from './ports.js';
 
 export const CLIENT: ClientSpec = {
@@ -11,9 +12,9 @@ export const CLIENT: ClientSpec = {
         "import { readFileSync } from 'node:fs';",
         "import { createClient } from '@clickhouse/client';",
         '',
-        `const nodes = ${JSON.stringify(seeds.map(({ host, port }) => `https://${host.includes(':') ? `[${host}]` : host}:${port}`))};`,
+        `const nodes = ${JSON.stringify(seeds.map(({ host, port }) => `https://${hostAndPort(host, port)}`))};`,
         'const client = createClient({',
-        '  url: nodes[0],',
+        '  url: nodes[0], // This client does not fail over. Use another node before this one is removed.',
         ...Object.entries({ username: user, password, database }).map(([name, value]) => `  ${name}: ${JSON.stringify(value)},`),
         "  tls: { ca_cert: readFileSync('ca.pem') },",
         '});',

@@ -1,0 +1,11 @@
+import type { CatalogueEngine } from '../catalogue/engine-traits.js';
+import { openAccessFaults } from './needed-allowlist.js';
+
+const ENGINE = { traits: { peers: { modes: { 'multi-primary': { whyNeedsAllowlist: 'A port has no login.' } } } } } as CatalogueEngine;
+
+it('requires an allowlist only where others can reach a port without a login', () => {
+  expect(openAccessFaults(ENGINE, { mode: 'multi-primary', provider: 'ssh' })).toMatchObject([{ code: 'allowlist-required' }]);
+  expect(openAccessFaults(ENGINE, { mode: 'multi-primary', provider: 'ssh' }, ['203.0.113.7'])).toEqual([]);
+  expect(openAccessFaults(ENGINE, { mode: 'multi-primary', provider: 'local' })).toEqual([]);
+  expect(openAccessFaults(ENGINE, { mode: 'single', provider: 'ssh' })).toEqual([]);
+});
