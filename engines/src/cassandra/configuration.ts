@@ -3,6 +3,7 @@ import type { EngineNode, Machine, ServerSize } from '@holdfast/domain';
 import { CERTIFICATE_FILES, isOnLoopback } from '../kit/connection-checks.js';
 import { install, type Installation } from './installation.js';
 import { LAYOUT, saveState, type NodeState } from './layout.js';
+import { REFUSE_IF_STALE } from './long-absence.js';
 import { LOGGING, NODETOOL, serverCommand, starterOf, toolOf, type Properties } from './scripts.js';
 import { STORAGE_PORT } from './spec.js';
 import { LIVE_DEFAULTS, PARAMETERS } from './spec/parameters.js';
@@ -109,7 +110,8 @@ export const filesOf = (node: Place, state: NodeState, installation: Installatio
   return {
     [LAYOUT.config]: JSON.stringify(settingsOf(node, state), null, 2),
     [LAYOUT.wanted]: JSON.stringify({ ...needingRestart, heap, broadcast_rpc_address: node.machine.address }),
-    [LAYOUT.starter]: starterOf(serverCommand(installation, node.machine.dataDirectory, heap, propertiesOf(node, state))),
+    [LAYOUT.starter]:
+      (state.seeds.length > 1 ? REFUSE_IF_STALE : '') + starterOf(serverCommand(installation, node.machine.dataDirectory, heap, propertiesOf(node, state))),
     [LAYOUT.logging]: LOGGING,
     [LAYOUT.tool]: toolOf(installation),
     [LAYOUT.nodetool]: NODETOOL,

@@ -1,15 +1,17 @@
 // Starting servers, and giving a new one its share of the data.
 import type { PeerAddress, PeerNode, Peers, PeerStart, PeerWait } from '@holdfast/domain';
+import { WrongNodeState } from '../kit/node-errors.js';
 import { awaitPeers } from '../kit/peer-wait.js';
 import { hashOf, replicationOf } from './accounts.js';
 import { APPLICATION_COPIES, foundingTokens, writeConfiguration } from './configuration.js';
 import { changeState, LAYOUT, requireState, SERVICE, stateOf, TOOL_TIMEOUT_MS, type NodeState } from './layout.js';
-import { seedsFor, writeBans, writeSeeds } from './member-lists.js';
+import { requireRecent } from './long-absence.js';
+import { fetchBans, seedsFor, writeBans, writeSeeds } from './member-lists.js';
 import { longNodetool } from './nodetool.js';
 import { addressOf, entryOf, everyMember } from './ring.js';
 import { run } from './server.js';
 import { quoteName, withSession } from './session.js';
-import { anyStatus, awaitSchema, awaitViews, statusIfUp, statusOf, without } from './status.js';
+import { anyStatus, awaitRing, awaitSchema, awaitViews, statusIfUp, statusOf, without } from './status.js';
 
 const CHECK_STREAMS_MS = 120_000;
 
@@ -30,7 +32,7 @@ const firstState = async (node: PeerNode, peers: Peers, why: Exclude<PeerStart, 
   }
   await awaitDown(why.replaces, others, wait);
   await writeBans(peers, why.replaces);
-  return { ...base, isJoining: true, needsRepair: true, replaces: addressOf(why.replaces) };
+  return { ...base, isJoining: true, repairAfter: why.replaces.number, replaces: addressOf(why.replaces) };
 };
 
 export const start = async (node: PeerNode, peers: Peers, why: PeerStart, wait: PeerWait): Promise<void> => {
@@ -38,6 +40,7 @@ export const start = async (node: PeerNode, peers: Peers, why: PeerStart, wait: 
   const { user, password } = peers.credentials.superuser;
   await node.machine.writeFile(LAYOUT.superuser, `${user}\n${await hashOf(password)}\n`, { mode: 0o600 });
   await writeConfiguration(node, { ...state, seeds: seedsFor(node, peers, state.isJoining) });
+  if (why === 'restart') await requireRecent(node, peers).then(() => fetchBans(node, peers));
   await run(node);
 };
 
@@ -69,10 +72,11 @@ export const admit = async (node: PeerNode, peers: Peers, wait: PeerWait): Promi
 
 export const repairWhereNeeded = async (peers: Peers, wait: PeerWait): Promise<void> => {
   for (const node of peers.members) {
-    if ((await stateOf(node))?.needsRepair !== true) continue;
+    const cause = (await stateOf(node))?.repairAfter;
+    if (cause === undefined) continue;
     const words = ['repair', '--full', ...(peers.unreachable.length > 0 ? ['--force'] : [])] as const;
-    await longNodetool(node, { words, awaited: `${node.name} is repairing its data` }, wait);
-    await changeState(node, { needsRepair: false });
+    await longNodetool(node, { words, key: String(cause), awaited: `${node.name} is repairing its data` }, wait);
+    if (peers.unreachable.length === 0) await changeState(node, { repairAfter: undefined });
   }
 };
 
@@ -99,6 +103,13 @@ export const rebalance = async (peers: Peers, wait: PeerWait): Promise<void> => 
   await repairWhereNeeded(peers, wait);
   for (const added of peers.members) {
     if ((await stateOf(added))?.hasGrownRing !== true) continue;
+    const [absent] = peers.unreachable;
+    if (absent)
+      throw new WrongNodeState(
+        absent.name,
+        `it is unreachable, so its data cannot be shared with ${added.name}. Bring it back, and repair the cluster with --rebalance.`,
+      );
+    await awaitRing(peers, wait);
     await addCopies(added, peers, wait);
     for (const node of without(peers, added).members) {
       const awaited = `${node.name} is deleting the data that moved to ${added.name}`;

@@ -43,8 +43,8 @@ export interface NodeState {
   readonly replaces?: string | undefined;
   /** It has taken ranges from the others, which still store them. */
   readonly hasGrownRing?: boolean;
-  /** It got ranges from a single replica, which may have lacked some writes. */
-  readonly needsRepair?: boolean;
+  /** The number of a lost node. It got that node's ranges from a single replica, which may have lacked some writes. */
+  readonly repairAfter?: number | undefined;
 }
 
 /** Undefined before the first start. */

@@ -1,5 +1,6 @@
 // Taking live and lost nodes out of the ring.
 import type { PeerAddress, PeerNode, Peers, PeerWait } from '@holdfast/domain';
+import { WrongNodeState } from '../kit/node-errors.js';
 import { awaitPeers } from '../kit/peer-wait.js';
 import { awaitDown, repairWhereNeeded } from './joining.js';
 import { changeState, SERVICE, stateOf, TOOL_TIMEOUT_MS } from './layout.js';
@@ -30,6 +31,10 @@ const askUntilGone = async (node: PeerAddress, others: Peers, wait: PeerWait, as
 const leave = async (node: PeerNode, others: Peers, wait: PeerWait): Promise<void> => {
   // The others drop a joining node once it is silent.
   if (entryOf(await anyStatus(others), node)?.state === 'joining') return stop(node, TOOL_TIMEOUT_MS);
+  const replaced = (await stateOf(node))?.replaces;
+  if (everyMember(others).some((each) => addressOf(each) === replaced)) {
+    throw new WrongNodeState(node.name, `it has already taken over the data of ${replaced}, which cannot be undone. Remove the lost node instead.`);
+  }
   await run(node);
   const look = async (): Promise<string | undefined> =>
     (await statusIfUp(node, others)) === undefined && entryOf(await anyStatus(others), node) !== undefined ? `${node.name} is starting` : undefined;
@@ -55,7 +60,7 @@ const removeLost = async (lost: PeerAddress, peers: Peers, wait: PeerWait): Prom
   const [entry, coordinator] = [entryOf(await anyStatus(peers), lost), oldestOf(peers)];
   if (entry === undefined || entry.state === 'joining') return;
   if (entry.state === 'leaving' && (await nodetool(coordinator, 'removenode', 'status')).includes('Removing token')) return;
-  for (const node of peers.members) await changeState(node, { needsRepair: true });
+  for (const node of peers.members) await changeState(node, { repairAfter: lost.number });
   await longNodetool(coordinator, { words: ['removenode', entry.id], awaited: `the data of ${lost.name} is being rebuilt from its other copies` }, wait);
 };
 

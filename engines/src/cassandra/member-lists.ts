@@ -1,5 +1,5 @@
 // The seeds and the banned addresses on every member.
-import type { PeerAddress, Peers } from '@holdfast/domain';
+import type { PeerAddress, PeerNode, Peers } from '@holdfast/domain';
 import { readIfThere } from '@holdfast/infra/machine-files';
 import { allEnded } from '@holdfast/infra/waiting';
 import { writeConfiguration } from './configuration.js';
@@ -22,11 +22,17 @@ export const writeSeeds = async (peers: Peers): Promise<void> => {
   );
 };
 
-/** Gives every member the bans of all. An address that belongs to a member again is no longer banned. */
-export const writeBans = async (peers: Peers, ...added: PeerAddress[]): Promise<void> => {
+/** The bans of all members. An address that belongs to a member again is no longer banned. */
+const bansOf = async (peers: Peers, added: readonly PeerAddress[]): Promise<string> => {
   const texts = await allEnded(peers.members.map(async ({ machine }) => (await readIfThere(machine, LAYOUT.banned)) ?? ''));
   const banned = new Set([...texts.flatMap((text) => text.split('\n').filter(Boolean)), ...added.map(addressOf)]);
   for (const node of everyMember(peers)) banned.delete(addressOf(node));
-  const text = [...banned].sort().join('\n');
-  await allEnded(peers.members.filter((_, index) => texts[index] !== text).map(({ machine }) => machine.writeFile(LAYOUT.banned, text)));
+  return [...banned].join('\n');
 };
+
+export const writeBans = async (peers: Peers, ...added: PeerAddress[]): Promise<void> => {
+  const text = await bansOf(peers, added);
+  await allEnded(peers.members.map(({ machine }) => machine.writeFile(LAYOUT.banned, text)));
+};
+
+export const fetchBans = async ({ machine }: PeerNode, peers: Peers): Promise<void> => machine.writeFile(LAYOUT.banned, await bansOf(peers, []));

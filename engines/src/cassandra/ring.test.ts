@@ -1,6 +1,6 @@
 import { describe, expect, it } from '@jest/globals';
 import type { PeerAddress, Peers } from '@holdfast/domain';
-import { withoutQuorum, type Ring } from './ring.js';
+import { withMissingWrites, withoutQuorum, type Ring } from './ring.js';
 import { whyUnsafeToAdd, whyUnsafeToRemove, whyUnsafeToStop } from './safety.js';
 
 const nodeAt = (address: string): PeerAddress => ({ name: `node-${address}`, number: 1, port: 9042, machine: { address } });
@@ -17,6 +17,10 @@ describe('a ring', () => {
     const ring = ringOf('aabcdef', { one: 1, three: 3, five: 5 });
     expect(withoutQuorum(ring, ['a', 'd'])).toEqual(['one']);
     expect(withoutQuorum(ring, ['b', 'f'])).toEqual(['one', 'three']);
+  });
+
+  it('has every write at QUORUM in one of two copies', () => {
+    expect(withMissingWrites(ringOf('abc', { one: 1, two: 2, three: 3 }), ['a'])).toEqual(['one']);
   });
 
   it('is not kept from restarting by keyspaces with few copies', () => {

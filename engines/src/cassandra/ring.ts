@@ -44,12 +44,19 @@ const replicaSets = ({ owners }: Ring, copies: number): string[][] =>
     return [...replicas];
   });
 
+const keyspacesWhere =
+  (isTooMany: (absent: number, replicas: number) => boolean) =>
+  (ring: Ring, absent: readonly string[]): string[] => {
+    const isShort = (replicas: string[]): boolean => replicas.length > 0 && isTooMany(replicas.filter((each) => absent.includes(each)).length, replicas.length);
+    const short = [...new Set(Object.values(ring.copies))].filter((copies) => replicaSets(ring, copies).some(isShort));
+    return Object.entries(ring.copies).flatMap(([keyspace, copies]) => (short.includes(copies) ? [keyspace] : []));
+  };
+
 /** The keyspaces in which some range has no majority of its replicas without these nodes. */
-export const withoutQuorum = (ring: Ring, absent: readonly string[]): string[] => {
-  const isShort = (replicas: string[]): boolean => replicas.length > 0 && 2 * replicas.filter((each) => absent.includes(each)).length >= replicas.length;
-  const short = [...new Set(Object.values(ring.copies))].filter((copies) => replicaSets(ring, copies).some(isShort));
-  return Object.entries(ring.copies).flatMap(([keyspace, copies]) => (short.includes(copies) ? [keyspace] : []));
-};
+export const withoutQuorum = keyspacesWhere((absent, replicas) => 2 * absent >= replicas);
+
+/** The keyspaces in which a write at QUORUM may be on these nodes alone. */
+export const withMissingWrites = keyspacesWhere((absent, replicas) => 2 * absent > replicas);
 
 export const pendingRestartOf = ({ wanted, started }: Pick<Status, 'wanted' | 'started'>): string[] =>
   Object.keys({ ...wanted, ...started }).filter((name) => wanted[name] !== started[name]);
@@ -75,7 +82,7 @@ export const healthOf = (status: Status): PeerHealth => {
     reachable: true,
     // A server opens its port for clients only after it has joined.
     isServing: true,
-    data: short.length > 0 ? 'unavailable' : down.length > 0 ? 'degraded' : 'complete',
+    data: withMissingWrites(status, down).length > 0 ? 'unavailable' : down.length > 0 ? 'degraded' : 'complete',
     detail: detail.join('; '),
     membersUp: members.filter(({ isUp }) => isUp).length,
     isLeader: false,

@@ -36,7 +36,7 @@ export const whyUnsafeToRemove = (ring: Ring, node: PeerAddress, peers: Peers): 
   }
   const single = keyspaces.find(([, copies]) => copies === 1);
   if (single !== undefined && !entry.isUp) {
-    return `${node.name} is down, and has the only copy of some rows of ${single[0]}. Start it, or replace it if these rows may be lost.`;
+    return `${node.name} is down, and has the only copy of some rows of ${single[0]}. Start it, or drop that keyspace.`;
   }
   return whyMoving(ring, peers, entry.address) ?? whyIncomplete(ring, peers, entry.address);
 };

@@ -27,7 +27,7 @@ const PEERS: PeersTrait = {
       warnings: {
         add,
         remove: 'Once the node has begun to hand over its data, cancelling does not stop it.',
-        replace: 'Keyspaces with a replication factor of 1 lose the rows that the node held.',
+        replace: 'The new node copies each range from one replica. Until its repair ends, reads at QUORUM can miss a write that this replica lacked.',
       },
     },
   },

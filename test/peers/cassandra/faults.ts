@@ -42,6 +42,13 @@ export const afterReplacing = ({ scene, check, change, writes }: PeersContext): 
     await holdsSoon(async () => expect(await warned()).toMatch(/overdue.*last repair of .*app.* failed/), NOTICED_MS);
   });
 
+  check('keeps a node down that was away for longer than deletions are remembered', async () => {
+    const node = scene.member(-1);
+    await node.machine.run({ argv: ['find', 'data', '-exec', 'touch', '-d', '11 days ago', '{}', '+'], timeoutMs: STOP_MS });
+    await expect(scene.start(node)).rejects.toThrow(/not run for ten days/);
+    await expect(node.machine.run({ argv: ['sh', 'start-server.sh'], timeoutMs: STOP_MS })).rejects.toThrow(/not run for ten days/);
+  });
+
   check('takes a backup while a node is down, and finds a damaged SSTable in it', async () => {
     const damage = `sh nodetool.sh flush app && for file in data/data/app/${writes.name}-*/*-Data.db; do printf damage | dd of="$file" bs=1 seek=8 conv=notrunc; done`;
     await scene.member().machine.run({ argv: ['sh', '-c', `sh nodetool.sh disableautocompaction && ${damage}`], timeoutMs: NOTICED_MS });

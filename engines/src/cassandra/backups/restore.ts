@@ -1,24 +1,28 @@
 // Reading a backup into a running cluster of any size, or into a sandbox.
-import type { RestoreJob, StoredObject } from '@holdfast/domain';
+import type { Peers, PeerWait, RestoreJob, StoredObject } from '@holdfast/domain';
 import { execIn, requireSuccess } from '@holdfast/infra/node-jobs';
+import { allEnded } from '@holdfast/infra/waiting';
 import {
   backupFor,
   EXEC_AS_SANDBOX,
   expecting,
   inResumedWorkspace,
   marked,
+  requireResources,
   runFor,
   runJobFor,
   throwIfDamaged,
+  whileChecking,
   withinRoom,
   WORKSPACE,
 } from '../../kit/backup-workspace.js';
+import { awaitPeers } from '../../kit/peer-wait.js';
 import { nextJob, once } from '../../kit/resumable.js';
 import { baseSettings } from '../configuration.js';
 import { install } from '../installation.js';
 import { LAYOUT, SOFTWARE } from '../layout.js';
 import { FREE_PORT, serverCommand } from '../scripts.js';
-import { withSession } from '../session.js';
+import { quoteName, withSession, type Session } from '../session.js';
 import { heapMibFor } from '../spec/tuning.js';
 import { awaitSchema } from '../status.js';
 import { restoreAccess, schemaFor, type Manifest } from './manifest.js';
@@ -56,18 +60,46 @@ const forEachBatch = async <T>(order: RestoreJob, memoryBytes: number, use: (job
   return results;
 };
 
+const isIndex = (statement: string): boolean => /^CREATE (?:CUSTOM )?INDEX /.test(statement);
+
+const awaitIndexes = async (peers: Peers, wait: PeerWait): Promise<void> => {
+  const unbuilt = async (session: Session): Promise<string | undefined> => {
+    const namesOf = async (query: string): Promise<string[]> => (await session.rows<object>(query)).map((row) => Object.values(row).join('.'));
+    // Despite its name, the first column holds the keyspace.
+    const built = await namesOf('SELECT table_name, index_name FROM system."IndexInfo"');
+    return (await namesOf('SELECT keyspace_name, index_name FROM system_schema.indexes')).find((name) => !name.startsWith('system.') && !built.includes(name));
+  };
+  for (const node of peers.members) await awaitPeers(wait, () => withSession(node, peers.credentials.superuser, unbuilt));
+};
+
 /** Cells keep their timestamps, so loading a copy twice changes nothing. */
+const load = (job: RestoreJob): Promise<string> =>
+  whileChecking(
+    job,
+    () => allEnded(clusterOf(job).peers.members.map((node) => requireResources(node, 0))),
+    (watched) => runJobFor(watched, 'load', ['sh', LAYOUT.tool, 'holdfast.Load', UNPACKED]),
+  );
+
 export const restore = (order: RestoreJob): Promise<void> =>
   inResumedWorkspace(order, async (job) => {
     const [{ peers }, manifest] = [clusterOf(job), await fetchManifest(job)];
-    await once('schema', () =>
-      withSession(job.node, job.credentials.superuser, async (session) => {
-        for (const statement of schemaFor(manifest, peers.members.length)) await session.rows(statement);
-        await restoreAccess(session, manifest, job.credentials);
-      }),
-    );
-    await awaitSchema(peers, { signal: job.signal, onProgress: () => undefined });
-    await forEachBatch(job, 0, (batch) => runJobFor(batch, 'load', ['sh', LAYOUT.tool, 'holdfast.Load', UNPACKED]));
+    const [schema, wait] = [schemaFor(manifest, peers.members.length), { signal: job.signal, onProgress: (): void => undefined }];
+    const connected = (work: (session: Session) => Promise<void>): Promise<void> => withSession(job.node, job.credentials.superuser, work);
+    const define = async (session: Session, statements: readonly string[]): Promise<void> => {
+      for (const statement of statements) await session.rows(statement);
+      await awaitSchema(peers, wait);
+    };
+    // A table with an index refuses whole SSTables that come without it. An earlier attempt may have created some.
+    const createTables = async (session: Session): Promise<void> => {
+      const indexes = await session.rows<{ keyspace_name: string; index_name: string }>('SELECT keyspace_name, index_name FROM system_schema.indexes');
+      const own = indexes.filter((row) => manifest.keyspaces.some(({ name }) => name === row.keyspace_name));
+      const drops = own.map((row) => `DROP INDEX ${quoteName(row.keyspace_name)}.${quoteName(row.index_name)}`);
+      await define(session, [...drops, ...schema.filter((statement) => !isIndex(statement))]);
+    };
+    await once('tables', () => connected(createTables));
+    await forEachBatch(job, 0, load);
+    await connected((session) => define(session, schema.filter(isIndex)).then(() => restoreAccess(session, manifest, job.credentials)));
+    await awaitIndexes(peers, wait);
   });
 
 const SANDBOX_SETTINGS = {

@@ -5,7 +5,7 @@ import { BackupRefused, clearWorkspace, inResumedWorkspace, marked, runFor, time
 import { nearlyFull } from '../../kit/kept-data.js';
 import { once } from '../../kit/resumable.js';
 import { LAYOUT, SOFTWARE } from '../layout.js';
-import { addressOf, entryOf, nameAt, withoutQuorum } from '../ring.js';
+import { addressOf, entryOf, nameAt, withMissingWrites } from '../ring.js';
 import { withSession } from '../session.js';
 import { statusOf } from '../status.js';
 import { definitionsOf, readManifest, type Manifest } from './manifest.js';
@@ -42,13 +42,13 @@ interface Snapshots {
   readonly sources: readonly string[];
 }
 
-/** The members that are up. A majority of each range's replicas has every write at QUORUM. */
+/** The members that are up. Half of each range's replicas have every write at QUORUM. */
 const sourcesOf = async (job: TakeJob): Promise<PeerNode[]> => {
   const { peers } = clusterOf(job);
   const ring = await statusOf(job.node, peers);
   const sources = peers.members.filter((node) => entryOf(ring, node)?.isUp === true && ring.owners.includes(addressOf(node)));
   const absent = [...new Set(ring.owners)].filter((address) => !sources.map(addressOf).includes(address));
-  const short = withoutQuorum(ring, absent);
+  const short = withMissingWrites(ring, absent);
   if (short.length === 0) return sources;
   const names = absent.map((address) => nameAt(peers, address)).join(', ');
   throw new BackupRefused(job.node.name, `without ${names}, a backup could lack rows of ${short.join(', ')}. Start or replace what is down first.`);

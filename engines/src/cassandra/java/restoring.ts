@@ -5,7 +5,8 @@ import { LAYOUT } from '../layout.js';
 export const LOAD = `
 import java.nio.file.*;
 import java.util.*;
-import javax.management.ObjectName;
+import javax.management.*;
+import org.apache.cassandra.service.StorageServiceMBean;
 import javax.management.remote.*;
 
 public class Load {
@@ -13,11 +14,22 @@ public class Load {
     JMXServiceURL url = new JMXServiceURL("service:jmx:rmi:///jndi/rmi://127.0.0.1:" + Files.readString(Path.of("${LAYOUT.jmxPort}")) + "/jmxrmi");
     String[] login = Files.readString(Path.of("${LAYOUT.jmxPassword}")).trim().split(" ");
     try (JMXConnector server = JMXConnectorFactory.connect(url, Map.of(JMXConnector.CREDENTIALS, login))) {
-      ObjectName storage = new ObjectName("org.apache.cassandra.db:type=StorageService");
-      for (Path table : tablesIn(arguments[0])) {
-        server.getMBeanServerConnection().invoke(storage, "bulkLoad", new Object[] { table.toString() }, new String[] { "java.lang.String" });
+      ObjectName name = new ObjectName("org.apache.cassandra.db:type=StorageService");
+      StorageServiceMBean storage = JMX.newMBeanProxy(server.getMBeanServerConnection(), name, StorageServiceMBean.class);
+      // A new cluster has no clients that a limit would protect.
+      int limit = storage.getStreamThroughputMebibytesPerSec();
+      try {
+        limitTo(storage, 0);
+        for (Path table : tablesIn(arguments[0])) storage.bulkLoad(table.toString());
+      } finally {
+        limitTo(storage, limit);
       }
     }
+  }
+
+  private static void limitTo(StorageServiceMBean storage, int rate) {
+    storage.setStreamThroughputMebibytesPerSec(rate);
+    storage.setEntireSSTableStreamThroughputMebibytesPerSec(rate);
   }
 
   static List<Path> tablesIn(String folder) throws Exception {

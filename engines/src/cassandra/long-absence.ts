@@ -1,0 +1,28 @@
+// A node that was away for longer than gc_grace_seconds has rows whose deletion the others have forgotten, and repairs would spread them again.
+import type { EngineNode, Peers } from '@holdfast/domain';
+import { allEnded } from '@holdfast/infra/waiting';
+import { WrongNodeState } from '../kit/node-errors.js';
+import { LAYOUT, TOOL_TIMEOUT_MS } from './layout.js';
+
+/** Even an idle server flushes its system tables every hour. */
+const IS_STALE = `[ -d ${LAYOUT.storage} ] && [ -z "$(find ${LAYOUT.storage} -mtime -10 -print -quit)" ]`;
+const REFUSAL = `its server has not run for ten days, and could bring deleted rows back. Replace the node, or accept that with: touch ${LAYOUT.storage}`;
+
+/** For the start script, since a machine that boots starts its server without Holdfast. */
+export const REFUSE_IF_STALE = `if ${IS_STALE}; then echo 'This node stays down: ${REFUSAL}'; exit 1; fi\n`;
+
+const isStale = async ({ machine }: EngineNode): Promise<boolean> =>
+  (await machine.exec({ argv: ['sh', '-c', IS_STALE], timeoutMs: TOOL_TIMEOUT_MS })).exitCode === 0;
+
+const PARDON = `${LAYOUT.storage}/all-were-down`;
+
+/** Also true once another call has found so, because members start together. */
+const wasDownToo = async (node: EngineNode): Promise<boolean> =>
+  (await isStale(node)) || (await node.machine.exec({ argv: ['find', PARDON, '-mmin', '-60'], timeoutMs: TOOL_TIMEOUT_MS })).stdout !== '';
+
+/** If the whole cluster was down, nobody has missed a deletion. */
+export const requireRecent = async (node: EngineNode, { members, unreachable }: Peers): Promise<void> => {
+  if (!(await isStale(node))) return;
+  if (unreachable.length > 0 || (await allEnded(members.map(wasDownToo))).includes(false)) throw new WrongNodeState(node.name, REFUSAL);
+  await allEnded(members.map(({ machine }) => machine.writeFile(PARDON, '')));
+};
