@@ -2,8 +2,8 @@
 import { unlessStatus, type Api } from './api.js';
 import { counted, type ClusterView, type Shard } from './cluster-view.js';
 
-/** Refusals that follow from what users have asked for, and that no waiting ends. */
-const BY_CHOICE = new Set(['same_shard', 'filter', 'shards_limit', 'awareness', 'node_version']);
+/** Refusals that no waiting ends. Health goes on reporting the missing copy. */
+const LASTING = new Set(['same_shard', 'filter', 'shards_limit', 'awareness', 'node_version', 'disk_threshold']);
 
 interface Explanation {
   readonly can_allocate?: string;
@@ -25,7 +25,7 @@ export const reasonOf = ({ node_allocation_decisions: nodes = [], allocate_expla
   move_explanation;
 
 const isFinal = ({ can_allocate: decision, node_allocation_decisions: nodes = [] }: Explanation): boolean =>
-  decision === 'no_valid_shard_copy' || (decision === 'no' && nodes.every(({ deciders = [] }) => deciders.some(({ decider }) => BY_CHOICE.has(decider))));
+  decision === 'no_valid_shard_copy' || (decision === 'no' && nodes.every(({ deciders = [] }) => deciders.some(({ decider }) => LASTING.has(decider))));
 
 /** Green cannot be the goal: an index may ask for more replicas than there are nodes, or may have had its only copy on a lost node. */
 export const missingCopies = async (api: Api, { shards }: ClusterView, holders: readonly string[]): Promise<string | undefined> => {

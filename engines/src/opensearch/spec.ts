@@ -17,7 +17,8 @@ const PEERS: PeersTrait = {
   safeWrites: 'An acknowledged write survives the loss of a node if its index is green and has at least one replica, which is the default.',
   restoreGives:
     'A restore gives the indexes, data streams, aliases, templates, pipelines, stored scripts, users and roles. ' +
-    'It has every write from before the backup began; shards are not saved at the same instant, so it may have some later ones.',
+    'It has every write from before the backup began; shards are not saved at the same instant, so it may have some later ones. ' +
+    'Besides its share of the data, each new node needs disk space for the whole of the largest index or data stream, and at least an eighth of the backup.',
 };
 
 const TRAITS: EngineTraits = {

@@ -35,18 +35,25 @@ const corrupted = async (job: BackupJob, backup: ServerBackup): Promise<ServerBa
 
 export const backupSpecifics = (context: PeersContext): void => {
   const { scene, check } = context;
-  check('continues an interrupted backup of several groups, with a closed index, and its restore into three nodes', () =>
+  check('continues an interrupted backup of several groups, with a closed and a late index, and its restore into three nodes', () =>
     withJob(scene, async (order) => {
       const [job, app, backups] = [{ ...order, key: 'one' }, restOf(scene), scene.part('backups')];
       await app('POST', '/drafts/_close');
       await expect(take({ ...interrupted(job, scene), prefix: 'base/a/' }, 0)).rejects.toThrow(WorkerStopping);
+      await app('PUT', '/late', { aliases: { newest: { is_write_index: true } } });
+      await app('PUT', '/late/_settings', { 'index.blocks.read_only': true });
       const backup = await take({ ...job, prefix: 'base/b/' }, 0);
       expect(Number(backup.details['groups'])).toBeGreaterThan(1);
       expect(backup.objects.filter(({ name }) => !name.startsWith('base/a/'))).toEqual([]);
-      await app('DELETE', '/books,drafts,kept');
+      await app('PUT', '/late/_settings', { 'index.blocks.read_only': false });
+      await app('DELETE', '/books,drafts,kept,late');
       await expect(backups.restore({ ...interrupted(job, scene), chain: [backup] })).rejects.toThrow(WorkerStopping);
       await backups.restore({ ...job, chain: [backup] });
       await scene.settled();
+      const late = { aliases: { newest: { is_write_index: true } }, settings: { index: { blocks: { read_only: 'true' } } } };
+      expect(await app('GET', '/newest')).toMatchObject({ late });
+      await app('PUT', '/late/_settings', { 'index.blocks.read_only': false });
+      await app('DELETE', '/late');
       await expectFilled(scene);
       await expectWhole(context);
     }),

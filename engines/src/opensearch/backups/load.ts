@@ -50,6 +50,7 @@ export const loadIndexes = async (job: BackupJob, api: Api, repository: string, 
     const body = {
       indices: '*',
       include_global_state: false,
+      include_aliases: false,
       ignore_index_settings: ['index.routing.allocation.*', 'index.blocks.read_only_allow_delete', ...ignoredSettings],
     };
     await api('POST', `/_snapshot/${repository}/${SNAPSHOT}/_restore`, body);

@@ -3,7 +3,9 @@ import { readIfThere } from '@holdfast/infra/machine-files';
 import { allEnded } from '@holdfast/infra/waiting';
 import { backupFor } from '../../kit/backup-workspace.js';
 import { once } from '../../kit/resumable.js';
+import { ALLOCATION, changeSettings } from '../cluster-settings.js';
 import { SERVICE } from '../layout.js';
+import { restoreAliases } from './aliases.js';
 import { bytesOf, partsOf } from './groups.js';
 import { loadGlobalState, loadIndexes, openSnapshot, repositoryOf } from './load.js';
 import { restoreSecurity } from './security.js';
@@ -29,11 +31,16 @@ export const restore = async (order: RestoreJob): Promise<void> => {
   await withStaging(order, async (job) => {
     if ((await readIfThere(machine, RESTORED)) === names) return;
     const transfers = transfersOf(job, backup.dataBytes * members.length);
+    const api = adminApi(job);
+    // Replicas are made afterwards, in the space that the snapshots took.
+    await changeSettings(api, { [ALLOCATION]: 'primaries' });
     for (const [group, parts] of partsOf(backup).entries()) {
       await once('group', () => restoreGroup(job, group, parts, transfers));
       await allEnded(members.map((member) => member.machine.removePath(folderOf(repositoryOf(group)))));
     }
-    await restoreSecurity(adminApi(job), job);
+    await restoreAliases(api, job);
+    await restoreSecurity(api, job);
+    await changeSettings(api, { [ALLOCATION]: null });
     await machine.writeFile(RESTORED, names);
   });
 };

@@ -1,13 +1,12 @@
 // Users and roles are saved apart from the snapshots: restoring their index would replace the new cluster's own accounts.
 import { LOGINS, type BackupJob, type RestoreJob, type StoredObject } from '@holdfast/domain';
-import { BackupDamaged, BackupRefused, marked, WORKSPACE } from '../../kit/backup-workspace.js';
-import { once } from '../../kit/resumable.js';
+import { BackupRefused } from '../../kit/backup-workspace.js';
 import { namesOf } from '../accounts.js';
 import type { Api } from '../api.js';
 import { SECURITY_INDEX } from '../layout.js';
+import { fetchDocument, storeDocument } from './documents.js';
 
 const NAME = 'security.json';
-const FILE = `${WORKSPACE}/${NAME}`;
 const KINDS = ['actiongroups', 'tenants', 'roles', 'rolesmapping', 'internalusers'] as const;
 const OWN_USERS = [LOGINS.superuser, LOGINS.administrator, LOGINS.application].flatMap(({ user }) => namesOf(user));
 
@@ -18,28 +17,23 @@ const entriesOf = async (api: Api, kind: string): Promise<Entries> => {
   return JSON.parse(Buffer.from(source[kind] ?? '', 'base64').toString()) as Entries;
 };
 
-export const saveSecurity = async (api: Api, { node, repository, signal }: BackupJob, prefix: string): Promise<StoredObject> => {
-  await once('read security', async () => {
+export const saveSecurity = (api: Api, job: BackupJob, prefix: string): Promise<StoredObject> =>
+  storeDocument(job, prefix, NAME, async () => {
     const saved: Record<string, Entries> = {};
     for (const kind of KINDS) {
       saved[kind] = Object.fromEntries(Object.entries(await entriesOf(api, kind)).filter(([name]) => kind !== 'internalusers' || !OWN_USERS.includes(name)));
     }
-    await node.machine.writeFile(FILE, JSON.stringify(saved), { mode: 0o600 });
+    return saved;
   });
-  return repository.put(prefix + NAME, marked(node, ['cat', FILE]), { signal });
-};
 
 /** Adds the saved entries to those that the cluster has. */
-export const restoreSecurity = async (api: Api, { node, repository, signal, chain }: RestoreJob): Promise<void> => {
-  const object = chain[0].objects.find(({ name }) => name.endsWith(NAME));
-  if (object === undefined) throw new BackupDamaged(node.name, [`It has no ${NAME}.`]);
-  await repository.get(object, marked(node, ['sh', '-c', 'umask 077; cat > "$0"', FILE]), { signal });
-  const saved = JSON.parse(await node.machine.readFile(FILE)) as Record<string, Entries>;
+export const restoreSecurity = async (api: Api, job: RestoreJob): Promise<void> => {
+  const saved = await fetchDocument<Record<string, Entries>>(job, NAME);
   for (const kind of KINDS) {
     const merged = JSON.stringify({ ...saved[kind], ...(await entriesOf(api, kind)) });
     await api('PUT', `/${SECURITY_INDEX}/_doc/${kind}?refresh=true`, { [kind]: Buffer.from(merged).toString('base64') });
   }
   const { _nodes: nodes } = await api<{ _nodes: { failed: number } }>('PUT', `/_plugins/_security/configupdate?config_types=${KINDS.join(',')}`);
   if (nodes.failed > 0)
-    throw new BackupRefused(node.name, `${nodes.failed} of the nodes did not load the restored users and roles. See their logs, and restore again.`);
+    throw new BackupRefused(job.node.name, `${nodes.failed} of the nodes did not load the restored users and roles. See their logs, and restore again.`);
 };

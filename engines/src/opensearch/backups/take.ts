@@ -7,7 +7,8 @@ import { BackupRefused, marked, timeOn, whileChecking } from '../../kit/backup-w
 import { once } from '../../kit/resumable.js';
 import { unlessStatus, type Api } from '../api.js';
 import { SERVICE, TOOL_TIMEOUT_MS } from '../layout.js';
-import { bytesOf, groupsOf, partName, primariesOn } from './groups.js';
+import { saveAliases } from './aliases.js';
+import { bytesOf, groupsOf, partName, primariesOn, type Primary } from './groups.js';
 import { saveSecurity } from './security.js';
 import {
   adminApi,
@@ -27,6 +28,8 @@ import {
 
 /** For each node. The default of 40 MB/s is meant for a network. */
 const WRITE_RATE = '200mb';
+/** Later rounds save the indexes that were created meanwhile: one may be the only copy of a reindexed one. */
+const ROUNDS_MAX = 4;
 
 type TakeJob = BackupJob & { readonly prefix: string };
 
@@ -47,11 +50,14 @@ export interface Snapshot {
 export const snapshotIn = async (api: Api, repository: string): Promise<Snapshot | undefined> =>
   (await api<{ snapshots: Snapshot[] }>('GET', `/_snapshot/${repository}/${SNAPSHOT}`).catch(unlessStatus(404)))?.snapshots[0];
 
+const requireAssigned = ({ node }: TakeJob, primaries: readonly Primary[]): void => {
+  const red = primaries.find((primary) => primary.node === null);
+  if (red !== undefined) throw new BackupRefused(node.name, `a primary shard of ${red.owner} is unassigned. Start the node that has it, or delete that index.`);
+};
+
 const begin = async (job: TakeJob, api: Api, { number, repository, owners }: Group): Promise<void> => {
   const primaries = (await primariesOn(api)).filter(({ owner }) => owners.includes(owner));
-  const red = primaries.find(({ node }) => node === null);
-  if (red !== undefined)
-    throw new BackupRefused(job.node.name, `a primary shard of ${red.owner} is unassigned. Start the node that has it, or delete that index.`);
+  requireAssigned(job, primaries);
   await allEnded(clusterOf(job).peers.members.map((member) => requireRoom(member, bytesOf(primaries.filter(({ node }) => node === member.name)))));
   await register(api, repository, { max_snapshot_bytes_per_sec: WRITE_RATE, shard_path_type: 'FIXED' });
   // An index may have been deleted since the backup began. No name at all would mean every index.
@@ -108,16 +114,25 @@ const storeGroup = async (job: TakeJob, api: Api, group: Group, transfers: Trans
 export const take = (order: TakeJob, groupBytesMin?: number): Promise<ServerBackup> =>
   withStaging(order, async (job) => {
     const api = adminApi(job);
-    const plan = await once('plan', async () => {
-      const primaries = await primariesOn(api);
-      return { id: randomBytes(6).toString('hex'), groups: groupsOf(primaries, groupBytesMin), bytes: bytesOf(primaries) };
-    });
-    const [objects, transfers] = [[await saveSecurity(api, job, job.prefix)], transfersOf(job, plan.bytes)];
-    for (const [number, owners] of plan.groups.entries()) {
-      const repository = `${TAKING}${plan.id}-${number}`;
-      objects.push(...(await once('group', () => storeGroup(job, api, { number, repository, owners }, transfers))));
-      await allEnded(clusterOf(job).peers.members.map(({ machine }) => machine.removePath(folderOf(repository))));
+    const { id, bytes } = await once('size', async () => ({ id: randomBytes(6).toString('hex'), bytes: bytesOf(await primariesOn(api)) }));
+    const [objects, saved, transfers] = [[] as StoredObject[], [] as string[][], transfersOf(job, bytes)];
+    const plan = async (): Promise<string[][]> => {
+      const known = new Set(saved.flat());
+      const primaries = (await primariesOn(api)).filter(({ owner }) => !known.has(owner));
+      requireAssigned(job, primaries);
+      return saved.length > 0 && primaries.length === 0 ? [] : groupsOf(primaries, groupBytesMin);
+    };
+    for (let round = 1; round <= ROUNDS_MAX; round += 1) {
+      const groups = await once('plan', plan);
+      if (groups.length === 0) break;
+      for (const owners of groups) {
+        const group = { number: saved.length, repository: `${TAKING}${id}-${saved.length}`, owners };
+        objects.push(...(await once('group', () => storeGroup(job, api, group, transfers))));
+        await allEnded(clusterOf(job).peers.members.map(({ machine }) => machine.removePath(folderOf(group.repository))));
+        saved.push(owners);
+      }
     }
-    const details = { engine: `${SERVICE} ${job.node.engineVersion}`, groups: String(plan.groups.length) };
+    objects.push(await saveAliases(api, job, job.prefix), await saveSecurity(api, job, job.prefix));
+    const details = { engine: `${SERVICE} ${job.node.engineVersion}`, groups: String(saved.length) };
     return { objects, isIncremental: false, consistentAt: new Date(await timeOn(job.node)).toISOString(), dataBytes: bytesOf(objects), details };
   });

@@ -6,6 +6,8 @@ import { changeSettings } from '../cluster-settings.js';
 import { counted } from '../cluster-view.js';
 import { SERVICE } from '../layout.js';
 import { heapMibOf, JAVA_OWN_MIB } from '../spec/tuning.js';
+import { ALIASES } from './aliases.js';
+import { fetchDocument } from './documents.js';
 import { bytesOf, partsOf } from './groups.js';
 import { deleteIndexes, loadGlobalState, loadIndexes, openSnapshot, repositoryOf } from './load.js';
 import { openSandbox } from './sandbox.js';
@@ -36,6 +38,7 @@ const checkGroup = async (job: RestoreJob, api: Api, group: number, parts: reado
 const checkAll = async (job: RestoreJob, groups: readonly StoredObject[][], heapMib: number): Promise<string> => {
   const [api, counts] = [await openSandbox(job, heapMib), [] as number[]];
   for (const [group, parts] of groups.entries()) counts.push(...(await once('group', () => checkGroup(job, api, group, parts))));
+  await fetchDocument(job, ALIASES);
   await restoreSecurity(api, job);
   const documents = counts.reduce((sum, count) => sum + count, 0);
   return `A sandbox restored ${counted(counts.length, 'index', 'indexes')} with ${counted(documents, 'document')}, and the users and roles.`;

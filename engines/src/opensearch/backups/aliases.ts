@@ -1,0 +1,27 @@
+// Aliases are saved once, at the end. Those of snapshots from different times could name two write indexes, which no restore accepts.
+import type { BackupJob, RestoreJob, StoredObject } from '@holdfast/domain';
+import { once } from '../../kit/resumable.js';
+import type { Api } from '../api.js';
+import { fetchDocument, storeDocument } from './documents.js';
+
+export const ALIASES = 'aliases.json';
+/** The aliases of a read-only index cannot change. */
+const BLOCKS = '/_all/_settings/index.blocks.read_only?expand_wildcards=all&flat_settings=true';
+
+type ByIndex = Record<string, { readonly aliases: Record<string, object> }>;
+
+const aliasesOn = (api: Api): Promise<ByIndex> => api('GET', '/_alias?expand_wildcards=all');
+
+export const saveAliases = (api: Api, job: BackupJob, prefix: string): Promise<StoredObject> => storeDocument(job, prefix, ALIASES, () => aliasesOn(api));
+
+export const restoreAliases = async (api: Api, job: RestoreJob): Promise<void> => {
+  const [saved, present] = [await fetchDocument<ByIndex>(job, ALIASES), await aliasesOn(api)];
+  const actions = Object.entries(saved)
+    .filter(([index]) => index in present)
+    .flatMap(([index, { aliases }]) => Object.entries(aliases).map(([alias, options]) => ({ add: { index, alias, ...options } })));
+  if (actions.length === 0) return;
+  const blocked = Object.entries(await once('blocks', () => api<Record<string, { settings: object }>>('GET', BLOCKS)));
+  for (const [index] of blocked) await api('PUT', `/${encodeURIComponent(index)}/_settings`, { 'index.blocks.read_only': false });
+  await api('POST', '/_aliases', { actions });
+  for (const [index, { settings }] of blocked) await api('PUT', `/${encodeURIComponent(index)}/_settings`, settings);
+};
