@@ -9,6 +9,7 @@ import {
   type LoginWithOwnPassword,
   type PasswordLogin,
 } from '@holdfast/domain';
+import { accountsOf } from '../kit/accounts.js';
 import { RequestRefused, unlessStatus, withLogin, type Api } from './api.js';
 import { hashOf, ROLES } from './security-files.js';
 
@@ -48,13 +49,8 @@ const putUser = async (api: Api, name: string, role: string, like: User = {}, pa
 const accepts = async (node: EngineNode, login: PasswordLogin): Promise<boolean> =>
   (await withLogin(node, login, (api) => api('GET', '/_plugins/_security/authinfo')).catch(unlessStatus(401))) !== undefined;
 
-const loginsIn = ({ application, administrator, rotated }: EngineCredentials): (PasswordLogin & { kind: LoginWithOwnPassword })[] => [
-  ...(rotated?.application ?? [application]).map((login) => ({ ...login, kind: 'application' as const })),
-  ...(rotated?.administrator ?? (administrator ? [{ user: administrator.username, password: administrator.password }] : [])).map((login) => ({
-    ...login,
-    kind: 'administrator' as const,
-  })),
-];
+const loginsIn = (credentials: EngineCredentials): (PasswordLogin & { kind: LoginWithOwnPassword })[] =>
+  accountsOf(credentials).flatMap(({ kind, logins }) => logins.map((login) => ({ ...login, kind })));
 
 /** Creates the users that are missing, and gives each its role. Returns those whose stored password no longer works. */
 export const ensureAccounts = async (

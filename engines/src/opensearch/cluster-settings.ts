@@ -1,4 +1,5 @@
 import type { EngineNode, ServerParameters } from '@holdfast/domain';
+import { checkedParameters } from '../kit/checked-parameters.js';
 import { ParameterRefused } from '../kit/node-errors.js';
 import { RequestRefused, type Api } from './api.js';
 import { PARAMETERS } from './spec/parameters.js';
@@ -28,9 +29,7 @@ export const changeSettings = async (api: Api, wanted: ServerParameters): Promis
 };
 
 export const setParameters = async (api: Api, node: EngineNode, parameters: ServerParameters): Promise<void> => {
-  const [closed] = Object.entries(parameters).flatMap(([name, value]) => PARAMETERS.whyClosed(name, value) ?? []);
-  if (closed !== undefined) throw new ParameterRefused(node.name, closed);
-  await changeSettings(api, parameters).catch((error: unknown) => {
+  await changeSettings(api, checkedParameters(PARAMETERS, node, parameters)).catch((error: unknown) => {
     throw error instanceof RequestRefused && error.status === 400 ? new ParameterRefused(node.name, `the server rejected a parameter: ${error.reason}`) : error;
   });
 };

@@ -112,7 +112,7 @@ export const withCluster = async <T>(peers: Peers, work: (api: Api, node: Engine
   return withLogin(node, peers.credentials.superuser, (api) => work(api, node), { signal });
 };
 
-export type Member = Pick<PeerAddress, 'name' | 'isDrained'>;
+export type Member = Pick<PeerAddress, 'name' | 'isDrained' | 'isJoining'>;
 
 export const allOf = ({ members, unreachable }: Peers): Member[] => [...members, ...unreachable];
 

@@ -1,10 +1,10 @@
 // The text of a server's files.
 import { peerAddressOf, type EngineNode, type Peers } from '@holdfast/domain';
+import { hostAndPort } from '../kit/spec/values.js';
 import { isOnLoopback } from '../kit/connection-checks.js';
 import { ROLES } from './security-files.js';
 import { LAYOUT } from './layout.js';
 import { TRANSPORT_PORT } from './spec.js';
-import { hostAndPort } from './spec/client.js';
 
 export type Settings = Readonly<Record<string, string | number | boolean | readonly string[]>>;
 

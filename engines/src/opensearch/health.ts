@@ -37,13 +37,15 @@ const probeWith = <Health>(server: ServerAddress, login: PasswordLogin, ask: (ap
   return new KeptProbe(connected, (session) => ask(...session), { server, refusals: { [NOT_READY]: 'starting' } }) as NodeProbe<Health | Unreached>;
 };
 
-const dataOf = (colour: Colour, isAlone: boolean, blocked: number): Pick<Reached, 'data' | 'detail'> => {
+const dataOf = (colour: Colour, isAlone: boolean, blocked: number): Pick<Reached, 'data' | 'detail' | 'hasAllData'> => {
   const missing = counted(colour.unassigned_shards + colour.initializing_shards, 'shard is', 'shards are');
   if (colour.status === 'red') return { data: 'unavailable', detail: `red: ${missing} not active, of which at least one is a primary` };
-  // While copies are missing, `unavailable` would forbid replacing a lost node, which is the remedy.
-  const whenBlocked = colour.status === 'yellow' && !isAlone ? 'degraded' : 'unavailable';
   if (blocked > 0)
-    return { data: whenBlocked, detail: `${colour.status}: ${counted(blocked, 'index is', 'indexes are')} read-only, as when a disk is 95 % full` };
+    return {
+      data: 'unavailable',
+      hasAllData: true,
+      detail: `${colour.status}: ${counted(blocked, 'index is', 'indexes are')} read-only, as when a disk is 95 % full`,
+    };
   if (colour.status === 'green') return { data: 'complete', detail: `green: ${counted(colour.active_shards, 'shard is', 'shards are')} active` };
   return isAlone ? { data: 'complete', detail: 'yellow: a single node cannot hold replicas' } : { data: 'degraded', detail: `yellow: ${missing} not active` };
 };

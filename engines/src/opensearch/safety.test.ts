@@ -23,6 +23,10 @@ describe('the cost of a removal', () => {
     expect(costOfRemoval('c', MEMBERS, view(['a', 'b'], shard(2, 'a')))).toBeUndefined();
   });
 
+  it('is nothing for a node that has not finished joining', () => {
+    expect(costOfRemoval('b', [{ name: 'a' }, { name: 'b', isJoining: true }], view(['a', 'b'], shard(2, 'a', 'b')))).toBeUndefined();
+  });
+
   it('does not count on drained nodes', () => {
     expect(costOfRemoval('a', MEMBERS.with(2, { name: 'c', isDrained: true }), view(['a', 'b', 'c'], shard(2, 'a', 'b')))).toContain('1 node can hold shards');
   });

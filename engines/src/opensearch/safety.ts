@@ -43,6 +43,8 @@ export const costOfRemoval = (name: string, members: readonly Member[], view: Cl
   if (isUp && 2 * down.length >= others.length) return quorumCost(name, down);
   const red = isUp ? [] : view.shards.filter(({ activeOn, arrivingOn }) => activeOn.length + arrivingOn.length === 0);
   if (red.length > 0) return `${name} is down, and may have the last copy of shards of ${indexesOf(red)}. Start it, or first delete these indexes.`;
+  // The cluster only returns to the size that it had.
+  if (members.some((member) => member.name === name && member.isJoining === true)) return undefined;
   const crowded = view.shards.filter(({ copiesMin }) => copiesMin > holders.length);
   if (crowded.length === 0) return undefined;
   return (

@@ -1,5 +1,5 @@
 import { NOTHING_BUILT, type CatalogueEngine, type EngineTraits, type PeersTrait } from '@holdfast/domain';
-import { noMigration, WITHOUT_PRIMARY } from '../kit/spec/peers.js';
+import { NO_REPLICATION_CHOICE, noMigration, WITHOUT_PRIMARY } from '../kit/spec/peers.js';
 import { CLIENT } from './spec/client.js';
 import { PARAMETERS } from './spec/parameters.js';
 import { OPENSEARCH_TESTED } from './spec/tested.js';
@@ -8,10 +8,12 @@ import { TUNING } from './spec/tuning.js';
 const HTTP_PORT = 9200;
 export const TRANSPORT_PORT = 9300;
 
+const warnings = { deploy: 'This build has no index state management, so old indexes stay until you delete them. It also lacks k-NN, SQL and Dashboards.' };
+
 const PEERS: PeersTrait = {
   modes: {
-    single: { nodesMin: 1, hasVoters: true, keepsCopies: false },
-    'multi-primary': { nodesMin: 2, hasVoters: true, keepsCopies: true },
+    single: { nodesMin: 1, hasVoters: true, keepsCopies: false, warnings },
+    'multi-primary': { nodesMin: 2, hasVoters: true, keepsCopies: true, warnings },
   },
   memoryBytesMin: 1024 ** 3,
   safeWrites: 'An acknowledged write survives the loss of a node if its index is green and has at least one replica, which is the default.',
@@ -47,14 +49,13 @@ export const OPENSEARCH_FAMILY: readonly CatalogueEngine[] = [
     description: 'A fork of Elasticsearch that indexes JSON documents, for full-text search and log analysis.',
     category: 'search',
     versions: ['2'],
-    howToInstall: 'It needs Java 17, and on hosts HOLDFAST_MAKER_SOURCES=yes: see docs/reference/java-engines.md.',
+    howToInstall: 'It needs Java 17: see docs/reference/java-engines.md.',
     tested: OPENSEARCH_TESTED,
     capabilities: {
       ...NOTHING_BUILT,
       modes: MODES,
       encryption: MODES,
-      replication: { async: 'not-in-engine', sync: 'works' },
-      syncPromise: 'A write is acknowledged when every in-sync copy of its shard has it on disk.',
+      replication: NO_REPLICATION_CHOICE,
       pointInTimeRecovery: 'not-in-engine',
       onlineAdd: 'works',
       allowlist: 'works',

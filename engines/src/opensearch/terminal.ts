@@ -1,7 +1,7 @@
 import type { TerminalStartup } from '@holdfast/domain';
+import { hostAndPort } from '../kit/spec/values.js';
 import { quoteForBash } from '../kit/terminal-startup.js';
 import { LAYOUT } from './layout.js';
-import { hostAndPort } from './spec/client.js';
 
 /** Defines `opensearch PATH [curl's options]`. The password reaches curl through a pipe. */
 export const OPENSEARCH_TERMINAL: TerminalStartup = ({ machine, port }, { user, password }) => {

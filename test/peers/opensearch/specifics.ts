@@ -1,7 +1,9 @@
+import { execFileSync } from 'node:child_process';
 import { expect } from '@jest/globals';
+import { traitsOf } from '@holdfast/engines/specs';
 import { holdsSoon } from '../../support/holds-soon.js';
 import { expectWhole, type PeersContext } from '../peers.contract.js';
-import { newPassword } from '../peers.scene.js';
+import { newPassword, seedsOf } from '../peers.scene.js';
 import { backupSpecifics } from './backups.specifics.js';
 import { expectFilled, fill, SECURITY } from './contents.js';
 import { administratorOf, nodesWithShards, restOf } from './rest.js';
@@ -59,7 +61,7 @@ const SAMPLES = {
 };
 
 const settings = ({ scene, check }: PeersContext): void => {
-  check('sets and resets every parameter, and passes on the server’s refusal', async () => {
+  check('sets and resets every parameter, and refuses a bad value', async () => {
     const configure = (parameters: Record<string, string | null>): Promise<unknown> =>
       scene.driver.configure(scene.member(), { parameters }, scene.credentials);
     await configure(SAMPLES);
@@ -84,6 +86,13 @@ const settings = ({ scene, check }: PeersContext): void => {
   });
 };
 
+/** The server checks the three against each other. */
+const watermarks = (low: string | null): object => ({
+  'cluster.routing.allocation.disk.watermark.low': low,
+  'cluster.routing.allocation.disk.watermark.high': low && '750mb',
+  'cluster.routing.allocation.disk.watermark.flood_stage': low && '500mb',
+});
+
 export const specifics = (context: PeersContext): void => {
   const { scene, check } = context;
   check('lets the application use analyzers, scripts, pipelines, data streams and reindexing', () => fill(scene).then(() => expectFilled(scene)));
@@ -106,6 +115,32 @@ export const specifics = (context: PeersContext): void => {
     await scene.settled();
     expect(await scene.driver.whyUnsafeToStop(scene.member(), scene.peers)).toContain('last copy of 1 shard of pinned');
     await restOf(scene)('DELETE', '/pinned');
+  });
+
+  check('settles although disks are too full for a replica, and reports read-only indexes', async () => {
+    const admin = restOf(scene, administratorOf(scene));
+    const setWatermark = (free: string | null): Promise<unknown> => admin('PUT', '/_cluster/settings', { persistent: watermarks(free) });
+    await setWatermark('1pb');
+    try {
+      await admin('PUT', '/crowded');
+      await scene.settled();
+      await holdsSoon(async () => expect(await scene.health(scene.member())).toMatchObject({ data: 'degraded' }));
+      await holdsSoon(async () => {
+        await admin('PUT', '/crowded/_settings', { 'index.blocks.read_only_allow_delete': true });
+        expect(await scene.health(scene.member())).toMatchObject({ data: 'unavailable', hasAllData: true });
+      });
+    } finally {
+      await setWatermark(null);
+      await admin('DELETE', '/crowded');
+    }
+  });
+
+  check('gives a snippet that connects', async () => {
+    const { machine, authority = '' } = scene.member();
+    await machine.writeFile('ca.pem', authority);
+    const snippet = traitsOf('opensearch').client.snippet?.text({ ...scene.credentials.application, seeds: seedsOf(scene.members), isEncrypted: true });
+    const input = `process.chdir(${JSON.stringify(machine.dataDirectory)});\n${snippet}\nconsole.log((await client.info()).body.version.distribution);`;
+    expect(execFileSync(process.execPath, ['--input-type=module'], { input, encoding: 'utf8' })).toBe('opensearch\n');
   });
   backupSpecifics(context);
 };

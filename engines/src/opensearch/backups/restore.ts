@@ -1,6 +1,7 @@
 import type { RestoreJob, StoredObject } from '@holdfast/domain';
 import { readIfThere } from '@holdfast/infra/machine-files';
 import { allEnded } from '@holdfast/infra/waiting';
+import { clusterOf } from '../../kit/backup-cluster.js';
 import { backupFor } from '../../kit/backup-workspace.js';
 import { once } from '../../kit/resumable.js';
 import { ALLOCATION, changeSettings } from '../cluster-settings.js';
@@ -9,7 +10,7 @@ import { restoreAliases } from './aliases.js';
 import { bytesOf, partsOf } from './groups.js';
 import { loadGlobalState, loadIndexes, openSnapshot, repositoryOf } from './load.js';
 import { restoreSecurity } from './security.js';
-import { adminApi, clusterOf, fetchParts, folderOf, requireRoom, transfersOf, unregister, withStaging, type Transfers } from './staging.js';
+import { adminApi, fetchParts, folderOf, requireRoom, transfersOf, unregister, withStaging, type Transfers } from './staging.js';
 
 /** Says what was restored, so that a repeated call does not replace what clients have written since. */
 const RESTORED = 'restored-backup';

@@ -1,6 +1,8 @@
 // A second server on a node, which listens on loopback and belongs to no cluster.
 import { randomBytes } from 'node:crypto';
 import type { BackupJob } from '@holdfast/domain';
+import { clusterOf } from '../../kit/backup-cluster.js';
+import { hostAndPort } from '../../kit/spec/values.js';
 import { NoRoomForBackup, runFor, sandboxLog, startSandbox, WORKSPACE } from '../../kit/backup-workspace.js';
 import { LOG_TAIL_LINES, ServerDidNotStart } from '../../kit/node-errors.js';
 import { once } from '../../kit/resumable.js';
@@ -9,9 +11,8 @@ import { ensureAdminCertificate } from '../certificates.js';
 import { commonSettings, renderSettings, type Settings } from '../configuration.js';
 import { LAYOUT } from '../layout.js';
 import { prepareFolder } from '../server.js';
-import { hostAndPort } from '../spec/client.js';
 import { DAMAGE } from './load.js';
-import { clusterOf, pollUntil } from './staging.js';
+import { pollUntil } from './staging.js';
 
 const CALL_TIMEOUT_MS = 10 * 60_000;
 const ADDRESS_FILE = `${WORKSPACE}/${LAYOUT.logs}/http.ports`;

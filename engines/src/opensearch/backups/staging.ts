@@ -2,7 +2,8 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { bytesInWords, type BackupJob, type Command, type EngineNode, type StoredObject, type TransferOptions } from '@holdfast/domain';
 import { allEnded } from '@holdfast/infra/waiting';
-import { BackupRefused, clearWorkspace, inResumedWorkspace, marked, NoRoomForBackup, requireResources } from '../../kit/backup-workspace.js';
+import { clusterOf } from '../../kit/backup-cluster.js';
+import { clearWorkspace, inResumedWorkspace, marked, NoRoomForBackup, requireResources } from '../../kit/backup-workspace.js';
 import { isOnLoopback } from '../../kit/connection-checks.js';
 import { nextJob, removeReadBack } from '../../kit/resumable.js';
 import { unlessSilent, unlessStatus, withAdminCertificate, type Api } from '../api.js';
@@ -12,6 +13,7 @@ import { LAYOUT } from '../layout.js';
 export const SNAPSHOT = 'backup';
 /** What the names of the snapshot repositories of `take` begin with. */
 export const TAKING = 'holdfast-backup-';
+const OWN_REPOSITORY = new RegExp(`^${TAKING}[0-9a-f]+-[0-9]+$`);
 const STAGING = `${LAYOUT.snapshots}/holdfast`;
 /** The server's high watermark: with less free, it moves shards away, and soon refuses writes. */
 const FREE_SHARE_MIN = 0.1;
@@ -23,11 +25,6 @@ export const register = (api: Api, repository: string, settings: object): Promis
   api('PUT', `/_snapshot/${repository}?verify=false`, { type: 'fs', settings: { location: `holdfast/${repository}`, ...settings } });
 
 export const unregister = (api: Api, repository: string): Promise<unknown> => api('DELETE', `/_snapshot/${repository}`).catch(unlessStatus(404));
-
-export const clusterOf = ({ cluster, node }: BackupJob): NonNullable<BackupJob['cluster']> => {
-  if (cluster === undefined) throw new BackupRefused(node.name, 'a backup of OpenSearch needs all nodes of the cluster, and only this one was given.');
-  return cluster;
-};
 
 /** Each call has its own connection, since hours may pass between two. */
 export const adminApi =
@@ -81,7 +78,7 @@ export const fetchParts = async (job: BackupJob, member: EngineNode, parts: read
 
 const endSnapshots = async (api: Api): Promise<void> => {
   if (!(await ownViewOn(api)).cluster_manager_node) return;
-  for (const repository of Object.keys(await api<object>('GET', '/_snapshot')).filter((name) => name.startsWith(TAKING))) {
+  for (const repository of Object.keys(await api<object>('GET', '/_snapshot')).filter((name) => OWN_REPOSITORY.test(name))) {
     const running = await api<{ snapshots: unknown[] }>('GET', `/_snapshot/${repository}/_status`).catch(unlessStatus(404));
     if (running?.snapshots.length) await api('DELETE', `/_snapshot/${repository}/${SNAPSHOT}`).catch(unlessStatus(404));
     await unregister(api, repository);

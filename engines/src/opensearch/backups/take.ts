@@ -3,6 +3,7 @@
 import { randomBytes } from 'node:crypto';
 import type { BackupJob, EngineNode, ServerBackup, StoredObject } from '@holdfast/domain';
 import { allEnded } from '@holdfast/infra/waiting';
+import { clusterOf } from '../../kit/backup-cluster.js';
 import { BackupRefused, marked, timeOn, whileChecking } from '../../kit/backup-workspace.js';
 import { once } from '../../kit/resumable.js';
 import { unlessStatus, type Api } from '../api.js';
@@ -12,7 +13,6 @@ import { bytesOf, groupsOf, partName, primariesOn, type Primary } from './groups
 import { saveSecurity } from './security.js';
 import {
   adminApi,
-  clusterOf,
   folderOf,
   pollUntil,
   register,

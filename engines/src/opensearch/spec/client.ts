@@ -1,6 +1,5 @@
 import type { ClientSpec, SnippetTarget } from '@holdfast/domain';
-
-export const hostAndPort = (host: string, port: number): string => `${host.includes(':') ? `[${host}]` : host}:${port}`;
+import { hostAndPort } from '../../kit/spec/values.js';
 
 const text = ({ seeds, user, password }: SnippetTarget): string =>
   [

@@ -1,8 +1,8 @@
 import { ruleAmong, whyNotOpen, type ParameterSpec } from '@holdfast/domain';
-import { either, matching, switchOf, wholeNumber, type ValueRule } from '@holdfast/domain/value-rules';
+import { either, matching, wholeNumber, type ValueRule } from '@holdfast/domain/value-rules';
+import { flag } from '../../kit/spec/values.js';
 
 const INT_MAX = 2_147_483_647;
-const flag = switchOf(/^(?:true|false)$/, 'true', 'false');
 const duration = matching(/^[1-9]\d{0,5}(?:ms|s|m|h)$/, 'a duration such as 30s');
 const shareOfHeap = matching(/^[1-9]\d?%$/, 'a share of the heap from 1% to 99%');
 

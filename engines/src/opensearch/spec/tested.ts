@@ -4,6 +4,6 @@ export const OPENSEARCH_TESTED: readonly Evidence[] = [
   {
     version: '2',
     suite: 'contract/peers-opensearch',
-    shows: ['single', 'multi-primary', 'encryption:single', 'encryption:multi-primary', 'sync', 'onlineAdd'],
+    shows: ['single', 'multi-primary', 'encryption:single', 'encryption:multi-primary', 'onlineAdd'],
   },
 ];
