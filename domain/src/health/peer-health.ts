@@ -62,5 +62,5 @@ export const peerWarnings = (cluster: ExistingCluster, readings: readonly NodeRe
 };
 
 export const adviceForPeerData = ({ name }: ExistingCluster): string =>
-  'Bring back every node that is down, and check that no data asks for more copies than there are nodes. ' +
+  'Bring back every node that is down, free space on any disk that is nearly full, and check that no data asks for more copies than there are nodes. ' +
   `If this persists, read the nodes’ logs, and run ./holdfast clusters repair ${name}`;
