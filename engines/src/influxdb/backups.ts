@@ -17,6 +17,7 @@ import {
 } from '../kit/backup-workspace.js';
 import { HttpSession } from '../kit/http.js';
 import { sizeOnDisk } from '../kit/kept-data.js';
+import { LOG_TAIL_LINES } from '../kit/node-errors.js';
 import { once, removeReadBack } from '../kit/resumable.js';
 import { editionOf } from './editions.js';
 import { LAYOUT, SOFTWARE } from './layout.js';
@@ -28,6 +29,10 @@ import { readStatistics } from './statistics.js';
 const RESTORED = 'restored-from';
 const MOVE = `sync -f ${WORKSPACE_DATA} && chmod 700 ${WORKSPACE_DATA} && { [ ! -e ${LAYOUT.data} ] || mv -T ${LAYOUT.data} ${WORKSPACE}/replaced; } &&
 mv -T ${WORKSPACE_DATA} ${LAYOUT.data} && sync .`;
+
+const SET_ASIDE =
+  'its server has set these corrupt files aside, so the node and this backup lack their points. ' +
+  'Restore an earlier backup, or accept the loss: delete the files and restart the node.';
 
 const backupOf = (job: RestoreJob): ServerBackup => {
   if (job.at !== undefined) throw new BackupRefused(job.node.name, 'InfluxDB has no point-in-time recovery. Restore a backup without a time.');
@@ -43,9 +48,10 @@ const unpackForCluster = (job: RestoreJob): Promise<void> =>
 
 const check = async (job: RestoreJob): Promise<string> => {
   await unpackForCluster(job);
-  const setAside = await once('set aside', async () => (await runFor(job, ['find', WORKSPACE_DATA, '-name', '*.tsm.bad', '-printf', 'x'])).length);
-  const lacking = setAside === 0 ? '' : ` The node's server had set aside corrupt files (*.tsm.bad), whose points are missing. Files: ${setAside}.`;
-  return `InfluxDB opened the backup and read every shard. Field values: ${await editionOf(job.node).countInSandbox(job)}.${lacking}`;
+  const setAside = await once('set aside', () => runFor(job, ['find', WORKSPACE_DATA, '-name', '*.tsm.bad', '-printf', `${LAYOUT.data}/%P\\n`]));
+  // Not BackupDamaged: the rest of it can be restored.
+  if (setAside !== '') throw new BackupRefused(job.node.name, SET_ASIDE, setAside.trim().split('\n', LOG_TAIL_LINES));
+  return `InfluxDB opened the backup and read every shard. Field values: ${await editionOf(job.node).countInSandbox(job)}.`;
 };
 
 const serve = async ({ node, signal, onProgress, chain: [{ dataBytes }] }: RestoreJob): Promise<void> => {

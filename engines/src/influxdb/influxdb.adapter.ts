@@ -6,7 +6,7 @@ import { changeConfiguration, writeConfiguration } from './configuration.js';
 import { editionOf } from './editions.js';
 import { probeHealth } from './health.js';
 import { LAYOUT } from './layout.js';
-import { awaitServing, ensureRunning, isRunning, programsOf, stopServer } from './server.js';
+import { awaitServing, ensureRunning, isRunning, programsOf, refusesConnections, stopServer } from './server.js';
 import { REFUSALS } from './spec.js';
 
 /** Exists while the server is stopped for a new certificate, so that the next attempt starts it again. */
@@ -32,10 +32,13 @@ export const INFLUXDB_SERVER: PeersDriver = {
       machine.writeFile(CERTIFICATE_FILES.identity, `${key}\n${certificate}`, { mode: 0o600 }),
     ]);
     if (credentials === undefined || !((await isRunning(node)) || (await machine.fileExists(RENEWING)))) return true;
-    await machine.writeFile(RENEWING, '');
-    await stopServer(node);
-    await ensureRunning(node);
-    await machine.removePath(RENEWING);
+    // A server that is still opening its shards has yet to read the certificate.
+    if ((await machine.fileExists(RENEWING)) || !(await refusesConnections(node))) {
+      await machine.writeFile(RENEWING, '');
+      await stopServer(node);
+      await ensureRunning(node);
+      await machine.removePath(RENEWING);
+    }
     await awaitServing({ ...node, authority }, { signal: AbortSignal.timeout(RESTART_MS), onProgress: () => undefined });
     return true;
   },

@@ -1,6 +1,6 @@
 import { CommandFailed, type EngineNode, type PeerWait } from '@holdfast/domain';
 import { callHttp } from '../kit/http.js';
-import { LOG_TAIL_LINES, StopTimedOut } from '../kit/node-errors.js';
+import { fieldOf, LOG_TAIL_LINES, StopTimedOut } from '../kit/node-errors.js';
 import { awaitPeers } from '../kit/peer-wait.js';
 import { LAYOUT, SERVICE, SOFTWARE, TASKS_PAUSED } from './layout.js';
 
@@ -51,6 +51,12 @@ export const ensureRunning = async (node: EngineNode): Promise<void> => {
 /** The server listens only when it has opened all shards. */
 export const awaitServing = (node: EngineNode, wait: PeerWait): Promise<void> =>
   awaitPeers(wait, () => callHttp(node, undefined, { path: '/ping' }).then(() => undefined), { service: SERVICE, nodes: [node] });
+
+export const refusesConnections = (node: EngineNode): Promise<boolean> =>
+  callHttp(node, undefined, { path: '/ping' }).then(
+    () => false,
+    (error: unknown) => fieldOf(error, 'code') === 'ECONNREFUSED',
+  );
 
 export const stopServer = async ({ machine, name }: EngineNode, timeoutMs = STOP_MS): Promise<void> => {
   try {

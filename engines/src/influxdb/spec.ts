@@ -27,7 +27,8 @@ const TRAITS: EngineTraits = {
     safeWrites: 'A write is on disk when it is acknowledged, but only backups survive the loss of the node.',
     restoreGives:
       'A restore gives all databases with the points written before the backup began, retention policies, continuous queries or tasks, users and tokens, ' +
-      'but no subscriptions or replications. Points that have outlived their retention policy are deleted at its next check.',
+      'but no subscriptions or replications. Points that have outlived their retention policy are deleted at its next check, by default after 30 minutes: ' +
+      'to keep them, lengthen the policy or set a long check-interval before then.',
   },
   client: CLIENT,
   parameters: PARAMETERS,

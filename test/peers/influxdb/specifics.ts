@@ -1,10 +1,14 @@
 // What holds for both versions of InfluxDB.
+import { X509Certificate } from 'node:crypto';
+import { once } from 'node:events';
+import { connect } from 'node:tls';
 import { runInNewContext } from 'node:vm';
 import { expect } from '@jest/globals';
 import { InfluxDB } from 'influx';
 import type { AcceptedLogins, ServerParameters } from '@holdfast/domain';
 import { traitsOf } from '@holdfast/engines/specs';
 import { OPEN_SETTINGS } from '@holdfast/engines/influxdb';
+import { identityFor } from '../../contracts/node-identity.js';
 import { holdsSoon } from '../../support/holds-soon.js';
 import { folderRepository } from '../../support/repositories.js';
 import { expectWhole, type PeersContext } from '../peers.contract.js';
@@ -132,6 +136,26 @@ export const damageAndBackups = (context: PeersContext): void => {
     const [{ machine }, file] = [scene.member(), `${folder}/000000999-000000001.tsm`];
     await machine.writeFile(file, 'This is no TSM file.');
     await expect(proof(scene).finally(() => machine.removePath(file))).rejects.toMatchObject({ name: 'BackupDamaged' });
+    await machine.writeFile(`${file}.bad`, 'Set aside by the server.');
+    await expect(proof(scene).finally(() => machine.removePath(`${file}.bad`))).rejects.toThrow(`restart the node.\n${file}.bad`);
+  });
+
+  change('lets a server go on opening its shards when its certificate is renewed', async () => {
+    const node = scene.member();
+    await scene.kill(node);
+    // The server waits at a pipe in place of a file that it can rebuild.
+    const pipe = (
+      await bash(scene, 'pipe=$(dirname "$(find data/data -name "*.tsm" | head -n 1)")/fields.idx; rm -f "$pipe"; mkfifo "$pipe"; echo "$pipe"')
+    ).trim();
+    await scene.driver.start(node, scene.peers, 'restart', scene.wait());
+    const [{ pid }, identity] = [await node.machine.serviceStatus(scene.service), await identityFor(node)];
+    await Promise.all([scene.driver.certify?.(node, identity, scene.credentials), bash(scene, `sleep 5; exec 3> '${pipe}'; rm '${pipe}'`)]);
+    expect(await node.machine.serviceStatus(scene.service)).toMatchObject({ pid });
+    const socket = connect({ host: node.machine.address, port: node.port, ca: node.authority });
+    await once(socket, 'secureConnect');
+    expect(socket.getPeerCertificate().fingerprint256).toBe(new X509Certificate(identity.certificate).fingerprint256);
+    socket.destroy();
+    await expectWhole(context);
   });
 };
 

@@ -57,7 +57,7 @@ export const VERSION_2: Required<Pick<PeersContract, 'specifics' | 'restored'>> 
     expect([await writeWith(copy, source.usersToken), await writeWith(copy, source.operatorToken)]).toEqual([204, 401]);
     expect([(await signIn(copy, administratorOf(copy))).status, (await signIn(copy, source.administrator)).status]).toEqual([204, 401]);
     const api = await Api.on(copy.member());
-    expect(await api.listAll('tasks', 'after')).toMatchObject([{ name: 'yearly', status: 'active' }]);
+    expect(await api.listAll('tasks', 'after', { orgID: source.orgID })).toMatchObject([{ name: 'yearly', status: 'active' }]);
     expect(await api.list('remotes', { orgID: source.orgID })).toHaveLength(1);
     expect(await api.list('replications', { orgID: source.orgID })).toEqual([]);
     expect(await api.call('GET', 'config')).toMatchObject({ config: { 'no-tasks': false, 'reporting-disabled': true } });

@@ -84,7 +84,7 @@ export const PARAMETERS: ParameterSpec = {
 
 export const TUNING: TuningSpec = {
   // The limit is for each shard that takes writes. The index of series and queries need the rest.
-  settingsFor: ({ memoryBytes }) => ({ [CACHE]: `${Math.max(64, Math.floor(memoryBytes / 4 / MIB))}m` }),
+  settingsFor: ({ memoryBytes }) => ({ [CACHE]: `${Math.min(1024, Math.max(64, Math.floor(memoryBytes / 4 / MIB)))}m` }),
   needsRestart: true,
   whyTooLarge: (values, memoryBytes) => whyMemoryIsShort(CACHE, bytesOf(values[CACHE] ?? '0'), memoryBytes),
 };

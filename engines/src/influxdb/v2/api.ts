@@ -41,10 +41,10 @@ export class Api {
   }
 
   /** @param by how the route is paged */
-  async listAll(route: string, by: 'after' | 'offset'): Promise<Resource[]> {
+  async listAll(route: string, by: 'after' | 'offset', filter: Record<string, string> = {}): Promise<Resource[]> {
     for (const all: Resource[] = []; ;) {
       const last = all.at(-1);
-      const page = await this.list(route, { limit: String(PAGE), ...(last && { [by]: by === 'after' ? last.id : String(all.length) }) });
+      const page = await this.list(route, { ...filter, limit: String(PAGE), ...(last && { [by]: by === 'after' ? last.id : String(all.length) }) });
       all.push(...page);
       if (page.length < PAGE) return all;
     }

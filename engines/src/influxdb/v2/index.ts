@@ -34,11 +34,11 @@ export const VERSION_2: Edition = {
     const { node, credentials, withoutJobs } = job;
     if (!(await node.machine.fileExists(`${LAYOUT.data}/${TASKS_PAUSED}`))) return;
     const api = await replaceOperatorToken(job);
-    // They would send the copy's writes to the source's receivers.
+    // Replications would send the copy's writes to the source's receivers.
     for (const { id: orgID } of await api.listAll('orgs', 'offset')) {
       for (const { id } of await api.list('replications', { orgID })) await api.call('DELETE', `replications/${id}`);
+      for (const { id } of withoutJobs ? await api.listAll('tasks', 'after', { orgID }) : []) await api.call('PATCH', `tasks/${id}`, { status: 'inactive' });
     }
-    for (const { id } of withoutJobs ? await api.listAll('tasks', 'after') : []) await api.call('PATCH', `tasks/${id}`, { status: 'inactive' });
     await ensureAccounts(node, credentials, CLIENT_LOGINS);
     await stopServer(node);
     await node.machine.removePath(`${LAYOUT.data}/${TASKS_PAUSED}`);
