@@ -86,6 +86,8 @@ describe('the health of peers', () => {
   it.each([
     [`--replace ${FIRST}`, cluster, spec],
     ['backups restore', cluster, specWith({ keepsCopies: false })],
+    [spec.traits.peers!.restoreGives, cluster, specWith({ keepsCopies: false })],
+    [`nodes remove ${FIRST} --lost`, { ...cluster, engine: 'clickhouse', mode: 'sharded' as const }, specOf('clickhouse')],
     ['lost: Never.', cluster, specWith({ refusals: { replace: 'Never.' } })],
     ['finish its removal', withFirst({ status: 'fenced' }), spec],
   ])('advises "%s" for a node that is down', (text, of, by) => expect(healthOf(seen(DOWN, GREEN, GREEN), of, by)?.advice).toContain(text));

@@ -4,6 +4,7 @@ import type { ClusterNode } from '../cluster/cluster.shape.js';
 import type { ExistingCluster } from '../cluster/cluster.state.js';
 import { peersModeOf } from '../cluster/peers.rules.js';
 import { maintenanceOf, replaceAfterMsOf } from '../cluster/settings.decide.js';
+import { hasShardOnEachNode } from '../cluster/topology.js';
 import { waitsForDisk } from './disk-health.js';
 import { PEER_START_MS } from './node-health.js';
 import type { NodeCondition, NodeReading } from './node-reading.js';
@@ -24,7 +25,8 @@ export const isPeerLeftDown = (
 /** Returns sentences if a new node cannot take the place of a lost peer. */
 export const whyPeerIsIrreplaceable = (spec: EngineSpec, { name, mode }: ExistingCluster): string | undefined => {
   const { keepsCopies, refusals } = { ...peersModeOf(spec, mode) };
-  return keepsCopies === true ? refusals?.replace : `No other node has its data. Restore a backup: ./holdfast backups restore ${name} --name NAME`;
+  if (keepsCopies === true) return refusals?.replace;
+  return ['No other node has its data.', spec.traits.peers?.restoreGives, `Restore a backup: ./holdfast backups restore ${name} --name NAME`].join(' ');
 };
 
 /**
@@ -52,8 +54,9 @@ export const adviceForPeer = (spec: EngineSpec, cluster: ExistingCluster, node: 
   if (node.status === 'fenced') return `It has left the cluster. To finish its removal: ./holdfast nodes remove ${node.name}`;
   if (condition !== 'unreachable') return `It may be starting, or waiting for the other nodes. If this persists: ./holdfast nodes logs ${node.name}`;
   const ifLost = whyPeerIsIrreplaceable(spec, cluster) ?? `./holdfast nodes add ${cluster.name} --replace ${node.name}`;
+  const orGiveUp = hasShardOnEachNode(cluster) ? `. Or keep the other shards, and give up this one’s data: ./holdfast nodes remove ${node.name} --lost` : '';
   return (
     `A crashed server restarts automatically, which can take minutes. If it stays down: ./holdfast clusters repair ${cluster.name}. ` +
-    `If its machine is permanently lost: ${ifLost}`
+    `If its machine is permanently lost: ${ifLost}${orGiveUp}`
   );
 };
