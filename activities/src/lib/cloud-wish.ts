@@ -26,10 +26,11 @@ export const copiesOf = (cluster: ClusterShape, node: ClusterNode, { replace = '
 
 const publicPortsOf = (cluster: ClusterShape): number[] => {
   const spec = specOf(cluster.engine);
-  const { serverPort, adminPort, inspectionPort, endpointPorts } = spec.traits;
+  const { serverPort, adminPort, driverPorts = [], inspectionPort, endpointPorts } = spec.traits;
   const ports = [
     serverPort,
     adminPort ?? serverPort,
+    ...driverPorts,
     reversePortOf(cluster) ?? serverPort,
     ...(inspectionPort === undefined ? [] : [inspectionPort, backupInspectionPort(spec)]),
     ...(topologyOf(cluster).hasEndpoint ? portsOfEndpoint(endpointPorts) : []),

@@ -63,6 +63,8 @@ export interface EngineTraits {
   readonly inspectionPort?: number;
   /** What a plan measures to refuse a host that is too small. If absent, only the copy finds that out. */
   readonly dataFiles?: DataFiles;
+  /** Those of `peerPorts` to which the driver connects too. A cloud's firewall closes the others. */
+  readonly driverPorts?: readonly number[];
   /** By mode: ports for traffic between nodes, besides the server port. */
   readonly peerPorts?: Readonly<Partial<Record<ClusterMode, readonly number[]>>>;
   /** By mode: the endpoint's health check. Absent if a TCP check is enough. */
