@@ -14,6 +14,7 @@ import {
   WORKSPACE,
   WORKSPACE_DATA,
 } from '../kit/backup-workspace.js';
+import { LOG_TAIL_LINES } from '../kit/node-errors.js';
 import { withCluster, type Cluster } from './cluster.js';
 import { CORDON, PRIVATE, renderProperties, serverSettings } from './configuration.js';
 import { applyDefinitions, promisesOf, readDefinitions, type Definitions } from './definitions.js';
@@ -26,6 +27,7 @@ import { unlessSilent, withSession } from './wire/session.js';
 const OBJECT = 'definitions.json';
 const FILE = `${WORKSPACE}/${OBJECT}`;
 const MIB = 1024 ** 2;
+const SANDBOX_START_MS = 180_000;
 const STALLED_MS = 120_000;
 /** The sandbox starts empty, so nothing in its log shows a damaged backup. */
 const NO_DAMAGE = /(?!)/;
@@ -82,8 +84,13 @@ const startEmpty = async (job: RestoreJob, partitions: number): Promise<Peers> =
     PRIVATE,
   );
   await runFor(job, await formatCommand(node, peers, file, true));
-  const isReady = async (): Promise<boolean> =>
-    unfenced((await withSession(node, peers.credentials.superuser, brokersOf).catch(unlessSilent)) ?? []).length > 0;
+  const deadline = performance.now() + SANDBOX_START_MS;
+  const isReady = async (): Promise<boolean> => {
+    if (unfenced((await withSession(node, peers.credentials.superuser, brokersOf).catch(unlessSilent)) ?? []).length > 0) return true;
+    if (performance.now() < deadline) return false;
+    const why = `the server that verifies the backup does not answer. Check that Holdfast can reach port ${SANDBOX_PORT}. Its log ends with:`;
+    throw new BackupRefused(node.name, why, await node.machine.serviceLog(WORKSPACE, LOG_TAIL_LINES));
+  };
   await startSandbox(job, [...(await javaCommand(node, 'toolFlags')), `-Xmx${heap}m`, 'kafka.Kafka', file], NO_DAMAGE, isReady);
   return peers;
 };

@@ -2,7 +2,7 @@ import { NOTHING_BUILT, type CatalogueEngine, type EngineCapabilities, type Engi
 import { NO_REPLICATION_CHOICE, noMigration, WITHOUT_PRIMARY } from '../kit/spec/peers.js';
 import { CLIENT } from './spec/client.js';
 import { PARAMETERS } from './spec/parameters.js';
-import { CLIENT_PORT, OTHER_PORTS } from './spec/ports.js';
+import { CLIENT_PORT, listenersAt, OTHER_PORTS, SANDBOX_PORT } from './spec/ports.js';
 import { KAFKA_TESTED } from './spec/tested.js';
 import { TUNING } from './spec/tuning.js';
 
@@ -39,6 +39,7 @@ const TRAITS: EngineTraits = {
   shortName: 'kf',
   serverPort: CLIENT_PORT,
   peerPorts: { single: OTHER_PORTS, 'multi-primary': OTHER_PORTS },
+  driverPorts: [listenersAt(CLIENT_PORT).CONTROLLER, SANDBOX_PORT],
   endpointPorts: { readWrite: CLIENT_PORT, readOnly: CLIENT_PORT },
   peers: PEERS,
   client: CLIENT,
