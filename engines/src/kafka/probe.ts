@@ -132,14 +132,14 @@ export const MONITOR: EngineMonitor = {
   service: SERVICE,
   probe: (node, superuser) => {
     let [writes, before] = [0, new Map<string, number>()];
-    return keptProbe(node, superuser, async ({ session, id, settings }): Promise<ServerActivity & { reachable: true }> => {
+    return keptProbe(node, superuser, async ({ session, id, settings }): Promise<ServerActivity> => {
       const ends = await endOffsetsOf(
         session,
         (await partitionsOf(session, [])).filter(({ leader, isInternal }) => leader === id && !isInternal),
       );
       for (const [key, end] of ends) writes += Math.max(0, end - (before.get(key) ?? end));
       before = ends;
-      return { reachable: true, version: settings[RELEASE] ?? '', connections: NaN, connectionsMax: NaN, writes };
+      return { version: settings[RELEASE] ?? '', connections: NaN, connectionsMax: NaN, writes };
     });
   },
 };
