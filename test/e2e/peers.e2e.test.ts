@@ -111,6 +111,11 @@ describe(`a cluster of ${CHOSEN}`, () => {
       const before = await targetOf(stack, subject, NAME);
       await run(stack, `clusters configure ${NAME} --set ${subject.parameter.name}=${subject.parameter.value} --wait`);
       await run(stack, `credentials rotate ${NAME} --grace 0 --wait`);
+      // Where sessions cannot be ended, the watcher completes the rotation.
+      await holdsSoon(async () => {
+        const { logins, busyWith } = await readCluster(stack, NAME);
+        expect(logins?.application?.formerValidUntil ?? busyWith).toBeUndefined();
+      }, NOTICED_MS);
       if (subject.encrypts) await operate('POST', `${PATH}/renew-certificates`);
       await expect(subject.connect(before).then((client) => client.read(writes.name).finally(() => client.close()))).rejects.toThrow();
       await expectWhole();
