@@ -1,4 +1,5 @@
-// A node's folder in its cluster's bucket is treated like its disk: checked before the machine is made, attached with the software, and emptied with the machine.
+// A node's folder in its cluster's bucket is treated like its disk:
+// checked before the machine is made, attached with the software, and emptied with the machine.
 import {
   backupSecretPrefix,
   DELETION,

@@ -30,7 +30,8 @@ const MEMBERS_UP = `SELECT count() AS up FROM clusterAllReplicas('${CLUSTER}', s
 
 const ACTIVITY = `SELECT version() AS version, ${metric('HTTPConnection', 'TCPConnection')} AS connections, ${metric('MemoryTracking')} AS memoryUsedBytes,
   (SELECT toUInt64(value) FROM system.server_settings WHERE name = 'max_server_memory_usage') AS memoryTotalBytes,
-  (SELECT sum(value) FROM system.events WHERE event = 'MergeTreeDataWriterRows') AS writes, (SELECT maxOrNull(absolute_delay) FROM system.replicas) AS lagSeconds`;
+  (SELECT sum(value) FROM system.events WHERE event = 'MergeTreeDataWriterRows') AS writes,
+  (SELECT maxOrNull(absolute_delay) FROM system.replicas) AS lagSeconds`;
 
 interface Activity extends Readonly<Record<'connections' | 'memoryUsedBytes' | 'memoryTotalBytes' | 'writes', number>> {
   readonly version: string;

@@ -47,7 +47,7 @@ const PEERS: PeersTrait = {
       refusals: { drain: 'Every replica has all the data, so there is nothing to move. Remove the node instead.' },
       warnings: {
         deploy:
-          'Only tables with a Replicated engine are copied. Keeper’s ports accept connections without a password, so allow only addresses that you trust fully.',
+          'Only tables with a Replicated engine are copied. Keeper’s ports ask for no password, so allow only addresses that you trust fully.',
       },
     },
   },

@@ -48,7 +48,8 @@ export class OldServers {
       <interserver_http_host>127.0.0.1</interserver_http_host><interserver_http_port>${partsPort}</interserver_http_port>
       <zookeeper><node><host>127.0.0.1</host><port>${this.keeperPort}</port></node></zookeeper><macros><replica>${replica}</replica></macros>
       <profiles><default><insert_quorum>2</insert_quorum></default></profiles><quotas><default/></quotas>
-      <users><default><password>${LOGIN.password}</password><networks><ip>127.0.0.1</ip></networks><profile>default</profile><quota>default</quota></default></users></yandex>`,
+      <users><default><password>${LOGIN.password}</password><networks><ip>127.0.0.1</ip></networks>
+      <profile>default</profile><quota>default</quota></default></users></yandex>`,
     );
     const sql = new Sql({ name: replica, port, machine: { address: '127.0.0.1' } }, LOGIN);
     this.processes.set(sql, spawn(join(HOME, 'bin', 'clickhouse-server'), [`--config-file=${folder}/config.xml`], { cwd: folder, stdio: 'inherit' }));
