@@ -21,7 +21,7 @@ export interface Shard {
 /** Nodes appear by name; a voter that is absent, by its id. */
 export interface ClusterView {
   readonly nodes: readonly string[];
-  readonly manager: string;
+  readonly leader: string;
   readonly voters: readonly string[];
   readonly barredFromVoting: readonly string[];
   readonly shards: readonly Shard[];
@@ -77,7 +77,7 @@ export const viewOn = async (api: Api): Promise<ClusterView> => {
   const { last_committed_config: voters, voting_config_exclusions: barred } = state.metadata.cluster_coordination;
   return {
     nodes: Object.keys(state.nodes).map(nameOf),
-    manager: nameOf(state.cluster_manager_node),
+    leader: nameOf(state.cluster_manager_node),
     voters: voters.map(nameOf),
     barredFromVoting: barred.map(({ node_name }) => node_name),
     shards: Object.entries(state.routing_table?.indices ?? {}).flatMap(([index, { shards }]) =>
@@ -88,8 +88,8 @@ export const viewOn = async (api: Api): Promise<ClusterView> => {
 
 /** Throws NodeNotAnswering unless the node accepts logins and follows a cluster manager. */
 export const requireJoined = async (node: EngineNode, { credentials }: Peers, signal?: AbortSignal): Promise<void> => {
-  const { cluster_manager_node: manager } = await withLogin(node, credentials.superuser, ownViewOn, { signal, timeoutMs: ANSWER_MS });
-  if (!manager) throw new NodeNotAnswering(node.name, `${node.machine.address}:${node.port}`, 'it has found no cluster manager', NOT_READY);
+  const { cluster_manager_node: leader } = await withLogin(node, credentials.superuser, ownViewOn, { signal, timeoutMs: ANSWER_MS });
+  if (!leader) throw new NodeNotAnswering(node.name, `${node.machine.address}:${node.port}`, 'it has found no cluster manager', NOT_READY);
 };
 
 /** The oldest member that has joined. If there is none, throws why the first has not. */

@@ -57,8 +57,8 @@ const warningsOf = (settings: ClusterSettings, strangers: readonly string[]): st
   ...strangers.map((name) => `${name} is connected to the cluster, but is not one of its nodes. Unless it is being added or removed, stop its server.`),
 ];
 
-const healthOf = async (api: Api, name: string, { cluster_manager_node: manager, nodes }: OwnView): Promise<Omit<Reached, 'reachable' | 'serverVersion'>> => {
-  if (!manager) return { isServing: false, isLeader: false, data: 'unavailable', detail: 'no cluster manager is elected', membersUp: 1, warnings: [] };
+const healthOf = async (api: Api, name: string, { cluster_manager_node: leader, nodes }: OwnView): Promise<Omit<Reached, 'reachable' | 'serverVersion'>> => {
+  if (!leader) return { isServing: false, isLeader: false, data: 'unavailable', detail: 'no cluster manager is elected', membersUp: 1, warnings: [] };
   const colour = await api<Colour>('GET', '/_cluster/health?local=true');
   const settings = await settingsOn(api, true);
   const { blocks } = await api<{ blocks?: { indices: object } }>('GET', `/_cluster/state/blocks?local=true&filter_path=blocks.indices.*.${FULL_DISK_BLOCK}`);
@@ -68,7 +68,7 @@ const healthOf = async (api: Api, name: string, { cluster_manager_node: manager,
   return {
     ...dataOf(colour, members.length === 1, Object.keys(blocks?.indices ?? {}).length),
     isServing: true,
-    isLeader: nodes[manager]?.name === name,
+    isLeader: nodes[leader]?.name === name,
     membersUp: connected.length - strangers.length,
     warnings: warningsOf(settings, strangers),
   };
@@ -99,7 +99,6 @@ export const OPENSEARCH_MONITOR: EngineMonitor = {
       if (own === undefined) throw new NodeNotAnswering(server.name, `${server.machine.address}:${server.port}`, 'it reports no statistics', NOT_READY);
       const { http, process: files, indices } = own;
       return {
-        reachable: true,
         version,
         connections: http.current_open,
         // The server has no limit but that of open files.

@@ -130,7 +130,7 @@ export const forget = async (lost: PeerAddress, peers: Peers, wait: PeerWait): P
   await until(peers, wait, async (api) => {
     await alignMembers(api, peers, [lost.name]);
     const view = await viewOn(api);
-    if (view.voters.includes(lost.name) || view.manager === lost.name) return `${lost.name} is handing over its vote`;
+    if (view.voters.includes(lost.name) || view.leader === lost.name) return `${lost.name} is handing over its vote`;
     // Its server may be up although Holdfast cannot reach its machine.
     return shardsLeftOn(api, lost.name, view, holdersIn(view, allOf(peers)));
   });

@@ -4,7 +4,7 @@ import { costOfRemoval, costOfStop } from './safety.js';
 
 const MEMBERS: Member[] = [{ name: 'a' }, { name: 'b' }, { name: 'c' }];
 const shard = (copies: number, ...activeOn: string[]): Shard => ({ index: 'logs', number: 0, copies, copiesMin: copies, activeOn, arrivingOn: [] });
-const view = (nodes: string[], ...shards: Shard[]): ClusterView => ({ nodes, manager: 'a', voters: ['a', 'b', 'c'], barredFromVoting: [], shards });
+const view = (nodes: string[], ...shards: Shard[]): ClusterView => ({ nodes, leader: 'a', voters: ['a', 'b', 'c'], barredFromVoting: [], shards });
 
 describe('the cost of a stop', () => {
   it('is the quorum while another voter is down', () => {

@@ -9,7 +9,7 @@ const NAMES_MAX = 5;
 /** The server's low watermark: it moves no shard to a disk with less free. */
 const FREE_SHARE_MIN = 0.15;
 
-const noManager = ({ clusterName }: Peers): string =>
+const whyUnchecked = ({ clusterName }: Peers): string =>
   `${clusterName} has no cluster manager, so its shards cannot be checked. First start a majority of its nodes.`;
 
 const indexesOf = (shards: readonly Shard[]): string => {
@@ -64,13 +64,13 @@ const whyNoRoom = async (api: Api, name: string, holders: readonly string[]): Pr
 };
 
 export const whyUnsafeToAdd = async (peers: Peers): Promise<string | undefined> =>
-  (await withCluster(peers, viewOn).catch(unlessSilent)) === undefined ? noManager(peers) : undefined;
+  (await withCluster(peers, viewOn).catch(unlessSilent)) === undefined ? whyUnchecked(peers) : undefined;
 
 export const whyUnsafeToStop = async (node: PeerNode, peers: Peers): Promise<string | undefined> => {
   if (allOf(peers).length === 1) return undefined;
   const view = await withCluster(peers, viewOn).catch(unlessSilent);
   if (view !== undefined) return costOfStop(node.name, allOf(peers), view);
-  return (await isRunning(node)) ? noManager(peers) : undefined;
+  return (await isRunning(node)) ? whyUnchecked(peers) : undefined;
 };
 
 export const whyUnsafeToRemove = (node: PeerAddress, peers: Peers): Promise<string | undefined> =>
@@ -78,4 +78,4 @@ export const whyUnsafeToRemove = (node: PeerAddress, peers: Peers): Promise<stri
     const view = await viewOn(api);
     const holders = holdersIn(view, allOf(peers)).filter((name) => name !== node.name);
     return costOfRemoval(node.name, allOf(peers), view) ?? (isOnLoopback(node) ? undefined : whyNoRoom(api, node.name, holders));
-  }).catch((error: unknown) => unlessSilent(error) ?? noManager(peers));
+  }).catch((error: unknown) => unlessSilent(error) ?? whyUnchecked(peers));
