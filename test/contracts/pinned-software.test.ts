@@ -1,6 +1,6 @@
 // Java and pinned builds on this computer, in a tools folder of their own. Needs Maven.
 import { execFileSync } from 'node:child_process';
-import { existsSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
+import { existsSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import { afterAll, beforeAll, expect, it, jest } from '@jest/globals';
@@ -8,7 +8,7 @@ import { NOTHING_PENDING, type Machine, type PinnedBuild } from '@holdfast/domai
 import { PACKAGE_RECIPES } from '@holdfast/engines/packages';
 import { findSoftware } from '@holdfast/engines/programs';
 import { LocalProvider } from '@holdfast/infra/providers/local';
-import { LocalSoftware, pinnedPrograms } from '@holdfast/infra/toolchain';
+import { LocalSoftware, MAVEN_ARGUMENTS, mavenProject, pinnedPrograms, repositoryPath, unpackMaven } from '@holdfast/infra/toolchain';
 import { cloudSoftwareVersions } from '../../infra/src/providers/cloud/software-versions.js';
 import { unpackJava } from '../../infra/src/toolchain/java.js';
 import { toolsDirectory as sharedTools } from '../support/event-store-server.js';
@@ -73,8 +73,17 @@ it('fetches a lost build again, but no other in its place', async () => {
 it('unpacks a Java that runs an engine’s tool, for a computer that has none', async () => {
   const home = join(toolsDirectory, 'java-17');
   await unpackJava('17', home, () => undefined);
-  expect(execFileSync('find', [join(home, 'usr/lib/jvm'), '-lname', '/etc/java*'], { encoding: 'utf8' })).toBe('');
+  expect(execFileSync('find', [join(home, 'usr/lib/jvm'), '-lname', '/etc/*'], { encoding: 'utf8' })).toBe('');
   const { binDirectory } = await findSoftware('kafka', '4', sharedTools());
   const said = execFileSync(join(home, 'bin/java'), ['-cp', `${binDirectory}/lib/*`, 'kafka.tools.StorageTool', 'random-uuid'], { encoding: 'utf8' });
   expect(said).toMatch(/^[\w-]{22}$/m);
+});
+
+it('unpacks a Maven that downloads with that Java, for a computer that has neither', async () => {
+  const [home, cwd] = [join(toolsDirectory, 'maven-3'), mkdtempSync(join(folder, 'project-'))];
+  await unpackMaven(home, () => undefined);
+  writeFileSync(join(cwd, 'pom.xml'), mavenProject({ ...KAFKA.pins, folders: { lib: { [JAR]: SUM } } }));
+  const env = { ...process.env, JAVA_HOME: join(toolsDirectory, 'java-17') };
+  execFileSync(join(home, 'bin/mvn'), [`-Dmaven.repo.local=${cwd}/cache`, ...MAVEN_ARGUMENTS], { cwd, env, stdio: 'inherit' });
+  expect(existsSync(join(cwd, repositoryPath(JAR)))).toBe(true);
 });

@@ -1,5 +1,6 @@
 // Java and pinned builds on a server over SSH. HOLDFAST_TEST_SYSTEM may be debian-12 or debian-13.
-import { readFileSync, writeFileSync } from 'node:fs';
+import { readFileSync, symlinkSync, writeFileSync } from 'node:fs';
+import { homedir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it, jest } from '@jest/globals';
 import type { Machine, PackageUpdate, PinnedBuild } from '@holdfast/domain';
@@ -115,6 +116,17 @@ it('keeps only the last two builds, and does not replace a lost one by another',
   expect((await inside('ls', '-A', FOLDER)).split('\n')).toEqual([nameOf(1), nameOf(2), 'chosen']);
   await inside('rm', '-r', `${FOLDER}/${nameOf(2)}`);
   await expect(homeOn(machine)).rejects.toThrow(`delete ${FOLDER}/chosen to accept`);
+});
+
+it('lets the host’s Maven download without a mirror, by its own settings', async () => {
+  // This computer's cache has the plugins too.
+  symlinkSync(join(homedir(), '.m2/repository'), join(mirror.folder, 'cache'));
+  const settings = `<settings><mirrors><mirror><id>test</id><mirrorOf>*</mirrorOf><url>${mirror.url}/cache</url></mirror></mirrors></settings>`;
+  await inside('sh', '-ec', `rm ${FOLDER}/chosen; mkdir /etc/maven; echo "$0" > /etc/maven/settings.xml`, settings);
+  providers.push(new SshProvider({ registry: registry.registry, recipes: [{ ...RECIPE, pinned: [BUILD] }], makerSources: { isAllowed: true } }));
+  expect(await homeOn(await providers.at(-1)!.get(machine.id))).toBe(`${FOLDER}/${nameOf(0)}`);
+  expect(mirror.requests).toContain(`/cache/${repositoryPath(coordinatesIn(BUILD.pins)[0]!)}`);
+  expect(await inside('ls', '-A', `${FOLDER}/..`)).toBe('brought\nopensearch-2');
 });
 
 it('gives the host back as it was', async () => {

@@ -16,6 +16,7 @@ import { readCluster } from '../support/truth.js';
 import { connectedTo, deploymentOf, targetOf } from './deployed-peers.js';
 import { inOrder, STEP_MS, trace } from './in-order.js';
 import type { PeersClient } from './peers-client.js';
+import { publishStandIn } from './stand-in-source.js';
 import { copiesOf, modeOf, nodesOf, subjectOf } from './subjects.js';
 import { Writes } from './writes.js';
 
@@ -103,7 +104,8 @@ export const peersOnHosts = (startHosts: () => Promise<Hosts>): void => {
     started.push((hosts = await startHosts()));
     const mirror = await startArtifactMirror(hosts.containers.gateway, BUILDS);
     started.push(mirror);
-    started.push((stack = await TestStack.start({ ...hosts.env, HOLDFAST_MAKER_SOURCES: 'yes', HOLDFAST_PACKAGE_MIRROR: mirror.url })));
+    const key = await publishStandIn(subject.engine, mirror.folder);
+    started.push((stack = await TestStack.start({ ...hosts.env, ...key, HOLDFAST_MAKER_SOURCES: 'yes', HOLDFAST_PACKAGE_MIRROR: mirror.url })));
   }, STEP_MS);
   afterAll(stopAll, STEP_MS);
 

@@ -5,7 +5,8 @@ import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { PinnedBuild } from '@holdfast/domain';
-import { fetchWithMaven, MAVEN_CENTRAL } from '@holdfast/infra/toolchain';
+import { fetchWithMaven } from '@holdfast/infra/toolchain';
+import { toolsDirectory } from './event-store-server.js';
 
 export interface ArtifactMirror {
   /** For HOLDFAST_PACKAGE_MIRROR. */
@@ -21,9 +22,9 @@ export interface ArtifactMirror {
 /** Serves the files of these builds, which Maven fetches, at an address of this computer. */
 export const startArtifactMirror = async (address: string, builds: readonly PinnedBuild[] = []): Promise<ArtifactMirror> => {
   const folder = mkdtempSync(join(tmpdir(), 'holdfast-mirror-'));
-  const repository = join(folder, MAVEN_CENTRAL.replace('https://', ''));
+  const repository = join(folder, 'maven');
   mkdirSync(repository, { recursive: true });
-  for (const { pins } of builds) await fetchWithMaven(pins, repository, () => undefined);
+  for (const { pins } of builds) await fetchWithMaven(pins, repository, toolsDirectory(), () => undefined);
   const requests: string[] = [];
   const server = createServer(({ url = '' }, response) => {
     requests.push(url);

@@ -1,7 +1,6 @@
 // Installs an engine from files of Maven Central that are pinned by hash. This computer and Debian machines run the same script.
 import type { ArtifactPins, PinnedBuild } from '@holdfast/domain';
 
-export const MAVEN_CENTRAL = 'https://repo1.maven.org/maven2';
 /** Includes the wait for another process's installation. */
 export const ARTIFACTS_INSTALL_MS = 1_200_000;
 
@@ -36,9 +35,9 @@ rm -rf "$work/made" "$work/zip"
 mkdir -p "$work/download" "$work/made"
 [ "$(id -u)" != 0 ] || ! id _apt > /dev/null 2>&1 || chown _apt "$work/download"
 cd "$work"
+case $source in /*) chmod 700 . ;; *) chmod 755 . ;; esac
 fetch() {
   case $source in /*) cp "$source/$1" "$2"; return ;; esac
-  if [ ! -x /usr/lib/apt/apt-helper ]; then curl -fsSL --retry 3 --connect-timeout 20 -o "$2" "$source/$1"; return; fi
   /usr/lib/apt/apt-helper -qq -o Acquire::Retries=2 -o Acquire::http::Timeout=20 -o Acquire::https::Timeout=20 download-file "$source/$1" "$2"
 }
 take() { [ -f "download/$1" ] && cp "download/$1" file && [ "$(sha256sum < file)" = "$1  -" ]; }
@@ -46,7 +45,7 @@ printf '%s\n' "$list" | while read -r sum folder path name; do
   if ! take "$sum"; then
     rm -f "download/$sum"
     fetch "$path" "$work/download/$sum" < /dev/null || { echo "$name could not be downloaded." >&2; exit 1; }
-    take "$sum" || { echo "$source/$path does not have the SHA-256 $sum. Nothing was installed." >&2; exit 1; }
+    take "$sum" || { rm -f file "download/$sum"; echo "$source/$path does not have the SHA-256 $sum. Nothing was installed." >&2; exit 1; }
   fi
   mkdir -p "made/$folder"
   case $name in
@@ -59,9 +58,9 @@ printf '%s\n' "$list" | while read -r sum folder path name; do
 done
 while [ $# -gt 0 ]; do printf %s "$2" > "made/$1"; shift 2; done
 chmod -R a+rX,go-w made
-find made -exec sync {} +
+find made -exec sync -d {} +
 mv -T made "$home"
-sync "$parent"
+sync -d "$parent"
 cd /
 rm -rf "$work"`;
 

@@ -55,7 +55,7 @@ const IN_TOOLS: FolderOrigins = {
   [PACKAGES_FOLDER]: (major) => [`postgresql ${major}`, PACKAGE],
   postgresql: ofNpm,
   backup: (name) => (name.startsWith('rclone-') ? [named(name), CONDA] : [name, PACKAGE]),
-  '.': (folder) => (/^(java|pgbouncer)-/.test(folder) ? [named(folder), PACKAGE] : undefined),
+  '.': (folder) => (/^(java|maven|pgbouncer)-/.test(folder) ? [named(folder), PACKAGE] : undefined),
 };
 
 /** Where the programs of a family of engines came from. */

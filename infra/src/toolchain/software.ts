@@ -6,6 +6,7 @@ import { locateHaproxy, locateWheelPostgres, runProgram, ToolInstallFailed, type
 import { findCondaClient } from './conda.js';
 import { askVersion, installFolder, unpackedVersions, writeStarter, type ListOffered, type OfferedSoftware, type ProgramOffers } from './install-folder.js';
 import { offeredJava } from './java.js';
+import { offeredMaven } from './maven.js';
 import { offeredPgbouncer } from './pgbouncer-programs.js';
 import { ensureStoreBuild, locatePostgres } from './postgresql-builds.js';
 import { newestPostgresqlIsThere, offeredPostgresql } from './postgresql-programs.js';
@@ -58,6 +59,7 @@ const SOFTWARE: Readonly<Record<string, ListOffered>> = {
   unzip: unpacked('unzip', ['unzip'], ['unzip'], '-v'),
   haproxy: offeredHaproxy,
   java: offeredJava,
+  maven: offeredMaven,
   pgbouncer: offeredPgbouncer,
   postgresql: offeredPostgresql,
 };

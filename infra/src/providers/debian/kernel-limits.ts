@@ -12,7 +12,7 @@ maps=/proc/sys/vm/max_map_count
 if [ "$(cat $maps)" -lt "$1" ] && [ -w $maps ] && ! systemd-detect-virt --quiet --container; then
   mkdir -p /etc/sysctl.d
   printf '# Written by Holdfast.\\nvm.max_map_count = %s\\n' "$1" > ${SYSCTL_PATH}
-  sync ${SYSCTL_PATH}
+  sync -d ${SYSCTL_PATH}
   echo "$1" > $maps
 fi
 if ulimit -n "$2" 2> /dev/null; then files=$2; else files=$(ulimit -H -n); fi

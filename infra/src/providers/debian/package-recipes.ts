@@ -38,6 +38,7 @@ const TOOL_RECIPES: readonly PackageRecipe[] = [
   tool('ssh', ['openssh-client']),
   tool('gpg', ['gpg', 'ca-certificates']),
   tool('curl', ['curl'], { isGeneral: true }),
+  tool('maven', ['maven'], { isGeneral: true }),
   tool('unzip', ['unzip'], { isGeneral: true }),
   JAVA_RECIPE,
   // Its unit is not masked: the machine's owner may use it to load rules.

@@ -1,13 +1,13 @@
 import { CommandFailed, SoftwareNotAvailable, UpdateFailed, type PackageUpdate, type PinnedBuild } from '@holdfast/domain';
-import { ARTIFACTS_INSTALL_MS, buildName, installCommand, isBuildName, MAVEN_CENTRAL, needsUnzip } from '../../toolchain/artifacts.js';
+import { ARTIFACTS_INSTALL_MS, buildName, installCommand, isBuildName, needsUnzip } from '../../toolchain/artifacts.js';
 import { JAVA_VERSIONS } from '../../toolchain/java.js';
 import { pinnedUpdate, whyBuildIsLost } from '../pinned-update.js';
 import { offeredPackages, UPDATE, withoutCredentials, type DebianSoftware } from './debian-software.js';
 import { FIND_JAVA, JAVA_RECIPE } from './java-recipe.js';
 import { RAISE_LIMITS, whyLimitsAreTooLow } from './kernel-limits.js';
 import { capture, type Job, type MachineRunner, type ShortJob } from './machine-runner.js';
-import { mirrored } from './maker-sources.js';
 import { artifactPolicy, policyScript, recipeOf } from './package-recipes.js';
+import { installThroughMaven } from './through-maven.js';
 import { ROOT_DIRECTORY } from './transport.js';
 
 /** Beside the data, so that a Docker machine keeps its build when its container is made again. */
@@ -30,7 +30,7 @@ const CHOOSE = `set -eu
 cd "$1"
 ln -sfn "$2" "chosen.$$"
 mv -T "chosen.$$" chosen
-sync .
+sync -d .
 for build in [0-9]*; do
   [ "$build" = "$2" ] || [ "$build" = "\${3:-}" ] || { rm -rf .removed; mv -T "$build" .removed; rm -rf .removed; }
 done`;
@@ -108,8 +108,16 @@ export class PinnedSoftware {
       throw new SoftwareNotAvailable(software, build.version, [], `Only its makers publish it, so set HOLDFAST_MAKER_SOURCES=yes. ${advice}`);
     await this.packages.ensure('certificates', 'any');
     if (needsUnzip(build)) await this.ensureGeneral('unzip', 'any');
-    const argv = installCommand(build, `${folderOf(software, build)}/${buildName(build.pins)}`, mirrored(MAVEN_CENTRAL, policy));
+    const home = `${folderOf(software, build)}/${buildName(build.pins)}`;
+    const argv = policy?.mirror === undefined ? await this.throughMaven(build, home) : installCommand(build, home, `${policy.mirror}/maven`);
     await this.run(`install ${software} ${build.pins.release}`, { argv, as: 'root', timeoutMs: ARTIFACTS_INSTALL_MS, ...(signal && { signal }) }, advice);
+  }
+
+  /** Java comes first, so that apt installs no other for Maven. */
+  private async throughMaven(build: PinnedBuild, home: string): Promise<Job['argv']> {
+    const java = await this.ensureJava(build.java);
+    await this.ensureGeneral('maven', 'any');
+    return installThroughMaven(build, home, `${SOFTWARE}/.maven`, java);
   }
 
   private async choose(...args: readonly string[]): Promise<void> {
