@@ -8,4 +8,7 @@ export const TESTED: readonly Evidence[] = [
   { ...ON_LIBRARY, suite: 'contract/peers-clickhouse-s3', shows: ['single'] },
 ];
 
-export const TESTED_ON_S3: readonly Evidence[] = [{ ...ON_LIBRARY, suite: 'contract/peers-clickhouse-s3', shows: ['sharded', 'sharding', 'onlineAdd'] }];
+export const TESTED_ON_S3: readonly Evidence[] = [
+  { ...ON_LIBRARY, suite: 'contract/peers-clickhouse-s3', shows: ['sharded', 'sharding', 'onlineAdd'] },
+  { ...ON_LIBRARY, suite: 'e2e/data-bucket', shows: ['single'] },
+];
