@@ -1,15 +1,7 @@
 // Roles and their passwords. Only hashes are sent to a server.
 import { setTimeout as sleep } from 'node:timers/promises';
-import {
-  alternateUser,
-  type AcceptedLogins,
-  type ClientPasswords,
-  type EngineCredentials,
-  type LoginWithOwnPassword,
-  type PasswordLogin,
-  type Peers,
-  type PeerWait,
-} from '@holdfast/domain';
+import { alternateUser, type AcceptedLogins, type ClientPasswords, type PasswordLogin, type Peers, type PeerWait } from '@holdfast/domain';
+import { accountsOf } from '../kit/accounts.js';
 import { awaitPeers } from '../kit/peer-wait.js';
 import { APPLICATION_COPIES } from './configuration.js';
 import { everyMember } from './ring.js';
@@ -26,24 +18,6 @@ const CACHE_MS = 2_100;
 export const hashOf = async (password: string): Promise<string> => `$2a${(await (await import('bcryptjs')).hash(password, BCRYPT_COST)).slice(3)}`;
 
 export const replicationOf = (copies: number): string => `{'class': 'NetworkTopologyStrategy', '${DATA_CENTER}': ${copies}}`;
-
-interface Account {
-  readonly kind: LoginWithOwnPassword;
-  readonly name: string;
-  readonly logins: AcceptedLogins;
-}
-
-export const accountsOf = ({ application, administrator, rotated }: EngineCredentials): Account[] => {
-  const account = (kind: LoginWithOwnPassword, user: string, password: string): Account => ({
-    kind,
-    name: user,
-    logins: rotated?.[kind] ?? [{ user, password }],
-  });
-  return [
-    account('application', application.user, application.password),
-    ...(administrator ? [account('administrator', administrator.username, administrator.password)] : []),
-  ];
-};
 
 export const rolesOf = (account: string): string[] => [account, alternateUser(account)];
 

@@ -47,7 +47,7 @@ const server: PeersDriver = {
 
 const monitor: EngineMonitor = {
   service: SERVICE,
-  probe: probeWith(({ version, connections, writes }) => ({ reachable: true, version, connections, connectionsMax: CONNECTIONS_MAX, writes })),
+  probe: probeWith(({ version, connections, writes }) => ({ version, connections, connectionsMax: CONNECTIONS_MAX, writes })),
 };
 
 const backups: EngineBackups = { take, restore, verify, cleanUp: (node) => removeReadBack(node).then(() => clearWorkspace(node)) };

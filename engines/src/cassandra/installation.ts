@@ -24,7 +24,7 @@ const LIBRARIES = 'cassandra-all guava commons-lang3 metrics-core netty-transpor
 export const COMPILE = `home=$1 folder=$2; shift 2
 jars=$(for name in ${LIBRARIES}; do printf '%s:' "$home/lib/$name"-[0-9]*.jar; done)
 "$@" -jar "$home"/lib/ecj-*.jar -17 -nowarn -proc:none -cp "$jars" -d "$folder" "$folder"/*.java &&
-  sync "$folder"/holdfast/* && : > "$folder/compiled"`;
+  sync -d "$folder"/holdfast/* && : > "$folder/compiled"`;
 
 export interface Installation {
   readonly home: string;

@@ -75,7 +75,8 @@ export const repairWhereNeeded = async (peers: Peers, wait: PeerWait): Promise<v
     const cause = (await stateOf(node))?.repairAfter;
     if (cause === undefined) continue;
     const words = ['repair', '--full', ...(peers.unreachable.length > 0 ? ['--force'] : [])] as const;
-    await longNodetool(node, { words, key: String(cause), awaited: `${node.name} is repairing its data` }, wait);
+    // Without another replica, a repair fails.
+    if (peers.members.length > 1) await longNodetool(node, { words, key: String(cause), awaited: `${node.name} is repairing its data` }, wait);
     if (peers.unreachable.length === 0) await changeState(node, { repairAfter: undefined });
   }
 };

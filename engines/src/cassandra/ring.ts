@@ -82,7 +82,8 @@ export const healthOf = (status: Status): PeerHealth => {
     reachable: true,
     // A server opens its port for clients only after it has joined.
     isServing: true,
-    data: withMissingWrites(status, down).length > 0 ? 'unavailable' : down.length > 0 ? 'degraded' : 'complete',
+    hasAllData: withMissingWrites(status, down).length === 0,
+    data: short.length > 0 ? 'unavailable' : down.length > 0 ? 'degraded' : 'complete',
     detail: detail.join('; '),
     membersUp: members.filter(({ isUp }) => isUp).length,
     isLeader: false,

@@ -1,8 +1,9 @@
 // One server's service, certificate and parameters.
 import type { Configured, EngineCredentials, EngineNode, NodeSettings, ServerIdentity, ServerParameters } from '@holdfast/domain';
+import { accountsOf } from '../kit/accounts.js';
+import { checkedParameters } from '../kit/checked-parameters.js';
 import { CERTIFICATE_FILES } from '../kit/connection-checks.js';
-import { ParameterRefused } from '../kit/node-errors.js';
-import { accountsOf, hasLogin, setLogins } from './accounts.js';
+import { hasLogin, setLogins } from './accounts.js';
 import { writeConfiguration } from './configuration.js';
 import { isRunning, LAYOUT, requireState, SERVICE, stateOf } from './layout.js';
 import { nodetool } from './nodetool.js';
@@ -49,16 +50,8 @@ const LIVE_COMMANDS: Readonly<Record<keyof typeof LIVE_DEFAULTS, (value: string)
   stream_throughput_outbound: (value) => ['--mib', '--entire-sstable-throughput'].map((kind) => ['setstreamthroughput', kind, mibOf(value)]),
 };
 
-const checked = (node: EngineNode, name: string, value: string | null): string | null => {
-  const rule = PARAMETERS.ruleOf(name, node.engineVersion);
-  if (typeof rule === 'string') throw new ParameterRefused(node.name, rule);
-  const read = value === null ? { value } : rule(value);
-  if ('expected' in read) throw new ParameterRefused(node.name, `${name} cannot be ${JSON.stringify(value)}: it must be ${read.expected}.`);
-  return read.value;
-};
-
 const setParameters = async (node: EngineNode, given: ServerParameters): Promise<void> => {
-  const changes = Object.fromEntries(Object.entries(given).map(([name, value]) => [name, checked(node, name, value)]));
+  const changes = checkedParameters(PARAMETERS, node, given);
   const state = await requireState(node);
   await writeConfiguration(node, { ...state, parameters: { ...state.parameters, ...changes } });
   for (const name of Object.keys(LIVE_DEFAULTS) as (keyof typeof LIVE_DEFAULTS)[]) {

@@ -3,6 +3,7 @@ import type { Client } from 'cassandra-driver';
 import type { PasswordLogin, ServerAddress } from '@holdfast/domain';
 import { tlsTo, unprovenOr } from '../kit/connection-checks.js';
 import { EngineNodeError, fieldOf, NodeNotAnswering, WrongNodeState } from '../kit/node-errors.js';
+import { hostAndPort } from '../kit/spec/values.js';
 
 const TIMEOUT_MS = 30_000;
 /** The protocol's codes for unavailable, overloaded, bootstrapping, and a write or read that timed out. */
@@ -28,7 +29,7 @@ const clientFor = async (node: ServerAddress, { user, password }: PasswordLogin,
   const { address } = node.machine;
   const loadBalancing = new policies.loadBalancing.AllowListPolicy(new policies.loadBalancing.RoundRobinPolicy(), [`${address}:${node.port}`]);
   return new cassandra.Client({
-    contactPoints: [`${address.includes(':') ? `[${address}]` : address}:${node.port}`],
+    contactPoints: [hostAndPort(address, node.port)],
     credentials: { username: user, password },
     sslOptions: { ...tls, rejectUnauthorized: true },
     policies: { loadBalancing, retry: new policies.retry.FallthroughRetryPolicy() },

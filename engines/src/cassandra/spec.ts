@@ -1,5 +1,5 @@
 import { NOTHING_BUILT, type CatalogueEngine, type EngineCapabilities, type PeersTrait } from '@holdfast/domain';
-import { noMigration, WITHOUT_PRIMARY } from '../kit/spec/peers.js';
+import { NO_REPLICATION_CHOICE, noMigration, WITHOUT_PRIMARY } from '../kit/spec/peers.js';
 import { CLIENT } from './spec/client.js';
 import { PARAMETERS } from './spec/parameters.js';
 import { TESTED } from './spec/tested.js';
@@ -25,7 +25,6 @@ const PEERS: PeersTrait = {
       keepsCopies: true,
       refusals: { drain },
       warnings: {
-        add,
         remove: 'Once the node has begun to hand over its data, cancelling does not stop it.',
         replace: 'The new node copies each range from one replica. Until its repair ends, reads at QUORUM can miss a write that this replica lacked.',
       },
@@ -48,13 +47,13 @@ export const CASSANDRA_FAMILY: readonly CatalogueEngine[] = [
     description: 'Spreads wide rows over nodes that all take writes, and is queried with CQL.',
     category: 'wide-column',
     versions: ['5'],
-    howToInstall: 'It needs Java 17, and on hosts HOLDFAST_MAKER_SOURCES=yes: see docs/reference/java-engines.md.',
+    howToInstall: 'It needs Java 17: see docs/reference/java-engines.md.',
     tested: TESTED,
     capabilities: {
       ...NOTHING_BUILT,
       modes: MODES,
       encryption: MODES,
-      replication: { async: 'works', sync: 'not-in-engine' },
+      replication: NO_REPLICATION_CHOICE,
       onlineAdd: 'works',
       allowlist: 'works',
     },

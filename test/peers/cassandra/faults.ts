@@ -1,5 +1,5 @@
 import { expect } from '@jest/globals';
-import { WorkerStopping } from '@holdfast/domain';
+import { WorkerStopping, type PeerNode } from '@holdfast/domain';
 import { holdsSoon } from '../../support/holds-soon.js';
 import { folderRepository } from '../../support/repositories.js';
 import type { PeersContext } from '../peers.contract.js';
@@ -63,6 +63,17 @@ export const afterReplacing = ({ scene, check, change, writes }: PeersContext): 
   });
 };
 
+/** A replacement that dies while it joins must leave no member behind, and must not take the lost one's place with it. */
+const failsToReplace = async (scene: PeersScene, lost: PeerNode): Promise<void> => {
+  const node = await scene.newMember();
+  await scene.driver.start(node, scene.peers, { replaces: lost }, scene.wait());
+  await holdsSoon(async () => expect(await scene.driver.whyUnsafeToAdd?.(scene.peers)).toMatch(/is still joining/), NOTICED_MS);
+  await scene.kill(node);
+  await scene.twice((peers, wait) => scene.driver.decommission(node, { ...peers, unreachable: [lost] }, wait));
+  scene.leaveOut(node);
+  expect(await scene.driver.whyUnsafeToAdd?.(scene.peers)).toContain(`${lost.machine.address} is down`);
+};
+
 /** The second node must have all rows and logins, since it is all that remains. */
 export const growsAndLosesItsFounder = async (scene: PeersScene): Promise<void> => {
   const read = (): Promise<number[]> => scene.connected((client) => client.read('kept'));
@@ -71,6 +82,7 @@ export const growsAndLosesItsFounder = async (scene: PeersScene): Promise<void> 
   await scene.add();
   await scene.driver.stop(founder, scene.credentials, STOP_MS);
   scene.leaveOut(founder);
+  await failsToReplace(scene, founder);
   await scene.twice((peers, wait) => scene.driver.forget(founder, peers, wait));
   await scene.settled();
   await cql(scene, scene.credentials.application, "ALTER KEYSPACE app WITH replication = {'class': 'NetworkTopologyStrategy', 'datacenter1': 1}");

@@ -1,7 +1,10 @@
+import { execFile } from 'node:child_process';
+import { promisify } from 'node:util';
 import { expect } from '@jest/globals';
+import { specOf } from '@holdfast/engines/specs';
 import { holdsSoon } from '../../support/holds-soon.js';
 import type { PeersContext } from '../peers.contract.js';
-import { newPassword, type PeersScene } from '../peers.scene.js';
+import { newPassword, seedsOf, type PeersScene } from '../peers.scene.js';
 import { adminOf, clientOf, cql } from './cql.js';
 
 const READER = { user: 'reader', password: newPassword() };
@@ -22,6 +25,13 @@ export const specifics = ({ scene, check }: PeersContext): void => {
       const results = await Promise.allSettled(forbidden.map((statement) => client.execute(statement))).finally(() => client.shutdown());
       expect(results).toMatchObject(forbidden.map(() => ({ reason: { code: 0x2100 } })));
     }
+  });
+
+  check('has a snippet that runs', async () => {
+    const snippet = specOf('cassandra').traits.client.snippet?.text({ ...scene.credentials.application, seeds: seedsOf(scene.members), isEncrypted: true });
+    const running = promisify(execFile)(process.execPath, ['--input-type=module']);
+    running.child.stdin?.end(snippet?.replace('ca.pem', `${scene.member().machine.dataDirectory}/authority.pem`));
+    expect((await running).stdout).toMatch(/release_version: '5\./);
   });
 
   check('has JMX on loopback only, with a password', async () => {

@@ -1,6 +1,7 @@
 // What a backup holds besides SSTables: the schema and the roles.
 import type { EngineCredentials } from '@holdfast/domain';
-import { accountsOf, inheritFromAlternate, replicationOf, rolesOf } from '../accounts.js';
+import { accountsOf } from '../../kit/accounts.js';
+import { inheritFromAlternate, replicationOf, rolesOf } from '../accounts.js';
 import { quoteName, quoteText, type Session } from '../session.js';
 import { readStatus } from '../status.js';
 

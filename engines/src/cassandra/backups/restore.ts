@@ -2,6 +2,7 @@
 import type { Peers, PeerWait, RestoreJob, StoredObject } from '@holdfast/domain';
 import { execIn, requireSuccess } from '@holdfast/infra/node-jobs';
 import { allEnded } from '@holdfast/infra/waiting';
+import { clusterOf } from '../../kit/backup-cluster.js';
 import {
   backupFor,
   EXEC_AS_SANDBOX,
@@ -26,7 +27,7 @@ import { quoteName, withSession, type Session } from '../session.js';
 import { heapMibFor } from '../spec/tuning.js';
 import { awaitSchema } from '../status.js';
 import { restoreAccess, schemaFor, type Manifest } from './manifest.js';
-import { clusterOf, MANIFEST } from './take.js';
+import { MANIFEST } from './take.js';
 
 const MIB = 1024 ** 2;
 /** Archives that are larger together are unpacked one at a time. */

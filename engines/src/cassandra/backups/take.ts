@@ -1,6 +1,7 @@
 // A backup is the manifest and one archive of SSTables from each node.
 import { type BackupJob, type EngineNode, type PeerNode, type ServerBackup, type StoredObject } from '@holdfast/domain';
 import { allEnded } from '@holdfast/infra/waiting';
+import { clusterOf } from '../../kit/backup-cluster.js';
 import { BackupRefused, clearWorkspace, inResumedWorkspace, marked, runFor, timeOn, withinRoom, WORKSPACE } from '../../kit/backup-workspace.js';
 import { nearlyFull } from '../../kit/kept-data.js';
 import { once } from '../../kit/resumable.js';
@@ -30,11 +31,6 @@ while read -r folder; do
 done`;
 
 type TakeJob = BackupJob & { readonly prefix: string };
-
-export const clusterOf = ({ cluster, node }: BackupJob): NonNullable<BackupJob['cluster']> => {
-  if (cluster === undefined) throw new BackupRefused(node.name, 'a backup of Cassandra needs all members of the cluster, and only this one was given.');
-  return cluster;
-};
 
 interface Snapshots {
   readonly consistentAt: string;

@@ -1,5 +1,6 @@
 import { ruleAmong, whyNotOpen, type ParameterSpec } from '@holdfast/domain';
-import { matching, switchOf, wholeNumber, type ValueRule } from '@holdfast/domain/value-rules';
+import { matching, wholeNumber, type ValueRule } from '@holdfast/domain/value-rules';
+import { flag } from '../../kit/spec/values.js';
 
 const MS_OF: Readonly<Record<string, number>> = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 };
 
@@ -19,7 +20,6 @@ const duration =
 const timeout = duration('100ms', '10m');
 const rate = matching(/^(?:0|[1-9]\d{0,4})MiB\/s$/, 'a rate such as 64MiB/s, or 0MiB/s for no limit');
 const size = matching(/^[1-9]\d{0,4}KiB$/, 'a size such as 50KiB');
-const flag = switchOf(/^(?:true|false)$/, 'true', 'false');
 
 const RULES: Readonly<Record<string, ValueRule>> = {
   // Deleted rows can return unless a repair ends within gc_grace_seconds, ten days by default.
