@@ -1,23 +1,6 @@
 import { alternateUser, type AcceptedLogins, type EngineCredentials, type EngineNode, type LoginWithOwnPassword } from '@holdfast/domain';
+import { accountsOf } from '../kit/accounts.js';
 import { admits } from './session.js';
-
-interface Account {
-  readonly kind: LoginWithOwnPassword;
-  readonly name: string;
-  readonly logins: AcceptedLogins;
-}
-
-export const accountsOf = ({ application, administrator, rotated }: EngineCredentials): Account[] => {
-  const account = (kind: LoginWithOwnPassword, user: string, password: string): Account => ({
-    kind,
-    name: user,
-    logins: rotated?.[kind] ?? [{ user, password }],
-  });
-  return [
-    account('application', application.user, application.password),
-    ...(administrator ? [account('administrator', administrator.username, administrator.password)] : []),
-  ];
-};
 
 /** A rotation with a grace period alternates between them. */
 export const usersOf = (account: string): string[] => [account, alternateUser(account)];

@@ -28,7 +28,7 @@ import { readStatistics } from './statistics.js';
 /** Names the backup. It is inside the data, so that both appear at once. */
 const RESTORED = 'restored-from';
 const MOVE = `sync -f ${WORKSPACE_DATA} && chmod 700 ${WORKSPACE_DATA} && { [ ! -e ${LAYOUT.data} ] || mv -T ${LAYOUT.data} ${WORKSPACE}/replaced; } &&
-mv -T ${WORKSPACE_DATA} ${LAYOUT.data} && sync .`;
+mv -T ${WORKSPACE_DATA} ${LAYOUT.data} && sync -d .`;
 
 const SET_ASIDE =
   'its server has set these corrupt files aside, so the node and this backup lack their points. ' +
@@ -65,6 +65,7 @@ const takeSnapshot: EngineBackups['take'] = async (job) => {
   const { heapBytes } = await once('memory', () => readStatistics(node, session)).finally(() => session.close());
   await runJobFor(job, 'snapshot', ['bash', '-c', SNAPSHOT, 'bash', LAYOUT.data, WORKSPACE_DATA]);
   const consistentAt = new Date(await once('time', () => timeOn(node))).toISOString();
+  await editionOf(node).afterSnapshot?.(job);
   const dataBytes = await sizeOnDisk(node.machine, WORKSPACE_DATA);
   const object = await repository.put(`${prefix}snapshot.tar`, marked(node, ['sh', '-c', PACK, 'sh', WORKSPACE_DATA]), expecting(job, dataBytes));
   const details = { engine: `${SOFTWARE} ${node.engineVersion}`, memoryBytes: String(heapBytes) };

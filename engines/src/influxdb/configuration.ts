@@ -1,22 +1,15 @@
 import type { EngineNode, ServerParameters } from '@holdfast/domain';
 import { readIfThere } from '@holdfast/infra/machine-files';
-import { ParameterRefused } from '../kit/node-errors.js';
+import { checkedParameters } from '../kit/checked-parameters.js';
 import { editionOf } from './editions.js';
 import { LAYOUT, SERVICE } from './layout.js';
 import { OPEN_SETTINGS, PARAMETERS, serverNameOf, TUNING } from './spec/parameters.js';
 
-const checked = (node: EngineNode, name: string, text: string | null): [string, string][] => {
-  const rule = PARAMETERS.ruleOf(name, node.engineVersion);
-  if (typeof rule === 'string') throw new ParameterRefused(node.name, rule);
-  if (text === null) return [];
-  const read = rule(text);
-  if ('expected' in read) throw new ParameterRefused(node.name, `${name} cannot be ${JSON.stringify(text)}: it must be ${read.expected}.`);
-  return [[name, read.value]];
-};
-
 /** @param parameters all that users have set */
 export const writeConfiguration = async (node: EngineNode, parameters: ServerParameters): Promise<void> => {
-  const set = Object.fromEntries(Object.entries(parameters).flatMap(([name, value]) => checked(node, name, value)));
+  const set = Object.fromEntries(
+    Object.entries(checkedParameters(PARAMETERS, node, parameters)).filter((entry): entry is [string, string] => entry[1] !== null),
+  );
   const config = editionOf(node).configuration(node, { ...TUNING.settingsFor(node, 'peers'), ...set });
   await Promise.all([node.machine.writeFile(LAYOUT.parameters, JSON.stringify(set)), node.machine.writeFile(LAYOUT.config, config)]);
 };

@@ -1,4 +1,4 @@
-import type { ClientPasswords, EngineCredentials, EngineNode, LoginWithOwnPassword, RestoreJob } from '@holdfast/domain';
+import type { BackupJob, ClientPasswords, EngineCredentials, EngineNode, LoginWithOwnPassword, RestoreJob } from '@holdfast/domain';
 
 /** What differs between the major versions. They share the storage engine, and the routes `/ping`, `/query` and `/write`. */
 export interface Edition {
@@ -10,6 +10,8 @@ export interface Edition {
   ensureAccounts(node: EngineNode, credentials: EngineCredentials, reset?: readonly LoginWithOwnPassword[]): Promise<void>;
   readonly setLogins: ClientPasswords['set'];
   listLogins(node: EngineNode, credentials: EngineCredentials): Promise<string[]>;
+  /** Makes the secrets in a new snapshot useless against its source. */
+  afterSnapshot?(job: BackupJob): Promise<unknown>;
   /** Changes an unpacked backup before a server starts on it. */
   prepareCopy(job: RestoreJob): Promise<void>;
   /** Gives a restored, running server its cluster's passwords. May leave it stopped. */

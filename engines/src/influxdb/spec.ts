@@ -1,5 +1,5 @@
 import { NOTHING_BUILT, type CatalogueEngine, type EngineCapabilities, type EngineTraits } from '@holdfast/domain';
-import { noMigration, WITHOUT_PRIMARY } from '../kit/spec/peers.js';
+import { NO_REPLICATION_CHOICE, noMigration, WITHOUT_PRIMARY } from '../kit/spec/peers.js';
 import { CLIENT } from './spec/client.js';
 import { PARAMETERS, TUNING } from './spec/parameters.js';
 import { TESTED } from './spec/tested.js';
@@ -27,7 +27,8 @@ const TRAITS: EngineTraits = {
     safeWrites: 'A write is on disk when it is acknowledged, but only backups survive the loss of the node.',
     restoreGives:
       'A restore gives all databases with the points written before the backup began, retention policies, continuous queries or tasks, users and tokens, ' +
-      'but no subscriptions or replications. Points that have outlived their retention policy are deleted at its next check, by default after 30 minutes: ' +
+      'but no subscriptions or replications. Users and tokens that you created work on both the source and its copy. ' +
+      'Points that have outlived their retention policy are deleted at its next check, by default after 30 minutes: ' +
       'to keep them, lengthen the policy or set a long check-interval before then.',
   },
   client: CLIENT,
@@ -58,7 +59,7 @@ export const INFLUXDB_FAMILY: readonly CatalogueEngine[] = [
       ...NOTHING_BUILT,
       modes: ONLY_SINGLE,
       encryption: ONLY_SINGLE,
-      replication: { async: 'not-in-engine', sync: 'not-in-engine' },
+      replication: NO_REPLICATION_CHOICE,
       pointInTimeRecovery: 'not-in-engine',
       onlineAdd: 'not-in-engine',
       extensions: 'not-in-engine',

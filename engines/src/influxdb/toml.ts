@@ -1,4 +1,5 @@
 import type { EngineNode } from '@holdfast/domain';
+import { hostAndPort } from '../kit/spec/values.js';
 
 export type Section = Readonly<Record<string, string | boolean>>;
 
@@ -7,7 +8,4 @@ export const linesOf = (section: Section): string =>
     .map(([name, value]) => `${name} = ${/^(?:\d+|true|false)$/.test(String(value)) ? value : JSON.stringify(value)}\n`)
     .join('');
 
-export const bindAddressOf = ({ machine, port }: Pick<EngineNode, 'machine' | 'port'>): string => {
-  const { bind } = machine.addresses;
-  return `${bind.includes(':') ? `[${bind}]` : bind}:${port}`;
-};
+export const bindAddressOf = ({ machine, port }: Pick<EngineNode, 'machine' | 'port'>): string => hostAndPort(machine.addresses.bind, port);

@@ -26,7 +26,7 @@ const restartWith = async (scene: PeersScene, parameters: ServerParameters): Pro
 };
 
 /** Returns what the proof of a new backup says. */
-const proof = async (scene: PeersScene): Promise<string> => {
+export const proof = async (scene: PeersScene): Promise<string> => {
   const [store, backups] = [await folderRepository(), scene.part('backups')];
   try {
     const job = await scene.backupJob(store);

@@ -4,6 +4,7 @@ import { Api } from '@holdfast/engines/influxdb';
 import type { PeersContract } from '../peers.contract.js';
 import { newPassword, type PeersScene } from '../peers.scene.js';
 import { administratorOf, bash, call, inTerminal } from './calls.js';
+import { proof } from './specifics.js';
 
 const source = { operatorToken: '', usersToken: '', orgID: '', administrator: { user: '', password: '' } };
 
@@ -51,6 +52,14 @@ export const VERSION_2: Required<Pick<PeersContract, 'specifics' | 'restored'>> 
       Object.assign(source, { orgID, usersToken: token, operatorToken: await bash(scene, 'cat data/meta.token'), administrator: administratorOf(scene) });
       expect(await scene.logs(5000)).not.toContain(source.operatorToken);
     });
+
+    check('no longer accepts the operator token that a backup holds', async () => {
+      expect(await writeWith(scene, source.operatorToken)).toBe(204);
+      const openedBefore = await Api.on(scene.member());
+      await proof(scene);
+      expect(await writeWith(scene, source.operatorToken)).toBe(401);
+      expect(await openedBefore.call('GET', 'me')).toMatchObject({ name: 'holdfast' });
+    });
   },
 
   async restored(copy) {
@@ -58,6 +67,8 @@ export const VERSION_2: Required<Pick<PeersContract, 'specifics' | 'restored'>> 
     expect([(await signIn(copy, administratorOf(copy))).status, (await signIn(copy, source.administrator)).status]).toEqual([204, 401]);
     const api = await Api.on(copy.member());
     expect(await api.listAll('tasks', 'after', { orgID: source.orgID })).toMatchObject([{ name: 'yearly', status: 'active' }]);
+    const { createdAt } = await api.call<{ createdAt: string }>('GET', `authorizations/${(await api.list('authorizations', { user: 'holdfast' }))[0]?.id}`);
+    expect(Date.parse(createdAt)).toBeGreaterThan(1000 * Number(await bash(copy, 'stat -c %Y data/restored-from')));
     expect(await api.list('remotes', { orgID: source.orgID })).toHaveLength(1);
     expect(await api.list('replications', { orgID: source.orgID })).toEqual([]);
     expect(await api.call('GET', 'config')).toMatchObject({ config: { 'no-tasks': false, 'reporting-disabled': true } });

@@ -1,5 +1,6 @@
 import { ruleAmong, whyMemoryIsShort, whyNotOpen, type ParameterSpec, type TuningSpec } from '@holdfast/domain';
-import { powerOf, quantityOf, switchOf, wholeNumber, type ValueRule } from '@holdfast/domain/value-rules';
+import { powerOf, quantityOf, wholeNumber, type ValueRule } from '@holdfast/domain/value-rules';
+import { flag } from '../../kit/spec/values.js';
 
 const MIB = 1024 ** 2;
 const CACHE = 'cache-max-memory-size';
@@ -30,8 +31,6 @@ const duration =
     if (ms >= leastMs || (ms === 0 && zero !== undefined)) return { value };
     return { expected: `a whole number with the unit ms, s, m or h, of at least ${leastMs}ms${zero === undefined ? '' : `, or 0 (${zero})`}` };
   };
-
-const flag = switchOf(/^(?:true|false)$/, 'true', 'false');
 
 /** What users may set, by section of version 1's configuration file. A wrong value would keep the server from starting. */
 export const OPEN_SETTINGS: Readonly<Record<string, Readonly<Record<string, ValueRule>>>> = {

@@ -1,6 +1,7 @@
 // Version 1 has one level of admin, which can change every password. So only Holdfast's user has it.
 import type { EngineCredentials, EngineNode, LoginWithOwnPassword } from '@holdfast/domain';
-import { accountsOf, isAmong, usersOf } from '../accounts.js';
+import { accountsOf } from '../../kit/accounts.js';
+import { isAmong, usersOf } from '../accounts.js';
 import type { Edition } from '../edition.js';
 import { identifier, literal, query } from '../session.js';
 

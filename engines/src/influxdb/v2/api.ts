@@ -29,6 +29,9 @@ export class Api {
   async call<Answer = Resource>(method: NonNullable<HttpCall['method']>, route: string, body?: object): Promise<Answer> {
     const path = route.startsWith('/') ? route : `/api/v2/${route}`;
     const { status, text } = await callHttp(this.node, undefined, { method, path, body, headers: { authorization: `Token ${this.token}` } });
+    // A backup may have replaced the token meanwhile.
+    const current = status === 401 ? await Api.on(this.node) : this;
+    if (current.token !== this.token) return current.call(method, route, body);
     // A search by name that finds nothing is answered with 404.
     if (status >= 300 && !(status === 404 && method === 'GET'))
       throw new WrongNodeState(this.node.name, `its server answered ${method} ${path} with status ${status}: ${text.trim().slice(0, 300)}`);

@@ -1,4 +1,4 @@
-import { CLIENT_LOGINS, type RestoreJob } from '@holdfast/domain';
+import { CLIENT_LOGINS, type BackupJob } from '@holdfast/domain';
 import { WORKSPACE_DATA } from '../../kit/backup-workspace.js';
 import type { Edition } from '../edition.js';
 import { LAYOUT, OPERATOR_TOKEN, TASKS_PAUSED } from '../layout.js';
@@ -8,8 +8,8 @@ import { configuration } from './configuration.js';
 import { countInSandbox, initialize } from './private-server.js';
 import { ensureAccounts, listLogins, OWN_ORGANIZATION, setLogins } from './users.js';
 
-/** A backup brings its source's tokens. The new one is stored before the old one is deleted, so Holdfast is never locked out. */
-const replaceOperatorToken = async ({ node, credentials }: RestoreJob): Promise<Api> => {
+/** A backup holds the token. The new one is stored before the old one is deleted, so Holdfast is never locked out. */
+const replaceOperatorToken = async ({ node, credentials }: BackupJob): Promise<Api> => {
   const before = await Api.on(node);
   const former = await before.list('authorizations', { user: credentials.superuser.user, org: OWN_ORGANIZATION });
   const [{ orgID, permissions } = {}] = former;
@@ -27,6 +27,7 @@ export const VERSION_2: Edition = {
   setLogins,
   listLogins,
   countInSandbox,
+  afterSnapshot: replaceOperatorToken,
 
   prepareCopy: ({ node }) => node.machine.writeFile(`${WORKSPACE_DATA}/${TASKS_PAUSED}`, ''),
 

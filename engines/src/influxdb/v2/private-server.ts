@@ -39,7 +39,7 @@ kill -INT $server
 wait $server
 rm ${SETUP}.toml ${SETUP}.log
 mv -T ${SETUP} ${LAYOUT.data}
-sync . ${LAYOUT.data}`;
+sync -d . ${LAYOUT.data}`;
 
 const requestOf = (route: string, token: string, body?: object): string => {
   const text = body === undefined ? '' : JSON.stringify(body);

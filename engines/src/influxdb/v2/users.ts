@@ -2,7 +2,8 @@
 // Holdfast's user and token are in an organization of their own, where the administrator has no rights.
 import { randomBytes } from 'node:crypto';
 import type { EngineCredentials, PasswordLogin } from '@holdfast/domain';
-import { accountsOf, isAmong, managedUsers, usersOf } from '../accounts.js';
+import { accountsOf } from '../../kit/accounts.js';
+import { isAmong, managedUsers, usersOf } from '../accounts.js';
 import type { Edition } from '../edition.js';
 import { admits } from '../session.js';
 import { Api } from './api.js';
