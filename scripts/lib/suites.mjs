@@ -25,6 +25,7 @@ const CHOICES = {
   'workflow/runbooks.replicated': { setting: 'HOLDFAST_TEST_RUNBOOKS', usual: ['short'], further: ['all'] },
   'workflow/runbooks.sharded': { setting: 'HOLDFAST_TEST_RUNBOOKS', usual: ['short'], further: ['all'] },
   'e2e/peers': { ...PEERS, further: [...PEERS.further, 'clickhouse', 'influxdb-killed', 'kafka-killed'] },
+  'contract/peers-influxdb': { setting: 'HOLDFAST_TEST_ENGINES', usual: [UNSET] },
   'machines/peers.ssh': PEERS,
   'clouds/hetzner.peers': PEERS,
   'machines/lost-servers.ssh': { setting: 'HOLDFAST_TEST_ENDPOINT', usual: ['address'], further: ['nodes'] },
@@ -133,6 +134,7 @@ const CHOICES = {
 const BY_HAND = {
   HOLDFAST_KEYDB: { 'contract/engine-redis': 'keydb-6', 'contract/backups-redis': 'keydb-6', 'e2e/every-engine': 'keydb', 'e2e/undelete-cluster': 'keydb',
     'e2e/automatic-failover': 'keydb' },
+  HOLDFAST_INFLUXDB: { 'contract/peers-influxdb': 'influxdb-2' },
   HOLDFAST_HYDRA: { 'contract/engine-postgresql.variants': 'hydra-16', 'contract/backups-postgresql': 'hydra-16', 'e2e/every-engine': 'hydra',
     'e2e/automatic-failover': 'hydra' },
   HOLDFAST_TIMESCALEDB: { 'contract/engine-postgresql.variants': 'timescaledb-17-tsl', 'contract/major-upgrade-timescaledb': 'built',
