@@ -41,6 +41,9 @@ min.insync.replicas=2
 log.cleaner.dedupe.buffer.size=16777216
 num.io.threads=4
 num.network.threads=1
+controller.quorum.fetch.timeout.ms=5000
+controller.quorum.request.timeout.ms=5000
+controller.quorum.election.timeout.ms=2000
 `;
 
 export const deployByHand = async (folder: string, toolsDirectory: string): Promise<{ stop(): Promise<void> }> => {
