@@ -1,3 +1,5 @@
 import type { Evidence } from '@holdfast/domain';
 
-export const TESTED: readonly Evidence[] = [];
+export const TESTED: readonly Evidence[] = [
+  { version: '5', suite: 'contract/peers-cassandra', shows: ['single', 'multi-primary', 'encryption:single', 'encryption:multi-primary', 'onlineAdd'] },
+];
