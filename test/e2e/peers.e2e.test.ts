@@ -180,7 +180,8 @@ describe(`a cluster of ${CHOSEN}`, () => {
   });
 
   check('has left no secret in an event, a history or a file that others can read', async () => {
-    const secrets = (await search.everySecret()).filter(([name]) => !name.includes('identity'));
+    // A folder's login is stored as an empty object.
+    const secrets = (await search.everySecret()).filter(([name, value]) => !name.includes('identity') && value !== '{}');
     expect((await search.find(secrets)).filter((place) => !place.includes('in private file') || place.includes('/services/'))).toEqual([]);
   });
 });
