@@ -53,7 +53,7 @@ module.exports = {
       comment: 'An engine implements ports of domain, with a few helpers of infra, and knows nobody who uses it.',
       severity: 'error',
       from: { path: '^engines/' },
-      to: { path: '^(workflows|activities|infra|services|test)/', pathNot: '^infra/src/(toolchain|networks|waiting|machine-files|node-jobs|certificates)/' },
+      to: { path: '^(workflows|activities|infra|services|test)/', pathNot: '^infra/src/(toolchain|networks|waiting|machine-files|node-jobs|certificates|digest)/' },
     },
     {
       name: 'engines-apart',

@@ -46,8 +46,7 @@ const PEERS: PeersTrait = {
       whyNeedsAllowlist: 'Keeper’s ports accept connections without a password.',
       refusals: { drain: 'Every replica has all the data, so there is nothing to move. Remove the node instead.' },
       warnings: {
-        deploy:
-          'Only tables with a Replicated engine are copied. Keeper’s ports ask for no password, so allow only addresses that you trust fully.',
+        deploy: 'Only tables with a Replicated engine are copied. Keeper’s ports ask for no password, so allow only addresses that you trust fully.',
       },
     },
   },

@@ -1,7 +1,7 @@
 import type { PackageRecipe, PinnedBuild } from '@holdfast/domain';
-import { pinnedRecipe } from '../kit/pinned-recipe.js';
-import { moduleFiles } from './modules.js';
-import { PINS } from './pins.js';
+import { pinnedRecipe } from '../kit/spec/pinned-recipe.js';
+import { moduleFiles } from './spec/modules.js';
+import { PINS } from './spec/pins.js';
 
 export const BUILDS: readonly PinnedBuild[] = [
   {

@@ -1,7 +1,7 @@
 import { CommandFailed, SoftwareNotAvailable, UpdateFailed, type PackageUpdate, type PinnedBuild } from '@holdfast/domain';
 import { ARTIFACTS_INSTALL_MS, buildName, installCommand, isBuildName, needsUnzip } from '../../toolchain/artifacts.js';
 import { JAVA_VERSIONS } from '../../toolchain/java.js';
-import { pinnedUpdate, whyBuildIsLost } from '../pinned-update.js';
+import { pinnedUpdate, whyBuildIsLost } from '../../toolchain/pinned-update.js';
 import { offeredPackages, UPDATE, withoutCredentials, type DebianSoftware } from './debian-software.js';
 import { FIND_JAVA, JAVA_RECIPE } from './java-recipe.js';
 import { RAISE_LIMITS, whyLimitsAreTooLow } from './kernel-limits.js';

@@ -7,7 +7,7 @@ import { buildName } from '../../toolchain/artifacts.js';
 import { ToolInstallFailed } from '../../toolchain/command.js';
 import type { LocalSoftware } from '../../toolchain/local-software.js';
 import { pinnedHome } from '../../toolchain/pinned-programs.js';
-import { pinnedUpdate, whyBuildIsLost } from '../pinned-update.js';
+import { pinnedUpdate, whyBuildIsLost } from '../../toolchain/pinned-update.js';
 import type { Fence } from './fencing.js';
 import type { MachinePlace } from './machine-directory.js';
 import { ServiceFiles } from './supervisor.js';

@@ -2993,6 +2993,11 @@ export interface components {
             restart?: true;
         };
         AddNodeBody: {
+            /**
+             * @description Give up a lost peer although some data cannot be read or written without it. Data that has no other copy is lost.
+             * @enum {boolean}
+             */
+            allowDataLoss?: true;
             /** @description Clouds: the disk size, such as 200GB or 1TB. Where the disk comes with the machine type, it is a minimum. */
             disk?: string;
             /** @description Provider ssh: a label that the hosts must have. Default: the cluster’s labels. */
@@ -3895,6 +3900,11 @@ export interface components {
         };
         ClusterPlanBody: {
             input?: {
+                /**
+                 * @description Give up a lost peer although some data cannot be read or written without it. Data that has no other copy is lost.
+                 * @enum {boolean}
+                 */
+                allowDataLoss?: true;
                 /** @description Clouds: the disk size, such as 200GB or 1TB. Where the disk comes with the machine type, it is a minimum. */
                 disk?: string;
                 /** @description Provider ssh: a label that the hosts must have. Default: the cluster’s labels. */
@@ -3938,6 +3948,11 @@ export interface components {
             operation: "promote-node";
         } | {
             input?: {
+                /**
+                 * @description Give up a lost peer although some data cannot be read or written without it. Data that has no other copy is lost.
+                 * @enum {boolean}
+                 */
+                allowDataLoss?: true;
                 /**
                  * @description The node’s machine is permanently lost. In a group, the remaining members must be up and must have evicted it.
                  * @enum {boolean}
@@ -6775,6 +6790,11 @@ export interface components {
             skipLastBackup?: true;
         };
         PartialRemoveNodeBody: {
+            /**
+             * @description Give up a lost peer although some data cannot be read or written without it. Data that has no other copy is lost.
+             * @enum {boolean}
+             */
+            allowDataLoss?: true;
             /** @description The name of the target, typed as confirmation. */
             confirm?: string;
             /** @description Start it in the cluster’s next maintenance window. */
@@ -7145,6 +7165,11 @@ export interface components {
             /** @description Id or name; absent for a deployment. */
             cluster?: string;
             input?: {
+                /**
+                 * @description Give up a lost peer although some data cannot be read or written without it. Data that has no other copy is lost.
+                 * @enum {boolean}
+                 */
+                allowDataLoss?: true;
                 /** @description Clouds: the disk size, such as 200GB or 1TB. Where the disk comes with the machine type, it is a minimum. */
                 disk?: string;
                 /** @description Provider ssh: a label that the hosts must have. Default: the cluster’s labels. */
@@ -7204,6 +7229,11 @@ export interface components {
             /** @description Id or name; absent for a deployment. */
             cluster?: string;
             input?: {
+                /**
+                 * @description Give up a lost peer although some data cannot be read or written without it. Data that has no other copy is lost.
+                 * @enum {boolean}
+                 */
+                allowDataLoss?: true;
                 /**
                  * @description The node’s machine is permanently lost. In a group, the remaining members must be up and must have evicted it.
                  * @enum {boolean}

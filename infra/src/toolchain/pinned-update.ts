@@ -1,5 +1,5 @@
 import type { PackageUpdate, PinnedBuild } from '@holdfast/domain';
-import { buildName, isNewerBuild } from '../toolchain/artifacts.js';
+import { buildName, isNewerBuild } from './artifacts.js';
 
 /**
  * The update to Holdfast's build, which is never a downgrade. It stays pending until the server was started from it.
