@@ -16,7 +16,8 @@ peersOnHosts(async () => {
         const { address, user } = await containers.start({ image, memory: '3g', sudo: 'without-password' });
         await prepare(address);
         asTheyWere.set(address, await containers.stateOf(address));
-        expect((await stack.api.post('/hosts', { address, user, privateKey: containers.privateKey })).body).toMatchObject({ status: 'free', problems: [] });
+        const { body } = await stack.api.post('/hosts', { address, user, privateKey: containers.privateKey });
+        expect((await stack.api.post(`/hosts/${body.id}/check`, {})).body).toMatchObject({ status: 'free', problems: [] });
       };
       await Promise.all(Array.from({ length: count }, add));
       await operation();
