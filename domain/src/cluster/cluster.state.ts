@@ -365,9 +365,9 @@ export const shardPrimariesOf = (cluster: NamedNodes): readonly ClusterNode[] =>
   cluster.nodes.filter((node) => node.role === 'shard-primary').sort((one, other) => Number(one.shard) - Number(other.shard));
 /** Returns the seed addresses of a cluster without an endpoint: all serving nodes, primaries first in shard order. */
 export const seedsOf = (cluster: NamedNodes): { readonly host: string; readonly port: number }[] =>
-  [...shardPrimariesOf(cluster), ...cluster.nodes.filter(({ role }) => role === 'shard-replica' || role === 'member')].flatMap(({ status, drained, address, port }) =>
-    status === 'active' && drained !== true && address !== undefined && port !== undefined ? [{ host: address, port }] : [],
-  );
+  [...shardPrimariesOf(cluster), ...cluster.nodes.filter(({ role }) => ['shard-replica', 'member'].includes(role))].flatMap(
+    ({ status, drained, address, port }) =>
+      status === 'active' && drained !== true && address !== undefined && port !== undefined ? [{ host: address, port }] : []);
 
 /** By id or by name. */
 export const findNode = (cluster: NamedNodes, idOrName: string): ClusterNode | undefined =>

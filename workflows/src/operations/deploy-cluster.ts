@@ -95,7 +95,9 @@ export const deployCluster = operation<typeof INPUT, DeployClusterInput>({
   },
   runbook: (given) => {
     const { cluster } = given;
-    const runbooks: Record<Topology, typeof deployReplicated> = { 'primary-replica': deployReplicated, group: deployGroup, slots: deployShards, peers: deployPeers };
+    const runbooks: Record<Topology, typeof deployReplicated> = {
+      'primary-replica': deployReplicated, group: deployGroup, slots: deployShards, peers: deployPeers,
+    };
     const { warnings = [], ...summary } = runbooks[topologyOf(cluster).name](given);
     const engine = findEngine(cluster.engine);
     const support = engine === undefined ? [] : [...supportWarnings(engine, given.input), ...bucketWarningsOf(given.input)];

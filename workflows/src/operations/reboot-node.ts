@@ -33,7 +33,8 @@ export const rebootNode = operation({
     const inspected = node.role === 'primary' ? refuseInspected(successorOf(cluster, node)) : undefined;
     if (inspected !== undefined) return inspected;
     const pause = pauseWithout(cluster, node);
-    return pause === undefined || input.allowDowntime === true ? undefined : conflict('no-other-node', `While ${node.name} restarts, ${pause}. ${downtimeAdvice(cluster)}`);
+    if (pause === undefined || input.allowDowntime === true) return undefined;
+    return conflict('no-other-node', `While ${node.name} restarts, ${pause}. ${downtimeAdvice(cluster)}`);
   },
   runbook: (given) => {
     const { cluster, node, forwardStep } = given;
