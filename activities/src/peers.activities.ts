@@ -154,7 +154,9 @@ export class PeersActivitiesOnDriver implements PeersActivities {
     const open = await this.clusters.open(context);
     await this.#changeMembers(context, scope, work).catch(async (error: unknown) => {
       if (cancellationSignal().aborted || !(await staysLost(open, nodeId))) throw error;
-      await failIfLost(open, nodeId, () => Promise.reject(error));
+      await failIfLost(open, nodeId, async () => {
+        throw error;
+      });
     });
   }
 

@@ -42,7 +42,7 @@ const underLoad = async (stack: TestStack, subject: PeersSubject, name: string, 
   const [writes, figures, { keepsCopies }] = [new Writes('kept'), [] as Figure[], modeOf(subject)];
   const connected = <T>(work: (client: PeersClient) => Promise<T>): Promise<T> => connectedTo(stack, subject, name, work);
   const change = (method: string, path: string, body = {}): Promise<number> => operate(stack, name, method, `/clusters/${name}${path}`, body, LIMIT_MS);
-  const oldest = async (): Promise<ClusterNode> => (await stack.api.get(`/clusters/${name}`)).body['nodes']?.[0] as unknown as ClusterNode;
+  const oldest = async (): Promise<ClusterNode> => (await stack.api.get(`/clusters/${name}`)).body['nodes']?.[0];
   const measure = async (what: string, work: (client: PeersClient) => Promise<unknown>, allowsErrors = false): Promise<void> => {
     const { count, errors, longestGapMs } = await connected((client) => writes.during(client, () => work(client), PAUSE_MS));
     let lost = 0;

@@ -33,7 +33,7 @@ describe('ClickHouse on S3', () => {
   const backups = backupsIn(1);
   let summary: unknown[];
   let backup: ServerBackup;
-  afterAll(() => Promise.all([scene.close(), copy.close()]).finally(() => Promise.all([s3.stop(), store.destroy()])), STEP_MS);
+  afterAll(() => Promise.all([scene.close(), copy.close()]).finally(() => s3.stop().finally(() => store.destroy())), STEP_MS);
 
   change('keeps a plain table in the bucket, and shows clients no key', async () => {
     await scene.deploy(1);

@@ -104,7 +104,8 @@ export const joinedMember = async (peers: Peers, signal?: AbortSignal): Promise<
       failures.push(error);
     }
   }
-  throw failures[0] ?? new WrongNodeState(peers.clusterName, 'none of its machines can be reached. Start them, and try again.');
+  if (failures.length > 0) throw failures[0];
+  throw new WrongNodeState(peers.clusterName, 'none of its machines can be reached. Start them, and try again.');
 };
 
 export const withCluster = async <T>(peers: Peers, work: (api: Api, node: EngineNode) => Promise<T>, signal?: AbortSignal): Promise<T> => {

@@ -58,7 +58,7 @@ export const afterReplacing = ({ scene, check, change, writes }: PeersContext): 
       const backup = await backups.take({ ...job, prefix: 'base/damaged/' });
       await expect(backups.verify({ ...job, chain: [backup] })).rejects.toMatchObject({ name: 'BackupDamaged' });
     } finally {
-      await store.destroy();
+      store.destroy();
     }
   });
 };

@@ -32,7 +32,7 @@ export const proof = async (scene: PeersScene): Promise<string> => {
     const job = await scene.backupJob(store);
     return await backups.verify({ ...job, chain: [await backups.take({ ...job, prefix: 'base/own/' })] });
   } finally {
-    await store.destroy();
+    store.destroy();
   }
 };
 
