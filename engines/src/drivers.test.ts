@@ -16,7 +16,7 @@ describe.each(deployableEngines().map((engine) => [engine.id, engine] as const))
       const parts = [
         'passwords',
         'monitor',
-        'lag',
+        ...(driver.topology === 'peers' ? [] : ['lag' as const]),
         'backups',
         ...(driver.topology === 'primary-replica' && traits?.migration.refusal === undefined ? ['migrator' as const] : []),
       ] as const;

@@ -5,5 +5,6 @@ it('every version that has a successor has an end of life', () => {
   const undated = ENGINES.flatMap((engine) =>
     engine.versions.slice(1).flatMap((version) => (endOfLifeNoticeOf(engine, version, new Date('2100-01-01')) ? [] : `${engine.id} ${version}`)),
   );
-  expect(undated).toEqual([]);
+  // No date is known for InfluxDB 1, which its vendor released alongside 2 and 3.
+  expect(undated).toEqual(['influxdb 1']);
 });
