@@ -17,7 +17,7 @@ const PARTS = [
     name: 'types',
     commands: [[node, 'scripts/build.mjs', 'domain', 'workflows', 'activities', 'infra', 'engines', 'api', 'worker', 'projector', 'cli', 'dashboard']],
   },
-  { name: 'lint', commands: [[node, bin('eslint/bin/eslint.js'), '.', '--max-warnings', '0']] },
+  { name: 'lint', commands: [[node, '--max-old-space-size=8192', bin('eslint/bin/eslint.js'), '.', '--max-warnings', '0']] },
   {
     name: 'imports',
     commands: [
