@@ -81,6 +81,11 @@ export default defineConfig(
     rules: { 'no-restricted-syntax': ['error', EMPTY_CATCH, RAW_MARKUP] },
   },
   {
+    // On the assertion to the type of all routes, this rule runs out of memory.
+    files: ['services/cli/src/client/holdfast-api.ts'],
+    rules: { '@typescript-eslint/no-unnecessary-type-assertion': 'off' },
+  },
+  {
     files: TESTS,
     rules: {
       // Answers of servers and of JSON.parse are asserted on, member by member.
