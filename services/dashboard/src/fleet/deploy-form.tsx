@@ -90,7 +90,19 @@ export const DeployForm = ({ isTaken, bucket, ...props }: FormProps & { isTaken:
   const { catalogue: { engine }, input, error } = props;
   const [, change] = useUrlState();
   const count = (name: 'nodes' | 'shards' | 'replicasPerShard', label: string, min: number): ReactNode =>
-    input[name] !== undefined && <NumberInput key={`${input.mode} ${name}`} label={label} min={min} max={16} hideControls allowDecimal={false} defaultValue={input[name]} error={faultOf(error, name)} onChange={(value) => change({ [name]: String(value) })} />;
+    input[name] !== undefined && (
+      <NumberInput
+        key={`${input.mode} ${name}`}
+        label={label}
+        min={min}
+        max={16}
+        hideControls
+        allowDecimal={false}
+        defaultValue={input[name]}
+        error={faultOf(error, name)}
+        onChange={(value) => change({ [name]: String(value) })}
+      />
+    );
   const canWait = isBuilt(engine.capabilities[input.version]?.replication.sync) && modeOf(input).offersSync;
   return (
     <Stack>
