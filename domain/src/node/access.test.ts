@@ -13,7 +13,22 @@ describe('a line of a log', () => {
     ['2030-01-01  2:00:00 5 [Warning] Aborted connection', 'warning'],
     ['7:M 01 Jan 2030 12:00:00.000 # Memory overcommit', 'warning'],
     ['7:M 01 Jan 2030 12:00:00.000 * Ready', 'info'],
+    ['2030-01-01T12:00:00,000Z ERROR No space (LogManager)', 'error'],
+    ['2030-01-01T12:00:00.000Z WARN Gossiper: late', 'warning'],
+    ['2030-01-01T12:00:00.000Z INFO Gossiper: ERROR', 'info'],
+    ['[2030-01-01T12:00:00,000][ERROR][o.o.b.Bootstrap] failed', 'error'],
+    ['[2030-01-01T12:00:00,000][WARN ][o.o.c.Coordinator] late', 'warning'],
+    ['Exception in thread "main" java.lang.OutOfMemoryError', 'error'],
+    ['2030.01.01 12:00:00.000000 [ 7 ] {a-1} <Error> executeQuery: Code: 60', 'error'],
+    ['2030.01.01 12:00:00.000000 [ 7 ] {} <Warning> Context: little memory', 'warning'],
+    ['ts=2030-01-01T12:00:00.000000Z lvl=error msg="No space"', 'error'],
+    ['ts=2030-01-01T12:00:00.000000Z lvl=warn msg="lvl=error"', 'warning'],
   ])('%s is of level %s', (text, level) => expect(present(text)).toEqual([{ id: '0', level, text }]));
+
+  it('has the level of its entry throughout a Java stack trace', () => {
+    const lines = present('2030-01-01T12:00:00,000Z ERROR x', 'java.io.IOException: y', '\tat a.B.c', 'Caused by: z', '2030-01-01T12:00:01,000Z INFO x');
+    expect(lines.map(({ level }) => level)).toEqual(['error', 'error', 'error', 'error', 'info']);
+  });
 
   it('has the level of the entry that it continues', () => {
     expect(present(`${POSTGRESQL}a@b ERROR:  x`, `${POSTGRESQL}a@b STATEMENT:  select`, '\t1/0', `${POSTGRESQL}LOG:  y`).map(({ level }) => level)).toEqual(['error', 'error', 'error', 'info']);

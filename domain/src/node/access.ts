@@ -124,10 +124,19 @@ const SECRETS: readonly RegExp[] = [
 const POSTGRESQL = String.raw`^\S+ \S+ \S+ \[\d+\] (?:\S+ )?`;
 /** The same in the lines of MySQL and MariaDB. */
 const MYSQL = String.raw`^[\dTZ:. -]{10,50}`;
-const CONTINUATION = new RegExp(String.raw`^\s|${POSTGRESQL}(?:DETAIL|HINT|STATEMENT|CONTEXT|QUERY):`);
+/** The same in the lines of Java servers: `TIME LEVEL` or `[TIME][LEVEL]`. */
+const JAVA = String.raw`^\[?[\dTZ:.,-]{19,30}(?: |\]\[)`;
+/** `TIME [ THREAD ] {QUERY} <Level>` */
+const TAGGED = String.raw`^[\d.]{10} [\d:.]{8,15} \[ \d+ \] \{[^}]*\} `;
+const LOGFMT = String.raw`^ts=\S+ lvl=`;
+/** The lines of a stack trace that are not indented. */
+const STACK_TRACE = String.raw`^(?:Caused by: |[a-z]+\.[\w.$]{1,200}(?:Exception|Error)\b)`;
+const CONTINUATION = new RegExp(String.raw`^\s|${STACK_TRACE}|${POSTGRESQL}(?:DETAIL|HINT|STATEMENT|CONTEXT|QUERY):`);
 
-/** Valkey and Redis mark warnings with `#`, and have no higher level. The last pattern of errors is what the supervisor of a local machine writes. */
+/** Valkey and Redis mark warnings with `#`, and have no higher level. The supervisor of a local machine writes the line with `holdfast:`. */
 const LEVELS: readonly (readonly [LogLevel, RegExp])[] = [
   ['error', new RegExp(String.raw`${POSTGRESQL}(?:ERROR|FATAL|PANIC):|${MYSQL}\[ERROR\]|^holdfast: the program ended`)],
   ['warning', new RegExp(String.raw`${POSTGRESQL}WARNING:|${MYSQL}\[Warning\]|^\d+:[A-Z] \d+ \w+ \d+ [\d:.]+ # `)],
+  ['error', new RegExp(String.raw`${JAVA}(?:ERROR|FATAL)|${TAGGED}<(?:Error|Critical|Fatal)>|${LOGFMT}(?:error|fatal|panic)|^Exception in thread |^panic: `)],
+  ['warning', new RegExp(String.raw`${JAVA}WARN|${TAGGED}<Warning>|${LOGFMT}warn`)],
 ];
