@@ -3,14 +3,14 @@ import type { NodeReading, PeerHealth } from '@holdfast/domain';
 import { acceptedOperation, CLUSTER_ID, existing, node, servingCluster } from '../../../domain/src/cluster/cluster.test-support.js';
 import { ClusterWatch, type WatchParts } from './cluster-watch.js';
 
-it('stores a peer’s report without control characters, and drops it while an operation has the server down', async () => {
+it('stores a peer’s report with names of nodes and without control characters, and drops it while an operation has the server down', async () => {
   const busy = existing(...servingCluster({ mode: 'multi-primary' }), acceptedOperation('op', 'reboot-cluster'));
   const cluster = { ...busy, engine: 'opensearch', nodes: [{ ...busy.nodes[0]!, address: '127.0.0.1' }] };
   const leading: PeerHealth = {
     reachable: true,
     isServing: true,
     data: 'complete',
-    detail: 'green\0',
+    detail: '127.0.0.1 is leaving; 127.0.0.10 is down\0',
     membersUp: 1,
     isLeader: true,
     warnings: [],
@@ -35,4 +35,5 @@ it('stores a peer’s report without control characters, and drops it while an o
     ['healthy', undefined],
   ]);
   expect(stored[0]?.peer?.detail).not.toContain('\0');
+  expect(stored[0]?.peer?.detail).toContain(`${node(1).name} (127.0.0.1) is leaving; 127.0.0.10 is down`);
 }, 60_000);

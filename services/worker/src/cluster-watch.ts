@@ -273,14 +273,14 @@ export class ClusterWatch {
       const server = await this.serverOf(cluster, node);
       const isSilent = async (): Promise<boolean> => cluster.endpointOnNodes !== undefined && this.machines.isSilent(cluster.provider, node);
       const wasSilent = isSilent();
-      const finding = allowForMigration(cluster, node, await server.look(node));
+      const finding = allowForMigration(cluster, node, await server.look(node, cluster.nodes));
       if (finding.condition !== 'unreachable') return finding;
       const isQuiet = (): Promise<boolean> => this.renewals.isQuiet(cluster, node.id);
       // Asked twice, since a move breaks every client's connection.
       const isLost = finding.isDown !== true && (await wasSilent) && ((await isQuiet()) || (await isSilent()));
       if (!isLost) await this.parts.admission.ask(cluster, node);
       // If its machine or its lease renewals have fallen silent too, the node is lost. Otherwise retry, since only one connection may have broken.
-      const again = isLost || (await isQuiet()) ? finding : allowForMigration(cluster, node, await server.look(node));
+      const again = isLost || (await isQuiet()) ? finding : allowForMigration(cluster, node, await server.look(node, cluster.nodes));
       if (again.condition !== 'unreachable') return again;
       const seen = { isQuiet: await isQuiet(), ...(cluster.endpointOnNodes && { isSilent: isLost || (again.isDown !== true && (await isSilent())) }) };
       const hasCrashed = node.role === 'primary' && again.isDown === true && (await this.machines.hasCrashed(cluster.provider, node));

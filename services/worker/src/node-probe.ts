@@ -8,6 +8,7 @@ import {
   judgeReplicated,
   judgeShardNode,
   LOGINS,
+  peerAddressOf,
   secretReference,
   type ClusterNode,
   type EngineCredentials,
@@ -32,7 +33,8 @@ interface ProbeParts {
 /** Probes a server and evaluates the result against the node's expected role. */
 export interface Watched {
   readonly address: string;
-  look(node: ClusterNode): Promise<Positioned>;
+  /** @param nodes the cluster's present nodes, if they may have changed since the probe was made */
+  look(node: ClusterNode, nodes?: readonly ClusterNode[]): Promise<Positioned>;
   close(): void;
 }
 
@@ -45,8 +47,15 @@ export const asEvidence = (text: string): string =>
     .slice(0, EVIDENCE_CHARACTERS_MAX)
     .replace(/[\ud800-\udbff]$/, '');
 
-const sanitized = (seen: PeerHealth): PeerHealth =>
-  seen.reachable ? { ...seen, detail: asEvidence(seen.detail), warnings: seen.warnings.slice(0, WARNINGS_MAX).map(asEvidence) } : seen;
+/** Some servers know each other only by address, while commands take the names of nodes. */
+const withNames = (text: string, nodes: readonly ClusterNode[]): string =>
+  text.replace(/[^\s,;]+/g, (word) => {
+    const node = nodes.find((each) => peerAddressOf(each) === word);
+    return node === undefined ? word : `${node.name} (${word})`;
+  });
+
+const readable = (seen: PeerHealth, nodes: readonly ClusterNode[]): PeerHealth =>
+  seen.reachable ? { ...seen, detail: asEvidence(withNames(seen.detail, nodes)), warnings: seen.warnings.slice(0, WARNINGS_MAX).map(asEvidence) } : seen;
 
 /** Returns a read-only probe that uses the database's protocol. The caller must close it. */
 export const probeNode = async (
@@ -73,6 +82,8 @@ export const serverAndLogin = async (
   ];
 };
 
+type Judge<Health> = (node: ClusterNode, health: Health, nodes: readonly ClusterNode[]) => NodeFinding;
+
 const watched = (
   engines: EngineRegistry,
   cluster: ExistingCluster,
@@ -82,11 +93,11 @@ const watched = (
 ): Omit<Watched, 'address'> => {
   const driver = findDriver(engines, cluster);
   if (driver === undefined) throw new Error(`this worker has no driver for ${cluster.engine} in mode ${cluster.mode}.`);
-  const by = <Health>(probe: NodeProbe<Health>, judge: (node: ClusterNode, health: Health) => NodeFinding): Omit<Watched, 'address'> => {
-    const look = async (node: ClusterNode): Promise<Positioned> => {
+  const by = <Health>(probe: NodeProbe<Health>, judge: Judge<Health>): Omit<Watched, 'address'> => {
+    const look = async (node: ClusterNode, nodes = cluster.nodes): Promise<Positioned> => {
       const seen = await probe.look();
       const { logBytes, position } = seen as Pick<Positioned, 'logBytes' | 'position'>;
-      return { ...judge(node, seen), ...(logBytes === undefined ? {} : { logBytes }), ...(position === undefined ? {} : { position }) };
+      return { ...judge(node, seen, nodes), ...(logBytes === undefined ? {} : { logBytes }), ...(position === undefined ? {} : { position }) };
     };
     return { look, close: () => probe.close() };
   };
@@ -98,6 +109,6 @@ const watched = (
     case 'slots':
       return by(driver.server.probe(server, superuser), judgeShardNode);
     case 'peers':
-      return by(driver.server.probe(server, superuser), (node, seen) => judgePeer(node, sanitized(seen)));
+      return by(driver.server.probe(server, superuser), (node, seen, nodes) => judgePeer(node, readable(seen, nodes)));
   }
 };
