@@ -1,5 +1,5 @@
 import { NOTHING_BUILT, type CatalogueEngine, type EngineCapabilities, type PeersTrait } from '@holdfast/domain';
-import { NO_REPLICATION_CHOICE, noMigration, WITHOUT_PRIMARY } from '../kit/spec/peers.js';
+import { NO_REPLICATION_CHOICE, noMigration, WITHOUT_COPIES, WITHOUT_PRIMARY } from '../kit/spec/peers.js';
 import { CLIENT } from './spec/client.js';
 import { PARAMETERS } from './spec/parameters.js';
 import { TESTED } from './spec/tested.js';
@@ -13,9 +13,7 @@ const add = 'Up to the third node, the keyspace app gains a copy with each new o
 const PEERS: PeersTrait = {
   modes: {
     single: {
-      nodesMin: 1,
-      hasVoters: false,
-      keepsCopies: false,
+      ...WITHOUT_COPIES,
       refusals: { drain, replace: 'No other node has a copy of the data. Restore a backup instead.' },
       warnings: { add: `${add} With two nodes, QUORUM needs both, so add a third.` },
     },

@@ -1,5 +1,5 @@
 import { NOTHING_BUILT, type CatalogueEngine, type EngineTraits, type PeersTrait } from '@holdfast/domain';
-import { NO_REPLICATION_CHOICE, noMigration, WITHOUT_PRIMARY } from '../kit/spec/peers.js';
+import { NO_REPLICATION_CHOICE, noMigration, WITHOUT_COPIES, WITHOUT_PRIMARY } from '../kit/spec/peers.js';
 import { CLIENT } from './spec/client.js';
 import { PARAMETERS } from './spec/parameters.js';
 import { PORTS } from './spec/ports.js';
@@ -14,9 +14,7 @@ const ROWS_MOVE = `The shard’s rows move one part at a time, and a query may m
 const PEERS: PeersTrait = {
   modes: {
     single: {
-      nodesMin: 1,
-      hasVoters: false,
-      keepsCopies: false,
+      ...WITHOUT_COPIES,
       refusals: {
         add: 'A single ClickHouse node cannot get a second one. Resize it, or deploy with --mode sharded, which grows from one node.',
         remove: ONLY_NODE,
@@ -26,9 +24,7 @@ const PEERS: PeersTrait = {
       warnings: { deploy: ON_LIBRARY },
     },
     sharded: {
-      nodesMin: 1,
-      hasVoters: false,
-      keepsCopies: false,
+      ...WITHOUT_COPIES,
       refusals: { replace: 'A shard has no copy to rebuild it from. Bring its machine back, or restore a backup.' },
       warnings: {
         deploy: `${ON_LIBRARY} Shards run without Keeper, so ON CLUSTER is not available: create tables and users on every node.`,

@@ -1,5 +1,5 @@
 import { NOTHING_BUILT, type CatalogueEngine, type EngineCapabilities, type EngineTraits } from '@holdfast/domain';
-import { NO_REPLICATION_CHOICE, noMigration, WITHOUT_PRIMARY } from '../kit/spec/peers.js';
+import { NO_REPLICATION_CHOICE, noMigration, WITHOUT_COPIES, WITHOUT_PRIMARY } from '../kit/spec/peers.js';
 import { CLIENT } from './spec/client.js';
 import { PARAMETERS, TUNING } from './spec/parameters.js';
 import { TESTED } from './spec/tested.js';
@@ -21,7 +21,7 @@ const TRAITS: EngineTraits = {
   serverPort: 8086,
   endpointPorts: { readWrite: 8086, readOnly: 8086 },
   peers: {
-    modes: { single: { nodesMin: 1, hasVoters: false, keepsCopies: false, refusals: REFUSALS, warnings: { deploy: RESTARTS } } },
+    modes: { single: { ...WITHOUT_COPIES, refusals: REFUSALS, warnings: { deploy: RESTARTS } } },
     renewalRestarts: true,
     memoryBytesMin: 512 * 1024 ** 2,
     safeWrites: 'A write is on disk when it is acknowledged, but only backups survive the loss of the node.',

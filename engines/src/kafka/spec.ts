@@ -1,5 +1,5 @@
 import { NOTHING_BUILT, type CatalogueEngine, type EngineCapabilities, type EngineTraits, type PeersTrait } from '@holdfast/domain';
-import { NO_REPLICATION_CHOICE, noMigration, WITHOUT_PRIMARY } from '../kit/spec/peers.js';
+import { NO_REPLICATION_CHOICE, noMigration, WITHOUT_COPIES, WITHOUT_PRIMARY } from '../kit/spec/peers.js';
 import { CLIENT } from './spec/client.js';
 import { PARAMETERS } from './spec/parameters.js';
 import { CLIENT_PORT, listenersAt, OTHER_PORTS, SANDBOX_PORT } from './spec/ports.js';
@@ -12,9 +12,7 @@ const NO_MESSAGES = 'Backups of Kafka hold no messages.';
 const PEERS: PeersTrait = {
   modes: {
     single: {
-      nodesMin: 1,
-      hasVoters: false,
-      keepsCopies: false,
+      ...WITHOUT_COPIES,
       warnings: {
         deploy: `${NO_MESSAGES} If the only node is lost, so are they.`,
         add: 'Existing topics keep one replica, so losing any node loses messages. With three nodes, restart the cluster so that new topics get three.',

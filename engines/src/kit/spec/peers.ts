@@ -1,4 +1,4 @@
-import type { EngineCapabilities, EngineTraits, MigrationTraits } from '@holdfast/domain';
+import type { EngineCapabilities, EngineTraits, MigrationTraits, PeersMode } from '@holdfast/domain';
 
 /** The traits that concern primaries and their logs, for engines that have none. */
 export const WITHOUT_PRIMARY = {
@@ -11,6 +11,9 @@ export const WITHOUT_PRIMARY = {
   fencing: 'stop',
   switchoverPauseMs: 0,
 } as const satisfies Partial<EngineTraits>;
+
+/** For a mode in which no node votes, or has a copy of another's data. */
+export const WITHOUT_COPIES: PeersMode = { nodesMin: 1, hasVoters: false, keepsCopies: false };
 
 export const noMigration = (refusal: string): MigrationTraits => ({
   refusal,
