@@ -22,7 +22,7 @@ const INPUT = {
   replace: {
     type: 'text',
     description:
-      'The lost group member, shard replica or cloud replica to replace, by id or name. ' +
+      'The lost group member, peer, shard replica or cloud replica to replace, by id or name. ' +
       'It is removed once the new node is in service. Also needs the permission `node.remove`.',
   },
   allowDataLoss: ALLOW_DATA_LOSS,

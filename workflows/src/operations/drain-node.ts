@@ -18,7 +18,7 @@ const GRACE_MS_MAX = 24 * 60 * 60_000;
 
 export const drainNode = operation({
   name: 'drain-node',
-  summary: 'Routes all clients away from a node until it is undrained. A primary is switched over to a replica first.',
+  summary: 'Routes all clients away from a node until it is undrained. A primary is switched over to a replica first. A peer’s data moves to the others.',
   route: 'POST /v1/clusters/{cluster}/nodes/{node}/drain',
   permission: 'node.drain',
   command: 'nodes drain <node>',

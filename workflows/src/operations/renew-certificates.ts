@@ -20,7 +20,7 @@ const INTERRUPTED = {
 /** Starts automatically when certificates have passed two thirds of their lifetime: see `Remedies` in the worker. */
 export const renewCertificates = operation<typeof INPUT, InputOf<typeof INPUT>>({
   name: 'renew-certificates',
-  summary: 'Renews every server’s certificate while the cluster stays online. Enables TLS on servers that had no certificate.',
+  summary: 'Renews every server’s certificate, without a restart if the engine can reload it. Enables TLS on servers that had no certificate.',
   route: 'POST /v1/clusters/{cluster}/renew-certificates',
   permission: 'cluster.certify',
   command: 'clusters renew-certificates <cluster>',

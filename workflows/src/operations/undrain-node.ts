@@ -6,7 +6,7 @@ import { undrainPeer } from './peers-steps.js';
 /** Returns a drained node to service. The endpoint checks the node every second, and routes clients to it only once it is healthy. */
 export const undrainNode = operation({
   name: 'undrain-node',
-  summary: 'Routes clients to a drained node again.',
+  summary: 'Routes clients to a drained node again. A peer may hold data again.',
   route: 'POST /v1/clusters/{cluster}/nodes/{node}/undrain',
   permission: 'node.undrain',
   command: 'nodes undrain <node>',

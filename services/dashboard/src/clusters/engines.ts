@@ -19,6 +19,7 @@ interface EngineDescription {
     readonly modes: Readonly<Record<string, PeersMode | undefined>>;
     readonly memoryBytesMin: number;
     readonly needsBucket?: boolean;
+    readonly renewalRestarts?: boolean;
     readonly safeWrites: string;
     readonly restoreGives: string;
   };

@@ -1,6 +1,7 @@
+import { describeEngine } from '../../clusters/engines.js';
 import { BUCKET_KEY } from './bucket-fields.js';
 import type { FieldDesign, Form, Situation } from './form.js';
-import { ADDRESS, DNS_NAME, hasPeers, hasShards, isOnCloud, peerOf, SWITCHOVER_LOSS, WITHOUT_UNREACHABLE } from './shared-fields.js';
+import { ADDRESS, DNS_NAME, hasShards, isOnCloud, peerOf, SWITCHOVER_LOSS, WITHOUT_UNREACHABLE } from './shared-fields.js';
 
 const hasSlots = ({ engine }: Situation): boolean => engine.hasSlots;
 
@@ -59,8 +60,9 @@ export const CLUSTER_FORMS: Readonly<Record<string, Form>> = {
     intro: 'Restarts nodes that are down, and reconnects those that have stopped replicating. A healthy cluster is not changed.',
     fields: {
       leaveOut: { label: 'Nodes to skip', hint: 'One name per line. Skip a node that you are working on.', when: ({ mode }) => !mode.isSingleNode },
-      withoutSilent: WITHOUT_UNREACHABLE,
-      rebalance: { label: 'Rebalance the data', hint: 'Spreads it over the nodes that are not drained.', when: hasPeers },
+      // A repair of peers always passes over unreachable nodes, and they keep their data.
+      withoutSilent: { ...WITHOUT_UNREACHABLE, when: ({ mode }) => !mode.isSingleNode && !mode.peers },
+      rebalance: { label: 'Rebalance the data', hint: 'Spreads it over the nodes that are not drained.', when: ({ mode }) => mode.peers?.keepsCopies === true },
       ...BUCKET_KEY,
       addressesOnly: { label: 'Only update changed addresses', when: ({ cluster }) => cluster.provider === 'aws' },
     },
@@ -111,7 +113,10 @@ export const CLUSTER_FORMS: Readonly<Record<string, Form>> = {
     },
   },
   'clusters renew-certificates': {
-    intro: 'Issues a new TLS certificate to every server while the cluster keeps running.',
+    intro: ({ cluster }) =>
+      describeEngine(cluster.engine)?.peers?.renewalRestarts === true
+        ? 'Issues a new TLS certificate, and restarts the server to load it.'
+        : 'Issues a new TLS certificate to every server while the cluster keeps running.',
     fields: {
       refuseClear: { label: 'Refuse plaintext connections', hint: 'Clients on other hosts must use TLS from now on. New clusters already require it.' },
     },
