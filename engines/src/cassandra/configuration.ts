@@ -98,6 +98,8 @@ const settingsOf = (node: Place, state: NodeState): Settings => {
 
 const propertiesOf = (node: Place, { replaces }: NodeState): Properties => ({
   'system_auth.default_rf': AUTH_COPIES,
+  // A replacement needs a live copy of every keyspace. With the default of two, neither of two lost neighbours could be replaced.
+  'system_traces.default_rf': APPLICATION_COPIES,
   // A joining server gets no writes while it is down, so the ranges that it had fetched are stale.
   reset_bootstrap_progress: true,
   ...(isOnLoopback(node) && SHARED.properties),

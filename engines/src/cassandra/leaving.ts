@@ -7,6 +7,7 @@ import { changeState, SERVICE, stateOf, TOOL_TIMEOUT_MS } from './layout.js';
 import { writeBans, writeSeeds } from './member-lists.js';
 import { longNodetool, nodetool } from './nodetool.js';
 import { addressOf, entryOf, everyMember } from './ring.js';
+import { replacedBy } from './safety.js';
 import { run, stop } from './server.js';
 import { anyStatus, awaitViews, oldestOf, statusIfUp, without } from './status.js';
 
@@ -31,9 +32,9 @@ const askUntilGone = async (node: PeerAddress, others: Peers, wait: PeerWait, as
 const leave = async (node: PeerNode, others: Peers, wait: PeerWait): Promise<void> => {
   // The others drop a joining node once it is silent.
   if (entryOf(await anyStatus(others), node)?.state === 'joining') return stop(node, TOOL_TIMEOUT_MS);
-  const replaced = (await stateOf(node))?.replaces;
-  if (everyMember(others).some((each) => addressOf(each) === replaced)) {
-    throw new WrongNodeState(node.name, `it has already taken over the data of ${replaced}, which cannot be undone. Remove the lost node instead.`);
+  const replaced = replacedBy(node, (await stateOf(node)) ?? {}, others);
+  if (replaced !== undefined) {
+    throw new WrongNodeState(node.name, `it has already taken over the data of ${replaced.name}, which cannot be undone. Remove the lost node instead.`);
   }
   await run(node);
   const look = async (): Promise<string | undefined> =>

@@ -1,7 +1,7 @@
 import { describe, expect, it } from '@jest/globals';
 import type { PeerAddress, Peers } from '@holdfast/domain';
 import { withMissingWrites, withoutQuorum, type Ring } from './ring.js';
-import { whyUnsafeToAdd, whyUnsafeToRemove, whyUnsafeToStop } from './safety.js';
+import { replacedBy, whyUnsafeToAdd, whyUnsafeToRemove, whyUnsafeToStop } from './safety.js';
 
 const nodeAt = (address: string): PeerAddress => ({ name: `node-${address}`, number: 1, port: 9042, machine: { address } });
 const PEERS = { members: [], unreachable: ['a', 'b', 'c', 'd'].map(nodeAt) } as unknown as Peers;
@@ -37,5 +37,15 @@ describe('a ring', () => {
     expect(whyUnsafeToAdd(ring, PEERS)).toMatch(/node-b is down/);
     expect(whyUnsafeToRemove(ring, nodeAt('a'), PEERS)).toMatch(/node-b is down/);
     expect(whyUnsafeToRemove(ring, nodeAt('b'), PEERS)).toBeUndefined();
+  });
+});
+
+describe('a replacement', () => {
+  it('is known as one until its join is recorded', () => {
+    const joining = { ...nodeAt('e'), isJoining: true };
+    expect(replacedBy(joining, { replaces: 'b' }, PEERS)?.name).toBe('node-b');
+    expect(replacedBy(joining, { repairAfter: 1 }, PEERS)?.name).toBe('node-a');
+    expect(replacedBy(joining, {}, PEERS)).toBeUndefined();
+    expect(replacedBy(nodeAt('e'), { repairAfter: 1 }, PEERS)).toBeUndefined();
   });
 });

@@ -1,6 +1,7 @@
 // Why a change of members is refused.
 import type { PeerAddress, Peers } from '@holdfast/domain';
-import { addressOf, downIn, entryOf, nameAt, withoutQuorum, type Ring } from './ring.js';
+import type { NodeState } from './layout.js';
+import { addressOf, downIn, entryOf, everyMember, nameAt, withoutQuorum, type Ring } from './ring.js';
 
 const whyMoving = ({ members }: Ring, peers: Peers, except?: string): string | undefined => {
   const moving = members.find(({ address, state }) => state !== 'normal' && address !== except);
@@ -40,3 +41,7 @@ export const whyUnsafeToRemove = (ring: Ring, node: PeerAddress, peers: Peers): 
   }
   return whyMoving(ring, peers, entry.address) ?? whyIncomplete(ring, peers, entry.address);
 };
+
+/** The member whose tokens a new node takes. `admit` clears `replaces` while the join can still be undone. */
+export const replacedBy = (node: PeerAddress, { replaces, repairAfter }: Partial<NodeState>, others: Peers): PeerAddress | undefined =>
+  everyMember(others).find((each) => addressOf(each) === replaces || (node.isJoining === true && each.number === repairAfter));

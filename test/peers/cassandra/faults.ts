@@ -27,6 +27,12 @@ export const afterReplacing = ({ scene, check, change, writes }: PeersContext): 
   const repairEvery = (interval: string | null, nodes = scene.members): Promise<unknown> =>
     Promise.all(nodes.map((node) => scene.driver.configure(node, { parameters: { repair_interval: interval } }, scene.credentials)));
 
+  check('keeps a copy of every system keyspace when two nodes are lost, which their replacements need', async () => {
+    const query = "SELECT * FROM system_schema.keyspaces WHERE keyspace_name IN ('system_auth', 'system_distributed', 'system_traces')";
+    const rows = await cql(scene, scene.credentials.superuser, query);
+    expect(rows.filter((row) => Number((row['replication'] as Record<string, string>)['replication_factor']) > 2)).toHaveLength(3);
+  });
+
   check('repairs on its own schedule', async () => {
     const since = Date.now();
     await repairEvery('10s');
