@@ -1,6 +1,6 @@
 import { describe, expect, it } from '@jest/globals';
 import type { ClusterView, Member, Shard } from './cluster-view.js';
-import { costOfRemoval, costOfStop } from './safety.js';
+import { costOfFullDisk, costOfRemoval, costOfStop } from './safety.js';
 
 const MEMBERS: Member[] = [{ name: 'a' }, { name: 'b' }, { name: 'c' }];
 const shard = (copies: number, ...activeOn: string[]): Shard => ({ index: 'logs', number: 0, copies, copiesMin: copies, activeOn, arrivingOn: [] });
@@ -10,6 +10,17 @@ describe('the cost of a stop', () => {
   it('is the quorum while another voter is down', () => {
     expect(costOfStop('a', MEMBERS, view(['a', 'b']))).toMatch(/quorum.*replace c/);
     expect(costOfStop('c', MEMBERS, view(['a', 'b']))).toBeUndefined();
+  });
+
+  it('is the replicas of a node above the low watermark, unless the others have room for them', () => {
+    const cost = (copies: number, ...used: number[]): string | undefined => {
+      const disks = used.map((bytes, at) => ({ node: 'abc'.charAt(at), 'disk.indices': `${bytes}`, 'disk.avail': `${100 - bytes}`, 'disk.total': '100' }));
+      return costOfFullDisk('a', MEMBERS, view(['a', 'b', 'c'], shard(copies, ...['a', 'b'].slice(0, copies))), disks);
+    };
+    expect(cost(2, 86, 80, 80)).toContain('a is over 85 % full');
+    expect(cost(2, 84, 86, 86)).toBeUndefined();
+    expect(cost(2, 86, 30, 30)).toBeUndefined();
+    expect(cost(1, 86, 80, 80)).toBeUndefined();
   });
 
   it('does not count an index without replicas', () => {

@@ -53,14 +53,25 @@ export const costOfRemoval = (name: string, members: readonly Member[], view: Cl
   );
 };
 
-const whyNoRoom = async (api: Api, name: string, holders: readonly string[]): Promise<string | undefined> => {
-  const rows = await api<Record<string, string | null>[]>('GET', '/_cat/allocation?format=json&bytes=b');
-  const needed = Number(rows.find((row) => row['node'] === name)?.['disk.indices'] ?? 0);
-  const room = rows
-    .filter((row) => holders.includes(row['node'] ?? ''))
-    .reduce((sum, row) => sum + Math.max(0, Number(row['disk.avail']) - FREE_SHARE_MIN * Number(row['disk.total'])), 0);
+/** A row of `_cat/allocation`. */
+type Disk = Readonly<Record<string, string | null>>;
+
+const disksOn = (api: Api): Promise<Disk[]> => api('GET', '/_cat/allocation?format=json&bytes=b');
+const roomOn = (disk: Disk): number => Number(disk['disk.avail']) - FREE_SHARE_MIN * Number(disk['disk.total']);
+
+const whyNoRoom = (disks: readonly Disk[], name: string, holders: readonly string[]): string | undefined => {
+  const needed = Number(disks.find((disk) => disk['node'] === name)?.['disk.indices'] ?? 0);
+  const room = disks.filter((disk) => holders.includes(disk['node'] ?? '')).reduce((sum, disk) => sum + Math.max(0, roomOn(disk)), 0);
   if (needed <= room) return undefined;
   return `${name} has ${bytesInWords(needed)} of shards, and the other nodes have room for ${bytesInWords(room)}. First add a node, or delete indexes.`;
+};
+
+/** A node above the low watermark does not get its own replicas back after a restart. */
+export const costOfFullDisk = (name: string, members: readonly Member[], view: ClusterView, disks: readonly Disk[]): string | undefined => {
+  const isFull = disks.some((disk) => disk['node'] === name && roomOn(disk) < 0);
+  if (!isFull || !view.shards.some(({ copies, activeOn }) => copies > 1 && activeOn.includes(name))) return undefined;
+  const why = whyNoRoom(disks, name, holdersIn(view, members));
+  return why && `${name} is over 85 % full, so a restart would cost its replicas. ${why} To resize to a larger disk, add --allow-downtime.`;
 };
 
 export const whyUnsafeToAdd = async (peers: Peers): Promise<string | undefined> =>
@@ -68,8 +79,8 @@ export const whyUnsafeToAdd = async (peers: Peers): Promise<string | undefined> 
 
 export const whyUnsafeToStop = async (node: PeerNode, peers: Peers): Promise<string | undefined> => {
   if (allOf(peers).length === 1) return undefined;
-  const view = await withCluster(peers, viewOn).catch(unlessSilent);
-  if (view !== undefined) return costOfStop(node.name, allOf(peers), view);
+  const seen = await withCluster(peers, async (api) => ({ view: await viewOn(api), disks: isOnLoopback(node) ? [] : await disksOn(api) })).catch(unlessSilent);
+  if (seen !== undefined) return costOfStop(node.name, allOf(peers), seen.view) ?? costOfFullDisk(node.name, allOf(peers), seen.view, seen.disks);
   return (await isRunning(node)) ? whyUnchecked(peers) : undefined;
 };
 
@@ -77,5 +88,5 @@ export const whyUnsafeToRemove = (node: PeerAddress, peers: Peers): Promise<stri
   withCluster(peers, async (api) => {
     const view = await viewOn(api);
     const holders = holdersIn(view, allOf(peers)).filter((name) => name !== node.name);
-    return costOfRemoval(node.name, allOf(peers), view) ?? (isOnLoopback(node) ? undefined : whyNoRoom(api, node.name, holders));
+    return costOfRemoval(node.name, allOf(peers), view) ?? (isOnLoopback(node) ? undefined : whyNoRoom(await disksOn(api), node.name, holders));
   }).catch((error: unknown) => unlessSilent(error) ?? whyUnchecked(peers));

@@ -14,11 +14,14 @@ const aliasesOn = (api: Api): Promise<ByIndex> => api('GET', '/_alias?expand_wil
 
 export const saveAliases = (api: Api, job: BackupJob, prefix: string): Promise<StoredObject> => storeDocument(job, prefix, ALIASES, () => aliasesOn(api));
 
+/** An alias may have taken the name of an index that was already saved. The server refuses to have both, and the index may be the only complete copy. */
+export const aliasActions = (saved: ByIndex, present: ByIndex): object[] =>
+  Object.entries(saved)
+    .flatMap(([index, { aliases }]) => Object.entries(aliases).map(([alias, options]) => ({ add: { index, alias, ...options } })))
+    .filter(({ add }) => Object.hasOwn(present, add.index) && !Object.hasOwn(present, add.alias));
+
 export const restoreAliases = async (api: Api, job: RestoreJob): Promise<void> => {
-  const [saved, present] = [await fetchDocument<ByIndex>(job, ALIASES), await aliasesOn(api)];
-  const actions = Object.entries(saved)
-    .filter(([index]) => index in present)
-    .flatMap(([index, { aliases }]) => Object.entries(aliases).map(([alias, options]) => ({ add: { index, alias, ...options } })));
+  const actions = aliasActions(await fetchDocument<ByIndex>(job, ALIASES), await aliasesOn(api));
   if (actions.length === 0) return;
   const blocked = Object.entries(await once('blocks', () => api<Record<string, { settings: object }>>('GET', BLOCKS)));
   for (const [index] of blocked) await api('PUT', `/${encodeURIComponent(index)}/_settings`, { 'index.blocks.read_only': false });
