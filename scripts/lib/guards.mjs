@@ -41,7 +41,7 @@ const POSTGRESQL_BACKUPS = ['contract/backups-postgresql*', 'contract/backup-ins
 
 export const GUARDS = {
   '*-migration.ts': MIGRATIONS,
-  '*peer': ['workflow/runbooks.peers', 'e2e/peers influxdb*', 'e2e/peers kafka*', 'browser/peers'],
+  '*peer': ['workflow/runbooks.peers', 'e2e/peers influxdb*', 'e2e/peers kafka*', 'e2e/peers-lost kafka', 'browser/peers'],
   '*pinned': ['contract/pinned-software', 'machines/pinned-software.ssh'],
   '*data-bucket': ['e2e/data-bucket'],
   ...Object.fromEntries(

@@ -25,6 +25,7 @@ const CHOICES = {
   'workflow/runbooks.replicated': { setting: 'HOLDFAST_TEST_RUNBOOKS', usual: ['short'], further: ['all'] },
   'workflow/runbooks.sharded': { setting: 'HOLDFAST_TEST_RUNBOOKS', usual: ['short'], further: ['all'] },
   'e2e/peers': { ...PEERS, further: [...PEERS.further, 'clickhouse', 'influxdb-killed', 'kafka-killed'] },
+  'e2e/peers-lost': PEERS,
   'contract/peers-influxdb': { setting: 'HOLDFAST_TEST_ENGINES', usual: [UNSET] },
   'machines/peers.ssh': PEERS,
   'clouds/hetzner.peers': PEERS,
