@@ -1,7 +1,7 @@
 import { describeEngine } from '../../clusters/engines.js';
 import { BUCKET_KEY } from './bucket-fields.js';
 import type { FieldDesign, Form, Situation } from './form.js';
-import { ADDRESS, DNS_NAME, hasShards, isOnCloud, peerOf, SWITCHOVER_LOSS, WITHOUT_UNREACHABLE } from './shared-fields.js';
+import { ADDRESS, DNS_NAME, hasPeers, hasShards, isOnCloud, peerOf, SWITCHOVER_LOSS, WITHOUT_UNREACHABLE } from './shared-fields.js';
 
 const hasSlots = ({ engine }: Situation): boolean => engine.hasSlots;
 
@@ -62,7 +62,7 @@ export const CLUSTER_FORMS: Readonly<Record<string, Form>> = {
       leaveOut: { label: 'Nodes to skip', hint: 'One name per line. Skip a node that you are working on.', when: ({ mode }) => !mode.isSingleNode },
       // A repair of peers always passes over unreachable nodes, and they keep their data.
       withoutSilent: { ...WITHOUT_UNREACHABLE, when: ({ mode }) => !mode.isSingleNode && !mode.peers },
-      rebalance: { label: 'Rebalance the data', hint: 'Spreads it over the nodes that are not drained.', when: ({ mode }) => mode.peers?.keepsCopies === true },
+      rebalance: { label: 'Rebalance the data', hint: 'Spreads it over the nodes that are not drained.', when: (now) => hasPeers(now) && !now.mode.isSingleNode },
       ...BUCKET_KEY,
       addressesOnly: { label: 'Only update changed addresses', when: ({ cluster }) => cluster.provider === 'aws' },
     },
