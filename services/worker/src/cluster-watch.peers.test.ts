@@ -14,6 +14,7 @@ it('stores a peer’s report with names of nodes and without control characters,
     membersUp: 1,
     isLeader: true,
     warnings: [],
+    pendingRestart: ['heap\0'],
     serverVersion: '2',
   };
   const [ending, stored] = [new AbortController(), [] as NodeReading[]];
@@ -35,5 +36,6 @@ it('stores a peer’s report with names of nodes and without control characters,
     ['healthy', undefined],
   ]);
   expect(stored[0]?.peer?.detail).not.toContain('\0');
+  expect(stored[0]?.pendingRestart).toEqual([expect.not.stringContaining('\0')]);
   expect(stored[0]?.peer?.detail).toContain(`${node(1).name} (127.0.0.1) is leaving; 127.0.0.10 is down`);
 }, 60_000);

@@ -24,6 +24,7 @@ import {
 
 const EVIDENCE_CHARACTERS_MAX = 500;
 const WARNINGS_MAX = 10;
+const PARAMETERS_MAX = 100;
 
 interface ProbeParts {
   readonly secrets: Pick<Secrets, 'get'>;
@@ -54,8 +55,16 @@ const withNames = (text: string, nodes: readonly ClusterNode[]): string =>
     return node === undefined ? word : `${node.name} (${word})`;
   });
 
-const readable = (seen: PeerHealth, nodes: readonly ClusterNode[]): PeerHealth =>
-  seen.reachable ? { ...seen, detail: asEvidence(withNames(seen.detail, nodes)), warnings: seen.warnings.slice(0, WARNINGS_MAX).map(asEvidence) } : seen;
+const readable = (seen: PeerHealth, nodes: readonly ClusterNode[]): PeerHealth => {
+  if (!seen.reachable) return seen;
+  const { detail, warnings, pendingRestart = [] } = seen;
+  return {
+    ...seen,
+    detail: asEvidence(withNames(detail, nodes)),
+    warnings: warnings.slice(0, WARNINGS_MAX).map(asEvidence),
+    pendingRestart: pendingRestart.slice(0, PARAMETERS_MAX).map(asEvidence),
+  };
+};
 
 /** Returns a read-only probe that uses the database's protocol. The caller must close it. */
 export const probeNode = async (
