@@ -1,12 +1,13 @@
-import { allTold, findNode, type PeerWait, type Told } from '@holdfast/domain';
+import { allTold, findNode, peersModeOf, type ExistingCluster, type PeerWait, type Told } from '@holdfast/domain';
+import { specOf } from '@holdfast/engines/specs';
 import type { PeersActivities, PeersScope, StepContext } from '@holdfast/workflows/contracts';
 import { memberOf, type ClusterAccess } from './lib/cluster-access.js';
 import type { DataBuckets } from './lib/data-buckets.js';
 import { updateFormerRules } from './lib/firewall.js';
 import { failIfLost } from './lib/not-back.js';
-import { recordedPeer, type Membership } from './lib/peers-access.js';
+import { recordedPeer } from './lib/peers-access.js';
 import { staysLost, expectAllServe, expectLostToAll, expectNoObjection, lookAtPeer } from './lib/peers-checks.js';
-import { changePeers, findPeer, openPeers, reachablePeer, type OpenPeers, type ShowAwaited } from './lib/peers-work.js';
+import { changePeers, findPeer, openPeers, reachablePeer, type ChangeScope, type OpenPeers, type ShowAwaited } from './lib/peers-work.js';
 import { cancellationSignal, forAll } from './lib/poll.js';
 import { adoptParameters, STOP_TIMEOUT_MS } from './lib/restarts.js';
 
@@ -77,7 +78,7 @@ export class PeersActivitiesOnDriver implements PeersActivities {
   }
 
   joinPeer(context: StepContext, nodeId: string, lostId?: string): Promise<void> {
-    return this.#changeOne(context, nodeId, { including: [nodeId], without: lostId }, async (opened, wait) => {
+    return this.#changeOne(context, nodeId, { including: [nodeId], without: lostId, isReplacement: lostId !== undefined }, async (opened, wait) => {
       const [{ open, driver, peers }, node] = [opened, reachablePeer(opened, nodeId)];
       await admitEachOther(opened, context);
       await this.clusters.ledger.record(context, [{ type: 'NodeReturning', data: { clusterId: context.clusterId, nodeId, isNew: true } }]);
@@ -128,7 +129,12 @@ export class PeersActivitiesOnDriver implements PeersActivities {
     return this.#change(context, {}, async (opened, wait) => {
       const [{ driver, peers }, node] = [opened, reachablePeer(opened, nodeId)];
       // An earlier attempt may have stopped it, or it hangs.
-      if ((await lookAtPeer(opened, node)).reachable) await driver.prepareStop?.(node, peers, wait);
+      if ((await lookAtPeer(opened, node)).reachable) {
+        // Another member may have failed since the check, while the worker was away or during an earlier attempt.
+        const mustServe = !(await this.#acceptsDowntime(context, opened.open.cluster));
+        if (mustServe) await expectNoObjection('unsafe-to-stop', node.name, () => driver.whyUnsafeToStop(node, peers));
+        await driver.prepareStop?.(node, peers, wait);
+      }
       await driver.stop(node, peers.credentials, STOP_TIMEOUT_MS, 'while-flushing', wait.signal);
     });
   }
@@ -145,12 +151,19 @@ export class PeersActivitiesOnDriver implements PeersActivities {
     });
   }
 
-  #change<R>(context: StepContext, scope: Membership & PeersScope, work: Work<R>): Promise<R> {
+  /** The request accepts it, or its plan names an outage: see `outageOfPeer`. */
+  async #acceptsDowntime(context: StepContext, { engine, mode, nodes }: ExistingCluster): Promise<boolean> {
+    if (nodes.length < 3 || peersModeOf(specOf(engine), mode)?.keepsCopies !== true) return true;
+    const input = (await this.clusters.ledger.accepted(context))?.input ?? {};
+    return 'allowDowntime' in input && input.allowDowntime === true;
+  }
+
+  #change<R>(context: StepContext, scope: ChangeScope, work: Work<R>): Promise<R> {
     return changePeers({ clusters: this.clusters, show: this.show }, context, scope, work);
   }
 
   /** Fails for good if the node is lost. */
-  async #changeOne(context: StepContext, nodeId: string, scope: Membership, work: Work<void>): Promise<void> {
+  async #changeOne(context: StepContext, nodeId: string, scope: ChangeScope, work: Work<void>): Promise<void> {
     const open = await this.clusters.open(context);
     await this.#changeMembers(context, scope, work).catch(async (error: unknown) => {
       if (cancellationSignal().aborted || !(await staysLost(open, nodeId))) throw error;
@@ -161,7 +174,7 @@ export class PeersActivitiesOnDriver implements PeersActivities {
   }
 
   /** A member that misses the change is recorded like one that missed an allowlist, so that the watcher repairs it when it returns. */
-  #changeMembers(context: StepContext, scope: Membership, work: Work<void>): Promise<void> {
+  #changeMembers(context: StepContext, scope: ChangeScope, work: Work<void>): Promise<void> {
     return this.#change(context, scope, async (opened, wait) => {
       await work(opened, wait);
       const { cluster } = opened.open;

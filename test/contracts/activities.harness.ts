@@ -136,10 +136,11 @@ export class Scene {
   }
 
   /** This operation ends, and another one gets the lock. */
-  async nextOperation(kind: string): Promise<void> {
+  async nextOperation(kind: string, input?: object): Promise<void> {
     await this.run((activities, context) => activities.endOperation(context, { type: 'OperationSucceeded', data: { clusterId: this.clusterId, operationId: this.operationId, kind, durationMs: 1 } }));
     this.operationId = `op-${randomUUID()}`;
-    await this.write([acceptedOperation(this.operationId, kind)]);
+    const { type, data } = acceptedOperation(this.operationId, kind);
+    await this.write([{ type, data: { ...data, ...(input && { input }) } } as ClusterEvent]);
   }
 
   async write(events: readonly ClusterEvent[]): Promise<void> {

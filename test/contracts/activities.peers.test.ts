@@ -1,9 +1,12 @@
 // What the activities of peers ask of a driver, and what they record. The drivers meet real servers in test/peers/peers.contract.ts.
 import { once } from 'node:events';
+import { setTimeout as delay } from 'node:timers/promises';
 import { describe, expect, it, jest } from '@jest/globals';
-import type { ClusterEvent, PeerAddress, PeerHealth, Peers, PeersDriver } from '@holdfast/domain';
+import { CommandFailed, type ClusterEvent, type PeerAddress, type PeerHealth, type Peers, type PeersDriver } from '@holdfast/domain';
+import { Context } from '@temporalio/activity';
 import { CLUSTER_ID, node, reservedIn } from '../../domain/src/cluster/cluster.test-support.js';
 import { peersShape } from '../../domain/src/cluster/peers.test-support.js';
+import { WrongNodeState } from '../../engines/src/kit/node-errors.js';
 import { Scene } from './activities.harness.js';
 import { keys, store } from './activities.store.js';
 
@@ -31,6 +34,7 @@ const staged = async (overrides: Partial<PeersDriver> = {}, health: Partial<Peer
   const server = {
     ...Object.fromEntries(CHANGES.map((name) => [name, async (...args: string[]) => void calls.push([name, ...args.flatMap(shown)].join(' '))])),
     whyUnsafeToRemove: async () => undefined,
+    whyUnsafeToStop: async () => undefined,
     probe: ({ number }: PeerAddress) => ({ look: async () => ({ ...WHOLE, isLeader: number === 1, ...health }), close: () => undefined }),
     ...overrides,
   };
@@ -173,5 +177,46 @@ describe('the activities of peers', () => {
     };
     const codes = await Promise.all([refused(), refused({ membersUp: 3 }), refused({ isServing: false }), refused({ membersUp: 2, data: 'unavailable' })]);
     expect(codes).toEqual(['machine-answers', 'member-still-in-group', 'quorum-lost', 'data-at-risk']);
+  });
+});
+
+describe('after a second fault, the activities of peers', () => {
+  it.each([
+    ['a refusal', new WrongNodeState('logs', 'no node has disk space.'), [], true],
+    ['a command that fails while a member is away', new CommandFailed('n1', ['repair'], 2, ''), [2], true],
+    ['no other failure', new CommandFailed('n1', ['repair'], 2, ''), [], false],
+  ])('stop retrying %s', async (_, error, lost, ends) => {
+    const { scene, lose } = await staged({ rebalance: () => Promise.reject(error) });
+    lost.forEach(lose);
+    const failureAt = (attempt: number) =>
+      scene.failureOf((a, c) => {
+        Object.assign(Context.current().info, { attempt });
+        return a.rebalancePeers(c);
+      });
+    expect([(await failureAt(3)).nonRetryable, (await failureAt(20)).nonRetryable]).toEqual([false, ends]);
+  });
+
+  it('end a join that reports no progress, unless it replaces a node', async () => {
+    const { scene, lose } = await staged({ admit: (_, __, { signal }) => delay(200, undefined, { signal }) });
+    [1, 2].forEach(lose);
+    const real = setTimeout;
+    const timers = jest.spyOn(globalThis, 'setTimeout').mockImplementation((act, ms, ...rest) => real(act, ms === 30 * 60_000 ? 1 : ms, ...rest));
+    try {
+      expect((await scene.failureOf((a, c, id) => a.joinPeer(c, id(4)))).type).toBe('not-settled');
+      await expect(scene.run((a, c, id) => a.joinPeer(c, id(4), id(1)))).resolves.toBeUndefined();
+    } finally {
+      timers.mockRestore();
+    }
+  });
+
+  it('stop a node that became indispensable after its check only if downtime is accepted', async () => {
+    const { scene, calls, lose } = await staged({ whyUnsafeToStop: async (_, { unreachable }) => unreachable[0] && 'No quorum.' });
+    await scene.run((a, c, id) => a.expectSafeToStop(c, id(1), false));
+    lose(2);
+    expect(await scene.failureOf((a, c, id) => a.takeOutNode(c, id(1)))).toMatchObject({ type: 'unsafe-to-stop', nonRetryable: true });
+    expect(calls).toEqual([]);
+    await scene.nextOperation('reboot-node', { allowDowntime: true });
+    await scene.run((a, c, id) => a.takeOutNode(c, id(1)));
+    expect(calls.at(-1)).toBe('stop 1');
   });
 });

@@ -14,11 +14,18 @@ const GUARD_INTERVAL_MS = 15_000;
 /** A wait that stands still for this long while a member is unreachable ends, since the replacement of that member needs the lock. */
 const STANDSTILL_MS = 30 * 60_000;
 const SHOW_INTERVAL_MS = 2_000;
+/** The last attempt of a workflow's longest round of retries, after five minutes or more. */
+const LAST_ATTEMPT = 20;
 
 export interface OpenPeers {
   readonly open: OpenCluster;
   readonly driver: PeersDriver;
   readonly peers: Peers;
+}
+
+export interface ChangeScope extends Membership, PeersScope {
+  /** The work is a replacement, so it does not make way for another. */
+  readonly isReplacement?: boolean;
 }
 
 /** Stores what a step waits for, where the API reads it. */
@@ -46,13 +53,13 @@ export const reachablePeer = (opened: OpenPeers, nodeId: string): PeerNode => {
 export const changePeers = async <R>(
   { clusters, show }: { readonly clusters: ClusterAccess; readonly show: ShowAwaited },
   context: StepContext,
-  scope: Membership & PeersScope,
+  scope: ChangeScope,
   work: (opened: OpenPeers, wait: PeerWait) => Promise<R>,
 ): Promise<R> => {
   const opened = await openPeers(clusters, context, scope);
   if (opened.peers.members.length === 0) throw new MachineUnreachable(`No machine of ${opened.peers.clusterName} is reachable.`);
   await forAll(opened.peers.members, ({ machine }) => machine.assertFencingToken());
-  const [{ heartbeat, log }, over] = [Context.current(), new AbortController()];
+  const [{ heartbeat, info, log }, over] = [Context.current(), new AbortController()];
   let [awaited, shownAt] = ['', performance.now()];
   const onProgress = (text: string): void => {
     if (presentableNotice(text) !== awaited) standstill?.refresh();
@@ -65,15 +72,18 @@ export const changePeers = async <R>(
   const giveUp = (): void => over.abort(new ConditionNotMet('not-settled', `${opened.peers.clusterName} did not settle in time: ${awaited}`, undefined, true));
   const limit = scope.limitMs === undefined ? undefined : setTimeout(giveUp, scope.limitMs);
   const awayIds = opened.peers.unreachable.map(({ name }) => memberOf(opened.open.cluster, name).id).filter((id) => scope.leaveOut?.includes(id) !== true);
-  const standstill = awayIds.length === 0 ? undefined : setTimeout(giveUp, STANDSTILL_MS);
+  const standstill = awayIds.length === 0 || scope.isReplacement === true ? undefined : setTimeout(giveUp, STANDSTILL_MS);
   guard(clusters, context, { ...opened, awayIds }, over.signal).catch((reason: unknown) => over.abort(reason));
   try {
     return await work(opened, { signal: AbortSignal.any([cancellationSignal(), over.signal]), onProgress });
   } catch (error) {
     over.signal.throwIfAborted();
     const { type, message, details } = toApplicationFailure(error);
-    // Its machine has already started it several times.
-    throw type === 'server-did-not-start' ? ApplicationFailure.nonRetryable(message, type, ...(details ?? [])) : error;
+    // The cure for these is another operation, which needs the lock.
+    const isBlocked = type === 'wrong-node-state' || (type === 'command-failed' && awayIds.length > 0);
+    // A server's machine has already started it several times.
+    const isFinal = type === 'server-did-not-start' || (isBlocked && info.attempt >= LAST_ATTEMPT);
+    throw isFinal ? ApplicationFailure.nonRetryable(message, type, ...(details ?? [])) : error;
   } finally {
     clearTimeout(limit);
     clearTimeout(standstill);
