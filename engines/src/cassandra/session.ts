@@ -4,6 +4,7 @@ import type { PasswordLogin, ServerAddress } from '@holdfast/domain';
 import { tlsTo, unprovenOr } from '../kit/connection-checks.js';
 import { EngineNodeError, fieldOf, NodeNotAnswering, WrongNodeState } from '../kit/node-errors.js';
 import { hostAndPort } from '../kit/spec/values.js';
+import { guardConnections } from './guarded-connections.js';
 
 const TIMEOUT_MS = 30_000;
 /** The protocol's codes for unavailable, overloaded, bootstrapping, and a write or read that timed out. */
@@ -25,6 +26,7 @@ const clientFor = async (node: ServerAddress, { user, password }: PasswordLogin,
   const tls = tlsTo(node);
   if (tls === undefined) throw new WrongNodeState(node.name, 'it has no certificate. Run ./holdfast clusters renew-certificates.');
   const { default: cassandra } = await import('cassandra-driver');
+  guardConnections();
   const { policies, types } = cassandra;
   const { address } = node.machine;
   const loadBalancing = new policies.loadBalancing.AllowListPolicy(new policies.loadBalancing.RoundRobinPolicy(), [`${address}:${node.port}`]);
