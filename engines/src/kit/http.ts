@@ -77,7 +77,11 @@ export class HttpSession {
         ...headers,
       },
     };
-    return new Promise((resolve, reject) => (server.authority === undefined ? http : https).request(options, resolve).on('error', reject).end(text));
+    return new Promise((resolve, reject) => {
+      const request = (server.authority === undefined ? http : https).request(options, resolve).on('error', reject);
+      // After status 101, a request closes without a response or an error, and ignores its signal.
+      request.on('close', () => reject(new Error('the connection was closed'))).end(text);
+    });
   }
 
   private async read(response: http.IncomingMessage): Promise<HttpAnswer> {
