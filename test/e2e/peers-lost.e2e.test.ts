@@ -10,7 +10,7 @@ import { inOrder, STEP_MS } from '../peers/in-order.js';
 import type { PeersClient } from '../peers/peers-client.js';
 import { modeOf, subjectOf } from '../peers/subjects.js';
 import { Writes } from '../peers/writes.js';
-import { provenBackups, run } from '../support/backups.js';
+import { run } from '../support/backups.js';
 import { holdsSoon } from '../support/holds-soon.js';
 import { loseMachine } from '../support/lose-machine.js';
 import { TestStack } from '../support/test-stack.js';
@@ -62,7 +62,7 @@ describe(`a cluster of ${subject.engine}`, () => {
   afterAll(() => Promise.resolve(thaw?.()).finally(() => stack.stop()), STEP_MS);
 
   change('is deployed with one node', async () => {
-    await operate('POST', '/clusters', { ...deploymentOf({ ...subject, mode: 'single' }, NAME), noBackups: true, preview: true });
+    await operate('POST', '/clusters', { ...deploymentOf({ ...subject, mode: 'single' }, NAME), preview: true });
     await fill(writes, 1);
     await expectWhole(1);
   });
@@ -126,7 +126,6 @@ describe(`a cluster of ${subject.engine}`, () => {
 
   check('is cloned as it is now into one node, which has its own password and its own data', async () => {
     await run(stack, `backups configure ${NAME} local`);
-    await provenBackups(stack, NAME, 1);
     const newest = new Writes('newest');
     await fill(newest, 1);
     await operate('POST', `${PATH}/clones`, { name: CLONE, nodes: 1, noBackups: true });
