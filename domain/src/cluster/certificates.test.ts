@@ -1,3 +1,4 @@
+import { WEEKDAYS } from '../grammar/week.js';
 import { allEncrypt, authorityReference, certificateNames, certificateWarning, identityIn, needsCertificates } from './certificates.js';
 import type { ClusterEvent } from './cluster.events.js';
 import type { ClusterNode, NodeCertificate } from './cluster.shape.js';
@@ -36,6 +37,13 @@ describe('a certificate', () => {
     expect(needsCertificates(certified(['127.0.0.9']), after(1))).toBe(true);
     expect(needsCertificates({ ...cluster, alternativeNames: ['db.example.com'] }, after(1))).toBe(true);
     expect(needsCertificates(existing(...servingCluster()), after(1_000))).toBe(false);
+  });
+  it('waits for a window, unless it is overdue or lacks an address', () => {
+    // Day 63 is a Thursday.
+    const window = { day: WEEKDAYS[4], time: '00:00', timeZone: 'UTC', lengthMs: DAY_MS / 4 };
+    const cluster = certified(['127.0.0.9', '10.0.0.9']);
+    expect([56, 60, 63, 63.25, 70, 74, 75].filter((days) => needsCertificates(cluster, after(days), window))).toEqual([63, 70, 75]);
+    expect(needsCertificates(certified(), after(1), window)).toBe(true);
   });
   it('of the pool is renewed by its own age, as long as there is a pool', () => {
     const opened: ClusterEvent = { type: 'PoolOpened', data: { clusterId: CLUSTER_ID, port: 6432, certificate: { issuedAt, expiresAt: after(90).toISOString(), names: [], onlyEncrypted: true } } };

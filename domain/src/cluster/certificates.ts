@@ -2,6 +2,7 @@ import { HOST_ADDRESS } from '../host/host.decide.js';
 import type { Fault } from '../kernel/decision.js';
 import type { Identity } from '../ports/secrets.js';
 import type { MachineAddresses } from '../ports/machine.js';
+import { occurrenceAt, type WeeklyWindow } from '../schedule/weekly-window.js';
 import { linkedNodesOf, type ClusterNode, type ClusterShape, type NodeCertificate } from './cluster.shape.js';
 import { secretPrefix } from './logins.js';
 
@@ -62,11 +63,19 @@ export const alternativeNamesFault = (names: readonly string[]): Fault | undefin
 
 const lifePassed = ({ issuedAt, expiresAt }: NodeCertificate, now: Date): number => (now.getTime() - Date.parse(issuedAt)) / (Date.parse(expiresAt) - Date.parse(issuedAt));
 
-/** Reports whether a certificate is due for renewal or lacks a current address. Nodes without one (before version 0.2) get one only on request. */
-export const needsCertificates = (cluster: ClusterShape, now: Date): boolean =>
+const isOld = (certificate: NodeCertificate, now: Date, window?: WeeklyWindow): boolean => {
+  const passed = lifePassed(certificate, now);
+  return passed >= RENEWED_AT && (window === undefined || passed >= WARNED_AT || occurrenceAt(window, now.getTime()).startMs <= now.getTime());
+};
+
+/**
+ * Reports whether a certificate is due for renewal or lacks a current address. Nodes without one (before version 0.2) get one only on request.
+ * @param window an old certificate waits for it, until it is overdue
+ */
+export const needsCertificates = (cluster: ClusterShape, now: Date, window?: WeeklyWindow): boolean =>
   [...cluster.nodes, cluster.pool ?? {}].some((node: Partial<ClusterNode>) => {
     const { certificate } = node;
-    return certificate !== undefined && (lifePassed(certificate, now) >= RENEWED_AT || certificateNames(cluster, node).some((name) => !certificate.names.includes(name)));
+    return certificate !== undefined && (isOld(certificate, now, window) || certificateNames(cluster, node).some((name) => !certificate.names.includes(name)));
   });
 
 /** Returns a warning if the node's certificate is overdue for renewal, else an empty string. */

@@ -1,6 +1,6 @@
 import {
   EMPTY_JOURNAL, healthStream, type ClusterEvent, type ClusterNode, type EventStore, type ExistingCluster, type HealthEvent, type NodeCondition,
-  type NodeReading, type OperationJournal, type OperationPlan, type OperatorVerb,
+  type NodeReading, type OperationJournal, type OperationPlan, type OperatorVerb, certificateNames,
 } from '@holdfast/domain';
 import { CLUSTER_ID, existing, node, servingCluster } from '../../../domain/src/cluster/cluster.test-support.js';
 import { answerThatMakesWay, Remedies } from './remedies.js';
@@ -218,4 +218,16 @@ describe('an operation that keeps a replica from taking over', () => {
     expect(answerThatMakesWay(at('mend-replicas', { undoing: true, ...stuckWith('retry') }), plan, 'pg-1')).toBeUndefined();
     expect(answerThatMakesWay(at('mend-replicas', { undoing: true, ...stuckWith('retry', 'skip') }), plan, 'pg-1')).toEqual({ verb: 'skip', step: 'mend-replicas' });
   });
+});
+
+it.each([
+  ['influxdb', []],
+  ['kafka', ['renew-certificates']],
+])('lets a renewal wait for the maintenance window only if it restarts the server: %s', async (engine, beforeWindow) => {
+  const [first] = idle.nodes as [ClusterNode];
+  const certificate = { issuedAt: '2026-10-30', expiresAt: '2027-01-28', names: certificateNames(idle, first), onlyEncrypted: true };
+  const window = { day: 'friday', time: '02:00', timeZone: 'UTC', lengthMs: 60 * MINUTE_MS, autoUpdate: 'off', setAt: '' } as const;
+  const look = watch({ ...idle, engine, mode: 'single', nodes: [{ ...first, role: 'member', certificate }], schedule: { operations: [], window } });
+  expect(await look(119, 'healthy')).toEqual(beforeWindow);
+  expect(await look(120, 'healthy')).toEqual(['renew-certificates']);
 });

@@ -79,7 +79,7 @@ export class Remedies {
         readings.every(({ nodeId, condition }) => condition !== 'healthy' || nodeId === cluster.endpoint?.machineId)),
       new Remedy(repairCluster.name, (cluster) => this.addresses.neededRetry(cluster), { min: 15_000, max: HOUR_MS }),
       new Remedy(ADDITION, neededNode, { min: 5 * 60_000, max: HOUR_MS }),
-      new Remedy(renewCertificates.name, (cluster, _, now) => (needsCertificates(cluster, now) ? {} : undefined), { min: HOUR_MS, max: 24 * HOUR_MS }),
+      new Remedy(renewCertificates.name, neededRenewal, { min: HOUR_MS, max: 24 * HOUR_MS }),
       // One remedy per login: neither retirement finishes while a node is down, so one would block the other.
       ...SHOWN_LOGINS.map(
         (login) =>
@@ -347,6 +347,12 @@ const ofEngine =
 
 const neededNode = (cluster: ExistingCluster, readings: readonly NodeReading[], now: Date): object | undefined =>
   hasPeers(cluster) ? neededPeerReplacement(specOf(cluster.engine), cluster, readings, now) : neededReplacement(cluster, readings, now);
+
+/** A renewal that restarts the server waits for the maintenance window. */
+const neededRenewal = (cluster: ExistingCluster, _: readonly NodeReading[], now: Date): object | undefined => {
+  const window = specOf(cluster.engine).traits.peers?.renewalRestarts === true ? cluster.schedule?.window : undefined;
+  return needsCertificates(cluster, now, window) ? {} : undefined;
+};
 
 const neededMachine = (cluster: ExistingCluster, readings: readonly NodeReading[]): object | undefined =>
   holderOf(cluster) === undefined ? (lostEndpoint(cluster, readings) ?? cluster.endpoint?.isPending) && {} : undefined;
