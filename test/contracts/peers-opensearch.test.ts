@@ -1,3 +1,4 @@
+import { advertised } from '../peers/opensearch/advertised.js';
 import { SUBJECT } from '../peers/opensearch/client.js';
 import { expectFilled } from '../peers/opensearch/contents.js';
 import { growing } from '../peers/opensearch/growing.js';
@@ -5,4 +6,4 @@ import { afterAdding, afterReplacing, specifics } from '../peers/opensearch/spec
 import { peersContract } from '../peers/peers.contract.js';
 
 growing();
-peersContract({ subject: SUBJECT, specifics, afterAdding, afterReplacing, restored: expectFilled });
+peersContract({ subject: SUBJECT, advertised, specifics, afterAdding, afterReplacing, restored: expectFilled });

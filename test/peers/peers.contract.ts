@@ -8,6 +8,7 @@ import { holdsSoon } from '../support/holds-soon.js';
 import { processesNaming } from '../support/leftovers.js';
 import { folderRepository, type TestRepository } from '../support/repositories.js';
 import { inOrder, STEP_MS } from './in-order.js';
+import { expectNewAddressServed, type Advertised } from './new-address.js';
 import type { PeersSubject, PeersTarget } from './peers-client.js';
 import { newPassword, PeersScene, seedsOf, STOP_MS } from './peers.scene.js';
 import { copiesOf, modeOf, nodesOf } from './subjects.js';
@@ -33,6 +34,8 @@ export interface PeersContract {
   readonly afterReplacing?: Tests;
   /** Assertions on a cluster that was restored from a backup taken after `specifics`. */
   readonly restored?: (copy: PeersScene) => Promise<void>;
+  /** Absent if the servers give clients no addresses. */
+  readonly advertised?: Advertised;
 }
 
 export const peersContract = (contract: PeersContract): void =>
@@ -80,6 +83,16 @@ export const peersContract = (contract: PeersContract): void =>
       await expect(copy.connected((client) => client.read(writes.name), scene.credentials.application)).rejects.toThrow();
       await contract.restored?.(copy);
     });
+
+    if (subject.encrypts) {
+      check('serves and advertises a new public address', async () => {
+        // `restored` may have left it broken.
+        await copy.close();
+        copy.mode = 'single';
+        await copy.deploy(1);
+        await expectNewAddressServed(copy, contract.advertised);
+      });
+    }
   });
 
 /** Every member serves and sees the others, and no acknowledged write is missing. */
@@ -227,7 +240,9 @@ const losing: Tests = (context) => {
     });
     scene.leaveOut(lost);
     scene.unreachable = [lost];
-    await holdsSoon(async () => expect(await scene.health(scene.member())).toMatchObject({ data: 'degraded', membersUp: scene.members.length }), NOTICED_MS);
+    // A member that has not noticed yet would ask the killed one for its part of a read.
+    for (const node of scene.members)
+      await holdsSoon(async () => expect(await scene.health(node)).toMatchObject({ data: 'degraded', membersUp: scene.members.length }), NOTICED_MS);
     expect(await scene.connected((client) => writes.missing(client))).toEqual([]);
   });
 

@@ -5,7 +5,7 @@ import { checkedParameters } from '../kit/checked-parameters.js';
 import { CERTIFICATE_FILES } from '../kit/connection-checks.js';
 import { hasLogin, setLogins } from './accounts.js';
 import { writeConfiguration } from './configuration.js';
-import { isRunning, LAYOUT, requireState, SERVICE, stateOf } from './layout.js';
+import { isRunning, LAYOUT, requireState, SERVICE, stateOf, TOOL_TIMEOUT_MS } from './layout.js';
 import { nodetool } from './nodetool.js';
 import { pendingRestartOf, type Status } from './ring.js';
 import { withSession } from './session.js';
@@ -37,8 +37,9 @@ export const refresh = async (node: EngineNode): Promise<string[]> => {
 export const certify = async (node: EngineNode, { key, certificate, authority }: ServerIdentity): Promise<boolean> => {
   await node.machine.writeFile(CERTIFICATE_FILES.authority, authority);
   await node.machine.writeFile(CERTIFICATE_FILES.identity, `${key.trim()}\n${certificate.trim()}\n`, { mode: 0o600 });
-  await refresh(node);
-  if (await isRunning(node)) await nodetool(node, 'reloadssl');
+  // Clients learn a new address only when the server starts.
+  if ((await refresh(node)).includes('broadcast_rpc_address')) await stop(node, TOOL_TIMEOUT_MS).then(() => run(node));
+  else if (await isRunning(node)) await nodetool(node, 'reloadssl');
   return true;
 };
 

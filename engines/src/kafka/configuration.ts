@@ -39,7 +39,7 @@ export const membershipSettings = (node: PeerNode, peers: Peers): Settings => {
   };
 };
 
-const networkSettings = ({ machine: { addresses }, port }: PeerNode): Settings => {
+export const networkSettings = ({ machine: { addresses }, port }: EngineNode): Settings => {
   const each = (render: (name: string, port: number) => string): string =>
     Object.entries(listenersAt(port))
       .map((entry) => render(...entry))

@@ -11,10 +11,22 @@ import {
   type PeerWait,
   type ServerIdentity,
 } from '@holdfast/domain';
+import { readIfThere } from '@holdfast/infra/machine-files';
 import { CERTIFICATE_FILES, ServerNotProven } from '../kit/connection-checks.js';
 import { javaOf } from '../kit/java.js';
 import { EngineNodeError, LOG_TAIL_LINES, StopTimedOut, WrongNodeState } from '../kit/node-errors.js';
-import { clientSettings, LOGGING, PRIVATE, quorumAddressOf, RELEASE, renderProperties, renderServerFile, serverSettings } from './configuration.js';
+import {
+  clientSettings,
+  LOGGING,
+  networkSettings,
+  PRIVATE,
+  quorumAddressOf,
+  RELEASE,
+  renderProperties,
+  renderServerFile,
+  serverSettings,
+  updateServerFile,
+} from './configuration.js';
 import { clusterIdOf, controllerOf, directoryIdOf, everyMember, LAYOUT, pathOn, SERVICE, votersFor } from './layout.js';
 import { alterSettings, BROKER } from './settings.js';
 import { listenersAt } from './spec/ports.js';
@@ -134,9 +146,22 @@ const reloadCertificate = async (node: EngineNode, { superuser }: EngineCredenti
   await withSession(node, superuser, async (session) => alterSettings(session, BROKER, [[String(await ownIdOf(session)), paths]]));
 };
 
+/** A broker registers its addresses only when it starts. Returns whether they had changed. */
+const advertiseNewAddress = async (node: EngineNode): Promise<boolean> => {
+  const [file, wanted] = [await readIfThere(node.machine, LAYOUT.settings), networkSettings(node)];
+  if (file === undefined || file.includes(renderProperties(wanted))) return false;
+  const wasRunning = (await node.machine.serviceStatus(SERVICE)).state === 'running';
+  // Stopped first, so that a repeated call never finds the new file beside the old process.
+  if (wasRunning) await halt(node);
+  await updateServerFile(node, wanted);
+  if (wasRunning) await run(node);
+  return true;
+};
+
 export const certify = async (node: EngineNode, { key, certificate, authority }: ServerIdentity, credentials?: EngineCredentials): Promise<boolean> => {
   await node.machine.writeFile(CERTIFICATE_FILES.authority, authority);
   await node.machine.writeFile(CERTIFICATE_FILES.identity, key + certificate, PRIVATE);
+  if (await advertiseNewAddress(node)) return true;
   if (credentials === undefined || (await node.machine.serviceStatus(SERVICE)).state !== 'running') return true;
   try {
     await reloadCertificate({ ...node, authority }, credentials);

@@ -6,18 +6,18 @@ import { restore } from './backups/restore.js';
 import { cleanUp } from './backups/staging.js';
 import { take } from './backups/take.js';
 import { verify } from './backups/verify.js';
-import { certify } from './certificates.js';
 import { setParameters } from './cluster-settings.js';
 import { OPENSEARCH_MONITOR, probe } from './health.js';
 import { LAYOUT } from './layout.js';
 import { admit, awaitSettled, createAccounts, decommission, drain, forget, prepareStop, rebalance, resume } from './membership.js';
+import { certifyAndPublish } from './new-address.js';
 import { whyUnsafeToAdd, whyUnsafeToRemove, whyUnsafeToStop } from './safety.js';
 import { install, OPENSEARCH_TUNING, start, stop } from './server.js';
 import { OPENSEARCH_TERMINAL } from './terminal.js';
 
 const server: PeersDriver = {
   install,
-  certify,
+  certify: certifyAndPublish,
   start,
   probe,
   createAccounts,

@@ -6,6 +6,7 @@ import { operation, type InputOf, type RunbookGiven, type RunbookSummary, type S
 import { invalid, notFound } from '../lib/plan-operation.js';
 import { BUCKET_KEY_FIELDS, requireWholeKey } from './bucket-fields.js';
 import { updateAddresses } from './cloud-steps.js';
+import { peersWarnings } from './peers-rules.js';
 import { finishJoins, rebalance, YIELDING } from './peers-steps.js';
 import { settleUpgrade } from './upgrade-switch.js';
 
@@ -58,7 +59,10 @@ export const repairCluster = operation({
       step('restrict-access', { ...restricting, do: ({ machines }) => machines.enforceAllowlist(), noUndo: 'The former addresses are gone.' });
     }
     // The other steps wait for lost nodes, and would keep a failover waiting.
-    if (input.addressesOnly === true) return { nodesTouched: cluster.nodes, whenLate: 'undo', dataAtRisk: 'Nothing.', undo: 'There is nothing to undo.' };
+    if (input.addressesOnly === true) {
+      const restarts = hasPeers(cluster) && { warnings: ['Servers whose addresses have changed may be restarted, all at once.'] };
+      return { nodesTouched: cluster.nodes, whenLate: 'undo', dataAtRisk: 'Nothing.', undo: 'There is nothing to undo.', ...restarts };
+    }
     // A peer or a shard's node that is passed over keeps its data.
     const passesOver = hasPeers(cluster) || (input.withoutSilent === true && topologyOf(cluster).hasShards);
     startServers(given, { noUndo: 'Recovered nodes keep running.' }, passesOver ? 'unless-lost' : undefined);
@@ -76,6 +80,7 @@ export const repairCluster = operation({
         ? 'Data that exists only on unreachable nodes.'
         : 'Nothing: the repair starts from the newest data, and data that a node discards is preserved on its machine.',
       undo: 'There is nothing to undo.',
+      ...(input.rebalance === true && { warnings: peersWarnings(cluster, 'rebalance') }),
     } satisfies RunbookSummary;
   },
 });
