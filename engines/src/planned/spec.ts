@@ -1,6 +1,6 @@
 import { NOTHING_BUILT, type CatalogueEngine } from '@holdfast/domain';
 
-const NO_DRIVER = 'Its driver is not built yet, because neither Debian nor conda-forge has a server to test one on.';
+const NO_DRIVER = 'Its driver is not built yet, because neither Debian nor conda-forge has a binary package of its server to test one on.';
 
 /** Engines without a driver: what they could do, and why they cannot be deployed. */
 export const PLANNED_ENGINES: readonly CatalogueEngine[] = [
