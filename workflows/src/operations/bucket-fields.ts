@@ -14,9 +14,19 @@ export const BUCKET_FIELDS = {
   ...BUCKET_KEY_FIELDS,
 } as const;
 
+const whyNoSecret = (text: string): string | undefined => {
+  if (text === '') return 'is empty';
+  if (/[\r\n]/.test(text)) return 'has several lines, like a file of credentials';
+  return /^(?:export )?\w*secret_?access_?key\s*[=:]/i.test(text) ? 'begins with the name of a setting' : undefined;
+};
+
 /** Plans do not see secrets, so the id stands for the whole key there. */
 export const requireWholeKey = (input: object): Expansion => {
   const { bucketKeyId, bucketSecret } = input as Readonly<Record<string, unknown>>;
+  const why = typeof bucketSecret === 'string' ? whyNoSecret(bucketSecret.trim()) : undefined;
+  if (why !== undefined) {
+    return { faults: [{ field: 'bucketSecret', code: 'invalid-bucket', detail: `The bucket’s secret ${why}. Give only the secret access key.` }] };
+  }
   if ((bucketKeyId === undefined) === (bucketSecret === undefined)) return {};
   const field = bucketKeyId === undefined ? 'bucketKeyId' : 'bucketSecret';
   return { faults: [{ field, code: 'bucket-key-incomplete', detail: 'Give both the id and the secret of the bucket’s access key.' }] };
