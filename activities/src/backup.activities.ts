@@ -219,7 +219,8 @@ export class BackupActivitiesOnRepositories implements Omit<BackupActivities, ke
       // The same after a failure: the driver knows whether its work is spoilt.
       const key = `${context.operationId} ${context.step}`;
       const job = { ...(await restoreJob(source, context, node, backupId, part, work.elapsedMs, peers)), credentials, key, ...(at !== undefined && { at }) };
-      await work.onNode(() => source.driver(open.cluster).restore({ ...job, ...(rehearsal && { withoutJobs: true }) }));
+      const purpose = { ...(rehearsal && { withoutJobs: true as const }), ...(open.cluster.clonedFrom && { isClone: true as const }) };
+      await work.onNode(() => source.driver(open.cluster).restore({ ...job, ...purpose }));
     });
     // The new cluster must not keep the key and login of the source.
     const state = await source.read();

@@ -46,7 +46,10 @@ describe('ClickHouse on S3', () => {
   });
 
   change('grows from one shard while a client writes', async () => {
+    const local = 'CREATE TABLE app.spread_local ENGINE = MergeTree PARTITION BY id ORDER BY id AS SELECT number AS id FROM numbers(2)';
+    await runOn(scene, scene.members, local, 'CREATE TABLE app.spread AS app.spread_local ENGINE = Distributed(default, app, spread_local, rand())');
     const { errors } = await scene.connected((client) => writes.during(client, () => scene.add(), 1_000));
+    expect(await valuesOn(scene, 0, 'SELECT count(), uniqExact(id), uniqExact(_shard_num) FROM app.spread')).toEqual([2, 2, 2]);
     await scene.connected((client) => writes.add(client, 2));
     expect([errors, (await objectsOf(scene.member(1))) > 0]).toEqual([[], true]);
   });
@@ -72,6 +75,9 @@ describe('ClickHouse on S3', () => {
     );
     await runOn(scene, scene.members, 'INSERT INTO shop.notes VALUES (7)', 'CREATE TABLE shop.sink (id UInt8) ENGINE = Null');
     await runOn(scene, scene.members, 'CREATE MATERIALIZED VIEW shop.job REFRESH EVERY 1 YEAR APPEND TO shop.sink AS SELECT 1 AS id');
+    // No message is needed, so the node itself is named as the broker.
+    const queue = `CREATE TABLE shop.queue (id UInt8) ENGINE = Kafka('${scene.member().machine.address}:${scene.member().port}', 'topic', 'group', 'CSV')`;
+    await runOn(scene, scene.members, queue, 'CREATE MATERIALIZED VIEW shop.consuming TO shop.sink AS SELECT id FROM shop.queue');
     backup = await backups.take({ ...(await scene.backupJob(store)), prefix: 'base/first/' });
     expect(backup.objects.length).toBeGreaterThan(4);
   });
@@ -80,9 +86,14 @@ describe('ClickHouse on S3', () => {
     s3.whileAway(async () => {
       expect(await backups.verify({ ...(await scene.backupJob(store)), chain: [backup] })).toMatch(/ 10\d\d rows/);
       await copy.deploy(1);
-      for (const [jobs, how] of [{ withoutJobs: true } as const, {}].entries()) {
+      const feeders = "SELECT name FROM system.tables WHERE database = 'shop' AND name IN ('consuming', 'job', 'queue') ORDER BY name";
+      for (const [how, names] of [
+        [{ withoutJobs: true }, []],
+        [{ isClone: true }, ['job']],
+        [{}, ['consuming', 'job', 'queue']],
+      ] as const) {
         await backups.restore({ ...(await copy.backupJob(store)), chain: [backup], ...how });
-        expect(await valuesOn(copy, 0, 'EXISTS shop.job')).toEqual([jobs]);
+        expect(await valuesOn(copy, 0, feeders)).toEqual(names);
       }
       expect(await valuesOn(copy, 0, SHOP_SUMMARY)).toEqual(summary);
       expect(await valuesOn(copy, 0, 'SELECT id FROM shop.notes UNION ALL SELECT id FROM shop.noted')).toEqual([7, 7]);

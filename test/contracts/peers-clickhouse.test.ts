@@ -3,6 +3,7 @@ import { expect, jest } from '@jest/globals';
 import type { AcceptedLogins } from '@holdfast/domain';
 import { Sql } from '@holdfast/engines/clickhouse';
 import { SUBJECT } from '../peers/clickhouse/client.js';
+import { afterStatement, beforeRebalancing, rebalancing } from '../peers/clickhouse/rebalancing.js';
 import { asAdministrator, runOn, SHOP, SHOP_SUMMARY, valuesOn } from '../peers/clickhouse/statements.js';
 import { expectWhole, peersContract, type PeersContext } from '../peers/peers.contract.js';
 import { newPassword } from '../peers/peers.scene.js';
@@ -89,15 +90,8 @@ const refusals = (context: PeersContext): void => {
 };
 
 /** Drains the founder, and calls `then` after the first statement that has the words. */
-const drainWith = async ({ scene }: PeersContext, words: string, then: () => Promise<void>): Promise<void> => {
-  const spy = jest.spyOn(Sql.prototype, 'runLong').mockImplementation(async function (this: Sql, _id, statement) {
-    await this.run(statement);
-    if (!statement.includes(words)) return;
-    spy.mockRestore();
-    await then();
-  });
-  await scene.driver.drain?.(scene.member(), scene.peers, scene.wait()).finally(() => spy.mockRestore());
-};
+const drainWith = ({ scene }: PeersContext, words: string, then: () => Promise<void>): Promise<void> =>
+  afterStatement(words, then, () => scene.driver.drain?.(scene.member(), scene.peers, scene.wait()));
 
 const expectEachRowOnce = async ({ scene, writes }: PeersContext): Promise<void> => {
   const ids = await scene.connected((client) => client.read(writes.name));
@@ -166,8 +160,12 @@ peersContract({
     });
     accounts(context);
     refusals(context);
+    beforeRebalancing(context);
   },
-  afterAdding: moving,
+  afterAdding: (context) => {
+    rebalancing(context);
+    moving(context);
+  },
   afterReplacing: (context) => context.check('has each row once after the founder was removed', () => expectEachRowOnce(context)),
   restored: async (copy) => expect(await valuesOn(copy, 0, SHOP_SUMMARY)).toEqual(summary),
 });

@@ -14,8 +14,8 @@ export interface PeersMode {
   readonly whyNeedsAllowlist?: string;
   /** What the engine cannot do in this mode, each with sentences that say why and what to do instead. */
   readonly refusals?: Readonly<Partial<Record<PeerChange, string>>>;
-  /** Sentences for the plans of these changes. */
-  readonly warnings?: Readonly<Partial<Record<PeerChange | 'deploy', string>>>;
+  /** Sentences for the plans of these changes. `rebalance` is for those that rebalance without a new node. */
+  readonly warnings?: Readonly<Partial<Record<PeerChange | 'deploy' | 'rebalance', string>>>;
 }
 
 export interface PeersTrait {

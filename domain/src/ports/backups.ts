@@ -204,6 +204,8 @@ export interface BackupJob extends TransferOptions {
 export interface RestoreJob extends BackupJob {
   /** Disables the scheduled jobs that could reach other servers. */
   readonly withoutJobs?: true;
+  /** The source keeps running, so the copy must not take its messages from a queue. */
+  readonly isClone?: true;
   /** A full backup, then the incremental ones that build on it. */
   readonly chain: readonly [ServerBackup, ...ServerBackup[]];
   /** Also replays the archived log: every commit up to this time and none after it. Fails if the log does not reach it. */

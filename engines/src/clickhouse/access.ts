@@ -44,8 +44,16 @@ const forApplication = (database: string): string[] => [
   ...['parts', 'mutations', 'merges', 'replicas', 'clusters'].map((table) => `SELECT ON system.${table}`),
 ];
 
-/** With these, a table's definition could name the node's files, and a mutation could read any table. */
-const FIXED = ['merge_tree_disk', 'dynamic_disk_allow_from_env', 'dynamic_disk_allow_include', 'dynamic_disk_allow_from_zk', 'validate_mutation_query'];
+/** With these, a table's definition could name the node's files or another table's path in Keeper, and a mutation could read any table. */
+const FIXED = [
+  'merge_tree_disk',
+  'dynamic_disk_allow_from_env',
+  'dynamic_disk_allow_include',
+  'dynamic_disk_allow_from_zk',
+  'validate_mutation_query',
+  'database_replicated_allow_replicated_engine_arguments',
+  'database_replicated_allow_explicit_uuid',
+];
 
 const hashOf = ({ password }: Pick<PasswordLogin, 'password'>): string => createHash('sha256').update(password).digest('hex');
 

@@ -83,8 +83,8 @@ const replicationOf = (node: PeerNode, peers: Peers): Elements => ({
   keeper_server: {
     server_id: node.number,
     tcp_port_secure: PORTS.keeper,
-    log_storage_path: pathOn(node, `${FILES.data}/coordination/log`),
-    snapshot_storage_path: pathOn(node, `${FILES.data}/coordination/snapshots`),
+    log_storage_path: pathOn(node, `${FILES.keeper}/log`),
+    snapshot_storage_path: pathOn(node, `${FILES.keeper}/snapshots`),
     four_letter_word_white_list: 'ruok,mntr,srvr',
     // The check takes most loopback addresses for those of other machines.
     hostname_checks_enabled: false,

@@ -5,6 +5,8 @@ export const SERVICE = 'clickhouse';
 /** In the machine's data directory. The server merges `config.d` into `config.xml`. */
 export const FILES = {
   data: 'data',
+  /** Keeper makes it when it first starts. */
+  keeper: 'data/coordination',
   config: 'etc/config.xml',
   members: 'etc/config.d/members.xml',
   tuning: 'etc/config.d/tuning.xml',

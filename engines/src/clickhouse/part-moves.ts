@@ -7,7 +7,7 @@ import { NotEnoughDisk, WrongNodeState } from '../kit/node-errors.js';
 import { awaitPeers } from '../kit/peer-wait.js';
 import { clusterOf, FILES, MOVES_DATABASE } from './layout.js';
 import { keepChoices, PARTS, placePartitions, ROOM_FACTOR, roomOn } from './placement.js';
-import { CODES, failedWith, identifier, isTable, literal, qualified, sqlOn, type TableName } from './sql.js';
+import { CODES, failedWith, identifier, isTable, literal, qualified, sqlOn, type Sql, type TableName } from './sql.js';
 
 const QUERY_ID = 'holdfast-move';
 const PROGRESS_MS = 3_000;
@@ -27,20 +27,32 @@ export const pendingMove = async ({ machine }: PeerNode): Promise<Move | undefin
   return text === undefined ? undefined : (JSON.parse(text) as Move);
 };
 
+const activeAndDetached = (source: Sql, part: Part): Promise<number[]> => {
+  const isPart = `${isTable(part)} AND name = ${literal(part.name)}`;
+  return source.column(`SELECT (SELECT count() FROM ${PARTS} AND ${isPart}) AS here, (SELECT count() FROM system.detached_parts WHERE ${isPart}) AS detached`);
+};
+
+/** Attaches a part again if it was detached. */
+const takeBack = async (source: Sql, part: Part, signal: AbortSignal): Promise<void> => {
+  await source.end(QUERY_ID);
+  const [active, detached] = await activeAndDetached(source, part);
+  if (detached !== 0 && active === 0) await source.runLong(QUERY_ID, `ALTER TABLE ${qualified(part)} ATTACH PART ${literal(part.name)}`, signal);
+};
+
 /** Completes the node's move if its part was detached, and otherwise discards the copy. */
 export const settleMove = async (node: PeerNode, peers: Peers, signal: AbortSignal): Promise<void> => {
   const move = await pendingMove(node);
   if (move === undefined) return;
   const receiver = [...peers.members, ...peers.unreachable].find(({ name }) => name === move.target);
-  if (receiver === undefined)
-    throw new WrongNodeState(node.name, `its part ${move.name} was on its way to ${move.target}, which is no member. See system.detached_parts.`);
-  const [source, target, staging] = [sqlOn(node, peers), sqlOn(receiver, peers), move.staging];
   await node.machine.assertFencingToken();
+  if (receiver === undefined) {
+    // It was given up as lost, and its copy with it.
+    await takeBack(sqlOn(node, peers), move, signal);
+    return node.machine.removePath(FILES.move);
+  }
+  const [source, target, staging] = [sqlOn(node, peers), sqlOn(receiver, peers), move.staging];
   await Promise.all([source.end(QUERY_ID), target.end(QUERY_ID)]);
-  const isPart = `${isTable(move)} AND name = ${literal(move.name)}`;
-  const [active, detached] = await source.column<number>(
-    `SELECT (SELECT count() FROM ${PARTS} AND ${isPart}) AS here, (SELECT count() FROM system.detached_parts WHERE ${isPart}) AS detached`,
-  );
+  const [active, detached] = await activeAndDetached(source, move);
   if (detached !== 0 && active === 0) {
     // An empty staging table proves that the copy was published. This fails if it is missing, and the detached part stays.
     await target.run(`SELECT count() FROM ${qualified(staging)}`);
@@ -71,11 +83,26 @@ const movePart = async (node: PeerNode, receiver: PeerNode, part: Part, peers: P
   try {
     await source.runLong(QUERY_ID, `ALTER TABLE ${qualified(part)} DETACH PART ${literal(part.name)}`, signal);
   } catch (error) {
-    // Its rows are in another part now, which moves later.
+    // Its rows are in another part now, which moves later. Or an earlier attempt has detached it late, and the copy may be empty.
     if (!failedWith(error, CODES.noSuchPart)) throw error;
+    await takeBack(source, part, signal);
   }
   await settleMove(node, peers, signal);
 };
+
+export const movePartReporting = async (node: PeerNode, receiver: PeerNode, part: Part, peers: Peers, wait: PeerWait & { awaited: string }): Promise<void> => {
+  const report = (): void => wait.onProgress(wait.awaited);
+  report();
+  const timer = setInterval(report, PROGRESS_MS);
+  await movePart(node, receiver, part, peers, wait.signal).finally(() => clearInterval(timer));
+};
+
+/** A part that moved earlier would escape them. */
+export const awaitMutations = (node: PeerNode, table: TableName, peers: Peers, wait: PeerWait): Promise<void> =>
+  awaitPeers(wait, async () => {
+    const [mutation] = await sqlOn(node, peers).column(`SELECT mutation_id FROM system.mutations WHERE NOT is_done AND ${isTable(table)}`);
+    return mutation && `${mutation} of ${qualified(table)} is still running on ${node.name}`;
+  });
 
 /** Moves the rows that the node has now. Clients that write to its own tables may add more. */
 export const moveParts = async (node: PeerNode, peers: Peers, wait: PeerWait): Promise<void> => {
@@ -84,21 +111,16 @@ export const moveParts = async (node: PeerNode, peers: Peers, wait: PeerWait): P
   if (whyNot !== undefined) throw new WrongNodeState(node.name, whyNot);
   await keepChoices(node, partitions);
   for (const [done, { id, last, receiver, ...table }] of partitions.entries()) {
-    const report = (): void => wait.onProgress(`${partitions.length - done} partitions are still on ${node.name}`);
+    const awaited = `${partitions.length - done} partitions are still on ${node.name}`;
     const next = `SELECT name, bytes_on_disk AS size FROM ${PARTS} AND ${isTable(table)} AND partition_id = ${literal(id)} AND min_block_number <= ${last}
       ORDER BY min_block_number LIMIT 1`;
     for (;;) {
-      await awaitPeers(wait, async () => {
-        const [mutation] = await source.column(`SELECT mutation_id FROM system.mutations WHERE NOT is_done AND ${isTable(table)}`);
-        return mutation && `${mutation} of ${qualified(table)} is still running on ${node.name}`;
-      });
+      await awaitMutations(node, table, peers, wait);
       const [part] = await source.run<{ name: string; size: number }>(next);
       if (part === undefined) break;
       const [{ name, size }, room] = [part, await roomOn(receiver)];
       if (room < ROOM_FACTOR * size) throw new NotEnoughDisk(receiver.name, `the part ${name} of ${node.name}`, ROOM_FACTOR * size, room);
-      report();
-      const timer = setInterval(report, PROGRESS_MS);
-      await movePart(node, receiver, { ...table, name }, peers, wait.signal).finally(() => clearInterval(timer));
+      await movePartReporting(node, receiver, { ...table, name }, peers, { ...wait, awaited });
     }
   }
 };

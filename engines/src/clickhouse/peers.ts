@@ -3,9 +3,11 @@ import { allEnded } from '@holdfast/infra/waiting';
 import { awaitPeers } from '../kit/peer-wait.js';
 import { applySettings, changeAccess } from './access.js';
 import { membersConfiguration, serverConfiguration } from './configuration.js';
+import { refuseEmptyMajority, whyNoKeeperJoins } from './empty-keepers.js';
 import { probe } from './health.js';
 import { FILES, isReplicated, SERVICE, without } from './layout.js';
 import { settleMove } from './part-moves.js';
+import { rebalanceShards } from './rebalance.js';
 import { awaitFetched } from './replica-tables.js';
 import { admitReplica, awaitVoters, firstAnswering, forgetReplica, removeReplica, replicatedEngineOf, whyMajorityIsLost, whyReplicaStays } from './replicas.js';
 import { awaitAnswer, certify, install, launch, publish, stop, writeTuning } from './server.js';
@@ -37,6 +39,7 @@ export const PEERS_DRIVER: PeersDriver = {
   },
 
   start: async (node, peers, why) => {
+    if (isReplicated(peers) && why !== 'bootstrap') await refuseEmptyMajority(node, peers);
     const isNew = !(await node.machine.fileExists(FILES.config));
     if (isNew && why !== 'bootstrap' && why !== 'restart') await node.machine.writeFile(FILES.joining, '');
     await allEnded([
@@ -64,6 +67,8 @@ export const PEERS_DRIVER: PeersDriver = {
     await (isReplicated(peers) ? admitReplica : admitShard)(node, await firstAnswering(without(peers, node)), peers, wait);
   },
 
+  rebalance: async (peers, wait) => (isReplicated(peers) ? undefined : rebalanceShards(peers, wait)),
+
   awaitSettled: async (peers, wait) => {
     const awaited = async (): Promise<string | undefined> => (await Promise.all(peers.members.map((node) => whyUnsettled(node, peers)))).find(Boolean);
     await awaitPeers(wait, awaited, { service: SERVICE, nodes: peers.members });
@@ -73,7 +78,7 @@ export const PEERS_DRIVER: PeersDriver = {
     }
   },
 
-  whyUnsafeToAdd: async (peers) => (isReplicated(peers) ? undefined : whyNotAllAnswer(peers)),
+  whyUnsafeToAdd: (peers) => (isReplicated(peers) ? whyNoKeeperJoins : whyNotAllAnswer)(peers),
   whyUnsafeToStop: async (node, peers) => (isReplicated(peers) ? whyMajorityIsLost(node, peers) : undefined),
   whyUnsafeToRemove: (node, peers) => (isReplicated(peers) ? whyReplicaStays : whyShardStays)(node, peers),
 

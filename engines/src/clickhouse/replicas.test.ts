@@ -35,3 +35,9 @@ it.each([
     `CREATE TABLE IF NOT EXISTS t (id UInt8) ENGINE = ${plain} ORDER BY id`,
   );
 });
+
+it('takes no quoted name for the engine’s clause', () => {
+  const table = "t (`ENGINE = ReplicatedMergeTree('a', 'b')` UInt8, `it's` UInt8 COMMENT '`')";
+  expect(withoutReplication(`CREATE TABLE ${table} ENGINE = Log`)).toBeUndefined();
+  expect(withoutReplication(`CREATE TABLE ${table} ENGINE = ReplicatedMergeTree('a', 'b')`)).toBe(`CREATE TABLE IF NOT EXISTS ${table} ENGINE = MergeTree()`);
+});

@@ -102,7 +102,7 @@ export const admitReplica = async (node: PeerNode, source: PeerNode, peers: Peer
   await publish(peers);
 };
 
-export const forgetReplica = async (lost: Pick<PeerAddress, 'number'>, peers: Peers, wait: PeerWait): Promise<void> => {
+export const forgetReplica = async (lost: PeerAddress, peers: Peers, wait: PeerWait): Promise<void> => {
   await publish(peers);
   const survivor = await firstAnswering(peers);
   await awaitVoters(survivor, peers, wait);
@@ -116,7 +116,8 @@ export const forgetReplica = async (lost: Pick<PeerAddress, 'number'>, peers: Pe
     } catch (error) {
       // A replica counts as active until its session has expired, and a new list of Keepers renews the survivor's session.
       const isActive = error instanceof StatementFailed && /\bactive\b/.test(error.message);
-      if (isActive || failedWith(error, CODES.keeper, CODES.readOnlyTable)) return `Keeper still has the replica ${replica}`;
+      if (isActive || failedWith(error, CODES.keeper, CODES.readOnlyTable))
+        return `Keeper still has the replica ${replica}; if ${lost.name} is running, power it off`;
       throw error;
     }
   });

@@ -4,7 +4,7 @@ import { OWN_DATABASES } from './layout.js';
 import { pendingMove } from './part-moves.js';
 import { placePartitions, receiversOf } from './placement.js';
 import { literal, qualified, sqlOn, type TableName } from './sql.js';
-import { columnsOn, feedersAmong, isMergeTree, mayHaveRows, tablesOn, titleOf, type Table } from './tables.js';
+import { columnsOn, engineOf, feedersAmong, isMergeTree, mayHaveRows, tablesOn, titleOf, type Table } from './tables.js';
 
 /** Of rows with one key, these keep the one inserted last. A moved row would win over a newer one. */
 const DEPENDS_ON_ORDER = /^(?:ReplacingMergeTree(?!\([^)])|CollapsingMergeTree|CoalescingMergeTree)/;
@@ -25,7 +25,6 @@ const whyTablesStay = async (node: PeerNode, peers: Peers, all: readonly Table[]
     if (why !== undefined) return `The table ${titleOf(table)} ${why}. Copy the rows that you need from ${node.name}, and truncate the table there.`;
   }
   const own = await columnsOn(sqlOn(node, peers));
-  const engineOf = (table: Table | undefined): string | undefined => table?.engineFull.split(' SETTINGS ')[0];
   for (const receiver of receiversOf(node, peers)) {
     const columns = await columnsOn(sqlOn(receiver, peers));
     const theirs = new Map((await tablesOn(sqlOn(receiver, peers))).map((table) => [qualified(table), table]));

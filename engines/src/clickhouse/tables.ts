@@ -23,6 +23,9 @@ export const tablesOn = (sql: Sql): Promise<Table[]> =>
 
 export const isMergeTree = ({ engine }: Table): boolean => engine.endsWith('MergeTree');
 
+/** With its arguments and keys, but without its settings. */
+export const engineOf = (table: Table | undefined): string | undefined => table?.engineFull.split(' SETTINGS ')[0];
+
 export const storesRows = (table: Table): boolean => isMergeTree(table) || /^(?:(?:Tiny|Stripe)?Log|Memory|Set|Join|EmbeddedRocksDB|File)$/.test(table.engine);
 
 export const mayHaveRows = (table: Table): boolean => storesRows(table) && (table.rows ?? table.bytes) !== 0;
@@ -30,15 +33,17 @@ export const mayHaveRows = (table: Table): boolean => storesRows(table) && (tabl
 /** The table in which a materialized view without TO keeps its rows. Its name differs between servers. */
 export const isInner = ({ table }: TableName): boolean => /^(?:\.tmp)?\.inner/.test(table);
 
+const isQueue = ({ engine }: Table): boolean => /^(?:Kafka|RabbitMQ|NATS|FileLog|\w+Queue)$/.test(engine);
+
 /** The tables that consume a queue, their views, and the views that refresh themselves. */
 export const feedersAmong = (tables: readonly Table[]): TableName[] =>
   tables
-    .filter(
-      ({ engine, definition }) =>
-        /^(?:Kafka|RabbitMQ|NATS|FileLog|\w+Queue)$/.test(engine) || /^CREATE MATERIALIZED VIEW .* REFRESH (?:EVERY|AFTER) /.test(definition),
-    )
+    .filter((table) => isQueue(table) || /^CREATE MATERIALIZED VIEW .* REFRESH (?:EVERY|AFTER) /.test(table.definition))
     .flatMap(({ database, table, readers }) => [[database, table] as const, ...readers])
     .map(([database, table]) => ({ database, table }));
+
+/** The tables that consume a queue, and their views. */
+export const consumersAmong = (tables: readonly Table[]): TableName[] => feedersAmong(tables.filter(isQueue));
 
 /** By qualified name: `name type` of each column, sorted. */
 export const columnsOn = async (sql: Sql): Promise<Map<string, string[]>> => {

@@ -103,7 +103,7 @@ export const refusePeerRemoval = (cluster: ClusterShape, node: ClusterNode, isLo
 };
 
 /** @param count of nodes after the change */
-export const peersWarnings = (cluster: EngineAndMode, change: PeerChange | 'deploy', count?: number): string[] =>
+export const peersWarnings = (cluster: EngineAndMode, change: PeerChange | 'deploy' | 'rebalance', count?: number): string[] =>
   [count === undefined ? undefined : countWarning(cluster, count), rulesOf(cluster)?.warnings?.[change]].filter((warning) => warning !== undefined);
 
 const countWarning = (cluster: EngineAndMode, count: number): string | undefined => {

@@ -180,7 +180,8 @@ export const undrainPeer = (given: RunbookGiven): RunbookSummary => {
   const { cluster, node, forwardStep } = given;
   forwardStep('put-back', { title: `Let ${node.name} take data again.`, nodes: [node], deadline: '15m', do: (tools) => putBack(tools, node), skippable: true });
   rebalance(given, cluster.nodes);
-  return { nodesTouched: cluster.nodes, dataAtRisk: 'Nothing: data is copied before it is deleted.', undo: `Drain ${node.name} again.` };
+  const warnings = peersWarnings(cluster, 'rebalance');
+  return { nodesTouched: cluster.nodes, dataAtRisk: 'Nothing: data is copied before it is deleted.', warnings, undo: `Drain ${node.name} again.` };
 };
 
 const putBack = async ({ peers, record }: StepTools, { id }: ClusterNode): Promise<void> => {

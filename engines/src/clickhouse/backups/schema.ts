@@ -3,7 +3,7 @@ import type { EngineNode } from '@holdfast/domain';
 import { OWN_DATABASES } from '../layout.js';
 import { TOOL_MS } from '../server.js';
 import { identifier, qualified, sqlOn, type TableName } from '../sql.js';
-import { feedersAmong, isInner, storesRows, tablesOn, type Table } from '../tables.js';
+import { consumersAmong, feedersAmong, isInner, storesRows, tablesOn, type Table } from '../tables.js';
 import { PIECE, placeOf, readContents, runAll, takeFolder, writeContents, type Caller } from './folder.js';
 
 /** The system tables that hold something which was created with SQL. */
@@ -19,6 +19,8 @@ export interface Schema {
   readonly hasAccess: boolean;
   /** They add rows by themselves, so they are created last. */
   readonly feeders: readonly TableName[];
+  /** Those of `feeders` that take messages from a queue. Older backups do not tell them apart. */
+  readonly consumers?: readonly TableName[];
   readonly databases: readonly { readonly name: string; readonly engine: string }[];
   /** Creates the replicated tables as plain ones, for a server without Keeper. */
   readonly unreplicated: readonly string[];
@@ -27,10 +29,15 @@ export interface Schema {
 }
 
 const TEXT = String.raw`'(?:[^'\\]|\\.)*'`;
-const REPLICATED = new RegExp(String.raw`ENGINE = Replicated(\w*MergeTree)\(${TEXT}, ${TEXT}(?:, )?`);
+const NAME = /`(?:[^`\\]|\\.)*`/.source;
+/** Quoted text is matched too, so that nothing within it is taken for the clause. */
+const QUOTED_OR_REPLICATED = new RegExp(String.raw`${TEXT}|${NAME}|ENGINE = Replicated(\w*MergeTree)\(${TEXT}, ${TEXT}(?:, )?`, 'gs');
 
-export const withoutReplication = (definition: string): string =>
-  definition.replace(REPLICATED, 'ENGINE = $1(').replace(/^CREATE (?:TABLE|MATERIALIZED VIEW)/, '$& IF NOT EXISTS');
+/** Undefined if the table is not replicated. */
+export const withoutReplication = (definition: string): string | undefined => {
+  const plain = definition.replace(QUOTED_OR_REPLICATED, (found, engine?: string) => (engine === undefined ? found : `ENGINE = ${engine}(`));
+  return plain === definition ? undefined : plain.replace(/^CREATE (?:TABLE|MATERIALIZED VIEW)/, '$& IF NOT EXISTS');
+};
 
 const isExternal = (table: Table): boolean =>
   !storesRows(table) && (!/^(?:\w*View|Dictionary|Null|Merge)$/.test(table.engine) || table.definition.includes(' DEFINER = '));
@@ -47,10 +54,11 @@ export const saveSchema = async (node: EngineNode, caller: Caller): Promise<void
     ...(elements === '' ? [] : [`BACKUP ${elements} TO ${placeOf(node, 'tables')} SETTINGS structure_only = 1`]),
   ]);
   const viewsLast = [...tables.filter(storesRows), ...tables.filter((table) => !storesRows(table))];
-  const unreplicated = viewsLast.flatMap(({ definition }) => (REPLICATED.test(definition) ? [withoutReplication(definition)] : []));
+  const unreplicated = viewsLast.flatMap(({ definition }) => withoutReplication(definition) ?? []);
   await writeContents(node, {
     hasAccess: access !== '',
     feeders: feedersAmong(tables),
+    consumers: consumersAmong(tables),
     databases,
     unreplicated,
     external: tables.filter(isExternal).map(({ database, table }) => ({ database, table })),
@@ -58,12 +66,12 @@ export const saveSchema = async (node: EngineNode, caller: Caller): Promise<void
 };
 
 /** The statements that create the schema in the node's folder. They leave what exists. */
-export const schemaStatements = async (node: EngineNode, into: 'replica' | 'shard' | 'sandbox', withFeeders = false): Promise<string[]> => {
-  const { hasAccess, feeders, databases, unreplicated, external } = await readContents<Schema>(node);
+export const schemaStatements = async (node: EngineNode, into: 'replica' | 'shard' | 'sandbox', withFeeders: boolean | 'except-consumers' = false): Promise<string[]> => {
+  const { hasAccess, feeders, consumers = feeders, databases, unreplicated, external } = await readContents<Schema>(node);
   const own = databases.filter(({ engine }) => ['Atomic', 'Replicated', 'Ordinary', 'Memory'].includes(engine));
   const except = (kind: string, names: readonly string[]): string => (names.length > 0 ? ` EXCEPT ${kind} ${names.join(', ')}` : '');
   const foreign = databases.filter((database) => into === 'sandbox' && !own.includes(database)).map(({ name }) => identifier(name));
-  const leftOut = [...(into === 'sandbox' ? external : []), ...(withFeeders ? [] : feeders)];
+  const leftOut = [...(into === 'sandbox' ? external : []), ...(withFeeders ? [] : feeders), ...(withFeeders === 'except-consumers' ? consumers : [])];
   const all = `ALL${except('DATABASES', foreign)}${except('TABLES', leftOut.map(qualified))}`;
   return [
     ...(into === 'sandbox' || !hasAccess ? [] : [`RESTORE ALL FROM ${placeOf(node, 'access')}`]),

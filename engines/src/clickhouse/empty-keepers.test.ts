@@ -1,0 +1,93 @@
+// The driver's order, files and refusals. Machines and answers are simulated, so this shows nothing of how Keeper votes.
+import { jest } from '@jest/globals';
+import type { PeerNode, Peers } from '@holdfast/domain';
+import { FILES } from './layout.js';
+import { PEERS_DRIVER as driver } from './peers.js';
+import { CODES, Sql, StatementFailed } from './sql.js';
+
+const WAIT = { signal: new AbortController().signal, onProgress: () => undefined };
+const LOGIN = { user: 'u', password: 'p', database: 'app' };
+
+type Member = PeerNode & { files: Map<string, string>; launchedWith: string[] };
+
+const memberOf = (number: number, ...paths: string[]): Member => {
+  const [files, launchedWith] = [new Map(paths.map((path) => [path, ''])), [] as string[]];
+  const machine = {
+    addresses: { bind: '127.0.0.1', peers: '127.0.0.1' },
+    fileExists: async (path: string) => files.has(path),
+    readFile: async (path: string) => files.get(path),
+    writeFile: async (path: string, text: string) => void files.set(path, text),
+    removePath: async (path: string) => void files.delete(path),
+    ensureSoftware: async () => ({ binDirectory: '' }),
+    ensureService: async () => void launchedWith.push(files.get(FILES.members) ?? ''),
+    serviceStatus: async () => ({ pid: 1 }),
+  };
+  return { name: `n-${number}`, number, memoryBytes: 2 ** 31, machine, files, launchedWith } as unknown as Member;
+};
+const withData = (number: number): Member => memberOf(number, FILES.config, FILES.keeper);
+const peersOf = (members: Member[], unreachable: Member[] = []): Peers =>
+  ({
+    mode: 'multi-primary',
+    members,
+    unreachable,
+    parameters: {},
+    credentials: { superuser: LOGIN, replication: LOGIN, application: LOGIN },
+  }) as unknown as Peers;
+const valuesIn = (xml: string | undefined, name: string): string =>
+  [...(xml ?? '').matchAll(new RegExp(`<${name}>(\\w+)`, 'g'))].map(([, value]) => value).join();
+
+/** Other statements return no rows. */
+const keeperHas = (voters: () => string): void =>
+  void jest
+    .spyOn(Sql.prototype, 'run')
+    .mockImplementation(async (statement) => (statement.includes("'/keeper'") ? [{ value: voters().replaceAll(/(\d+),?/g, 'server.$1=\n') }] : []) as never[]);
+
+afterEach(() => void jest.restoreAllMocks());
+
+it('starts neither of two empty Keepers, whether or not the one with the data is reachable', async () => {
+  const empty = [memberOf(2, FILES.config), memberOf(3)];
+  for (const peers of [peersOf([withData(1), ...empty]), peersOf(empty, [withData(1)])]) {
+    for (const node of empty) await expect(driver.start(node, peers, 'restart', WAIT)).rejects.toThrow(/missing on n-2, n-3.*outvote/);
+  }
+  expect(empty.flatMap(({ launchedWith }) => launchedWith)).toEqual([]);
+});
+
+it.each([
+  ['the one with the data', 'restart', [withData(1), memberOf(2), memberOf(3)]],
+  ['one empty Keeper of three', 'restart', [memberOf(1), withData(2), withData(3)]],
+  ['a founder after a faster one', 'bootstrap', [memberOf(1), memberOf(2), withData(3)]],
+] as const)('starts %s', async (_, why, members) => {
+  await driver.start(members[0], peersOf([...members]), why, WAIT);
+  expect(members[0].launchedWith).toHaveLength(1);
+});
+
+it('starts a new Keeper as a follower, also after a restart, and refuses a second meanwhile', async () => {
+  const [old, added] = [[1, 2, 3].map(withData), memberOf(4)];
+  expect(await driver.whyUnsafeToAdd?.(peersOf(old))).toBeUndefined();
+  for (const why of ['join', 'restart'] as const) await driver.start(added, peersOf([...old, added]), why, WAIT);
+  expect(added.launchedWith.map((xml) => valuesIn(xml, 'start_as_follower'))).toEqual(Array(2).fill('false,false,false,true'));
+  expect(await driver.whyUnsafeToAdd?.(peersOf([...old, added]))).toMatch(/n-4 has not finished joining/);
+});
+
+it('tells no member of a new Keeper while they have no quorum', async () => {
+  const [survivor, added] = [withData(1), memberOf(4, FILES.joining)];
+  keeperHas(() => {
+    throw new StatementFailed('n-1', `Code: ${CODES.keeper}`);
+  });
+  await expect(driver.admit(added, peersOf([survivor, added], [withData(2)]), WAIT)).rejects.toThrow(/no quorum/);
+  expect(survivor.files.has(FILES.members)).toBe(false);
+});
+
+it('adds a successor only after Keeper has agreed that the lost member is gone', async () => {
+  const [survivor, added, seen] = [withData(1), memberOf(4, FILES.joining), [] as string[]];
+  let agreed = '1,2,3';
+  // Keeper follows the file one question later.
+  keeperHas(() => {
+    const answer = agreed;
+    agreed = valuesIn(survivor.files.get(FILES.members), 'id') || agreed;
+    seen.push(`${answer} → ${agreed}`);
+    return answer;
+  });
+  await driver.admit(added, peersOf([survivor, withData(2), added]), WAIT);
+  expect(seen).toEqual(['1,2,3 → 1,2,3', '1,2,3 → 1,2', '1,2 → 1,2', '1,2 → 1,2,4', '1,2,4 → 1,2,4']);
+});
