@@ -8,6 +8,7 @@ import { changeState, LAYOUT, requireState, SERVICE, stateOf, TOOL_TIMEOUT_MS, t
 import { requireRecent } from './long-absence.js';
 import { fetchBans, seedsFor, writeBans, writeSeeds } from './member-lists.js';
 import { longNodetool } from './nodetool.js';
+import { bytesHandled, measured } from './progress.js';
 import { addressOf, entryOf, everyMember } from './ring.js';
 import { run } from './server.js';
 import { quoteName, withSession } from './session.js';
@@ -71,12 +72,13 @@ export const admit = async (node: PeerNode, peers: Peers, wait: PeerWait): Promi
 };
 
 export const repairWhereNeeded = async (peers: Peers, wait: PeerWait): Promise<void> => {
+  const moving = measured(wait, () => bytesHandled(peers));
   for (const node of peers.members) {
     const cause = (await stateOf(node))?.repairAfter;
     if (cause === undefined) continue;
     const words = ['repair', '--full', ...(peers.unreachable.length > 0 ? ['--force'] : [])] as const;
     // Without another replica, a repair fails.
-    if (peers.members.length > 1) await longNodetool(node, { words, key: String(cause), awaited: `${node.name} is repairing its data` }, wait);
+    if (peers.members.length > 1) await longNodetool(node, { words, key: String(cause), awaited: `${node.name} is repairing its data` }, moving);
     if (peers.unreachable.length === 0) await changeState(node, { repairAfter: undefined });
   }
 };

@@ -6,6 +6,7 @@ import { awaitDown, repairWhereNeeded } from './joining.js';
 import { changeState, SERVICE, stateOf, TOOL_TIMEOUT_MS } from './layout.js';
 import { writeBans, writeSeeds } from './member-lists.js';
 import { longNodetool, nodetool } from './nodetool.js';
+import { bytesHandled, measured } from './progress.js';
 import { addressOf, entryOf, everyMember } from './ring.js';
 import { replacedBy } from './safety.js';
 import { run, stop } from './server.js';
@@ -71,7 +72,8 @@ export const forget = async (lost: PeerAddress, peers: Peers, wait: PeerWait): P
     await awaitDown(lost, peers, wait);
     await writeBans(peers, lost);
     await writeSeeds(peers);
-    await askUntilGone(lost, peers, wait, () => removeLost(lost, peers, wait));
+    const moving = measured(wait, () => bytesHandled(peers));
+    await askUntilGone(lost, peers, moving, () => removeLost(lost, peers, moving));
     await awaitGone(lost, peers, wait);
   }
   await repairWhereNeeded(peers, wait);

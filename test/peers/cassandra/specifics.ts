@@ -2,6 +2,7 @@ import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { expect } from '@jest/globals';
 import { specOf } from '@holdfast/engines/specs';
+import { bytesHandled } from '../../../engines/src/cassandra/progress.js';
 import { holdsSoon } from '../../support/holds-soon.js';
 import type { PeersContext } from '../peers.contract.js';
 import { newPassword, seedsOf, type PeersScene } from '../peers.scene.js';
@@ -25,6 +26,10 @@ export const specifics = ({ scene, check }: PeersContext): void => {
       const results = await Promise.allSettled(forbidden.map((statement) => client.execute(statement))).finally(() => client.shutdown());
       expect(results).toMatchObject(forbidden.map(() => ({ reason: { code: 0x2100 } })));
     }
+  });
+
+  check('measures its streams and validations', async () => {
+    expect(await bytesHandled(scene.peers)).toBeGreaterThanOrEqual(0);
   });
 
   check('has a snippet that runs', async () => {
@@ -68,7 +73,7 @@ export const specifics = ({ scene, check }: PeersContext): void => {
     await cql(
       scene,
       first,
-      `CREATE TABLE shop."Items" (id int PRIMARY KEY, colour text, former text) WITH comment = 'it''s; fine'`,
+      `CREATE TABLE shop."Items" (id int PRIMARY KEY, colour text, former text) WITH comment = 'it''s; fine' AND gc_grace_seconds = 900000`,
       `CREATE INDEX ON shop."Items" (colour) USING 'sai'`,
       `INSERT INTO shop."Items" (id, colour, former) VALUES (1, 'red', 'x')`,
       'ALTER TABLE shop."Items" DROP former',
@@ -80,4 +85,6 @@ export const specifics = ({ scene, check }: PeersContext): void => {
 /** Has the index, the dropped column, the role and its permission of `specifics`. */
 export const restored = async (copy: PeersScene): Promise<void> => {
   await holdsSoon(async () => expect(await cql(copy, READER, `SELECT * FROM shop."Items" WHERE colour = 'red'`)).toEqual([{ id: 1, colour: 'red' }]));
+  const grace = await cql(copy, READER, "SELECT gc_grace_seconds FROM system_schema.tables WHERE keyspace_name = 'shop' AND table_name = 'Items'");
+  expect(grace).toEqual([{ gc_grace_seconds: 900_000 }]);
 };

@@ -60,6 +60,13 @@ export const schemaFor = ({ keyspaces, definitions }: Manifest, nodes: number): 
   ...definitions.map(repeatable),
 ];
 
+/** Statements that set every table's `gc_grace_seconds`, by default to its value in the backup. */
+export const settingGrace = ({ definitions }: Pick<Manifest, 'definitions'>, seconds?: number): string[] =>
+  definitions.flatMap((statement) => {
+    const [, table, own] = /^CREATE TABLE (?:IF NOT EXISTS )?(\S+) .*\sAND gc_grace_seconds = (\d+)/s.exec(statement) ?? [];
+    return table === undefined ? [] : [`ALTER TABLE ${table} WITH gc_grace_seconds = ${seconds ?? own}`];
+  });
+
 const repeatable = (statement: string): string =>
   statement
     .replace(/^CREATE (?:TABLE|TYPE|INDEX|CUSTOM INDEX) (?!IF NOT EXISTS)/, '$&IF NOT EXISTS ')

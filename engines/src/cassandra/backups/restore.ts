@@ -21,12 +21,14 @@ import { awaitPeers } from '../../kit/peer-wait.js';
 import { nextJob, once } from '../../kit/resumable.js';
 import { baseSettings } from '../configuration.js';
 import { install } from '../installation.js';
-import { LAYOUT, SOFTWARE } from '../layout.js';
+import { LAYOUT, requireState, SOFTWARE } from '../layout.js';
+import { nodetool } from '../nodetool.js';
 import { FREE_PORT, serverCommand } from '../scripts.js';
 import { quoteName, withSession, type Session } from '../session.js';
+import { LIVE_DEFAULTS } from '../spec/parameters.js';
 import { heapMibFor } from '../spec/tuning.js';
 import { awaitSchema } from '../status.js';
-import { restoreAccess, schemaFor, type Manifest } from './manifest.js';
+import { restoreAccess, schemaFor, settingGrace, type Manifest } from './manifest.js';
 import { MANIFEST } from './take.js';
 
 const MIB = 1024 ** 2;
@@ -35,6 +37,8 @@ const BATCH_BYTES_MAX = 1024 * MIB;
 const BATCH = `${WORKSPACE}/batch`;
 const UNPACKED = `${BATCH}/unpacked`;
 const SCHEMA = `${WORKSPACE}/schema`;
+/** Until all archives are loaded, compaction must keep old tombstones: a later archive may come from a replica that had missed the deletion. */
+const LOADING_GRACE_SECONDS = 20 * 365 * 86_400;
 const DAMAGE = /CorruptSSTableException|CorruptBlockException|Invalid SSTable/;
 
 const bytesOf = (objects: readonly StoredObject[]): number => objects.reduce((sum, { bytes }) => sum + bytes, 0);
@@ -81,6 +85,12 @@ const load = (job: RestoreJob): Promise<string> =>
     (watched) => runJobFor(watched, 'load', ['sh', LAYOUT.tool, 'holdfast.Load', UNPACKED]),
   );
 
+/** A loader that was killed has left the limit lifted. */
+const limitStreaming = async ({ node }: RestoreJob): Promise<void> => {
+  const rate = (await requireState(node)).parameters['stream_throughput_outbound'] ?? LIVE_DEFAULTS.stream_throughput_outbound;
+  for (const kind of ['--mib', '--entire-sstable-throughput']) await nodetool(node, 'setstreamthroughput', kind, String(Number.parseInt(rate, 10)));
+};
+
 export const restore = (order: RestoreJob): Promise<void> =>
   inResumedWorkspace(order, async (job) => {
     const [{ peers }, manifest] = [clusterOf(job), await fetchManifest(job)];
@@ -95,10 +105,12 @@ export const restore = (order: RestoreJob): Promise<void> =>
       const indexes = await session.rows<{ keyspace_name: string; index_name: string }>('SELECT keyspace_name, index_name FROM system_schema.indexes');
       const own = indexes.filter((row) => manifest.keyspaces.some(({ name }) => name === row.keyspace_name));
       const drops = own.map((row) => `DROP INDEX ${quoteName(row.keyspace_name)}.${quoteName(row.index_name)}`);
-      await define(session, [...drops, ...schema.filter((statement) => !isIndex(statement))]);
+      await define(session, [...drops, ...schema.filter((statement) => !isIndex(statement)), ...settingGrace(manifest, LOADING_GRACE_SECONDS)]);
     };
     await once('tables', () => connected(createTables));
     await forEachBatch(job, 0, load);
+    await limitStreaming(job);
+    await connected((session) => define(session, settingGrace(manifest)));
     await connected((session) => define(session, schema.filter(isIndex)).then(() => restoreAccess(session, manifest, job.credentials)));
     await awaitIndexes(peers, wait);
   });
