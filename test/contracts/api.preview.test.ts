@@ -1,6 +1,6 @@
 // Previews through the API. The catalogue need not have one, so tests take the evidence of PostgreSQL away.
 import { afterAll, afterEach, beforeAll, expect, it, jest } from '@jest/globals';
-import { MANIFEST } from '@holdfast/domain';
+import { defaultPlanFor, MANIFEST } from '@holdfast/domain';
 import { specOf } from '@holdfast/engines/specs';
 import { FakeBackups } from './activities.backup-fakes.js';
 import { FakeWorld } from './activities.fakes.js';
@@ -90,4 +90,12 @@ it.each([
 it('the plan refuses a version that no source has, with the versions that exist', async () => {
   expect(expectProblem(await plan({ version: '17' }), 422, 'version-not-available').detail).toContain('Available: 18, 15.');
   expect(expectProblem(await plan({ version: '9.6' }), 422, 'unknown-version').detail).toContain(specOf('postgresql').versions.join(', '));
+});
+
+it('the backups of a cluster with its data in a bucket are imported, although they name no bucket', async () => {
+  const shape = { version: '26', mode: 'single', nodes: 1 };
+  const { body } = await importManifest(
+    manifestOf({ ...shape, name: 'tables', engine: 'clickhouse-s3', plan: defaultPlanFor(specOf('clickhouse-s3'), 'local') }, shape),
+  );
+  expect(body).toMatchObject({ cluster: { name: 'tables' } });
 });

@@ -233,7 +233,8 @@ export class BackupsController {
     const newest = found.at(-1)?.cluster;
     if (newest === undefined) throw new Problem(404, 'unknown-backup', 'The repositories of this recovery file hold no complete backup.');
     const [fault] = deploymentFaults(ENGINES, { ...newest, replication: 'async' }, { engineVersions: [newest.version] }).filter(
-      ({ field }) => field !== 'nodes',
+      // The request to restore can give both.
+      ({ field }) => field !== 'nodes' && field !== 'bucket',
     );
     if (fault !== undefined) throw new Problem(422, fault.code, `This version of Holdfast cannot restore these backups. ${fault.detail}`);
     // Use a random id instead of deriving it from the name: the original may still have machines, which must not look released.
