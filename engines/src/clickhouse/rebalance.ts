@@ -69,7 +69,7 @@ const rebalanceTable = async (table: TableName, shards: readonly Shard[], peers:
     const { from, to, part } = move;
     from.tries.set(part.first, (from.tries.get(part.first) ?? 0) - 1);
     to.shard.room -= part.size;
-    const awaited = `the part ${part.name} of ${titleOf(table)} is moving from ${from.shard.node.name} (${from.rows} rows) to ${to.shard.node.name} (${to.rows})`;
+    const awaited = `part ${part.name} of ${titleOf(table)} is moving from ${from.shard.node.name} (${from.rows} rows) to ${to.shard.node.name} (${to.rows})`;
     await movePartReporting(from.shard.node, to.shard.node, { ...table, name: part.name }, peers, { ...wait, awaited });
   }
 };

@@ -155,7 +155,8 @@ const restore = async (job: RestoreJob): Promise<void> => {
     await apply(node, schema, () => schemaStatements(node, into));
     for (const piece of pieces) await apply(node, piece, async () => restoreStatements(node, await readContents<Piece>(node)));
   };
-  const feed = (node: PeerNode, at: number): Promise<void> => apply(node, partOf(at)[0], () => schemaStatements(node, into, job.isClone ? 'except-consumers' : true));
+  const feed = (node: PeerNode, at: number): Promise<void> =>
+    apply(node, partOf(at)[0], () => schemaStatements(node, into, job.isClone ? 'except-consumers' : true));
   const inTurn = async (work: typeof fill): Promise<void> => {
     for (const [at, node] of peers.members.entries()) {
       if (at > 0) await copyReplica(sqlOn(peers.members[0] as PeerNode, job), sqlOn(node, job), { signal: job.signal, onProgress: () => undefined });

@@ -66,7 +66,11 @@ export const saveSchema = async (node: EngineNode, caller: Caller): Promise<void
 };
 
 /** The statements that create the schema in the node's folder. They leave what exists. */
-export const schemaStatements = async (node: EngineNode, into: 'replica' | 'shard' | 'sandbox', withFeeders: boolean | 'except-consumers' = false): Promise<string[]> => {
+export const schemaStatements = async (
+  node: EngineNode,
+  into: 'replica' | 'shard' | 'sandbox',
+  withFeeders: boolean | 'except-consumers' = false,
+): Promise<string[]> => {
   const { hasAccess, feeders, consumers = feeders, databases, unreplicated, external } = await readContents<Schema>(node);
   const own = databases.filter(({ engine }) => ['Atomic', 'Replicated', 'Ordinary', 'Memory'].includes(engine));
   const except = (kind: string, names: readonly string[]): string => (names.length > 0 ? ` EXCEPT ${kind} ${names.join(', ')}` : '');
