@@ -41,7 +41,9 @@ export class PeersActivitiesOnDriver implements PeersActivities {
   }
 
   resumePeers(context: StepContext, scope: PeersScope = {}): Promise<void> {
-    return this.#change(context, scope, async ({ driver, peers }, wait) => driver.resume?.(peers, wait));
+    const resume: Work<void> = async ({ driver, peers }, wait) => driver.resume?.(peers, wait);
+    // A repair that leaves members out must not cause another.
+    return scope.leaveOut === undefined ? this.#changeMembers(context, scope, resume) : this.#change(context, scope, resume);
   }
 
   rebalancePeers(context: StepContext): Promise<void> {

@@ -169,6 +169,22 @@ describe('the activities of peers', () => {
     await expect(scene.run((a, c, id) => a.expectPeerLost(c, id(1), true))).resolves.toBeUndefined();
   });
 
+  it('refuse, despite consent, to give up a node that the engine could not forget', async () => {
+    const { scene, lose } = await staged({ whyUnableToForget: async () => 'Delete the topic.' }, { membersUp: 2, data: 'unavailable' });
+    lose(1);
+    expect(await scene.failureOf((a, c, id) => a.expectPeerLost(c, id(1), true))).toMatchObject({ type: 'unsafe-to-remove', nonRetryable: true });
+  });
+
+  it('mark a member that missed an undrain for a repair', async () => {
+    const { scene, lose } = await staged();
+    await scene.run((a, c) => a.resumePeers(c));
+    lose(2);
+    await scene.run((a, c, id) => a.resumePeers(c, { leaveOut: [id(2)] }));
+    expect(await scene.recorded()).toEqual([]);
+    await scene.run((a, c) => a.resumePeers(c));
+    expect(await scene.recorded()).toEqual(['AllowlistEnforced']);
+  });
+
   it('take no node for lost that answers, that the others see, or that they need', async () => {
     const refused = async (health?: Partial<PeerHealth>) => {
       const { scene, lose } = await staged({}, health);

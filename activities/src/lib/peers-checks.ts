@@ -100,7 +100,10 @@ export const expectLostToAll = async (others: OpenPeers, lostId: string, allowsL
     // Without copies, the removal of a lost node gives up its data, and the plan says so.
     const lacking =
       rules?.keepsCopies === true && !allowsLoss ? serving.find(({ data, hasAllData }) => data === 'unavailable' && hasAllData !== true) : undefined;
-    const advice = 'Bring the node back, or add --allow-data-loss: data that has another copy is then rebuilt, and the rest is given up.';
+    const advice =
+      'Bring the node back, or add --allow-data-loss to rebuild the data that has another copy. ' +
+      'That option deletes nothing: you may also have to delete what has lost its only copy.';
     return lacking && refusal('data-at-risk', `Without ${name}, some data cannot be read or written (${lacking.detail}). ${advice}`);
   }, NOTICED);
+  if (allowsLoss) await expectNoObjection('unsafe-to-remove', name, async () => others.driver.whyUnableToForget?.(recordedPeer(open, lostId), peers));
 };

@@ -91,6 +91,8 @@ export interface PeersDriver extends ServerDriver<PeerHealth> {
   whyUnsafeToStop(node: PeerNode, peers: Peers): Promise<string | undefined>;
   /** Sentences that say which quorum or copies a removal would cost, and what to do. The node may be lost. */
   whyUnsafeToRemove(node: PeerAddress, peers: Peers): Promise<string | undefined>;
+  /** Sentences that say why `forget` could not finish although a loss of data is accepted, and what to do. */
+  whyUnableToForget?(lost: PeerAddress, peers: Peers): Promise<string | undefined>;
 
   /** Makes a short absence of the node cheap, such as by keeping its data from being copied elsewhere. */
   prepareStop?(node: PeerNode, peers: Peers, wait: PeerWait): Promise<void>;

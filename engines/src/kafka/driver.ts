@@ -6,7 +6,7 @@ import { LAYOUT } from './layout.js';
 import * as membership from './membership.js';
 import { configure, KAFKA_TUNING } from './parameters.js';
 import { MONITOR, probe } from './probe.js';
-import * as safety from './safety.js';
+import { whyUnableToForget, whyUnsafeToAdd, whyUnsafeToRemove, whyUnsafeToStop } from './safety.js';
 import { certify, javaCommand, start, stop } from './server.js';
 import { terminal } from './terminal.js';
 
@@ -19,7 +19,10 @@ const server: PeersDriver = {
   stop,
   probe,
   ...membership,
-  ...safety,
+  whyUnsafeToAdd,
+  whyUnsafeToStop,
+  whyUnsafeToRemove,
+  whyUnableToForget,
 };
 
 const disk = { survey: surveyOf(LAYOUT.data, '__cluster_metadata-0') };

@@ -105,7 +105,9 @@ const advance = async (cluster: Cluster, session: Session, goal: Goal): Promise<
   if (tooLarge.length > 0) refuse(`no node has disk space for ${inWords(tooLarge)}. Add a node or disk space, and try again.`);
   const stuck = partitions.filter(({ replicas }) => replicas.some((id) => !goal.keepers.includes(id)));
   const lost = stuck.filter(({ leader, replicas }) => leader < 0 && !replicas.some((id) => goal.keepers.includes(id)));
-  if (lost.length > 0) refuse(`the node that leaves is down, and has the only replica of ${inWords(lost)}. Start it, or delete these topics, and try again.`);
+  const canStart = lost.every(({ replicas }) => replicas.some((id) => idsOf(everyMember(cluster.peers)).includes(id)));
+  const advice = canStart ? 'Start it, or delete these topics' : 'It cannot rejoin, so delete these topics with kafka-topics --delete';
+  if (lost.length > 0) refuse(`the node that leaves is down, and has the only replica of ${inWords(lost)}. ${advice}, and try again.`);
   return stuck.length > 0 ? `${inWords(stuck)} cannot move until more nodes are up` : undefined;
 };
 

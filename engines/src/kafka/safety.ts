@@ -57,6 +57,16 @@ export const whyUnsafeToStop = async (node: PeerAddress, peers: Peers): Promise<
   });
 };
 
+/** A partition without a leader cannot be reassigned. */
+export const whyStranded = ({ name, number }: Pick<PeerAddress, 'name' | 'number'>, partitions: readonly Partition[]): string | undefined => {
+  const offline = partitions.filter(({ leader, replicas }) => leader < 0 && replicas.includes(number));
+  const advice = `Bring ${name} back, or give that data up: delete these topics with kafka-topics --delete, and try again.`;
+  return offline.length === 0 ? undefined : `No running node has a current replica of ${inWords(offline)}. ${advice}`;
+};
+
+export const whyUnableToForget = (lost: PeerAddress, peers: Peers): Promise<string | undefined> =>
+  judging(peers, async ({ partitions }) => whyStranded(lost, partitions));
+
 export const whyUnsafeToRemove = (node: PeerAddress, peers: Peers): Promise<string | undefined> =>
   judging(peers, async (state) => {
     const keepers = idsOf(everyMember(without(peers, node)).filter(({ isDrained }) => !isDrained));
