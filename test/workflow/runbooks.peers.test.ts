@@ -45,6 +45,12 @@ describe('peers', () => {
     }
   });
 
+  it('keep the node when the wait for its copies is skipped', async () => {
+    const world = await answeredIn(peersRequest('remove-node', {}, 4), 'settle', 'skip');
+    expect([world.end?.type, called(world, /destroyNode|NodeRemoved/)]).toEqual(['OperationFailed', []]);
+    expect(endData(world)).toMatchObject({ problem: { code: 'step-skipped', message: expect.stringContaining('nodes remove') } });
+  });
+
   it('admit a new node to the allowlist before it starts', async () => {
     const world = await harness.run(peersRequest('add-node', {}, 3, { allowlist: ['203.0.113.0/24'] }));
     expect(called(world, /^(enforceAllowlist|joinPeer)/)).toEqual(['enforceAllowlist()', 'joinPeer(n4)']);

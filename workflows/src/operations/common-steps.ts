@@ -1,10 +1,11 @@
 import {
   hasPeers, sizeInWords, topologyOf, type ClusterNode, type ClusterShape, type DeployClusterInput, type NodeRole, type RestoreSource, type ServerParameters,
+  type StepProblem,
 } from '@holdfast/domain';
 import { traitsOf } from '@holdfast/engines/specs';
 import type { ShardOrder } from '../contracts/engine-activities.js';
 import { nextNodesOf } from '../lib/node-names.js';
-import type { RunbookGiven } from '../lib/operation.js';
+import type { RunbookGiven, StepTools } from '../lib/operation.js';
 import { namesOf } from '../lib/plan-operation.js';
 import { paceOn } from '../lib/cloud-pace.js';
 import { restartReplicas, restartsOf } from './restart-steps.js';
@@ -134,14 +135,22 @@ export const checkAddress = ({ step }: Pick<RunbookGiven, 'step'>, nodes: readon
   });
 };
 
-/** The last steps of a removal, once the nodes have no clients. */
-export const destroyNodes = ({ cluster, forwardStep }: Pick<RunbookGiven, 'cluster' | 'forwardStep'>, nodes: readonly ClusterNode[], name = 'destroy-machine'): void => {
+/** The last steps of a removal, once the nodes have no clients. @param whyKept a problem ends the operation before anything is destroyed */
+export const destroyNodes = (
+  { cluster, forwardStep }: Pick<RunbookGiven, 'cluster' | 'forwardStep'>,
+  nodes: readonly ClusterNode[],
+  name = 'destroy-machine',
+  whyKept?: (tools: StepTools) => StepProblem | undefined,
+): void => {
   const names = nodes.map((node) => node.name).join(', ');
   forwardStep(name, {
     title: `Destroy the ${nodes.length === 1 ? 'machine' : 'machines'} of ${names} with ${nodes.length === 1 ? 'its' : 'their'} data.`,
     nodes,
     deadline: '15m',
-    do: ({ machines, each }) => each(nodes, ({ id }) => machines.destroyNode(id)),
+    do: (tools): Promise<unknown> => {
+      const problem = whyKept?.(tools);
+      return problem === undefined ? tools.each(nodes, ({ id }) => tools.machines.destroyNode(id)) : Promise.resolve({ failsWith: problem });
+    },
     // `doctor` reports any leftover machine once its node is released.
     skippable: 'by-watcher',
   });

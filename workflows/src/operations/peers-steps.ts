@@ -141,9 +141,17 @@ export const removePeer = (given: RunbookGiven, isLost: boolean): RunbookSummary
       peers.decommissionPeer(node.id),
     );
   }
-  forwardStep('settle', { title: SETTLE, nodes: rest, deadline: MOVE_DEADLINE, do: ({ peers }) => peers.settlePeers(), ...YIELDING });
-  // Until then its disk may have the only spare copy.
-  destroyNodes(given, [node]);
+  const settled = forwardStep<{ readonly hasSettled: true } | undefined>('settle', {
+    title: SETTLE,
+    nodes: rest,
+    deadline: MOVE_DEADLINE,
+    do: ({ peers }) => peers.settlePeers().then(() => ({ hasSettled: true })),
+    ...YIELDING,
+  });
+  const message = `The step settle was skipped, so ${node.name} is kept: it may have the only spare copy. To finish, run ./holdfast nodes remove ${node.name}`;
+  destroyNodes(given, [node], 'destroy-machine', ({ patched }) =>
+    settled.result?.hasSettled !== true && patched('unsettled-peers-kept') ? { code: 'step-skipped', message, node: node.name } : undefined,
+  );
   const lostData = rulesOf(cluster)?.keepsCopies === true ? `Data that only ${node.name} has.` : `All data of ${node.name}: no other node has a copy.`;
   return {
     nodesTouched: [node, ...rest],
