@@ -20,6 +20,8 @@ interface Move extends Part {
   readonly target: string;
   /** Each move has its own, so that a late statement of another attempt cannot touch it. */
   readonly staging: TableName;
+  /** The copy may lack rows, so it does not count even if a late statement of another attempt has detached the part. */
+  readonly isCopying?: true;
 }
 
 export const pendingMove = async ({ machine }: PeerNode): Promise<Move | undefined> => {
@@ -39,15 +41,21 @@ const takeBack = async (source: Sql, part: Part, signal: AbortSignal): Promise<v
   if (detached !== 0 && active === 0) await source.runLong(QUERY_ID, `ALTER TABLE ${qualified(part)} ATTACH PART ${literal(part.name)}`, signal);
 };
 
-/** Completes the node's move if its part was detached, and otherwise discards the copy. */
+const dropStaging = async (target: Sql, { staging }: Move, signal: AbortSignal): Promise<void> => {
+  await target.end(QUERY_ID);
+  await target.runLong(QUERY_ID, `DROP TABLE IF EXISTS ${qualified(staging)} SYNC`, signal);
+};
+
+/** Completes the node's move if its part was copied and detached, and otherwise discards the copy. */
 export const settleMove = async (node: PeerNode, peers: Peers, signal: AbortSignal): Promise<void> => {
   const move = await pendingMove(node);
   if (move === undefined) return;
   const receiver = [...peers.members, ...peers.unreachable].find(({ name }) => name === move.target);
   await node.machine.assertFencingToken();
-  if (receiver === undefined) {
-    // It was given up as lost, and its copy with it.
+  // A receiver that is no member was given up as lost, and its copy with it.
+  if (receiver === undefined || move.isCopying === true) {
     await takeBack(sqlOn(node, peers), move, signal);
+    if (receiver !== undefined) await dropStaging(sqlOn(receiver, peers), move, signal);
     return node.machine.removePath(FILES.move);
   }
   const [source, target, staging] = [sqlOn(node, peers), sqlOn(receiver, peers), move.staging];
@@ -62,7 +70,7 @@ export const settleMove = async (node: PeerNode, peers: Peers, signal: AbortSign
   }
   if (detached !== 0)
     await source.runLong(QUERY_ID, `ALTER TABLE ${qualified(move)} DROP DETACHED PART ${literal(move.name)} SETTINGS allow_drop_detached = 1`, signal);
-  await target.runLong(QUERY_ID, `DROP TABLE IF EXISTS ${qualified(staging)} SYNC`, signal);
+  await dropStaging(target, move, signal);
   await node.machine.removePath(FILES.move);
 };
 
@@ -70,7 +78,7 @@ export const settleMove = async (node: PeerNode, peers: Peers, signal: AbortSign
 const movePart = async (node: PeerNode, receiver: PeerNode, part: Part, peers: Peers, signal: AbortSignal): Promise<void> => {
   const move: Move = { ...part, target: receiver.name, staging: { database: MOVES_DATABASE, table: randomUUID() } };
   const [source, target, staging] = [sqlOn(node, peers), sqlOn(receiver, peers), qualified(move.staging)];
-  await node.machine.writeFile(FILES.move, JSON.stringify(move));
+  await node.machine.writeFile(FILES.move, JSON.stringify({ ...move, isCopying: true } satisfies Move));
   await target.run(`CREATE DATABASE IF NOT EXISTS ${MOVES_DATABASE}`);
   await target.run(`CREATE TABLE ${staging} AS ${qualified(part)}`);
   const stored = await source.column(`SELECT name FROM system.columns WHERE ${isTable(part)} AND default_kind NOT IN ('ALIAS', 'EPHEMERAL')`);
@@ -79,13 +87,17 @@ const movePart = async (node: PeerNode, receiver: PeerNode, part: Part, peers: P
     SETTINGS insert_allow_materialized_columns = 1, insert_deduplicate = 0, parallel_distributed_insert_select = 0
     SELECT ${columns} FROM cluster('${clusterOf(node)}', view(SELECT ${columns} FROM ${qualified(part)} WHERE _part = ${literal(part.name)}))`;
   await target.runLong(QUERY_ID, copy, signal);
-  await node.machine.assertFencingToken();
+  // A part never returns under its name, so one that is still active was copied whole.
+  const [active] = await activeAndDetached(source, part);
+  if ((await pendingMove(node))?.staging.table !== move.staging.table)
+    throw new WrongNodeState(node.name, `another attempt has taken over the move of its part ${part.name}. Retry the step.`);
+  if (active === 0) return settleMove(node, peers, signal);
+  await node.machine.writeFile(FILES.move, JSON.stringify(move));
   try {
     await source.runLong(QUERY_ID, `ALTER TABLE ${qualified(part)} DETACH PART ${literal(part.name)}`, signal);
   } catch (error) {
-    // Its rows are in another part now, which moves later. Or an earlier attempt has detached it late, and the copy may be empty.
+    // Its rows are in another part now, which moves later. Or another attempt has detached it.
     if (!failedWith(error, CODES.noSuchPart)) throw error;
-    await takeBack(source, part, signal);
   }
   await settleMove(node, peers, signal);
 };
