@@ -145,7 +145,9 @@ export const verify = (order: RestoreJob): Promise<string> =>
   inResumedWorkspace(order, async (job) => {
     const manifest = await fetchManifest(job);
     const heapMib = Math.max(256, Math.floor(heapMibFor(job.node) / 4));
-    await job.node.machine.writeFile(SCHEMA, schemaFor(manifest, 1).join('\0'));
+    // NUL separates the statements. Comments may contain it, and do not matter to the sandbox.
+    const statements = schemaFor(manifest, 1).map((statement) => statement.replaceAll('\0', ' '));
+    await job.node.machine.writeFile(SCHEMA, statements.join('\0'));
     const counts = await forEachBatch(job, (heapMib + 256) * MIB, (batch) => readInSandbox(batch, heapMib));
     const rows = `${counts.reduce((sum, each) => sum + each)} rows${counts.length > 1 ? ', counting each copy' : ''}`;
     return `A sandbox imported ${manifest.folders.length} tables, checked their SSTables, and read ${rows}.`;
