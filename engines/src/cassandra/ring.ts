@@ -37,17 +37,22 @@ export const entryOf = ({ members }: Ring, node: PeerAddress): RingMember | unde
 export const downIn = ({ members }: Ring): string[] => members.filter(({ isUp, state }) => !isUp && state !== 'joining').map(({ address }) => address);
 
 /** With one rack, both replication strategies take the next distinct owners along the ring. */
-const replicaSets = ({ owners }: Ring, copies: number): string[][] =>
-  owners.map((_, first) => {
+const replicaSets = ({ owners }: Ring, copies: number): string[][] => {
+  const all = new Set(owners);
+  if (copies >= all.size) return [[...all]];
+  return owners.map((_, first) => {
     const replicas = new Set<string>();
     for (let step = 0; step < owners.length && replicas.size < copies; step += 1) replicas.add(owners[(first + step) % owners.length] as string);
     return [...replicas];
   });
+};
 
 const keyspacesWhere =
   (isTooMany: (absent: number, replicas: number) => boolean) =>
   (ring: Ring, absent: readonly string[]): string[] => {
-    const isShort = (replicas: string[]): boolean => replicas.length > 0 && isTooMany(replicas.filter((each) => absent.includes(each)).length, replicas.length);
+    if (absent.length === 0) return [];
+    const away = new Set(absent);
+    const isShort = (replicas: string[]): boolean => replicas.length > 0 && isTooMany(replicas.filter((each) => away.has(each)).length, replicas.length);
     const short = [...new Set(Object.values(ring.copies))].filter((copies) => replicaSets(ring, copies).some(isShort));
     return Object.entries(ring.copies).flatMap(([keyspace, copies]) => (short.includes(copies) ? [keyspace] : []));
   };

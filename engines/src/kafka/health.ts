@@ -19,7 +19,8 @@ export const verdictOn = ({ brokers, quorum, partitions, minimum }: Observed): V
   const closed = short.filter((partition) => partition.inSync.length < minimum(partition));
   if (closed.length > 0) return { data: 'unavailable', hasAllData: true, detail: `refusing writes below min.insync.replicas: ${inWords(closed)}` };
   if (short.length > 0) return { data: 'degraded', detail: `under-replicated: ${inWords(short)}` };
-  const away = quorum.voters.filter(({ id, isCaughtUp }) => !isCaughtUp && !unfenced(brokers).includes(id));
+  const up = new Set(unfenced(brokers));
+  const away = quorum.voters.filter(({ id, isCaughtUp }) => !isCaughtUp && !up.has(id));
   if (away.length > 0) return { data: 'degraded', detail: `down: ${away.length} of ${quorum.voters.length} voters` };
   return { data: 'complete', detail: `${counted(partitions.length, 'partition')} in sync, ${counted(quorum.voters.length, 'voter')}` };
 };

@@ -63,10 +63,10 @@ const healthOf = async (api: Api, name: string, { cluster_manager_node: leader, 
   const settings = await settingsOn(api, true);
   const { blocks } = await api<{ blocks?: { indices: object } }>('GET', `/_cluster/state/blocks?local=true&filter_path=blocks.indices.*.${FULL_DISK_BLOCK}`);
   const connected = Object.values(nodes).map((node) => node.name);
-  const members = MEMBERS in settings ? namesIn(settings[MEMBERS]) : connected;
-  const strangers = connected.filter((each) => !members.includes(each));
+  const members = new Set(MEMBERS in settings ? namesIn(settings[MEMBERS]) : connected);
+  const strangers = connected.filter((each) => !members.has(each));
   return {
-    ...dataOf(colour, members.length === 1, Object.keys(blocks?.indices ?? {}).length),
+    ...dataOf(colour, members.size === 1, Object.keys(blocks?.indices ?? {}).length),
     isServing: true,
     isLeader: nodes[leader]?.name === name,
     membersUp: connected.length - strangers.length,
