@@ -8,6 +8,7 @@ import { REPOSITORY_ROOT } from '../support/repository-root.js';
 import { workflowBundle } from '../support/workflow-bundle.js';
 import { failing, faltering, hanging, nthOf } from './fakes/behaviours.js';
 import { Harness, reached, type Started } from './harness.js';
+import { PEERS_SCENES, peersRequest } from './peers-scenes.js';
 import { requestFor, scenesOf } from './scenes.js';
 
 interface RecordedHistory {
@@ -91,6 +92,19 @@ function describeRecording(): void {
       record(`${each} undone`, () => harness.start(request, { behaviour: failing(nthOf(lastUndoable, 1)) }));
     }
   }
+
+  for (const { name, request } of PEERS_SCENES) {
+    if (/^(?:(?:deploy|reboot)-cluster|(?:add|drain|remove)-node) /.test(name)) record(name.replace(/ allow\w+/, ''), () => harness.start(request));
+  }
+  const addition = peersRequest('add-node');
+  const lastUndoable = addition.input.plan.steps.findLast((step) => !step.afterPointOfNoReturn)?.name ?? '';
+  record('add-node of 3 peers undone', () => harness.start(addition, { behaviour: failing(nthOf(lastUndoable, 1)) }));
+  record('remove-node of 4 peers unsettled', async () => {
+    const started = await harness.start(peersRequest('remove-node', {}, 4), { behaviour: hanging(nthOf('settle', 1)) });
+    await reached(started, 'settle', 1);
+    await started.answer('skip', 'settle');
+    return started;
+  });
 
   // The ways in which a workflow takes over from a chain.
   const [switchover, promotion] = [requestFor('promote-node', { nodes: 3 }), nthOf('promote', 1)];
