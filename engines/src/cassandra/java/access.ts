@@ -15,6 +15,7 @@ public class Roles extends org.apache.cassandra.auth.CassandraRoleManager {
 
   @Override public void setup() {
     super.setup();
+    Bans.dropMessages();
     List<String> login = read("${LAYOUT.superuser}").lines().toList();
     String insert = "INSERT INTO system_auth.roles (role, salted_hash, is_superuser, can_login) VALUES (?, ?, true, true) USING TIMESTAMP 1";
     QueryProcessor.executeOnceInternal(insert, login.get(0), login.get(1));
@@ -33,14 +34,25 @@ public class Roles extends org.apache.cassandra.auth.CassandraRoleManager {
 /**
  * Every message arrives on a connection that its sender opened, so refusing those silences a server. It is known by its certificate,
  * because its source address may be another. Refusing outgoing connections would make the server retry them for ever.
+ * A machine that was paused or cut off still has its connections, so its messages are dropped too.
  */
 export const BANS = `
 import java.security.cert.*;
 import java.util.List;
+import java.util.concurrent.TimeUnit;
 import com.google.common.net.InetAddresses;
+import org.apache.cassandra.concurrent.ScheduledExecutors;
+import org.apache.cassandra.net.MessagingService;
 
 public class Bans extends org.apache.cassandra.auth.AllowAllInternodeAuthenticator {
   private static final Integer IP_ADDRESS = 7;
+  private static volatile List<java.net.InetAddress> senders = List.of();
+
+  static void dropMessages() {
+    Runnable read = () -> senders = Roles.read("${LAYOUT.banned}").lines().filter(InetAddresses::isInetAddress).map(InetAddresses::forString).toList();
+    ScheduledExecutors.scheduledTasks.scheduleWithFixedDelay(read, 0, 1, TimeUnit.SECONDS);
+    MessagingService.instance().inboundSink.add(message -> !senders.contains(message.from().getAddress()));
+  }
 
   @Override public boolean authenticate(java.net.InetAddress source, int port, Certificate[] chain, InternodeConnectionDirection direction) {
     if (direction != InternodeConnectionDirection.INBOUND) return true;
