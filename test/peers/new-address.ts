@@ -24,7 +24,12 @@ export const expectNewAddressServed = async (scene: PeersScene, advertised?: Adv
     const machine = Object.assign(Object.create(former) as Machine, { address, addresses: { ...former.addresses, clients: address } });
     const node = { ...scene.member(), machine };
     scene.members = scene.members.with(0, node);
-    expect(await scene.driver.certify?.(node, await identityFor(node), scene.credentials)).toBe(true);
+    const identity = await identityFor(node);
+    if (advertised !== undefined) {
+      const cutOff = Object.assign(Object.create(machine) as Machine, { ensureService: () => Promise.reject(new Error('interrupted')) });
+      await expect(scene.driver.certify?.({ ...node, machine: cutOff }, identity, scene.credentials)).rejects.toThrow('interrupted');
+    }
+    expect(await scene.driver.certify?.(node, identity, scene.credentials)).toBe(true);
     await holdsSoon(async () => expect(await scene.health(node)).toMatchObject({ isServing: true }), START_MS);
     if (advertised !== undefined) expect(await advertised(scene)).toBe(address);
   } finally {

@@ -3,6 +3,7 @@ import type { Configured, EngineCredentials, EngineNode, NodeSettings, ServerIde
 import { accountsOf } from '../kit/accounts.js';
 import { checkedParameters } from '../kit/checked-parameters.js';
 import { CERTIFICATE_FILES } from '../kit/connection-checks.js';
+import { restartForChange } from '../kit/restart-for-change.js';
 import { hasLogin, setLogins } from './accounts.js';
 import { writeConfiguration } from './configuration.js';
 import { isRunning, LAYOUT, requireState, SERVICE, stateOf, TOOL_TIMEOUT_MS } from './layout.js';
@@ -38,8 +39,9 @@ export const certify = async (node: EngineNode, { key, certificate, authority }:
   await node.machine.writeFile(CERTIFICATE_FILES.authority, authority);
   await node.machine.writeFile(CERTIFICATE_FILES.identity, `${key.trim()}\n${certificate.trim()}\n`, { mode: 0o600 });
   // Clients learn a new address only when the server starts.
-  if ((await refresh(node)).includes('broadcast_rpc_address')) await stop(node, TOOL_TIMEOUT_MS).then(() => run(node));
-  else if (await isRunning(node)) await nodetool(node, 'reloadssl');
+  const isNeeded = (await refresh(node)).includes('broadcast_rpc_address');
+  const isRestarted = await restartForChange(node, { service: SERVICE, isNeeded, stop: () => stop(node, TOOL_TIMEOUT_MS), start: () => run(node) });
+  if (!isRestarted && (await isRunning(node))) await nodetool(node, 'reloadssl');
   return true;
 };
 

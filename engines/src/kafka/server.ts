@@ -15,6 +15,7 @@ import { readIfThere } from '@holdfast/infra/machine-files';
 import { CERTIFICATE_FILES, ServerNotProven } from '../kit/connection-checks.js';
 import { javaOf } from '../kit/java.js';
 import { EngineNodeError, LOG_TAIL_LINES, StopTimedOut, WrongNodeState } from '../kit/node-errors.js';
+import { restartForChange } from '../kit/restart-for-change.js';
 import {
   clientSettings,
   LOGGING,
@@ -149,13 +150,14 @@ const reloadCertificate = async (node: EngineNode, { superuser }: EngineCredenti
 /** A broker registers its addresses only when it starts. Returns whether they had changed. */
 const advertiseNewAddress = async (node: EngineNode): Promise<boolean> => {
   const [file, wanted] = [await readIfThere(node.machine, LAYOUT.settings), networkSettings(node)];
-  if (file === undefined || file.includes(renderProperties(wanted))) return false;
-  const wasRunning = (await node.machine.serviceStatus(SERVICE)).state === 'running';
-  // Stopped first, so that a repeated call never finds the new file beside the old process.
-  if (wasRunning) await halt(node);
-  await updateServerFile(node, wanted);
-  if (wasRunning) await run(node);
-  return true;
+  const advertised = Object.fromEntries(Object.entries(wanted).filter(([name]) => name === 'advertised.listeners'));
+  return restartForChange(node, {
+    service: SERVICE,
+    isNeeded: file !== undefined && !file.includes(renderProperties(advertised)),
+    stop: () => halt(node),
+    apply: () => updateServerFile(node, wanted),
+    start: () => run(node),
+  });
 };
 
 export const certify = async (node: EngineNode, { key, certificate, authority }: ServerIdentity, credentials?: EngineCredentials): Promise<boolean> => {
