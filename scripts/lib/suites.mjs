@@ -17,14 +17,14 @@ export const TIERS = ['first', 'usual', 'further', 'last'];
 const UNSET = Symbol('unset');
 
 const CLOUD_SCENES = { setting: 'HOLDFAST_TEST_CLOUD_SCENE', usual: ['operations', 'losses', 'refusals'] };
-const PEERS = { setting: 'HOLDFAST_TEST_ENGINES', usual: ['influxdb'], further: ['kafka', 'opensearch', 'cassandra'] };
+const PEERS = { setting: 'HOLDFAST_TEST_ENGINES', usual: ['influxdb'], further: ['kafka', 'opensearch', 'cassandra', 'clickhouse'] };
 
 /** Files that run once for each value of a setting. Without the setting, as when jest is run by hand, a file chooses by itself. */
 const CHOICES = {
   'workflow/runbooks.groups': { setting: 'HOLDFAST_TEST_RUNBOOKS', usual: ['short'], further: ['all'] },
   'workflow/runbooks.replicated': { setting: 'HOLDFAST_TEST_RUNBOOKS', usual: ['short'], further: ['all'] },
   'workflow/runbooks.sharded': { setting: 'HOLDFAST_TEST_RUNBOOKS', usual: ['short'], further: ['all'] },
-  'e2e/peers': { ...PEERS, further: [...PEERS.further, 'clickhouse', 'influxdb-killed', 'kafka-killed'] },
+  'e2e/peers': { ...PEERS, further: [...PEERS.further, 'influxdb-killed', ...PEERS.further.flatMap((id) => [`${id}-killed`, `${id}-killed-upkeep`])] },
   'e2e/peers-lost': PEERS,
   'contract/peers-influxdb': { setting: 'HOLDFAST_TEST_ENGINES', usual: [UNSET] },
   'machines/peers.ssh': PEERS,

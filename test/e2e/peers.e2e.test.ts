@@ -1,4 +1,5 @@
-// The life of a cluster of peers. HOLDFAST_TEST_ENGINES names the engine. With `-killed` after it, the worker is killed in each step that changes members.
+// The life of a cluster of peers. HOLDFAST_TEST_ENGINES names the engine.
+// With `-killed` after it, the worker is killed in each step. Clusters of several nodes leave what follows a removal to `-killed-upkeep`.
 import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect } from '@jest/globals';
 import type { ClusterNode, PeerChange } from '@holdfast/domain';
@@ -16,10 +17,11 @@ import { TestStack } from '../support/test-stack.js';
 import { leftovers, readCluster } from '../support/truth.js';
 
 const CHOSEN = process.env['HOLDFAST_TEST_ENGINES'] ?? 'influxdb';
-const KILLS = CHOSEN.endsWith('-killed');
-const subject = await subjectOf(CHOSEN.replace(/-killed$/, ''));
+const KILLS = CHOSEN.includes('-killed');
+const IS_UPKEEP = CHOSEN.endsWith('-upkeep');
+const subject = await subjectOf(CHOSEN.replace(/-killed.*/, ''));
 const { keepsCopies, refusals } = modeOf(subject);
-const NAME = `peers-${CHOSEN}`;
+const NAME = `peers-${subject.engine}${KILLS ? '-k' : ''}${IS_UPKEEP ? 'u' : ''}`;
 const PATH = `/clusters/${NAME}`;
 const NOTICED_MS = 120_000;
 const can = (change: PeerChange): boolean => subject.mode !== 'single' && refusals?.[change] === undefined;
@@ -43,7 +45,7 @@ describe(`a cluster of ${CHOSEN}`, () => {
   const ended = (id: string) => viewUntil(id, () => false);
   const operate = async (method: string, path: string, body: object = {}): Promise<void> => {
     const id = await stack.api.accepted(method, path, body);
-    if (KILLS) await killWorkerInSteps(stack, id);
+    if (KILLS && !(IS_UPKEEP && path === '/clusters')) await killWorkerInSteps(stack, id);
     const { state, problem } = await ended(id);
     expect({ state, problem }).toEqual({ state: 'succeeded' });
   };
@@ -89,7 +91,7 @@ describe(`a cluster of ${CHOSEN}`, () => {
     });
   }
 
-  if (can('add')) {
+  if (can('add') && !IS_UPKEEP) {
     change('gets a node while a client writes', async () => {
       await unnoticed(() => operate('POST', `${PATH}/nodes`));
       await expectWhole(nodesOf(subject) + 1);
@@ -121,6 +123,8 @@ describe(`a cluster of ${CHOSEN}`, () => {
       await expectWhole();
     });
   }
+
+  if (KILLS && can('add') && !IS_UPKEEP) return;
 
   change('restarts its nodes in turn', async () => {
     await (keepsCopies ? unnoticed(() => operate('POST', `${PATH}/reboot`)) : operate('POST', `${PATH}/reboot`, { allowDowntime: true }));

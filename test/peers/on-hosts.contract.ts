@@ -90,7 +90,7 @@ export const peersOnHosts = (startHosts: () => Promise<Hosts>): void => {
     const sockets = await on(address)('sh', '-c', 'ss -Hltne | grep -w "uid:$(id -u holdfast)"');
     const ports = [...new Set(sockets.split('\n').map((line) => Number(/:(\d+) /.exec(line)?.[1])))];
     const open = await Promise.all(ports.map((port) => connects(address, port, hosts.containers.clientAddress)));
-    return ports.filter((_, at) => open[at]);
+    return ports.filter((port, at) => open[at] && !subject.portsOfStandIn?.includes(port));
   };
   const stopAll = async (): Promise<void> => {
     try {

@@ -36,4 +36,6 @@ export interface PeersSubject {
   readonly restoresRecords: boolean;
   /** False if the build that is tested has no TLS. */
   readonly encrypts: boolean;
+  /** Ports that a stand-in opens for itself, and the real server does not. */
+  readonly portsOfStandIn?: readonly number[];
 }

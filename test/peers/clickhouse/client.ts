@@ -25,6 +25,7 @@ export const SUBJECT: PeersSubject = {
   parameter: { name: 'max_execution_time', value: '600' },
   restoresRecords: true,
   encrypts: true,
+  portsOfStandIn: [18123, 19000],
   connect: async (target) => {
     const clients = clientsOf(target);
     const first = clients[0] as ClickHouseClient;

@@ -62,7 +62,11 @@ export const CLUSTER_FORMS: Readonly<Record<string, Form>> = {
       leaveOut: { label: 'Nodes to skip', hint: 'One name per line. Skip a node that you are working on.', when: ({ mode }) => !mode.isSingleNode },
       // A repair of peers always passes over unreachable nodes, and they keep their data.
       withoutSilent: { ...WITHOUT_UNREACHABLE, when: ({ mode }) => !mode.isSingleNode && !mode.peers },
-      rebalance: { label: 'Rebalance the data', hint: 'Spreads it over the nodes that are not drained.', when: (now) => hasPeers(now) && !now.mode.isSingleNode },
+      rebalance: {
+        label: 'Rebalance the data',
+        hint: 'Spreads it over the nodes that are not drained.',
+        when: (now) => hasPeers(now) && !now.mode.isSingleNode,
+      },
       ...BUCKET_KEY,
       addressesOnly: { label: 'Only update changed addresses', when: ({ cluster }) => cluster.provider === 'aws' },
     },
