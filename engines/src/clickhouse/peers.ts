@@ -55,12 +55,10 @@ export const PEERS_DRIVER: PeersDriver = {
 
   createAccounts: async (peers, wait) => {
     const { database } = peers.credentials.application;
-    for (const node of peers.members) {
-      await (isReplicated(peers) ? awaitVoters : awaitAnswer)(node, peers, wait);
-      await sqlOn(node, peers).run(
-        `CREATE DATABASE IF NOT EXISTS ${identifier(database)} ENGINE = ${isReplicated(peers) ? replicatedEngineOf(database) : 'Atomic'}`,
-      );
-    }
+    const create = (node: PeerNode, engine: string): Promise<unknown> =>
+      sqlOn(node, peers).run(`CREATE DATABASE IF NOT EXISTS ${identifier(database)} ENGINE = ${engine}`);
+    if (isReplicated(peers)) for (const node of peers.members) await awaitVoters(node, peers, wait).then(() => create(node, replicatedEngineOf(database)));
+    else await allEnded(peers.members.map((node) => awaitAnswer(node, peers, wait).then(() => create(node, 'Atomic'))));
   },
 
   admit: async (node, peers, wait) => {

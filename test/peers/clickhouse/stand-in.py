@@ -127,6 +127,7 @@ class Library:
 
 class Https(http.server.BaseHTTPRequestHandler):
     protocol_version = 'HTTP/1.1'
+    disable_nagle_algorithm = True
 
     def body(self):
         if self.headers['Transfer-Encoding'] != 'chunked':
