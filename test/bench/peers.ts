@@ -68,7 +68,11 @@ const underLoad = async (stack: TestStack, subject: PeersSubject, name: string, 
     const node = await oldest();
     await delay(1_000);
     if (keepsCopies) await loseMachine(stack, node, 'local');
-    else signalAll((await leftovers(stack, node.id)).processes, 'SIGKILL');
+    else {
+      // Its supervisor dies too.
+      signalAll((await leftovers(stack, node.id)).processes, 'SIGKILL');
+      await change('POST', '/repair');
+    }
     await holdsSoon(() => writes.add(client, 50), LIMIT_MS);
   };
   await measure('kill a node', kill, true);

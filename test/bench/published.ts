@@ -15,6 +15,7 @@ export const PUBLISHED_RUNS: Readonly<Record<string, number>> = {
   'cloud-machines': 1,
   pauses: 1,
   resharding: 1,
+  peers: 3,
   backups: 1,
   resync: 1,
   append: 3,
