@@ -30,6 +30,8 @@ export interface PeersContract {
   readonly specifics?: Tests;
   /** With one more node. */
   readonly afterAdding?: Tests;
+  /** While a killed node is not yet replaced. */
+  readonly whileLost?: Tests;
   /** After the founder was removed and a killed node replaced. */
   readonly afterReplacing?: Tests;
   /** Assertions on a cluster that was restored from a backup taken after `specifics`. */
@@ -66,7 +68,7 @@ export const peersContract = (contract: PeersContract): void =>
 
     changingMembers(context, contract);
     restarting(context);
-    losing(context);
+    losing(context, contract);
     contract.afterReplacing?.(context);
 
     check('restores the backup into a new cluster with other passwords', async () => {
@@ -219,7 +221,7 @@ const restarting: Tests = (context) => {
   });
 };
 
-const losing: Tests = (context) => {
+const losing = (context: PeersContext, { whileLost }: PeersContract): void => {
   const { scene, writes, check, change } = context;
   if (!modeOf(scene.subject).keepsCopies) {
     change('has every acknowledged write after a server was killed and started', async () => {
@@ -251,6 +253,7 @@ const losing: Tests = (context) => {
     expect(await scene.driver.whyUnsafeToRemove(scene.member(), scene.peers)).toEqual(expect.any(String));
   });
 
+  whileLost?.(context);
   change('replaces the killed node while a client writes', () => unnoticedByClients(context, () => scene.add(lost)));
 
   change('does not depend on a killed node that returns after it was replaced', async () => {

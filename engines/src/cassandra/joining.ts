@@ -15,6 +15,7 @@ import { quoteName, withSession } from './session.js';
 import { anyStatus, awaitRing, awaitSchema, awaitViews, statusIfUp, statusOf, without } from './status.js';
 
 const CHECK_STREAMS_MS = 120_000;
+const REPLICATED_SYSTEM_KEYSPACES = ['system_auth', 'system_distributed', 'system_traces'];
 
 export const awaitDown = (lost: PeerAddress, peers: Peers, wait: PeerWait): Promise<void> =>
   awaitPeers(wait, async () => (entryOf(await anyStatus(peers), lost)?.isUp ? `the server of ${lost.name} is still up, and must stop first` : undefined));
@@ -83,6 +84,16 @@ export const repairWhereNeeded = async (peers: Peers, wait: PeerWait): Promise<v
   }
 };
 
+/** A scheduled repair fails while a node is down, and the next one may be days away. */
+const repeatFailedRepairs = async (peers: Peers, wait: PeerWait): Promise<void> => {
+  if (peers.unreachable.length > 0 || peers.members.length < 2) return;
+  for (const node of peers.members) {
+    const { repairs, copies } = await statusOf(node, peers);
+    for (const keyspace of repairs.failed.filter((name) => REPLICATED_SYSTEM_KEYSPACES.includes(name) || (copies[name] ?? 0) > 1))
+      await longNodetool(node, { words: ['repair', '--full', keyspace], awaited: `${node.name} is repeating its failed repair of ${keyspace}` }, wait);
+  }
+};
+
 /** One copy at a time, so that every quorum includes a replica that has the data. */
 const addCopies = async (node: PeerNode, peers: Peers, wait: PeerWait): Promise<void> => {
   const { superuser, application } = peers.credentials;
@@ -120,4 +131,5 @@ export const rebalance = async (peers: Peers, wait: PeerWait): Promise<void> => 
     }
     await changeState(added, { hasGrownRing: false });
   }
+  await repeatFailedRepairs(peers, wait);
 };

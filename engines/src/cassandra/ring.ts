@@ -70,7 +70,7 @@ const repairWarnings = ({ ageMs, intervalMs, failed }: Status['repairs']): strin
   ...(ageMs > Math.min(2 * intervalMs, REPAIR_AGE_MS_MAX)
     ? ['The scheduled repair is overdue, so deleted rows may return. Check that all nodes are up, and search the log for AutoRepair.']
     : []),
-  ...(failed.length > 0 ? [`The last repair of ${failed.join(', ')} failed. When all nodes are up, run nodetool repair --full in the node's terminal.`] : []),
+  ...(failed.length > 0 ? [`The last repair of ${failed.join(', ')} failed. When all nodes are up, repair the cluster with --rebalance.`] : []),
 ];
 
 export const healthOf = (status: Status): PeerHealth => {

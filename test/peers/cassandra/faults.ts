@@ -18,6 +18,13 @@ export const afterAdding = ({ scene, change }: PeersContext): void => {
   });
 };
 
+export const whileLost = ({ scene, check }: PeersContext): void => {
+  check('reports a repair that failed for lack of the killed node', async () => {
+    await scene.member().machine.exec({ argv: ['sh', 'nodetool.sh', 'repair', '--full', 'system_distributed'], timeoutMs: NOTICED_MS });
+    expect(JSON.stringify(await scene.health(scene.member()))).toMatch(/last repair of .*system_distributed.* failed/);
+  });
+};
+
 export const afterReplacing = ({ scene, check, change, writes }: PeersContext): void => {
   const warned = async (): Promise<string> => {
     const health = await scene.health(scene.member());
@@ -26,6 +33,8 @@ export const afterReplacing = ({ scene, check, change, writes }: PeersContext): 
   };
   const repairEvery = (interval: string | null, nodes = scene.members): Promise<unknown> =>
     Promise.all(nodes.map((node) => scene.driver.configure(node, { parameters: { repair_interval: interval } }, scene.credentials)));
+
+  check('has repeated the repair that failed for lack of the killed node', async () => expect(await warned()).toBe(''));
 
   check('keeps a copy of every system keyspace when two nodes are lost, which their replacements need', async () => {
     const query = "SELECT * FROM system_schema.keyspaces WHERE keyspace_name IN ('system_auth', 'system_distributed', 'system_traces')";
