@@ -25,7 +25,7 @@ const CHOICES = {
   'workflow/runbooks.replicated': { setting: 'HOLDFAST_TEST_RUNBOOKS', usual: ['short'], further: ['all'] },
   'workflow/runbooks.sharded': { setting: 'HOLDFAST_TEST_RUNBOOKS', usual: ['short'], further: ['all'] },
   'e2e/peers': { ...PEERS, further: [...PEERS.further, 'influxdb-killed', ...PEERS.further.flatMap((id) => [`${id}-killed`, `${id}-killed-upkeep`])] },
-  'e2e/peers-lost': PEERS,
+  'e2e/peers-lost': { ...PEERS, further: ['kafka', 'opensearch', 'cassandra'] },
   'contract/peers-influxdb': { setting: 'HOLDFAST_TEST_ENGINES', usual: [UNSET] },
   'machines/peers.ssh': PEERS,
   'clouds/hetzner.peers': PEERS,

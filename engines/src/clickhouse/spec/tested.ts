@@ -6,6 +6,7 @@ const ON_LIBRARY = { version: '26', standIn: 'the vendor’s library, not its se
 export const TESTED: readonly Evidence[] = [
   { ...ON_LIBRARY, suite: 'contract/peers-clickhouse', shows: ['sharded', 'sharding', 'onlineAdd'] },
   { ...ON_LIBRARY, suite: 'contract/peers-clickhouse-s3', shows: ['single'] },
+  { ...ON_LIBRARY, suite: 'machines/peers.ssh clickhouse', provider: 'ssh', shows: ['sharded', 'allowlist'] },
 ];
 
 export const TESTED_ON_S3: readonly Evidence[] = [

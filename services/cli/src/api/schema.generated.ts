@@ -1212,7 +1212,7 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** Routes all clients away from a node until it is undrained. A primary is switched over to a replica first. */
+        /** Routes all clients away from a node until it is undrained. A primary is switched over to a replica first. A peer’s data moves to the others. */
         post: operations["drainnode.request"];
         delete?: never;
         options?: never;
@@ -1348,7 +1348,7 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** Routes clients to a drained node again. */
+        /** Routes clients to a drained node again. A peer may hold data again. */
         post: operations["undrainnode.request"];
         delete?: never;
         options?: never;
@@ -1467,7 +1467,7 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** Renews every server’s certificate while the cluster stays online. Enables TLS on servers that had no certificate. */
+        /** Renews every server’s certificate, without a restart if the engine can reload it. Enables TLS on servers that had no certificate. */
         post: operations["renewcertificates.request"];
         delete?: never;
         options?: never;
@@ -3024,7 +3024,7 @@ export interface components {
             reason?: string;
             /** @description Clouds: a region that shares the cluster’s private network. Default: the cluster’s region. */
             region?: string;
-            /** @description The lost group member, shard replica or cloud replica to replace, by id or name. It is removed once the new node is in service. Also needs the permission `node.remove`. */
+            /** @description The lost group member, peer, shard replica or cloud replica to replace, by id or name. It is removed once the new node is in service. Also needs the permission `node.remove`. */
             replace?: string;
             /** @description Sharded cluster: the number of the shard to add a replica to. */
             shard?: number;
@@ -3925,7 +3925,7 @@ export interface components {
                 plan?: string;
                 /** @description Clouds: a region that shares the cluster’s private network. Default: the cluster’s region. */
                 region?: string;
-                /** @description The lost group member, shard replica or cloud replica to replace, by id or name. It is removed once the new node is in service. Also needs the permission `node.remove`. */
+                /** @description The lost group member, peer, shard replica or cloud replica to replace, by id or name. It is removed once the new node is in service. Also needs the permission `node.remove`. */
                 replace?: string;
                 /** @description Sharded cluster: the number of the shard to add a replica to. */
                 shard?: number;
@@ -7190,7 +7190,7 @@ export interface components {
                 plan?: string;
                 /** @description Clouds: a region that shares the cluster’s private network. Default: the cluster’s region. */
                 region?: string;
-                /** @description The lost group member, shard replica or cloud replica to replace, by id or name. It is removed once the new node is in service. Also needs the permission `node.remove`. */
+                /** @description The lost group member, peer, shard replica or cloud replica to replace, by id or name. It is removed once the new node is in service. Also needs the permission `node.remove`. */
                 replace?: string;
                 /** @description Sharded cluster: the number of the shard to add a replica to. */
                 shard?: number;
@@ -12835,7 +12835,7 @@ export interface operations {
             };
         };
         responses: {
-            /** @description Routes all clients away from a node until it is undrained. A primary is switched over to a replica first. */
+            /** @description Routes all clients away from a node until it is undrained. A primary is switched over to a replica first. A peer’s data moves to the others. */
             202: {
                 headers: {
                     [name: string]: unknown;
@@ -13158,7 +13158,7 @@ export interface operations {
             };
         };
         responses: {
-            /** @description Routes clients to a drained node again. */
+            /** @description Routes clients to a drained node again. A peer may hold data again. */
             202: {
                 headers: {
                     [name: string]: unknown;
@@ -13411,7 +13411,7 @@ export interface operations {
             };
         };
         responses: {
-            /** @description Renews every server’s certificate while the cluster stays online. Enables TLS on servers that had no certificate. */
+            /** @description Renews every server’s certificate, without a restart if the engine can reload it. Enables TLS on servers that had no certificate. */
             202: {
                 headers: {
                     [name: string]: unknown;
