@@ -40,7 +40,7 @@ const valuesIn = (xml: string | undefined, name: string): string =>
 const keeperHas = (voters: () => string): void =>
   void jest
     .spyOn(Sql.prototype, 'run')
-    .mockImplementation(async (statement) => (statement.includes("'/keeper'") ? [{ value: voters().replaceAll(/(\d+),?/g, 'server.$1=\n') }] : []) as never[]);
+    .mockImplementation(async (statement) => (statement.includes("'/keeper'") ? [{ value: voters().replaceAll(/(\d+),?/g, 'server.$1=\n') }] : []));
 
 afterEach(() => void jest.restoreAllMocks());
 

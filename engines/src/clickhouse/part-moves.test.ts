@@ -20,7 +20,7 @@ const actionsOf = async (after: (statement: string, state: { isDetached: boolean
   jest.spyOn(Sql.prototype, 'run').mockResolvedValue([]);
   jest
     .spyOn(Sql.prototype, 'column')
-    .mockImplementation(async (query) => (query.includes('detached_parts') ? [Number(!state.isDetached), Number(state.isDetached)] : ['id']) as never);
+    .mockImplementation(async (query) => (query.includes('detached_parts') ? [Number(!state.isDetached), Number(state.isDetached)] : ['id']));
   jest.spyOn(Sql.prototype, 'runLong').mockImplementation(async (_, statement) => {
     if (statement.includes('DETACH PART') && state.isDetached) throw new StatementFailed('n1', 'Code: 232');
     if (statement.includes('TACH PART')) state.isDetached = statement.includes('DETACH');
