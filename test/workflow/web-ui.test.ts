@@ -29,14 +29,24 @@ describe('Temporal’s web UI', () => {
     await started.result();
   }, TIMEOUT_MS);
 
+  it('shows the running step, its deadline and how to stop it', async () => {
+    const started = await harness.start(request, { plan: withDeadline(plan, 'catch-up', 600_000), behaviour: hanging(nthOf('catch-up', 1)) });
+    await started.until('catch-up', (world) => callsOf(world, 'catch-up').length === 1);
+    // A chain shows its first step until it is closed.
+    await eventually('the step in the details', 60_000, async () => {
+      expect(await detailsOf(started)).toMatch(
+        /^\*\*Step 5 of 7, `catch-up`\.\*\* Replicate .* until it has caught up\.\nIts deadline is 20.*Z, 10 min after its start; then it waits for your answer\.\n.*operations cancel/s,
+      );
+      return true;
+    });
+    await started.answer('cancel', 'catch-up');
+    await started.result();
+  }, TIMEOUT_MS);
+
   it(
-    'shows the step, how to stop it, and what it waits for',
+    'shows what a stuck step waits for',
     async () => {
       const started = await harness.start(request, { plan: withDeadline(plan, 'catch-up', 1_500), behaviour: hanging(nthOf('catch-up', 1)) });
-      await started.until('catch-up', (world) => callsOf(world, 'catch-up').length === 1);
-      expect(await detailsOf(started)).toMatch(
-        /^\*\*Step 5 of 7, `catch-up`\.\*\* Replicate .* until it has caught up\.\nIts deadline is 20.*Z, 1\.5 s after its start; then it waits for your answer\.\n.*operations cancel/s,
-      );
       await started.stuck();
       expect(await detailsOf(started)).toMatch(
         /^\*\*Step 5 of 7, `catch-up` is stuck and waits for your answer\.\*\*\n.* \(`deadline-exceeded`\)\n.*operations retry.*operations abort/s,
