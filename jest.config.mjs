@@ -34,7 +34,7 @@ export default {
   coverageProvider: 'v8',
   projects: [
     project('unit', [
-      `${root}/{domain,workflows,activities,infra,engines,services}/**/src/**/!(*.int).test.ts`,
+      `${root}/{domain,workflows,activities,infra,engines,client,services}/**/src/**/!(*.int).test.ts`,
       `${root}/test/*.test.ts`,
       `${root}/test/{chaos,support,bench,soak,tidy}/!(*.chaos).test.ts`,
     ]),

@@ -1,6 +1,6 @@
 import { CLOUD_PROVIDER_IDS, type CloudProviderId } from '@holdfast/domain/grammar';
 import { Option, type Command } from 'commander';
-import type { components } from '../api/schema.generated.js';
+import type { components } from '@holdfast/client';
 import { HoldfastApi } from '../client/holdfast-api.js';
 import { confirmName, type CliContext } from '../context.js';
 import { addLeaf, reasonOption, type Leaf, type Running } from '../leaf.js';

@@ -1,5 +1,5 @@
 import { Option } from 'commander';
-import type { components } from '../api/schema.generated.js';
+import type { components } from '@holdfast/client';
 import { HoldfastApi } from '../client/holdfast-api.js';
 import type { CliContext } from '../context.js';
 import { reasonOption, type Leaf } from '../leaf.js';

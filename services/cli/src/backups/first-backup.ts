@@ -1,6 +1,6 @@
 // `backups configure --wait`. The request starts no backup itself: a worker does, when it sees that the new repository has none.
 import { setTimeout as delay } from 'node:timers/promises';
-import type { components } from '../api/schema.generated.js';
+import type { components } from '@holdfast/client';
 import type { HoldfastApi } from '../client/holdfast-api.js';
 import { exitCodeOf, stepTeller, watchOperation } from '../client/operation-command.js';
 import type { CliContext } from '../context.js';

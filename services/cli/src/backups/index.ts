@@ -1,6 +1,6 @@
 import { rmSync, writeFileSync } from 'node:fs';
 import { Option, type Command } from 'commander';
-import type { components } from '../api/schema.generated.js';
+import type { components } from '@holdfast/client';
 import { secretIn, textIn } from '../client/arguments.js';
 import { HoldfastApi } from '../client/holdfast-api.js';
 import type { CliContext } from '../context.js';

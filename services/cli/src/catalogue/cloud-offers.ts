@@ -1,7 +1,7 @@
 // What a cloud account can order. The domain is imported late, since the other lists of the catalogue start faster without it.
 import { Option } from 'commander';
 import { cloudApi } from '../accounts/cloud-api.js';
-import type { components } from '../api/schema.generated.js';
+import type { components } from '@holdfast/client';
 import type { CliContext } from '../context.js';
 import { escapeLine, showBytes, showTime } from '../output/format.js';
 

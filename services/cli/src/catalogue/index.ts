@@ -1,6 +1,6 @@
 import { ENGINE_CATEGORIES, searchEngines, type EngineSearch } from '@holdfast/domain/grammar';
 import { Option, type Command } from 'commander';
-import type { components } from '../api/schema.generated.js';
+import type { components } from '@holdfast/client';
 import { HoldfastApi } from '../client/holdfast-api.js';
 import { addLeaf, type Leaf, type Running } from '../leaf.js';
 import { showBytes } from '../output/format.js';

@@ -3,7 +3,7 @@ import { text } from 'node:stream/consumers';
 import { setTimeout as delay } from 'node:timers/promises';
 import { InvalidArgumentError, Option } from 'commander';
 import type { Client } from 'openapi-fetch';
-import type { components, paths } from '../api/schema.generated.js';
+import type { components, paths } from '@holdfast/client';
 import type { CliContext } from '../context.js';
 import { CliFailure, EXIT, type ExitCode, type Problem } from '../problem.js';
 import { logInTo, targetOf, type Target } from './target.js';

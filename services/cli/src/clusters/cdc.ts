@@ -1,5 +1,5 @@
 import type { Command } from 'commander';
-import type { components } from '../api/schema.generated.js';
+import type { components } from '@holdfast/client';
 import { HoldfastApi } from '../client/holdfast-api.js';
 import { addLeaf, type Leaf, type Running } from '../leaf.js';
 import { escapeLine, showBytes } from '../output/format.js';

@@ -1,4 +1,4 @@
-import type { components } from '../api/schema.generated.js';
+import type { components } from '@holdfast/client';
 import { HoldfastApi } from '../client/holdfast-api.js';
 import type { Leaf } from '../leaf.js';
 import { escapeLine, showDuration, showTime } from '../output/format.js';

@@ -1,5 +1,5 @@
 import { Option, type Command } from 'commander';
-import type { components } from '../api/schema.generated.js';
+import type { components } from '@holdfast/client';
 import { millisecondsOf } from '../client/arguments.js';
 import { HoldfastApi } from '../client/holdfast-api.js';
 import type { CliContext } from '../context.js';

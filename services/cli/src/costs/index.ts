@@ -1,7 +1,7 @@
 import { showMoney, showPrice } from '@holdfast/domain/grammar';
 import { readNumber } from '@holdfast/domain/grammar';
 import type { Command } from 'commander';
-import type { components } from '../api/schema.generated.js';
+import type { components } from '@holdfast/client';
 import { HoldfastApi } from '../client/holdfast-api.js';
 import type { CliContext } from '../context.js';
 import { addLeaf, reasonOption, type Leaf, type Running } from '../leaf.js';

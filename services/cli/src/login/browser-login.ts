@@ -2,7 +2,7 @@
 import { spawn } from 'node:child_process';
 import { hostname } from 'node:os';
 import { setTimeout as delay } from 'node:timers/promises';
-import type { components } from '../api/schema.generated.js';
+import type { components } from '@holdfast/client';
 import type { HoldfastApi } from '../client/holdfast-api.js';
 import type { CliContext } from '../context.js';
 import { escapeLine } from '../output/format.js';

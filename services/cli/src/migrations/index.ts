@@ -1,6 +1,6 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { Option, type Command } from 'commander';
-import type { components } from '../api/schema.generated.js';
+import type { components } from '@holdfast/client';
 import { HoldfastApi } from '../client/holdfast-api.js';
 import type { Leaf, Running } from '../leaf.js';
 import { addWithOperations } from '../operations/add-with-operations.js';

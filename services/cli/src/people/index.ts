@@ -1,6 +1,6 @@
 import { ROLES, type Role } from '@holdfast/domain';
 import { Option, type Command } from 'commander';
-import type { components } from '../api/schema.generated.js';
+import type { components } from '@holdfast/client';
 import { HoldfastApi } from '../client/holdfast-api.js';
 import { insist, type CliContext } from '../context.js';
 import { addLeaf, reasonOption, type Leaf, type Running } from '../leaf.js';

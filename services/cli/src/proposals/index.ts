@@ -1,5 +1,5 @@
 import { Argument, Option, type Command } from 'commander';
-import type { components } from '../api/schema.generated.js';
+import type { components } from '@holdfast/client';
 import { HoldfastApi, type PlanAnswer } from '../client/holdfast-api.js';
 import { reportAccepted, type OperationOptions } from '../client/operation-command.js';
 import { confirmName, insist, type CliContext } from '../context.js';

@@ -1,5 +1,5 @@
 import { withCommandsIn } from '@holdfast/infra/configuration';
-import type { components } from '../api/schema.generated.js';
+import type { components } from '@holdfast/client';
 import { HoldfastApi } from '../client/holdfast-api.js';
 import { CliContext } from '../context.js';
 import { CliFailure } from '../problem.js';

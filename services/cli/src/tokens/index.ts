@@ -1,6 +1,6 @@
 import { PROPOSE_ONLY } from '@holdfast/domain';
 import { Option, type Command } from 'commander';
-import type { components } from '../api/schema.generated.js';
+import type { components } from '@holdfast/client';
 import { futureTime } from '../client/arguments.js';
 import { HoldfastApi } from '../client/holdfast-api.js';
 import { addLeaf, reasonOption, type Leaf, type Running } from '../leaf.js';

@@ -1,6 +1,6 @@
 import { withCommandNameIn } from '@holdfast/domain/grammar';
 import createClient from 'openapi-fetch';
-import type { components, paths } from '../../../cli/src/api/schema.generated.js';
+import type { components, paths } from '@holdfast/client';
 
 /** The API's named types, such as `Schemas['Cluster']`. */
 export type Schemas = components['schemas'];
