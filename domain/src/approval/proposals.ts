@@ -6,10 +6,14 @@ import type { StateFold } from '../ports/event-store.js';
 
 /** Somebody who proposes or decides. */
 export interface Party {
-  /** The actor of the person or service account, or of the token if it belongs to neither. */
+  /** The actor of the person or service account, or of the token if it belongs to neither or is a person's agent. */
   readonly identity: string;
   /** The identity, then the identities of those who created the token, back to a person. */
   readonly lineage: readonly string[];
+  /** It is a token that can only read and propose. */
+  readonly isAgent?: true;
+  /** The person whose agent it is. */
+  readonly holder?: string;
 }
 
 /** What is proposed. It never changes. */
@@ -71,6 +75,13 @@ export const proposalsStream = (project: string): string => `proposals-${project
 
 /** The permissions of a token that can look, plan and propose, and change nothing. */
 export const PROPOSE_ONLY = ['catalogue.read', 'cluster.read', 'cluster.plan', 'operation.read', 'backup.read', 'proposal.read', 'proposal.create'] as const;
+
+/** Those, and what it takes to diagnose a cluster. None of them shows a password, a log or the text of a query. */
+export const AGENT_PERMISSIONS = [...PROPOSE_ONLY, 'cluster.metrics', 'alert.read', 'audit.read', 'query.read', 'database.read', 'account.read'] as const;
+
+/** A token is an agent's by what it may do, so no token can claim to be one and act by itself. One without a list may do all that its holder may. */
+export const isAgentToken = ({ permissions }: { readonly permissions?: readonly string[] | undefined }): boolean =>
+  permissions?.includes('proposal.create') === true && permissions.every((name) => (AGENT_PERMISSIONS as readonly string[]).includes(name));
 
 export const PROPOSAL_VALID_MS = 24 * 3_600_000;
 export const OPEN_PROPOSALS_MAX = 100;

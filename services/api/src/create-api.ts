@@ -26,6 +26,7 @@ import { BackupsModule } from './backups/backups.module.js';
 import { CatalogueModule } from './catalogue/catalogue.module.js';
 import { CloudAccountsModule } from './cloud-accounts/cloud-accounts.module.js';
 import { ClustersModule } from './clusters/clusters.module.js';
+import { CONDITIONAL_ROUTES, IF_MATCH_PARAMETER } from './clusters/precondition.js';
 import { EventFeed } from './facts/event-stream.js';
 import { FactsModule } from './facts/facts.module.js';
 import { HostsModule } from './hosts/hosts.module.js';
@@ -306,6 +307,7 @@ const buildDocument = (app: NestFastifyApplication): OpenAPIObject => {
           schema: { type: 'string', maxLength: 255 },
         });
       }
+      if (CONDITIONAL_ROUTES.has(`${method.toUpperCase()} ${path}`)) (operation.parameters ??= []).push(IF_MATCH_PARAMETER);
     }
   }
   return document;

@@ -46,6 +46,7 @@ import { z } from 'zod';
 import { API_DEPENDENCIES, type ApiDependencies } from '../api-dependencies.js';
 import { ClusterLocator } from '../clusters/cluster-locator.js';
 import { ClustersModule } from '../clusters/clusters.module.js';
+import { requireMatch, requireUnchanged } from '../clusters/precondition.js';
 import { Answers, Context, factOf, metaOf, reason, type RequestContext } from '../http/requests.js';
 import { cleanLocation } from '../http/repository-location.js';
 import { asDuration, readBy } from '../http/values.js';
@@ -129,6 +130,7 @@ export class BackupsController {
     const place = cleanLocation(typed);
     const { secrets, backups } = this.ports;
     const { cluster } = await this.locator.findBackups(context, name);
+    await requireUnchanged(this.ports.store, context, cluster);
     const url = place.url ?? (place.kind === 'local' && cluster.provider === 'local' ? backups.defaultFolder : undefined);
     if (url === undefined) throw new Problem(422, 'no-url', `Specify where the ${place.kind} repository is: url is missing.`);
     // A folder is opened on the control plane's computer, where the files of all projects are.
@@ -139,6 +141,7 @@ export class BackupsController {
     requireUsableByNodes(cluster, { ...place, url }, given);
     const newId = newRepositoryId(cluster.id, v4());
     await this.record(context, cluster.id, why, async (state) => {
+      requireMatch(context, { cluster, backups: state });
       if (areBackupsClosed(cluster, state)) return this.replaceLogin(cluster, state, { ...place, url }, given);
       const before = currentRepository(state, place.kind);
       const same = state.repositories.find(({ location: other }) => other.kind === place.kind && other.url === url && other.endpoint === place.endpoint);
@@ -166,6 +169,7 @@ export class BackupsController {
     const { cluster } = await this.locator.findOr404(context, name);
     await this.setUpDefault(context, cluster);
     await this.record(context, cluster.id, why, (state) => {
+      requireMatch(context, { cluster, backups: state });
       const repository = currentRepository(state, kind);
       if (repository === undefined) throw new Problem(409, 'no-repository', `Cluster ${cluster.name} has no ${kind} repository. Run ./holdfast backups configure ${cluster.name} ${kind} URL first.`);
       const offsetMs = at === undefined ? DEFAULT_SCHEDULE.offsetMs : Date.parse(`1970-01-01T${at}:00Z`);

@@ -26,6 +26,7 @@ import { v4 } from 'uuid';
 import { z } from 'zod';
 import { API_DEPENDENCIES, type ApiDependencies } from '../api-dependencies.js';
 import { ClusterLocator } from '../clusters/cluster-locator.js';
+import { requireMatch } from '../clusters/precondition.js';
 import { cleanLocation } from '../http/repository-location.js';
 import { Answers, Context, factOf, metaOf, reason, type RequestContext } from '../http/requests.js';
 import { notFound, Problem, refused } from '../problems/problem.js';
@@ -110,6 +111,7 @@ export class DefaultRepositoriesController {
       if (defaultOf === 'installation' || hasMachineRole === true) await refuseSharedLoginAfterShell(this.ports.store, context, cluster);
     };
     await adoptDefault(specOf(cluster.engine), this.ports, cluster, { meta: metaOf(context, body?.reason), newId: v4, confirm }, async (state) => {
+      requireMatch(context, { cluster, backups: state });
       if (areBackupsClosed(cluster, state) || cluster.busyWith?.kind === DELETION)
         throw new Problem(409, 'cluster-deleted', `Cluster ${cluster.name} is deleted.`);
       const found = await findDefaultRepository(this.ports, cluster);

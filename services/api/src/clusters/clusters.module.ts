@@ -22,6 +22,7 @@ import { viewSoftware } from '../views/software.view.js';
 import { CostsController } from '../costs/costs.controller.js';
 import { FiguresController } from './figures.controller.js';
 import { NodeHosts } from './node-hosts.js';
+import { requireUnchanged } from './precondition.js';
 import { CredentialsService, credentialsView, type CredentialsView } from './credentials.service.js';
 
 export interface ClusterFilter {
@@ -109,6 +110,7 @@ class ClustersService {
   private async change(context: RequestContext, cluster: string, reason: string | undefined, decide: (state: ExistingCluster) => Decision<ClusterEvent>): Promise<ClusterView> {
     for (let attempt = 1; ; attempt += 1) {
       const history = await this.locator.findOr404(context, cluster);
+      await requireUnchanged(this.store, context, history.cluster);
       const decision = decide(history.cluster);
       if (!decision.accepted) throw refused(decision.refusal);
       if (decision.events.length === 0) return this.view(history);

@@ -37,6 +37,8 @@ export interface RequestContext {
   readonly path: string;
   readonly correlationId: string;
   readonly idempotencyKey?: string;
+  /** The entity tags of the If-Match header, with their quotes, or `*`. */
+  readonly ifMatch?: readonly string[];
 }
 
 const KEY_PATTERN = /^[\x20-\x7e]{1,255}$/;
@@ -60,6 +62,7 @@ export const contextOf = (request: FastifyRequest): RequestContext => {
     path: request.url.split('?')[0] ?? '',
     correlationId: request.id,
     ...(key === undefined ? {} : { idempotencyKey: key }),
+    ifMatch: request.headers['if-match']?.split(',').map((tag) => tag.trim()),
   };
 };
 

@@ -17,6 +17,7 @@ import { READ_MODELS, TEMPORAL_GATEWAY, type ReadModels } from '../api-dependenc
 import type { ScheduledWork } from '../backups/give-way.js';
 import type { Offers } from '../catalogue/offers.js';
 import { addressToReach, callerAt, clusterIdFor, type ClusterLocator, type ExistingHistory } from '../clusters/cluster-locator.js';
+import { requireUnchanged } from '../clusters/precondition.js';
 import type { CloudOrders } from '../costs/cloud-orders.js';
 import { CostReservations } from '../costs/monthly-limits.js';
 import type { InProject, RequestContext } from '../http/requests.js';
@@ -215,7 +216,9 @@ export class OperationAcceptance {
     const identity = { operationId, requestHash: digestOf({ method, path, body: order.body }) };
     // Check for a retry after reading the cluster, so that a request is never refused because of its own first attempt.
     const before = order.context.idempotencyKey === undefined ? undefined : await this.findRepeat(order.context, identity);
-    return before ?? this.append(order, identity, unique, await this.planner.plan(order.request, history, order.context, 'newName' in target ? name : target.cluster));
+    if (before !== undefined) return before;
+    await requireUnchanged(this.store, order.context, history?.cluster);
+    return this.append(order, identity, unique, await this.planner.plan(order.request, history, order.context, 'newName' in target ? name : target.cluster));
   }
 
   private async append(order: OperationOrder, identity: OperationIdentity, unique: string, planned: PlannedOperation): Promise<AcceptedOperation> {

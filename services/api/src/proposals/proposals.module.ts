@@ -12,10 +12,11 @@ import { OperationsModule } from '../operations/operations.module.js';
 import { Problem } from '../problems/problem.js';
 import { withSubjects } from '../operations/plan-subjects.js';
 import { operationPlan } from '../views/operation.view.js';
-import { findProposal, identityOf, operationOf, ProposalsService, type ProposalsNow, type ProposalWish } from './proposals.service.js';
+import { findProposal, mayWithdraw, operationOf, ProposalsService, type ProposalsNow, type ProposalWish } from './proposals.service.js';
 
 const cluster = z.string().max(200).optional().meta({ description: 'Id or name; absent for a deployment.' });
-const wishes = OPERATIONS.map((operation) => planOrderOf(operation).extend({ cluster, ...AGREEMENT, ...windowFieldOf(operation) }));
+const reuse = z.boolean().optional().meta({ description: 'If the same is already proposed and open, returns that proposal instead of a new one.' });
+const wishes = OPERATIONS.map((operation) => planOrderOf(operation).extend({ cluster, reuse, ...AGREEMENT, ...windowFieldOf(operation) }));
 const proposalBody = z.discriminatedUnion('operation', wishes as [(typeof wishes)[number], ...typeof wishes]).meta({ id: 'ProposalBody' });
 
 const approvalBody = z
@@ -39,6 +40,7 @@ const proposalRow = z
     cluster: z.object({ id: z.string().optional().meta({ description: 'Absent for a deployment.' }), name: z.string() }),
     node: z.string().optional().meta({ description: 'Name.' }),
     actor: z.string(),
+    byAgent: z.literal(true).optional().meta({ description: 'It was proposed with a token that can only read and propose.' }),
     reason: z.string().optional(),
     inWindow: z.literal(true).optional().meta({ description: 'Once approved, it waits for the maintenance window.' }),
     proposedAt: z.iso.datetime(),
@@ -90,7 +92,7 @@ class ProposalsController {
   @Post('proposals')
   @Answers(201, 'Proposes an operation. Nothing is done until a person approves its plan, within a day.', proposalView)
   async propose(@Context() context: RequestContext, @Body({ schema: proposalBody }) body: ProposalWish): Promise<ProposalView> {
-    return this.show(context, await this.proposals.propose(context, body));
+    return this.show({ ...context, ifMatch: undefined }, await this.proposals.propose(context, body));
   }
 
   @Get('proposals/:proposal')
@@ -100,7 +102,7 @@ class ProposalsController {
     const proposal = findProposal(current, id);
     const row = await this.rowOf(context, proposal, current);
     const plan = withSubjects(proposal) as ProposalView['plan'];
-    const view = { ...row, input: proposal.input, plan, isYours: proposal.proposer.identity === identityOf(context.token) };
+    const view = { ...row, input: proposal.input, plan, isYours: mayWithdraw(context.token, proposal) };
     if (row.state !== 'open') return view;
     const found: Partial<ProposalView> = {};
     try {
@@ -161,7 +163,7 @@ class ProposalsController {
     const decided = decision && { actor: decision.actor, at: decision.at, reason: decision.reason, planHash: decision.planHash, operationId: isInterrupted ? undefined : decision.operationId };
     const state = isInterrupted ? 'interrupted' : stateOfProposal(proposal, now);
     const subject = { cluster: { id: clusterId, name: clusterName }, node };
-    return { id, state, kind, ...subject, inWindow, actor, reason: because, proposedAt, expiresAt, planHash, decision: decided };
+    return { id, state, kind, ...subject, inWindow, actor, byAgent: proposal.proposer.isAgent, reason: because, proposedAt, expiresAt, planHash, decision: decided };
   }
 }
 

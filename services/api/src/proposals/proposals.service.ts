@@ -1,17 +1,17 @@
-import { isDeepStrictEqual } from 'node:util';
 import {
   aboutProposal, accept, decideFourEyes, decideProposal, findNode, findScheduled, hasFourEyes, PROPOSALS_FOLD, proposalsStream, VersionConflict,
-  whyClosed, whySameParty,
+  isAgentToken, stateOfProposal, whyClosed, whySameParty,
   type Cluster, type Decision, type EventStore, type OperationRequest, type Party, type Proposal, type ProposalEvent, type Proposals, type Proposed,
 } from '@holdfast/domain';
 import { ApiTokens, type AuthenticatedToken } from '@holdfast/infra/access';
-import { digestOf } from '@holdfast/infra/digest';
+import { canonicalJson, digestOf } from '@holdfast/infra/digest';
 import { isAboutNode, OPERATIONS, type Operation } from '@holdfast/workflows/operations';
 import { Inject, Injectable } from '@nestjs/common';
 import { v4 } from 'uuid';
-import { requirePermission } from '../access/permissions.js';
+import { allows, requirePermission } from '../access/permissions.js';
 import { EVENT_STORE } from '../api-dependencies.js';
 import { ClusterLocator } from '../clusters/cluster-locator.js';
+import { requireUnchanged } from '../clusters/precondition.js';
 import { factOf, type RequestContext } from '../http/requests.js';
 import { needsFourEyes, OperationAcceptance, OperationPlanner, type AcceptedOperation, type PlannedOperation } from '../operations/accept-operation.js';
 import { withExactTimes } from '../operations/clean-input.js';
@@ -27,6 +27,7 @@ export interface ProposalWish {
   readonly input?: Readonly<Record<string, unknown>> | undefined;
   readonly planHash?: string | undefined;
   readonly inWindow?: boolean | undefined;
+  readonly reuse?: boolean | undefined;
   readonly reason?: string | undefined;
 }
 
@@ -64,21 +65,27 @@ export class ProposalsService {
     const subject: Subject = { ...(await this.subjectOf(context, wish)), ...(wish.inWindow === true && { inWindow: true }) };
     const isRepeat = ({ proposals }: Proposals): boolean => {
       const first = proposals.find((each) => each.proposalId === proposalId);
-      if (first === undefined || (['kind', 'clusterId', 'nodeId', 'input', 'inWindow'] as const).every((name) => isDeepStrictEqual(first[name], subject[name]))) return first !== undefined;
+      if (first === undefined || isSameSubject(first, subject)) return first !== undefined;
       throw new Problem(409, 'idempotency-key-reused', 'This Idempotency-Key was used for another proposal.');
     };
     if (isRepeat((await this.read(context)).state)) return proposalId;
     const { plan, planHash, clusterName } = await this.plan(context, subject);
     if (wish.planHash !== undefined && wish.planHash !== planHash) throw new Problem(412, 'plan-changed', 'The plan has changed and no longer has this hash. Review the new plan and send its hash.', { plan, planHash });
     const proposed = { ...subject, proposalId, clusterName: subject.clusterName ?? clusterName, plan, planHash, proposer: await this.partyOf(context.token) };
-    await this.record(context, wish.reason, ({ state, now }) => (isRepeat(state) ? accept() : decideProposal(state, project, proposed, now)));
-    return proposalId;
+    let reused: Proposal | undefined;
+    await this.record(context, wish.reason, (current) => {
+      if (isRepeat(current.state)) return accept();
+      reused = wish.reuse === true ? findEqual(current, subject, context.token) : undefined;
+      return reused === undefined ? decideProposal(current.state, project, proposed, current.now) : accept();
+    });
+    return reused?.proposalId ?? proposalId;
   }
 
   /** The plan as it would be now. Throws its refusal. */
   async plan(context: RequestContext, subject: Subject): Promise<PlannedOperation> {
     const { clusterId, input } = subject;
     const history = await (clusterId === undefined ? this.locator.findByName(context, String(input['name'])) : this.locator.find(context, clusterId));
+    await requireUnchanged(this.store, context, history?.cluster);
     return this.planner.plan(requestFor(subject), history, context, clusterId ?? '');
   }
 
@@ -132,7 +139,7 @@ export class ProposalsService {
   async withdraw(context: RequestContext, id: string, reason: string | undefined): Promise<void> {
     await this.record(context, reason, (current) => {
       const proposal = openProposal(current, id);
-      if (proposal.proposer.identity !== identityOf(context.token)) {
+      if (!mayWithdraw(context.token, proposal)) {
         throw new Problem(403, 'forbidden', `Only ${proposal.proposer.identity} can withdraw proposal ${id}. Others can reject it.`);
       }
       return accept({ type: 'ProposalWithdrawn', data: aboutProposal(context.project, proposal) });
@@ -171,6 +178,8 @@ export class ProposalsService {
   }
 
   private async partyOf(caller: AuthenticatedToken): Promise<Party> {
+    const holder = holderOfAgent(caller);
+    if (holder !== undefined) return { identity: caller.actor, lineage: [caller.actor, holder], isAgent: true, holder };
     const lineage = [identityOf(caller)];
     let token = caller.member?.kind === 'person' ? undefined : await this.tokens.findByActor(caller.actor);
     // Parts of the system create the first tokens of an installation, which are not related by that.
@@ -179,7 +188,7 @@ export class ProposalsService {
       token = await this.tokens.findByActor(creator);
       lineage.push(token === undefined ? creator : identityOf(token));
     }
-    return { identity: identityOf(caller), lineage };
+    return { identity: identityOf(caller), lineage, ...(isAgentToken(caller) && { isAgent: true }) };
   }
 
   private async record(context: RequestContext, reason: string | undefined, decide: (current: ProposalsNow) => Decision<ProposalEvent>): Promise<void> {
@@ -199,6 +208,15 @@ export class ProposalsService {
 }
 
 type Subject = Pick<Proposed, 'kind' | 'input' | 'clusterId' | 'nodeId' | 'nodeName' | 'inWindow'> & { readonly clusterName?: string };
+
+const isSameSubject = (one: Subject, other: Subject): boolean =>
+  (['kind', 'clusterId', 'nodeId', 'input', 'inWindow'] as const).every((name) => canonicalJson(one[name]) === canonicalJson(other[name]));
+
+/** Its plan may be out of date: the approver is then shown the current one. */
+const findEqual = ({ state, now }: ProposalsNow, subject: Subject, caller: AuthenticatedToken): Proposal | undefined =>
+  state.proposals.findLast(
+    (each) => stateOfProposal(each, now) === 'open' && isSameSubject(each, subject) && (allows(caller, 'proposal.read') || mayWithdraw(caller, each)),
+  );
 
 /** @param confirm the typed name; absent for a plan */
 const requestFor = ({ kind, input, nodeId }: Subject, confirm?: string) => (cluster: Cluster): OperationRequest => requestOf(operationOf(kind), cluster, input, { node: nodeId, confirm });
@@ -225,7 +243,15 @@ const openProposal = (current: ProposalsNow, id: string): Proposal => {
   return proposal;
 };
 
-export const identityOf = ({ member, actor }: AuthenticatedToken): string => member?.actor ?? actor;
+const identityOf = ({ member, actor }: AuthenticatedToken): string => member?.actor ?? actor;
+
+/** A person's other tokens are that person. Their agent is a party of its own, so that they can approve what it proposes. */
+const holderOfAgent = (caller: AuthenticatedToken): string | undefined =>
+  isAgentToken(caller) && caller.member?.kind === 'person' ? caller.member.actor : undefined;
+
+/** A person may withdraw the proposals of their agent, but not the other way round. */
+export const mayWithdraw = (caller: AuthenticatedToken, { actor, proposer }: Proposal): boolean =>
+  holderOfAgent(caller) === undefined ? identityOf(caller) === (proposer.holder ?? proposer.identity) : caller.actor === actor;
 
 /** A token of the installation counts as a person: without members, it is how people work. */
 const requirePerson = ({ member }: AuthenticatedToken): void => {

@@ -30,6 +30,7 @@ import { requirePermission } from '../access/permissions.js';
 import { EVENT_STORE } from '../api-dependencies.js';
 import { ClusterLocator } from '../clusters/cluster-locator.js';
 import { ClustersModule } from '../clusters/clusters.module.js';
+import { requireUnchanged } from '../clusters/precondition.js';
 import { Answers, Context, reason, type RequestContext } from '../http/requests.js';
 import { asDuration, asName, readBy } from '../http/values.js';
 import { OperationAcceptance } from '../operations/accept-operation.js';
@@ -166,7 +167,10 @@ class ScheduleController {
     given: OnlyReason,
     decide: (cluster: ExistingCluster) => Decided | Promise<Decided>,
   ): Promise<ScheduleView> {
-    const { cluster } = await this.schedules.change(context, name, given.reason, (history) => decide(history.cluster));
+    const { cluster } = await this.schedules.change(context, name, given.reason, async (history) => {
+      await requireUnchanged(this.store, context, history.cluster);
+      return decide(history.cluster);
+    });
     return viewSchedule(cluster, await this.store.now());
   }
 }

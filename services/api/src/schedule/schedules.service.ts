@@ -20,6 +20,7 @@ import { operationNamed } from '@holdfast/workflows/operations';
 import { Inject, Injectable } from '@nestjs/common';
 import { EVENT_STORE } from '../api-dependencies.js';
 import { ClusterLocator, type ExistingHistory } from '../clusters/cluster-locator.js';
+import { requireUnchanged } from '../clusters/precondition.js';
 import { factOf, type RequestContext } from '../http/requests.js';
 import {
   OperationAcceptance,
@@ -81,6 +82,7 @@ export class Schedules {
     const { cluster, position } = await this.change(context, target.cluster, order.reason, async (history) => {
       const id = idIn(history.cluster);
       if (await this.isRepeat(order, history.cluster, id)) return accept();
+      await requireUnchanged(this.store, context, history.cluster);
       const planned = await this.planner.plan(order.request, history, context, history.clusterId);
       requireNeeds(order, planned);
       requireAgreedPlan(order, planned);
