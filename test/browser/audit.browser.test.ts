@@ -67,6 +67,7 @@ describe('approvals', () => {
     const agent = bearer((await api.newToken({ name: 'agent', permissions: PROPOSE_ONLY })).token);
     await api.post('/proposals', { operation: 'stop-cluster', cluster: 'idle', reason: MARKUP }, agent);
     await page.getByRole('cell', { name: MARKUP }).waitFor();
+    await page.getByRole('cell', { name: 'token:agent (an agent)' }).waitFor();
     const faults = await checkScreen(page, 'approvals');
     await page.getByRole('link', { name: 'Stop cluster: idle' }).press('Enter');
     await page.getByLabel('Type idle to confirm').fill('idle');

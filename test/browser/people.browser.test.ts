@@ -1,6 +1,7 @@
 // Members, tokens, sessions and the ways to sign in, on the real API and a real OpenID provider.
 import { createApi } from '@holdfast/api';
 import { afterAll, afterEach, beforeAll, expect, it, jest } from '@jest/globals';
+import { AGENT_PERMISSIONS } from '@holdfast/domain';
 import type { Locator, Page } from 'playwright-core';
 import { ApiHarness } from '../contracts/api.harness.js';
 import { inProject, join, tokenOf, type Headers } from '../contracts/api.people-support.js';
@@ -148,4 +149,15 @@ it('a person joins two projects through the OpenID provider, and all tabs follow
   } finally {
     await Promise.all([app.close(), provider.stop()]);
   }
+});
+
+it('creates the token of an agent', async () => {
+  const page = await browser.open(origin, '/tokens', api.token);
+  await button(page, 'Create token').click();
+  const dialog = page.getByRole('dialog');
+  await dialog.getByLabel('Name').fill('assistant');
+  await dialog.getByLabel('For an agent').check();
+  await button(dialog, 'Create').click();
+  const { permissions } = (await api.get('/session', { authorization: `Bearer ${await shownOnce(page)}` })).body;
+  expect(permissions).toEqual(AGENT_PERMISSIONS.toSorted());
 });

@@ -7,7 +7,7 @@ import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it, jest 
 import { EventStoreUnavailable, OPEN_PER_PROPOSER_MAX, PROPOSAL_VALID_MS, PROPOSE_ONLY } from '@holdfast/domain';
 import { runCommandLine } from '../support/command-line.js';
 import { ApiHarness, expectProblem, type Reply } from './api.harness.js';
-import { bearer, inProject, join, tokenOf, type Headers } from './api.people-support.js';
+import { bearer, browserAfter, inProject, join, OWN_PAGE, secretInLink, tokenOf, type Headers } from './api.people-support.js';
 
 let api: ApiHarness;
 let home: string;
@@ -184,7 +184,62 @@ describe('an approval is refused', () => {
   });
 });
 
+describe('a person’s own agent', () => {
+  let own: Headers;
+  beforeEach(async () => {
+    own = await tokenOf(api, ana, { name: 'assistant', agent: true });
+  });
+
+  it('is marked as one, and that person approves what it proposes', async () => {
+    const proposal = await propose(own);
+    expect([proposal.byAgent, (await propose(agent)).byAgent, (await propose(ana)).byAgent]).toEqual([true, true, undefined]);
+    expectProblem(await approve(proposal, own), 403, 'forbidden');
+    expect((await approve(proposal, ana)).status).toBe(202);
+  });
+
+  it('is not a second person under four eyes', async () => {
+    const proposal = await propose(own);
+    await setFourEyes(true, ana);
+    for (const by of [ana, await tokenOf(api, ana, { name: 'laptop' })]) expectProblem(await approve(proposal, by), 403, 'own-proposal');
+    expect((await approve(proposal, bob)).status).toBe(202);
+  });
+
+  it('withdraws only its own proposals, as that person can', async () => {
+    const withdraw = async (of: Headers, by: Headers): Promise<number> => (await api.post(`/proposals/${(await propose(of)).id}/withdraw`, {}, by)).status;
+    expect([await withdraw(own, own), await withdraw(own, ana), await withdraw(ana, own), await withdraw(own, bob)]).toEqual([200, 200, 403, 403]);
+  });
+
+  it('reads what a diagnosis needs but no secret, also in a session', async () => {
+    const code = secretInLink(await api.post('/sign-in-links', {}, own));
+    for (const by of [own, browserAfter(await api.post('/session', { code }, OWN_PAGE))]) {
+      for (const path of ['/clusters/shop', '/clusters/shop/metrics', '/alerts', '/audit']) expect([path, (await api.get(path, by)).status]).toEqual([path, 200]);
+      for (const part of ['credentials', 'users/password', `nodes/${nodes[0]!.name}/logs`]) {
+        expectProblem(await api.get(`/clusters/shop/${part}`, by), 403, 'forbidden');
+      }
+      expectProblem(await api.post('/tokens', { name: 'more' }, by), 403, 'forbidden');
+      expect((await api.get('/session', by)).body.permissions).not.toContain('query.text');
+    }
+  });
+
+  it('cannot be given other permissions, or be made by a viewer', async () => {
+    expectProblem(await api.post('/tokens', { name: 'both', agent: true, permissions: ['node.add'] }, ana), 400, 'malformed-request');
+    expectProblem(await api.post('/tokens', { name: 'more', agent: true }, await join(api, project, 'vic', 'viewer')), 403, 'beyond-own-permissions');
+  });
+});
+
+it('with `reuse`, the same wish finds its open proposal, also at the same time and from somebody else', async () => {
+  const wish = { operation: 'remove-node', cluster: 'shop', input: { node: nodes[2]!.name }, reuse: true };
+  const [first, ...others] = await Promise.all([agent, agent, ana].map((by) => propose(by, wish)));
+  expect(others.map(({ id }) => id)).toEqual([first.id, first.id]);
+  expect((await propose(agent, { ...wish, input: { node: nodes[1]!.name } })).id).not.toBe(first.id);
+  const blind = await tokenOf(api, bob, { name: 'blind', permissions: ['proposal.create'] });
+  expect((await propose(blind, wish)).id).not.toBe(first.id);
+  await api.post(`/proposals/${first.id}/reject`, {}, bob);
+  expect((await propose(agent, wish)).state).toBe('open');
+});
+
 it('a proposing token changes nothing by any other route', async () => {
+  agent = await tokenOf(api, ana, { name: 'assistant', agent: true });
   const { paths } = (await api.get('/openapi.json')).body as { paths: Record<string, Record<string, { 'x-permission': string }>> };
   const { operation } = (await api.post('/clusters/shop/nodes', {}, ana)).body;
   const ids: Record<string, string> = { cluster: 'shop', node: nodes[1]!.name, operation: operation.id, proposal: (await propose(ana)).id, token: 'agent' };
@@ -241,8 +296,10 @@ it('the command line proposes, shows what has changed, and approves only a plan 
   ({ nodes } = await api.facts.deployed(clusterId));
   const script = as((await admin('tokens', 'create', 'script', '--propose-only')).out);
   expect(await script('clusters', 'stop', 'own', '--confirm', 'own')).toMatchObject({ code: 2, err: expect.stringContaining('forbidden') });
-  const proposeStop = async (): Promise<string> => (await script('clusters', 'stop', 'own', '--propose', '--reason', 'idle\u001b[2J')).out.trim();
-  const [id, rejected, withdrawn] = [await proposeStop(), await proposeStop(), await proposeStop()];
+  const assistant = as((await admin('tokens', 'create', 'assistant', '--agent')).out);
+  const proposeStop = async (by = script): Promise<string> => (await by('clusters', 'stop', 'own', '--propose', '--reason', 'idle\u001b[2J')).out.trim();
+  const [id, rejected, withdrawn] = [await proposeStop(assistant), await proposeStop(), await proposeStop()];
+  expect((await admin('proposals', 'show', id)).out).toContain('Proposed by token:assistant (an agent)');
   await admin('proposals', 'reject', rejected);
   await script('proposals', 'withdraw', withdrawn);
   expect((await script('proposals', 'list')).out.trim().split('\n').map((line) => line.split('\t')[1])).toEqual(['withdrawn', 'rejected', 'open']);

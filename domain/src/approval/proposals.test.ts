@@ -3,7 +3,7 @@ import type { DomainEvent } from '../kernel/fact.js';
 import type { OperationPlan } from '../operation/operation.state.js';
 import {
   aboutProposal, decideFourEyes, decideProposal, FOUR_EYES_NOTICE_MS, hasFourEyes, OPEN_PER_PROPOSER_MAX, OPEN_PROPOSALS_MAX, PROPOSAL_VALID_MS, PROPOSALS_FOLD, proposalsStream, stateOfProposal,
-  whyClosed, whySameParty, type Party, type Proposals,
+  AGENT_PERMISSIONS, isAgentToken, PROPOSE_ONLY, whyClosed, whySameParty, type Party, type Proposals,
 } from './proposals.js';
 
 const NOW = new Date('2030-01-01T00:00:00Z');
@@ -79,4 +79,9 @@ describe('four eyes', () => {
   it('end at once when a second person agrees, but not a token of the first', () => {
     expect([bob, ana, agent].map((second) => hasFourEyes(turn(ending, false, second), NOW))).toEqual([false, true, true]);
   });
+});
+
+it('a token is an agent’s only if it can propose and cannot act', () => {
+  const lists = [AGENT_PERMISSIONS, PROPOSE_ONLY, [...PROPOSE_ONLY, 'token.write'], ['cluster.read'], undefined];
+  expect(lists.map((permissions) => isAgentToken({ permissions }))).toEqual([true, true, false, false, false]);
 });

@@ -1,4 +1,4 @@
-import { DEFAULT_PROJECT, mayManage, type MemberKind } from '@holdfast/domain';
+import { AGENT_PERMISSIONS, DEFAULT_PROJECT, mayManage, type MemberKind } from '@holdfast/domain';
 import { ApiTokens, type AuthenticatedToken, type TokenListing } from '@holdfast/infra/access';
 import { digestOf } from '@holdfast/infra/digest';
 import { Body, Controller, Delete, Get, Inject, Injectable, Module, Param, Post, Query, Req } from '@nestjs/common';
@@ -160,9 +160,11 @@ const tokenBody = z
       description: 'Id or name of the service account that owns the token; needs the permission `member.write`. By default the token is yours.',
     }),
     permissions: asList(z.array(z.enum(ALL_PERMISSIONS)).min(1)).optional().meta({ description: 'Defaults to, and cannot exceed, the permissions of the creating token.' }),
+    agent: z.boolean().optional().meta({ description: 'Instead of `permissions`: it can read, plan and propose, and sees no passwords or query texts.' }),
     expiresAt: deadline.optional().meta({ description: 'Defaults to, and cannot exceed, the creating token’s expiry. At most 365 days for a service account, and 90 for a person if there is an OpenID provider.' }),
     reason,
   })
+  .refine(({ agent, permissions }) => agent !== true || permissions === undefined, { path: ['agent'], error: 'Give either agent or permissions.' })
   .meta({ id: 'TokenBody' });
 
 const tokenView = z
@@ -203,7 +205,9 @@ class TokensController {
   @Post()
   @Answers(201, 'Creates a token with at most your token’s permissions.', createdToken)
   create(@Context() context: RequestContext, @Req() request: FastifyRequest, @Body({ schema: tokenBody }) body: z.infer<typeof tokenBody>): Promise<z.infer<typeof createdToken>> {
-    return this.tokens.create(context, { token: context.token, secret: secretIn(request, this.ports) ?? '' }, body);
+    const { agent, ...given } = body;
+    const wish = agent === true ? { ...given, permissions: AGENT_PERMISSIONS } : given;
+    return this.tokens.create(context, { token: context.token, secret: secretIn(request, this.ports) ?? '' }, wish);
   }
 
   @Post(':token/rotate')

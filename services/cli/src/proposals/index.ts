@@ -32,6 +32,7 @@ const listProposals: Leaf<{ state?: Proposal['state'] }> = {
         { header: 'by', cell: (row) => row.actor },
         { header: 'decided by', cell: (row) => row.decision?.actor },
         { header: 'reason', cell: (row) => row.reason },
+        { header: 'agent', cell: (row) => (row.byAgent ? 'yes' : undefined) },
       ],
       page,
       state === undefined ? 'There are no proposals.' : `No proposals are ${state}.`,
@@ -54,7 +55,7 @@ const renderProposal = (proposal: Proposal): string => {
   const { id, state, kind, actor, reason, input, proposedAt, expiresAt, decision, newPlan, whyNot } = proposal;
   const head = [
     `Proposal ${id} is ${state}${state === 'open' ? ` until ${expiresAt}` : ''}: ${kind} of ${subjectOf(proposal)}`,
-    `Proposed by ${actor} at ${proposedAt}${reason === undefined ? '' : `: ${reason}`}`,
+    `Proposed by ${actor}${proposal.byAgent ? ' (an agent)' : ''} at ${proposedAt}${reason === undefined ? '' : `: ${reason}`}`,
     `Input: ${toSafeJsonLine(input)}`,
     proposal.inWindow && 'Once approved, it waits for the maintenance window.',
     decision && `Decided by ${decision.actor} at ${decision.at}${decision.reason === undefined ? '' : `: ${decision.reason}`}`,

@@ -9,23 +9,26 @@ import { escapeLine, showTime } from '../output/format.js';
 type Permission = NonNullable<components['schemas']['TokenBody']['permissions']>[number];
 type Token = components['schemas']['Token'];
 
-const createToken: Leaf<{ permission?: Permission[]; proposeOnly?: true; serviceAccount?: string; expires?: string; reason?: string }> = {
+const createToken: Leaf<{ permission?: Permission[]; proposeOnly?: true; agent?: true; serviceAccount?: string; expires?: string; reason?: string }> = {
   usage: 'create <name>',
   summary: 'Create a token with at most your permissions; it is shown once',
   examples: [
     './holdfast tokens create ci --permission cluster.read operation.read --expires 90d',
     './holdfast tokens create deploys --permission cluster.read cluster.create --reason "the pipeline" > token',
+    './holdfast tokens create assistant --agent > agent-token',
   ],
   options: [
     new Option('--permission <permissions...>', 'its permissions, such as cluster.read (default: yours)'),
     new Option('--propose-only', 'allow only reading, planning and proposing').conflicts('permission'),
+    new Option('--agent', 'as --propose-only, and also read metrics, alerts, reports and the audit').conflicts(['permission', 'proposeOnly']),
     new Option('--service-account <name>', 'create it for this service account instead of you'),
     new Option('--expires <time>', 'when it expires: 90d, or a time; defaults to the expiry of your token').argParser(futureTime),
     reasonOption(),
   ],
-  run: async (context, [name = ''], { proposeOnly, permission: permissions = proposeOnly && [...PROPOSE_ONLY], serviceAccount, expires: expiresAt, reason }) => {
+  run: async (context, [name = ''], { agent, proposeOnly, permission, serviceAccount, expires: expiresAt, reason }) => {
+    const permissions = permission ?? (proposeOnly && [...PROPOSE_ONLY]);
     const api = new HoldfastApi(context);
-    const body = { name, serviceAccount, ...(permissions === undefined ? {} : { permissions }), ...(expiresAt === undefined ? {} : { expiresAt }), ...(reason === undefined ? {} : { reason }) };
+    const body = { name, serviceAccount, agent, permissions, expiresAt, reason };
     const created = await api.answer(api.http.POST('/v1/tokens', { body }));
     context.document(created);
     context.print(`${created.token}\n`);

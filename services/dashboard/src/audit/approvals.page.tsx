@@ -17,6 +17,7 @@ const LOOKS: Readonly<Record<Proposal['state'], Look>> = { open: 'waiting', appr
 
 const aboutProposals = ({ stream }: Fact): boolean => stream.startsWith('proposals-');
 const titleOf = ({ kind, node, cluster }: ProposalRow): string => `${titleOfKind(kind)}: ${node === undefined ? '' : `${node} of `}${cluster.name}`;
+const proposerOf = ({ actor, byAgent }: ProposalRow): string => (byAgent ? `${actor} (an agent)` : actor);
 /** No fact says that a proposal has expired. */
 const stateAt = ({ state, expiresAt }: ProposalRow, now: number): Proposal['state'] => (state === 'open' && Date.parse(expiresAt) <= now ? 'expired' : state);
 
@@ -27,7 +28,11 @@ const ProposalState = ({ proposal }: { proposal: ProposalRow }): ReactNode => {
 
 export const ApprovalsPage = (): ReactNode => {
   const proposals = useLive({ key: ['proposals'], load: () => answer(api.GET('/v1/proposals')), follows: aboutProposals });
-  const common = { Proposal: (row: ProposalRow) => <Link to={`/approvals/${row.id}`}>{titleOf(row)}</Link>, State: (row: ProposalRow) => <ProposalState proposal={row} />, By: ({ actor }: ProposalRow) => actor };
+  const common = {
+    Proposal: (row: ProposalRow) => <Link to={`/approvals/${row.id}`}>{titleOf(row)}</Link>,
+    State: (row: ProposalRow) => <ProposalState proposal={row} />,
+    By: proposerOf,
+  };
   return (
     <Page title="Approvals" description="Scripts and people propose plans. Nothing happens until somebody else approves.">
       <Loaded query={proposals}>
@@ -37,7 +42,7 @@ export const ApprovalsPage = (): ReactNode => {
             <>
               <Section title="Waiting">
                 {open.length === 0
-                  ? <Empty title="No proposals are waiting" command="./holdfast tokens create agent --propose-only">A script with such a token can read and propose, and change nothing.</Empty>
+                  ? <Empty title="No proposals are waiting" command="./holdfast tokens create NAME --agent">An agent can only read and propose.</Empty>
                   : <DataTable label="Waiting" rows={open} keyOf={({ id }) => id} columns={{ ...common, Why: ({ reason }) => reason ?? '–', Expires: ({ expiresAt }) => <Time at={expiresAt} /> }} />}
               </Section>
               {closed.length > 0 && (
@@ -90,7 +95,7 @@ export const ProposalPage = (): ReactNode => {
 };
 
 const Details = ({ proposal }: { proposal: Proposal }): ReactNode => {
-  const { state, actor, reason, cluster, input, proposedAt, expiresAt, plan, planHash, newPlan, decision } = proposal;
+  const { state, reason, cluster, input, proposedAt, expiresAt, plan, planHash, newPlan, decision } = proposal;
   const isOtherApproved = decision?.planHash !== undefined && decision.planHash !== planHash;
   return (
     <>
@@ -99,7 +104,7 @@ const Details = ({ proposal }: { proposal: Proposal }): ReactNode => {
         <Facts>
           {{
             Cluster: cluster.id === undefined ? cluster.name : <Link to={`/clusters/${cluster.id}`}>{cluster.name}</Link>,
-            'Proposed by': <>{actor}, <Time at={proposedAt} /></>,
+            'Proposed by': <>{proposerOf(proposal)}, <Time at={proposedAt} /></>,
             Why: reason,
             Starts: proposal.inWindow && <Link to={`/clusters/${cluster.id}/maintenance`}>In the maintenance window after its approval</Link>,
             Input: Object.keys(input).length > 0 && <Code block style={{ whiteSpace: 'pre-wrap', overflowWrap: 'anywhere' }}>{JSON.stringify(input, undefined, 2)}</Code>,

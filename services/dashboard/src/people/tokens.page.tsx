@@ -1,6 +1,6 @@
 // What people and programs sign in with: tokens, and the sessions of browsers.
-import { Alert, Button, MultiSelect, NativeSelect, Text, TextInput } from '@mantine/core';
-import type { ReactNode } from 'react';
+import { Alert, Button, Checkbox, MultiSelect, NativeSelect, Text, TextInput } from '@mantine/core';
+import { useState, type ReactNode } from 'react';
 import { answer, api, faultOf, sessionEvents, type Schemas } from '../api/client.js';
 import { useChange, useLive } from '../api/live.js';
 import { useSession } from '../parts/controls.js';
@@ -78,12 +78,14 @@ const whyNotRotated = ({ actor, holder }: Token, signedIn: string, own: string):
 const bodyOf = (form: (name: string) => string): TokenBody => ({
   name: form('name'),
   ...(form('holder') !== '' && { serviceAccount: form('holder') }),
+  ...(form('agent') !== '' && { agent: true }),
   ...(form('permissions') !== '' && { permissions: form('permissions').split(',') as TokenBody['permissions'] }),
   ...(form('days') !== '' && { expiresAt: new Date(Date.now() + Number(form('days')) * DAY_MS).toISOString() }),
 });
 
 const TokenFields = ({ error }: { error: Error | null }): ReactNode => {
   const { permissions } = useSession();
+  const [isAgent, setAgent] = useState(false);
   const refusalOf = useRoleRefusal();
   const accounts = useMembers('service-accounts', permissions.includes('member.write') && permissions.includes('member.read')).data?.items ?? [];
   const holders = accounts.map(({ id, name, role }) => ({ value: id, label: `Service account ${name} (${role})`, disabled: refusalOf(role) !== undefined }));
@@ -91,7 +93,24 @@ const TokenFields = ({ error }: { error: Error | null }): ReactNode => {
     <>
       <TextInput name="name" label="Name" description="The audit log shows it. A name is never used twice." required data-autofocus error={faultOf(error, 'name')} />
       {holders.length > 0 && permissions.includes('member.write') && <NativeSelect name="holder" label="Holder" data={[{ value: '', label: 'You' }, ...holders]} />}
-      <MultiSelect name="permissions" label="Limit it to these permissions" description="If none is selected, it has all of its owner’s permissions." data={permissions} searchable />
+      {permissions.includes('proposal.create') && (
+        <Checkbox
+          name="agent"
+          label="For an agent"
+          description="It can read and propose changes for a person to approve. It sees no passwords."
+          checked={isAgent}
+          onChange={(event) => setAgent(event.currentTarget.checked)}
+        />
+      )}
+      {!isAgent && (
+        <MultiSelect
+          name="permissions"
+          label="Limit it to these permissions"
+          description="If none is selected, it has all of its owner’s permissions."
+          data={permissions}
+          searchable
+        />
+      )}
       <NativeSelect name="days" label="Expires" data={LIFETIMES} defaultValue="90" />
     </>
   );
