@@ -6983,6 +6983,11 @@ export interface components {
         };
         Proposal: {
             actor: string;
+            /**
+             * @description It was proposed with a token that can only read and propose.
+             * @enum {boolean}
+             */
+            byAgent?: true;
             cluster: {
                 /** @description Absent for a deployment. */
                 id?: string;
@@ -7161,6 +7166,8 @@ export interface components {
             planHash?: string;
             /** @description The reason, recorded in the events. */
             reason?: string;
+            /** @description If the same is already proposed and open, returns that proposal instead of a new one. */
+            reuse?: boolean;
         } | {
             /** @description Id or name; absent for a deployment. */
             cluster?: string;
@@ -7205,6 +7212,8 @@ export interface components {
             planHash?: string;
             /** @description The reason, recorded in the events. */
             reason?: string;
+            /** @description If the same is already proposed and open, returns that proposal instead of a new one. */
+            reuse?: boolean;
         } | {
             /** @description Id or name; absent for a deployment. */
             cluster?: string;
@@ -7225,6 +7234,8 @@ export interface components {
             planHash?: string;
             /** @description The reason, recorded in the events. */
             reason?: string;
+            /** @description If the same is already proposed and open, returns that proposal instead of a new one. */
+            reuse?: boolean;
         } | {
             /** @description Id or name; absent for a deployment. */
             cluster?: string;
@@ -7255,6 +7266,8 @@ export interface components {
             planHash?: string;
             /** @description The reason, recorded in the events. */
             reason?: string;
+            /** @description If the same is already proposed and open, returns that proposal instead of a new one. */
+            reuse?: boolean;
         } | {
             /** @description Id or name; absent for a deployment. */
             cluster?: string;
@@ -7280,6 +7293,8 @@ export interface components {
             planHash?: string;
             /** @description The reason, recorded in the events. */
             reason?: string;
+            /** @description If the same is already proposed and open, returns that proposal instead of a new one. */
+            reuse?: boolean;
         } | {
             /** @description Id or name; absent for a deployment. */
             cluster?: string;
@@ -7295,6 +7310,8 @@ export interface components {
             planHash?: string;
             /** @description The reason, recorded in the events. */
             reason?: string;
+            /** @description If the same is already proposed and open, returns that proposal instead of a new one. */
+            reuse?: boolean;
         } | {
             /** @description Id or name; absent for a deployment. */
             cluster?: string;
@@ -7320,6 +7337,8 @@ export interface components {
             planHash?: string;
             /** @description The reason, recorded in the events. */
             reason?: string;
+            /** @description If the same is already proposed and open, returns that proposal instead of a new one. */
+            reuse?: boolean;
         } | {
             /** @description Id or name; absent for a deployment. */
             cluster?: string;
@@ -7335,6 +7354,8 @@ export interface components {
             planHash?: string;
             /** @description The reason, recorded in the events. */
             reason?: string;
+            /** @description If the same is already proposed and open, returns that proposal instead of a new one. */
+            reuse?: boolean;
         } | {
             /** @description Id or name; absent for a deployment. */
             cluster?: string;
@@ -7350,6 +7371,8 @@ export interface components {
             planHash?: string;
             /** @description The reason, recorded in the events. */
             reason?: string;
+            /** @description If the same is already proposed and open, returns that proposal instead of a new one. */
+            reuse?: boolean;
         } | {
             /** @description Id or name; absent for a deployment. */
             cluster?: string;
@@ -7388,6 +7411,8 @@ export interface components {
             planHash?: string;
             /** @description The reason, recorded in the events. */
             reason?: string;
+            /** @description If the same is already proposed and open, returns that proposal instead of a new one. */
+            reuse?: boolean;
         } | {
             /** @description Id or name; absent for a deployment. */
             cluster?: string;
@@ -7406,6 +7431,8 @@ export interface components {
             planHash?: string;
             /** @description The reason, recorded in the events. */
             reason?: string;
+            /** @description If the same is already proposed and open, returns that proposal instead of a new one. */
+            reuse?: boolean;
         } | {
             /** @description Id or name; absent for a deployment. */
             cluster?: string;
@@ -7418,6 +7445,8 @@ export interface components {
             planHash?: string;
             /** @description The reason, recorded in the events. */
             reason?: string;
+            /** @description If the same is already proposed and open, returns that proposal instead of a new one. */
+            reuse?: boolean;
         } | {
             /** @description Id or name; absent for a deployment. */
             cluster?: string;
@@ -7443,6 +7472,8 @@ export interface components {
             planHash?: string;
             /** @description The reason, recorded in the events. */
             reason?: string;
+            /** @description If the same is already proposed and open, returns that proposal instead of a new one. */
+            reuse?: boolean;
         } | {
             /** @description Id or name; absent for a deployment. */
             cluster?: string;
@@ -7480,6 +7511,8 @@ export interface components {
             planHash?: string;
             /** @description The reason, recorded in the events. */
             reason?: string;
+            /** @description If the same is already proposed and open, returns that proposal instead of a new one. */
+            reuse?: boolean;
         } | {
             /** @description Id or name; absent for a deployment. */
             cluster?: string;
@@ -7492,6 +7525,8 @@ export interface components {
             planHash?: string;
             /** @description The reason, recorded in the events. */
             reason?: string;
+            /** @description If the same is already proposed and open, returns that proposal instead of a new one. */
+            reuse?: boolean;
         } | {
             /** @description Id or name; absent for a deployment. */
             cluster?: string;
@@ -7531,6 +7566,8 @@ export interface components {
             planHash?: string;
             /** @description The reason, recorded in the events. */
             reason?: string;
+            /** @description If the same is already proposed and open, returns that proposal instead of a new one. */
+            reuse?: boolean;
         } | {
             /** @description Id or name; absent for a deployment. */
             cluster?: string;
@@ -7558,6 +7595,8 @@ export interface components {
             planHash?: string;
             /** @description The reason, recorded in the events. */
             reason?: string;
+            /** @description If the same is already proposed and open, returns that proposal instead of a new one. */
+            reuse?: boolean;
         } | {
             /** @description Id or name; absent for a deployment. */
             cluster?: string;
@@ -7576,6 +7615,8 @@ export interface components {
             planHash?: string;
             /** @description The reason, recorded in the events. */
             reason?: string;
+            /** @description If the same is already proposed and open, returns that proposal instead of a new one. */
+            reuse?: boolean;
         } | {
             /** @description Id or name; absent for a deployment. */
             cluster?: string;
@@ -7588,6 +7629,8 @@ export interface components {
             planHash?: string;
             /** @description The reason, recorded in the events. */
             reason?: string;
+            /** @description If the same is already proposed and open, returns that proposal instead of a new one. */
+            reuse?: boolean;
         } | {
             /** @description Id or name; absent for a deployment. */
             cluster?: string;
@@ -7606,6 +7649,8 @@ export interface components {
             planHash?: string;
             /** @description The reason, recorded in the events. */
             reason?: string;
+            /** @description If the same is already proposed and open, returns that proposal instead of a new one. */
+            reuse?: boolean;
         } | {
             /** @description Id or name; absent for a deployment. */
             cluster?: string;
@@ -7634,6 +7679,8 @@ export interface components {
             planHash?: string;
             /** @description The reason, recorded in the events. */
             reason?: string;
+            /** @description If the same is already proposed and open, returns that proposal instead of a new one. */
+            reuse?: boolean;
         } | {
             /** @description Id or name; absent for a deployment. */
             cluster?: string;
@@ -7662,6 +7709,8 @@ export interface components {
             planHash?: string;
             /** @description The reason, recorded in the events. */
             reason?: string;
+            /** @description If the same is already proposed and open, returns that proposal instead of a new one. */
+            reuse?: boolean;
         } | {
             /** @description Id or name; absent for a deployment. */
             cluster?: string;
@@ -7685,6 +7734,8 @@ export interface components {
             planHash?: string;
             /** @description The reason, recorded in the events. */
             reason?: string;
+            /** @description If the same is already proposed and open, returns that proposal instead of a new one. */
+            reuse?: boolean;
         } | {
             /** @description Id or name; absent for a deployment. */
             cluster?: string;
@@ -7709,6 +7760,8 @@ export interface components {
             planHash?: string;
             /** @description The reason, recorded in the events. */
             reason?: string;
+            /** @description If the same is already proposed and open, returns that proposal instead of a new one. */
+            reuse?: boolean;
         } | {
             /** @description Id or name; absent for a deployment. */
             cluster?: string;
@@ -7732,6 +7785,8 @@ export interface components {
             planHash?: string;
             /** @description The reason, recorded in the events. */
             reason?: string;
+            /** @description If the same is already proposed and open, returns that proposal instead of a new one. */
+            reuse?: boolean;
         } | {
             /** @description Id or name; absent for a deployment. */
             cluster?: string;
@@ -7769,6 +7824,8 @@ export interface components {
             planHash?: string;
             /** @description The reason, recorded in the events. */
             reason?: string;
+            /** @description If the same is already proposed and open, returns that proposal instead of a new one. */
+            reuse?: boolean;
         } | {
             /** @description Id or name; absent for a deployment. */
             cluster?: string;
@@ -7792,6 +7849,8 @@ export interface components {
             planHash?: string;
             /** @description The reason, recorded in the events. */
             reason?: string;
+            /** @description If the same is already proposed and open, returns that proposal instead of a new one. */
+            reuse?: boolean;
         } | {
             /** @description Id or name; absent for a deployment. */
             cluster?: string;
@@ -7820,6 +7879,8 @@ export interface components {
             planHash?: string;
             /** @description The reason, recorded in the events. */
             reason?: string;
+            /** @description If the same is already proposed and open, returns that proposal instead of a new one. */
+            reuse?: boolean;
         } | {
             /** @description Id or name; absent for a deployment. */
             cluster?: string;
@@ -7880,6 +7941,8 @@ export interface components {
             planHash?: string;
             /** @description The reason, recorded in the events. */
             reason?: string;
+            /** @description If the same is already proposed and open, returns that proposal instead of a new one. */
+            reuse?: boolean;
         } | {
             /** @description Id or name; absent for a deployment. */
             cluster?: string;
@@ -7892,6 +7955,8 @@ export interface components {
             planHash?: string;
             /** @description The reason, recorded in the events. */
             reason?: string;
+            /** @description If the same is already proposed and open, returns that proposal instead of a new one. */
+            reuse?: boolean;
         } | {
             /** @description Id or name; absent for a deployment. */
             cluster?: string;
@@ -7904,6 +7969,8 @@ export interface components {
             planHash?: string;
             /** @description The reason, recorded in the events. */
             reason?: string;
+            /** @description If the same is already proposed and open, returns that proposal instead of a new one. */
+            reuse?: boolean;
         } | {
             /** @description Id or name; absent for a deployment. */
             cluster?: string;
@@ -7934,6 +8001,8 @@ export interface components {
             planHash?: string;
             /** @description The reason, recorded in the events. */
             reason?: string;
+            /** @description If the same is already proposed and open, returns that proposal instead of a new one. */
+            reuse?: boolean;
         } | {
             /** @description Id or name; absent for a deployment. */
             cluster?: string;
@@ -7952,6 +8021,8 @@ export interface components {
             planHash?: string;
             /** @description The reason, recorded in the events. */
             reason?: string;
+            /** @description If the same is already proposed and open, returns that proposal instead of a new one. */
+            reuse?: boolean;
         } | {
             /** @description Id or name; absent for a deployment. */
             cluster?: string;
@@ -7964,6 +8035,8 @@ export interface components {
             planHash?: string;
             /** @description The reason, recorded in the events. */
             reason?: string;
+            /** @description If the same is already proposed and open, returns that proposal instead of a new one. */
+            reuse?: boolean;
         } | {
             /** @description Id or name; absent for a deployment. */
             cluster?: string;
@@ -7990,6 +8063,8 @@ export interface components {
             planHash?: string;
             /** @description The reason, recorded in the events. */
             reason?: string;
+            /** @description If the same is already proposed and open, returns that proposal instead of a new one. */
+            reuse?: boolean;
         } | {
             /** @description Id or name; absent for a deployment. */
             cluster?: string;
@@ -8002,6 +8077,8 @@ export interface components {
             planHash?: string;
             /** @description The reason, recorded in the events. */
             reason?: string;
+            /** @description If the same is already proposed and open, returns that proposal instead of a new one. */
+            reuse?: boolean;
         } | {
             /** @description Id or name; absent for a deployment. */
             cluster?: string;
@@ -8029,6 +8106,8 @@ export interface components {
             planHash?: string;
             /** @description The reason, recorded in the events. */
             reason?: string;
+            /** @description If the same is already proposed and open, returns that proposal instead of a new one. */
+            reuse?: boolean;
         } | {
             /** @description Id or name; absent for a deployment. */
             cluster?: string;
@@ -8041,6 +8120,8 @@ export interface components {
             planHash?: string;
             /** @description The reason, recorded in the events. */
             reason?: string;
+            /** @description If the same is already proposed and open, returns that proposal instead of a new one. */
+            reuse?: boolean;
         } | {
             /** @description Id or name; absent for a deployment. */
             cluster?: string;
@@ -8064,6 +8145,8 @@ export interface components {
             planHash?: string;
             /** @description The reason, recorded in the events. */
             reason?: string;
+            /** @description If the same is already proposed and open, returns that proposal instead of a new one. */
+            reuse?: boolean;
         } | {
             /** @description Id or name; absent for a deployment. */
             cluster?: string;
@@ -8087,6 +8170,8 @@ export interface components {
             planHash?: string;
             /** @description The reason, recorded in the events. */
             reason?: string;
+            /** @description If the same is already proposed and open, returns that proposal instead of a new one. */
+            reuse?: boolean;
         } | {
             /** @description Id or name; absent for a deployment. */
             cluster?: string;
@@ -8105,6 +8190,8 @@ export interface components {
             planHash?: string;
             /** @description The reason, recorded in the events. */
             reason?: string;
+            /** @description If the same is already proposed and open, returns that proposal instead of a new one. */
+            reuse?: boolean;
         } | {
             /** @description Id or name; absent for a deployment. */
             cluster?: string;
@@ -8125,6 +8212,8 @@ export interface components {
             planHash?: string;
             /** @description The reason, recorded in the events. */
             reason?: string;
+            /** @description If the same is already proposed and open, returns that proposal instead of a new one. */
+            reuse?: boolean;
         } | {
             /** @description Id or name; absent for a deployment. */
             cluster?: string;
@@ -8143,6 +8232,8 @@ export interface components {
             planHash?: string;
             /** @description The reason, recorded in the events. */
             reason?: string;
+            /** @description If the same is already proposed and open, returns that proposal instead of a new one. */
+            reuse?: boolean;
         } | {
             /** @description Id or name; absent for a deployment. */
             cluster?: string;
@@ -8161,6 +8252,8 @@ export interface components {
             planHash?: string;
             /** @description The reason, recorded in the events. */
             reason?: string;
+            /** @description If the same is already proposed and open, returns that proposal instead of a new one. */
+            reuse?: boolean;
         } | {
             /** @description Id or name; absent for a deployment. */
             cluster?: string;
@@ -8179,6 +8272,8 @@ export interface components {
             planHash?: string;
             /** @description The reason, recorded in the events. */
             reason?: string;
+            /** @description If the same is already proposed and open, returns that proposal instead of a new one. */
+            reuse?: boolean;
         } | {
             /** @description Id or name; absent for a deployment. */
             cluster?: string;
@@ -8197,6 +8292,8 @@ export interface components {
             planHash?: string;
             /** @description The reason, recorded in the events. */
             reason?: string;
+            /** @description If the same is already proposed and open, returns that proposal instead of a new one. */
+            reuse?: boolean;
         } | {
             /** @description Id or name; absent for a deployment. */
             cluster?: string;
@@ -8220,6 +8317,8 @@ export interface components {
             planHash?: string;
             /** @description The reason, recorded in the events. */
             reason?: string;
+            /** @description If the same is already proposed and open, returns that proposal instead of a new one. */
+            reuse?: boolean;
         } | {
             /** @description Id or name; absent for a deployment. */
             cluster?: string;
@@ -8235,6 +8334,8 @@ export interface components {
             planHash?: string;
             /** @description The reason, recorded in the events. */
             reason?: string;
+            /** @description If the same is already proposed and open, returns that proposal instead of a new one. */
+            reuse?: boolean;
         } | {
             /** @description Id or name; absent for a deployment. */
             cluster?: string;
@@ -8315,6 +8416,8 @@ export interface components {
             planHash?: string;
             /** @description The reason, recorded in the events. */
             reason?: string;
+            /** @description If the same is already proposed and open, returns that proposal instead of a new one. */
+            reuse?: boolean;
         } | {
             /** @description Id or name; absent for a deployment. */
             cluster?: string;
@@ -8333,6 +8436,8 @@ export interface components {
             planHash?: string;
             /** @description The reason, recorded in the events. */
             reason?: string;
+            /** @description If the same is already proposed and open, returns that proposal instead of a new one. */
+            reuse?: boolean;
         } | {
             /** @description Id or name; absent for a deployment. */
             cluster?: string;
@@ -8393,6 +8498,8 @@ export interface components {
             planHash?: string;
             /** @description The reason, recorded in the events. */
             reason?: string;
+            /** @description If the same is already proposed and open, returns that proposal instead of a new one. */
+            reuse?: boolean;
         } | {
             /** @description Id or name; absent for a deployment. */
             cluster?: string;
@@ -8473,6 +8580,8 @@ export interface components {
             planHash?: string;
             /** @description The reason, recorded in the events. */
             reason?: string;
+            /** @description If the same is already proposed and open, returns that proposal instead of a new one. */
+            reuse?: boolean;
         } | {
             /** @description Id or name; absent for a deployment. */
             cluster?: string;
@@ -8508,6 +8617,8 @@ export interface components {
             planHash?: string;
             /** @description The reason, recorded in the events. */
             reason?: string;
+            /** @description If the same is already proposed and open, returns that proposal instead of a new one. */
+            reuse?: boolean;
         } | {
             /** @description Id or name; absent for a deployment. */
             cluster?: string;
@@ -8559,6 +8670,8 @@ export interface components {
             planHash?: string;
             /** @description The reason, recorded in the events. */
             reason?: string;
+            /** @description If the same is already proposed and open, returns that proposal instead of a new one. */
+            reuse?: boolean;
         } | {
             /** @description Id or name; absent for a deployment. */
             cluster?: string;
@@ -8571,6 +8684,8 @@ export interface components {
             planHash?: string;
             /** @description The reason, recorded in the events. */
             reason?: string;
+            /** @description If the same is already proposed and open, returns that proposal instead of a new one. */
+            reuse?: boolean;
         } | {
             /** @description Id or name; absent for a deployment. */
             cluster?: string;
@@ -8591,6 +8706,8 @@ export interface components {
             planHash?: string;
             /** @description The reason, recorded in the events. */
             reason?: string;
+            /** @description If the same is already proposed and open, returns that proposal instead of a new one. */
+            reuse?: boolean;
         } | {
             /** @description Id or name; absent for a deployment. */
             cluster?: string;
@@ -8603,6 +8720,8 @@ export interface components {
             planHash?: string;
             /** @description The reason, recorded in the events. */
             reason?: string;
+            /** @description If the same is already proposed and open, returns that proposal instead of a new one. */
+            reuse?: boolean;
         } | {
             /** @description Id or name; absent for a deployment. */
             cluster?: string;
@@ -8633,6 +8752,8 @@ export interface components {
             planHash?: string;
             /** @description The reason, recorded in the events. */
             reason?: string;
+            /** @description If the same is already proposed and open, returns that proposal instead of a new one. */
+            reuse?: boolean;
         } | {
             /** @description Id or name; absent for a deployment. */
             cluster?: string;
@@ -8651,6 +8772,8 @@ export interface components {
             planHash?: string;
             /** @description The reason, recorded in the events. */
             reason?: string;
+            /** @description If the same is already proposed and open, returns that proposal instead of a new one. */
+            reuse?: boolean;
         } | {
             /** @description Id or name; absent for a deployment. */
             cluster?: string;
@@ -8669,6 +8792,8 @@ export interface components {
             planHash?: string;
             /** @description The reason, recorded in the events. */
             reason?: string;
+            /** @description If the same is already proposed and open, returns that proposal instead of a new one. */
+            reuse?: boolean;
         } | {
             /** @description Id or name; absent for a deployment. */
             cluster?: string;
@@ -8692,12 +8817,19 @@ export interface components {
             planHash?: string;
             /** @description The reason, recorded in the events. */
             reason?: string;
+            /** @description If the same is already proposed and open, returns that proposal instead of a new one. */
+            reuse?: boolean;
         };
         ProposalList: {
             items: components["schemas"]["ProposalRow"][];
         };
         ProposalRow: {
             actor: string;
+            /**
+             * @description It was proposed with a token that can only read and propose.
+             * @enum {boolean}
+             */
+            byAgent?: true;
             cluster: {
                 /** @description Absent for a deployment. */
                 id?: string;
@@ -9570,6 +9702,8 @@ export interface components {
             revokedAt?: string;
         };
         TokenBody: {
+            /** @description Instead of `permissions`: it can read, plan and propose, and sees no passwords or query texts. */
+            agent?: boolean;
             /**
              * Format: date-time
              * @description Defaults to, and cannot exceed, the creating token’s expiry. At most 365 days for a service account, and 90 for a person if there is an OpenID provider.
@@ -10952,6 +11086,8 @@ export interface operations {
             header?: {
                 /** @description Makes a retry of this request return the same response. */
                 "Idempotency-Key"?: string;
+                /** @description From a comparison: 412 if somebody has changed the cluster since. */
+                "If-Match"?: string;
             };
             path?: never;
             cookie?: never;
@@ -11030,6 +11166,8 @@ export interface operations {
             header?: {
                 /** @description Makes a retry of this request return the same response. */
                 "Idempotency-Key"?: string;
+                /** @description From a comparison: 412 if somebody has changed the cluster since. */
+                "If-Match"?: string;
             };
             path: {
                 /** @description Id or name. */
@@ -11103,6 +11241,8 @@ export interface operations {
             header?: {
                 /** @description Makes a retry of this request return the same response. */
                 "Idempotency-Key"?: string;
+                /** @description From a comparison: 412 if somebody has changed the cluster since. */
+                "If-Match"?: string;
             };
             path: {
                 /** @description Id or name. */
@@ -11139,7 +11279,10 @@ export interface operations {
     "backups.configure": {
         parameters: {
             query?: never;
-            header?: never;
+            header?: {
+                /** @description From a comparison: 412 if somebody has changed the cluster since. */
+                "If-Match"?: string;
+            };
             path: {
                 cluster: string;
             };
@@ -11174,7 +11317,10 @@ export interface operations {
     "defaultrepositories.use": {
         parameters: {
             query?: never;
-            header?: never;
+            header?: {
+                /** @description From a comparison: 412 if somebody has changed the cluster since. */
+                "If-Match"?: string;
+            };
             path: {
                 cluster: string;
             };
@@ -11244,7 +11390,10 @@ export interface operations {
     "backups.schedule": {
         parameters: {
             query?: never;
-            header?: never;
+            header?: {
+                /** @description From a comparison: 412 if somebody has changed the cluster since. */
+                "If-Match"?: string;
+            };
             path: {
                 cluster: string;
             };
@@ -11313,6 +11462,8 @@ export interface operations {
             header?: {
                 /** @description Makes a retry of this request return the same response. */
                 "Idempotency-Key"?: string;
+                /** @description From a comparison: 412 if somebody has changed the cluster since. */
+                "If-Match"?: string;
             };
             path: {
                 /** @description Id or name. */
@@ -11360,6 +11511,8 @@ export interface operations {
             header?: {
                 /** @description Makes a retry of this request return the same response. */
                 "Idempotency-Key"?: string;
+                /** @description From a comparison: 412 if somebody has changed the cluster since. */
+                "If-Match"?: string;
             };
             path: {
                 /** @description Id or name. */
@@ -11431,6 +11584,8 @@ export interface operations {
             header?: {
                 /** @description Makes a retry of this request return the same response. */
                 "Idempotency-Key"?: string;
+                /** @description From a comparison: 412 if somebody has changed the cluster since. */
+                "If-Match"?: string;
             };
             path: {
                 /** @description Id or name. */
@@ -11470,6 +11625,8 @@ export interface operations {
             header?: {
                 /** @description Makes a retry of this request return the same response. */
                 "Idempotency-Key"?: string;
+                /** @description From a comparison: 412 if somebody has changed the cluster since. */
+                "If-Match"?: string;
             };
             path: {
                 /** @description Id or name. */
@@ -11509,6 +11666,8 @@ export interface operations {
             header?: {
                 /** @description Makes a retry of this request return the same response. */
                 "Idempotency-Key"?: string;
+                /** @description From a comparison: 412 if somebody has changed the cluster since. */
+                "If-Match"?: string;
             };
             path: {
                 /** @description Id or name. */
@@ -11579,6 +11738,8 @@ export interface operations {
             header?: {
                 /** @description Makes a retry of this request return the same response. */
                 "Idempotency-Key"?: string;
+                /** @description From a comparison: 412 if somebody has changed the cluster since. */
+                "If-Match"?: string;
             };
             path: {
                 /** @description Id or name. */
@@ -11618,6 +11779,8 @@ export interface operations {
             header?: {
                 /** @description Makes a retry of this request return the same response. */
                 "Idempotency-Key"?: string;
+                /** @description From a comparison: 412 if somebody has changed the cluster since. */
+                "If-Match"?: string;
             };
             path: {
                 /** @description Id or name. */
@@ -11657,6 +11820,8 @@ export interface operations {
             header?: {
                 /** @description Makes a retry of this request return the same response. */
                 "Idempotency-Key"?: string;
+                /** @description From a comparison: 412 if somebody has changed the cluster since. */
+                "If-Match"?: string;
             };
             path: {
                 /** @description Id or name. */
@@ -11696,6 +11861,8 @@ export interface operations {
             header?: {
                 /** @description Makes a retry of this request return the same response. */
                 "Idempotency-Key"?: string;
+                /** @description From a comparison: 412 if somebody has changed the cluster since. */
+                "If-Match"?: string;
             };
             path: {
                 /** @description Id or name. */
@@ -11735,6 +11902,8 @@ export interface operations {
             header?: {
                 /** @description Makes a retry of this request return the same response. */
                 "Idempotency-Key"?: string;
+                /** @description From a comparison: 412 if somebody has changed the cluster since. */
+                "If-Match"?: string;
             };
             path: {
                 /** @description Id or name. */
@@ -11846,6 +12015,8 @@ export interface operations {
             header?: {
                 /** @description Makes a retry of this request return the same response. */
                 "Idempotency-Key"?: string;
+                /** @description From a comparison: 412 if somebody has changed the cluster since. */
+                "If-Match"?: string;
             };
             path: {
                 /** @description Id or name. */
@@ -11885,6 +12056,8 @@ export interface operations {
             header?: {
                 /** @description Makes a retry of this request return the same response. */
                 "Idempotency-Key"?: string;
+                /** @description From a comparison: 412 if somebody has changed the cluster since. */
+                "If-Match"?: string;
             };
             path: {
                 /** @description Id or name. */
@@ -11924,6 +12097,8 @@ export interface operations {
             header?: {
                 /** @description Makes a retry of this request return the same response. */
                 "Idempotency-Key"?: string;
+                /** @description From a comparison: 412 if somebody has changed the cluster since. */
+                "If-Match"?: string;
             };
             path: {
                 /** @description Id or name. */
@@ -11963,6 +12138,8 @@ export interface operations {
             header?: {
                 /** @description Makes a retry of this request return the same response. */
                 "Idempotency-Key"?: string;
+                /** @description From a comparison: 412 if somebody has changed the cluster since. */
+                "If-Match"?: string;
             };
             path: {
                 /** @description Id or name. */
@@ -12102,6 +12279,8 @@ export interface operations {
             header?: {
                 /** @description Makes a retry of this request return the same response. */
                 "Idempotency-Key"?: string;
+                /** @description From a comparison: 412 if somebody has changed the cluster since. */
+                "If-Match"?: string;
             };
             path: {
                 /** @description Id or name. */
@@ -12141,6 +12320,8 @@ export interface operations {
             header?: {
                 /** @description Makes a retry of this request return the same response. */
                 "Idempotency-Key"?: string;
+                /** @description From a comparison: 412 if somebody has changed the cluster since. */
+                "If-Match"?: string;
             };
             path: {
                 /** @description Id or name. */
@@ -12284,6 +12465,8 @@ export interface operations {
             header?: {
                 /** @description Makes a retry of this request return the same response. */
                 "Idempotency-Key"?: string;
+                /** @description From a comparison: 412 if somebody has changed the cluster since. */
+                "If-Match"?: string;
             };
             path: {
                 /** @description Id or name. */
@@ -12354,6 +12537,8 @@ export interface operations {
             header?: {
                 /** @description Makes a retry of this request return the same response. */
                 "Idempotency-Key"?: string;
+                /** @description From a comparison: 412 if somebody has changed the cluster since. */
+                "If-Match"?: string;
             };
             path: {
                 /** @description Id or name. */
@@ -12393,6 +12578,8 @@ export interface operations {
             header?: {
                 /** @description Makes a retry of this request return the same response. */
                 "Idempotency-Key"?: string;
+                /** @description From a comparison: 412 if somebody has changed the cluster since. */
+                "If-Match"?: string;
             };
             path: {
                 /** @description Id or name. */
@@ -12432,6 +12619,8 @@ export interface operations {
             header?: {
                 /** @description Makes a retry of this request return the same response. */
                 "Idempotency-Key"?: string;
+                /** @description From a comparison: 412 if somebody has changed the cluster since. */
+                "If-Match"?: string;
             };
             path: {
                 /** @description Id or name. */
@@ -12471,6 +12660,8 @@ export interface operations {
             header?: {
                 /** @description Makes a retry of this request return the same response. */
                 "Idempotency-Key"?: string;
+                /** @description From a comparison: 412 if somebody has changed the cluster since. */
+                "If-Match"?: string;
             };
             path: {
                 /** @description Id or name. */
@@ -12545,6 +12736,8 @@ export interface operations {
             header?: {
                 /** @description Makes a retry of this request return the same response. */
                 "Idempotency-Key"?: string;
+                /** @description From a comparison: 412 if somebody has changed the cluster since. */
+                "If-Match"?: string;
             };
             path: {
                 /** @description Id or name. */
@@ -12584,6 +12777,8 @@ export interface operations {
             header?: {
                 /** @description Makes a retry of this request return the same response. */
                 "Idempotency-Key"?: string;
+                /** @description From a comparison: 412 if somebody has changed the cluster since. */
+                "If-Match"?: string;
             };
             path: {
                 /** @description Id or name. */
@@ -12623,6 +12818,8 @@ export interface operations {
             header?: {
                 /** @description Makes a retry of this request return the same response. */
                 "Idempotency-Key"?: string;
+                /** @description From a comparison: 412 if somebody has changed the cluster since. */
+                "If-Match"?: string;
             };
             path: {
                 /** @description Id or name. */
@@ -12662,6 +12859,8 @@ export interface operations {
             header?: {
                 /** @description Makes a retry of this request return the same response. */
                 "Idempotency-Key"?: string;
+                /** @description From a comparison: 412 if somebody has changed the cluster since. */
+                "If-Match"?: string;
             };
             path: {
                 /** @description Id or name. */
@@ -12732,6 +12931,8 @@ export interface operations {
             header?: {
                 /** @description Makes a retry of this request return the same response. */
                 "Idempotency-Key"?: string;
+                /** @description From a comparison: 412 if somebody has changed the cluster since. */
+                "If-Match"?: string;
             };
             path: {
                 /** @description Id or name. */
@@ -12779,6 +12980,8 @@ export interface operations {
             header?: {
                 /** @description Makes a retry of this request return the same response. */
                 "Idempotency-Key"?: string;
+                /** @description From a comparison: 412 if somebody has changed the cluster since. */
+                "If-Match"?: string;
             };
             path: {
                 /** @description Id or name. */
@@ -12820,6 +13023,8 @@ export interface operations {
             header?: {
                 /** @description Makes a retry of this request return the same response. */
                 "Idempotency-Key"?: string;
+                /** @description From a comparison: 412 if somebody has changed the cluster since. */
+                "If-Match"?: string;
             };
             path: {
                 /** @description Id or name. */
@@ -12861,6 +13066,8 @@ export interface operations {
             header?: {
                 /** @description Makes a retry of this request return the same response. */
                 "Idempotency-Key"?: string;
+                /** @description From a comparison: 412 if somebody has changed the cluster since. */
+                "If-Match"?: string;
             };
             path: {
                 /** @description Id or name. */
@@ -12902,6 +13109,8 @@ export interface operations {
             header?: {
                 /** @description Makes a retry of this request return the same response. */
                 "Idempotency-Key"?: string;
+                /** @description From a comparison: 412 if somebody has changed the cluster since. */
+                "If-Match"?: string;
             };
             path: {
                 /** @description Id or name. */
@@ -13029,6 +13238,8 @@ export interface operations {
             header?: {
                 /** @description Makes a retry of this request return the same response. */
                 "Idempotency-Key"?: string;
+                /** @description From a comparison: 412 if somebody has changed the cluster since. */
+                "If-Match"?: string;
             };
             path: {
                 /** @description Id or name. */
@@ -13070,6 +13281,8 @@ export interface operations {
             header?: {
                 /** @description Makes a retry of this request return the same response. */
                 "Idempotency-Key"?: string;
+                /** @description From a comparison: 412 if somebody has changed the cluster since. */
+                "If-Match"?: string;
             };
             path: {
                 /** @description Id or name. */
@@ -13143,6 +13356,8 @@ export interface operations {
             header?: {
                 /** @description Makes a retry of this request return the same response. */
                 "Idempotency-Key"?: string;
+                /** @description From a comparison: 412 if somebody has changed the cluster since. */
+                "If-Match"?: string;
             };
             path: {
                 /** @description Id or name. */
@@ -13328,6 +13543,8 @@ export interface operations {
             header?: {
                 /** @description Makes a retry of this request return the same response. */
                 "Idempotency-Key"?: string;
+                /** @description From a comparison: 412 if somebody has changed the cluster since. */
+                "If-Match"?: string;
             };
             path: {
                 /** @description Id or name. */
@@ -13398,6 +13615,8 @@ export interface operations {
             header?: {
                 /** @description Makes a retry of this request return the same response. */
                 "Idempotency-Key"?: string;
+                /** @description From a comparison: 412 if somebody has changed the cluster since. */
+                "If-Match"?: string;
             };
             path: {
                 /** @description Id or name. */
@@ -13437,6 +13656,8 @@ export interface operations {
             header?: {
                 /** @description Makes a retry of this request return the same response. */
                 "Idempotency-Key"?: string;
+                /** @description From a comparison: 412 if somebody has changed the cluster since. */
+                "If-Match"?: string;
             };
             path: {
                 /** @description Id or name. */
@@ -13476,6 +13697,8 @@ export interface operations {
             header?: {
                 /** @description Makes a retry of this request return the same response. */
                 "Idempotency-Key"?: string;
+                /** @description From a comparison: 412 if somebody has changed the cluster since. */
+                "If-Match"?: string;
             };
             path: {
                 /** @description Id or name. */
@@ -13515,6 +13738,8 @@ export interface operations {
             header?: {
                 /** @description Makes a retry of this request return the same response. */
                 "Idempotency-Key"?: string;
+                /** @description From a comparison: 412 if somebody has changed the cluster since. */
+                "If-Match"?: string;
             };
             path: {
                 /** @description Id or name. */
@@ -13554,6 +13779,8 @@ export interface operations {
             header?: {
                 /** @description Makes a retry of this request return the same response. */
                 "Idempotency-Key"?: string;
+                /** @description From a comparison: 412 if somebody has changed the cluster since. */
+                "If-Match"?: string;
             };
             path: {
                 /** @description Id or name. */
@@ -13593,6 +13820,8 @@ export interface operations {
             header?: {
                 /** @description Makes a retry of this request return the same response. */
                 "Idempotency-Key"?: string;
+                /** @description From a comparison: 412 if somebody has changed the cluster since. */
+                "If-Match"?: string;
             };
             path: {
                 /** @description Id or name. */
@@ -13632,6 +13861,8 @@ export interface operations {
             header?: {
                 /** @description Makes a retry of this request return the same response. */
                 "Idempotency-Key"?: string;
+                /** @description From a comparison: 412 if somebody has changed the cluster since. */
+                "If-Match"?: string;
             };
             path: {
                 /** @description Id or name. */
@@ -13671,6 +13902,8 @@ export interface operations {
             header?: {
                 /** @description Makes a retry of this request return the same response. */
                 "Idempotency-Key"?: string;
+                /** @description From a comparison: 412 if somebody has changed the cluster since. */
+                "If-Match"?: string;
             };
             path: {
                 /** @description Id or name. */
@@ -13710,6 +13943,8 @@ export interface operations {
             header?: {
                 /** @description Makes a retry of this request return the same response. */
                 "Idempotency-Key"?: string;
+                /** @description From a comparison: 412 if somebody has changed the cluster since. */
+                "If-Match"?: string;
             };
             path: {
                 /** @description Id or name. */
@@ -13749,6 +13984,8 @@ export interface operations {
             header?: {
                 /** @description Makes a retry of this request return the same response. */
                 "Idempotency-Key"?: string;
+                /** @description From a comparison: 412 if somebody has changed the cluster since. */
+                "If-Match"?: string;
             };
             path: {
                 /** @description Id or name. */
@@ -13788,6 +14025,8 @@ export interface operations {
             header?: {
                 /** @description Makes a retry of this request return the same response. */
                 "Idempotency-Key"?: string;
+                /** @description From a comparison: 412 if somebody has changed the cluster since. */
+                "If-Match"?: string;
             };
             path: {
                 /** @description Id or name. */
@@ -13827,6 +14066,8 @@ export interface operations {
             header?: {
                 /** @description Makes a retry of this request return the same response. */
                 "Idempotency-Key"?: string;
+                /** @description From a comparison: 412 if somebody has changed the cluster since. */
+                "If-Match"?: string;
             };
             path: {
                 /** @description Id or name. */
@@ -13866,6 +14107,8 @@ export interface operations {
             header?: {
                 /** @description Makes a retry of this request return the same response. */
                 "Idempotency-Key"?: string;
+                /** @description From a comparison: 412 if somebody has changed the cluster since. */
+                "If-Match"?: string;
             };
             path: {
                 /** @description Id or name. */
@@ -13972,7 +14215,10 @@ export interface operations {
     "clusters.settings": {
         parameters: {
             query?: never;
-            header?: never;
+            header?: {
+                /** @description From a comparison: 412 if somebody has changed the cluster since. */
+                "If-Match"?: string;
+            };
             path: {
                 cluster: string;
             };
@@ -14010,6 +14256,8 @@ export interface operations {
             header?: {
                 /** @description Makes a retry of this request return the same response. */
                 "Idempotency-Key"?: string;
+                /** @description From a comparison: 412 if somebody has changed the cluster since. */
+                "If-Match"?: string;
             };
             path: {
                 /** @description Id or name. */
@@ -14049,6 +14297,8 @@ export interface operations {
             header?: {
                 /** @description Makes a retry of this request return the same response. */
                 "Idempotency-Key"?: string;
+                /** @description From a comparison: 412 if somebody has changed the cluster since. */
+                "If-Match"?: string;
             };
             path: {
                 /** @description Id or name. */
@@ -14119,6 +14369,8 @@ export interface operations {
             header?: {
                 /** @description Makes a retry of this request return the same response. */
                 "Idempotency-Key"?: string;
+                /** @description From a comparison: 412 if somebody has changed the cluster since. */
+                "If-Match"?: string;
             };
             path: {
                 /** @description Id or name. */
@@ -14158,6 +14410,8 @@ export interface operations {
             header?: {
                 /** @description Makes a retry of this request return the same response. */
                 "Idempotency-Key"?: string;
+                /** @description From a comparison: 412 if somebody has changed the cluster since. */
+                "If-Match"?: string;
             };
             path: {
                 /** @description Id or name. */
@@ -14197,6 +14451,8 @@ export interface operations {
             header?: {
                 /** @description Makes a retry of this request return the same response. */
                 "Idempotency-Key"?: string;
+                /** @description From a comparison: 412 if somebody has changed the cluster since. */
+                "If-Match"?: string;
             };
             path: {
                 /** @description Id or name. */
@@ -14236,6 +14492,8 @@ export interface operations {
             header?: {
                 /** @description Makes a retry of this request return the same response. */
                 "Idempotency-Key"?: string;
+                /** @description From a comparison: 412 if somebody has changed the cluster since. */
+                "If-Match"?: string;
             };
             path: {
                 /** @description Id or name. */
@@ -14306,6 +14564,8 @@ export interface operations {
             header?: {
                 /** @description Makes a retry of this request return the same response. */
                 "Idempotency-Key"?: string;
+                /** @description From a comparison: 412 if somebody has changed the cluster since. */
+                "If-Match"?: string;
             };
             path: {
                 /** @description Id or name. */
@@ -14345,6 +14605,8 @@ export interface operations {
             header?: {
                 /** @description Makes a retry of this request return the same response. */
                 "Idempotency-Key"?: string;
+                /** @description From a comparison: 412 if somebody has changed the cluster since. */
+                "If-Match"?: string;
             };
             path: {
                 /** @description Id or name. */
@@ -14422,6 +14684,8 @@ export interface operations {
             header?: {
                 /** @description Makes a retry of this request return the same response. */
                 "Idempotency-Key"?: string;
+                /** @description From a comparison: 412 if somebody has changed the cluster since. */
+                "If-Match"?: string;
             };
             path: {
                 /** @description Id or name. */
@@ -14461,6 +14725,8 @@ export interface operations {
             header?: {
                 /** @description Makes a retry of this request return the same response. */
                 "Idempotency-Key"?: string;
+                /** @description From a comparison: 412 if somebody has changed the cluster since. */
+                "If-Match"?: string;
             };
             path: {
                 /** @description Id or name. */
@@ -14533,6 +14799,8 @@ export interface operations {
             header?: {
                 /** @description Makes a retry of this request return the same response. */
                 "Idempotency-Key"?: string;
+                /** @description From a comparison: 412 if somebody has changed the cluster since. */
+                "If-Match"?: string;
             };
             path: {
                 /** @description Id or name. */
@@ -14569,7 +14837,10 @@ export interface operations {
     "schedule.setWindow": {
         parameters: {
             query?: never;
-            header?: never;
+            header?: {
+                /** @description From a comparison: 412 if somebody has changed the cluster since. */
+                "If-Match"?: string;
+            };
             path: {
                 cluster: string;
             };
@@ -14607,7 +14878,10 @@ export interface operations {
                 /** @description The reason, recorded in the events. */
                 reason?: string;
             };
-            header?: never;
+            header?: {
+                /** @description From a comparison: 412 if somebody has changed the cluster since. */
+                "If-Match"?: string;
+            };
             path: {
                 cluster: string;
             };
@@ -16182,7 +16456,10 @@ export interface operations {
     "proposals.propose": {
         parameters: {
             query?: never;
-            header?: never;
+            header?: {
+                /** @description From a comparison: 412 if somebody has changed the cluster since. */
+                "If-Match"?: string;
+            };
             path?: never;
             cookie?: never;
         };
