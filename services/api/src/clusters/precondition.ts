@@ -14,7 +14,7 @@ import {
   type ExistingCluster,
 } from '@holdfast/domain';
 import { digestOf } from '@holdfast/infra/digest';
-import { OPERATIONS } from '@holdfast/workflows/operations';
+import { OPERATIONS, renewCertificates, retireCredentials } from '@holdfast/workflows/operations';
 import { SETTINGS } from '../access/permissions.js';
 import type { RequestContext } from '../http/requests.js';
 import { Problem } from '../problems/problem.js';
@@ -38,8 +38,8 @@ export const IF_MATCH_PARAMETER = {
   schema: { type: 'string' },
 } as const;
 
-/** Operations that keep a cluster as it was configured. Backups are not among a cluster's `operations` at all. */
-const ROUTINE: ReadonlySet<string> = new Set([FAILOVER, REPAIR, ENDPOINT_REPLACEMENT, 'resync-cluster', 'renew-certificates', 'retire-credentials']);
+/** The watcher's operations that keep a cluster as it was configured. Backups are not among a cluster's `operations` at all. */
+const ROUTINE: ReadonlySet<string> = new Set([FAILOVER, REPAIR, ENDPOINT_REPLACEMENT, renewCertificates.name, retireCredentials.name]);
 
 /** The tag of a name that no cluster has. */
 const ABSENT = '"absent"';
