@@ -5,7 +5,18 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync
 import { dirname, join, posix } from 'node:path';
 import { gzipSync } from 'node:zlib';
 
-export const WORKSPACES = ['domain', 'workflows', 'activities', 'infra', 'engines', 'client', 'services/api', 'services/worker', 'services/projector', 'services/cli'];
+export const WORKSPACES = [
+  'domain',
+  'workflows',
+  'activities',
+  'infra',
+  'engines',
+  'client',
+  'services/api',
+  'services/worker',
+  'services/projector',
+  'services/cli',
+];
 
 const DASHBOARD = 'services/dashboard/dist';
 

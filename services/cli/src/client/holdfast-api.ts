@@ -17,6 +17,7 @@ type Called<Data> = Promise<{ data?: Data; error?: unknown; response: { readonly
 interface Call {
   readonly params?: { readonly path?: Readonly<Record<string, string>>; readonly query?: Readonly<Record<string, string | undefined>> };
   readonly body?: unknown;
+  readonly headers?: Readonly<Record<string, string>> | undefined;
 }
 
 /** An authenticated client of the HTTP API. Every call has a timeout, and ends with a response or a CliFailure. */
@@ -83,8 +84,8 @@ export class HoldfastApi {
   }
 
   /** A request whose route follows from an operation's declaration. */
-  send<Data>(method: string, path: string, body: object): Promise<Data> {
-    return this.answer(this.call(method, path, { body }) as Called<Data>);
+  send<Data>(method: string, path: string, body: object, headers?: Readonly<Record<string, string>>): Promise<Data> {
+    return this.answer(this.call(method, path, { body, headers }) as Called<Data>);
   }
 
   /** Runs one request for an operation or a proposal. If its outcome stays unknown, the failure says how to find the operation. */
@@ -109,8 +110,8 @@ export class HoldfastApi {
     return status === 200 ? response : this.answer(Promise.resolve({ error: parse(await text(response)), response: { ok: false, status } }));
   }
 
-  private async call(method: string, path: string, { params = {}, body }: Call = {}): Called<unknown> {
-    const headers = { ...this.headers, ...(body === undefined ? {} : { 'content-type': 'application/json' }) };
+  private async call(method: string, path: string, { params = {}, body, headers: extra }: Call = {}): Called<unknown> {
+    const headers = { ...extra, ...this.headers, ...(body === undefined ? {} : { 'content-type': 'application/json' }) };
     const timeoutMs = method === 'GET' || this.timeoutMs !== READ_MS ? this.timeoutMs : CHANGE_MS;
     const request = { method, path: addressOf(path, params), headers, ...(body === undefined ? {} : { body: JSON.stringify(body) }) };
     const work = isChange(request) ? this.change(request, timeoutMs) : this.attempt(request, timeoutMs);
@@ -139,7 +140,7 @@ export class HoldfastApi {
   }
 }
 
-const isChange = ({ method, path }: HttpRequest): boolean => method !== 'GET' && !/\/plans$|^\/v1\/device-logins/.test(path);
+const isChange = ({ method, path }: HttpRequest): boolean => method !== 'GET' && !/\/plans$|^\/v1\/(?:comparisons|device-logins)/.test(path);
 
 /** `/v1/clusters/{cluster}` with its parameters filled in. */
 const addressOf = (path: string, { path: names = {}, query = {} }: NonNullable<Call['params']>): string => {
