@@ -480,6 +480,23 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/v1/cluster-file-schema": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Returns the JSON Schema of a cluster file, for editors. */
+        get: operations["comparisons.schema"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/v1/clusters": {
         parameters: {
             query?: never;
@@ -854,6 +871,23 @@ export interface paths {
         put?: never;
         /** Closes the pooled address, and disconnects its clients. */
         post: operations["disablepool.request"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/clusters/{cluster}/document": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Exports a cluster as a document that compares as unchanged. It holds no secret. */
+        get: operations["comparisons.export"];
+        put?: never;
+        post?: never;
         delete?: never;
         options?: never;
         head?: never;
@@ -2016,6 +2050,23 @@ export interface paths {
         get: operations["codec.signIn"];
         put?: never;
         post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/comparisons": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Compares documents with their clusters, and returns the changes in order. Changes nothing. Also needs `cluster.read`. */
+        post: operations["comparisons.compare"];
         delete?: never;
         options?: never;
         head?: never;
@@ -3454,6 +3505,36 @@ export interface components {
             /** @description The reason, recorded in the events. */
             reason?: string;
         };
+        Change: {
+            cost?: components["schemas"]["Cost"];
+            /** @description What is irreversibly removed, such as `the database shop with all its data`. */
+            destroys?: string;
+            expectedWritePauseMs: number;
+            /** @description The path in the document, such as `databases.1.name`. */
+            field: string;
+            /**
+             * @description It was planned for a state that does not exist yet.
+             * @enum {boolean}
+             */
+            isEstimate?: true;
+            /** @description Names what is done. It stays the same while earlier changes are carried out. */
+            key: string;
+            /** @description Absent if the change takes effect at once. */
+            operation?: components["schemas"]["OperationKind"];
+            /** @description Only of the first change. */
+            plan?: components["schemas"]["OperationPlan"];
+            /** @description For `POST /v1/proposals`. Only of an operation without secrets. */
+            proposal?: components["schemas"]["ProposalBody"];
+            request: components["schemas"]["ChangeRequest"];
+            /** @description Fields of the request’s body that the client fills in. */
+            secrets?: {
+                env?: string;
+                field: string;
+                file?: string;
+            }[];
+            summary: string;
+            warnings: string[];
+        };
         ChangeCapture: {
             /** @description The read-write address. */
             address?: {
@@ -3506,6 +3587,19 @@ export interface components {
             user?: string;
             /** @description Why it cannot be enabled for this engine, version or mode. */
             whyNot?: string;
+        };
+        /** @description Only that of the first change may be sent: it has If-Match, and an operation’s `planHash`. */
+        ChangeRequest: {
+            body: {
+                [key: string]: unknown;
+            };
+            headers: {
+                [key: string]: string;
+            };
+            /** @enum {string} */
+            method: "POST" | "PUT" | "DELETE";
+            /** @description Begins with `/v1/`. */
+            path: string;
         };
         CheckHostBody: {
             /** @description The new host key’s fingerprint, read on the host itself. It is accepted instead of the pinned one. */
@@ -3846,6 +3940,173 @@ export interface components {
             window?: components["schemas"]["MaintenanceWindow"];
             /** @description The minimum number of zones that its nodes must span. */
             zones?: number;
+        };
+        /** @description A cluster as it should be. A field that is left out is left alone. */
+        ClusterDocument: {
+            /** @description Clouds: the name of the cloud account. Needed if the project has several for the provider. */
+            account?: string;
+            /** @description A floating address: a spare address in the hosts’ network that moves between nodes. */
+            address?: string;
+            /** @description All addresses and ranges that may connect. An empty list allows any address. */
+            allowlist?: string[] | string;
+            /** @description All further DNS names and addresses for the certificates. */
+            alternativeNames?: string[] | string;
+            /** @description Lets a replica take over automatically from a lost primary. */
+            autoFailover?: boolean | string;
+            /** @description Where and when the cluster is backed up. No backup is ever deleted. */
+            backups?: {
+                /** @description At most one of each kind. With an empty list, a new cluster gets no backups. */
+                repositories: {
+                    /** @description Time of day in UTC. */
+                    at?: string;
+                    /** @description `false` for services that refuse CRC32 headers. */
+                    checksums?: boolean | string;
+                    /** @description The URL of an S3-compatible service. */
+                    endpoint?: string;
+                    /** @description Time between backups, such as `1d`, or `off`. */
+                    every?: number | string | false;
+                    /** @description Over SSH: the server’s public key. */
+                    hostKey?: string;
+                    /** @description `default` is the default repository of the project or the installation. */
+                    kind: string;
+                    /** @description Sent when the repository is new or differs. A stored login cannot be compared. */
+                    login?: {
+                        accessKeyId?: components["schemas"]["SecretSource"];
+                        externalId?: string;
+                        /** @description S3, instead of a key: the control plane and each node use their own role. Needs `project.manage`. */
+                        machineRole?: boolean | string;
+                        /** @description With `machineRole`: the URL of the nodes’ instance metadata service, if it is not the usual one. */
+                        metadataEndpoint?: string;
+                        /** @description S3: a role to assume with the key or the machine’s role. Its credentials are renewed. */
+                        roleArn?: string;
+                        secretAccessKey?: components["schemas"]["SecretSource"];
+                        sshPrivateKey?: components["schemas"]["SecretSource"];
+                        /** @description Default: Amazon’s for Amazon’s buckets, and otherwise the repository’s endpoint. */
+                        stsEndpoint?: string;
+                    };
+                    /** @description S3: the bucket is named in the path, and not in the host name. */
+                    pathStyle?: boolean | string;
+                    region?: string;
+                    /** @description Borg over SSH: the name or path of the program on the server. Default: `borg`. */
+                    remotePath?: string;
+                    /** @description `s3://bucket/prefix`; for `local` and `borg`, `ssh://user@host:port/path` or a folder that the nodes and Holdfast share. */
+                    url?: string;
+                }[];
+            };
+            /** @description Engines with their data in a bucket: s3://bucket/prefix. Default for a restore: that of the source. */
+            bucket?: string;
+            /** @description The address of the bucket’s service, as https://host. Default: Amazon’s. */
+            bucketEndpoint?: string;
+            /** @description Engines with their data in a bucket: the id of the access key that the nodes use from now on. */
+            bucketKeyId?: string;
+            /** @description The bucket’s region. Default: us-east-1. */
+            bucketRegion?: string;
+            bucketSecret?: components["schemas"]["SecretSource"];
+            /** @description Those that are not listed are left alone. */
+            databases?: {
+                /** @description Drops it. Nothing else does. */
+                absent?: boolean | string;
+                /** @description Used exactly as written. */
+                name: string;
+                /** @description The user who gets all privileges on it. Default: `app`. It cannot be changed later. */
+                owner?: string;
+            }[];
+            /** @description Clouds: the least size of each disk, such as `200GB`. */
+            disk?: string | number;
+            /** @description Clouds: each disk grows automatically up to this size; 0: never. */
+            diskLimitBytes?: number | string | false;
+            /** @description A DNS name that the DNS hook points at the node that holds the endpoint. */
+            dnsName?: string;
+            /** @description PostgreSQL: the encoding of new databases, such as LATIN1. Default: UTF8. */
+            encoding?: string;
+            /** @description Where the proxy runs. */
+            endpoint?: string;
+            /**
+             * @description See `./holdfast catalogue engines`.
+             * @example postgresql
+             */
+            engine?: string;
+            /** @description PostgreSQL: extensions to install, such as `postgis`. None is ever removed. */
+            extensions?: string[] | string;
+            /** @description After so many within an hour, automatic failover is turned off. */
+            failoversPerHour?: number;
+            /** @description Provider ssh: labels that the hosts must have. */
+            hostLabels?: {
+                [key: string]: string | number | boolean;
+            };
+            /** @description Provider ssh: the host of each new node, starting with the primary, then the endpoint’s host. Holdfast chooses the rest. */
+            hosts?: string[];
+            /** @description PostgreSQL: C.UTF-8 (the default) sorts by code point; a language such as en-US sorts by its rules. */
+            locale?: string;
+            /** @description A replica that is further behind leaves the read-only address. */
+            maxLagMs?: number | string | false;
+            /** @description The most log that an automatic failover may lose, such as `16MB`. */
+            maxLossBytes?: number | string | false;
+            /** @description The topology. Default: chosen by the number of nodes. */
+            mode?: string;
+            /** @description Identifies the cluster. Another name is another cluster. */
+            name: string;
+            /** @description Number of nodes, including the primary. */
+            nodes?: number;
+            /** @description All server parameters that differ from Holdfast’s defaults. Others are reset. */
+            parameters?: {
+                [key: string]: string | number | boolean;
+            };
+            /** @description Machine size. Default: SMALL-1C-1G; on ssh, HOST (each host's own size). See `./holdfast catalogue plans`. */
+            plan?: string;
+            /** @description PostgreSQL: the mode of the pooled address, or `off`. */
+            pool?: boolean | string;
+            /** @description The provider of the machines. Default: `local`. */
+            provider?: string;
+            /** @description Default: the provider’s first region. */
+            region?: string;
+            /** @description A node is replaced when it has been unreachable for this long, such as `30m`; 0: never. */
+            replaceAfterMs?: number | string | false;
+            /** @description Mode `sharded`: replicas of each shard. */
+            replicasPerShard?: number;
+            /** @description With `sync`, commits wait for one replica. */
+            replication?: string;
+            /** @description Mode `sharded`: number of shards. */
+            shards?: number;
+            /** @description Clouds: the machine type. Default: the cheapest that fits the plan, or that of the existing nodes. */
+            size?: string;
+            /**
+             * @description Scheduled backups are kept for 7, 14 or 30 days. It can be changed once a month.
+             * @enum {number}
+             */
+            supportLevel?: 1 | 2 | 3;
+            /** @description Refuses to delete the cluster or drop a database. */
+            terminationProtection?: boolean | string;
+            /** @description Database users. Those that are not listed are left alone. */
+            users?: {
+                /** @description Drops it. Nothing else does. */
+                absent?: boolean | string;
+                /** @description Used exactly as written. Holdfast generates the password. */
+                name: string;
+            }[];
+            /** @description Major version. A newer one is an upgrade. */
+            version?: string | number;
+            /** @description The weekly maintenance window, or `off`. */
+            window?: {
+                /** @description Whether pending updates are installed in each window. Default: `off`. */
+                autoUpdate?: boolean | string;
+                /** @description A new window needs a day and a time. */
+                day?: string;
+                /** @description Default: `2h`. */
+                length?: number | string | false;
+                /** @description When it opens, in its time zone. */
+                time?: string;
+                /** @description An IANA name. Default: UTC. */
+                timeZone?: string;
+            } | (false | string);
+            /** @description Provider ssh: the minimum number of zones that the nodes must span, even after later changes. */
+            zones?: number;
+        };
+        ClusterExport: {
+            document: components["schemas"]["ClusterDocument"];
+            id: string;
+            /** @description What was left out, and why. */
+            notes: string[];
         };
         ClusterExtensions: {
             items: {
@@ -5033,6 +5294,44 @@ export interface components {
             /** @description The reason, recorded in the events. */
             reason?: string;
         };
+        Comparison: {
+            /** @description The id of a running operation. Wait for it, and compare again. */
+            busyWith?: string;
+            /** @description In order. Empty if it is refused, and possibly while it is busy. */
+            changes: components["schemas"]["Change"][];
+            /** @description Differs if the cluster or its changes do. */
+            hash: string;
+            /** @description Absent if the name is free. */
+            id?: string;
+            name: string;
+            notes: string[];
+            refusals: components["schemas"]["ComparisonRefusal"][];
+            /** @enum {string} */
+            result: "unchanged" | "create" | "change" | "refused";
+        };
+        ComparisonBody: {
+            /** @description For editors. It is ignored. */
+            $schema?: string;
+            /** @description What the caller agrees to. */
+            allow?: components["schemas"]["Consent"][];
+            /** @description Clusters that are not listed are left alone. */
+            clusters: components["schemas"]["ClusterDocument"][];
+        };
+        ComparisonList: {
+            /** @description In the order of the documents. */
+            items: components["schemas"]["Comparison"][];
+        };
+        ComparisonRefusal: {
+            code: string;
+            /**
+             * @description With the code `consent-required`: what `allow` lacks.
+             * @enum {string}
+             */
+            consent?: "downtime" | "data-loss" | "lockout" | "preview";
+            detail: string;
+            /** @description The path in the document. */
+            field: string;
+        };
         ConfigureClusterBody: {
             /**
              * @description Continue even if replication slots or the rows of unreplicated tables (PostgreSQL: unlogged tables) would be lost.
@@ -5113,6 +5412,8 @@ export interface components {
             /** @description An account on the source. Validation names any privilege that it lacks. Optional for Valkey and Redis, which use the default user. */
             user?: string;
         };
+        /** @enum {string} */
+        Consent: "downtime" | "data-loss" | "lockout" | "preview";
         /** @description Only on a cloud. */
         Cost: {
             /** @description ISO 4217. */
@@ -9510,6 +9811,13 @@ export interface components {
             /** @enum {string} */
             state: "waiting" | "started" | "cancelled" | "refused";
         };
+        /** @description Where the client reads a secret. A comparison never gets its value. */
+        SecretSource: {
+            /** @description An environment variable of the client. */
+            env?: string;
+            /** @description A file on the client’s computer. */
+            file?: string;
+        };
         Session: {
             actor: string;
             /**
@@ -11039,6 +11347,37 @@ export interface operations {
             };
         };
     };
+    "comparisons.schema": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Returns the JSON Schema of a cluster file, for editors. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": {
+                        [key: string]: unknown;
+                    };
+                };
+            };
+            /** @description A problem. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
     "clusters.list": {
         parameters: {
             query?: {
@@ -12119,6 +12458,37 @@ export interface operations {
                 };
                 content: {
                     "application/json": components["schemas"]["AcceptedOperation"];
+                };
+            };
+            /** @description A problem. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    "comparisons.export": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                cluster: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Exports a cluster as a document that compares as unchanged. It holds no secret. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["ClusterExport"];
                 };
             };
             /** @description A problem. */
@@ -14887,7 +15257,14 @@ export interface operations {
             };
             cookie?: never;
         };
-        requestBody?: never;
+        requestBody?: {
+            content: {
+                "application/json": {
+                    /** @description The reason, recorded in the events. */
+                    reason?: string;
+                };
+            };
+        };
         responses: {
             /** @description Removes the maintenance window. Refused while a requested operation waits for it. */
             200: {
@@ -14990,6 +15367,39 @@ export interface operations {
                     [name: string]: unknown;
                 };
                 content?: never;
+            };
+            /** @description A problem. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    "comparisons.compare": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["ComparisonBody"];
+            };
+        };
+        responses: {
+            /** @description Compares documents with their clusters, and returns the changes in order. Changes nothing. Also needs `cluster.read`. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["ComparisonList"];
+                };
             };
             /** @description A problem. */
             default: {

@@ -21,6 +21,8 @@ export const RETENTION = { 1: { days: 7, snapshots: 0 }, 2: { days: 14, snapshot
 export const DELETED_DAYS = 15;
 /** A full backup and the incremental ones after it. */
 const CHAIN_LENGTH_MAX = 7;
+/** The times between scheduled backups that users can choose. */
+export const BACKUP_INTERVALS_HOURS: readonly number[] = [1, 2, 3, 4, 6, 8, 12, 24, 48, 72, 168];
 export const DEFAULT_SCHEDULE: BackupSchedule = { everyMs: DAY_MS, offsetMs: 3 * HOUR_MS };
 
 /** A cluster with what is known of its backups. */

@@ -27,6 +27,7 @@ import { CatalogueModule } from './catalogue/catalogue.module.js';
 import { CloudAccountsModule } from './cloud-accounts/cloud-accounts.module.js';
 import { ClustersModule } from './clusters/clusters.module.js';
 import { CONDITIONAL_ROUTES, IF_MATCH_PARAMETER } from './clusters/precondition.js';
+import { ComparisonsModule } from './comparisons/comparisons.module.js';
 import { EventFeed } from './facts/event-stream.js';
 import { FactsModule } from './facts/facts.module.js';
 import { HostsModule } from './hosts/hosts.module.js';
@@ -48,6 +49,8 @@ import { MigrationsModule } from './migrations/migrations.module.js';
 
 /** Far above the largest valid body. */
 export const BODY_LIMIT_BYTES = 1024 * 1024;
+/** A comparison takes a thousand documents. */
+const BODY_LIMITS_BYTES: Readonly<Record<string, number>> = { '/v1/comparisons': 8 * BODY_LIMIT_BYTES };
 
 /**
  * Creates the API, ready for `listen` or `inject`. Throws if a served route has no permission.
@@ -72,6 +75,9 @@ export const createApi = async (dependencies: ApiDependencies, more: readonly Ty
   server.removeContentTypeParser('text/plain');
   parseStorableJson(server);
   const routes = collectRoutes(server);
+  server.addHook('onRoute', (route) => {
+    route.bodyLimit ??= BODY_LIMITS_BYTES[route.url];
+  });
   const app = await NestFactory.create<NestFastifyApplication>(ApiModule.with(dependencies, more), adapter, {
     logger: new PinoLogger(dependencies.logger),
     abortOnError: false,
@@ -209,6 +215,7 @@ class ApiModule {
         AuditModule,
         ProposalsModule,
         ScheduleModule,
+        ComparisonsModule,
         CloudAccountsModule,
         ...[ClustersModule, OperationsModule, BackupsModule, MigrationsModule, HostsModule, MachinesModule, CatalogueModule, FactsModule, TokensModule, CodecModule, SystemModule],
       ],

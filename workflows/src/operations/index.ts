@@ -71,6 +71,7 @@ export {
 export { activityTools } from '../lib/timeouts.js';
 export { backUpCluster } from './back-up-cluster.js';
 export { backupWarningsOf } from './default-backups.js';
+export { deployCluster } from './deploy-cluster.js';
 export { updateCluster } from './update-cluster.js';
 export { verifyBackup } from './verify-backup.js';
 export { endBackupInspection } from './end-backup-inspection.js';
@@ -83,6 +84,7 @@ export { replaceEndpoint } from './replace-endpoint.js';
 export { formerStep } from '../lib/before-version-0.2.js';
 export type { Field, NeededPermission, Operation, StepTools } from '../lib/operation.js';
 export { retireCredentials } from './retire-credentials.js';
+export * from './comparison/index.js';
 
 /** Every operation. A new one is a file in this folder, a line here, and a section in `docs/reference/operations`. */
 export const OPERATIONS: readonly Operation[] = [

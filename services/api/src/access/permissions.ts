@@ -17,6 +17,11 @@ export const PERMISSIONS = {
   'GET /v1/clusters/{cluster}': 'cluster.read',
   'POST /v1/plans': 'cluster.plan',
   'POST /v1/clusters/{cluster}/plans': 'cluster.plan',
+  /** These two show only the fields that the caller may read elsewhere. */
+  'POST /v1/comparisons': 'cluster.plan',
+  'GET /v1/clusters/{cluster}/document': 'cluster.read',
+  /** Editors fetch it without a token. */
+  'GET /v1/cluster-file-schema': 'public',
   'GET /v1/clusters/{cluster}/nodes': 'cluster.read',
   'GET /v1/nodes/{node}': 'cluster.read',
   'GET /v1/clusters/{cluster}/cdc': 'cluster.metrics',

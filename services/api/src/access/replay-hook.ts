@@ -11,7 +11,7 @@ import { routeKey } from './permissions.js';
 /** These find a repeat in what the first attempt has written, which also holds if the API died in between. */
 const WITH_OWN_KEY = new Set([...OPERATIONS.map(({ route }) => route), 'POST /v1/proposals', 'POST /v1/tokens']);
 /** These change nothing, or only a cookie. */
-const NOT_RECORDED = /\/(?:plans|download|recovery-file|session)$|^\/v1\/codec\//;
+const NOT_RECORDED = /\/(?:plans|comparisons|download|recovery-file|session)$|^\/v1\/codec\//;
 const KEPT_HEADERS = ['content-type', 'location'];
 
 type Ports = Pick<ApiDependencies, 'responses' | 'publicUrl'>;

@@ -4,6 +4,7 @@ import { ApiTags } from '@nestjs/swagger';
 import {
   accessTo,
   areBackupsClosed,
+  BACKUP_INTERVALS_HOURS,
   backupKeyReference,
   chainOf,
   chooseBackup,
@@ -17,7 +18,6 @@ import {
   DEFAULT_SCHEDULE,
   DELETION,
   deploymentFaults,
-  isDefaultPending,
   loginTraitsOf,
   MANIFEST,
   newRepositoryId,
@@ -27,7 +27,6 @@ import {
   requireUsableByNodes,
   repositoryLoginReference,
   repositoryOf,
-  RETENTION,
   setUpPendingDefault,
   type BackupEvent,
   type ClusterBackups,
@@ -41,6 +40,7 @@ import {
 } from '@holdfast/domain';
 import { ENGINES, specOf } from '@holdfast/engines/specs';
 import { readTimeOfDay } from '@holdfast/domain/grammar';
+import { scheduleOfNew } from '@holdfast/workflows/operations';
 import { v4 } from 'uuid';
 import { z } from 'zod';
 import { API_DEPENDENCIES, type ApiDependencies } from '../api-dependencies.js';
@@ -67,7 +67,7 @@ const scheduleBody = z
   .strictObject({
     kind: repositoryKind,
     everyMs: asDuration(
-      z.literal([0, 1, 2, 3, 4, 6, 8, 12, 24, 48, 72, 168].map((hours) => hours * HOUR_MS), 'Expected 1, 2, 3, 4, 6, 8 or 12 hours, or 1, 2, 3 or 7 days.'),
+      z.literal([0, ...BACKUP_INTERVALS_HOURS].map((hours) => hours * HOUR_MS), 'Expected 1, 2, 3, 4, 6, 8 or 12 hours, or 1, 2, 3 or 7 days.'),
     )
       .meta({ description: '0 removes the schedule.' }),
     at: readBy(readTimeOfDay, z.iso.time({ precision: -1 })).optional().meta({ description: 'Time of day in UTC. Default: 03:00.' }),
@@ -145,13 +145,8 @@ export class BackupsController {
       if (areBackupsClosed(cluster, state)) return this.replaceLogin(cluster, state, { ...place, url }, given);
       const before = currentRepository(state, place.kind);
       const same = state.repositories.find(({ location: other }) => other.kind === place.kind && other.url === url && other.endpoint === place.endpoint);
-      const hasNoSnapshots = place.kind === 'local' && RETENTION[cluster.supportLevel].snapshots === 0;
-      // A folder that takes the place of the default goes on with its schedule, also at support level 1.
-      const hasDefault = isDefaultPending(cluster, state) || state.repositories.some(({ defaultOf, isRetired }) => defaultOf && !isRetired);
-      const keepsDays = hasNoSnapshots && (before?.keepsDays ?? hasDefault);
-      const schedule = hasNoSnapshots && !keepsDays ? undefined : (before?.schedule ?? DEFAULT_SCHEDULE);
       const id = same !== undefined && (same === before || state.backups.some(({ repositoryId }) => repositoryId === same.id)) ? same.id : newId;
-      const traits = { ...(schedule && { schedule }), ...(keepsDays && { keepsDays }), ...loginTraitsOf(given) };
+      const traits = { ...scheduleOfNew(cluster, state, place.kind), ...loginTraitsOf(given) };
       const repository: Repository = { id, location: { ...place, url }, ...traits };
       const events = eventsOf(decideRepository(specOf(cluster.engine), cluster, state, repository));
       // A new key would make the existing backups unreadable.

@@ -117,7 +117,7 @@ const faultsOf = (issue: z.core.$ZodIssue): Fault[] => {
 
 // zod reports a missing field only in its message.
 const isMissing = (issue: z.core.$ZodIssue): boolean => /received undefined$/.test(issue.message);
-const sentence = (text: string): string => (text.endsWith('.') ? text : `${text}.`);
+const sentence = (text: string): string => (/[.?]$/.test(text) ? text : `${text}.`);
 
 /** Parses the value. Throws one Problem that lists all validation errors. */
 export const validated = <Schema extends z.ZodType>(schema: Schema, value: unknown): z.output<Schema> => {

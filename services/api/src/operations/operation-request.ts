@@ -23,7 +23,7 @@ const ENTRIES_MAX = 100;
 const FAULTS_MAX = 100;
 
 /** IP addresses and ranges, brought to canonical form. */
-const networks = z
+export const networks = z
   .array(z.string().max(TEXT_MAX))
   .max(ALLOWLIST_ENTRIES_MAX, `Expected at most ${ALLOWLIST_ENTRIES_MAX} addresses and ranges. Merge adjacent ones into larger ranges.`)
   .transform((texts, context) => {
@@ -75,7 +75,7 @@ export const planOrderOf = (operation: Operation) =>
     input: acrossFields(operation, z.strictObject({ ...fieldsOf(operation), ...(isAboutNode(operation) ? { node: NODE } : {}) })).optional(),
   });
 
-const fieldsOf = ({ input }: Operation): Record<string, z.ZodType> =>
+export const fieldsOf = ({ input }: Operation): Record<string, z.ZodType> =>
   Object.fromEntries(
     Object.entries(input).map(([name, field]) => {
       const { description, example, required } = field;

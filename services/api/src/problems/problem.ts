@@ -79,7 +79,7 @@ const FASTIFY_PROBLEMS: Readonly<Record<string, { status: number; code: string; 
   FST_ERR_CTP_INVALID_JSON_BODY: { status: 400, code: 'not-json', detail: 'The body is not JSON.' },
   FST_ERR_CTP_EMPTY_JSON_BODY: { status: 400, code: 'not-json', detail: 'The body is empty; send a JSON object, or no content type.' },
   FST_ERR_CTP_INVALID_CONTENT_LENGTH: { status: 400, code: 'malformed-request', detail: 'The body’s length does not match Content-Length.' },
-  FST_ERR_CTP_BODY_TOO_LARGE: { status: 413, code: 'body-too-large', detail: 'The body is larger than 1 MiB.' },
+  FST_ERR_CTP_BODY_TOO_LARGE: { status: 413, code: 'body-too-large', detail: 'The body is larger than 1 MiB, or for a comparison 8 MiB.' },
   FST_ERR_CTP_INVALID_MEDIA_TYPE: { status: 415, code: 'unsupported-media-type', detail: 'Send the body as application/json.' },
   FST_ERR_CTP_INVALID_TYPE: { status: 415, code: 'unsupported-media-type', detail: 'Send the body as application/json.' },
   FST_ERR_MAX_PARAM_LENGTH: { status: 414, code: 'address-too-long', detail: 'A name or id in the URL is too long.' },

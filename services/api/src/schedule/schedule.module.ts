@@ -43,7 +43,7 @@ import { Scheduler } from './scheduler.js';
 import { Schedules } from './schedules.service.js';
 
 /** `24:00` would be a time of the next day. */
-const readLocalTime = (text: string): Reading<string> => {
+export const readLocalTime = (text: string): Reading<string> => {
   const time = readTimeOfDay(text);
   return time.problem === undefined && !/^\s*24|z|utc/i.test(text) ? time : { problem: 'Expected a time from 00:00 to 23:59, without a zone.' };
 };
@@ -116,9 +116,15 @@ class ScheduleController {
   }
 
   @Delete('window')
+  @ApiBody({ required: false })
   @Answers(200, 'Removes the maintenance window. Refused while a requested operation waits for it.', scheduleView)
-  removeWindow(@Context() context: RequestContext, @Param('cluster') name: string, @Query({ schema: onlyReason }) query: OnlyReason): Promise<ScheduleView> {
-    return this.change(context, name, query, decideNoWindow);
+  removeWindow(
+    @Context() context: RequestContext,
+    @Param('cluster') name: string,
+    @Query({ schema: onlyReason }) query: OnlyReason,
+    @Body({ schema: onlyReason.optional() }) body: OnlyReason | undefined,
+  ): Promise<ScheduleView> {
+    return this.change(context, name, { ...query, ...body }, decideNoWindow);
   }
 
   @Post('schedule/:operation/cancel')

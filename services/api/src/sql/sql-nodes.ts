@@ -20,6 +20,12 @@ export class SqlNodes {
   /** Throws 404, or 409 for another engine and for a cluster that does not run. */
   async cluster(caller: InProject, idOrName: string): Promise<ExistingCluster> {
     const { cluster } = await this.locator.findOr404(caller, idOrName);
+    this.requireAskable(cluster);
+    return cluster;
+  }
+
+  /** Throws 409 for another engine and for a cluster that does not run. */
+  requireAskable(cluster: ExistingCluster): void {
     const { name, engine, status } = cluster;
     if (hasPeers(cluster)) {
       const advice = `Use its own client, with the login from ./holdfast credentials show ${name} --administrator.`;
@@ -29,7 +35,6 @@ export class SqlNodes {
       throw new Problem(409, 'not-an-sql-engine', `Cluster ${name} runs ${engine}. Databases, users and queries are managed only for SQL engines.`);
     }
     if (status !== 'running') throw new Problem(409, 'cluster-not-running', `Cluster ${name} is ${status}, so its servers cannot be queried.`);
-    return cluster;
   }
 
   /** Throws 404. */

@@ -6,5 +6,5 @@ import { QueriesController } from './queries.controller.js';
 import { SqlNodes } from './sql-nodes.js';
 
 /** Reads databases, users and queries from the servers. Changes of databases and users are operations. */
-@Module({ imports: [ClustersModule, NodesModule], controllers: [SqlObjectsController, QueriesController], providers: [SqlNodes] })
+@Module({ imports: [ClustersModule, NodesModule], controllers: [SqlObjectsController, QueriesController], providers: [SqlNodes], exports: [SqlNodes] })
 export class SqlModule {}

@@ -1,0 +1,201 @@
+// The schema of a cluster file. See docs/reference/cluster-file.md.
+import {
+  AUTO_UPDATES,
+  BACKUP_INTERVALS_HOURS,
+  CLUSTER_MODES,
+  CLUSTER_NAME_PATTERN,
+  CLUSTER_NAME_RULE,
+  FAILOVERS_PER_HOUR_MAX,
+  MAX_LAG_RANGE_MS,
+  NODES_MAX,
+  REPOSITORY_KINDS,
+  SQL_NAME_CHARACTERS_MAX,
+  WINDOW_LENGTH_MS,
+  type RepositoryLocation,
+} from '@holdfast/domain';
+import { cleanName, HOUR_MS, readSize, readTimeOfDay, readTimeZone, readWeekday, splitLists, WEEKDAYS } from '@holdfast/domain/grammar';
+import { CONSENTS, deployCluster, SQL_OBJECTS_MAX, type ClusterDocument, type Consent } from '@holdfast/workflows/operations';
+import { z } from 'zod';
+import { location, login } from '../backups/repository-input.js';
+import { cleanLocation } from '../http/repository-location.js';
+import { boundedList } from '../http/values.js';
+import { fieldsOf as requestFieldsOf, networks } from '../operations/operation-request.js';
+import { Problem } from '../problems/problem.js';
+import { readLocalTime } from '../schedule/schedule.module.js';
+import { addFault, between, distinctList, duration, fieldsOf, filled, offOr, onOrOff, readAs } from './file-values.js';
+import { secretSource, size, wordOf, wordOrSwitch } from './file-values.js';
+
+export const DOCUMENTS_MAX = 1000;
+const PARAMETERS_MAX = 200;
+
+type Shape = Record<string, z.ZodType>;
+
+/** Takes fields from the schema of a request, with their descriptions. */
+const taken = (shape: Readonly<Shape>, names: readonly string[]): Shape =>
+  Object.fromEntries(
+    names.map((name) => {
+      const field = shape[name] as z.ZodType;
+      const schema = field instanceof z.ZodOptional ? (field.unwrap() as z.ZodType) : field;
+      const description = field.description ?? schema.description;
+      return [name, description === undefined ? schema : schema.meta({ description })];
+    }),
+  );
+
+const ofDeployment = (...names: string[]): Shape => taken(requestFieldsOf(deployCluster), names);
+
+const text = z.string().max(1000);
+const scalar = z.union([text, z.number(), z.boolean()], { error: 'Expected a text, a number or a boolean.' });
+const count = (least: number): z.ZodType => z.int().min(least).max(NODES_MAX);
+
+/** A list, or one text with commas. */
+const wordList = (list: z.ZodType<unknown, string[]>): z.ZodType =>
+  boundedList(z.union([z.array(text), z.string().regex(/\S/, 'It is empty. An empty list is [].')], { error: 'Expected a list of texts.' }))
+    .transform((given) => splitLists([given].flat()))
+    .pipe(list);
+
+const sqlName = z.string().min(1).max(SQL_NAME_CHARACTERS_MAX);
+const absent = onOrOff.meta({ description: 'Drops it. Nothing else does.' });
+
+const user = fieldsOf({ name: sqlName.meta({ description: 'Used exactly as written. Holdfast generates the password.' }) }, { absent });
+
+const database = fieldsOf(
+  { name: sqlName.meta({ description: 'Used exactly as written.' }) },
+  { owner: sqlName.meta({ description: 'The user who gets all privileges on it. Default: `app`. It cannot be changed later.' }), absent },
+);
+
+const repositoryLogin = fieldsOf(
+  {},
+  {
+    ...{ accessKeyId: secretSource, secretAccessKey: secretSource, sshPrivateKey: secretSource },
+    machineRole: onOrOff.meta({ description: 'S3, instead of a key: the control plane and each node use their own role. Needs `project.manage`.' }),
+    ...taken(login.shape, ['metadataEndpoint', 'roleArn', 'externalId', 'stsEndpoint']),
+  },
+);
+
+const PLACE_FIELDS = ['url', 'hostKey', 'remotePath', 'endpoint', 'region'];
+
+const cleanRepository = (given: Record<string, unknown>, context: z.RefinementCtx): unknown => {
+  const unfit = given['kind'] === 'default' ? Object.keys(given).filter((name) => !['kind', 'every', 'at'].includes(name)) : [];
+  for (const name of unfit) addFault(context, 'conflicting-values', 'The default repository takes only every and at.', name);
+  const withPassword = ['url', 'endpoint'].filter((name) => /:\/\/[^/@]*:[^@]*@/.test(String(given[name])));
+  for (const name of withPassword) addFault(context, 'secret-in-file', 'The address holds a password. Give the login under login instead.', name);
+  try {
+    return withPassword.length > 0 ? given : cleanLocation(given as unknown as RepositoryLocation);
+  } catch (error) {
+    if (!(error instanceof Problem)) throw error;
+    return addFault(context, error.code, error.detail, 'url');
+  }
+};
+
+const intervalLimit = (ms: number): string | undefined =>
+  ms === 0 || BACKUP_INTERVALS_HOURS.includes(ms / HOUR_MS) ? undefined : 'Expected off, or 1, 2, 3, 4, 6, 8 or 12 hours, or 1, 2, 3 or 7 days.';
+
+const TIME_RULE = 'Expected a time in quotes, such as "03:00".';
+
+const repository = fieldsOf(
+  { kind: wordOf([...REPOSITORY_KINDS, 'default']).meta({ description: '`default` is the default repository of the project or the installation.' }) },
+  {
+    ...taken(location.shape, PLACE_FIELDS),
+    pathStyle: onOrOff.meta({ description: 'S3: the bucket is named in the path, and not in the host name.' }),
+    checksums: onOrOff.meta({ description: '`false` for services that refuse CRC32 headers.' }),
+    login: repositoryLogin.meta({ description: 'Sent when the repository is new or differs. A stored login cannot be compared.' }),
+    every: duration(intervalLimit).meta({ description: 'Time between backups, such as `1d`, or `off`.' }),
+    at: readAs(z.string({ error: TIME_RULE }), readTimeOfDay).meta({ description: 'Time of day in UTC.' }),
+  },
+).transform(cleanRepository);
+
+const window = fieldsOf(
+  {},
+  {
+    day: readAs(z.string(), readWeekday).meta({ description: 'A new window needs a day and a time.', examples: [...WEEKDAYS] }),
+    time: readAs(z.string(), readLocalTime).meta({ description: 'When it opens, in its time zone.' }),
+    timeZone: readAs(z.string(), readTimeZone).meta({ description: 'An IANA name. Default: UTC.' }),
+    length: duration(between(WINDOW_LENGTH_MS.min, WINDOW_LENGTH_MS.max, 'A window lasts between 15 minutes and 24 hours.')).meta({
+      description: 'Default: `2h`.',
+    }),
+    autoUpdate: wordOrSwitch(AUTO_UPDATES, 'on').meta({ description: 'Whether pending updates are installed in each window. Default: `off`.' }),
+  },
+);
+
+const unlimited = (): undefined => undefined;
+
+const SETTINGS: Shape = {
+  terminationProtection: onOrOff.meta({ description: 'Refuses to delete the cluster or drop a database.' }),
+  supportLevel: z.literal([1, 2, 3]).meta({ description: 'Scheduled backups are kept for 7, 14 or 30 days. It can be changed once a month.' }),
+  autoFailover: onOrOff.meta({ description: 'Lets a replica take over automatically from a lost primary.' }),
+  maxLossBytes: size(unlimited).meta({ description: 'The most log that an automatic failover may lose, such as `16MB`.' }),
+  failoversPerHour: z.int().min(1).max(FAILOVERS_PER_HOUR_MAX).meta({ description: 'After so many within an hour, automatic failover is turned off.' }),
+  replaceAfterMs: duration(unlimited, 1).meta({ description: 'A node is replaced when it has been unreachable for this long, such as `30m`; 0: never.' }),
+  maxLagMs: duration(between(MAX_LAG_RANGE_MS.min, MAX_LAG_RANGE_MS.max, 'The lag limit must be between 1 second and 7 days.'), 1).meta({
+    description: 'A replica that is further behind leaves the read-only address.',
+  }),
+  diskLimitBytes: size(between(0, 16 * 1024 ** 4, 'A disk has at most 16 TiB.')).meta({
+    description: 'Clouds: each disk grows automatically up to this size; 0: never.',
+  }),
+  alternativeNames: wordList(z.array(z.string().max(255)).max(100)).meta({ description: 'All further DNS names and addresses for the certificates.' }),
+};
+
+const clusterName = readAs(text, (given) =>
+  CLUSTER_NAME_PATTERN.test(cleanName(given)) ? { value: cleanName(given) } : { problem: `A cluster’s name is ${CLUSTER_NAME_RULE}.` },
+);
+
+const disk = readAs(z.union([text, z.number()], { error: 'Expected a size such as 200GB.' }), (given) => {
+  const { problem } = readSize(String(given));
+  return problem === undefined ? { value: String(given).trim() } : { problem };
+});
+
+const pairs = (value: z.ZodType, entriesMax: number): z.ZodType =>
+  z.record(text, filled(value)).refine((given) => Object.keys(given).length <= entriesMax, `Expected at most ${entriesMax} entries.`);
+
+const clusterDocument = fieldsOf(
+  { name: clusterName.meta({ description: 'Identifies the cluster. Another name is another cluster.' }) },
+  {
+    ...ofDeployment('engine'),
+    version: z.union([text, z.number()], { error: 'Expected a version such as "18".' }).meta({ description: 'Major version. A newer one is an upgrade.' }),
+    mode: wordOf(CLUSTER_MODES).meta({ description: 'The topology. Default: chosen by the number of nodes.' }),
+    nodes: count(1).meta({ description: 'Number of nodes, including the primary.' }),
+    shards: count(1).meta({ description: 'Mode `sharded`: number of shards.' }),
+    replicasPerShard: count(0).meta({ description: 'Mode `sharded`: replicas of each shard.' }),
+    replication: wordOf(['async', 'sync']).meta({ description: 'With `sync`, commits wait for one replica.' }),
+    ...ofDeployment('provider', 'region', 'plan', 'account', 'size'),
+    disk: disk.meta({ description: 'Clouds: the least size of each disk, such as `200GB`.' }),
+    endpoint: wordOf(['nodes', 'machine']).meta({ description: 'Where the proxy runs.' }),
+    ...ofDeployment('address', 'dnsName', 'hosts', 'zones', 'bucket', 'bucketEndpoint', 'bucketRegion', 'bucketKeyId', 'locale', 'encoding'),
+    hostLabels: pairs(scalar.transform(String), 100).meta({ description: 'Provider ssh: labels that the hosts must have.' }),
+    bucketSecret: secretSource,
+    parameters: pairs(scalar, PARAMETERS_MAX).meta({ description: 'All server parameters that differ from Holdfast’s defaults. Others are reset.' }),
+    extensions: wordList(z.array(text).max(100)).meta({ description: 'PostgreSQL: extensions to install, such as `postgis`. None is ever removed.' }),
+    users: distinctList(user, 'name', 'user', SQL_OBJECTS_MAX).meta({ description: 'Database users. Those that are not listed are left alone.' }),
+    databases: distinctList(database, 'name', 'database', SQL_OBJECTS_MAX).meta({ description: 'Those that are not listed are left alone.' }),
+    allowlist: wordList(networks).meta({ description: 'All addresses and ranges that may connect. An empty list allows any address.' }),
+    pool: wordOrSwitch(['transaction', 'session', 'off'], 'transaction').meta({ description: 'PostgreSQL: the mode of the pooled address, or `off`.' }),
+    backups: fieldsOf(
+      {
+        repositories: distinctList(repository, 'kind', 'repository of the kind', REPOSITORY_KINDS.length + 1).meta({
+          description: 'At most one of each kind. With an empty list, a new cluster gets no backups.',
+        }),
+      },
+      {},
+    ).meta({ description: 'Where and when the cluster is backed up. No backup is ever deleted.' }),
+    window: offOr(window, 'Expected off, or a window with a day and a time.').meta({ description: 'The weekly maintenance window, or `off`.' }),
+    ...SETTINGS,
+  },
+).meta({ id: 'ClusterDocument', description: 'A cluster as it should be. A field that is left out is left alone.' });
+
+const clusters = distinctList(clusterDocument, 'name', 'cluster', DOCUMENTS_MAX).meta({ description: 'Clusters that are not listed are left alone.' });
+const $schema = text.meta({ description: 'For editors. It is ignored.' });
+
+export interface ComparisonBody {
+  readonly clusters: readonly ClusterDocument[];
+  readonly allow?: readonly Consent[];
+}
+
+const allow = z.array(z.enum(CONSENTS).meta({ id: 'Consent' })).max(100);
+
+export const comparisonBody = fieldsOf({ clusters }, { allow: allow.meta({ description: 'What the caller agrees to.' }), $schema }).meta({
+  id: 'ComparisonBody',
+});
+
+/** In draft 7, which editors know best. */
+export const clusterFileSchema = (): Record<string, unknown> =>
+  z.toJSONSchema(fieldsOf({ clusters }, { $schema }).meta({ title: 'Holdfast cluster file' }), { io: 'input', target: 'draft-7' });

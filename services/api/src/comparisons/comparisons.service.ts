@@ -1,0 +1,203 @@
+import {
+  findDefaultRepository,
+  isDefaultPending,
+  NO_BACKUPS,
+  readBackups,
+  clusterToPlan,
+  type DefaultRepository,
+  type ExistingCluster,
+  type NamePage,
+} from '@holdfast/domain';
+import { traitsOf } from '@holdfast/engines/specs';
+import { compareCluster, exportCluster, listsSqlObjects } from '@holdfast/workflows/operations';
+import type { ClusterComparison, ClusterDocument, ClusterState, Consent, DocumentRefusal, PlannedChange, Planner } from '@holdfast/workflows/operations';
+import { Inject, Injectable } from '@nestjs/common';
+import { allows, permissionOf, requirePermission, SETTINGS } from '../access/permissions.js';
+import { API_DEPENDENCIES, type ApiDependencies } from '../api-dependencies.js';
+import { ClusterLocator, type ExistingHistory } from '../clusters/cluster-locator.js';
+import { preconditionOf } from '../clusters/precondition.js';
+import { LIMIT_MAX, type RequestContext } from '../http/requests.js';
+import { OperationPlanner } from '../operations/accept-operation.js';
+import { requestOf } from '../operations/operation-request.js';
+import { Problem, toProblem } from '../problems/problem.js';
+import { SqlNodes } from '../sql/sql-nodes.js';
+import type { ComparisonBody } from './cluster-file.js';
+import { viewComparison, type ClusterExport, type Comparison } from './comparison.view.js';
+
+/** Clusters that one request compares at a time. It bounds the reads of the event store, and the questions to servers. */
+const CONCURRENCY = 8;
+
+/** The permission that other routes need to show a field, besides `cluster.read`. */
+const READ_PERMISSIONS = { users: 'database.read', databases: 'database.read', backups: 'backup.read', window: 'operation.read' } as const;
+
+/** Gathers what the pure comparison needs. It changes nothing, and reads no secret of a cluster. */
+@Injectable()
+export class ComparisonsService {
+  constructor(
+    @Inject(API_DEPENDENCIES) private readonly ports: ApiDependencies,
+    @Inject(ClusterLocator) private readonly locator: ClusterLocator,
+    @Inject(OperationPlanner) private readonly planner: OperationPlanner,
+    @Inject(SqlNodes) private readonly sqlNodes: SqlNodes,
+  ) {}
+
+  async compare(context: RequestContext, { clusters, allow = [] }: ComparisonBody): Promise<Comparison[]> {
+    requirePermission(context.token, 'cluster.read');
+    const items: Comparison[] = [];
+    const waiting = [...clusters.entries()].reverse();
+    const work = async (): Promise<void> => {
+      try {
+        for (let next = waiting.pop(); next !== undefined; next = waiting.pop()) items[next[0]] = await this.compareOne(context, next[1], allow);
+      } finally {
+        // After a failure the others stop, too.
+        waiting.length = 0;
+      }
+    };
+    await Promise.all(Array.from({ length: CONCURRENCY }, work));
+    return items;
+  }
+
+  /** Throws 404, and 409 for a cluster that is deleted or not deployed yet. */
+  async export(context: RequestContext, idOrName: string): Promise<ClusterExport> {
+    const { cluster } = await this.locator.findOr404(context, idOrName);
+    const { id, name, status, engine } = cluster;
+    if (status === 'deleted') throw new Problem(409, 'cluster-deleted', `Cluster ${name} is deleted.`);
+    if (status === 'deploying') throw new Problem(409, 'cluster-not-running', `Cluster ${name} is not deployed yet.`);
+    const hasSql = traitsOf(engine).namedDatabases && traitsOf(engine).peers === undefined;
+    const hidden = Object.entries(READ_PERMISSIONS).filter(([, needed]) => !allows(context.token, needed) && (hasSql || needed !== 'database.read'));
+    const backups = await readBackups(this.ports.store, id);
+    const sql = hasSql && allows(context.token, READ_PERMISSIONS.users) ? await this.sqlObjectsOf(cluster) : undefined;
+    const { document, notes } = exportCluster(
+      { cluster, backups, sql },
+      {
+        accountName: allows(context.token, 'account.read') ? await this.accountNameOf(cluster) : undefined,
+        defaultRepository: isDefaultPending(cluster, backups) ? await findDefaultRepository(this.ports, cluster) : undefined,
+      },
+    );
+    return {
+      id,
+      document: Object.fromEntries(Object.entries(document).filter(([field]) => !hidden.some(([other]) => other === field))),
+      notes: [...notes, ...hidden.map(([field, needed]) => `The field ${field} is left out: the token does not have the permission ${needed}.`)],
+    };
+  }
+
+  private async compareOne(context: RequestContext, wanted: ClusterDocument, allow: readonly Consent[]): Promise<Comparison> {
+    const history = await this.locator.findByName(context, wanted.name);
+    const cluster = history?.cluster.status === 'deleted' ? undefined : history?.cluster;
+    const present = cluster && { cluster, backups: await readBackups(this.ports.store, cluster.id) };
+    const refusals = cluster === undefined ? [] : unreadableFields(context, wanted);
+    const compared: ClusterComparison =
+      refusals.length > 0 ? { result: 'refused', changes: [], refusals, notes: [] } : await this.compareWith(context, wanted, allow, history, present);
+    const notes = [...(await this.undeletionNotes(context, history)), ...compared.notes, ...permissionNotes(context, compared.changes)];
+    const busyWith = cluster?.busyWith?.operationId;
+    return viewComparison({ ...compared, notes, name: wanted.name, id: cluster?.id, busyWith, precondition: preconditionOf(present) });
+  }
+
+  private async compareWith(
+    context: RequestContext,
+    wanted: ClusterDocument,
+    allow: readonly Consent[],
+    history: ExistingHistory | undefined,
+    present: ClusterState | undefined,
+  ): Promise<ClusterComparison> {
+    const cluster = present?.cluster;
+    const surroundings = {
+      allow,
+      now: new Date(),
+      defaultFolder: this.ports.backups.defaultFolder,
+      defaultRepository: await this.defaultRepositoryFor(context, wanted, present),
+      accountName: wanted.account === undefined ? undefined : cluster && (await this.accountNameOf(cluster)),
+      unhealthyIds: cluster && mayLoseNodes(wanted, cluster) ? await this.unhealthyIdsOf(cluster) : [],
+    };
+    const state = present && { ...present, sql: listsSqlObjects(wanted) ? await this.sqlObjectsOf(present.cluster) : undefined };
+    return compareCluster(wanted, state, surroundings, this.plannerFor(context, history));
+  }
+
+  /** Plans as the operations' own routes do, so that those accept the first change with its hash. */
+  private plannerFor(context: RequestContext, history: ExistingHistory | undefined): Planner {
+    return async ({ operation, input, nodeId }, cluster) => {
+      const named = cluster && { version: 0, position: '', requestedAt: '', changedAt: '', clusterId: cluster.id, cluster };
+      try {
+        const planned = await this.planner.plan((state) => requestOf(operation, state, input, { node: nodeId }), named ?? history, context, cluster?.id ?? '');
+        const { request, plan, planHash } = planned;
+        return { shape: clusterToPlan(planned.cluster, request, planned.context), input: request.input, plan, planHash, offer: planned.context.offer };
+      } catch (error) {
+        const { status, code, detail, extra } = problemOfCluster(error);
+        return { refusal: { kind: status === 422 ? 'invalid' : 'conflict', code, detail, extra } };
+      }
+    };
+  }
+
+  private async sqlObjectsOf(cluster: ExistingCluster): Promise<ClusterState['sql']> {
+    try {
+      this.sqlNodes.requireAskable(cluster);
+      const [users, databases] = await Promise.all([
+        allPages(async (page) => (await this.sqlNodes.askWriter(cluster, 'listUsers', { page }))[0]),
+        allPages(async (page) => (await this.sqlNodes.askWriter(cluster, 'listDatabases', { page }))[0]),
+      ]);
+      return { users, databases };
+    } catch (error) {
+      const { code, detail } = problemOfCluster(error);
+      return { problem: { code, detail: `The servers could not be asked for their users and databases. ${detail}` } };
+    }
+  }
+
+  private async defaultRepositoryFor({ project }: RequestContext, wanted: ClusterDocument, present?: ClusterState): Promise<DefaultRepository | undefined> {
+    if (wanted.backups === undefined) return undefined;
+    const { repositories } = present?.backups ?? NO_BACKUPS;
+    const hasDefault = repositories.some(({ defaultOf, isRetired }) => defaultOf !== undefined && isRetired !== true);
+    // The usual case needs no further read.
+    if (hasDefault && wanted.backups.repositories.every(({ kind }) => kind === 'default')) return undefined;
+    return findDefaultRepository(this.ports, { project, provider: present?.cluster.provider ?? wanted.provider ?? 'local' });
+  }
+
+  private async accountNameOf({ cloudAccountId }: ExistingCluster): Promise<string | undefined> {
+    return cloudAccountId === undefined ? undefined : (await this.ports.clouds.accounts.list()).find(({ id }) => id === cloudAccountId)?.name;
+  }
+
+  private async unhealthyIdsOf({ id }: ExistingCluster): Promise<string[]> {
+    const { nodes, lostAt } = await this.ports.readModels.readingsOf(id);
+    return lostAt === undefined ? nodes.filter(({ condition }) => !['healthy', 'unknown'].includes(condition)).map(({ nodeId }) => nodeId) : [];
+  }
+
+  private async undeletionNotes(context: RequestContext, history: ExistingHistory | undefined): Promise<string[]> {
+    if (history?.cluster.status !== 'deleted' || !allows(context.token, READ_PERMISSIONS.backups)) return [];
+    const { name } = history.cluster;
+    const { backups } = await this.locator.findBackups(context, name);
+    if (backups.backups.length === 0 || backups.isDestroyed === true) return [];
+    return [`A deleted cluster ${name} still has backups, and the new one would be empty. To get its data back instead: ./holdfast clusters undelete ${name}`];
+  }
+}
+
+/** Returns a problem that concerns only one cluster. Throws any other error, which ends the whole request. */
+const problemOfCluster = (error: unknown): Problem => {
+  const problem = toProblem(error);
+  if (problem === undefined || problem.code === 'event-store-unavailable') throw error;
+  return problem;
+};
+
+const allPages = async <Row extends { readonly name: string }>(read: (page: NamePage) => Promise<readonly Row[]>): Promise<Row[]> => {
+  const rows: Row[] = [];
+  for (;;) {
+    const page = await read({ after: rows.at(-1)?.name ?? '', limit: LIMIT_MAX });
+    rows.push(...page);
+    if (page.length < LIMIT_MAX) return rows;
+  }
+};
+
+const mayLoseNodes = ({ nodes, shards, replicasPerShard }: ClusterDocument, cluster: ExistingCluster): boolean =>
+  (nodes ?? Infinity) < cluster.nodes.length || (shards ?? replicasPerShard) !== undefined;
+
+/** Whether a field differs says what its value is. */
+const unreadableFields = ({ token }: RequestContext, wanted: ClusterDocument): DocumentRefusal[] =>
+  Object.entries(READ_PERMISSIONS)
+    .filter(([field, needed]) => field in wanted && !allows(token, needed))
+    .map(([field, needed]) => ({ field, code: 'forbidden', detail: `Comparing ${field} needs the permission ${needed}, which the token does not have.` }));
+
+/** No refusal: a caller who may only plan can still propose, or pass the file on. */
+const permissionNotes = ({ token }: RequestContext, changes: readonly PlannedChange[]): string[] => {
+  const needed = changes.map(({ call, field }) =>
+    'route' in call ? (SETTINGS[field as keyof typeof SETTINGS] ?? permissionOf(call.route)) : call.operation.permission,
+  );
+  const lacking = [...new Set(needed)].filter((permission) => !allows(token, permission));
+  return lacking.length === 0 ? [] : [`The token cannot carry out all of these changes: it lacks ${lacking.join(', ')}.`];
+};

@@ -1,0 +1,142 @@
+// Backup repositories and their schedules. No change forgets a repository or deletes a backup.
+import {
+  currentRepository,
+  decideRepository,
+  DEFAULT_SCHEDULE,
+  evolveBackups,
+  isDefaultPending,
+  isSamePlace,
+  RETENTION,
+  whyUnusableOnCloud,
+  type ClusterBackups,
+  type Repository,
+  type RepositoryLocation,
+} from '@holdfast/domain';
+import { writeDuration } from '@holdfast/domain/grammar';
+import { specOf } from '@holdfast/engines/specs';
+import type { SecretSource, WantedRepository } from './document.js';
+import { defined, refusedAt, wrong, type Aspect, type ClusterState, type Finding, type Step, type Surroundings } from './findings.js';
+
+const ROUTE = '/v1/clusters/{cluster}';
+
+/** The repositories that get new backups. A default counts from the deployment on, although the keeper sets it up moments later. */
+export const repositoriesOf = (state: ClusterState, surroundings: Pick<Surroundings, 'defaultRepository'>): Repository[] =>
+  settled(state, surroundings).repositories.filter(({ isRetired }) => isRetired !== true);
+
+const settled = ({ cluster, backups: present }: ClusterState, { defaultRepository }: Pick<Surroundings, 'defaultRepository'>): ClusterBackups =>
+  defaultRepository !== undefined && isDefaultPending(cluster, present)
+    ? evolveBackups(present, { type: 'RepositoryConfigured', data: { repository: adopted(defaultRepository) } }, '')
+    : present;
+
+const adopted = ({ location, scope }: NonNullable<Surroundings['defaultRepository']>): Repository => ({
+  id: 'default',
+  location,
+  schedule: DEFAULT_SCHEDULE,
+  defaultOf: scope,
+  keepsDays: true,
+});
+
+export const timeOfDay = (offsetMs: number): string => new Date(offsetMs).toISOString().slice(11, 16);
+
+export const backups: Aspect = function* ({ backups: wanted }, present, surroundings) {
+  if (wanted === undefined) return;
+  const state = { ...present, backups: settled(present, surroundings) };
+  const current = repositoriesOf(state, surroundings);
+  const matchOf = ({ kind }: WantedRepository): Repository | undefined =>
+    current.find(({ location, defaultOf }) => (kind === 'default' ? defaultOf !== undefined : location.kind === kind));
+  // Configuring any repository retires the default, so the default comes last, and schedules after that.
+  const listed = [...wanted.repositories.entries()].sort(([, one], [, other]) => Number(one.kind === 'default') - Number(other.kind === 'default'));
+  const placing = listed.flatMap(([at, each]) => {
+    const field = `backups.repositories.${at}`;
+    if (each.kind !== 'default') return place(field, each, state, surroundings);
+    const taken = (matchOf(each) ?? surroundings.defaultRepository)?.location.kind;
+    if (wanted.repositories.some(({ kind }) => kind === taken)) {
+      return [wrong(`${field}.kind`, 'duplicate', `The default repository is of the kind ${taken}, and a cluster has one of each kind. Remove one.`)];
+    }
+    return matchOf(each) === undefined ? [useDefault(field, state, surroundings)] : [];
+  });
+  if (placing.length > 0) return yield* placing;
+  for (const [at, each] of listed) yield* schedule(`backups.repositories.${at}`, each, matchOf(each) as Repository, state);
+  for (const { location, defaultOf } of current.filter((repository) => !wanted.repositories.some((each) => matchOf(each) === repository))) {
+    const kind = defaultOf === undefined ? location.kind : 'default';
+    yield { note: `The ${kind} repository of ${state.cluster.name} is not listed, and stays as it is. To end its schedule, list it with every: off.` };
+  }
+};
+
+/** Completes a step by the rules of its route. */
+const recording = (step: Omit<Step, 'after'>, { cluster, backups: before }: ClusterState, repository: Repository, isSchedule = false): Finding => {
+  const decision = decideRepository(specOf(cluster.engine), cluster, before, repository, isSchedule ? 'BackupScheduleChanged' : 'RepositoryConfigured');
+  if (!decision.accepted) return refusedAt(step.field, decision.refusal);
+  const after = decision.events.reduce((state, event) => evolveBackups(state, event, ''), before);
+  const retired = before.repositories.filter(({ id, isRetired }) => !isRetired && after.repositories.some((other) => other.id === id && other.isRetired));
+  const warnings = retired.map(({ location }) => `${location.url} gets no more backups. Those that it has stay until they expire.`);
+  return { step: { ...step, warnings: [...(step.warnings ?? []), ...warnings], after: (state) => ({ ...state, backups: after }) } };
+};
+
+const useDefault = (field: string, state: ClusterState, { defaultRepository }: Surroundings): Finding => {
+  const { provider, cloud } = state.cluster;
+  if (defaultRepository === undefined) {
+    return wrong(`${field}.kind`, 'no-repository', `There is no default repository for provider ${provider}. Set one with ./holdfast backups set-default.`);
+  }
+  const cause = cloud && whyUnusableOnCloud(defaultRepository.location, {});
+  if (cause !== undefined) return wrong(`${field}.kind`, 'repository-refused', cause);
+  const call = { route: `POST ${ROUTE}/backup-repository/default`, body: {} };
+  return recording({ key: 'repository:default', field, summary: 'Back up to the default repository.', call }, state, adopted(defaultRepository));
+};
+
+const place = (field: string, wanted: WantedRepository, state: ClusterState, { defaultFolder }: Surroundings): Finding[] => {
+  const { cluster, backups: present } = state;
+  const { every: _, at: __, login = {}, ...given } = wanted as WantedRepository & Pick<RepositoryLocation, 'kind'>;
+  const { kind } = given;
+  const before = currentRepository(present, kind);
+  const isKept = before !== undefined && (given.url ?? before.location.url) === before.location.url;
+  const isSame = Object.entries(defined(given)).every(([name, value]) => before?.location[name as keyof RepositoryLocation] === value);
+  const machineRole = login['machineRole'] === true;
+  if (isSame && (wanted.login === undefined || machineRole === (before?.hasMachineRole === true))) return [];
+
+  const url = given.url ?? before?.location.url ?? (kind === 'local' && cluster.provider === 'local' ? defaultFolder : undefined);
+  if (url === undefined) return [wrong(`${field}.url`, 'no-url', `Specify where the ${kind} repository is: url is missing.`)];
+  const location = { ...(isKept && before.location), ...defined(given), url };
+  const cause = cluster.cloud && whyUnusableOnCloud(location, { machineRole });
+  if (cause !== undefined) return [wrong(`${field}.url`, 'repository-refused', cause)];
+  const needed = kind === 's3' ? (machineRole ? [] : ['accessKeyId', 'secretAccessKey']) : url.startsWith('ssh:') ? ['sshPrivateKey'] : [];
+  if (needed.some((name) => login[name] === undefined)) {
+    return [wrong(`${field}.login`, 'login-required', `The repository ${url} is new or differs, so its login is needed: give ${needed.join(' and ')}.`)];
+  }
+  const entries = Object.entries(login);
+  const secrets = entries.flatMap(([name, source]) => (typeof source === 'object' ? [{ field: `login.${name}`, ...(source as SecretSource) }] : []));
+  const body = { ...location, ...(entries.length > 0 && { login: Object.fromEntries(entries.filter(([, value]) => typeof value !== 'object')) }) };
+  const step = { key: `repository:${kind}`, field, summary: `Back up to ${url}.`, call: { route: `PUT ${ROUTE}/backup-repository`, body }, secrets };
+  const id = before !== undefined && isSamePlace(before.location, location) ? before.id : `new-${kind}`;
+  return [recording(step, state, { id, location, ...scheduleOfNew(cluster, present, kind), ...(machineRole && { hasMachineRole: true }) })];
+};
+
+/** The schedule that a repository gets when it is configured. A folder that takes the place of the default has one even at support level 1. */
+export const scheduleOfNew = (
+  cluster: ClusterState['cluster'],
+  state: ClusterBackups,
+  kind: RepositoryLocation['kind'],
+): Pick<Repository, 'schedule' | 'keepsDays'> => {
+  const before = currentRepository(state, kind);
+  const hasNoSnapshots = kind === 'local' && RETENTION[cluster.supportLevel].snapshots === 0;
+  const hasDefault = isDefaultPending(cluster, state) || state.repositories.some(({ defaultOf, isRetired }) => defaultOf && !isRetired);
+  const keepsDays = hasNoSnapshots && (before?.keepsDays ?? hasDefault);
+  return hasNoSnapshots && !keepsDays ? {} : { schedule: before?.schedule ?? DEFAULT_SCHEDULE, ...(keepsDays && { keepsDays }) };
+};
+
+const schedule = (field: string, wanted: WantedRepository, repository: Repository, state: ClusterState): Finding[] => {
+  if (wanted.every === undefined && wanted.at === undefined) return [];
+  const { schedule: present, ...unscheduled } = repository;
+  const { every: everyMs = (present ?? DEFAULT_SCHEDULE).everyMs, at = timeOfDay((present ?? DEFAULT_SCHEDULE).offsetMs) } = wanted;
+  if (present === undefined ? everyMs === 0 : everyMs === present.everyMs && at === timeOfDay(present.offsetMs)) return [];
+  const [isOff, { kind }] = [everyMs === 0, repository.location];
+  const step = {
+    key: `schedule:${wanted.kind}`,
+    field: `${field}.${wanted.every === undefined ? 'at' : 'every'}`,
+    summary: isOff
+      ? `End the schedule of the ${wanted.kind} repository.`
+      : `Back up to the ${wanted.kind} repository every ${writeDuration(everyMs)}, at ${at} UTC.`,
+    call: { route: `PUT ${ROUTE}/backup-schedule`, body: { kind, everyMs, ...(!isOff && { at }) } },
+  };
+  return [recording(step, state, isOff ? unscheduled : { ...unscheduled, schedule: { everyMs, offsetMs: Date.parse(`1970-01-01T${at}:00Z`) } }, true)];
+};

@@ -1,0 +1,131 @@
+// The document of a cluster as it is. Whatever a document cannot say exactly is left out, so that the result compares as unchanged.
+import {
+  capabilitiesOf,
+  hasManagedFailover,
+  hasPeers,
+  hasSeparateDisk,
+  maxLagMsOf,
+  replaceAfterMsOf,
+  scheduleOf,
+  shardPrimariesOf,
+  topologyOf,
+  type BucketChoice,
+  type ExistingCluster,
+  type Repository,
+} from '@holdfast/domain';
+import { writeDuration } from '@holdfast/domain/grammar';
+import { specOf } from '@holdfast/engines/specs';
+import { repositoriesOf, timeOfDay } from './backups.js';
+import { SQL_OBJECTS_MAX } from './document.js';
+import { defined, type ClusterState, type Surroundings } from './findings.js';
+import { poolOf } from './settings.js';
+import { GIB } from './size.js';
+
+/** Fields as a file has them. Undefined ones are dropped. */
+type Fields = Readonly<Record<string, unknown>>;
+type Note = (sentence: string) => undefined;
+
+export const exportCluster = (
+  state: ClusterState,
+  surroundings: Pick<Surroundings, 'accountName' | 'defaultRepository'>,
+): { readonly document: Fields; readonly notes: readonly string[] } => {
+  const notes: string[] = [];
+  const note: Note = (sentence) => void notes.push(sentence);
+  const { cluster } = state;
+  const { name, engine, version, provider, region, locale, encoding, extensions } = cluster;
+  const { window } = scheduleOf(cluster);
+  const repositories = repositoriesOf(state, surroundings);
+  if (repositories.some(needsLogin)) note('The logins of repositories are secret, and left out. Add them before you use the document for another cluster.');
+  const document = defined({
+    ...{ name, engine, version },
+    ...shapeOf(cluster, note),
+    ...{ provider, region, account: surroundings.accountName ?? cluster.cloudAccountId },
+    ...sizeOf(cluster, note),
+    ...placeOf(cluster, note),
+    ...{ locale, encoding, extensions },
+    parameters: Object.fromEntries(Object.entries({ ...cluster.parameters }).filter(([, value]) => value !== null)),
+    ...sqlObjectsOf(state, note),
+    allowlist: cluster.allowlist ?? [],
+    pool: cluster.pool === undefined && capabilitiesOf(specOf(engine), version).pool !== 'works' ? undefined : poolOf(cluster),
+    backups: { repositories: repositories.map(repositoryOf) },
+    window: window
+      ? { day: window.day, time: window.time, timeZone: window.timeZone, length: writeDuration(window.lengthMs), autoUpdate: window.autoUpdate }
+      : 'off',
+    ...settingsOf(cluster),
+  });
+  return { document, notes };
+};
+
+const onlyOf = <T>(values: readonly T[]): T | undefined => (new Set(values).size === 1 ? values[0] : undefined);
+
+const shapeOf = (cluster: ExistingCluster, note: Note): Fields => {
+  const { hasShards, hasOnePrimary, agreesOnCommits } = topologyOf(cluster);
+  // With one primary, and for peers without shards, the mode follows the number of nodes.
+  const mode = hasOnePrimary || (hasPeers(cluster) && cluster.mode !== 'sharded') ? undefined : cluster.mode;
+  const replication = agreesOnCommits || hasPeers(cluster) ? undefined : cluster.replication;
+  if (cluster.busyWith !== undefined) note(`${cluster.busyWith.kind} is running, so the document may describe a state in between. Export it again afterwards.`);
+  if (!hasShards) return { mode, nodes: cluster.nodes.length, replication };
+  const counts = shardPrimariesOf(cluster).map(({ shard }) => cluster.nodes.filter((node) => node.shard === shard).length - 1);
+  const replicasPerShard = onlyOf(counts) ?? note('The shards have different numbers of replicas, so replicasPerShard is left out.');
+  return { mode, shards: counts.length, replicasPerShard, replication };
+};
+
+const sizeOf = ({ nodes, cloud }: ExistingCluster, note: Note): Fields => {
+  const differing = (field: string): undefined => note(`The nodes have different sizes, so ${field} is left out.`);
+  if (cloud === undefined) return { plan: onlyOf(nodes.map(({ plan }) => plan)) ?? differing('plan') };
+  const machines = nodes.flatMap((node) => node.cloud ?? []);
+  const leastGib = Math.floor(Math.min(...machines.map(({ diskBytes }) => diskBytes)) / GIB);
+  return { size: onlyOf(machines.map(({ size }) => size)) ?? differing('size'), disk: machines.some(hasSeparateDisk) ? `${leastGib}GB` : undefined };
+};
+
+const placeOf = (cluster: ExistingCluster, note: Note): Fields => {
+  const { endpointOnNodes, provider, hostLabels, zones } = cluster;
+  const { bucket, bucketEndpoint, bucketRegion } = cluster as BucketChoice;
+  if (bucket !== undefined) note('The bucket’s key is left out. Add bucketKeyId and bucketSecret before you use the document for another cluster.');
+  const hasChoice = topologyOf(cluster).hasEndpoint && provider !== 'local';
+  return {
+    endpoint: hasChoice ? (endpointOnNodes === undefined ? 'machine' : 'nodes') : undefined,
+    address: endpointOnNodes?.isFromCloud === true ? undefined : endpointOnNodes?.address,
+    ...{ dnsName: endpointOnNodes?.dnsName, hostLabels, zones, bucket, bucketEndpoint, bucketRegion },
+  };
+};
+
+const sqlObjectsOf = ({ sql }: ClusterState, note: Note): Fields => {
+  if (sql === undefined) return {};
+  if ('problem' in sql) return { users: note(`Users and databases are left out. ${sql.problem.detail}`) };
+  const listed = (what: string, all: readonly { name: string; owner?: string; isProtected: boolean }[]): Fields[] | undefined => {
+    const own = all.filter(({ isProtected }) => !isProtected);
+    if (own.length > SQL_OBJECTS_MAX) return note(`The ${own.length} ${what} are left out, since a document lists at most ${SQL_OBJECTS_MAX}.`);
+    const distinct = own.filter(({ name }, at) => own.findIndex((other) => other.name.toLowerCase() === name.toLowerCase()) === at);
+    if (distinct.length < own.length) note(`Of ${what} whose names differ only in case, the first is listed.`);
+    return distinct.map(({ name, owner }) => defined({ name, owner }));
+  };
+  return { users: listed('users', sql.users), databases: listed('databases', sql.databases) };
+};
+
+const needsLogin = ({ location: { kind, url }, defaultOf }: Repository): boolean => defaultOf === undefined && (kind === 's3' || url.startsWith('ssh:'));
+
+const repositoryOf = ({ location, defaultOf, schedule, hasMachineRole }: Repository): Fields => ({
+  ...(defaultOf === undefined ? { ...{ kind: location.kind }, ...location, ...(hasMachineRole && { login: { machineRole: true } }) } : { kind: 'default' }),
+  ...(schedule === undefined ? { every: 'off' } : { every: writeDuration(schedule.everyMs), at: timeOfDay(schedule.offsetMs) }),
+});
+
+const writeSize = (bytes: number): string | number => {
+  const power = [4, 3, 2, 1].find((each) => bytes > 0 && bytes % 1024 ** each === 0);
+  return power === undefined ? bytes : `${bytes / 1024 ** power}${' KMGT'.charAt(power)}B`;
+};
+
+const durationOf = (ms: number | undefined): string | undefined => (ms === undefined ? undefined : writeDuration(ms));
+
+/** Only those that apply to the cluster. */
+const settingsOf = (cluster: ExistingCluster): Fields => {
+  const { supportLevel, terminationProtection, autoFailover, maxLossBytes, failoversPerHour, diskLimitBytes = 0, alternativeNames = [] } = cluster;
+  return {
+    ...{ supportLevel, terminationProtection },
+    ...(hasManagedFailover(cluster) && { autoFailover, maxLossBytes: writeSize(maxLossBytes), failoversPerHour }),
+    replaceAfterMs: durationOf(replaceAfterMsOf(cluster)),
+    maxLagMs: durationOf(maxLagMsOf(cluster)),
+    diskLimitBytes: cluster.cloud && writeSize(diskLimitBytes),
+    alternativeNames: alternativeNames.length === 0 ? undefined : alternativeNames,
+  };
+};

@@ -1,0 +1,33 @@
+import { decideSettings, MAX_LAG_MS, REPLACE_AFTER_MS, type ClusterSettings, type ExistingCluster } from '@holdfast/domain';
+import { isSameSet, refusedAt, withCluster, type Finding } from './findings.js';
+
+/** The values that are in force while the state has none. */
+const UNSET: Partial<ClusterSettings> = { replaceAfterMs: REPLACE_AFTER_MS, maxLagMs: MAX_LAG_MS, diskLimitBytes: 0, alternativeNames: [] };
+
+/** The change of one of the settings that need no operation, if it differs. */
+export const changeSetting = (name: keyof ClusterSettings, value: ClusterSettings[typeof name], cluster: ExistingCluster, now: Date): Finding[] => {
+  const has = cluster[name] ?? UNSET[name];
+  if (value === undefined || (typeof value === 'object' ? isSameSet(value, has as string[]) : value === has)) return [];
+  const body = { [name]: value };
+  const decision = decideSettings(cluster, body, now);
+  if (!decision.accepted) return [refusedAt(name, decision.refusal)];
+  const { by, reason } = cluster.settingsChanged?.[name] ?? {};
+  return [
+    {
+      step: {
+        key: `${name}:${String(value)}`,
+        field: name,
+        summary: `Change ${name} from ${inWords(has)} to ${inWords(value)}.`,
+        call: { route: 'PUT /v1/clusters/{cluster}/settings', body },
+        // Such as automatic failover that was turned off after too many failovers.
+        warnings: by?.startsWith('system:') === true ? [[`Holdfast itself has set ${name} to ${inWords(has)}.`, reason].join(' ').trim()] : [],
+        after: (state) => withCluster(state, body),
+      },
+    },
+  ];
+};
+
+const inWords = (value: ClusterSettings[keyof ClusterSettings]): string => {
+  if (typeof value === 'boolean') return value ? 'on' : 'off';
+  return typeof value === 'object' ? value.join(', ') || 'none' : String(value);
+};

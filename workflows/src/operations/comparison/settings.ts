@@ -1,0 +1,81 @@
+// The allowlist, the pool, the maintenance window and the settings.
+import { decideNoWindow, decideWindow, scheduleOf, type ExistingCluster, type MaintenanceWindow } from '@holdfast/domain';
+import { HOUR_MS, writeDuration } from '@holdfast/domain/grammar';
+import { disablePool } from '../disable-pool.js';
+import { enablePool } from '../enable-pool.js';
+import { restrictAccess } from '../restrict-access.js';
+import type { ClusterDocument } from './document.js';
+import { defined, isSameSet, refusedAt, withCluster, withEvents, wrong, type Aspect, type Step } from './findings.js';
+import { changeSetting } from './setting-step.js';
+import { dropsDatabase } from './sql-objects.js';
+
+export const protectionOn: Aspect = (wanted, state, { now }) =>
+  wanted.terminationProtection === true && !dropsDatabase(wanted, state) ? changeSetting('terminationProtection', true, state.cluster, now) : [];
+
+export const protectionOff: Aspect = ({ terminationProtection }, { cluster }, { now }) =>
+  terminationProtection === false ? changeSetting('terminationProtection', false, cluster, now) : [];
+
+/** It decides which schedules backups may have. */
+export const supportLevel: Aspect = (wanted, { cluster }, { now }) => changeSetting('supportLevel', wanted.supportLevel, cluster, now);
+
+/** The watcher then renews the certificates, which keeps the cluster busy. */
+export const alternativeNames: Aspect = (wanted, { cluster }, { now }) => changeSetting('alternativeNames', wanted.alternativeNames, cluster, now);
+
+const OTHER_SETTINGS = ['autoFailover', 'maxLossBytes', 'failoversPerHour', 'replaceAfterMs', 'maxLagMs', 'diskLimitBytes'] as const;
+
+export const settings: Aspect = (wanted, { cluster }, { now }) => OTHER_SETTINGS.flatMap((name) => changeSetting(name, wanted[name], cluster, now));
+
+export const allowlist: Aspect = ({ allowlist: allow }, { cluster }) => {
+  if (allow === undefined || isSameSet(allow, cluster.allowlist ?? [])) return [];
+  const whom = allow.length === 0 ? 'any address' : allow.length <= 3 ? `only ${allow.join(', ')}` : `only the ${allow.length} listed addresses and ranges`;
+  const step: Step = {
+    key: 'allowlist',
+    field: 'allowlist',
+    summary: `Let ${whom} connect.`,
+    call: { operation: restrictAccess, input: { allow } },
+    after: (state) => withEvents(state, [{ type: 'AllowlistChanged', data: { clusterId: cluster.id, allowlist: allow } }]),
+  };
+  return [{ step }];
+};
+
+export const poolOf = (cluster: ExistingCluster): NonNullable<ClusterDocument['pool']> => (cluster.pool ? (cluster.pool.mode ?? 'transaction') : 'off');
+
+export const pool: Aspect = ({ pool: mode }, { cluster }) => {
+  if (mode === undefined || mode === poolOf(cluster)) return [];
+  const step: Step = {
+    key: `pool:${mode}`,
+    field: 'pool',
+    summary: mode === 'off' ? 'Close the pooled address.' : `${cluster.pool ? 'Run' : 'Open'} the pooled address in ${mode} mode.`,
+    call: mode === 'off' ? { operation: disablePool, input: {} } : { operation: enablePool, input: { mode } },
+    after: (state) => withCluster(state, { pool: mode === 'off' ? undefined : { port: 0, ...(mode === 'session' && { mode }) } }),
+  };
+  return [{ step }];
+};
+
+const WINDOW_ROUTE = '/v1/clusters/{cluster}/window';
+
+export const window: Aspect = ({ window: wanted }, { cluster }) => {
+  if (wanted === undefined) return [];
+  let complete: MaintenanceWindow | undefined;
+  if (wanted !== 'off') {
+    const { length, ...rest } = wanted;
+    const merged = { ...scheduleOf(cluster).window, ...defined({ ...rest, lengthMs: length }) };
+    const { day, time, timeZone = 'UTC', lengthMs = 2 * HOUR_MS, autoUpdate = 'off' } = merged;
+    if (day === undefined || time === undefined) return [wrong(`window.${day ? 'time' : 'day'}`, 'required', 'A new window needs a day and a time.')];
+    complete = { day, time, timeZone, lengthMs, autoUpdate };
+  }
+  const decision = complete === undefined ? decideNoWindow(cluster) : decideWindow(cluster, complete);
+  if (!decision.accepted) return [refusedAt('window', decision.refusal)];
+  if (decision.events.length === 0) return [];
+  const step: Step = {
+    key: complete === undefined ? 'window:off' : 'window',
+    field: 'window',
+    summary: complete === undefined ? 'Remove the maintenance window.' : `Set the maintenance window to ${windowInWords(complete)}.`,
+    call: { route: `${complete === undefined ? 'DELETE' : 'PUT'} ${WINDOW_ROUTE}`, body: { ...complete } },
+    after: (state) => withEvents(state, decision.events),
+  };
+  return [{ step }];
+};
+
+const windowInWords = ({ day, time, timeZone, lengthMs, autoUpdate }: MaintenanceWindow): string =>
+  `${day} ${time} ${timeZone} for ${writeDuration(lengthMs)}, with automatic updates ${autoUpdate}`;
