@@ -1,0 +1,77 @@
+// Tools that read what has happened.
+import { z } from 'zod';
+import { fittingPage, PAGE, pageOf } from './bounds.js';
+import { CLUSTER, identifier, time, tool, type Tool } from './tool.js';
+
+const OPERATION_ID = identifier('The id of an operation, from list_operations.');
+
+const listOperations = tool({
+  name: 'list_operations',
+  description: 'Lists running and past operations, newest first, including automatic ones such as failovers and backups.',
+  input: z.strictObject({
+    cluster: CLUSTER.optional(),
+    state: z.enum(['accepted', 'running', 'stuck', 'succeeded', 'failed', 'cancelled', 'undone']).optional(),
+    ...PAGE,
+  }),
+  run: ({ api }, { limit, ...query }) =>
+    fittingPage(limit, (rows) => api.answer(api.http.GET('/v1/operations', { params: { query: { ...query, limit: rows } } }))),
+});
+
+const getOperation = tool({
+  name: 'get_operation',
+  description: 'Shows an operation: its state, input, problem, and a page of its steps. Only a person can answer a stuck one.',
+  input: z.strictObject({ operationId: OPERATION_ID, ...PAGE }),
+  run: async ({ api }, { operationId, ...page }) => {
+    const { steps, plan, ...rest } = await api.answer(api.http.GET('/v1/operations/{operation}', { params: { path: { operation: operationId } } }));
+    // The plan's steps only repeat the operation's.
+    return pageOf(steps, page, (some) => ({ ...rest, plan: { ...plan, steps: undefined }, steps: some }));
+  },
+});
+
+const getFailoverReport = tool({
+  name: 'get_failover_report',
+  description: 'Explains a failover, even a refused one: probe results, the rule that applied, candidates, fencing, possible loss, and the time of each phase.',
+  input: z.strictObject({ operationId: OPERATION_ID }),
+  run: ({ api }, { operationId }) => api.answer(api.http.GET('/v1/operations/{operation}/failover-report', { params: { path: { operation: operationId } } })),
+});
+
+const getRehearsalReport = tool({
+  name: 'get_rehearsal_report',
+  description:
+    'Shows the newest rehearsal of a cluster’s major upgrade: its phases, any failure, and a verdict for each statement, the worst first. ' +
+    'The statements’ texts and query plans are withheld.',
+  input: z.strictObject({ cluster: CLUSTER, ...PAGE }),
+  run: async ({ api }, { cluster, ...page }) => {
+    const { statements, ...rest } = await api.answer(api.http.GET('/v1/clusters/{cluster}/upgrade/rehearsal', { params: { path: { cluster } } }));
+    // A query plan repeats the conditions of its query.
+    const rows = statements.map(({ verdict, database, user, calls, totalMs }) => ({ verdict, database, user, calls, totalMs }));
+    return pageOf(rows, page, (some) => ({ ...rest, statements: some }));
+  },
+});
+
+const searchAudit = tool({
+  name: 'search_audit',
+  description: 'Lists who did what, when and why, newest first. All given filters must match.',
+  input: z.strictObject({
+    cluster: CLUSTER.optional(),
+    node: identifier('The name or id of a node.').optional(),
+    operationId: OPERATION_ID.optional(),
+    actor: z.string().max(200).optional().describe('As in the rows.'),
+    type: z.string().max(2000).optional().describe('Event types as in the rows, separated by commas.'),
+    text: z.string().max(200).optional().describe('Whole words of the sentence, reason, actor or type.'),
+    since: time('The earliest time.'),
+    until: time('The end, exclusive.'),
+    ...PAGE,
+  }),
+  run: ({ api }, { limit, operationId, ...query }) =>
+    fittingPage(limit, async (rows) => {
+      const { items, nextCursor } = await api.answer(api.http.GET('/v1/audit', { params: { query: { ...query, operation: operationId, limit: rows } } }));
+      // An event's data is left out: it holds whatever a step has returned.
+      return {
+        items: items.map(({ at, type, sentence, cluster, meta }) => ({ at, type, sentence, cluster: cluster?.name, actor: meta.actor, reason: meta.reason })),
+        nextCursor,
+      };
+    }),
+});
+
+export const HISTORY_TOOLS: readonly Tool[] = [listOperations, getOperation, getFailoverReport, getRehearsalReport, searchAudit];
