@@ -11,6 +11,7 @@ import { openSession, type Session } from './agent-session.js';
 import { bounded } from './bounds.js';
 import { CHANGE_TOOLS } from './change-tools.js';
 import { CLUSTER_TOOLS } from './cluster-tools.js';
+import { DOCUMENT_TOOLS } from './document-tools.js';
 import { HISTORY_TOOLS } from './history-tools.js';
 import { redacted } from './redaction.js';
 
@@ -75,7 +76,7 @@ class Transport extends StdioServerTransport {
 
 const newServer = (open: () => Promise<Session>): McpServer => {
   const server = new McpServer({ name: 'holdfast', title: 'Holdfast', version: cliVersion() }, { instructions: INSTRUCTIONS });
-  for (const { name, description, input, effect, run } of [...CLUSTER_TOOLS, ...HISTORY_TOOLS, ...CHANGE_TOOLS]) {
+  for (const { name, description, input, effect, run } of [...CLUSTER_TOOLS, ...HISTORY_TOOLS, ...DOCUMENT_TOOLS, ...CHANGE_TOOLS]) {
     const annotations = { readOnlyHint: effect === undefined, destructiveHint: effect === 'removes', idempotentHint: true, openWorldHint: false };
     server.registerTool(name, { description, inputSchema: input, annotations }, async (args) => {
       try {
