@@ -23,6 +23,7 @@ const TOPICS: Readonly<Record<string, () => string>> = {
   2    the command was refused or is malformed
   3    the operation is stuck and must be resolved: holdfast operations retry|skip|abort|cancel
   4    the API cannot be reached or cannot serve now: ./holdfast up
+  5    apply: the clusters differ from the file, after --plan-only or while a proposal waits for approval
   130  interrupted by Ctrl-C; an accepted operation continues
 `,
   json: () => `JSON

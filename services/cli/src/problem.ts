@@ -9,6 +9,8 @@ export const EXIT = {
   stuck: 3,
   /** The API cannot be reached, or cannot serve now. */
   unreachable: 4,
+  /** `apply`: the clusters differ from the file. */
+  differs: 5,
   interrupted: 130,
 } as const;
 

@@ -1,4 +1,5 @@
 import { Command, CommanderError } from 'commander';
+import { showFault } from './apply/file-faults.js';
 import { cliVersion } from './client/version.js';
 import { inScope, type Streams } from './context.js';
 import { addAliases } from './grammar/aliases.js';
@@ -101,6 +102,7 @@ const GROUPS: readonly { readonly words: readonly string[]; readonly load: () =>
   { words: ['event-store'], load: async () => (await import('./system/event-store.js')).addEventStoreCommands },
   { words: ['catalogue'], load: async () => (await import('./catalogue/index.js')).addCatalogueCommands },
   { words: ['clusters'], load: async () => (await import('./clusters/index.js')).addClusterCommands },
+  { words: ['apply'], load: async () => single((await import('./apply/index.js')).applyCommand) },
   { words: ['nodes'], load: async () => (await import('./clusters/index.js')).addNodeCommands },
   { words: ['migrations'], load: async () => (await import('./migrations/index.js')).addMigrationCommands },
   { words: ['backups'], load: async () => (await import('./backups/index.js')).addBackupCommands },
@@ -126,6 +128,7 @@ const GROUPS: readonly { readonly words: readonly string[]; readonly load: () =>
   { words: ['projections'], load: async () => (await import('./facts/rebuild.js')).addProjectionCommands },
   { words: ['login', 'logout', 'whoami'], load: async () => (await import('./login/index.js')).addLoginCommands },
   { words: ['context', 'contexts'], load: async () => (await import('./login/context-commands.js')).addContextCommands },
+  { words: ['mcp'], load: async () => single((await import('./mcp/index.js')).mcpCommand) },
   { words: ['completion'], load: async () => (await import('./completion/index.js')).addCompletionCommand },
   { words: ['help'], load: async () => (await import('./help-topics.js')).addHelpTopics },
 ];
@@ -182,7 +185,7 @@ const reportFailure = (failure: CliFailure, { streams, ...scope }: Running, json
   const say = (line: string): unknown => streams.err.write(`${commandName.inText(inScope(scope, line))}\n`);
   say(`holdfast: ${escapeLines((errors.length > 1 ? undefined : problem.detail) ?? problem.title)}`);
   if (errors.length > 1) {
-    for (const fault of errors) say(`  ${fault.field === undefined ? '' : `${escapeLine(fault.field)}: `}${escapeLine(fault.detail)}`);
+    for (const fault of errors) say(`  ${escapeLine(showFault(fault))}`);
   }
   if (problem.code !== 'unexpected' && problem.code !== 'malformed-command') say(`  code: ${escapeLine(problem.code)}`);
   if (failure.next !== undefined) say(`  ${escapeLine(failure.next)}`);

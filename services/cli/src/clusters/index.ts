@@ -12,6 +12,7 @@ import { CliFailure, EXIT } from '../problem.js';
 import { addCaptureCommands } from './cdc.js';
 import { showCredentials } from './credentials.js';
 import { endpointLines } from './endpoint-lines.js';
+import { exportClusters, showSchema } from './export.js';
 import { addExtensionCommands } from './extensions.js';
 import { showTuning } from './tuning.js';
 import { updateLines } from './update-lines.js';
@@ -30,7 +31,7 @@ export const addClusterCommands = (program: Command, running: Running, verb?: st
   addScheduleCommands(noun, running);
   addLeaf(noun, running, showTuning);
   addLeaf(noun, running, showRehearsal);
-  return addWithOperations(noun, running, verb, [listClusters, showCluster, showCredentials('connect <cluster>', 'clusters connect'), supportLevel, protectCluster, autoFailover, autoReplace, maxLag, autoGrow, showFailoverReport, alternativeNames, maintainCluster]);
+  return addWithOperations(noun, running, verb, [exportClusters, showSchema, listClusters, showCluster, showCredentials('connect <cluster>', 'clusters connect'), supportLevel, protectCluster, autoFailover, autoReplace, maxLag, autoGrow, showFailoverReport, alternativeNames, maintainCluster]);
 };
 
 const listClusters: Leaf<ListOptions & { status?: string; deleted?: boolean }> = {

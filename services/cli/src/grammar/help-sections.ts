@@ -7,6 +7,7 @@ type Sections = Readonly<Record<string, string>>;
 const OVERVIEW: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   'Daily commands': {
     clusters: 'Deploy, inspect, configure and delete clusters',
+    apply: 'Create and change clusters so that they match a file',
     nodes: "Add, promote, drain and remove a cluster's nodes",
     backups: 'Back up and restore clusters',
     databases: 'Create, list and drop databases',
@@ -35,6 +36,7 @@ const OVERVIEW: Readonly<Record<string, Readonly<Record<string, string>>>> = {
     members: 'Invite people and manage their roles',
     'service-accounts': 'Manage accounts for programs',
     tokens: 'Create, rotate and revoke API tokens',
+    mcp: 'Let an AI agent read and propose, over MCP',
     sessions: 'List and end browser sessions',
   },
   'Migrations and infrastructure': {
@@ -81,6 +83,7 @@ const NOUNS: Readonly<Record<string, Sections>> = {
     'Daily commands': 'list show deploy connect configure stop start clone delete undelete',
     Availability: 'fail-over failover-report repair resync reboot set-replication maintenance auto-failover auto-replace max-lag',
     Connections: 'enable-pool disable-pool move-endpoint replace-endpoint names renew-certificates',
+    Files: 'export schema',
     Versions: 'update upgrade rehearsal',
     Settings: 'protect window delete-after support resize auto-grow tuning retune extensions cdc',
   },

@@ -12,6 +12,7 @@ import { Loaded, Page, useParameter, useUrlState } from '../parts/page.js';
 import type { ClusterTab } from '../routes.js';
 import { ClusterContext, ClusterState, engineTitle, useClusterQuery } from './cluster.js';
 import { EngineIcon } from './engine-icon.js';
+import { ExportItem } from './export-item.js';
 import { SafetySummary } from './safety.js';
 import { offersOf, type Offer } from './wishes.js';
 import { modeOf } from './modes.js';
@@ -89,6 +90,7 @@ const Actions = ({ cluster }: { cluster: Cluster }): ReactNode => {
       <OperationButton {...addNode} variant="filled" leftSection={<IconPlus size={16} />} />
       <MoreMenu label="More actions" size={36}>
         {Object.values(others).filter(({ isAbsent }: Offer) => !isAbsent).map((offer) => <OperationItem key={offer.wish.command} {...offer} />)}
+        <ExportItem cluster={cluster} />
         <Menu.Divider />
         <OperationItem {...deletion} />
       </MoreMenu>

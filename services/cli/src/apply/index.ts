@@ -1,0 +1,132 @@
+import { cleanName } from '@holdfast/domain/grammar';
+import { Option } from 'commander';
+import { secondsOf } from '../client/arguments.js';
+import { HoldfastApi } from '../client/holdfast-api.js';
+import { agree, confirmName, type CliContext } from '../context.js';
+import { reasonOption, type Leaf } from '../leaf.js';
+import { CliFailure, EXIT, type ExitCode } from '../problem.js';
+import { carryOut, type Run } from './carry-out.js';
+import { readClusterFiles } from './cluster-files.js';
+import { compare, type Compared, type Consent } from './compare.js';
+import { refusedFor } from './file-faults.js';
+import { count, differs, renderOutcome, renderPlan, reportOf, type ClusterReport, type Report } from './report.js';
+import { readSecrets } from './secrets.js';
+import { Waiting } from './waiting.js';
+
+interface Options {
+  readonly file: readonly string[];
+  readonly planOnly?: boolean;
+  readonly planHash?: string;
+  readonly propose?: boolean;
+  readonly confirm?: readonly string[];
+  readonly allowDowntime?: boolean;
+  readonly allowDataLoss?: boolean;
+  readonly allowLockout?: boolean;
+  readonly preview?: boolean;
+  readonly timeout?: number;
+  readonly reason?: string;
+}
+
+const CONSENTS = { allowDowntime: 'downtime', allowDataLoss: 'data-loss', allowLockout: 'lockout', preview: 'preview' } as const satisfies Record<
+  string,
+  Consent
+>;
+
+const repeatable = (text: string, before: readonly string[] = []): string[] => [...before, text];
+
+export const applyCommand: Leaf<Options> = {
+  usage: 'apply',
+  summary: 'Create and change clusters so that they match a file',
+  examples: [
+    './holdfast clusters export shop > clusters.yaml',
+    './holdfast apply -f clusters.yaml --plan-only',
+    './holdfast apply -f clusters.yaml',
+    './holdfast apply -f clusters.yaml --plan-hash 9b2e… --confirm shop --reason "pull request 42"',
+  ],
+  options: [
+    new Option('-f, --file <file>', 'a YAML or JSON file; - is standard input; repeatable').argParser(repeatable).makeOptionMandatory(),
+    new Option('--plan-only', 'print the changes and their hash without making them; exits with 5 if there are any'),
+    new Option('--plan-hash <hash>', 'apply only if the plan still has this hash').conflicts('planOnly'),
+    new Option('--propose', 'submit the next change for approval instead of making it').conflicts('planOnly'),
+    new Option('--confirm <cluster>', 'a cluster in which databases, users or nodes may be destroyed; asked for in a terminal; repeatable').argParser(
+      repeatable,
+    ),
+    new Option('--allow-downtime', 'accept changes during which a cluster does not serve'),
+    new Option('--allow-data-loss', 'accept changes that can lose data'),
+    new Option('--allow-lockout', 'accept an allowlist that excludes your own address'),
+    new Option('--preview', 'accept engines and providers that are in preview'),
+    new Option('--timeout <seconds>', 'stop after waiting this long in total, such as 90 or 5m; a running operation continues').argParser(secondsOf),
+    reasonOption(),
+  ],
+  run: async (context, _args, options) => {
+    const wanted = await readClusterFiles(options.file, context.streams.in);
+    const api = new HoldfastApi(context);
+    const allow = Object.entries(CONSENTS).flatMap(([option, consent]) => (options[option as keyof typeof CONSENTS] === true ? [consent] : []));
+    const waiting = new Waiting(context, api, options.timeout);
+    let compared = await compare(api, wanted, allow);
+    while (options.planOnly !== true && (await waitedForOthers(waiting, compared))) compared = await compare(api, wanted, allow);
+    const report = reportOf(compared);
+    try {
+      const exitCode = await act({ context, api, waiting, allow, options }, compared, report);
+      context.document(report);
+      return exitCode;
+    } catch (failure) {
+      throw failure instanceof CliFailure ? new CliFailure(failure.exitCode, { ...failure.problem, ...report }, failure.next) : failure;
+    }
+  },
+};
+
+/** A plan that is made during an operation would not hold after it. Returns false if no cluster is busy, or the plan is refused anyway. */
+const waitedForOthers = async (waiting: Waiting, compared: readonly Compared[]): Promise<boolean> => {
+  const comparisons = compared.map(({ comparison }) => comparison);
+  if (comparisons.some(({ result, busyWith }) => result === 'refused' && busyWith === undefined)) return false;
+  for (const { name, busyWith } of comparisons) if (busyWith !== undefined) await waiting.forOther(name, busyWith);
+  return comparisons.some(({ busyWith }) => busyWith !== undefined);
+};
+
+type Setting = Omit<Run, 'secrets' | 'signal'> & { readonly options: Options };
+
+const act = async (setting: Setting, compared: readonly Compared[], report: Report): Promise<ExitCode> => {
+  const { context, options } = setting;
+  const hasWork = report.clusters.some(differs);
+  // The plan must stand where the question does.
+  const willAsk = hasWork && options.planOnly !== true && context.canAsk;
+  if (willAsk && !context.atTerminal) context.say(renderPlan(report).trimEnd());
+  context.print(renderPlan(report));
+  const refusals = report.clusters.flatMap((cluster) => cluster.refusals);
+  if (refusals.length > 0) throw refusedFor('refused', 'Changes are refused, so nothing was done', refusals);
+  if (options.planOnly === true) return hasWork ? EXIT.differs : EXIT.ok;
+  if (options.planHash !== undefined && options.planHash !== report.planHash) {
+    const detail = 'The file or a cluster has changed since the plan with this hash was made, so nothing was done.';
+    throw new CliFailure(EXIT.refused, { title: 'The plan has changed', code: 'plan-changed', detail }, 'Review the plan again: --plan-only');
+  }
+  if (!hasWork) return EXIT.ok;
+  const secrets = options.propose === true ? new Map<string, string>() : await readSecrets(compared, context.env);
+  await confirm(context, report, options);
+  const interruption = new AbortController();
+  const interrupt = (): void => interruption.abort();
+  process.once('SIGINT', interrupt);
+  try {
+    const run = { ...setting, secrets, signal: interruption.signal };
+    for (const [index, each] of compared.entries()) await carryOut(run, each, report.clusters[index] as ClusterReport);
+    return EXIT.ok;
+  } finally {
+    process.removeListener('SIGINT', interrupt);
+    context.print(`\n${renderOutcome(report)}`);
+  }
+};
+
+/** A proposal destroys nothing: whoever approves it types the name. */
+const confirm = async (context: CliContext, { clusters }: Report, { confirm: given = [], propose }: Options): Promise<void> => {
+  if (propose === true) return;
+  const confirmed = new Set(given.map(cleanName));
+  const open = clusters.filter(({ name, changes }) => !confirmed.has(name) && changes.some(({ destroys }) => destroys !== undefined)).map(({ name }) => name);
+  if (open.length > 0 && !context.canAsk) {
+    const detail = `The plan destroys something in ${open.join(', ')}. That must be confirmed by name, and there is no terminal to ask in. Nothing was done.`;
+    const next = `Add: ${open.map((name) => `--confirm ${name}`).join(' ')}`;
+    throw new CliFailure(EXIT.refused, { title: 'Not confirmed', code: 'confirmation-required', detail }, next);
+  }
+  for (const name of open) await confirmName(context, 'cluster', name, undefined);
+  if (open.length > 0 || (await agree(context, `Make ${count(clusters.flatMap(({ changes }) => changes).length, 'change')}?`))) return;
+  throw new CliFailure(EXIT.refused, { title: 'Not confirmed', code: 'not-confirmed', detail: 'Nothing was done.' });
+};

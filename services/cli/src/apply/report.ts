@@ -1,0 +1,106 @@
+// A plan and what became of it, as text and as the document of `--json`.
+import { escapeLine, showDuration } from '../output/format.js';
+import { showCost } from '../output/render-cost.js';
+import { planHashOf, refusalsOf, type Change, type Compared, type Comparison } from './compare.js';
+import type { FileFault } from './file-faults.js';
+
+/** `done-elsewhere`: the difference went away without a request of this run. `started`: the run ended before the outcome was known. */
+export type ChangeStatus = 'pending' | 'started' | 'done' | 'done-elsewhere' | 'proposed' | 'failed' | 'stuck';
+
+/** Without the request, which is the client's business. */
+export interface ChangeReport extends Omit<Change, 'request' | 'secrets' | 'proposal'> {
+  status: ChangeStatus;
+  operationId?: string;
+  proposalId?: string;
+}
+
+export interface ClusterReport extends Omit<Comparison, 'changes' | 'refusals'> {
+  readonly changes: readonly ChangeReport[];
+  readonly refusals: readonly FileFault[];
+}
+
+export interface Report {
+  readonly planHash: string;
+  readonly clusters: readonly ClusterReport[];
+}
+
+export const reportOf = (compared: readonly Compared[]): Report => ({
+  planHash: planHashOf(compared),
+  clusters: compared.map((each) => {
+    const { name, id, result, changes, notes, busyWith, hash } = each.comparison;
+    return { name, id, result, changes: changes.map(changeReportOf), refusals: refusalsOf(each), notes, busyWith, hash };
+  }),
+});
+
+const changeReportOf = ({ key, field, summary, operation, expectedWritePauseMs, cost, warnings, destroys, isEstimate, plan }: Change): ChangeReport => ({
+  ...{ key, field, summary, operation, expectedWritePauseMs, cost, warnings, destroys, isEstimate, plan },
+  status: 'pending',
+});
+
+/** A cluster that is being changed cannot be called the same as its file. */
+export const differs = ({ result, busyWith }: ClusterReport): boolean => result !== 'unchanged' || busyWith !== undefined;
+
+export const count = (number: number, noun: string): string => `${number} ${noun}${number === 1 ? '' : 's'}`;
+
+const asText = (lines: readonly string[]): string => lines.map((line) => `${escapeLine(line)}\n`).join('');
+
+/** Unchanged clusters are only counted, unless they have notes. */
+export const renderPlan = ({ planHash, clusters }: Report): string => {
+  const shown = clusters.filter((cluster) => differs(cluster) || cluster.notes.length > 0);
+  const tally = (what: string, has: (cluster: ClusterReport) => boolean): string[] => {
+    const { length } = clusters.filter(has);
+    return length === 0 ? [] : [`${length} ${what}`];
+  };
+  const totals = [
+    ...tally('to create', ({ result }) => result === 'create'),
+    ...tally('to change', ({ result }) => result === 'change'),
+    ...tally('refused', ({ result }) => result === 'refused'),
+    ...tally('busy', (cluster) => cluster.result === 'unchanged' && differs(cluster)),
+    ...tally('unchanged', (cluster) => !differs(cluster)),
+  ];
+  const total = clusters.some(differs)
+    ? `${count(clusters.length, 'cluster')}: ${totals.join(', ')}.`
+    : `Nothing differs in ${count(clusters.length, 'cluster')}.`;
+  const hash = clusters.some(({ result }) => result === 'refused') ? [] : [`Plan hash: ${planHash}`];
+  return asText([...shown.flatMap(clusterLines), total, ...hash]);
+};
+
+const clusterLines = ({ name, result, changes, notes, busyWith }: ClusterReport): string[] => [
+  `${name}: ${result === 'unchanged' && busyWith !== undefined ? 'busy' : result}`,
+  ...(busyWith === undefined ? [] : [`  The operation ${busyWith} is changing it. The plan may be different afterwards.`]),
+  ...changes.flatMap(changeLines),
+  ...notes.map((note) => `  Note: ${note}`),
+  '',
+];
+
+const changeLines = ({ summary, operation, expectedWritePauseMs, cost, warnings, destroys, isEstimate }: ChangeReport, index: number): string[] => {
+  const estimated = isEstimate === true ? ' (estimate)' : '';
+  return [
+    `  ${index + 1}. ${summary}${operation === undefined ? '' : ` [${operation}]`}`,
+    `     Write pause  ${expectedWritePauseMs === 0 ? 'none' : `about ${showDuration(expectedWritePauseMs)}`}${estimated}`,
+    ...(cost === undefined || cost.items.length === 0 ? [] : [`     Cost change  ${showCost(cost)}${estimated}`]),
+    ...warnings.map((warning) => `     Warning      ${warning}`),
+    ...(destroys === undefined ? [] : [`     DESTROYS     ${destroys}`]),
+  ];
+};
+
+const WORDS: Readonly<Record<ChangeStatus, string>> = {
+  pending: 'not done',
+  started: 'started',
+  done: 'done',
+  'done-elsewhere': 'done elsewhere',
+  proposed: 'proposed',
+  failed: 'failed',
+  stuck: 'stuck',
+};
+
+/** What was and was not done. */
+export const renderOutcome = ({ clusters }: Report): string => {
+  const changes = clusters.flatMap(({ name, changes }) => changes.map((change) => ({ name, ...change })));
+  const lines = changes.map(({ name, summary, status, operationId, proposalId }) => {
+    const id = proposalId ?? operationId;
+    return `${WORDS[status].padEnd(16)}${name}: ${summary}${id === undefined ? '' : ` (${id})`}`;
+  });
+  const done = changes.filter(({ status }) => status === 'done' || status === 'done-elsewhere');
+  return asText([...lines, `Done: ${done.length} of ${count(changes.length, 'change')}.`]);
+};
