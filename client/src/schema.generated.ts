@@ -3588,7 +3588,7 @@ export interface components {
             /** @description Why it cannot be enabled for this engine, version or mode. */
             whyNot?: string;
         };
-        /** @description Only that of the first change may be sent: it has If-Match, and an operation’s `planHash`. */
+        /** @description Only that of the first change may be sent: its If-Match holds, and it has an operation’s `planHash`. */
         ChangeRequest: {
             body: {
                 [key: string]: unknown;
@@ -3967,7 +3967,10 @@ export interface components {
                     every?: number | string | false;
                     /** @description Over SSH: the server’s public key. */
                     hostKey?: string;
-                    /** @description `default` is the default repository of the project or the installation. */
+                    /**
+                     * @description `default` is the default repository of the project or the installation.
+                     * @example s3
+                     */
                     kind: string;
                     /** @description Sent when the repository is new or differs. A stored login cannot be compared. */
                     login?: {
@@ -4019,7 +4022,10 @@ export interface components {
             dnsName?: string;
             /** @description PostgreSQL: the encoding of new databases, such as LATIN1. Default: UTF8. */
             encoding?: string;
-            /** @description Where the proxy runs. */
+            /**
+             * @description Where the proxy runs.
+             * @example nodes
+             */
             endpoint?: string;
             /**
              * @description See `./holdfast catalogue engines`.
@@ -4042,7 +4048,10 @@ export interface components {
             maxLagMs?: number | string | false;
             /** @description The most log that an automatic failover may lose, such as `16MB`. */
             maxLossBytes?: number | string | false;
-            /** @description The topology. Default: chosen by the number of nodes. */
+            /**
+             * @description The topology. Default: chosen by the number of nodes.
+             * @example single
+             */
             mode?: string;
             /** @description Identifies the cluster. Another name is another cluster. */
             name: string;
@@ -4064,7 +4073,10 @@ export interface components {
             replaceAfterMs?: number | string | false;
             /** @description Mode `sharded`: replicas of each shard. */
             replicasPerShard?: number;
-            /** @description With `sync`, commits wait for one replica. */
+            /**
+             * @description With `sync`, commits wait for one replica.
+             * @example async
+             */
             replication?: string;
             /** @description Mode `sharded`: number of shards. */
             shards?: number;
@@ -4090,7 +4102,7 @@ export interface components {
             window?: {
                 /** @description Whether pending updates are installed in each window. Default: `off`. */
                 autoUpdate?: boolean | string;
-                /** @description A new window needs a day and a time. */
+                /** @description Such as `sunday`. A new window needs a day and a time. */
                 day?: string;
                 /** @description Default: `2h`. */
                 length?: number | string | false;

@@ -201,7 +201,7 @@ export const expectProblem = (reply: Reply, status: number, code: string): Reply
     type: `urn:holdfast:problem:${code}`,
     title: expect.stringMatching(/^[A-Z]/),
     status,
-    detail: expect.stringMatching(/\.$/),
+    detail: expect.stringMatching(/[.?]$/),
     instance: expect.stringMatching(/^\//),
     correlationId: reply.headers['x-correlation-id'],
   });

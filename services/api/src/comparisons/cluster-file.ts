@@ -13,7 +13,7 @@ import {
   WINDOW_LENGTH_MS,
   type RepositoryLocation,
 } from '@holdfast/domain';
-import { cleanName, HOUR_MS, readSize, readTimeOfDay, readTimeZone, readWeekday, splitLists, WEEKDAYS } from '@holdfast/domain/grammar';
+import { cleanName, HOUR_MS, readSize, readTimeOfDay, readTimeZone, readWeekday, splitLists } from '@holdfast/domain/grammar';
 import { CONSENTS, deployCluster, SQL_OBJECTS_MAX, type ClusterDocument, type Consent } from '@holdfast/workflows/operations';
 import { z } from 'zod';
 import { location, login } from '../backups/repository-input.js';
@@ -49,7 +49,7 @@ const count = (least: number): z.ZodType => z.int().min(least).max(NODES_MAX);
 
 /** A list, or one text with commas. */
 const wordList = (list: z.ZodType<unknown, string[]>): z.ZodType =>
-  boundedList(z.union([z.array(text), z.string().regex(/\S/, 'It is empty. An empty list is [].')], { error: 'Expected a list of texts.' }))
+  boundedList(z.union([z.array(text), z.string()], { error: 'Expected a list of texts.' }))
     .transform((given) => splitLists([given].flat()))
     .pipe(list);
 
@@ -90,7 +90,11 @@ const cleanRepository = (given: Record<string, unknown>, context: z.RefinementCt
 const intervalLimit = (ms: number): string | undefined =>
   ms === 0 || BACKUP_INTERVALS_HOURS.includes(ms / HOUR_MS) ? undefined : 'Expected off, or 1, 2, 3, 4, 6, 8 or 12 hours, or 1, 2, 3 or 7 days.';
 
-const TIME_RULE = 'Expected a time in quotes, such as "03:00".';
+/** YAML 1.1 reads `12:30` without quotes as the number 750. */
+const timeText = z.preprocess((given, context) => {
+  if (typeof given === 'number') addFault(context, 'wrong-type', 'Expected a time in quotes, such as "03:00".');
+  return given;
+}, z.string());
 
 const repository = fieldsOf(
   { kind: wordOf([...REPOSITORY_KINDS, 'default']).meta({ description: '`default` is the default repository of the project or the installation.' }) },
@@ -100,15 +104,15 @@ const repository = fieldsOf(
     checksums: onOrOff.meta({ description: '`false` for services that refuse CRC32 headers.' }),
     login: repositoryLogin.meta({ description: 'Sent when the repository is new or differs. A stored login cannot be compared.' }),
     every: duration(intervalLimit).meta({ description: 'Time between backups, such as `1d`, or `off`.' }),
-    at: readAs(z.string({ error: TIME_RULE }), readTimeOfDay).meta({ description: 'Time of day in UTC.' }),
+    at: readAs(timeText, readTimeOfDay).meta({ description: 'Time of day in UTC.' }),
   },
 ).transform(cleanRepository);
 
 const window = fieldsOf(
   {},
   {
-    day: readAs(z.string(), readWeekday).meta({ description: 'A new window needs a day and a time.', examples: [...WEEKDAYS] }),
-    time: readAs(z.string(), readLocalTime).meta({ description: 'When it opens, in its time zone.' }),
+    day: readAs(z.string(), readWeekday).meta({ description: 'Such as `sunday`. A new window needs a day and a time.' }),
+    time: readAs(timeText, readLocalTime).meta({ description: 'When it opens, in its time zone.' }),
     timeZone: readAs(z.string(), readTimeZone).meta({ description: 'An IANA name. Default: UTC.' }),
     length: duration(between(WINDOW_LENGTH_MS.min, WINDOW_LENGTH_MS.max, 'A window lasts between 15 minutes and 24 hours.')).meta({
       description: 'Default: `2h`.',
@@ -198,4 +202,9 @@ export const comparisonBody = fieldsOf({ clusters }, { allow: allow.meta({ descr
 
 /** In draft 7, which editors know best. */
 export const clusterFileSchema = (): Record<string, unknown> =>
-  z.toJSONSchema(fieldsOf({ clusters }, { $schema }).meta({ title: 'Holdfast cluster file' }), { io: 'input', target: 'draft-7' });
+  z.toJSONSchema(fieldsOf({ clusters }, { $schema }).meta({ title: 'Holdfast cluster file' }), {
+    io: 'input',
+    target: 'draft-7',
+    // Strict validators refuse this keyword of OpenAPI.
+    override: ({ jsonSchema }) => void delete jsonSchema['example'],
+  });

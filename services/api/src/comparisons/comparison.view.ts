@@ -16,7 +16,7 @@ const changeRequest = z
     headers: z.record(z.string(), z.string()),
     body: z.record(z.string(), z.unknown()),
   })
-  .meta({ id: 'ChangeRequest', description: 'Only that of the first change may be sent: it has If-Match, and an operation’s `planHash`.' });
+  .meta({ id: 'ChangeRequest', description: 'Only that of the first change may be sent: its If-Match holds, and it has an operation’s `planHash`.' });
 
 const change = z
   .object({
@@ -88,8 +88,7 @@ const viewChange = (planned: PlannedChange, { name, id, precondition }: Compared
   const { key, field, summary, destroys, call, secrets = [], warnings = [] } = planned;
   const requestTo = (route: string, body: object, nodeId = ''): Change['request'] => {
     const [method, path = ''] = route.split(' ');
-    const headers = isReady ? precondition : {};
-    return { method: method as 'POST', path: path.replace('{cluster}', id ?? name).replace('{node}', nodeId), headers, body: { ...body } };
+    return { method: method as 'POST', path: path.replace('{cluster}', id ?? name).replace('{node}', nodeId), headers: precondition, body: { ...body } };
   };
   const common = { key, field, summary, destroys, ...(!isReady && { isEstimate: true as const }), ...(secrets.length > 0 && { secrets: [...secrets] }) };
   if ('route' in call) return { ...common, expectedWritePauseMs: 0, warnings: [...warnings], request: requestTo(call.route, call.body) };

@@ -64,7 +64,7 @@ export class ComparisonsService {
     if (status === 'deploying') throw new Problem(409, 'cluster-not-running', `Cluster ${name} is not deployed yet.`);
     const hasSql = traitsOf(engine).namedDatabases && traitsOf(engine).peers === undefined;
     const hidden = Object.entries(READ_PERMISSIONS).filter(([, needed]) => !allows(context.token, needed) && (hasSql || needed !== 'database.read'));
-    const backups = await readBackups(this.ports.store, id);
+    const backups = allows(context.token, READ_PERMISSIONS.backups) ? await readBackups(this.ports.store, id) : NO_BACKUPS;
     const sql = hasSql && allows(context.token, READ_PERMISSIONS.users) ? await this.sqlObjectsOf(cluster) : undefined;
     const { document, notes } = exportCluster(
       { cluster, backups, sql },

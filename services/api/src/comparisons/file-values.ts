@@ -81,14 +81,15 @@ export const readAs = <Form>(forms: z.ZodType<Form>, read: (given: Form) => Read
 const inAnyCase = (words: readonly string[]): RegExp =>
   new RegExp(`^\\s*(?:${words.join('|').replaceAll(/[a-z]/g, (letter) => `[${letter}${letter.toUpperCase()}]`)})\\s*$`);
 
-const textAmong = (words: readonly string[], error: string): z.ZodString => z.string({ error }).regex(inAnyCase(words), error);
+const textAmong = (words: readonly string[], error: string): z.ZodString =>
+  z
+    .string({ error })
+    .regex(inAnyCase(words), error)
+    .meta({ examples: [...words] });
 
 const expected = (words: readonly string[]): string => `Expected ${words.slice(0, -1).join(', ')} or ${words.at(-1)}.`;
 
-export const wordOf = (words: readonly string[]): z.ZodType =>
-  textAmong(words, expected(words))
-    .transform(cleanName)
-    .meta({ examples: [...words] });
+export const wordOf = (words: readonly string[]): z.ZodType => textAmong(words, expected(words)).transform(cleanName);
 
 const [ON, OFF] = [
   ['on', 'yes', 'true'],
@@ -101,13 +102,10 @@ export const onOrOff: z.ZodType = z
 
 /** One of the words, of which `off` may also be a boolean, as YAML 1.1 reads it. @param on the word that `true` means */
 export const wordOrSwitch = (words: readonly string[], on: string): z.ZodType =>
-  z
-    .union([z.boolean(), textAmong([...words, ...ON, ...OFF], expected(words))], { error: expected(words) })
-    .transform((given) => {
-      const isOn = switchOf(String(given));
-      return isOn === undefined ? cleanName(String(given)) : isOn ? on : 'off';
-    })
-    .meta({ examples: [...words] });
+  z.union([z.boolean(), textAmong([...words, ...ON, ...OFF], expected(words))], { error: expected(words) }).transform((given) => {
+    const isOn = switchOf(String(given));
+    return isOn === undefined ? cleanName(String(given)) : isOn ? on : 'off';
+  });
 
 /** An object, or `off`. A union alone would hide which of the object's fields is wrong. */
 export const offOr = (object: z.ZodType, error: string): z.ZodType =>

@@ -19,6 +19,9 @@ import { defined, refusedAt, wrong, type Aspect, type ClusterState, type Finding
 
 const ROUTE = '/v1/clusters/{cluster}';
 
+/** Configuring a repository retires the default, so the default comes last. A folder comes first, since it inherits the default's right to a schedule. */
+const ORDER: readonly WantedRepository['kind'][] = ['local', 'borg', 's3', 'default'];
+
 /** The repositories that get new backups. A default counts from the deployment on, although the keeper sets it up moments later. */
 export const repositoriesOf = (state: ClusterState, surroundings: Pick<Surroundings, 'defaultRepository'>): Repository[] =>
   settled(state, surroundings).repositories.filter(({ isRetired }) => isRetired !== true);
@@ -44,11 +47,11 @@ export const backups: Aspect = function* ({ backups: wanted }, present, surround
   const current = repositoriesOf(state, surroundings);
   const matchOf = ({ kind }: WantedRepository): Repository | undefined =>
     current.find(({ location, defaultOf }) => (kind === 'default' ? defaultOf !== undefined : location.kind === kind));
-  // Configuring any repository retires the default, so the default comes last, and schedules after that.
-  const listed = [...wanted.repositories.entries()].sort(([, one], [, other]) => Number(one.kind === 'default') - Number(other.kind === 'default'));
+  const retiresDefault = wanted.repositories.some((each) => each.kind !== 'default' && matchOf(each) === undefined);
+  const listed = [...wanted.repositories.entries()].sort(([, one], [, other]) => ORDER.indexOf(one.kind) - ORDER.indexOf(other.kind));
   const placing = listed.flatMap(([at, each]) => {
     const field = `backups.repositories.${at}`;
-    if (each.kind !== 'default') return place(field, each, state, surroundings);
+    if (each.kind !== 'default') return place(field, each, state, { ...surroundings, retiresDefault });
     const taken = (matchOf(each) ?? surroundings.defaultRepository)?.location.kind;
     if (wanted.repositories.some(({ kind }) => kind === taken)) {
       return [wrong(`${field}.kind`, 'duplicate', `The default repository is of the kind ${taken}, and a cluster has one of each kind. Remove one.`)];
@@ -84,7 +87,12 @@ const useDefault = (field: string, state: ClusterState, { defaultRepository }: S
   return recording({ key: 'repository:default', field, summary: 'Back up to the default repository.', call }, state, adopted(defaultRepository));
 };
 
-const place = (field: string, wanted: WantedRepository, state: ClusterState, { defaultFolder }: Surroundings): Finding[] => {
+const place = (
+  field: string,
+  wanted: WantedRepository,
+  state: ClusterState,
+  { defaultFolder, retiresDefault }: Surroundings & { retiresDefault: boolean },
+): Finding[] => {
   const { cluster, backups: present } = state;
   const { every: _, at: __, login = {}, ...given } = wanted as WantedRepository & Pick<RepositoryLocation, 'kind'>;
   const { kind } = given;
@@ -92,7 +100,8 @@ const place = (field: string, wanted: WantedRepository, state: ClusterState, { d
   const isKept = before !== undefined && (given.url ?? before.location.url) === before.location.url;
   const isSame = Object.entries(defined(given)).every(([name, value]) => before?.location[name as keyof RepositoryLocation] === value);
   const machineRole = login['machineRole'] === true;
-  if (isSame && (wanted.login === undefined || machineRole === (before?.hasMachineRole === true))) return [];
+  const stays = before?.defaultOf === undefined || !retiresDefault;
+  if (isSame && stays && (wanted.login === undefined || machineRole === (before?.hasMachineRole === true))) return [];
 
   const url = given.url ?? before?.location.url ?? (kind === 'local' && cluster.provider === 'local' ? defaultFolder : undefined);
   if (url === undefined) return [wrong(`${field}.url`, 'no-url', `Specify where the ${kind} repository is: url is missing.`)];
