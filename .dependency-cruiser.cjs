@@ -3,14 +3,12 @@
 
 const TEST_FILE = '\\.(test|test-support)\\.ts$';
 /** Everything that is not a file of this repository: npm packages and Node builtins. */
-const OUTSIDE = '^(?!(domain|workflows|activities|infra|engines|services|test)/)';
+const OUTSIDE = '^(?!(domain|workflows|activities|infra|engines|client|services|test)/)';
 /** An adapter is a folder of infra/src, or of a family: providers/local. Used with $1 on the other side. */
 const ADAPTER = '^infra/src/((?:providers|endpoints|backups)/[^/]+|[^/]+)/';
 const CLOUD_DRIVER = '^infra/src/(providers/(?:hetzner|digitalocean|aws))/';
 /** What adapters share. */
 const SHARED_INFRA = ['waiting', 'machine-files', 'node-jobs', 'event-store-support', 'toolchain', 'configuration', 'digest', 'migrations', 'networks', 'processes', 'read-models', 'providers/debian'];
-/** Generated from the API's description; the command line and the dashboard share it. */
-const API_TYPES = '^services/cli/src/api/schema\\.generated\\.ts$';
 
 /** What describes the engines, as opposed to what drives them. It runs inside workflows. */
 const SPECS = '^engines/src/(specs\\.ts|packages\\.ts|planned/|[^/]+/(spec\\.ts|spec/|packages\\.ts))';
@@ -151,20 +149,34 @@ module.exports = {
       comment: 'Services are processes of their own: they meet in facts, over HTTP and in Temporal.',
       severity: 'error',
       from: { path: '^services/([^/]+)/' },
-      to: { path: '^services/', pathNot: ['^services/$1/', API_TYPES] },
+      to: { path: '^services/', pathNot: '^services/$1/' },
     },
     {
       name: 'dashboard-knows-only-the-api',
-      comment: 'The dashboard has the generated client and the grammar of input, and nothing else of ours.',
+      comment: 'The dashboard has the client library and the grammar of input, and nothing else of ours.',
       severity: 'error',
       from: { path: '^services/dashboard/' },
       to: { path: '^(domain|workflows|activities|infra|engines)/', pathNot: '^domain/src/grammar/' },
     },
     {
+      name: 'client-stands-alone',
+      comment: 'The client library runs in browsers and in other people’s programs: it has no Node builtin, and nothing else of ours.',
+      severity: 'error',
+      from: { path: '^client/src/', pathNot: TEST_FILE },
+      to: { pathNot: ['^client/src/', npm('eventsource-parser')] },
+    },
+    {
+      name: 'client-is-for-callers',
+      comment: 'Only callers of the API use the client library.',
+      severity: 'error',
+      from: { path: '^(domain|workflows|activities|infra|engines)/' },
+      to: { path: '^client/' },
+    },
+    {
       name: 'nobody-imports-tests',
       comment: 'Production code must not lean on test code.',
       severity: 'error',
-      from: { path: '^(domain|workflows|activities|infra|engines|services)/', pathNot: TEST_FILE },
+      from: { path: '^(domain|workflows|activities|infra|engines|client|services)/', pathNot: TEST_FILE },
       to: { path: ['^test/', TEST_FILE] },
     },
     { name: 'no-cycles', comment: 'A cycle has no beginning to read from.', severity: 'error', from: {}, to: { circular: true } },

@@ -12,6 +12,7 @@ WORKDIR /opt/holdfast
 FROM system AS packages
 COPY .npmrc package.json package-lock.json ./
 COPY activities/package.json activities/
+COPY client/package.json client/
 COPY domain/package.json domain/
 COPY engines/package.json engines/
 COPY infra/package.json infra/

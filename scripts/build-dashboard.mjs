@@ -13,6 +13,8 @@ const stamp = join(dist, '.sources');
 const filesIn = (folder) => readdirSync(folder, { recursive: true, withFileTypes: true }).flatMap((entry) => (entry.isFile() ? [join(entry.parentPath, entry.name)] : []));
 const shared = ['grammar', 'catalogue'].flatMap((folder) => filesIn(join(root, '../../domain/src', folder)).sort());
 shared.push(join(root, '../../domain/src/fact-types.ts'));
+const library = join(root, '../../client/src');
+shared.push(...filesIn(library).sort());
 const manual = filesIn(join(root, '../../docs')).filter((file) => /\/(?:how-to|reference|explanation)\/.*\.md$/.test(file)).sort();
 const sources = [script, join(root, '../../package-lock.json'), join(root, 'index.html'), ...filesIn(join(root, 'src')).sort(), ...shared, ...manual];
 const digest = sources.reduce((hash, file) => hash.update(readFileSync(file)), createHash('sha256')).digest('hex');
@@ -24,7 +26,8 @@ process.env.NODE_ENV = 'production';
 const { build } = await import('vite');
 // The libraries' "use client" is meant for rendering on a server.
 const rolldownOptions = { onLog: (level, log, next) => log.code !== 'MODULE_LEVEL_DIRECTIVE' && next(level, log) };
-const { output } = await build({ root, configFile: false, logLevel: 'warn', build: { rolldownOptions, write: false, manifest: 'manifest.json', assetsInlineLimit: 0, chunkSizeWarningLimit: 1_000, reportCompressedSize: false } });
+const resolve = { alias: { '@holdfast/client': join(library, 'index.ts') } };
+const { output } = await build({ root, resolve, configFile: false, logLevel: 'warn', build: { rolldownOptions, write: false, manifest: 'manifest.json', assetsInlineLimit: 0, chunkSizeWarningLimit: 1_000, reportCompressedSize: false } });
 
 // An API may be serving the folder, and another build may be writing it: each file appears whole, and the page after its assets.
 const written = new Set();

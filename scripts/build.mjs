@@ -6,7 +6,7 @@ import { pruneOutput } from './lib/prune-output.mjs';
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)));
 const folders = {
-  domain: 'domain', workflows: 'workflows', activities: 'activities', infra: 'infra', engines: 'engines',
+  domain: 'domain', workflows: 'workflows', activities: 'activities', infra: 'infra', engines: 'engines', client: 'client',
   api: 'services/api', worker: 'services/worker', projector: 'services/projector', cli: 'services/cli', dashboard: 'services/dashboard', test: 'tsconfig.tests.json',
 };
 const targets = process.argv.slice(2).map((name) => folders[name] ?? name);

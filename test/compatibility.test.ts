@@ -17,7 +17,7 @@ interface Description {
   components: { schemas: Record<string, Required<Schema>> };
 }
 
-const COPIED = ['domain', 'workflows', 'activities', 'infra', 'engines', 'services', 'scripts', 'docs', 'deploy', 'test/compatibility'];
+const COPIED = ['domain', 'workflows', 'activities', 'infra', 'engines', 'client', 'services', 'scripts', 'docs', 'deploy', 'test/compatibility'];
 const copy = mkdtempSync(join(tmpdir(), 'holdfast-compatibility-'));
 const originals = new Map<string, string>();
 
@@ -75,6 +75,8 @@ describe('the check of compatibility', () => {
     for (const reader of ['infra/src/configuration/index.ts', 'services/cli/src/client/target.ts']) {
       edit(reader, (text) => text.replaceAll("'HOLDFAST_TOKEN_FILE'", "'HOLDFAST_TOKEN_PATH' /* was HOLDFAST_TOKEN_FILE */"));
     }
+    edit('client/src/index.ts', (text) => text.replace(', type Problem', ''));
+    edit('client/src/holdfast-client.ts', (text) => text.replace('  waitFor(', '  wait('));
     const { status, stderr } = check('--record');
     expect(stderr.split('\n').map((line) => line.trim())).toEqual(
       expect.arrayContaining([
@@ -93,6 +95,8 @@ describe('the check of compatibility', () => {
         'command holdfast down: --why is new and required',
         'command holdfast down: argument 1 is new and required',
         'exit code 3 (stuck) is gone',
+        'library holdfast/client: Problem is gone',
+        'library holdfast/client: HoldfastClient.waitFor is gone',
         'variable HOLDFAST_TOKEN_FILE is gone',
       ]),
     );

@@ -52,13 +52,16 @@ const CLEAN: Tree = {
   'services/api/src/index.ts': "import type { Input } from '@holdfast/workflows/contracts'; import { tool } from '@holdfast/infra/toolchain'; export const s = (i: Input) => [i, tool];",
   'services/worker/src/index.ts': "import { a } from '@holdfast/activities'; import { l } from '@holdfast/infra/providers/local'; export const w = [a, l];",
   'services/dashboard/src/index.ts': "export * from './client.js';",
-  'services/dashboard/src/client.ts': 'export const client = 1;',
+  'services/dashboard/src/client.ts': "export { c } from '../../../client/src/index.js';",
+  'client/src/index.ts': 'export const c = 1;',
   'test/support/truth.ts': "import { l } from '@holdfast/infra/providers/local'; import { s } from '../../services/api/src/index.js'; export const t = [l, s];",
 };
 
 /** One offence a file: which rule must catch it, where, and what it says. */
 const OFFENCES: readonly (readonly [rule: string, what: string, file: string, content: string])[] = [
   ['operations-know-no-temporal', 'Temporal in an operation', 'workflows/src/operations/o0.ts', "import { made } from '@temporalio/workflow'; export const o = made;"],
+  ['client-stands-alone', 'a Node builtin in the client library', 'client/src/o1.ts', "import { randomUUID } from 'node:crypto'; export const o = randomUUID;"],
+  ['client-is-for-callers', 'the client library in an adapter', 'infra/src/toolchain/calls.ts', "export { c } from '../../../client/src/index.js';"],
   ['domain-knows-no-layer', 'an adapter in domain', 'domain/src/o1.ts', "import { l } from '@holdfast/infra/providers/local'; export const o = l;"],
   ['domain-knows-no-layer', 'a layer in a test of domain', 'domain/src/o2.test.ts', "import type { Input } from '@holdfast/workflows/contracts'; export type O = Input;"],
   ['domain-is-pure', 'a Node builtin in domain', 'domain/src/o3.ts', "import { randomUUID } from 'node:crypto'; export const o = randomUUID;"],
@@ -125,7 +128,7 @@ const plant = (folder: string, tree: Tree): void => {
 
 const violationsIn = (folder: string): Violation[] => {
   const program = join(repository, 'node_modules/dependency-cruiser/bin/dependency-cruiser.mjs');
-  const roots = ['domain', 'workflows', 'activities', 'infra', 'engines', 'services', 'test'];
+  const roots = ['domain', 'workflows', 'activities', 'infra', 'engines', 'client', 'services', 'test'];
   const answer = spawnSync(process.execPath, [program, ...roots, '--config', join(repository, '.dependency-cruiser.cjs'), '--output-type', 'json'], {
     cwd: folder,
     encoding: 'utf8',

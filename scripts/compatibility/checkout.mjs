@@ -4,6 +4,7 @@ import { existsSync, globSync, mkdirSync, mkdtempSync, readdirSync, readFileSync
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { merge } from './entries.mjs';
+import { libraryOf } from './library.mjs';
 import { routesOf } from './routes.mjs';
 
 const OUTPUT_BYTES_MAX = 256 * 1024 * 1024;
@@ -35,8 +36,10 @@ const commandsOf = (folder) => {
  * @param {string} folder a checkout with its npm packages
  * @returns {import('./entries.mjs').Interface}
  */
-export const interfaceOf = (folder) =>
-  merge(routesOf(JSON.parse(readFileSync(join(folder, 'services/api/openapi.generated.json'), 'utf8'))), commandsOf(folder), variablesOf(folder));
+export const interfaceOf = (folder) => {
+  const description = JSON.parse(readFileSync(join(folder, 'services/api/openapi.generated.json'), 'utf8'));
+  return merge(routesOf(description), commandsOf(folder), variablesOf(folder), libraryOf(folder, description));
+};
 
 /**
  * Lets the sources in `folder` use the npm packages that are installed in `repository`, and their own workspaces.

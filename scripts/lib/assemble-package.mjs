@@ -24,6 +24,8 @@ const DASHBOARD = 'services/dashboard/dist';
 const DATA = ['docs/reference/configuration.md'];
 
 const OWN_UNUSED = /\.(?:d\.ts|map|tsbuildinfo|part)$|\.test(?:-support)?\.js$/;
+/** Users import the client library, so it keeps its types. */
+const isShipped = (workspace, file) => !OWN_UNUSED.test(file) || (workspace === 'client' && file.endsWith('.d.ts'));
 /** Types, source maps, ignore files that npm would obey, and add-ons compiled for the Node.js that packs: each has a fallback in JavaScript. */
 const FOREIGN_UNUSED = /\.(?:[cm]?ts|map|node)$|(?:^|\/)\.(?:npm|git)ignore$|^lib\/protocol\/crypto\/build\//;
 /** Temporal's library runs only in the services, and so only on Linux. It is built against Node-API, which all versions of Node.js share. */
@@ -110,7 +112,7 @@ export const assemblePackage = (root, target) => {
 
   for (const workspace of WORKSPACES) {
     copy(`${workspace}/package.json`);
-    copyFolder(`${workspace}/dist`, (file) => !OWN_UNUSED.test(file));
+    copyFolder(`${workspace}/dist`, (file) => isShipped(workspace, file));
     for (const [file, content] of forwardersOf(root, workspace)) write(file, content);
   }
   for (const [file, content] of dashboardOf(root)) write(file, content);

@@ -1,16 +1,17 @@
 // The package, installed outside the checkout from an archive and from a git URL. The tests build on each other. Needs the npm registry.
 import { execFileSync } from 'node:child_process';
-import { existsSync, readFileSync, renameSync, rmSync } from 'node:fs';
+import { copyFileSync, existsSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from '@jest/globals';
 import { publishSources } from '../machines/production-page.js';
-import { installPackage, makeTrialFolder, megabytesOf, outputOf, packArchive, PackageUser } from '../support/installed-package.js';
+import { installInProject, installPackage, makeTrialFolder, megabytesOf, nodeIn, outputOf, packArchive, PackageUser } from '../support/installed-package.js';
 import { REPOSITORY_ROOT } from '../support/repository-root.js';
 
 const TEST_MS = 1_200_000;
 
 const folder = makeTrialFolder();
 const [fromArchive, fromGit, moved] = [join(folder, 'archive'), join(folder, 'git'), join(folder, 'moved')];
+const project = join(folder, 'project');
 const { version } = JSON.parse(readFileSync(join(REPOSITORY_ROOT, 'package.json'), 'utf8')) as { version: string };
 /** Root, if the tests run as root. */
 let current: PackageUser;
@@ -18,10 +19,26 @@ let unprivileged: PackageUser;
 
 const filesOf = (prefix: string): string => execFileSync('find', [prefix, '-printf', '%P %T@\n'], { encoding: 'utf8', maxBuffer: 64 * 1024 ** 2 });
 
+/** Compiles a file of the user's project. Only the compiler and the types of Node.js come from the checkout. */
+const compile = (file: string, ...options: string[]) => {
+  const types = ['--types', 'node', '--typeRoots', join(REPOSITORY_ROOT, 'node_modules/@types')];
+  return nodeIn(project, [join(REPOSITORY_ROOT, 'node_modules/typescript/bin/tsc'), '--strict', '--target', 'es2022', ...types, ...options, file]);
+};
+
+const MISTAKES = `import { HoldfastClient } from 'holdfast/client';
+const holdfast = new HoldfastClient({ url: '' });
+await holdfast.GET('/v1/clustres');
+await holdfast.GET('/v1/clusters/{cluster}');
+await holdfast.POST('/v1/clusters', { body: { name: 'shop', engine: 'postgresql', nodes: 1, regoin: 'fsn1' } });
+for await (const cluster of holdfast.list('/v1/clusters')) console.log(cluster.nmae);
+for await (const cluster of holdfast.list('/v1/clusters')) console.log(cluster.name);
+`;
+
 beforeAll(async () => {
   current = await PackageUser.create(join(folder, 'current'), 'current');
   unprivileged = await PackageUser.create(join(folder, 'other'), 'unprivileged');
-  await installPackage(await packArchive(REPOSITORY_ROOT, folder), fromArchive);
+  const archive = await packArchive(REPOSITORY_ROOT, folder);
+  await Promise.all([installPackage(archive, fromArchive), installInProject(archive, project)]);
 }, TEST_MS);
 
 afterAll(async () => {
@@ -49,6 +66,31 @@ describe('the package from an archive', () => {
       const script = await fetch(`http://127.0.0.1:${current.apiPort}${/\/assets\/[^"]+\.js/.exec(page)?.[0]}`);
       expect([script.status, (await script.text()).includes('./holdfast ')]).toEqual([200, false]);
       expect(filesOf(fromArchive)).toBe(before);
+    },
+    TEST_MS,
+  );
+
+  it(
+    "has a client library, whose example compiles and runs in a user's project",
+    async () => {
+      copyFileSync(join(REPOSITORY_ROOT, 'client/examples/cluster-life.ts'), join(project, 'cluster-life.ts'));
+      outputOf(await compile('cluster-life.ts', '--module', 'nodenext'));
+      const env = { HOLDFAST_API_URL: `http://127.0.0.1:${current.apiPort}`, HOLDFAST_TOKEN_FILE: current.tokenFile };
+      expect(outputOf(await nodeIn(project, ['cluster-life.js'], env))).toMatch(
+        /^example is running with 1 node.\nHistory: ClusterRequested\n.*History: ClusterDeployed\n.*Event: ClusterDeleted\nexample is gone: /s,
+      );
+    },
+    TEST_MS,
+  );
+
+  it(
+    "has types that find a user's mistakes, and files that can be required",
+    async () => {
+      writeFileSync(join(project, 'mistakes.ts'), MISTAKES);
+      const { out } = await compile('mistakes.ts', '--noEmit', '--module', 'preserve', '--moduleResolution', 'bundler');
+      expect(out.match(/^\S+\(\d+/gm)).toEqual([3, 4, 5, 6].map((line) => `mistakes.ts(${line}`));
+      const script = `require.resolve('holdfast/bin/holdfast.cjs'); [require('holdfast/package.json').version, require('holdfast/client').HoldfastClient.name].join()`;
+      expect(outputOf(await nodeIn(project, ['--input-type=commonjs', '--print', script]))).toBe(`${version},HoldfastClient`);
     },
     TEST_MS,
   );

@@ -1,6 +1,6 @@
 // Holdfast as users get it: packed, installed into a prefix of its own, and run with nothing of the checkout.
 import { execFile } from 'node:child_process';
-import { chmodSync, chownSync, mkdirSync, mkdtempSync } from 'node:fs';
+import { chmodSync, chownSync, mkdirSync, mkdtempSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { freePorts } from './free-ports.js';
@@ -58,6 +58,17 @@ export const installPackage = async (source: string, prefix: string): Promise<vo
   outputOf(await run('npm', ['install', '--global', '--prefix', prefix, source], { cwd: dirname(prefix), env: plainEnvironment() }));
 };
 
+/** Makes an npm project in `project` that depends on an archive. */
+export const installInProject = async (archive: string, project: string): Promise<void> => {
+  mkdirSync(project);
+  writeFileSync(join(project, 'package.json'), JSON.stringify({ private: true, type: 'module' }));
+  outputOf(await run('npm', ['install', '--no-audit', archive], { cwd: project, env: plainEnvironment() }));
+};
+
+/** Runs Node.js in a user's project. */
+export const nodeIn = (project: string, argv: readonly string[], env: NodeJS.ProcessEnv = {}): Promise<Ended> =>
+  run(process.execPath, argv, { cwd: project, env: { ...plainEnvironment(), ...env } });
+
 /** The space that a folder takes on the disk. */
 export const megabytesOf = async (folder: string): Promise<number> =>
   Number.parseInt(outputOf(await run('du', ['-s', '--block-size=1000000', folder], { cwd: '/', env: process.env })));
@@ -87,6 +98,10 @@ export class PackageUser {
 
   get apiPort(): string {
     return this.options.env['HOLDFAST_API_PORT'] ?? '';
+  }
+
+  get tokenFile(): string {
+    return join(this.options.env['HOLDFAST_HOME'] ?? join(this.folder, '.local/share/holdfast'), 'admin-token');
   }
 
   /** Runs the command of a prefix, on the system's Node.js if there is one. */

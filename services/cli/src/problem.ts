@@ -1,3 +1,5 @@
+import type { Problem } from '@holdfast/client';
+
 /** Exit codes of the CLI. */
 export const EXIT = {
   ok: 0,
@@ -17,17 +19,7 @@ export const EXIT = {
 export type ExitCode = (typeof EXIT)[keyof typeof EXIT];
 
 /** application/problem+json, as the API returns it and as `--json` prints it. */
-export interface Problem {
-  readonly type?: string;
-  readonly title: string;
-  readonly status?: number;
-  /** Stable, for programs. */
-  readonly code: string;
-  readonly detail?: string;
-  readonly errors?: readonly { readonly field?: string; readonly code?: string; readonly detail: string }[];
-  readonly operationId?: string;
-  readonly [extra: string]: unknown;
-}
+export type { Problem };
 
 /** Ends the command with a message and a code; `next` is the command that helps. */
 export class CliFailure extends Error {

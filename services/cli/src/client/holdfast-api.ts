@@ -1,13 +1,12 @@
-import type { IncomingMessage } from 'node:http';
-import { text } from 'node:stream/consumers';
-import { setTimeout as delay } from 'node:timers/promises';
+import { Readable } from 'node:stream';
 import { InvalidArgumentError, Option } from 'commander';
 import type { Client } from 'openapi-fetch';
-import type { components, paths } from '@holdfast/client';
+import { HoldfastClient, HoldfastError, type paths, type Schemas, type Transport, type WaitOptions } from '@holdfast/client';
 import type { CliContext } from '../context.js';
 import { CliFailure, EXIT, type ExitCode, type Problem } from '../problem.js';
+import { NotConnected, nodeTransport } from './node-transport.js';
 import { logInTo, targetOf, type Target } from './target.js';
-import { unanswered, untilAnswered, withNote, type WaitNote } from './unanswered.js';
+import { unknownOutcome, withNote, type WaitNote } from './unanswered.js';
 import { cliVersion, versionIn, versionWarning } from './version.js';
 
 /** The routes of the OpenAPI description with the types of their parameters, bodies and answers, as openapi-fetch has them. */
@@ -20,11 +19,11 @@ interface Call {
   readonly headers?: Readonly<Record<string, string>> | undefined;
 }
 
-/** An authenticated client of the HTTP API. Every call has a timeout, and ends with a response or a CliFailure. */
+/** The client library as commands use it. Every call has a timeout, and ends with a response or a CliFailure. */
 export class HoldfastApi {
   readonly url: string;
   readonly http: Routes;
-  private readonly headers: Readonly<Record<string, string>>;
+  private readonly client: HoldfastClient;
   readonly target: Target;
   /** Known after the first response, unless the server is too old to name it. */
   serverVersion: string | undefined;
@@ -47,7 +46,8 @@ export class HoldfastApi {
     this.url = this.target.url;
     const { token } = this.target;
     const project = fixed === undefined ? (context.project ?? this.target.context?.project) : fixed.project;
-    this.headers = { ...(token === undefined ? {} : { authorization: `Bearer ${token}` }), ...(project === undefined ? {} : { 'holdfast-project': project }) };
+    // A person is waiting, so an API that is down or busy is reported at once.
+    this.client = new HoldfastClient({ url: this.url, token, project, timeoutMs, retryMs: 0, transport: this.transport });
     const route = (method: string) => (path: string, call?: Call) => this.call(method, path, call);
     this.http = { GET: route('GET'), POST: route('POST'), PUT: route('PUT'), DELETE: route('DELETE') } as unknown as Routes;
   }
@@ -56,12 +56,15 @@ export class HoldfastApi {
   async answer<Data>(call: Called<Data>): Promise<Data> {
     const { data, error, response } = await call;
     if (response.ok) return data as Data;
-    if (response.status === 401) throw this.unauthenticated(error);
-    throw this.explained(refusal(response.status, error));
+    throw this.refused(response.status, error as Problem);
   }
 
-  private unauthenticated(body: unknown): CliFailure {
-    const { problem } = refusal(401, body);
+  private refused(status: number, problem: Problem): CliFailure {
+    if (status < 300) return notHoldfast(this.url);
+    return status === 401 ? this.unauthenticated(problem) : this.explained(new CliFailure(exitCodeOf(status), problem, nextOf(status, problem)));
+  }
+
+  private unauthenticated(problem: Problem): CliFailure {
     const { context: named, tokenFile, token } = this.target;
     const failure = (detail: string, next?: string): CliFailure => new CliFailure(EXIT.refused, { ...problem, detail }, next);
     if (named !== undefined) {
@@ -94,74 +97,59 @@ export class HoldfastApi {
     return request().finally(() => (this.operation = undefined));
   }
 
-  /** The events of a stream, live; undefined when the API refuses them. */
-  async events(query: Readonly<Record<string, string>>, signal: AbortSignal): Promise<IncomingMessage | undefined> {
-    const headers = { accept: 'text/event-stream', ...this.headers };
-    const response = await openStream(this.url, { method: 'GET', path: addressOf('/v1/events', { query }), headers }, signal);
-    if (response.statusCode === 200) return response;
-    response.destroy();
-    return undefined;
+  /** Returns the operation once it has ended or is stuck. Throws CliFailure, or the reason of the signal. */
+  async settled(operationId: string, options: WaitOptions): Promise<OperationView> {
+    try {
+      return await this.client.waitFor(operationId, options);
+    } catch (error) {
+      if (!(error instanceof HoldfastError)) throw error;
+      if (error.operation !== undefined) return error.operation;
+      if (error.problem.operationId !== operationId) throw this.failureOf(error);
+      throw new CliFailure(error.code === 'wait-timeout' ? EXIT.failed : EXIT.unreachable, error.problem, `Follow it: ./holdfast operations watch ${operationId}`);
+    }
   }
 
   /** A response that may be too large to hold. Throws CliFailure when it is refused. */
-  async download(path: string, query: Readonly<Record<string, string | undefined>>): Promise<IncomingMessage> {
-    const response = await openStream(this.url, { method: 'GET', path: addressOf(path, { query }), headers: this.headers }, new AbortController().signal);
-    const status = response.statusCode ?? 0;
-    return status === 200 ? response : this.answer(Promise.resolve({ error: parse(await text(response)), response: { ok: false, status } }));
-  }
-
-  private async call(method: string, path: string, { params = {}, body, headers: extra }: Call = {}): Called<unknown> {
-    const headers = { ...extra, ...this.headers, ...(body === undefined ? {} : { 'content-type': 'application/json' }) };
-    const timeoutMs = method === 'GET' || this.timeoutMs !== READ_MS ? this.timeoutMs : CHANGE_MS;
-    const request = { method, path: addressOf(path, params), headers, ...(body === undefined ? {} : { body: JSON.stringify(body) }) };
-    const work = isChange(request) ? this.change(request, timeoutMs) : this.attempt(request, timeoutMs);
-    return withNote(this.context, this.note, work).catch((failure: unknown) => {
-      throw failure instanceof CliFailure ? this.explained(failure) : failure;
+  async download(path: '/v1/audit/export', query: Readonly<Record<string, string | undefined>>): Promise<Readable> {
+    const chunks = this.client.download(path, { params: { query: query as { format: 'csv' } }, timeoutMs: CHANGE_MS });
+    const first = await chunks.next().catch((error: unknown) => {
+      throw error instanceof HoldfastError ? this.failureOf(error) : error;
     });
+    const response = Readable.from(chunks, { objectMode: false });
+    if (first.done !== true) response.unshift(first.value);
+    return response;
   }
 
-  /** A change whose response was lost is sent again with the same key, which the API answers with the first result. */
-  private change(request: HttpRequest, timeoutMs: number): Called<unknown> {
-    const send = async (key: string, isRepeat: boolean): Called<unknown> => {
-      const keyed = { ...request, headers: { ...request.headers, 'idempotency-key': key } };
-      const result = await this.attempt(keyed, isRepeat ? Math.min(timeoutMs, CHANGE_MS) : timeoutMs);
-      return { ...result, data: await this.answer(Promise.resolve(result)) };
-    };
-    return untilAnswered(send, this.operation?.key ?? this.context.options.idempotencyKey, this.operation !== undefined);
+  /** A refusal is returned for `answer` to report, so that callers can also do without the data. */
+  private async call(method: string, path: string, call: Call = {}): Called<unknown> {
+    const timeoutMs = method === 'GET' || this.timeoutMs !== READ_MS ? this.timeoutMs : CHANGE_MS;
+    const idempotencyKey = this.operation?.key ?? this.context.options.idempotencyKey;
+    try {
+      const data = await withNote(this.context, this.note, this.client.request(method, path, { ...call, timeoutMs, idempotencyKey }));
+      return { data, response: { ok: true, status: 200 } };
+    } catch (error) {
+      if (!(error instanceof HoldfastError)) throw error;
+      if (method !== 'GET' || error.status === undefined) throw this.failureOf(error);
+      return { error: error.problem, response: { ok: false, status: error.status } };
+    }
   }
 
-  private async attempt(request: HttpRequest, timeoutMs: number): Called<unknown> {
-    const answer = await exchange(this.url, request, timeoutMs);
-    this.serverVersion = versionIn(answer.version);
+  private failureOf(error: HoldfastError): CliFailure {
+    const { status, problem, code, cause } = error;
+    if (error.outcome === 'unknown') return unknownOutcome(error, this.operation !== undefined);
+    if (status !== undefined) return this.refused(status, problem);
+    if (code !== 'api-unreachable') return new CliFailure(EXIT.refused, problem);
+    const next = cause instanceof NotConnected ? START_IT : 'It may be busy. Check: ./holdfast status   ./holdfast logs api';
+    return this.explained(new CliFailure(EXIT.unreachable, problem, next));
+  }
+
+  private readonly transport: Transport = async (request) => {
+    const response = await nodeTransport(request);
+    this.serverVersion = versionIn(response.header('holdfast-version'));
     if (this.serverVersion !== undefined && this.serverVersion !== cliVersion()) this.context.sayOnce(versionWarning(this.target, this.serverVersion));
-    const response = { ok: answer.status >= 200 && answer.status < 300, status: answer.status };
-    const content = parse(answer.body);
-    return response.ok ? { data: content, response } : { error: content, response };
-  }
+    return response;
+  };
 }
-
-const isChange = ({ method, path }: HttpRequest): boolean => method !== 'GET' && !/\/plans$|^\/v1\/(?:comparisons|device-logins)/.test(path);
-
-/** `/v1/clusters/{cluster}` with its parameters filled in. */
-const addressOf = (path: string, { path: names = {}, query = {} }: NonNullable<Call['params']>): string => {
-  const search = new URLSearchParams(Object.entries(query).filter((entry): entry is [string, string] => entry[1] !== undefined)).toString();
-  return `${path.replaceAll(/\{(\w+)\}/g, (_, name: string) => encodeURIComponent(names[name] ?? ''))}${search === '' ? '' : `?${search}`}`;
-};
-
-/** Returns a body that is not JSON as text; such a response does not come from the API. */
-const parse = (body: string): unknown => {
-  try {
-    return body === '' ? undefined : JSON.parse(body);
-  } catch {
-    return body;
-  }
-};
-
-/** Turns a problem of the API into a failure of the command. */
-const refusal = (status: number, body: unknown): CliFailure => {
-  const problem: Problem = isProblem(body) ? body : { title: 'Unexpected response from the API', status, code: 'unexpected-answer', detail: `The API returned HTTP ${status} without details.` };
-  return new CliFailure(exitCodeOf(status), problem, nextOf(status, problem));
-};
 
 const exitCodeOf = (status: number): ExitCode => {
   if (status === 502 || status === 503 || status === 504) return EXIT.unreachable;
@@ -175,10 +163,6 @@ const nextOf = (status: number, problem: Problem): string | undefined => {
   if (status === 412) return 'Review the plan again: --plan-only';
   return undefined;
 };
-
-const isProblem = (body: unknown): body is Problem => typeof body === 'object' && body !== null && 'code' in body && 'title' in body && typeof body.code === 'string';
-
-type Schemas = components['schemas'];
 
 export type ClusterView = Schemas['Cluster'];
 export type NodeView = Schemas['Node'];
@@ -211,93 +195,24 @@ export const pageQuery = ({ limit, cursor }: ListOptions): { limit?: string; cur
   ...(cursor === undefined ? {} : { cursor }),
 });
 
-const CONNECT_MS = 3_000;
 const READ_MS = 10_000;
 /** Before it accepts an operation, the API may wait for a scheduled backup to be cancelled. */
 const CHANGE_MS = 60_000;
 const SLOW_API: WaitNote = { text: 'Waiting for the API …', afterMs: 15_000 };
-const ATTEMPTS = 3;
-const RETRY_MS = 300;
+const START_IT = 'Start it: ./holdfast up   Check: ./holdfast status';
 
-export interface HttpRequest {
-  readonly method: string;
-  /** With the query. */
-  readonly path: string;
-  readonly headers: Readonly<Record<string, string>>;
-  readonly body?: string;
-}
-
-/**
- * Sends a request and returns the whole response. Throws CliFailure with exit code 4 after CONNECT_MS without a connection or `timeoutMs` without a
- * response. Uses node:http instead of fetch: loading fetch takes longer than most commands run.
- */
-const exchange = async (apiUrl: string, request: HttpRequest, timeoutMs: number): Promise<{ status: number; body: string; version: unknown }> => {
-  for (let attempt = 1; ; attempt += 1) {
-    const limit = new AbortController();
-    const timer = setTimeout(() => limit.abort(), timeoutMs);
-    try {
-      const response = await open(apiUrl, request, limit.signal);
-      return { status: response.statusCode ?? 0, body: await text(response), version: response.headers['holdfast-version'] };
-    } catch (problem) {
-      if (problem instanceof CliFailure) throw problem;
-      if (limit.signal.aborted) throw unanswered(apiUrl, `no answer within ${timeoutMs / 1000} s`, isChange(request));
-      // The connection broke: reading again is harmless. A change is repeated by `untilAnswered`.
-      if (attempt === ATTEMPTS || isChange(request)) throw unanswered(apiUrl, problem instanceof Error ? problem.message : String(problem), isChange(request));
-      await delay(RETRY_MS);
-    } finally {
-      clearTimeout(timer);
-    }
-  }
-};
-
-/** Opens a streaming response that lasts until the signal is aborted. Timeouts apply only to the connection and the headers. */
-const openStream = async (apiUrl: string, request: HttpRequest, signal: AbortSignal): Promise<IncomingMessage> => {
-  const limit = new AbortController();
-  const timer = setTimeout(() => limit.abort(), READ_MS);
-  signal.addEventListener('abort', () => limit.abort(), { once: true });
-  if (signal.aborted) limit.abort();
-  try {
-    return await open(apiUrl, request, limit.signal);
-  } finally {
-    clearTimeout(timer);
-  }
-};
-
-const open = (apiUrl: string, { method, path, headers, body }: HttpRequest, signal: AbortSignal): Promise<IncomingMessage> => {
-  const url = new URL(`${apiUrl.replace(/\/$/, '')}${path}`);
-  // An import would evaluate every export, including WebSocket, which loads the implementation of fetch.
-  const { request } = url.protocol === 'https:' ? process.getBuiltinModule('node:https') : process.getBuiltinModule('node:http');
-  return new Promise((resolve, reject) => {
-    let isConnected = false;
-    // Node itself gives no length for the body of a DELETE, and the server would not read it.
-    const length = body === undefined ? {} : { 'content-length': String(Buffer.byteLength(body)) };
-    const sent = request(url, { method, headers: { ...headers, ...length }, signal });
-    const timer = setTimeout(() => {
-      if (isConnected) return;
-      reject(unreachable(apiUrl, `no connection within ${CONNECT_MS / 1000} s`));
-      sent.destroy();
-    }, CONNECT_MS);
-    sent
-      .once('socket', (socket) => {
-        isConnected = !socket.connecting;
-        // A reused socket is already connected.
-        if (socket.connecting) socket.once('connect', () => (isConnected = true));
-      })
-      .once('response', resolve)
-      .once('close', () => clearTimeout(timer))
-      .on('error', (problem: NodeJS.ErrnoException) => {
-        const isRefused = !isConnected && !signal.aborted;
-        reject(isRefused ? unreachable(apiUrl, problem.code === 'ECONNREFUSED' ? 'connection refused' : problem.message) : problem);
-      })
-      .end(body);
+export const notHoldfast = (url: string): CliFailure =>
+  new CliFailure(EXIT.refused, {
+    title: 'Unexpected response',
+    code: 'unexpected-answer',
+    detail: `${url} does not answer like a Holdfast server: check the URL.`,
   });
-};
 
 export const unreachable = (apiUrl: string, why: string): CliFailure =>
   new CliFailure(
     EXIT.unreachable,
     { title: 'The API cannot be reached', code: 'api-unreachable', detail: `The API at ${apiUrl} cannot be reached: ${why}.` },
-    'Start it: ./holdfast up   Check: ./holdfast status',
+    START_IT,
   );
 
 /** The token of the command line; undefined when its file does not exist. */

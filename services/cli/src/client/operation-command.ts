@@ -1,4 +1,3 @@
-import { setTimeout as delay } from 'node:timers/promises';
 import { Option } from 'commander';
 import { confirmName, type CliContext } from '../context.js';
 import { reasonOption } from '../leaf.js';
@@ -39,9 +38,6 @@ export interface OperationRequest {
   /** Set for operations that must be confirmed by typing a name. */
   readonly dangerous?: { readonly what: string; readonly name: string };
 }
-
-/** Node.js fires a longer timer at once. */
-const TIMER_MS_MAX = 2 ** 31 - 1;
 
 export const operationOptions = (dangerous?: string): Option[] => [
   ...(dangerous === undefined ? [] : [new Option('--confirm <name>', `the ${dangerous}'s name; asked for in a terminal`)]),
@@ -126,22 +122,14 @@ export const watchOperation = async (
 ): Promise<OperationView> => {
   const stop = new AbortController();
   const onInterrupt = (): void => stop.abort(interrupted(operationId));
-  const timer = timeoutS === undefined ? undefined : setTimeout(() => stop.abort(overdue(operationId, timeoutS)), Math.min(TIMER_MS_MAX, timeoutS * 1000));
+  const onDisconnect = (): void => context.say('The API is unreachable; the operation continues. Waiting for it …');
   process.once('SIGINT', onInterrupt);
   try {
-    return await followOperation(api, operationId, context, { signal: stop.signal, onChange });
+    return await api.settled(operationId, { signal: stop.signal, timeoutMs: timeoutS === undefined ? undefined : timeoutS * 1000, onChange, onDisconnect });
   } finally {
-    clearTimeout(timer);
     process.removeListener('SIGINT', onInterrupt);
   }
 };
-
-const overdue = (operationId: string, timeoutS: number): CliFailure =>
-  new CliFailure(
-    EXIT.failed,
-    { title: 'Still running', code: 'wait-timeout', detail: `The operation is still running after ${timeoutS} s of waiting.`, operationId },
-    `Follow it: ./holdfast operations watch ${operationId}`,
-  );
 
 /** One line on standard error for each step that began or ended. */
 export const stepTeller = (context: CliContext): ((operation: OperationView) => void) => {
@@ -170,39 +158,6 @@ const tellEnd = (context: CliContext, operation: OperationView): void => {
   }
 };
 
-/** Also polls while events come: the end of an operation is in another stream than its steps. */
-const POLL_MS = 1_000;
-/** How long to wait for an API that restarts. */
-const AWAY_MS_MAX = 60_000;
-
-export interface FollowOptions {
-  readonly signal: AbortSignal;
-  /** Called with each state that differs from the one before. */
-  readonly onChange: (operation: OperationView) => void;
-}
-
-/** Returns the operation once it has ended or is stuck. Throws CliFailure when the API stays unreachable or the signal is aborted. */
-const followOperation = async (api: HoldfastApi, operationId: string, context: CliContext, options: FollowOptions): Promise<OperationView> => {
-  const stopEvents = new AbortController();
-  options.signal.addEventListener('abort', () => stopEvents.abort(), { once: true });
-  const wakeUp = new WakeUp();
-  const watching = wakeOnEvents(api, operationId, wakeUp, stopEvents.signal);
-  let seen = '';
-  try {
-    for (;;) {
-      const operation = await readPatiently(api, operationId, context, options.signal);
-      const now = JSON.stringify([operation.state, operation.steps]);
-      if (now !== seen) options.onChange(operation);
-      seen = now;
-      if (isSettled(operation)) return operation;
-      await wakeUp.wait(POLL_MS, options.signal);
-    }
-  } finally {
-    stopEvents.abort();
-    await watching;
-  }
-};
-
 export const isSettled = ({ state }: OperationView): boolean => !['accepted', 'running'].includes(state);
 
 /** Exit code of `--wait`. */
@@ -219,108 +174,5 @@ export const exitCodeOf = ({ state }: OperationView): ExitCode => {
   }
 };
 
-const readPatiently = async (api: HoldfastApi, operationId: string, context: CliContext, signal: AbortSignal): Promise<OperationView> => {
-  const deadline = Date.now() + AWAY_MS_MAX;
-  let told = false;
-  for (;;) {
-    throwIfInterrupted(signal, operationId);
-    try {
-      return await api.answer(api.http.GET('/v1/operations/{operation}', { params: { path: { operation: operationId } } }));
-    } catch (problem) {
-      const away = problem instanceof CliFailure && problem.exitCode === EXIT.unreachable;
-      if (!away) throw problem;
-      if (Date.now() > deadline) throw lostSight(problem, operationId);
-      if (!told) context.say('The API is unreachable; the operation continues. Waiting for it …');
-      told = true;
-      await pause(POLL_MS, signal);
-    }
-  }
-};
-
-const lostSight = ({ problem, message }: CliFailure, operationId: string): CliFailure =>
-  new CliFailure(EXIT.unreachable, { ...problem, detail: `${message} The operation was accepted and continues.`, operationId }, `Follow it: ./holdfast operations watch ${operationId}`);
-
-const throwIfInterrupted = (signal: AbortSignal, operationId: string): void => {
-  if (!signal.aborted) return;
-  if (signal.reason instanceof CliFailure) throw signal.reason;
-  throw interrupted(operationId);
-};
-
 const interrupted = (operationId: string): CliFailure =>
   new CliFailure(EXIT.interrupted, { title: 'Interrupted', code: 'interrupted', detail: 'Waiting was interrupted; the operation continues.', operationId }, `Follow it: ./holdfast operations watch ${operationId}`);
-
-/** Wakes the reader when the operation's stream grows. When the events are refused, polling alone goes on. */
-const wakeOnEvents = async (api: HoldfastApi, operationId: string, wakeUp: WakeUp, signal: AbortSignal): Promise<void> => {
-  while (!signal.aborted) {
-    try {
-      const events = await api.events({ stream: `operation-${operationId}` }, signal);
-      if (events === undefined) return;
-      for await (const _ of readServerSentEvents(events)) wakeUp.now();
-    } catch {
-      wakeUp.now();
-    }
-    await pause(POLL_MS, signal);
-  }
-};
-
-const pause = async (ms: number, signal: AbortSignal): Promise<void> => {
-  // An abort ends the pause early; the caller checks the signal.
-  await delay(ms, undefined, { signal }).catch(() => undefined);
-};
-
-class WakeUp {
-  private wake: (() => void) | undefined;
-
-  now(): void {
-    this.wake?.();
-  }
-
-  /** Resolves when `now` is called, the time is up, or the signal is aborted. */
-  wait(ms: number, signal: AbortSignal): Promise<void> {
-    return new Promise((resolve) => {
-      const finish = (): void => {
-        clearTimeout(timer);
-        signal.removeEventListener('abort', finish);
-        this.wake = undefined;
-        resolve();
-      };
-      const timer = setTimeout(finish, ms);
-      signal.addEventListener('abort', finish);
-      this.wake = finish;
-    });
-  }
-}
-
-/** One event of a stream, as the HTML standard's event stream format has it. */
-export interface ServerSentEvent {
-  readonly id?: string;
-  readonly event: string;
-  readonly data: string;
-}
-
-/** Reads events as they come, until the stream ends. Comments (heartbeats) are skipped. */
-export async function* readServerSentEvents(body: AsyncIterable<Uint8Array>): AsyncGenerator<ServerSentEvent> {
-  const decoder = new TextDecoder();
-  let rest = '';
-  for await (const piece of body) {
-    rest = (rest + decoder.decode(piece, { stream: true })).replaceAll('\r\n', '\n');
-    let end: number;
-    while ((end = rest.indexOf('\n\n')) >= 0) {
-      const event = parseEvent(rest.slice(0, end));
-      rest = rest.slice(end + 2);
-      if (event !== undefined) yield event;
-    }
-  }
-}
-
-/** Undefined for a block without data. */
-const parseEvent = (block: string): ServerSentEvent | undefined => {
-  const fields = block.split('\n').flatMap((line) => {
-    const [, name, value] = /^([a-z]+)(?:: ?(.*))?$/.exec(line) ?? [];
-    return name === undefined ? [] : [{ name, value: value ?? '' }];
-  });
-  const data = fields.filter(({ name }) => name === 'data').map(({ value }) => value);
-  if (data.length === 0) return undefined;
-  const id = fields.find(({ name }) => name === 'id')?.value;
-  return { event: fields.find(({ name }) => name === 'event')?.value ?? 'message', data: data.join('\n'), ...(id === undefined ? {} : { id }) };
-};

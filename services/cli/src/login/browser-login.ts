@@ -3,7 +3,7 @@ import { spawn } from 'node:child_process';
 import { hostname } from 'node:os';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { components } from '@holdfast/client';
-import type { HoldfastApi } from '../client/holdfast-api.js';
+import { notHoldfast, type HoldfastApi } from '../client/holdfast-api.js';
 import type { CliContext } from '../context.js';
 import { escapeLine } from '../output/format.js';
 import { CliFailure, EXIT } from '../problem.js';
@@ -49,13 +49,6 @@ const start = async (api: HoldfastApi): Promise<Schemas['DeviceLogin']> => {
   if (typeof login?.deviceCode !== 'string' || !/^https?:\/\//.test(login.verificationUriComplete)) throw notHoldfast(api.url);
   return login;
 };
-
-export const notHoldfast = (url: string): CliFailure =>
-  new CliFailure(EXIT.refused, {
-    title: 'Unexpected response',
-    code: 'unexpected-answer',
-    detail: `${url} does not answer like a Holdfast server: check the URL.`,
-  });
 
 const OPENERS: Partial<Record<NodeJS.Platform, readonly string[]>> = { darwin: ['open'], win32: ['rundll32', 'url.dll,FileProtocolHandler'] };
 

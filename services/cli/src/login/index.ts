@@ -1,11 +1,11 @@
 import { Option, type Command } from 'commander';
-import { HoldfastApi } from '../client/holdfast-api.js';
+import { HoldfastApi, notHoldfast } from '../client/holdfast-api.js';
 import { chosenContext, overrider, targetOfContext } from '../client/target.js';
 import type { CliContext } from '../context.js';
 import { addLeaf, type Leaf, type Running } from '../leaf.js';
 import { escapeLine } from '../output/format.js';
 import { CliFailure, EXIT } from '../problem.js';
-import { logInByBrowser, notHoldfast } from './browser-login.js';
+import { logInByBrowser } from './browser-login.js';
 import { changeContexts, contextNameOf, findContext, readContexts, withContext, type Login, type NamedContext } from './contexts-file.js';
 import { readToken } from './read-token.js';
 import { isLoopback, serverUrlOf } from './server-url.js';

@@ -1,9 +1,7 @@
 import { withCommandNameIn } from '@holdfast/domain/grammar';
-import createClient from 'openapi-fetch';
-import type { components, paths } from '@holdfast/client';
+import { HoldfastClient, HoldfastError, type Schemas } from '@holdfast/client';
 
-/** The API's named types, such as `Schemas['Cluster']`. */
-export type Schemas = components['schemas'];
+export type { Schemas };
 export type Cluster = Schemas['Cluster'];
 export type ClusterNode = Schemas['Node'];
 export type Fact = Schemas['Fact'];
@@ -11,16 +9,18 @@ export type Fact = Schemas['Fact'];
 /** Packing changes it to `holdfast`, as in all of the dashboard's own texts: see scripts/lib/assemble-package.mjs. */
 const COMMAND = './holdfast';
 
-/** The typed client. The session's cookie authenticates it. Pass its results to `answer`. */
-export const api = createClient<paths>();
-
 /** The project that this tab shows. Its requests name it, since another tab can move the session to a project that has the same names. */
 export const shown: { project?: string | undefined } = {};
-api.use({
-  onRequest: ({ request, schemaPath }) => {
-    if (shown.project !== undefined && schemaPath !== '/v1/session') request.headers.set('holdfast-project', shown.project);
-  },
-});
+
+/** Some requests wait for a cloud or a repository, so none has a time limit. An API that is away is reported at once: screens load again when it is back. */
+const request = <T>(method: string, path: string, options?: object): Promise<T> => {
+  const project = path === '/v1/session' ? undefined : shown.project;
+  return new HoldfastClient({ url: location.origin, project, timeoutMs: Infinity, retryMs: 0 }).request<T>(method, path, options);
+};
+const route = (method: string) => <T>(path: string, options?: object): Promise<T> => request<T>(method, path, options);
+
+/** The typed client. The session's cookie authenticates it. Pass its results to `answer`. */
+export const api: Pick<HoldfastClient, 'GET' | 'POST' | 'PUT' | 'DELETE'> = { GET: route('GET'), POST: route('POST'), PUT: route('PUT'), DELETE: route('DELETE') };
 
 /** A problem+json answer of the API. Status 0 means that the API was not reached. */
 export class ApiProblem extends Error {
@@ -56,28 +56,21 @@ export const beyondFields = (error: unknown, fields: readonly string[]): unknown
 /** Dispatches `unauthenticated` when the API no longer accepts the session. */
 export const sessionEvents = new EventTarget();
 
-interface Result<T> {
-  readonly data?: T;
-  readonly error?: unknown;
-  readonly response: Response;
-}
-
 /** Returns the body of a successful answer. Throws ApiProblem otherwise. */
-export const answer = async <T>(request: Promise<Result<T>>): Promise<T> => {
-  const { data, error, response } = await request.catch((cause: unknown) => {
-    if (!(cause instanceof TypeError)) throw cause;
-    throw new ApiProblem(0, { title: 'Holdfast cannot be reached', code: 'unreachable', detail: 'The API is unreachable. Your clusters keep running. To see what is wrong, run ./holdfast status.' });
-  });
-  if (response.ok) return withCommandNameIn(COMMAND, data as T);
-  if (response.status === 401) sessionEvents.dispatchEvent(new Event('unauthenticated'));
-  throw new ApiProblem(response.status, typeof error === 'object' && error !== null ? withCommandNameIn(COMMAND, error) : {});
+export const answer = async <T>(result: Promise<T>): Promise<T> => {
+  try {
+    return withCommandNameIn(COMMAND, await result);
+  } catch (error) {
+    if (!(error instanceof HoldfastError)) throw error;
+    if (error.status === 401) sessionEvents.dispatchEvent(new Event('unauthenticated'));
+    if (error.code !== 'api-unreachable') throw new ApiProblem(error.status ?? 400, withCommandNameIn(COMMAND, error.problem as Partial<Schemas['Problem']>));
+    const doubt = error.outcome === 'unknown' ? ' The change may have been made.' : '';
+    throw new ApiProblem(0, { title: 'Holdfast cannot be reached', code: 'unreachable', detail: `The API is unreachable.${doubt} Your clusters keep running. To see what is wrong, run ./holdfast status.` });
+  }
 };
 
 /** As `answer`, for a route that is known only at run time, such as that of an operation. */
-export const send = <T>(method: string, path: string, body?: unknown, headers: Record<string, string> = {}): Promise<T> => {
-  const request = api.request as (method: string, path: string, init: object) => Promise<Result<T>>;
-  return answer(request(method, path, { body, headers }));
-};
+export const send = <T>(method: string, path: string, body?: unknown, headers: Record<string, string> = {}): Promise<T> => answer(request<T>(method, path, { body, headers }));
 
 /** Offers a text as a file to save. */
 export const saveFile = (name: string, text: string): void => {

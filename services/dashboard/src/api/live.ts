@@ -136,7 +136,7 @@ const changeState = (next: ConnectionState): void => {
 };
 
 const receive = (event: ServerEvent): void => {
-  const fact = /^[A-Z]/.test(event.name) ? (event.data as Fact) : undefined;
+  const fact = event.kind === 'fact' ? event.data : undefined;
   for (const query of queryClient.getQueryCache().getAll()) {
     const { follows, followsEvent } = (query.meta ?? {}) as Pick<LiveQuery<unknown>, 'follows' | 'followsEvent'>;
     if ((fact === undefined ? followsEvent?.(event) : follows?.(fact)) !== true) continue;
