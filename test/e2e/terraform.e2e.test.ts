@@ -58,7 +58,7 @@ describe('a cluster under OpenTofu', () => {
     expect(await refusal('"postgresql"', '"mariadb"')).toMatch(/engine = "mariadb" .*never replaces a cluster/);
     expect(await refusal('name    = "shop"', 'name = "store"')).toMatch(/Cannot change name .*name = "store" .*migrate or restore/);
     expect(await refusal('"sunday"', '"someday"')).toMatch(/refuses window\.day .*day = "someday"/);
-    expect(await refusal('work_mem', 'work_men')).toMatch(/refuses parameters .*work_men/);
+    expect(await refusal('work_mem', 'listen_addresses')).toMatch(/refuses parameters .*listen_addresses/);
     expect(await refusal('each.value.name', '"app"')).toMatch(/Cannot change owner .*ALTER DATABASE/);
     shop.write(EXAMPLE);
     expect(await shop.fails('plan', '-replace=holdfast_cluster.shop')).toContain('is never replaced');

@@ -224,13 +224,15 @@ func (p clusterPlan) show(ctx context.Context, comparison api.Comparison) bool {
 		isKnown = isKnown && p.config[attribute].IsFullyKnown()
 	}
 	for _, refusal := range comparison.Refusals {
-		at, detail := pathOf(ctx, refusal.Field), fmt.Sprintf("%s (%s)", refusal.Detail, refusal.Code)
+		exact, detail := pathOf(ctx, refusal.Field), fmt.Sprintf("%s (%s)", refusal.Detail, refusal.Code)
 		if strings.HasPrefix(refusal.Field, "allow.") {
-			at = path.Root("allow")
+			exact = path.Root("allow")
 		}
+		// OpenTofu finds the line only of an attribute at the top.
+		at := path.Root(exact.Steps()[0].String())
 		isFinal := isKnown || refusal.Code == "cannot-change" && refusal.Field != "mode"
 		if isFinal && !slices.Contains(liftedByOtherResources, refusal.Code) {
-			p.all.AddAttributeError(at, fmt.Sprintf("Holdfast refuses %s of the cluster %s", at, name), detail)
+			p.all.AddAttributeError(at, fmt.Sprintf("Holdfast refuses %s of the cluster %s", exact, name), detail)
 		} else {
 			const later = "\nOther resources of this apply may change that, so it is checked again before the cluster is changed."
 			p.all.AddAttributeWarning(at, "Holdfast would refuse the cluster "+name+" now", detail+later)
