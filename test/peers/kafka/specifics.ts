@@ -133,7 +133,8 @@ export const afterAdding = (context: PeersContext): void => {
       const onProgress = (awaited: string): void => (/^moving .*bulk/.test(awaited) ? interruption.abort(new Error('interrupted')) : undefined);
       await expect(scene.driver.drain?.(node, scene.peers, { signal: interruption.signal, onProgress })).rejects.toThrow('interrupted');
       await bulk.add(client, 100);
-      expect(await scene.health(scene.member())).toMatchObject({ data: 'complete' });
+      // A broker lists the new replica of a move that has just ended before it lists it as in sync.
+      await holdsSoon(async () => expect(await scene.health(scene.member())).toMatchObject({ data: 'complete', detail: expect.stringContaining('in sync') }));
       expect(await asHoldfast(scene, kafka.movesOf)).toContainEqual(expect.objectContaining({ topic: bulk.name }));
       await scene.driver.resume?.(scene.peers, scene.wait());
       await holdsSoon(async () => expect([await asHoldfast(scene, kafka.movesOf), await topicSettings(scene, bulk.name)]).toEqual([[], {}]));
