@@ -35,6 +35,7 @@ const SHARDS = ['e2e/sharded-cluster', 'e2e/synchronous-shards', 'chaos/reshardi
 const GROUPS = ['e2e/multi-primary-cluster', 'e2e/groups-and-shards', 'e2e/five-members'];
 const CLOUD_LIVES = ['clouds/hetzner.cluster', 'clouds/*.cluster', 'clouds/*.cluster-*'];
 const CLOUD_ACCOUNTS = ['contract/cloud-accounts', 'clouds/costs', 'browser/cloud-accounts'];
+const APPLY = ['contract/api', 'e2e/apply', 'e2e/terraform', 'e2e/apply-upgrade'];
 const ofCloud = (name) => [`clouds/${name}.driver`, `clouds/${name}.orders`, `clouds/${name}.*`];
 const ofPeers = (engine) => [`contract/peers-${engine}*`, `*peers* ${engine}*`];
 const POSTGRESQL_BACKUPS = ['contract/backups-postgresql*', 'contract/backup-inspection postgresql-*', 'contract/backups-node-faults', ...BACKUPS];
@@ -296,6 +297,15 @@ export const GUARDS = {
   'services/worker/src/address-watch': ['clouds/*.cluster losses'],
   'docs/reference/clouds/': ['clouds/*.driver'],
   'test/clouds/': ['clouds/*.driver', 'clouds/*'],
+
+  'workflows/src/operations/comparison/': APPLY,
+  'services/api/src/comparisons/': [...APPLY, 'e2e/mcp'],
+  'services/cli/src/apply/': ['contract/cli', 'e2e/apply', 'e2e/apply-upgrade'],
+  'services/cli/src/mcp/': ['e2e/mcp'],
+  'services/dashboard/src/clusters/export-': ['browser/export'],
+  'client/': ['contract/client', 'contract/cli', 'browser/screens', 'e2e/package'],
+  'terraform-provider-holdfast/': ['contract/terraform-provider', 'e2e/terraform', 'e2e/terraform-*'],
+  'docs/reference/terraform.md': ['contract/terraform-provider'],
 
   'scripts/': ['unit/tooling'],
   'eslint.config.mjs': ['unit/tooling'],

@@ -8,7 +8,7 @@ import { predictRun } from './run-suites.mjs';
 export const CI = { lanes: 2, limitMs: 52 * 60_000 };
 /** Each lap of the rotation begins at other places. */
 const LAPS = 3;
-const SOURCE = /^(?:domain|workflows|activities|infra|engines|services)\//;
+const SOURCE = /^(?:domain|workflows|activities|infra|engines|client|services)\//;
 /** The suite `unit` has no list of files: jest finds these. */
 const UNIT_TEST =
   /^(?:(?:domain|workflows|activities|infra|engines|services)\/(?!.*\.int\.test)|test\/[^/]+$|test\/(?:chaos|support|bench|soak|tidy)\/(?!.*\.chaos\.)[^/]+$)/;
