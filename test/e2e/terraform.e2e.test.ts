@@ -137,6 +137,14 @@ describe('a cluster under OpenTofu', () => {
     expect([app, batch, renewed, stack.api.token].flatMap((secret) => [...reader.placesOf(secret), ...shop.placesOf(secret)])).toEqual([]);
   });
 
+  it('takes a value that is unknown in the plan, and turns out to change nothing', async () => {
+    const { settingsChanged } = await get();
+    shop.edit('"120s"', 'terraform_data.lag.output');
+    shop.edit('output "address"', 'resource "terraform_data" "lag" { input = "2m" }\noutput "address"');
+    expect(await shop.converge()).toContain('Some values are not known yet');
+    expect(await get()).toMatchObject({ maxLagMs: 120_000, settingsChanged });
+  });
+
   it('plans nothing after an automatic failover', async () => {
     const lost = (await readCluster(stack, 'shop')).nodes.find(({ role }) => role === 'primary')!;
     await loseMachine(stack, lost, 'local');
@@ -159,7 +167,7 @@ describe('a cluster under OpenTofu', () => {
   it('is destroyed without protection, and its last backup is kept', async () => {
     shop.edit('termination_protection = true', 'termination_protection = false');
     await shop.converge();
-    expect(await shop.succeeds('destroy', '-auto-approve')).toContain('5 destroyed');
+    expect(await shop.succeeds('destroy', '-auto-approve')).toContain('6 destroyed');
     expect((await get())['status']).toBe('deleted');
     expect((await get('/backups'))['items']).toContainEqual(expect.objectContaining({ origin: 'last' }));
   });

@@ -33,7 +33,7 @@ export class OpenTofu {
     const program = process.env['HOLDFAST_TEST_TERRAFORM'] ?? (await condaProgram('tofu', 'opentofu=1.11'));
     const home = mkdtempSync(join(tmpdir(), 'holdfast-tofu-'));
     const plugin = join(home, 'mirror', SOURCE, '0.1.0', `linux_${process.arch === 'x64' ? 'amd64' : process.arch}`, 'terraform-provider-holdfast');
-    const built = await (await prepareGo())(['go', 'build', '-ldflags=-s -w', '-o', plugin, '.']);
+    const built = await (await prepareGo())(['go', 'build', '-buildvcs=false', '-ldflags=-s -w', '-o', plugin, '.']);
     if (built.exitCode !== 0) throw new Error(`The provider could not be built: ${built.text}`);
     writeFileSync(join(home, 'tofurc'), `provider_installation {\n  filesystem_mirror {\n    path = "${join(home, 'mirror')}"\n  }\n}\n`);
     return new OpenTofu(program, home);

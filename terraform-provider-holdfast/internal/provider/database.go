@@ -12,10 +12,9 @@ import (
 	"github.com/hashicorp/terraform-plugin-framework/types"
 )
 
-const (
-	databases    sqlKind = "database"
-	defaultOwner         = "app"
-)
+const databases sqlKind = "database"
+
+const defaultOwner = "app"
 
 type databaseResource struct{ api *holdfast }
 
