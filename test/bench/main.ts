@@ -14,6 +14,7 @@ import { archivePeers, backupPeers } from './backup-peers.js';
 import { backupLatency, backups } from './backups.js';
 import { removeAll, type Benchmark } from './benchmark.js';
 import { clustersList } from './clusters-list.js';
+import { compare } from './compare.js';
 import { dashboard } from './dashboard.js';
 import { deploy } from './deploy.js';
 import { detection } from './detection.js';
@@ -45,6 +46,7 @@ const BENCHMARKS: readonly Benchmark[] = [
   ...[backupMemory, endpoint],
   ...[failover, failoverOverSsh, detection, watch, pauses, resharding, docker, leases, installedPackage, backupPeers, archivePeers, archiveCheck, fleet],
   cloudMachines,
+  compare,
   upgrade,
   peers,
 ];

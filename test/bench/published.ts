@@ -26,6 +26,7 @@ export const PUBLISHED_RUNS: Readonly<Record<string, number>> = {
   detection: 1,
   audit: 3,
   'clusters-list': 5,
+  compare: 5,
   dashboard: 3,
   package: 1,
   fleet: 1,

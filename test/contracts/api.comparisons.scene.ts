@@ -1,6 +1,7 @@
 import { randomBytes, randomUUID } from 'node:crypto';
 import { expect } from '@jest/globals';
 import type { NamePage, Secrets } from '@holdfast/domain';
+import { specOf } from '@holdfast/engines/specs';
 import { CallFailed } from '@holdfast/infra/relay';
 import { PostgresSecrets } from '@holdfast/infra/secrets';
 import type { SqlObjects } from '@holdfast/workflows/operations';
@@ -36,6 +37,7 @@ export class ComparisonScene {
       backups: new FakeBackups(new FakeWorld(), () => new Date()).ports,
       secrets: { get: (...given) => secrets!.get(...given), put: (...given) => secrets!.put(...given), ensure: (...given) => secrets!.ensure(...given) },
       clouds: clouds as never,
+      versionSources: { local: async (engine) => specOf(engine).versions },
       nodes: {
         samples: { latest: async () => [] } as never,
         workers: { call: this.answer as never, close: async () => undefined },

@@ -75,11 +75,15 @@ describe('a document', () => {
   }, 180_000);
 
   it.each([
-    { engine: 'mariadb', version: 10.11, mode: 'multi-primary', nodes: 3 },
-    { engine: 'postgresql', version: '15' },
-  ])('of %j grows, and is exported unchanged', async (shape) => {
-    await created({ name: 'shop', ...shape });
-    expect(keysOf(await scene.apply({ name: 'shop', nodes: 4 })).at(-1)).toBe('nodes:4');
+    [{ engine: 'mariadb', version: 10.11, mode: 'multi-primary', nodes: 3 }, { nodes: 4 }, 'nodes:4'],
+    [{ engine: 'mysql', version: 8 }, { nodes: 2, version: '8.0' }, 'nodes:2'],
+    [{ engine: 'valkey', shards: 4 }, { shards: 3 }, 'shards:3'],
+    [{ engine: 'opensearch' }, { nodes: 3 }, 'nodes:2 nodes:3'],
+    [{ engine: 'clickhouse', shards: 2 }, { shards: 3 }, 'nodes:3'],
+    [{ engine: 'postgresql', provider: 'ssh', nodes: 2, hostLabels: { rack: 1 }, locale: 'de_DE' }, { nodes: 3, hostLabels: { rack: '1' } }, 'nodes:3'],
+  ])('of %j changes to %j, and is exported unchanged', async (shape, change, keys) => {
+    expect(await scene.apply({ name: 'shop', ...shape }, ['preview'])).toMatchObject({ refusals: [], result: 'create' });
+    expect(keysOf(await scene.apply({ name: 'shop', ...change })).join(' ')).toBe(keys);
   });
 
   it('upgrades a cluster, and leaves the upgrade open', async () => {

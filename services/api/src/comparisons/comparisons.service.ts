@@ -143,10 +143,12 @@ export class ComparisonsService {
 
   private async defaultRepositoryFor({ project }: RequestContext, wanted: ClusterDocument, present?: ClusterState): Promise<DefaultRepository | undefined> {
     if (wanted.backups === undefined) return undefined;
-    const { repositories } = present?.backups ?? NO_BACKUPS;
-    const hasDefault = repositories.some(({ defaultOf, isRetired }) => defaultOf !== undefined && isRetired !== true);
-    // The usual case needs no further read.
-    if (hasDefault && wanted.backups.repositories.every(({ kind }) => kind === 'default')) return undefined;
+    const kinds = wanted.backups.repositories.map(({ kind }) => kind);
+    if (present !== undefined && !isDefaultPending(present.cluster, present.backups)) {
+      const hasDefault = present.backups.repositories.some(({ defaultOf, isRetired }) => defaultOf !== undefined && isRetired !== true);
+      // The usual cases need no further read.
+      if (!kinds.includes('default') || (hasDefault && kinds.length === 1)) return undefined;
+    }
     return findDefaultRepository(this.ports, { project, provider: present?.cluster.provider ?? wanted.provider ?? 'local' });
   }
 

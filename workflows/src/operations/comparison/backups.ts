@@ -14,7 +14,7 @@ import {
 } from '@holdfast/domain';
 import { writeDuration } from '@holdfast/domain/grammar';
 import { specOf } from '@holdfast/engines/specs';
-import type { SecretSource, WantedRepository } from './document.js';
+import type { WantedRepository } from './document.js';
 import { defined, refusedAt, wrong, type Aspect, type ClusterState, type Finding, type Step, type Surroundings } from './findings.js';
 
 const ROUTE = '/v1/clusters/{cluster}';
@@ -97,7 +97,7 @@ const place = (
   const { every: _, at: __, login = {}, ...given } = wanted as WantedRepository & Pick<RepositoryLocation, 'kind'>;
   const { kind } = given;
   const before = currentRepository(present, kind);
-  const isKept = before !== undefined && (given.url ?? before.location.url) === before.location.url;
+  const isKept = given.url === undefined || given.url === before?.location.url;
   const isSame = Object.entries(defined(given)).every(([name, value]) => before?.location[name as keyof RepositoryLocation] === value);
   const machineRole = login['machineRole'] === true;
   const stays = before?.defaultOf === undefined || !retiresDefault;
@@ -105,7 +105,7 @@ const place = (
 
   const url = given.url ?? before?.location.url ?? (kind === 'local' && cluster.provider === 'local' ? defaultFolder : undefined);
   if (url === undefined) return [wrong(`${field}.url`, 'no-url', `Specify where the ${kind} repository is: url is missing.`)];
-  const location = { ...(isKept && before.location), ...defined(given), url };
+  const location = { ...(isKept && before?.location), ...defined(given), url };
   const cause = cluster.cloud && whyUnusableOnCloud(location, { machineRole });
   if (cause !== undefined) return [wrong(`${field}.url`, 'repository-refused', cause)];
   const needed = kind === 's3' ? (machineRole ? [] : ['accessKeyId', 'secretAccessKey']) : url.startsWith('ssh:') ? ['sshPrivateKey'] : [];
@@ -113,7 +113,7 @@ const place = (
     return [wrong(`${field}.login`, 'login-required', `The repository ${url} is new or differs, so its login is needed: give ${needed.join(' and ')}.`)];
   }
   const entries = Object.entries(login);
-  const secrets = entries.flatMap(([name, source]) => (typeof source === 'object' ? [{ field: `login.${name}`, ...(source as SecretSource) }] : []));
+  const secrets = entries.flatMap(([name, source]) => (typeof source === 'object' ? [{ field: `login.${name}`, ...source }] : []));
   const body = { ...location, ...(entries.length > 0 && { login: Object.fromEntries(entries.filter(([, value]) => typeof value !== 'object')) }) };
   const step = { key: `repository:${kind}`, field, summary: `Back up to ${url}.`, call: { route: `PUT ${ROUTE}/backup-repository`, body }, secrets };
   const id = before !== undefined && isSamePlace(before.location, location) ? before.id : `new-${kind}`;

@@ -78,7 +78,7 @@ const apply = async (wish: Wish, start: ClusterState | undefined, allow: readonl
 };
 
 const GROUP = { engine: 'mariadb', version: '10.11', mode: 'multi-primary' } as const;
-const SHARDED = { engine: 'valkey', version: specOf('valkey').versions[0]!, mode: 'sharded', nodes: 6, shards: 3, replicasPerShard: 1 } as const;
+const SHARDED = { engine: 'valkey', version: specOf('valkey').versions[0], mode: 'sharded', nodes: 6, shards: 3, replicasPerShard: 1 } as const;
 const SINGLE = { mode: 'single', nodes: 1 } as const;
 
 describe('carrying out one change at a time ends unchanged, with the keys that were announced', () => {
@@ -133,7 +133,7 @@ describe('carrying out one change at a time ends unchanged, with the keys that w
         fc.asyncProperty(wishes, async (list) => {
           let state: ClusterState | undefined;
           for (const wish of list) {
-            const next = await apply({ ...(state === undefined && first), ...wish } as Wish, state);
+            const next = await apply({ ...(state === undefined && first), ...wish }, state);
             changed += Number(state !== undefined && next !== state);
             state = next;
           }
@@ -201,7 +201,7 @@ describe('a refusal stops the whole cluster', () => {
   it.each<[Wish, ClusterState | undefined, string, string]>([
     [{}, undefined, 'engine', 'required'],
     [{ engine: 'postgresql', parameters: { work_mam: '8MB' } }, undefined, 'parameters.work_mam', 'parameter-refused'],
-    [{ ...peersShape('kafka', 3), pool: 'session' } as Wish, undefined, 'pool', 'no-pool'],
+    [{ ...peersShape('kafka', 3), pool: 'session' }, undefined, 'pool', 'no-pool'],
     [{ engine: 'valkey', users: [{ name: 'a', absent: true }] }, undefined, 'users', 'not-an-sql-engine'],
     [{ nodes: 2 }, serving(peersShape('opensearch', 1)), 'nodes', 'too-few-members'],
     [{ nodes: 2 }, serving(GROUP), 'nodes', 'too-few-members'],
@@ -235,6 +235,7 @@ describe('a consent is named when it is missing, and passed on when it is given'
     [{ parameters: { max_connections: 50 } }, serving(), 'downtime', { restart: true }],
     [{ extensions: ['pg_cron'] }, serving(SINGLE), 'downtime', { extensions: ['pg_cron'] }],
     [{ plan: 'MEDIUM-2C-4G' }, serving(SINGLE), 'downtime', { allowDowntime: true }],
+    [{ version: 18 }, serving({ engine: 'timescaledb', version: '17' }), 'downtime', { offline: true }],
     [{ allowlist: ['203.0.113.0/24'] }, serving(), 'lockout', { allowLockout: true }],
     [{ engine: 'postgresql', allowlist: ['203.0.113.0/24'] }, undefined, 'lockout', { allowLockout: true }],
   ])('%j', async (wish, state, consent, input) => {

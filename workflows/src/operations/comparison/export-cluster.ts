@@ -4,6 +4,7 @@ import {
   hasManagedFailover,
   hasPeers,
   hasSeparateDisk,
+  hasShardOnEachNode,
   maxLagMsOf,
   replaceAfterMsOf,
   scheduleOf,
@@ -61,7 +62,7 @@ const onlyOf = <T>(values: readonly T[]): T | undefined => (new Set(values).size
 const shapeOf = (cluster: ExistingCluster, note: Note): Fields => {
   const { hasShards, hasOnePrimary, agreesOnCommits } = topologyOf(cluster);
   // With one primary, and for peers without shards, the mode follows the number of nodes.
-  const mode = hasOnePrimary || (hasPeers(cluster) && cluster.mode !== 'sharded') ? undefined : cluster.mode;
+  const mode = hasOnePrimary || (hasPeers(cluster) && !hasShardOnEachNode(cluster)) ? undefined : cluster.mode;
   const replication = agreesOnCommits || hasPeers(cluster) ? undefined : cluster.replication;
   if (cluster.busyWith !== undefined) note(`${cluster.busyWith.kind} is running, so the document may describe a state in between. Export it again afterwards.`);
   if (!hasShards) return { mode, nodes: cluster.nodes.length, replication };

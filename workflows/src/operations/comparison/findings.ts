@@ -85,7 +85,7 @@ export interface DocumentRefusal extends Fault {
 export type Finding = { readonly step: Step } | { readonly refusal: DocumentRefusal; readonly isFinal: boolean } | { readonly note: string };
 
 /** Compares one aspect. Only its first step that can be planned is taken, after which it is asked again. */
-export type Aspect = (wanted: ClusterDocument, state: ClusterState, surroundings: Surroundings) => Iterable<Finding>;
+export type Aspect = (wanted: ClusterDocument, state: ClusterState, surroundings: Surroundings) => Iterable<Finding, unknown, undefined>;
 
 export const wrong = (field: string, code: string, detail: string): Finding => ({ refusal: { field, code, detail }, isFinal: true });
 

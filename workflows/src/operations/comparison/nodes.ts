@@ -1,5 +1,5 @@
 // The number of nodes and shards, and their replication. A document names no node, so a failover or a replaced node is no difference.
-import { ADDITION, hasPeers, modeOfPeers, peersFaults, RESIZE, shardPrimariesOf, topologyOf } from '@holdfast/domain';
+import { ADDITION, hasPeers, hasShardOnEachNode, modeOfPeers, peersFaults, RESIZE, shardPrimariesOf, topologyOf } from '@holdfast/domain';
 import type { ClusterNode, ExistingCluster, Fault } from '@holdfast/domain';
 import { specOf } from '@holdfast/engines/specs';
 import { addNode } from '../add-node.js';
@@ -16,7 +16,7 @@ const replicasIn = ({ nodes }: ExistingCluster, shard: number): ClusterNode[] =>
 const targetOf = (wanted: ClusterDocument, cluster: ExistingCluster): Target => {
   if (topologyOf(cluster).hasShards) return shardedTarget(wanted, cluster);
   const { shards, replicasPerShard, nodes = shards ?? cluster.nodes.length } = wanted;
-  const hasShardOnEach = hasPeers(cluster) && cluster.mode === 'sharded' && (shards ?? nodes) === nodes && (replicasPerShard ?? 0) === 0;
+  const hasShardOnEach = hasShardOnEachNode(cluster) && (shards ?? nodes) === nodes && (replicasPerShard ?? 0) === 0;
   const field = hasShardOnEach ? undefined : (['shards', 'replicasPerShard'] as const).find((name) => wanted[name] !== undefined);
   if (field !== undefined) {
     return { fault: { field, code: 'shards-not-in-mode', detail: `Holdfast places no shards or replicas of shards in ${cluster.name}. Give only nodes.` } };
@@ -110,7 +110,7 @@ const surplusOfShards = (wanted: ClusterDocument, cluster: ExistingCluster, targ
 /** Removes a node that does not serve if there is one, and otherwise the newest. */
 const removal = (key: string, field: string, candidates: readonly ClusterNode[], { unhealthyIds = [] }: Surroundings): Step => {
   const unfit = candidates.findLast(({ id, status, differs }) => status !== 'active' || differs !== undefined || unhealthyIds.includes(id));
-  const { id, name } = unfit ?? (candidates.at(-1) as ClusterNode);
+  const { id, name } = unfit ?? candidates.reduce((newest, node) => (node.ordinal > newest.ordinal ? node : newest));
   return {
     ...{ key, field, summary: `Remove the node ${name}.` },
     call: { operation: removeNode, nodeId: id, input: {} },

@@ -4,7 +4,7 @@ import { cleanVersion } from '@holdfast/domain/grammar';
 import { ENGINES, findEngine } from '@holdfast/engines/specs';
 import { choose, upgradeCluster } from '../upgrade-cluster.js';
 import type { ClusterDocument } from './document.js';
-import { refusedAt, withCluster, type Aspect, type Finding } from './findings.js';
+import { withCluster, type Aspect, type Finding } from './findings.js';
 
 /** The catalogue's name of the document's version. YAML reads `8.0` as the number 8, which is therefore 8.0 and not 8.4. */
 export const versionIn = ({ version: given }: ClusterDocument, engine: string): string | undefined => {
@@ -22,7 +22,7 @@ export const version: Aspect = (wanted, { cluster }): Finding[] => {
   const isOffline = 'refusal' in online && online.refusal.code === 'upgrade-method-not-built';
   const input = { version: to, ...(isOffline && ({ offline: true } as const)) };
   const choice = choose(cluster, input);
-  if ('refusal' in choice) return [{ ...refusedAt('version', choice.refusal), isFinal: upgrade === undefined } as Finding];
+  if ('refusal' in choice) return [{ refusal: { field: 'version', code: choice.refusal.code, detail: choice.refusal.detail }, isFinal: upgrade === undefined }];
   const isLive = choice.method === 'live';
   const open = { id: '', from, to, since: '', phase: choice.noWayBack === undefined ? 'following' : 'one-way' } as const;
   return [
