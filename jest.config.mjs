@@ -23,7 +23,7 @@ const project = (displayName, testMatch, extra = {}) => ({
   transform: { '^.+\\.ts$': ['@swc/jest', swc] },
   moduleNameMapper: { '^(\\.{1,2}/.*)\\.js$': '$1' },
   // From the root on: the checkout itself may lie in a folder of such a name.
-  modulePathIgnorePatterns: [`${here}/.*/dist/`, `${here}/tmp/`, `${here}/\\.holdfast`],
+  modulePathIgnorePatterns: [`${here}/(.*/)?dist/`, `${here}/tmp/`, `${here}/\\.holdfast`],
   ...extra,
 });
 const root = '<rootDir>';
