@@ -4,14 +4,15 @@ import { once } from 'node:events';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it, jest } from '@jest/globals';
 import { clusterStream, servingPrimaryOf } from '@holdfast/domain';
+import { ApiTokens } from '@holdfast/infra/access';
+import { openStorage } from '@holdfast/infra/storage';
 import { parse } from 'yaml';
 import { REPOSITORY } from '../../services/cli/src/context.js';
-import { eventually } from '../support/api-client.js';
+import { eventually, TestApi } from '../support/api-client.js';
 import { run } from '../support/backups.js';
 import { TestStack } from '../support/test-stack.js';
 import { onNode, readCluster, serversSayWhatFactsSay } from '../support/truth.js';
 import { applyFile, converge, expectExit, fileWith, outcomeOf, type Applied } from './apply.scene.js';
-import { apiAs } from './databases.scene.js';
 
 const PATIENCE_MS = 400_000;
 jest.setTimeout(PATIENCE_MS);
@@ -145,13 +146,18 @@ it('removes a node only when the cluster is named, and resizes the others', asyn
   const text = only('nodes: 2');
   expect(expectExit(await apply(text, '--yes'), 2).code).toBe('confirmation-required');
   expect(outcomeOf(await converge(stack, text, '--confirm', NAME))).toEqual(['nodes:2 done']);
-  await converge(stack, only('nodes: 2, plan: SMALL-1C-2G'));
+  const larger = only('nodes: 2, plan: SMALL-1C-2G');
+  expect(expectExit(await apply(larger), 2).detail).toContain('Add: --allow-downtime');
+  await converge(stack, larger, '--allow-downtime');
   expect((await readCluster(stack, NAME)).nodes.map(({ plan }) => plan)).toEqual(['SMALL-1C-2G', 'SMALL-1C-2G']);
   await serversSayWhatFactsSay(stack, NAME);
 });
 
 it('proposes once what needs approval, and goes on after it', async () => {
-  const approver = await apiAs(stack, 'owner');
+  // A token that the first one had created would count as the same person.
+  const storage = openStorage(stack.configuration, { maxConnections: 1 });
+  const second = await new ApiTokens(storage).create({ name: 'second' }, { actor: 'system:test', correlationId: 'test' }).finally(() => storage.close());
+  const approver = new TestApi(stack.api.url, (second as { token: string }).token);
   await run(stack, 'proposals four-eyes on');
   const text = only('users: [{ name: one, absent: true }], terminationProtection: off');
   const first = expectExit(await apply(text, '--confirm', NAME), 5);
