@@ -15,7 +15,7 @@ const LIMIT_MS = 20 * MINUTE;
 const PARTS = [
   {
     name: 'types',
-    commands: [[node, 'scripts/build.mjs', 'domain', 'workflows', 'activities', 'infra', 'engines', 'api', 'worker', 'projector', 'cli', 'dashboard']],
+    commands: [[node, 'scripts/build.mjs', 'domain', 'workflows', 'activities', 'infra', 'engines', 'client', 'api', 'worker', 'projector', 'cli', 'dashboard']],
   },
   { name: 'lint', commands: [[node, '--max-old-space-size=8192', bin('eslint/bin/eslint.js'), '.', '--max-warnings', '0']] },
   {
@@ -29,6 +29,7 @@ const PARTS = [
         'activities',
         'infra',
         'engines',
+        'client/src',
         'services',
         '--config',
         '.dependency-cruiser.cjs',

@@ -11,7 +11,7 @@ const LAPS = 3;
 const SOURCE = /^(?:domain|workflows|activities|infra|engines|client|services)\//;
 /** The suite `unit` has no list of files: jest finds these. */
 const UNIT_TEST =
-  /^(?:(?:domain|workflows|activities|infra|engines|services)\/(?!.*\.int\.test)|test\/[^/]+$|test\/(?:chaos|support|bench|soak|tidy)\/(?!.*\.chaos\.)[^/]+$)/;
+  /^(?:(?:domain|workflows|activities|infra|engines|client|services)\/(?!.*\.int\.test)|test\/[^/]+$|test\/(?:chaos|support|bench|soak|tidy)\/(?!.*\.chaos\.)[^/]+$)/;
 
 /**
  * Returns a sentence for each fault of the schedule.
