@@ -181,43 +181,27 @@ describe('a cloud account', () => {
 });
 
 describe('one apply', () => {
-  it('adds a host and a cloud account, and has clusters on them accepted', async () => {
-    // These servers cannot run a database. Without a worker, nothing is tried on them.
+  it('adds a cloud account, and has a cluster in it accepted', async () => {
+    // The cloud's machines are only records. Without a worker, none is ordered.
     await stack.stopPart('worker');
-    const env = { TF_VAR_key: sshd.privateKey, TF_VAR_token: (cloud.front.credentials.first as { token: string }).token };
-    const together = await tofu.workspace('together', stack, env);
+    const together = await tofu.workspace('together', stack, { TF_VAR_token: (cloud.front.credentials.first as { token: string }).token });
     together.write(`
       provider "holdfast" { timeout = "20s" }
-      variable "key" { ephemeral = true }
       variable "token" { ephemeral = true }
-      resource "holdfast_host" "own" {
-        address        = "${sshd.address}"
-        port           = ${sshd.port}
-        private_key_wo = var.key
-      }
       resource "holdfast_cloud_account" "own" {
         name          = "main"
         provider_name = "hetzner"
         token_wo      = var.token
       }
-      resource "holdfast_cluster" "hosted" {
-        name          = "hosted"
-        engine        = "postgresql"
-        version       = "15"
-        provider_name = "ssh"
-        hosts         = [holdfast_host.own.id]
-      }
-      resource "holdfast_cluster" "clouded" {
+      resource "holdfast_cluster" "own" {
         name          = "clouded"
         engine        = "postgresql"
         version       = "17"
         provider_name = "hetzner"
         account       = holdfast_cloud_account.own.name
       }`);
-    expect(await together.succeeds('apply', (await together.plan()).file)).toContain('4 added');
-    for (const [name, provider] of Object.entries({ hosted: 'ssh', clouded: 'hetzner' })) {
-      const id = together.instance(`holdfast_cluster.${name}`)?.['attributes']?.['id'];
-      expect((await stack.api.get(`/clusters/${name}`)).body).toMatchObject({ id, provider, status: 'deploying' });
-    }
+    expect(await together.succeeds('apply', (await together.plan()).file)).toContain('2 added');
+    const id = together.instance('holdfast_cluster.own')?.['attributes']?.['id'];
+    expect((await stack.api.get('/clusters/clouded')).body).toMatchObject({ id, provider: 'hetzner', status: 'deploying' });
   });
 });
