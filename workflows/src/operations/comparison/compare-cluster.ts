@@ -159,6 +159,7 @@ class Walk {
   private async attempt(step: Step, state: ClusterState | undefined, reasons: readonly (readonly [Consent, string, string])[] = []): Promise<Attempt> {
     const { after, explain, ...change } = step;
     if ('route' in step.call) {
+      this.requireOwnConsents(step);
       this.changes.push(change);
       return { state: after(state as ClusterState, {}) };
     }
@@ -179,7 +180,7 @@ class Walk {
     const lacking = this.takeMachines(summary, planned.offer);
     if (lacking !== undefined) return { findings: [refusedAt(step.field, lacking)] };
     for (const [consent, why, field] of reasons) this.require(consent, why, field);
-    if (step.downtime !== undefined) this.require('downtime', step.downtime, step.field);
+    this.requireOwnConsents(step);
     this.changes.push({ ...change, call, planned });
     return { state: after(state as ClusterState, { ...summary, shape: planned.shape }) };
   }
@@ -190,6 +191,11 @@ class Walk {
     const refusal = supplyRefusal({ nodes: this.machinesTaken + makes.length, endpoint: false }, machines);
     if (refusal === undefined) this.machinesTaken += makes.length;
     return refusal;
+  }
+
+  private requireOwnConsents({ downtime, dataLoss, field }: Step): void {
+    if (downtime !== undefined) this.require('downtime', downtime, field);
+    if (dataLoss !== undefined) this.require('data-loss', dataLoss, field);
   }
 
   private require(consent: Consent, why: string, field: string): void {

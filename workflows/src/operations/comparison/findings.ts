@@ -64,6 +64,8 @@ export interface Step {
   readonly destroys?: string;
   /** Why it needs the consent `downtime`, where its operation would not ask for that. */
   readonly downtime?: string;
+  /** Why it needs the consent `data-loss`. */
+  readonly dataLoss?: string;
   /** Whether its operation may switch over, and so takes the consent `data-loss`. */
   readonly maySwitchOver?: boolean;
   /** Turns a refusal of its operation into what the comparison reports. */
