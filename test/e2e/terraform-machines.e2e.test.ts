@@ -15,7 +15,7 @@ let tofu: OpenTofu;
 let sshd: Sshd;
 let cloud: TestCloud;
 
-const listed = async (path: string): Promise<Json | undefined> => (await stack.api.get(path)).body['items'];
+const listed = async (path: string): Promise<Json> => (await stack.api.get(path)).body['items'];
 
 const expectImport = async (type: string, id: string, matching: string): Promise<void> => {
   const block = `import {\n  to = ${type}.own\n  id = "${id}"\n}\n`;
@@ -82,7 +82,7 @@ describe('a host', () => {
     await stack.api.request('PUT', `/hosts/${id}/settings`, { labels: { added: 'by-hand' } });
     hosts.edit(/zone .*\s*labels .*/, 'labels = { disk = "nvme" }');
     expect(await hosts.converge()).toContain('0 to add, 1 to change, 0 to destroy');
-    const { zone, labels } = (await listed('/hosts'))![0]!;
+    const { zone, labels } = (await listed('/hosts'))[0];
     expect([zone, labels]).toEqual([undefined, { disk: 'nvme' }]);
     await expectImport('holdfast_host', id, `address = "${sshd.address}"\nport = ${sshd.port}\ndata_directory = "/var/lib/"\nlabels = { disk = "nvme" }`);
     hosts.edit(/port +=.*/, 'port = 0');

@@ -25,7 +25,7 @@ let shop: Workspace;
 const get = async (path = ''): Promise<Json> => (await stack.api.get(`/clusters/shop${path}`)).body;
 const operate = async (path: string, body: object): Promise<void> => stack.succeeded(await stack.api.accepted('POST', `/clusters/shop${path}`, body));
 const passwordOf = async (user: string): Promise<string> => String((await get(`/users/password?user=${user}`))['password']);
-const readings = async (): Promise<number> => (await stack.api.get('/audit?type=UserPasswordRevealed,CredentialsRevealed')).body['items']!.length;
+const readings = async (): Promise<number> => (await stack.api.get('/audit?type=UserPasswordRevealed,CredentialsRevealed')).body['items'].length;
 
 beforeAll(async () => {
   tofu = await OpenTofu.install();
