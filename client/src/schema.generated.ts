@@ -10022,7 +10022,7 @@ export interface components {
             revokedAt?: string;
         };
         TokenBody: {
-            /** @description Instead of `permissions`: it can read, plan and propose, and sees no passwords or query texts. */
+            /** @description Instead of `permissions`: it can read, plan and propose, and sees no passwords or server logs. */
             agent?: boolean;
             /**
              * Format: date-time

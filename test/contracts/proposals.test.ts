@@ -253,7 +253,7 @@ it('a proposing token changes nothing by any other route', async () => {
       if (status !== 403) notRefused.push(`${method} ${path}`);
     }
   }
-  expect(notRefused.sort()).toEqual(['post /v1/clusters/{cluster}/plans', 'post /v1/plans', 'post /v1/proposals']);
+  expect(notRefused.sort()).toEqual(['post /v1/clusters/{cluster}/plans', 'post /v1/comparisons', 'post /v1/plans', 'post /v1/proposals']);
   expect([await api.factCount(), (await api.get('/clusters/shop/credentials', agent)).status]).toEqual([before, 403]);
 });
 

@@ -45,6 +45,12 @@ describe('a proposal', () => {
     expect(propose(proposed(OPEN_PROPOSALS_MAX, (n) => party(`p${n}`)), 'x')).toMatchObject({ refusal: { code: 'too-many-proposals' } });
   });
 
+  it('counts all agents of a person together, and apart from that person', () => {
+    const agentOf = (holder: string, n: number): Party => ({ ...party(`${holder}-agent-${n}`, holder), isAgent: true, holder });
+    const ofAgents = proposed(OPEN_PER_PROPOSER_MAX, (n) => agentOf('ana', n));
+    expect([agentOf('ana', 99), ana, agentOf('bob', 0)].map((proposer) => propose(ofAgents, 'x', proposer).accepted)).toEqual([false, true, true]);
+  });
+
   it('stays in the state while it is open, however many others are closed', () => {
     let busy = state;
     for (let n = 0; n < 150; n += 1) busy = after(applied(busy, propose(busy, `x${n}`)), { type: 'ProposalRejected', data: { proposalId: `x${n}` } });

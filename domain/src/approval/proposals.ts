@@ -76,7 +76,10 @@ export const proposalsStream = (project: string): string => `proposals-${project
 /** The permissions of a token that can look, plan and propose, and change nothing. */
 export const PROPOSE_ONLY = ['catalogue.read', 'cluster.read', 'cluster.plan', 'operation.read', 'backup.read', 'proposal.read', 'proposal.create'] as const;
 
-/** Those, and what it takes to diagnose a cluster. None of them shows a password, a log or the text of a query. */
+/**
+ * Those, and what it takes to diagnose a cluster. None of them shows a password, a server's log or its running and slow queries.
+ * They do show a failed step's command and output, events' data and rehearsals' query plans.
+ */
 export const AGENT_PERMISSIONS = [...PROPOSE_ONLY, 'cluster.metrics', 'alert.read', 'audit.read', 'query.read', 'database.read', 'account.read'] as const;
 
 /** A token is an agent's by what it may do, so no token can claim to be one and act by itself. One without a list may do all that its holder may. */
@@ -133,9 +136,12 @@ const withoutOldest = (proposals: readonly Proposal[], { at }: RecordedFact): Pr
 
 export const decideProposal = ({ proposals }: Proposals, project: string, proposed: Omit<Proposed, 'expiresAt'>, now: Date): Decision<ProposalEvent> => {
   const open = proposals.filter((each) => stateOfProposal(each, now) === 'open');
-  const { identity } = proposed.proposer;
-  if (open.filter(({ proposer }) => proposer.identity === identity).length >= OPEN_PER_PROPOSER_MAX) {
-    return refuse('conflict', 'too-many-proposals', `${identity} has ${OPEN_PER_PROPOSER_MAX} open proposals. Withdraw one, or wait until one is decided.`);
+  const { identity, holder } = proposed.proposer;
+  // A person's agents share one limit, or more tokens would raise it. The person has their own, which no agent can use up.
+  const own = open.filter(({ proposer }) => (holder === undefined ? proposer.identity === identity : proposer.holder === holder));
+  if (own.length >= OPEN_PER_PROPOSER_MAX) {
+    const who = holder === undefined ? `${identity} has` : `The agents of ${holder} have`;
+    return refuse('conflict', 'too-many-proposals', `${who} ${OPEN_PER_PROPOSER_MAX} open proposals. Withdraw one, or wait until one is decided.`);
   }
   if (open.length >= OPEN_PROPOSALS_MAX) return refuse('conflict', 'too-many-proposals', `The project has ${OPEN_PROPOSALS_MAX} open proposals. Wait until one is decided.`);
   return accept({ type: 'ProposalMade', data: { project, ...proposed, expiresAt: new Date(now.getTime() + PROPOSAL_VALID_MS).toISOString() } });

@@ -160,7 +160,7 @@ const tokenBody = z
       description: 'Id or name of the service account that owns the token; needs the permission `member.write`. By default the token is yours.',
     }),
     permissions: asList(z.array(z.enum(ALL_PERMISSIONS)).min(1)).optional().meta({ description: 'Defaults to, and cannot exceed, the permissions of the creating token.' }),
-    agent: z.boolean().optional().meta({ description: 'Instead of `permissions`: it can read, plan and propose, and sees no passwords or query texts.' }),
+    agent: z.boolean().optional().meta({ description: 'Instead of `permissions`: it can read, plan and propose, and sees no passwords or server logs.' }),
     expiresAt: deadline.optional().meta({ description: 'Defaults to, and cannot exceed, the creating token’s expiry. At most 365 days for a service account, and 90 for a person if there is an OpenID provider.' }),
     reason,
   })
