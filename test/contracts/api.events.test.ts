@@ -133,6 +133,27 @@ describe('the stream of facts', () => {
     await feed.close();
   });
 
+  it('gives a sign of life while only facts flow that it does not tell', async () => {
+    const { id, position } = await deploy('noisy');
+    const gone = new AbortController();
+    const feed = new EventFeed(api.store);
+    const watcher = { signal: gone.signal, isStillValid: async () => true, maySee: () => true };
+    const events = eventStream(api.store, feed, { after: position, types: ['NothingOfThis'] }, watcher, 2000);
+    await events.next();
+    let told: unknown;
+    const next = events.next().then(({ value }) => (told = value));
+    try {
+      await eventually('a heartbeat among the facts', 20_000, async () => {
+        await api.facts.append(id, { type: 'SettingsChanged', data: { clusterId: id, terminationProtection: true } });
+        return told;
+      });
+      expect(told).toMatch(/^: heartbeat\nid: /);
+    } finally {
+      gone.abort();
+      await Promise.all([next, feed.close()]);
+    }
+  }, 60_000);
+
   it('ends when the API stops', async () => {
     const reader = await follow();
     await api.app.close();

@@ -36,6 +36,8 @@ export async function* eventStream(store: EventStore, feed: EventFeed, filter: E
   let position = filter.after;
   let revocations = 0;
   let isQuiet = false;
+  // Facts that the client does not get must not put off its heartbeat.
+  let heartbeatAt = performance.now() + heartbeatMs;
   // A client that reconnects before the first fact must know where it was, too.
   yield position === '' ? 'retry: 1000\n\n' : `retry: 1000\nid: ${position}\n\n`;
   while (!signal.aborted && !feed.ended) {
@@ -50,17 +52,21 @@ export async function* eventStream(store: EventStore, feed: EventFeed, filter: E
       return { ...read, visible };
     });
     if (page === 'ended') return;
+    // A page that ends before the position comes from a restored store.
+    const hasMore = page !== undefined && (page.facts.length === PAGE || page.next < position);
     if (page !== undefined) {
       for (const fact of page.visible) yield format(fact);
-      const isRestored = page.next < position;
+      if (page.visible.length > 0) heartbeatAt = performance.now() + heartbeatMs;
       position = page.next;
       revocations = mark.revocations;
-      if (page.facts.length === PAGE || isRestored) continue;
       // Nothing between this page and the mark matched, so the next read starts at the mark.
-      if (mark.newest !== undefined && mark.newest > position) position = mark.newest;
+      if (!hasMore && mark.newest !== undefined && mark.newest > position) position = mark.newest;
     }
-    isQuiet = !(await feed.changed(mark, heartbeatMs, signal));
-    if (isQuiet && !signal.aborted) yield position === '' ? ': heartbeat\n\n' : `: heartbeat\nid: ${position}\n\n`;
+    const leftMs = heartbeatAt - performance.now();
+    isQuiet = leftMs <= 0 || !(hasMore || (await feed.changed(mark, leftMs, signal)));
+    if (!isQuiet || signal.aborted) continue;
+    yield heartbeat(position);
+    heartbeatAt = performance.now() + heartbeatMs;
   }
 }
 
@@ -86,6 +92,8 @@ const readPage = async (store: EventStore, feed: EventFeed, { types, stream }: E
 };
 
 const matches = (fact: RecordedFact, stream: string | undefined): boolean => stream === undefined || stream.endsWith('*') || fact.stream === stream;
+
+const heartbeat = (position: Position): string => (position === '' ? ': heartbeat\n\n' : `: heartbeat\nid: ${position}\n\n`);
 
 const format = (fact: RecordedFact): string => `id: ${fact.position}\nevent: ${fact.type}\ndata: ${JSON.stringify(viewFact(fact))}\n\n`;
 
