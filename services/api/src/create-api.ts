@@ -32,7 +32,7 @@ import { EventFeed } from './facts/event-stream.js';
 import { FactsModule } from './facts/facts.module.js';
 import { HostsModule } from './hosts/hosts.module.js';
 import { serveDashboard } from './http/dashboard.js';
-import { CORRELATION_HEADER, correlationIdOf, ValidationPipe } from './http/requests.js';
+import { CORRELATION_HEADER, correlationIdOf, ValidationPipe, type OwnCheck } from './http/requests.js';
 import { MachinesModule } from './machines/machines.module.js';
 import { NodesModule } from './nodes/nodes.module.js';
 import { SqlModule } from './sql/sql.module.js';
@@ -293,7 +293,7 @@ const buildDocument = (app: NestFastifyApplication): OpenAPIObject => {
     .addBearerAuth({ type: 'http', scheme: 'bearer', description: 'An API token, hf_pat_…' }, 'token')
     .build();
   const document = SwaggerModule.createDocument(app, config, {
-    standardSchemaConverter: (schema, { schemaType }) => convert(schema as z.ZodType, schemaType),
+    standardSchemaConverter: (schema, { schemaType }) => convert((schema as Partial<OwnCheck>).describedBy ?? (schema as z.ZodType), schemaType),
     operationIdFactory: (controller, method) => `${controller.replace(/Controller$/, '').toLowerCase()}.${method}`,
   });
   const problem = convert(problemDocument, 'output');

@@ -23,7 +23,7 @@ import { fieldsOf as requestFieldsOf, networks } from '../operations/operation-r
 import { Problem } from '../problems/problem.js';
 import { readLocalTime } from '../schedule/schedule.module.js';
 import { addFault, between, distinctList, duration, fieldsOf, filled, offOr, onOrOff, readAs } from './file-values.js';
-import { secretSource, size, wordOf, wordOrSwitch } from './file-values.js';
+import { isRecord, secretSource, size, wordOf, wordOrSwitch } from './file-values.js';
 
 export const DOCUMENTS_MAX = 1000;
 const PARAMETERS_MAX = 200;
@@ -74,10 +74,13 @@ const repositoryLogin = fieldsOf(
 
 const PLACE_FIELDS = ['url', 'hostKey', 'remotePath', 'endpoint', 'region'];
 
+/** One pattern that also looks for the `@` would take quadratic time. */
+const holdsPassword = (address: string): boolean => /:\/\/[^/@:]*:/.test(address.slice(0, address.lastIndexOf('@') + 1));
+
 const cleanRepository = (given: Record<string, unknown>, context: z.RefinementCtx): unknown => {
   const unfit = given['kind'] === 'default' ? Object.keys(given).filter((name) => !['kind', 'every', 'at'].includes(name)) : [];
   for (const name of unfit) addFault(context, 'conflicting-values', 'The default repository takes only every and at.', name);
-  const withPassword = ['url', 'endpoint'].filter((name) => /:\/\/[^/@]*:[^@]*@/.test(String(given[name])));
+  const withPassword = ['url', 'endpoint'].filter((name) => holdsPassword(String(given[name])));
   for (const name of withPassword) addFault(context, 'secret-in-file', 'The address holds a password. Give the login under login instead.', name);
   try {
     return withPassword.length > 0 ? given : cleanLocation(given as unknown as RepositoryLocation);
@@ -139,7 +142,7 @@ const SETTINGS: Shape = {
   alternativeNames: wordList(z.array(z.string().max(255)).max(100)).meta({ description: 'All further DNS names and addresses for the certificates.' }),
 };
 
-const clusterName = readAs(text, (given) =>
+export const clusterName = readAs(text, (given) =>
   CLUSTER_NAME_PATTERN.test(cleanName(given)) ? { value: cleanName(given) } : { problem: `A cluster’s name is ${CLUSTER_NAME_RULE}.` },
 );
 
@@ -148,10 +151,17 @@ const disk = readAs(z.union([text, z.number()], { error: 'Expected a size such a
   return problem === undefined ? { value: String(given).trim() } : { problem };
 });
 
+/** The size is checked first: a huge map would get an error for each entry. */
 const pairs = (value: z.ZodType, entriesMax: number): z.ZodType =>
-  z.record(text, filled(value)).refine((given) => Object.keys(given).length <= entriesMax, `Expected at most ${entriesMax} entries.`);
+  z.preprocess(
+    (given, context) => {
+      if (isRecord(given) && Object.keys(given).length > entriesMax) addFault(context, 'too-big', `Expected at most ${entriesMax} entries.`);
+      return given;
+    },
+    z.record(text, filled(value)),
+  );
 
-const clusterDocument = fieldsOf(
+export const clusterDocument = fieldsOf(
   { name: clusterName.meta({ description: 'Identifies the cluster. Another name is another cluster.' }) },
   {
     ...ofDeployment('engine'),
@@ -199,6 +209,9 @@ const allow = z.array(z.enum(CONSENTS).meta({ id: 'Consent' })).max(100);
 export const comparisonBody = fieldsOf({ clusters }, { allow: allow.meta({ description: 'What the caller agrees to.' }), $schema }).meta({
   id: 'ComparisonBody',
 });
+
+/** As `comparisonBody`, for documents that are already checked. */
+export const bodyAroundDocuments = fieldsOf({ clusters: distinctList(z.unknown(), 'name', 'cluster', DOCUMENTS_MAX) }, { allow, $schema });
 
 /** In draft 7, which editors know best. */
 export const clusterFileSchema = (): Record<string, unknown> =>

@@ -80,7 +80,12 @@ export interface Compared extends ClusterComparison {
 export const viewComparison = (compared: Compared): Comparison => {
   const { name, id, result, refusals, notes, busyWith, precondition } = compared;
   const changes = compared.changes.map((each, at) => viewChange(each, compared, at === 0 && busyWith === undefined));
-  const agreed = compared.changes.map(({ key, planned }, at) => [key, changes[at]?.request, planned && withoutPriceDate(planned.plan).cost]);
+  const agreed = compared.changes.map(({ key, secrets = [], planned }, at) => [
+    key,
+    changes[at]?.request,
+    secrets,
+    planned && withoutPriceDate(planned.plan).cost,
+  ]);
   return { name, id, result, changes, refusals: [...refusals], notes: [...notes], busyWith, hash: digestOf([precondition, result, agreed]) };
 };
 

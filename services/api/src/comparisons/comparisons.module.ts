@@ -1,13 +1,16 @@
-import { Body, Controller, Get, Inject, Module, Param, Post } from '@nestjs/common';
+import { Body, Controller, Get, Inject, Module, Param, Post, Req } from '@nestjs/common';
 import { ApiTags } from '@nestjs/swagger';
+import type { FastifyRequest } from 'fastify';
 import { z } from 'zod';
 import { ClustersModule } from '../clusters/clusters.module.js';
 import { Answers, Context, type RequestContext } from '../http/requests.js';
 import { OperationsModule } from '../operations/operations.module.js';
 import { SqlModule } from '../sql/sql.module.js';
-import { clusterFileSchema, comparisonBody, type ComparisonBody } from './cluster-file.js';
+import { checkedComparisonBody } from './check-body.js';
+import { clusterFileSchema, type ComparisonBody } from './cluster-file.js';
 import { comparisonList, exportView, type ClusterExport, type Comparison } from './comparison.view.js';
 import { ComparisonsService } from './comparisons.service.js';
+import { PlanBudget } from './plan-budget.js';
 
 @ApiTags('clusters')
 @Controller('v1')
@@ -16,8 +19,12 @@ class ComparisonsController {
 
   @Post('comparisons')
   @Answers(200, 'Compares documents with their clusters, and returns the changes in order. Changes nothing. Also needs `cluster.read`.', comparisonList)
-  async compare(@Context() context: RequestContext, @Body({ schema: comparisonBody }) body: ComparisonBody): Promise<{ items: Comparison[] }> {
-    return { items: await this.comparisons.compare(context, body) };
+  async compare(
+    @Context() context: RequestContext,
+    @Body({ schema: checkedComparisonBody }) body: ComparisonBody,
+    @Req() request: FastifyRequest,
+  ): Promise<{ items: Comparison[] }> {
+    return { items: await this.comparisons.compare(context, body, new PlanBudget(() => request.raw.socket.destroyed)) };
   }
 
   @Get('clusters/:cluster/document')

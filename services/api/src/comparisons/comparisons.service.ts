@@ -23,12 +23,19 @@ import { Problem, toProblem } from '../problems/problem.js';
 import { SqlNodes } from '../sql/sql-nodes.js';
 import type { ComparisonBody } from './cluster-file.js';
 import { viewComparison, type ClusterExport, type Comparison } from './comparison.view.js';
+import type { PlanBudget } from './plan-budget.js';
 
 /** Clusters that one request compares at a time. It bounds the reads of the event store, and the questions to servers. */
 const CONCURRENCY = 8;
 
 /** The permission that other routes need to show a field, besides `cluster.read`. */
 const READ_PERMISSIONS = { users: 'database.read', databases: 'database.read', backups: 'backup.read', window: 'operation.read' } as const;
+
+/** What all documents of a request share. */
+interface Terms {
+  readonly allow: readonly Consent[];
+  readonly budget: PlanBudget;
+}
 
 /** Gathers what the pure comparison needs. It changes nothing, and reads no secret of a cluster. */
 @Injectable()
@@ -40,13 +47,13 @@ export class ComparisonsService {
     @Inject(SqlNodes) private readonly sqlNodes: SqlNodes,
   ) {}
 
-  async compare(context: RequestContext, { clusters, allow = [] }: ComparisonBody): Promise<Comparison[]> {
+  async compare(context: RequestContext, { clusters, allow = [] }: ComparisonBody, budget: PlanBudget): Promise<Comparison[]> {
     requirePermission(context.token, 'cluster.read');
     const items: Comparison[] = [];
     const waiting = [...clusters.entries()].reverse();
     const work = async (): Promise<void> => {
       try {
-        for (let next = waiting.pop(); next !== undefined; next = waiting.pop()) items[next[0]] = await this.compareOne(context, next[1], allow);
+        for (let next = waiting.pop(); next !== undefined; next = waiting.pop()) items[next[0]] = await this.compareOne(context, next[1], { allow, budget });
       } finally {
         // After a failure the others stop, too.
         waiting.length = 0;
@@ -80,13 +87,14 @@ export class ComparisonsService {
     };
   }
 
-  private async compareOne(context: RequestContext, wanted: ClusterDocument, allow: readonly Consent[]): Promise<Comparison> {
+  private async compareOne(context: RequestContext, wanted: ClusterDocument, terms: Terms): Promise<Comparison> {
+    terms.budget.requireClient();
     const history = await this.locator.findByName(context, wanted.name);
     const cluster = history?.cluster.status === 'deleted' ? undefined : history?.cluster;
     const present = cluster && { cluster, backups: await readBackups(this.ports.store, cluster.id) };
     const refusals = cluster === undefined ? [] : unreadableFields(context, wanted);
     const compared: ClusterComparison =
-      refusals.length > 0 ? { result: 'refused', changes: [], refusals, notes: [] } : await this.compareWith(context, wanted, allow, history, present);
+      refusals.length > 0 ? { result: 'refused', changes: [], refusals, notes: [] } : await this.compareWith(context, wanted, terms, history, present);
     const notes = [...(await this.undeletionNotes(context, history)), ...compared.notes, ...permissionNotes(context, compared.changes)];
     const busyWith = cluster?.busyWith?.operationId;
     return viewComparison({ ...compared, notes, name: wanted.name, id: cluster?.id, busyWith, precondition: preconditionOf(present) });
@@ -95,7 +103,7 @@ export class ComparisonsService {
   private async compareWith(
     context: RequestContext,
     wanted: ClusterDocument,
-    allow: readonly Consent[],
+    { allow, budget }: Terms,
     history: ExistingHistory | undefined,
     present: ClusterState | undefined,
   ): Promise<ClusterComparison> {
@@ -109,12 +117,13 @@ export class ComparisonsService {
       unhealthyIds: cluster && mayLoseNodes(wanted, cluster) ? await this.unhealthyIdsOf(cluster) : [],
     };
     const state = present && { ...present, sql: listsSqlObjects(wanted) ? await this.sqlObjectsOf(present.cluster) : undefined };
-    return compareCluster(wanted, state, surroundings, this.plannerFor(context, history));
+    return compareCluster(wanted, state, surroundings, this.plannerFor(context, history, budget));
   }
 
   /** Plans as the operations' own routes do, so that those accept the first change with its hash. */
-  private plannerFor(context: RequestContext, history: ExistingHistory | undefined): Planner {
+  private plannerFor(context: RequestContext, history: ExistingHistory | undefined, budget: PlanBudget): Planner {
     return async ({ operation, input, nodeId }, cluster) => {
+      await budget.takeOne();
       const named = cluster && { version: 0, position: '', requestedAt: '', changedAt: '', clusterId: cluster.id, cluster };
       try {
         const planned = await this.planner.plan((state) => requestOf(operation, state, input, { node: nodeId }), named ?? history, context, cluster?.id ?? '');

@@ -4,7 +4,7 @@ import { z } from 'zod';
 
 type Shape = Readonly<Record<string, z.ZodType>>;
 
-const isRecord = (value: unknown): value is Record<string, unknown> => typeof value === 'object' && value !== null && !Array.isArray(value);
+export const isRecord = (value: unknown): value is Record<string, unknown> => typeof value === 'object' && value !== null && !Array.isArray(value);
 
 export const addFault = (context: z.RefinementCtx, code: string, message: string, ...path: PropertyKey[]): void =>
   context.addIssue({ code: 'custom', message, params: { code }, path });
@@ -47,8 +47,12 @@ const squeezed = (name: string): string => name.slice(0, NAME_LENGTH_MAX).toLowe
 
 const mostAlike = (typed: string, known: readonly string[]): string | undefined => {
   const text = squeezed(typed);
-  const [best] = known.map((name) => ({ name, distance: editDistance(text, squeezed(name)) })).sort((one, other) => one.distance - other.distance);
-  if (best !== undefined && best.distance <= Math.max(1, Math.floor(text.length / 3))) return best.name;
+  const distanceMax = Math.max(1, Math.floor(text.length / 3));
+  const [best] = known
+    .filter((name) => Math.abs(name.length - text.length) <= distanceMax)
+    .map((name) => ({ name, distance: editDistance(text, squeezed(name)) }))
+    .sort((one, other) => one.distance - other.distance);
+  if (best !== undefined && best.distance <= distanceMax) return best.name;
   const isPart = (name: string): boolean => Math.min(text.length, name.length) >= 3 && (name.startsWith(text) || text.startsWith(name));
   return known.find((name) => name === SYNONYMS[text]) ?? known.find((name) => isPart(squeezed(name)));
 };

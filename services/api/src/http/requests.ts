@@ -95,6 +95,17 @@ export class ValidationPipe extends StandardSchemaValidationPipe {
   }
 }
 
+/** A schema for the pipe with a check of its own, which throws a Problem. */
+export interface OwnCheck {
+  readonly describedBy: z.ZodType;
+  readonly '~standard': { readonly version: 1; readonly vendor: string; readonly validate: (value: unknown) => Promise<{ value: unknown }> };
+}
+
+export const checkedBy = (check: (value: unknown) => Promise<unknown>, describedBy: z.ZodType): OwnCheck => ({
+  describedBy,
+  '~standard': { version: 1, vendor: 'holdfast', validate: async (value) => ({ value: await check(value) }) },
+});
+
 const CODES: Readonly<Record<string, string>> = {
   too_small: 'too-small',
   too_big: 'too-big',
@@ -103,7 +114,7 @@ const CODES: Readonly<Record<string, string>> = {
   invalid_union: 'unknown-value',
 };
 
-const faultsOf = (issue: z.core.$ZodIssue): Fault[] => {
+export const faultsOf = (issue: z.core.$ZodIssue): Fault[] => {
   const field = issue.path.map(String).join('.');
   if (issue.code === 'unrecognized_keys') {
     return issue.keys.map((key) => ({ field: field === '' ? key : `${field}.${key}`, code: 'unknown-field', detail: 'There is no such field.' }));

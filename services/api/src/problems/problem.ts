@@ -24,15 +24,15 @@ export class Problem extends Error {
 /** Value of Retry-After while a part is unavailable. */
 const RETRY_AFTER_SECONDS = 2;
 
-export const malformed = (faults: readonly Fault[]): Problem => {
+export const malformed = (faults: readonly Fault[], ...remarks: string[]): Problem => {
   const errors = faults.slice(0, FAULTS_MAX);
   const sentences = errors.map((fault) => (fault.field === '' ? fault.detail : `${fault.field}: ${fault.detail}`));
   const rest = faults.length > FAULTS_MAX ? [`${faults.length - FAULTS_MAX} more errors are not listed.`] : [];
-  return new Problem(400, 'malformed-request', [...sentences, ...rest].join(' '), { errors });
+  return new Problem(400, 'malformed-request', [...sentences, ...rest, ...remarks].join(' '), { errors });
 };
 
 /** A body can have a fault in every few bytes, and the response would be many times its size. */
-const FAULTS_MAX = 100;
+export const FAULTS_MAX = 100;
 
 export const unavailable = (code: string, detail: string): Problem =>
   new Problem(503, code, detail, {}, { 'retry-after': String(RETRY_AFTER_SECONDS) });
