@@ -1,11 +1,11 @@
 import { randomBytes, randomUUID } from 'node:crypto';
 import { expect } from '@jest/globals';
-import type { NamePage, Secrets } from '@holdfast/domain';
+import { hostStream, type NamePage, type Secrets } from '@holdfast/domain';
 import { specOf } from '@holdfast/engines/specs';
 import { CallFailed } from '@holdfast/infra/relay';
 import { PostgresSecrets } from '@holdfast/infra/secrets';
 import type { SqlObjects } from '@holdfast/workflows/operations';
-import { offerWith } from '../../domain/src/cloud/offer.test-support.js';
+import { GIB, offerWith } from '../../domain/src/cloud/offer.test-support.js';
 import { eventsOf, NEW_SERVER, sqlAfter, type Accepted } from '../../workflows/src/operations/comparison/comparison.test-support.js';
 import { FakeBackups } from './activities.backup-fakes.js';
 import { FakeWorld } from './activities.fakes.js';
@@ -15,6 +15,8 @@ import { inProject, type Headers } from './api.people-support.js';
 type Body = Reply['body'];
 
 export const SECRET = 'a-secret-value';
+
+const HOSTS = [1, 2, 3].map((at) => ({ id: `127.0.0.${at}-22`, labels: { rack: '1' }, cpuCount: 2, memoryBytes: 4 * GIB, diskFreeBytes: 100 * GIB }));
 
 /** The real API and event store, and a client's loop. The scene records what a worker would, and answers for the database servers. */
 export class ComparisonScene {
@@ -37,7 +39,8 @@ export class ComparisonScene {
       backups: new FakeBackups(new FakeWorld(), () => new Date()).ports,
       secrets: { get: (...given) => secrets!.get(...given), put: (...given) => secrets!.put(...given), ensure: (...given) => secrets!.ensure(...given) },
       clouds: clouds as never,
-      versionSources: { local: async (engine) => specOf(engine).versions },
+      versionSources: { local: async (engine) => specOf(engine).versions, ssh: async (engine) => specOf(engine).versions },
+      supplies: { ssh: async () => ({ free: HOSTS.length, inUse: 0, unusable: [], remedy: 'Add a host.', hosts: { free: HOSTS, inUse: [] } }) },
       nodes: {
         samples: { latest: async () => [] } as never,
         workers: { call: this.answer as never, close: async () => undefined },
@@ -45,6 +48,13 @@ export class ComparisonScene {
       },
     });
     secrets = new PostgresSecrets(this.api.store.pool, randomBytes(32));
+    for (const { id } of HOSTS) {
+      await this.record(hostStream(id), 'HostRegistered', { hostId: id, address: id.replace('-22', ''), port: 22, user: 'root', keyReference: 'none' });
+    }
+  }
+
+  async record(stream: string, type: string, data: object): Promise<void> {
+    await this.api.store.append(stream, 'any', [{ id: randomUUID(), type, schemaVersion: 1, data, meta: { actor: 'system:test', correlationId: 'test' } }]);
   }
 
   async newProject(): Promise<void> {

@@ -53,7 +53,8 @@ describe('a document', () => {
     expect(JSON.stringify(exported)).not.toContain(SECRET);
     const back = { ...SHOP, nodes: 1, replication: 'async', parameters: {}, pool: false, window: false, allowlist: [] };
     expect(keysOf(await scene.apply(back))).toEqual([
-      ...['allowlist', 'window:off', 'parameters:-jit,-work_mem', 'replication:async', 'pool:off', 'nodes:2', 'nodes:1'],
+      expect.stringMatching(/^allowlist:/),
+      ...['window:off', 'parameters:-jit,-work_mem', 'replication:async', 'remove:shop-3', 'pool:off', 'remove:shop-2'],
     ]);
   }, 120_000);
 
@@ -77,7 +78,7 @@ describe('a document', () => {
   it.each([
     [{ engine: 'mariadb', version: 10.11, mode: 'multi-primary', nodes: 3 }, { nodes: 4 }, 'nodes:4'],
     [{ engine: 'mysql', version: 8 }, { nodes: 2, version: '8.0' }, 'nodes:2'],
-    [{ engine: 'valkey', shards: 4 }, { shards: 3 }, 'shards:3'],
+    [{ engine: 'valkey', shards: 4 }, { shards: 3 }, 'remove-shard:4'],
     [{ engine: 'opensearch' }, { nodes: 3 }, 'nodes:2 nodes:3'],
     [{ engine: 'clickhouse', shards: 2 }, { shards: 3 }, 'nodes:3'],
     [{ engine: 'postgresql', provider: 'ssh', nodes: 2, hostLabels: { rack: 1 }, locale: 'de_DE' }, { nodes: 3, hostLabels: { rack: '1' } }, 'nodes:3'],
@@ -113,8 +114,7 @@ describe('a document', () => {
     await scene.api.facts.append(id, { type: 'ClusterDeleted', data: { clusterId: id } });
     expect(await scene.compare(SHOP)).toMatchObject({ result: 'create', notes: [] });
     const backup = { id: 'b-1', repositoryId: 'r', origin: 'last', startedAt: new Date().toISOString(), durationMs: 1, shape: {}, parts: [] };
-    const meta = { actor: 'system:test', correlationId: 'test' };
-    await scene.api.store.append(backupsStream(id), 'any', [{ id: crypto.randomUUID(), type: 'BackupTaken', schemaVersion: 1, data: { backup }, meta }]);
+    await scene.record(backupsStream(id), 'BackupTaken', { backup });
     expect(await scene.compare(SHOP)).toMatchObject({ result: 'create', notes: [expect.stringContaining('clusters undelete shop')] });
     expectProblem(await scene.get('/clusters/shop/document'), 409, 'cluster-deleted');
   });
@@ -126,6 +126,8 @@ describe('on a cloud', () => {
     const nodeId = (await scene.get('/clusters/shop')).body.nodes[0].id;
     await scene.api.facts.append(clusterId, { type: 'NodeResized', data: { clusterId, nodeId, cloud } });
   };
+  const machines = async (): Promise<string[]> =>
+    (await scene.get('/clusters/shop')).body.nodes.map(({ cloud }: Reply['body']) => `${cloud.size} ${cloud.diskBytes / GIB}`);
 
   it('each change has its cost, and a limit that only the last would exceed refuses all', async () => {
     await created(CLOUD);
@@ -140,8 +142,29 @@ describe('on a cloud', () => {
     scene.offer = SEPARATE_DISKS;
     await grow(await created({ ...CLOUD, disk: '40GB' }), machineFor({ disk: '90GB' }, SEPARATE_DISKS));
     expect(await scene.apply({ ...CLOUD, disk: 40 })).toMatchObject({ result: 'unchanged', notes: [expect.stringContaining('never shrink')] });
-    expect(keysOf(await scene.apply({ ...CLOUD, size: 'medium', disk: '60GB' }))).toEqual(['size:medium,60GB']);
-    expect((await scene.get('/clusters/shop')).body.nodes.map(({ cloud }: Reply['body']) => cloud.diskBytes / GIB)).toEqual([90, 90, 90]);
+    expect(keysOf(await scene.apply({ ...CLOUD, size: 'medium', disk: '40GB' }))).toEqual(['size:medium,40GB']);
+    expect(await machines()).toEqual(['medium 90', 'medium 40', 'medium 40']);
+  });
+
+  it('no disk grows beyond what is asked', async () => {
+    scene.offer = SEPARATE_DISKS;
+    await grow(await created({ ...CLOUD, disk: '40GB' }), machineFor({ disk: '90GB' }, SEPARATE_DISKS));
+    const refusal = { field: 'disk', code: 'nodes-differ', detail: expect.stringContaining('disk: 90GB') };
+    expect((await scene.compare({ ...CLOUD, disk: '60GB' })).refusals).toMatchObject([refusal]);
+    await scene.apply({ ...CLOUD, disk: '90GB' });
+    expect(await machines()).toEqual(['small 90', 'small 90', 'small 90']);
+  });
+
+  it('a plan lowers no node, and leaves the disks that the document has', async () => {
+    scene.offer = SEPARATE_DISKS;
+    const id = await created({ ...CLOUD, disk: '25GB' });
+    await scene.apply({ name: 'shop', plan: 'MEDIUM-2C-4G', disk: '25GB' });
+    expect(await machines()).toEqual(['medium 25', 'medium 25', 'medium 25']);
+    await scene.apply(CLOUD);
+    await grow(id, machineFor({ size: 'large', disk: '25GB' }, SEPARATE_DISKS));
+    const refusal = { field: 'plan', code: 'nodes-differ', detail: expect.stringContaining('shop-1 from large to medium') };
+    expect((await scene.compare({ name: 'shop', plan: 'MEDIUM-2C-4G' })).refusals).toMatchObject([refusal]);
+    expect((await scene.compare({ name: 'shop', plan: 'MEDIUM-2C-4G', size: 'medium' })).result).toBe('change');
   });
 
   it('a size that has grown with its disk is no difference, and nodes are never replaced', async () => {

@@ -1,7 +1,7 @@
 import { clusterRequested, clusterToPlan, decideNoWindow, decideSettings, decideWindow, evolveCluster, findNode, NO_BACKUPS } from '@holdfast/domain';
 import type { Cluster, ClusterEvent, DeployClusterInput, ExistingCluster, MaintenanceWindow } from '@holdfast/domain';
 import { specOf } from '@holdfast/engines/specs';
-import { describe, expect, it } from '@jest/globals';
+import { afterEach, describe, expect, it, jest } from '@jest/globals';
 import fc from 'fast-check';
 import { acceptedOperation, CLUSTER_ID, existing, MIGRATION, node, requestedCluster } from '../../../../domain/src/cluster/cluster.test-support.js';
 import { reserved, servingCluster } from '../../../../domain/src/cluster/cluster.test-support.js';
@@ -77,6 +77,8 @@ const apply = async (wish: Wish, start: ClusterState | undefined, allow: readonl
   return state;
 };
 
+afterEach(() => void jest.restoreAllMocks());
+
 const GROUP = { engine: 'mariadb', version: '10.11', mode: 'multi-primary' } as const;
 const SHARDED = { engine: 'valkey', version: specOf('valkey').versions[0], mode: 'sharded', nodes: 6, shards: 3, replicasPerShard: 1 } as const;
 const SINGLE = { mode: 'single', nodes: 1 } as const;
@@ -147,6 +149,35 @@ describe('carrying out one change at a time ends unchanged, with the keys that w
   );
 });
 
+describe('a switchover of the same run does not change which nodes are removed', () => {
+  const restarts: Wish[] = [{ parameters: { shared_buffers: '200MB' } }, { extensions: ['pg_cron'] }, { plan: 'MEDIUM-2C-4G' }];
+  const wishes = [...restarts, { ...restarts[0], ...restarts[1] }, Object.assign({}, ...restarts) as Wish];
+  const promoted = (ordinal: number): ClusterEvent => event('NodePromoted', { nodeId: node(ordinal).nodeId, demotedId: node(1).nodeId });
+
+  it.each<[number, number, 'sync' | 'async']>([
+    [2, 1, 'async'],
+    [3, 1, 'async'],
+    [3, 2, 'async'],
+    [3, 2, 'sync'],
+  ])('from %i to %i nodes, %s, without downtime', async (from, nodes, replication) => {
+    for (const wish of wishes) {
+      for (const later of [[], [promoted(from)]]) {
+        expect((await apply({ ...wish, nodes }, serving({ nodes: from, replication }, ...later), []))?.cluster.nodes).toHaveLength(nodes);
+      }
+    }
+  });
+  it.each(['sync', 'async'] as const)('of shards, %s', async (replication) => {
+    const start = await apply({ plan: 'MEDIUM-2C-4G' }, serving({ ...SHARDED, replication, nodes: 9, replicasPerShard: 2 }, promoted(3)));
+    expect((await apply({ plan: 'SMALL-1C-1G', replicasPerShard: 1 }, start))?.cluster.nodes).toHaveLength(6);
+  });
+  it('also if it turns out not to be needed, since a spare or unhealthy replica goes first', async () => {
+    const keys = async (wish: Wish, state: ClusterState, around = {}) => keysOf(await compare({ ...restarts[0], ...wish }, state, around));
+    expect(await keys({ nodes: 2 }, serving({}, promoted(3)))).toEqual([`remove:${node(2).name}`, 'parameters:shared_buffers=200MB']);
+    const around = { unhealthyIds: [node(2).nodeId], allow: ['downtime'] };
+    expect(await keys({ nodes: 1 }, serving({ nodes: 2 }), around)).toEqual([`remove:${node(2).name}`, 'parameters:shared_buffers=200MB']);
+  });
+});
+
 describe('the order', () => {
   it('protects first, adds nodes before restarts, and creates users before their databases', async () => {
     const objects = { databases: [{ name: 'shop', owner: 'shop' }], users: [{ name: 'shop' }] };
@@ -186,6 +217,17 @@ describe('nodes', () => {
   it('lose the newest replica, or an unhealthy one, but never the primary', async () => {
     expect(await removed()).toEqual([node(2).nodeId]);
     expect(await removed({ unhealthyIds: [node(1).nodeId, node(3).nodeId] })).toEqual([node(1).nodeId]);
+  });
+  it('that are removed are named in the key, which an addition never has', async () => {
+    expect(keysOf(await compare({ nodes: 2 }, serving()))).toEqual([`remove:${node(3).name}`]);
+    expect(keysOf(await compare({ nodes: 2 }, failedOver))).toEqual([`remove:${node(2).name}`]);
+    expect(keysOf(await compare({ shards: 3 }, serving({ ...SHARDED, nodes: 8, shards: 4 })))).toEqual(['remove-shard:4']);
+  });
+  it('go in the order: unhealthy, drained, in the fullest zone, newest', async () => {
+    const state = serving({ nodes: 6 }, event('NodeDrained', { nodeId: node(3).nodeId }));
+    const zones = Object.fromEntries([...'aaaabc'].map((zone, at) => [node(at + 1).nodeId, zone]));
+    const compared = await compare({ nodes: 1 }, state, { unhealthyIds: [node(2).nodeId], zones });
+    expect(keysOf(compared)).toEqual([2, 3, 4, 6, 5].map((ordinal) => `remove:${node(ordinal).name}`));
   });
   it('of shards follow from any of the three counts', async () => {
     expect(keysOf(await compare({ nodes: 8 }, serving(SHARDED)))).toEqual(['shards:4']);
@@ -244,6 +286,28 @@ describe('a consent is named when it is missing, and passed on when it is given'
     expect(inputsOf(await compare(wish, state, { allow: [consent] }))).toMatchObject([input]);
   });
 
+  it.each<[Wish, ClusterState | undefined, string]>([
+    [{ engine: 'postgresql', nodes: 3 }, undefined, 'version'],
+    [{ replication: 'sync' }, serving(), 'replication'],
+  ])('%j needs preview on a version that was not tested', async (wish, state, field) => {
+    jest.replaceProperty(specOf('postgresql'), 'tested', []);
+    const detail = expect.stringMatching(/is a preview\..* allow preview\.$/);
+    const { refusals } = await compare(wish, state);
+    expect(refusals).toEqual([{ field, code: 'consent-required', consent: 'preview', detail }]);
+    expect(refusals[0]?.detail).not.toContain('--preview');
+    expect(inputsOf(await compare(wish, state, { allow: ['preview'] }))).toMatchObject([{ preview: true }]);
+  });
+
+  it('a smaller size that evicts keys needs data-loss', async () => {
+    const store = await apply({ engine: 'valkey', plan: 'MEDIUM-2C-4G' }, undefined);
+    const cache = await apply({ parameters: { 'maxmemory-policy': 'allkeys-lru' } }, store);
+    const smaller = (state: ClusterState | undefined, ...allow: Consent[]) => compare({ plan: 'SMALL-1C-1G' }, state, { allow: ['downtime', ...allow] });
+    expect((await smaller(cache)).refusals).toMatchObject([{ field: 'plan', consent: 'data-loss', detail: expect.stringContaining('evicted') }]);
+    expect((await smaller(cache, 'data-loss')).result).toBe('change');
+    expect((await smaller(store)).result).toBe('change');
+    expect((await compare({ plan: 'LARGE-4C-8G' }, cache, { allow: ['downtime'] })).result).toBe('change');
+  });
+
   it('a restart with a replica is a switchover, which needs none', async () => {
     const wish = { parameters: { shared_buffers: '200MB' } };
     expect(inputsOf(await compare(wish, serving()))).toEqual([{ set: wish.parameters, switchover: true }]);
@@ -267,6 +331,26 @@ describe('values', () => {
     expect((await compare({ version: 8 }, serving({ engine: 'mysql', version: '8.0' }))).result).toBe('unchanged');
     expect((await compare({ version: 8 }, serving({ engine: 'mysql', version: '8.4' }))).refusals).toMatchObject([{ code: 'downgrade' }]);
     expect((await compare({ version: 18 }, serving())).result).toBe('unchanged');
+  });
+  it('the key of an allowlist depends on the list that it replaces, but not on its order', async () => {
+    const replacing = async (...allowlist: string[]) =>
+      keysOf(await compare({ allowlist: ['192.0.2.0/24'] }, serving({}, event('AllowlistChanged', { allowlist }))));
+    const keys = await replacing('198.51.100.1', '198.51.100.2');
+    expect(keys).toEqual([expect.stringMatching(/^allowlist:[0-9a-f]{8}$/)]);
+    expect(await replacing('198.51.100.2', '198.51.100.1')).toEqual(keys);
+    expect(await replacing('198.51.100.1')).not.toEqual(keys);
+  });
+  it('a lower support level warns of the shorter retention', async () => {
+    const warnings = async (supportLevel: 1 | 3) => (await compare({ supportLevel }, serving({ supportLevel: 2 }))).changes[0]?.warnings;
+    expect([await warnings(1), await warnings(3)]).toEqual([[expect.stringContaining('7 days instead of 14')], []]);
+  });
+  it('the users are not searched for the owner of each database', async () => {
+    let reads = 0;
+    const names = Array.from({ length: 100 }, (_, at) => `name_${at}`);
+    const users = names.map((name) => Object.defineProperty({ name }, 'absent', { get: () => ++reads < 0 }));
+    const { changes } = await compare({ users, databases: names.map((name) => ({ name, owner: name })) }, serving());
+    expect(changes).toHaveLength(200);
+    expect(reads).toBeLessThan(3 * users.length * changes.length);
   });
   it('extensions are only added', async () => {
     const compared = await compare({ extensions: [] }, serving({ extensions: ['vector'] }));

@@ -5,9 +5,9 @@ import { allowlist, alternativeNames, pool, protectionOff, protectionOn, setting
 import { backups } from './backups.js';
 import { deploymentOf, fixedFieldRefusals, mode } from './deployment.js';
 import type { ClusterDocument, Consent } from './document.js';
-import { refusedAt, type Aspect, type ClusterState, type DocumentRefusal, type Finding } from './findings.js';
+import { refusedAt, withPlannedSwitchovers, type Aspect, type ClusterState, type DocumentRefusal, type Finding } from './findings.js';
 import type { OperationCall, Outcome, Step, Surroundings } from './findings.js';
-import { addedNodes, removedNodes, replication } from './nodes.js';
+import { addedNodes, removedNodes, removedSpareReplicas, replication } from './nodes.js';
 import { extensions, parameters } from './parameters.js';
 import { size } from './size.js';
 import { createdObjects, droppedObjects, protectionOffForDrops } from './sql-objects.js';
@@ -15,11 +15,12 @@ import { version } from './version.js';
 
 /**
  * In the order of their changes. Nodes are added first and removed last, so that a replica can take over during every restart between.
+ * Replicas that no restart needs are removed before those, since a switchover may make one of them the primary.
  * An upgrade follows all other operations, since most are refused until a person has finished it.
  */
 const ASPECTS: readonly Aspect[] = [
   ...[protectionOn, allowlist, supportLevel, backups, window],
-  ...[addedNodes, size, extensions, parameters, replication, pool, settings],
+  ...[addedNodes, removedSpareReplicas, size, extensions, parameters, replication, pool, settings],
   ...[createdObjects, protectionOffForDrops, droppedObjects, removedNodes],
   ...[version, alternativeNames, protectionOff, mode],
 ];
@@ -37,7 +38,7 @@ export interface PlannedCall {
 /** Plans an operation on a cluster that may be projected, or on none. It must change nothing. */
 export type Planner = (call: OperationCall, cluster: ExistingCluster | undefined) => Promise<PlannedCall | { readonly refusal: Refusal }>;
 
-export interface PlannedChange extends Omit<Step, 'after' | 'explain'> {
+export interface PlannedChange extends Omit<Step, 'after' | 'explain' | 'review'> {
   /** Absent for a route. */
   readonly planned?: PlannedCall;
 }
@@ -157,7 +158,7 @@ class Walk {
 
   /** @param reasons why the consents that `step` already uses are needed */
   private async attempt(step: Step, state: ClusterState | undefined, reasons: readonly (readonly [Consent, string, string])[] = []): Promise<Attempt> {
-    const { after, explain, ...change } = step;
+    const { after, explain, review, ...change } = step;
     if ('route' in step.call) {
       this.requireOwnConsents(step);
       this.changes.push(change);
@@ -177,12 +178,15 @@ class Walk {
       return { findings: explained === undefined ? findingsOf(planned.refusal, state && step.field) : [explained] };
     }
     const { summary } = readRunbook(call.operation, givenOf(call.operation, planned.shape, planned.input));
+    const reviewed = review?.(summary);
+    if (reviewed !== undefined && !('dataLoss' in reviewed)) return { findings: [reviewed] };
     const lacking = this.takeMachines(summary, planned.offer);
     if (lacking !== undefined) return { findings: [refusedAt(step.field, lacking)] };
     for (const [consent, why, field] of reasons) this.require(consent, why, field);
-    this.requireOwnConsents(step);
+    this.requireOwnConsents({ ...step, ...reviewed });
     this.changes.push({ ...change, call, planned });
-    return { state: after(state as ClusterState, { ...summary, shape: planned.shape }) };
+    const next = after(state as ClusterState, { ...summary, shape: planned.shape });
+    return { state: step.maySwitchOver === true ? withPlannedSwitchovers(next, planned.plan) : next };
   }
 
   /** Each plan counts on all free hosts, also on those that earlier changes will take. */

@@ -1,5 +1,7 @@
 import { resizesOf, type ClusterEvent, type ClusterShape, type ResizeOrder, type ServerParameters, type SqlUser } from '@holdfast/domain';
+import { successorOf } from '../drain-node.js';
 import { givenOf, operationNamed, readRunbook } from '../index.js';
+import { isPrimary } from '../rolling-order.js';
 import type { SqlObjects } from './findings.js';
 
 export interface Accepted {
@@ -35,10 +37,15 @@ const FACTS: Readonly<Record<string, (input: Input, cluster: ClusterShape) => Fa
   ],
 };
 
+const switchoversOf = (cluster: ClusterShape, warnings: readonly string[]): Fact[] =>
+  warnings.some((warning) => /^Connections to \S+ are closed|^Each shard is switched over/.test(warning))
+    ? cluster.nodes.filter(isPrimary).map((old) => ({ type: 'NodePromoted', nodeId: successorOf(cluster, old)?.id, demotedId: old.id }))
+    : [];
+
 /** The events that a worker records when it runs an operation to its end. */
 export const eventsOf = ({ kind, cluster, input }: Accepted): ClusterEvent[] => {
   const operation = operationNamed(kind);
-  const { makes = [], destroys = [], setsAside } = readRunbook(operation, givenOf(operation, cluster, input)).summary;
+  const { makes = [], destroys = [], setsAside, warnings = [] } = readRunbook(operation, givenOf(operation, cluster, input)).summary;
   const aside = setsAside && { aside: true };
   const joined = makes.flatMap(({ id: nodeId, status: _, ...node }): Fact[] => [
     { type: 'NodeReserved', nodeId, ...node, ...aside },
@@ -55,6 +62,7 @@ export const eventsOf = ({ kind, cluster, input }: Accepted): ClusterEvent[] => 
   return [
     ...(aside ? [{ type: 'UpgradeStarted', id: 'upgrade', from: cluster.version, to: version }] : []),
     ...joined,
+    ...(kind in FACTS ? switchoversOf(cluster, warnings) : []),
     ...(kind === 'add-node' ? makes.map(({ id }) => ({ type: 'NodeAdded', nodeId: id })) : []),
     ...destroys.map(({ id }) => ({ type: 'NodeRemoved', nodeId: id })),
     ...(kind === 'upgrade-cluster' ? upgraded : (FACTS[kind]?.(input as Input, cluster) ?? [])),

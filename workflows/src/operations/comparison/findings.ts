@@ -1,17 +1,20 @@
 // What the parts of a comparison get, and what they yield.
 import {
   evolveCluster,
+  findNode,
   type ClusterBackups,
   type ClusterEvent,
   type ClusterShape,
   type DefaultRepository,
   type ExistingCluster,
   type Fault,
+  type OperationPlan,
   type Refusal,
   type SqlDatabase,
   type SqlUser,
 } from '@holdfast/domain';
 import type { Operation, RunbookSummary } from '../../lib/operation.js';
+import { isPrimary } from '../rolling-order.js';
 import type { ClusterDocument, Consent, SecretSource } from './document.js';
 
 export interface SqlObjects {
@@ -32,6 +35,8 @@ export interface Surroundings {
   readonly allow: readonly Consent[];
   readonly now: Date;
   readonly unhealthyIds?: readonly string[] | undefined;
+  /** The zones of the nodes' hosts or machines, by node id. */
+  readonly zones?: Readonly<Record<string, string | undefined>> | undefined;
   /** The name of the cluster's cloud account. */
   readonly accountName?: string | undefined;
   readonly defaultRepository?: DefaultRepository | undefined;
@@ -70,6 +75,8 @@ export interface Step {
   readonly maySwitchOver?: boolean;
   /** Turns a refusal of its operation into what the comparison reports. */
   readonly explain?: (refusal: Refusal) => Finding | undefined;
+  /** Judges what only the plan tells: returns a refusal, or why it needs the consent `data-loss`. */
+  readonly review?: (planned: Outcome) => Finding | { readonly dataLoss: string } | undefined;
   /** The state once it is done. */
   readonly after: (state: ClusterState, planned: Outcome) => ClusterState;
 }
@@ -114,6 +121,19 @@ export const withPlannedNodes = (state: ClusterState, { makes = [], destroys = [
     ...makes.map(({ id: nodeId }): ClusterEvent => ({ type: 'NodeAdded', data: { clusterId, nodeId } })),
     ...destroys.map(({ id: nodeId }): ClusterEvent => ({ type: 'NodeRemoved', data: { clusterId, nodeId } })),
   ]);
+};
+
+/** Exchanges the roles of the nodes that a plan switches over. Such a step lists the successor last. */
+export const withPlannedSwitchovers = (state: ClusterState, { steps }: OperationPlan): ClusterState => {
+  const { cluster } = state;
+  return withEvents(
+    state,
+    steps.flatMap(({ name, nodes }): ClusterEvent[] => {
+      const successor = /^(?:promote|take-over-\d+)$/.test(name) ? findNode(cluster, nodes.at(-1) ?? '') : undefined;
+      const old = successor && cluster.nodes.find((node) => isPrimary(node) && node.shard === successor.shard);
+      return successor && old ? [{ type: 'NodePromoted', data: { clusterId: cluster.id, nodeId: successor.id, demotedId: old.id } }] : [];
+    }),
+  );
 };
 
 /** Without the fields that are undefined. */

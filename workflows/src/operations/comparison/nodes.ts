@@ -1,9 +1,20 @@
 // The number of nodes and shards, and their replication. A document names no node, so a failover or a replaced node is no difference.
-import { ADDITION, hasPeers, hasShardOnEachNode, modeOfPeers, peersFaults, RESIZE, shardPrimariesOf, topologyOf } from '@holdfast/domain';
+import {
+  ADDITION,
+  hasPeers,
+  hasShardOnEachNode,
+  modeOfPeers,
+  peersFaults,
+  RESIZE,
+  shardPrimariesOf,
+  SYNC_REPLICAS_REQUIRED,
+  topologyOf,
+} from '@holdfast/domain';
 import type { ClusterNode, ExistingCluster, Fault } from '@holdfast/domain';
 import { specOf } from '@holdfast/engines/specs';
 import { addNode } from '../add-node.js';
 import { removeNode } from '../remove-node.js';
+import { isPrimary } from '../rolling-order.js';
 import { setReplication } from '../set-replication.js';
 import type { ClusterDocument } from './document.js';
 import { withCluster, withPlannedNodes, type Aspect, type Finding, type Step, type Surroundings } from './findings.js';
@@ -70,29 +81,36 @@ export const addedNodes: Aspect = function* (wanted, { cluster }) {
   if (count <= target.shards) yield adding(`shards:${count}`, fieldOf(wanted, 'shards'), `Add a shard, which makes ${count}.`, { newShard: true });
 };
 
-export const removedNodes: Aspect = function* (wanted, { cluster }, surroundings) {
+/** `isSpare`: rolling restarts can do without the node. */
+type Removal = { readonly step: Step; readonly isSpare: boolean };
+
+const removalsOf = (wanted: ClusterDocument, cluster: ExistingCluster, around: Surroundings): Removal[] => {
   const target = targetOf(wanted, cluster);
-  if ('fault' in target) return;
-  const steps = 'nodes' in target ? surplusNode(wanted, cluster, target.nodes, surroundings) : surplusOfShards(wanted, cluster, target, surroundings);
-  // While these replace a node, the old one and the new one are both there.
-  const isReplacing = [ADDITION, RESIZE].includes(cluster.busyWith?.kind ?? '');
-  if (isReplacing && steps.length > 0) return yield { note: `Cluster ${cluster.name} has more nodes than wanted while ${cluster.busyWith?.kind} runs.` };
-  for (const step of steps) yield { step };
+  if ('fault' in target) return [];
+  if (!('nodes' in target)) return surplusOfShards(wanted, cluster, target, around);
+  return cluster.nodes.length > target.nodes ? [removal(fieldOf(wanted, 'nodes'), cluster, cluster.nodes, around)] : [];
 };
 
-const surplusNode = (wanted: ClusterDocument, { nodes }: ExistingCluster, count: number, surroundings: Surroundings): Step[] => {
-  if (nodes.length <= count) return [];
-  const candidates = nodes.filter(({ role }) => role !== 'primary');
-  return [removal(`nodes:${nodes.length - 1}`, fieldOf(wanted, 'nodes'), candidates, surroundings)];
+/** While these operations replace a node, the old one and the new one are both there. */
+const isReplacing = ({ busyWith }: ExistingCluster): boolean => [ADDITION, RESIZE].includes(busyWith?.kind ?? '');
+
+export const removedSpareReplicas: Aspect = (wanted, { cluster }, around) =>
+  isReplacing(cluster) ? [] : removalsOf(wanted, cluster, around).flatMap(({ step, isSpare }) => (isSpare ? [{ step }] : []));
+
+export const removedNodes: Aspect = (wanted, { cluster }, around) => {
+  const removals = removalsOf(wanted, cluster, around);
+  if (isReplacing(cluster) && removals.length > 0)
+    return [{ note: `Cluster ${cluster.name} has more nodes than wanted while ${cluster.busyWith?.kind} runs.` }];
+  return removals.flatMap(({ step, isSpare }) => (isSpare ? [] : [{ step }]));
 };
 
-const surplusOfShards = (wanted: ClusterDocument, cluster: ExistingCluster, target: Extract<Target, { shards: number }>, around: Surroundings): Step[] => {
+const surplusOfShards = (wanted: ClusterDocument, cluster: ExistingCluster, target: Extract<Target, { shards: number }>, around: Surroundings): Removal[] => {
   const primaries = shardPrimariesOf(cluster);
   const ofShards = primaries
     .slice(target.shards)
     .slice(-1)
     .map(({ id, shard }): Step => ({
-      key: `shards:${primaries.length - 1}`,
+      key: `remove-shard:${shard}`,
       field: fieldOf(wanted, 'shards'),
       summary: `Move the data of shard ${shard} to the others, and remove it.`,
       call: { operation: removeNode, nodeId: id, input: { wholeShard: true } },
@@ -100,24 +118,33 @@ const surplusOfShards = (wanted: ClusterDocument, cluster: ExistingCluster, targ
       after: withPlannedNodes,
     }));
   const ofReplicas = primaries.slice(0, target.shards).flatMap(({ shard }) => {
-    const replicas = replicasIn(cluster, Number(shard));
-    if (replicas.length <= (target.replicas ?? Infinity)) return [];
-    return [removal(`shard:${shard}:replicas:${replicas.length - 1}`, fieldOf(wanted, 'replicasPerShard'), replicas, around)];
+    if (replicasIn(cluster, Number(shard)).length <= (target.replicas ?? Infinity)) return [];
+    const copies = cluster.nodes.filter((node) => node.shard === shard);
+    return [removal(fieldOf(wanted, 'replicasPerShard'), cluster, copies, around)];
   });
-  return [...ofShards, ...ofReplicas];
+  return [...ofShards.map((step) => ({ step, isSpare: false })), ...ofReplicas];
 };
 
-/** Removes a node that does not serve if there is one, and otherwise the newest. */
-const removal = (key: string, field: string, candidates: readonly ClusterNode[], { unhealthyIds = [] }: Surroundings): Step => {
-  const unfit = candidates.findLast(({ id, status, differs }) => status !== 'active' || differs !== undefined || unhealthyIds.includes(id));
-  const { id, name } = unfit ?? candidates.reduce((newest, node) => (node.ordinal > newest.ordinal ? node : newest));
-  return {
-    ...{ key, field, summary: `Remove the node ${name}.` },
+/** Removes one of `nodes` that is no primary: an unhealthy one, or else a drained one. Among equals, the newest of the fullest zone. */
+const removal = (field: string, cluster: ExistingCluster, nodes: readonly ClusterNode[], { unhealthyIds = [], zones = {} }: Surroundings): Removal => {
+  const isUnfit = ({ id, status, differs }: ClusterNode): boolean => status !== 'active' || differs !== undefined || unhealthyIds.includes(id);
+  const idleness = (node: ClusterNode): number => (isUnfit(node) ? 2 : Number(node.drained === true));
+  const zoneOf = ({ id, cloud }: ClusterNode): string | undefined => zones[id] ?? cloud?.region;
+  // A node without a zone adds nothing to the spread.
+  const crowd = (node: ClusterNode): number => (zoneOf(node) === undefined ? nodes : nodes.filter((other) => zoneOf(other) === zoneOf(node))).length;
+  const candidates = nodes.filter((node) => !isPrimary(node));
+  const [chosen] = candidates.toSorted((a, b) => idleness(b) - idleness(a) || crowd(b) - crowd(a) || b.ordinal - a.ordinal) as [ClusterNode];
+  const { id, name } = chosen;
+  const step: Step = {
+    ...{ key: `remove:${name}`, field, summary: `Remove the node ${name}.` },
     call: { operation: removeNode, nodeId: id, input: {} },
     destroys: `the node ${name} with its copy of the data`,
-    warnings: unfit === undefined ? [] : [`${name} is chosen because it is not healthy. If its machine is lost, see ./holdfast nodes remove --help.`],
+    warnings: isUnfit(chosen) ? [`${name} is chosen because it is not healthy. If its machine is lost, see ./holdfast nodes remove --help.`] : [],
     after: withPlannedNodes,
   };
+  // One replica takes over, and others confirm its commits.
+  const needed = 1 + (cluster.replication === 'sync' ? SYNC_REPLICAS_REQUIRED : 0);
+  return { step, isSpare: nodes.some(isPrimary) && (isUnfit(chosen) || candidates.length > needed) };
 };
 
 export const replication: Aspect = ({ replication: to }, { cluster }) => {

@@ -5,13 +5,21 @@ import { isSameSet, refusedAt, withCluster, type Finding } from './findings.js';
 const UNSET: Partial<ClusterSettings> = { replaceAfterMs: REPLACE_AFTER_MS, maxLagMs: MAX_LAG_MS, diskLimitBytes: 0, alternativeNames: [] };
 
 /** The change of one of the settings that need no operation, if it differs. */
-export const changeSetting = (name: keyof ClusterSettings, value: ClusterSettings[typeof name], cluster: ExistingCluster, now: Date): Finding[] => {
+export const changeSetting = (
+  name: keyof ClusterSettings,
+  value: ClusterSettings[typeof name],
+  cluster: ExistingCluster,
+  now: Date,
+  warnings: readonly string[] = [],
+): Finding[] => {
   const has = cluster[name] ?? UNSET[name];
   if (value === undefined || (typeof value === 'object' ? isSameSet(value, has as string[]) : value === has)) return [];
   const body = { [name]: value };
   const decision = decideSettings(cluster, body, now);
   if (!decision.accepted) return [refusedAt(name, decision.refusal)];
   const { by, reason } = cluster.settingsChanged?.[name] ?? {};
+  // Such as automatic failover that was turned off after too many failovers.
+  const overruled = by?.startsWith('system:') === true ? [[`Holdfast itself has set ${name} to ${inWords(has)}.`, reason].join(' ').trim()] : [];
   return [
     {
       step: {
@@ -19,8 +27,7 @@ export const changeSetting = (name: keyof ClusterSettings, value: ClusterSetting
         field: name,
         summary: `Change ${name} from ${inWords(has)} to ${inWords(value)}.`,
         call: { route: 'PUT /v1/clusters/{cluster}/settings', body },
-        // Such as automatic failover that was turned off after too many failovers.
-        warnings: by?.startsWith('system:') === true ? [[`Holdfast itself has set ${name} to ${inWords(has)}.`, reason].join(' ').trim()] : [],
+        warnings: [...warnings, ...overruled],
         after: (state) => withCluster(state, body),
       },
     },

@@ -1,5 +1,5 @@
 // The allowlist, the pool, the maintenance window and the settings.
-import { decideNoWindow, decideWindow, scheduleOf, type ExistingCluster, type MaintenanceWindow } from '@holdfast/domain';
+import { decideNoWindow, decideWindow, RETENTION, scheduleOf, type ExistingCluster, type MaintenanceWindow } from '@holdfast/domain';
 import { HOUR_MS, writeDuration } from '@holdfast/domain/grammar';
 import { disablePool } from '../disable-pool.js';
 import { enablePool } from '../enable-pool.js';
@@ -16,7 +16,11 @@ export const protectionOff: Aspect = ({ terminationProtection }, { cluster }, { 
   terminationProtection === false ? changeSetting('terminationProtection', false, cluster, now) : [];
 
 /** It decides which schedules backups may have. */
-export const supportLevel: Aspect = (wanted, { cluster }, { now }) => changeSetting('supportLevel', wanted.supportLevel, cluster, now);
+export const supportLevel: Aspect = ({ supportLevel: level }, { cluster }, { now }) => {
+  const [from, to] = [RETENTION[cluster.supportLevel].days, RETENTION[level ?? cluster.supportLevel].days];
+  const warnings = to < from ? [`New scheduled backups are kept for ${to} days instead of ${from}. The level can be changed only once a month.`] : [];
+  return changeSetting('supportLevel', level, cluster, now, warnings);
+};
 
 /** The watcher then renews the certificates, which keeps the cluster busy. */
 export const alternativeNames: Aspect = (wanted, { cluster }, { now }) => changeSetting('alternativeNames', wanted.alternativeNames, cluster, now);
@@ -25,11 +29,19 @@ const OTHER_SETTINGS = ['autoFailover', 'maxLossBytes', 'failoversPerHour', 'rep
 
 export const settings: Aspect = (wanted, { cluster }, { now }) => OTHER_SETTINGS.flatMap((name) => changeSetting(name, wanted[name], cluster, now));
 
+/** 32-bit FNV-1a. It tells lists apart that people have written, and need not be cryptographic. */
+const digestOf = (list: readonly string[]): string =>
+  [...list.toSorted().join()]
+    .reduce((hash, char) => Math.imul(hash ^ char.charCodeAt(0), 0x01000193) >>> 0, 0x811c9dc5)
+    .toString(16)
+    .padStart(8, '0');
+
 export const allowlist: Aspect = ({ allowlist: allow }, { cluster }) => {
   if (allow === undefined || isSameSet(allow, cluster.allowlist ?? [])) return [];
   const whom = allow.length === 0 ? 'any address' : allow.length <= 3 ? `only ${allow.join(', ')}` : `only the ${allow.length} listed addresses and ranges`;
   const step: Step = {
-    key: 'allowlist',
+    // Whoever agreed to replace one list has not agreed to replace somebody's later one.
+    key: `allowlist:${digestOf(cluster.allowlist ?? [])}`,
     field: 'allowlist',
     summary: `Let ${whom} connect.`,
     call: { operation: restrictAccess, input: { allow } },

@@ -36,10 +36,11 @@ export const createdObjects: Aspect = function* (wanted, state) {
     const after = leaving({ ...sql, users: [...sql.users, { name, isProtected: false }] });
     yield { step: { key: `user:${name}`, field: `users.${at}.name`, summary: `Create the user ${name}.`, call, after } };
   }
+  const absentUsers = byName(users.filter(({ absent }) => absent === true));
   for (const [at, { name, owner, absent }] of databases.entries()) {
     if (absent === true) continue;
     const [present, ownerField] = [presentDatabases.get(name), `databases.${at}.owner`];
-    if (users.some((user) => user.absent === true && user.name === owner)) {
+    if (owner !== undefined && absentUsers.has(owner)) {
       yield wrong(ownerField, 'contradicting-fields', `The owner ${owner} of ${name} is listed as absent. Choose another owner, or keep the user.`);
     } else if (present !== undefined) {
       // MySQL and MariaDB have no owners to compare.
@@ -57,8 +58,10 @@ export const createdObjects: Aspect = function* (wanted, state) {
 };
 
 /** Reports whether a database is still to be dropped, which termination protection would refuse. */
-export const dropsDatabase = ({ databases = [] }: ClusterDocument, state: ClusterState): boolean =>
-  databases.some(({ name, absent }) => absent === true && objectsOf(state)?.databases.some((present) => present.name === name));
+export const dropsDatabase = ({ databases = [] }: ClusterDocument, state: ClusterState): boolean => {
+  const absent = byName(databases.filter((database) => database.absent === true));
+  return objectsOf(state)?.databases.some(({ name }) => absent.has(name)) === true;
+};
 
 export const protectionOffForDrops: Aspect = (wanted, state, { now }) =>
   wanted.terminationProtection === false && dropsDatabase(wanted, state) ? changeSetting('terminationProtection', false, state.cluster, now) : [];
@@ -66,8 +69,10 @@ export const protectionOffForDrops: Aspect = (wanted, state, { now }) =>
 export const droppedObjects: Aspect = function* ({ users = [], databases = [] }, state) {
   const sql = objectsOf(state);
   if (sql === undefined) return;
+  const [presentUsers, presentDatabases] = [byName(sql.users), byName(sql.databases)];
+  const byOwner = new Map(sql.databases.toReversed().map((database) => [database.owner, database]));
   for (const [at, { name, absent }] of databases.entries()) {
-    const present = absent === true ? sql.databases.find((database) => database.name === name) : undefined;
+    const present = absent === true ? presentDatabases.get(name) : undefined;
     if (present === undefined) continue;
     const field = `databases.${at}.absent`;
     const call = { operation: dropDatabase, input: { database: name } };
@@ -78,10 +83,10 @@ export const droppedObjects: Aspect = function* ({ users = [], databases = [] },
       : { step: { key: `drop-database:${name}`, field, summary: `Drop the database ${name}.`, call, destroys, after } };
   }
   for (const [at, { name, absent }] of users.entries()) {
-    const present = absent === true ? sql.users.find((user) => user.name === name) : undefined;
+    const present = absent === true ? presentUsers.get(name) : undefined;
     if (present === undefined) continue;
     const field = `users.${at}.absent`;
-    const owned = sql.databases.find(({ owner }) => owner === name);
+    const owned = byOwner.get(name);
     if (present.isProtected) yield kept(field, 'user', name);
     else if (owned !== undefined) {
       const detail = `The user ${name} owns the database ${owned.name}, and so cannot be dropped. Drop that database too, or change its owner in SQL.`;
