@@ -11,5 +11,5 @@ const folders = {
 };
 const targets = process.argv.slice(2).map((name) => folders[name] ?? name);
 const result = spawnSync(process.execPath, [join(root, 'node_modules/ts7/bin/tsc'), '-b', ...targets], { cwd: root, stdio: 'inherit' });
-if (result.status === 0) for (const name of ['domain', 'workflows', 'activities', 'infra', 'engines', 'worker']) pruneOutput(join(root, folders[name]));
+if (result.status === 0) for (const name of ['domain', 'workflows', 'activities', 'infra', 'engines', 'client', 'worker']) pruneOutput(join(root, folders[name]));
 process.exit(result.status ?? 1);

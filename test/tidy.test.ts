@@ -139,14 +139,14 @@ describe('pages', () => {
   });
   it('name only files that are there', () => {
     const named = pages.flatMap((page) =>
-      [...page.text.matchAll(/`((?:domain|workflows|activities|infra|engines|services|test|docs|scripts)\/[^`\s<*{…]*)`/g)].map(
+      [...page.text.matchAll(/`((?:domain|workflows|activities|infra|engines|client|services|test|docs|scripts)\/[^`\s<*{…]*)`/g)].map(
         (match) => [page.path, match[1] ?? ''] as const,
       ),
     );
     expect(named.filter(([, path]) => !isThere(path)).map(([page, path]) => `${page} → ${path}`)).toEqual([]);
   });
   it('stand in each folder at the top', () => {
-    const folders = ['domain', 'workflows', 'activities', 'infra', 'engines', 'services', 'test'];
+    const folders = ['domain', 'workflows', 'activities', 'infra', 'engines', 'client', 'services', 'terraform-provider-holdfast', 'test'];
     expect(folders.filter((folder) => !isThere(`${folder}/README.md`))).toEqual([]);
   });
   it('list every decision', () => {
