@@ -22,10 +22,11 @@ const chosenFor = (paths: string[], turn = 0) => run(paths, turn).flatMap(({ nam
 const suite = (name: string, changes: object) => ({ name, part: 'e2e', tier: 'usual', files: [], env: {}, lanes: 1, uses: [], ...changes });
 
 describe('CI', () => {
-  it('runs the first tier, the soak test, the guards of the change, and then the rotation', () => {
+  it('runs the first tier, the soak test and Go’s checks, the guards of the change, and then the rotation', () => {
     const chosen = run(['engines/src/redis/migration/links.ts']);
     expect([...new Set(chosen.map(({ reason }) => reason))]).toEqual(['first', 'always', 'changed', 'rotation']);
-    expect(chosen.filter(({ reason }) => reason === 'always')).toMatchObject([{ name: 'machines/soak.ssh postgresql' }]);
+    const always = chosen.filter(({ reason }) => reason === 'always').map(({ name }) => name);
+    expect(always.sort()).toEqual(['contract/terraform-provider', 'machines/soak.ssh postgresql']);
   });
 
   it.each([0, 1, 17, 400])('tests a change to the migration of MySQL on real MySQL and MariaDB, in turn %i', (turn) => {

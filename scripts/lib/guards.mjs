@@ -301,11 +301,11 @@ export const GUARDS = {
   'workflows/src/operations/comparison/': APPLY,
   'services/api/src/comparisons/': [...APPLY, 'e2e/mcp'],
   'services/cli/src/apply/': ['contract/cli', 'e2e/apply', 'e2e/apply-upgrade'],
+  'services/cli/src/clusters/export': ['e2e/apply'],
   'services/cli/src/mcp/': ['e2e/mcp'],
   'services/dashboard/src/clusters/export-': ['browser/export'],
   'client/': ['contract/client', 'contract/cli', 'browser/screens', 'e2e/package'],
   'terraform-provider-holdfast/': ['contract/terraform-provider', 'e2e/terraform', 'e2e/terraform-*'],
-  'docs/reference/terraform.md': ['contract/terraform-provider'],
 
   'scripts/': ['unit/tooling'],
   'eslint.config.mjs': ['unit/tooling'],

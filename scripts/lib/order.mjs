@@ -1,4 +1,4 @@
-// The order of suites in `./holdfast test --all` and so in CI: the first tier, the soak test, the suites that guard the change, the rest in rotation.
+// The order of suites in `./holdfast test --all` and so in CI: the first tier, `ALWAYS`, the suites that guard the change, the rest in rotation.
 import { createHash } from 'node:crypto';
 import { existsSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -9,8 +9,8 @@ import { TIERS } from './suites.mjs';
 /** How far the rotation moves with each turn, in expected time of suites. It is less than one run of CI covers. */
 export const TURN_MS = 30 * 60_000;
 
-/** Too long for `./holdfast test`, and any change may break them. */
-const ALWAYS = ['machines/soak.ssh postgresql'];
+/** Every run has them, but `./holdfast test` does not: one is too long, and the other needs Go. */
+const ALWAYS = ['machines/soak.ssh postgresql', 'contract/terraform-provider'];
 
 /** Reports whether a name of the table stands for the suite. */
 export const standsFor = (name, suite) => {
