@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto';
 import { afterAll, beforeAll, expect, it } from '@jest/globals';
-import { readBackups, recordBackups, repositoryLoginReference, type BackupEvent, type TakenBackup } from '@holdfast/domain';
+import { DEFAULT_SCHEDULE, loginTraitsOf, readBackups, recordBackups, repositoryLoginReference, type BackupEvent, type TakenBackup } from '@holdfast/domain';
 import { FakeBackups } from './activities.backup-fakes.js';
 import { FakeWorld } from './activities.fakes.js';
 import { ApiHarness, expectProblem, type Reply } from './api.harness.js';
@@ -66,6 +66,23 @@ it('the address that is shown is refused as a new one, and the right one is name
 it('a local repository without a schedule says how to back up', async () => {
   await deploy('unscheduled');
   expect((await configure('unscheduled', { kind: 'local', url: '/backups' })).body.summary).toContain('./holdfast backups create unscheduled');
+});
+
+it.each([0, 6 * 3_600_000])('a new login at the same place keeps the default repository, and a schedule of %d ms', async (everyMs) => {
+  const id = await deploy(`rotated-${everyMs}`);
+  await configure(id, { login: { accessKeyId: 'old' } });
+  await api.request('PUT', `/clusters/${id}/backup-schedule`, { kind: 's3', everyMs });
+  const repository = { id: 'default', location: { kind: 'borg', url: '/borg' }, schedule: DEFAULT_SCHEDULE, defaultOf: 'project' } as const;
+  await record(id, { type: 'RepositoryConfigured', data: { repository } });
+  const { repositories: [own], archiveId } = await readBackups(api.store, id);
+  backups.revokedKeyId = 'revoked';
+  expect((await configure(id, { login: { accessKeyId: 'revoked' } })).body.code).toBe('repository-refused');
+  for (const login of [{ accessKeyId: 'new' }, { machineRole: true }, { accessKeyId: 'newer' }]) {
+    expect((await configure(id, { login })).status).toBe(200);
+    const after = await readBackups(api.store, id);
+    expect(after.repositories.toSorted((one, other) => one.id.localeCompare(other.id))).toEqual([{ ...own, ...loginTraitsOf(login) }, repository]);
+    expect([after.archiveId, stored.get(repositoryLoginReference(id, String(own?.id)))]).toEqual([archiveId, JSON.stringify(login)]);
+  }
 });
 
 it('a deleted cluster gets a new login that works, also after an undeletion has failed, and no other repository', async () => {

@@ -8,9 +8,9 @@ import type { DeployClusterInput } from '../cluster/deployment.rules.js';
 import { localeChoiceOf } from '../cluster/locale.js';
 import { extensionsToRestore } from '../catalogue/extensions.js';
 import { accept, refuse, type Decision, type Refusal } from '../kernel/decision.js';
-import type { Moment, ObjectLock, RepositoryLocation } from '../ports/backups.js';
+import type { Moment, ObjectLock, RepositoryLocation, RepositoryLogin } from '../ports/backups.js';
 import type { RepositoryKind } from './backup-choice.js';
-import { chainOf, currentRepository, findBackup, isStale, MANIFEST, repositoryOf, retires, timeOf, type Backup, type BackupEvent, type BackupInspection, type BackupReading, type BackupSchedule, type ClusterBackups, type Proof, type Repository } from './backups.state.js';
+import { chainOf, currentRepository, loginTraitsOf, findBackup, isStale, MANIFEST, repositoryOf, retires, timeOf, type Backup, type BackupEvent, type BackupInspection, type BackupReading, type BackupSchedule, type ClusterBackups, type Proof, type Repository } from './backups.state.js';
 
 const HOUR_MS = 3_600_000;
 const DAY_MS = 24 * HOUR_MS;
@@ -98,6 +98,31 @@ export const repositoryEvents = (
   const archive = hasPointInTime(spec, cluster) ? currentRepository({ ...state, repositories: scheduled }) : undefined;
   const configured: BackupEvent = { type, data: { repository } };
   return archive?.id === state.archiveId ? [configured] : [configured, { type: 'LogArchiveChosen', data: { ...(archive && { repositoryId: archive.id }) } }];
+};
+
+export const isSamePlace = (one: RepositoryLocation, other: RepositoryLocation): boolean =>
+  one.kind === other.kind && one.url === other.url && one.endpoint === other.endpoint;
+
+/**
+ * Gives the current repository at this place a new login, and perhaps other options. Its schedule and all other repositories stay as they are.
+ * A default becomes the cluster's own, so that it keeps this login. Returns undefined for another place, and without a login.
+ */
+export const withNewLogin = (
+  state: ClusterBackups,
+  location: RepositoryLocation,
+  login: RepositoryLogin,
+): { readonly repository: Repository; readonly events: readonly BackupEvent[] } | undefined => {
+  const before = currentRepository(state, location.kind);
+  if (before === undefined || !isSamePlace(before.location, location) || Object.keys(login).length === 0) return undefined;
+  const { schedule, defaultOf, hasMachineRole, ...kept } = before;
+  const unscheduled = { ...kept, location, ...loginTraitsOf(login) };
+  const repository = { ...unscheduled, ...(schedule && { schedule }) };
+  const fields = Object.keys({ ...before.location, ...location }) as (keyof RepositoryLocation)[];
+  const hasSameOptions = fields.every((field) => before.location[field] === location[field]);
+  const isOnlyLogin = hasSameOptions && defaultOf === undefined && hasMachineRole === unscheduled.hasMachineRole;
+  if (isOnlyLogin) return { repository, events: [{ type: 'RepositoryLoginChanged', data: { repositoryId: before.id, ...loginTraitsOf(login) } }] };
+  // With a schedule, the first event would retire a default.
+  return { repository, events: [{ type: 'RepositoryConfigured', data: { repository: unscheduled } }, { type: 'BackupScheduleChanged', data: { repository } }] };
 };
 
 /** The repositories that a recovery file names. A default that was replaced is left out unless it holds a manual backup: an import needs all of them. */

@@ -91,7 +91,7 @@ export type BackupEvent =
   /** Retires another repository of the same kind, and a default one. */
   | { type: 'RepositoryConfigured'; data: { repository: Repository } }
   | { type: 'BackupScheduleChanged'; data: { repository: Repository } }
-  /** Of a deleted cluster, whose repositories cannot be configured any more; or of any whose default now uses the machines' own role. */
+  /** A user has changed nothing else, or the cluster's default now uses the machines' own role. */
   | { type: 'RepositoryLoginChanged'; data: { repositoryId: string; hasMachineRole?: true } }
   /** A listing has shown that nothing of Holdfast's is left there. */
   | { type: 'RepositoryPurged'; data: { repositoryId: string } }

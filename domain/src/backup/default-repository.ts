@@ -7,7 +7,7 @@ import type { BackupRepositories, RepositoryLocation, RepositoryLogin } from '..
 import type { DefaultScope } from './backup-choice.js';
 import type { EventStore, StateFold } from '../ports/event-store.js';
 import type { Secrets } from '../ports/secrets.js';
-import { DEFAULT_SCHEDULE, isDefaultPending, repositoryEvents } from './backups.rules.js';
+import { DEFAULT_SCHEDULE, isDefaultPending, isSamePlace, repositoryEvents } from './backups.rules.js';
 import {
   backupKeyReference,
   backupSecretPrefix,
@@ -70,9 +70,6 @@ export const findDefaultRepository = async (
   const folder: DefaultRepository = { scope: 'folder', location: { kind: 'local', url: backups.defaultFolder } };
   return ofProject ?? ofInstallation ?? (cluster.provider === 'local' ? folder : undefined);
 };
-
-export const isSamePlace = (one: RepositoryLocation, other: RepositoryLocation): boolean =>
-  one.kind === other.kind && one.url === other.url && one.endpoint === other.endpoint;
 
 export interface DefaultRepositoryPorts {
   readonly store: Pick<EventStore, 'readState' | 'append'>;

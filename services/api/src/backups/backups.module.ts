@@ -28,6 +28,7 @@ import {
   repositoryLoginReference,
   repositoryOf,
   setUpPendingDefault,
+  withNewLogin,
   type BackupEvent,
   type ClusterBackups,
   type Decision,
@@ -147,8 +148,9 @@ export class BackupsController {
       const same = state.repositories.find(({ location: other }) => other.kind === place.kind && other.url === url && other.endpoint === place.endpoint);
       const id = same !== undefined && (same === before || state.backups.some(({ repositoryId }) => repositoryId === same.id)) ? same.id : newId;
       const traits = { ...scheduleOfNew(cluster, state, place.kind), ...loginTraitsOf(given) };
-      const repository: Repository = { id, location: { ...place, url }, ...traits };
-      const events = eventsOf(decideRepository(specOf(cluster.engine), cluster, state, repository));
+      const updated = withNewLogin(state, { ...place, url }, given);
+      const repository: Repository = updated?.repository ?? { id, location: { ...place, url }, ...traits };
+      const events = updated?.events ?? eventsOf(decideRepository(specOf(cluster.engine), cluster, state, repository));
       // A new key would make the existing backups unreadable.
       const key = await (state.repositories.length > 0 ? secrets.get(backupKeyReference(cluster.id)) : secrets.ensure(backupKeyReference(cluster.id), () => backups.repositories.generateKey()));
       await backups.repositories.open({ clusterId: repository.id, location: repository.location, login: given, key }).check({ mustExist: state.backups.some(({ repositoryId }) => repositoryId === repository.id) });
