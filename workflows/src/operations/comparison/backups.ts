@@ -4,10 +4,13 @@ import {
   decideRepository,
   DEFAULT_SCHEDULE,
   evolveBackups,
+  hasPointInTime,
   isDefaultPending,
   isSamePlace,
   RETENTION,
   whyUnusableOnCloud,
+  withNewLogin,
+  type BackupEvent,
   type ClusterBackups,
   type Repository,
   type RepositoryLocation,
@@ -59,7 +62,9 @@ export const backups: Aspect = function* ({ backups: wanted }, present, surround
     return matchOf(each) === undefined ? [useDefault(field, state, surroundings)] : [];
   });
   if (placing.length > 0) return yield* placing;
-  for (const [at, each] of listed) yield* schedule(`backups.repositories.${at}`, each, matchOf(each) as Repository, state);
+  // Schedules end last, so that the cluster has one all the time if the document has one.
+  const endingLast = listed.toSorted(([, one], [, other]) => Number(one.every === 0) - Number(other.every === 0));
+  for (const [at, each] of endingLast) yield* schedule(`backups.repositories.${at}`, each, matchOf(each) as Repository, state);
   for (const { location, defaultOf } of current.filter((repository) => !wanted.repositories.some((each) => matchOf(each) === repository))) {
     const kind = defaultOf === undefined ? location.kind : 'default';
     yield { note: `The ${kind} repository of ${state.cluster.name} is not listed, and stays as it is. To end its schedule, list it with every: off.` };
@@ -69,11 +74,30 @@ export const backups: Aspect = function* ({ backups: wanted }, present, surround
 /** Completes a step by the rules of its route. */
 const recording = (step: Omit<Step, 'after'>, { cluster, backups: before }: ClusterState, repository: Repository, isSchedule = false): Finding => {
   const decision = decideRepository(specOf(cluster.engine), cluster, before, repository, isSchedule ? 'BackupScheduleChanged' : 'RepositoryConfigured');
-  if (!decision.accepted) return refusedAt(step.field, decision.refusal);
-  const after = decision.events.reduce((state, event) => evolveBackups(state, event, ''), before);
+  return decision.accepted ? withOutcome(step, { cluster, backups: before }, decision.events) : refusedAt(step.field, decision.refusal);
+};
+
+const hasSchedule = ({ repositories }: ClusterBackups): boolean => repositories.some((each) => each.schedule !== undefined && each.isRetired !== true);
+
+/** The log is archived only while some repository has a schedule. */
+const withoutSchedule = (cluster: ClusterState['cluster']): string => {
+  const recovery = hasPointInTime(specOf(cluster.engine), cluster) ? ' and no point-in-time recovery' : '';
+  return `Cluster ${cluster.name} would have no scheduled backups${recovery}, so what is written from then on could not be restored.`;
+};
+
+const withOutcome = (step: Omit<Step, 'after'>, { cluster, backups: before }: ClusterState, events: readonly BackupEvent[]): Finding => {
+  const after = events.reduce((state, event) => evolveBackups(state, event, ''), before);
   const retired = before.repositories.filter(({ id, isRetired }) => !isRetired && after.repositories.some((other) => other.id === id && other.isRetired));
   const warnings = retired.map(({ location }) => `${location.url} gets no more backups. Those that it has stay until they expire.`);
-  return { step: { ...step, warnings: [...(step.warnings ?? []), ...warnings], after: (state) => ({ ...state, backups: after }) } };
+  const dataLoss = hasSchedule(before) && !hasSchedule(after) ? withoutSchedule(cluster) : undefined;
+  return {
+    step: {
+      ...step,
+      warnings: [...(step.warnings ?? []), ...warnings, ...(dataLoss === undefined ? [] : [dataLoss])],
+      ...(dataLoss !== undefined && { dataLoss }),
+      after: (state) => ({ ...state, backups: after }),
+    },
+  };
 };
 
 const useDefault = (field: string, state: ClusterState, { defaultRepository }: Surroundings): Finding => {
@@ -115,9 +139,27 @@ const place = (
   const entries = Object.entries(login);
   const secrets = entries.flatMap(([name, source]) => (typeof source === 'object' ? [{ field: `login.${name}`, ...source }] : []));
   const body = { ...location, ...(entries.length > 0 && { login: Object.fromEntries(entries.filter(([, value]) => typeof value !== 'object')) }) };
-  const step = { key: `repository:${kind}`, field, summary: `Back up to ${url}.`, call: { route: `PUT ${ROUTE}/backup-repository`, body }, secrets };
+  const step = { key: `repository:${kind}`, field, ...inWords(location, login), call: { route: `PUT ${ROUTE}/backup-repository`, body }, secrets };
+  const updated = withNewLogin(present, location, login);
+  if (updated !== undefined) return [withOutcome(step, state, updated.events)];
   const id = before !== undefined && isSamePlace(before.location, location) ? before.id : `new-${kind}`;
   return [recording(step, state, { id, location, ...scheduleOfNew(cluster, present, kind), ...(machineRole && { hasMachineRole: true }) })];
+};
+
+/** The fields of a login that say where it is used. No other value is shown. */
+const SHOWN_OF_LOGIN: readonly string[] = ['roleArn', 'stsEndpoint', 'metadataEndpoint'];
+
+/** Tells a reviewer who gets the data, and which secrets are read for it. */
+const inWords = ({ url, endpoint }: RepositoryLocation, login: NonNullable<WantedRepository['login']>): Pick<Step, 'summary' | 'warnings'> => {
+  const parts = Object.entries(login).flatMap(([name, value]) => {
+    if (typeof value === 'object') return [`${name} from the ${value.env === undefined ? `file ${value.file}` : `variable ${value.env}`}`];
+    if (name === 'machineRole') return value === true ? ['the machines’ own role'] : [];
+    return SHOWN_OF_LOGIN.includes(name) ? [`${name} ${String(value)}`] : [];
+  });
+  return {
+    summary: `Back up to ${url}${endpoint === undefined ? '' : ` at ${endpoint}`}.`,
+    warnings: parts.length === 0 ? [] : [`The login for ${endpoint ?? url} has ${parts.join(', ')}.`],
+  };
 };
 
 /** The schedule that a repository gets when it is configured. A folder that takes the place of the default has one even at support level 1. */
