@@ -14,6 +14,11 @@ export interface ParameterSpec {
   conflictOf?(values: Readonly<Record<string, string | null>>): string | undefined;
   /** Whether a new value may take effect only when a server starts. */
   mayNeedRestart(name: string): boolean;
+  /**
+   * Returns what servers may delete once this parameter is changed or reset. Absent if no parameter can delete stored data.
+   * @param values the user's parameters after the change; `null` or absent for a default
+   */
+  whatMayBeDeleted?(name: string, values: Readonly<Record<string, string | null>>): string | undefined;
 }
 
 /** Returns why a parameter cannot be set, unless it is one of those that are open. */

@@ -48,10 +48,26 @@ export const DYNAMIC_DEFAULTS: Readonly<Record<string, string>> = {
   'follower.replication.throttled.rate': String(50 * MIB),
 };
 
+const DELETED_BY = new Map([
+  ['log.cleaner.delete.retention.ms', 'tombstones that consumers have not read yet'],
+  ['log.cleaner.min.compaction.lag.ms', 'earlier messages of each key in compacted topics'],
+  ['log.cleanup.policy', 'old messages, or earlier messages of each key, in topics without a policy of their own'],
+  ['log.retention.bytes', 'the oldest messages of topics without a limit of their own'],
+  ['log.retention.ms', 'the oldest messages of topics without a retention time of their own'],
+  ['offsets.retention.minutes', 'the offsets of inactive consumer groups'],
+]);
+
+const whatMayBeDeleted: NonNullable<ParameterSpec['whatMayBeDeleted']> = (name, values) => {
+  // Only the size has no limit by default.
+  const isUnlimited = values[name] === '-1' || (name === 'log.retention.bytes' && typeof values[name] !== 'string');
+  return isUnlimited ? undefined : DELETED_BY.get(name);
+};
+
 export const PARAMETERS: ParameterSpec = {
   nameOf: (name) => name.replaceAll(/[_-]/g, '.'),
   ruleOf: ruleAmong(RULES),
   whyClosed: (name) => whyNotOpen(name, Object.keys(RULES)),
   quotes: `'"`,
   mayNeedRestart: (name) => !isDynamic(name),
+  whatMayBeDeleted,
 };

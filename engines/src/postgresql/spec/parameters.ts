@@ -21,6 +21,8 @@ export const PARAMETERS: ParameterSpec = {
   whyClosed,
   quotes: "'",
   mayNeedRestart: (name) => POSTGRESQL_NEEDS_RESTART.includes(name) || /^(?:timescaledb|cron)\./.test(name),
+  whatMayBeDeleted: (name, values) =>
+    name === 'max_slot_wal_keep_size' && values[name] !== '-1' ? 'WAL that replication slots still need, which invalidates those slots' : undefined,
 };
 
 /** By name: the first version without it. */

@@ -1,8 +1,16 @@
 import { ruleAmong, whyNotOpen, type ParameterSpec } from '@holdfast/domain';
 import { KEYDB_SETTINGS, REDIS_SETTINGS } from './settings.js';
-import { whyBacklogLeavesNoRoom } from './tuning.js';
+import { BACKLOG, whyBacklogLeavesNoRoom } from './tuning.js';
 
 export const whyClosed = (name: string): string | undefined => whyNotOpen(name, Object.keys(REDIS_SETTINGS));
+
+const POLICY = 'maxmemory-policy';
+
+/** The backlog counts towards the limit. Under the default policy, a full server refuses writes and deletes nothing. */
+const whatMayBeDeleted: NonNullable<ParameterSpec['whatMayBeDeleted']> = (name, values) => {
+  const policy = values[POLICY]?.toLowerCase() ?? 'noeviction';
+  return ['maxmemory', POLICY, BACKLOG].includes(name) && policy !== 'noeviction' ? `keys that do not fit into maxmemory, by the policy ${policy}` : undefined;
+};
 
 export const PARAMETERS: ParameterSpec = {
   nameOf: (name) => name.replaceAll('_', '-'),
@@ -11,6 +19,7 @@ export const PARAMETERS: ParameterSpec = {
   quotes: `'"`,
   mayNeedRestart: () => false,
   conflictOf: whyBacklogLeavesNoRoom,
+  whatMayBeDeleted,
 };
 
 export const KEYDB_PARAMETERS: ParameterSpec = {

@@ -1,18 +1,23 @@
-// Server parameters and extensions. A change includes the restart that puts it into effect, since no later comparison could see a pending one.
+// Server parameters and extensions. A change includes the restart that puts it into effect, and is a difference until that has succeeded.
 import { extensionNames, extensionsOf, hasPeers, loweredLimits, parameterNameOf, primaryOf, readParameter } from '@holdfast/domain';
-import type { ExistingCluster, ServerParameters } from '@holdfast/domain';
+import type { ExistingCluster, OperationRecord, ServerParameters } from '@holdfast/domain';
 import { readDuration, readSize, switchOf } from '@holdfast/domain/grammar';
 import { specOf, traitsOf } from '@holdfast/engines/specs';
 import { addExtensions } from '../add-extensions.js';
 import { configureCluster } from '../configure-cluster.js';
 import { successorOf } from '../drain-node.js';
-import { outageOfPeer } from '../peers-rules.js';
-import { withCluster, wrong, type Aspect, type Finding, type Step } from './findings.js';
+import { turnsOf } from '../rolling-order.js';
+import { withCluster, wrong, type Aspect, type Finding, type Step, type Surroundings } from './findings.js';
 
 /** As many as one request takes. */
 const CHANGES_MAX = 100;
 
-export const parameters: Aspect = ({ parameters: wanted }, { cluster }) => {
+interface Readings {
+  /** The parameters for which some server was last seen to need a restart. Absent if that is unknown. */
+  readonly pendingRestart?: readonly string[] | undefined;
+}
+
+export const parameters: Aspect = ({ parameters: wanted }, { cluster }, { pendingRestart }: Surroundings & Readings) => {
   if (wanted === undefined) return [];
   const spec = specOf(cluster.engine);
   const [refusals, listed, changed]: [Finding[], Set<string>, [string, string | null][]] = [[], new Set(), []];
@@ -31,7 +36,9 @@ export const parameters: Aspect = ({ parameters: wanted }, { cluster }) => {
   if (refusals.length > 0) return refusals;
   for (const [name, value] of Object.entries({ ...cluster.parameters })) if (value !== null && !listed.has(name)) changed.push([name, null]);
   const first = changed.sort(([one], [other]) => (one < other ? -1 : 1)).slice(0, CHANGES_MAX);
-  return first.length === 0 ? [] : [{ step: configuring(cluster, Object.fromEntries(first)) }];
+  const unapplied = unappliedOf(cluster, pendingRestart);
+  if (first.length > 0) return [{ step: configuring(cluster, Object.fromEntries(first), unapplied) }];
+  return unapplied.length > 0 ? [{ step: restartAgain(cluster, unapplied) }] : pendingNotes(cluster, pendingRestart);
 };
 
 /** YAML 1.1 reads `on` and `no` as booleans, and some parameters take only one of the words. */
@@ -54,13 +61,14 @@ export const isSameValue = (one: string, other: string): boolean =>
   (switchOf(one) !== undefined && switchOf(one) === switchOf(other)) ||
   QUANTITIES.some(([form, read]) => form.test(one) && form.test(other) && read(one) !== undefined && read(one) === read(other));
 
-const configuring = (cluster: ExistingCluster, change: ServerParameters): Step => {
+const configuring = (cluster: ExistingCluster, change: ServerParameters, unapplied: readonly string[]): Step => {
   const set = Object.entries(change).filter(([, value]) => value !== null);
   const unset = Object.keys(change).filter((name) => change[name] === null);
   const settings = set.map(([name, value]) => `${name}=${value}`);
-  const restarting = Object.keys(change).filter((name) => traitsOf(cluster.engine).parameters.mayNeedRestart(name));
-  const { flag, outage } = restarting.length === 0 ? {} : restartOf(cluster, change);
+  const restarting = [...new Set([...needingRestart(cluster, change), ...unapplied])];
+  const { flag, outage } = restarting.length === 0 ? {} : restartOf(cluster, change, unapplied.length > 0);
   const needs = `${restarting.join(', ')} may take effect only after a restart`;
+  const losses = lossesOf(cluster, change);
   return {
     key: `parameters:${[...settings, ...unset.map((name) => `-${name}`)].join(',')}`,
     field: 'parameters',
@@ -70,26 +78,74 @@ const configuring = (cluster: ExistingCluster, change: ServerParameters): Step =
       input: { ...(set.length > 0 && { set: Object.fromEntries(set) }), ...(unset.length > 0 && { unset }), ...(flag && { [flag]: true }) },
     },
     maySwitchOver: flag === 'switchover',
-    warnings: restarting.length === 0 ? [] : [`${needs}, which this change includes.`],
-    ...(outage !== undefined && { downtime: `${needs}, during which ${outage}.` }),
-    after: (state) => withCluster(state, { parameters: { ...state.cluster.parameters, ...change } }),
+    warnings: [...losses, ...(restarting.length === 0 ? [] : [`${needs}, which this change includes.`])],
+    ...(outage !== undefined && { downtime: `${needs}. ${outage}` }),
+    ...(losses.length > 0 && { dataLoss: losses.join(' ') }),
+    after: (state) =>
+      withCluster(state, {
+        parameters: { ...state.cluster.parameters, ...change },
+        ...(flag && { operations: { ...state.cluster.operations, [PROJECTED_RESTART.id]: PROJECTED_RESTART } }),
+      }),
   };
 };
 
-const PRIMARY_RESTARTS = 'the primary disconnects its clients';
+/** Also on a new cluster: the comparisons after its deployment cannot tell that it is still empty, and would refuse the rest of the run. */
+const lossesOf = ({ engine, parameters: present }: ExistingCluster, change: ServerParameters): string[] =>
+  Object.entries(change).flatMap(([name, value]) => {
+    const lost = traitsOf(engine).parameters.whatMayBeDeleted?.(name, { ...present, ...change });
+    return lost === undefined ? [] : [`${value === null ? 'Resetting' : 'Changing'} ${name} can delete ${lost}.`];
+  });
+
+const needingRestart = ({ engine }: ExistingCluster, values: ServerParameters = {}): string[] =>
+  Object.keys(values).filter((name) => traitsOf(engine).parameters.mayNeedRestart(name));
+
+/** Stands in a projected state for a change that has restarted every server that needed it. */
+const PROJECTED_RESTART: OperationRecord = { id: 'projected', kind: configureCluster.name, requestHash: '', planHash: '', outcome: 'succeeded' };
+
+/**
+ * The parameters that a failed change may have recorded without putting them into effect. Readings only narrow them down: they lag, and
+ * alone would ask for the restart again just after it has succeeded.
+ */
+const unappliedOf = (cluster: ExistingCluster, pendingRestart: Readings['pendingRestart']): readonly string[] => {
+  const { outcome = 'succeeded' } = Object.values(cluster.operations).findLast(({ kind }) => kind === configureCluster.name) ?? {};
+  if (cluster.status !== 'running' || outcome === 'succeeded' || outcome === 'running') return [];
+  return pendingRestart ?? needingRestart(cluster, cluster.parameters);
+};
+
+const restartAgain = (cluster: ExistingCluster, unapplied: readonly string[]): Step => {
+  const why = `The last change of parameters did not succeed, so ${unapplied.join(', ')} may not be in effect.`;
+  return {
+    ...configuring(cluster, {}, unapplied),
+    key: 'parameters:restart',
+    summary: 'Restart the servers that do not run with the recorded parameters.',
+    warnings: [why],
+    explain: ({ detail }) => ({ note: `${why} The servers cannot be restarted now. ${detail}` }),
+  };
+};
+
+const pendingNotes = ({ name, status, busyWith, operations }: ExistingCluster, pending: readonly string[] = []): Finding[] => {
+  if (pending.length === 0 || status !== 'running' || busyWith !== undefined || PROJECTED_RESTART.id in operations) return [];
+  return [{ note: `Not in effect until servers restart: ${pending.join(', ')}. Run ./holdfast clusters configure ${name} --restart` }];
+};
 
 const canSwitchOver = (cluster: ExistingCluster): boolean => {
   const primary = primaryOf(cluster);
   return primary !== undefined && successorOf(cluster, primary) !== undefined;
 };
 
-const restartOf = (cluster: ExistingCluster, change: ServerParameters): { flag?: 'restart' | 'switchover'; outage?: string } => {
-  if (hasPeers(cluster)) {
-    const outage = outageOfPeer(cluster);
-    return outage === undefined ? {} : { flag: 'restart', outage };
-  }
-  const isLowered = loweredLimits(specOf(cluster.engine), cluster, change).length > 0;
-  return canSwitchOver(cluster) && !isLowered ? { flag: 'switchover' } : { flag: 'restart', outage: PRIMARY_RESTARTS };
+/** What clients lose while the servers restart in turn. The primary's turn is the last, and its outage the worst. */
+const outageOf = (cluster: ExistingCluster, switchesOver: boolean): string | undefined => {
+  const turns = turnsOf({ cluster }, { stops: 'server', primary: switchesOver ? 'switch-over' : 'in-place' });
+  const down = turns.findLast(({ outage }) => outage !== undefined);
+  return down && `While ${down.node.name} restarts, ${down.outage}.`;
+};
+
+const restartOf = (cluster: ExistingCluster, change: ServerParameters, isOverdue: boolean): { flag?: 'restart' | 'switchover'; outage?: string } => {
+  const switchesOver = canSwitchOver(cluster) && loweredLimits(specOf(cluster.engine), cluster, change).length === 0;
+  const outage = outageOf(cluster, switchesOver);
+  // Peers that can serve meanwhile are restarted without a flag, but only for the parameters of the same request.
+  if (hasPeers(cluster) && outage === undefined && !isOverdue) return {};
+  return { flag: switchesOver ? 'switchover' : 'restart', ...(outage !== undefined && { outage }) };
 };
 
 export const extensions: Aspect = ({ extensions: typed }, { cluster }) => {
@@ -102,14 +158,14 @@ export const extensions: Aspect = ({ extensions: typed }, { cluster }) => {
     return more.length === 0 ? [] : [{ note: `Cluster ${cluster.name} also has ${more.join(', ')}. Extensions are never removed.` }];
   }
   const preloaded = extensionsOf(spec).flatMap(({ name, isPreloaded }) => (isPreloaded && added.includes(name) ? [name] : []));
-  const restarts = preloaded.length > 0 && !canSwitchOver(cluster);
+  const outage = preloaded.length === 0 ? undefined : outageOf(cluster, canSwitchOver(cluster));
   const step: Step = {
     key: `extensions:${added.join(',')}`,
     field: 'extensions',
     summary: `Install ${added.join(', ')}.`,
     call: { operation: addExtensions, input: { extensions: added } },
     maySwitchOver: preloaded.length > 0,
-    ...(restarts && { downtime: `Loading ${preloaded.join(', ')} needs a restart, during which ${PRIMARY_RESTARTS}.` }),
+    ...(outage !== undefined && { downtime: `Loading ${preloaded.join(', ')} needs a restart. ${outage}` }),
     after: (state) => withCluster(state, { extensions: extensionNames(spec, [...present, ...added]) }),
   };
   return [{ step }];
