@@ -77,6 +77,29 @@ describe('a creation that does not end', () => {
   });
 });
 
+describe('a plan', () => {
+  it('does not drop a user whose block was renamed', async () => {
+    const renamed = cluster('late') + USER.replace('"own"', '"renamed"');
+    late.write(renamed);
+    expect(await late.fails('apply', '-auto-approve')).toContain('add a moved block');
+    expect((await get('late/users'))['items']).toContainEqual(expect.objectContaining({ name: 'reports' }));
+    late.write(`${renamed}\nmoved {\n  from = holdfast_user.own\n  to = holdfast_user.renamed\n}`);
+    expect((await late.plan()).said).toContain('0 to add, 0 to change, 0 to destroy');
+    late.write(cluster('late') + USER);
+  });
+
+  it('must show a removal before a node is removed', async () => {
+    const withNodes = (nodes: string): string => cluster('halted').replace(/nodes +=.*/, `nodes = ${nodes}`);
+    halted.write(withNodes('2'));
+    await halted.converge();
+    halted.write(`${withNodes('terraform_data.nodes.output')}\nresource "terraform_data" "nodes" { input = 1 }`);
+    expect(await halted.fails('apply', '-auto-approve')).toMatch(/inconsistent final plan .*planned_removals/);
+    expect((await get('halted'))['nodes']).toHaveLength(2);
+    expect(await halted.converge()).toMatch(/planned_removals = \[.*It destroys the node/);
+    expect((await get('halted'))['nodes']).toHaveLength(1);
+  });
+});
+
 describe('a refresh', () => {
   it('fails in another project', async () => {
     expect((await stack.api.post('/projects', { name: 'other' })).status).toBe(201);

@@ -11,6 +11,7 @@ import { TestStack } from '../support/test-stack.js';
 jest.setTimeout(300_000);
 
 let stack: TestStack;
+let staging: TestStack;
 let tofu: OpenTofu;
 let sshd: Sshd;
 let cloud: TestCloud;
@@ -26,13 +27,20 @@ const expectImport = async (type: string, id: string, matching: string): Promise
   for (const workspace of [written, generated]) expect(await workspace.converge()).toContain('1 to import, 0 to add, 0 to change, 0 to destroy');
 };
 
+const expectKeptElsewhere = async (workspace: Workspace, address: string): Promise<void> => {
+  const env = { HOLDFAST_API_URL: staging.api.url, HOLDFAST_TOKEN_FILE: staging.configuration.tokenFile };
+  expect((await workspace.exits(1, ['apply', '-auto-approve'], env)).said).toContain('The state has it from another installation');
+  expect(workspace.instance(address)).toBeDefined();
+};
+
 beforeAll(async () => {
   tofu = await OpenTofu.install();
   [sshd, cloud] = await Promise.all([startSshd(), startTestCloud('hetzner', { machines: 'records', speed: 100 })]);
   stack = await TestStack.start(cloud.env);
+  staging = await TestStack.start(cloud.env);
 }, GO_MS);
 afterAll(async () => {
-  await stack?.stop();
+  await Promise.all([stack?.stop(), staging?.stop()]);
   await Promise.all([sshd?.stop(), cloud?.stop()]);
   tofu?.remove();
 });
@@ -99,6 +107,12 @@ describe('a host', () => {
     expect(await listed('/hosts')).toMatchObject([{ status: 'free', fingerprint: sshd.fingerprint(), labels: { disk: 'nvme' } }]);
   });
 
+  it('is not taken to be gone in another installation, but is added again after somebody has removed it', async () => {
+    await expectKeptElsewhere(hosts, 'holdfast_host.own');
+    await stack.api.request('DELETE', `/hosts/${String((await listed('/hosts'))?.[0]?.['id'])}`);
+    expect(await hosts.converge()).toContain('1 to add, 0 to change, 0 to destroy');
+  });
+
   it('is removed, and its keys were in no state, plan or log', async () => {
     await hosts.succeeds('destroy', '-auto-approve');
     expect(await listed('/hosts')).toEqual([]);
@@ -157,6 +171,11 @@ describe('a cloud account', () => {
     expect((await accounts.exits(1, ['plan'], { HOLDFAST_PROJECT: 'other' })).said).toContain('the provider acts in project "other"');
     accounts.write(ACCOUNT.replace('Main', 'second'));
     expect(await accounts.fails('plan')).toContain('Cannot change name');
+  });
+
+  it('is not taken to be gone in another installation', async () => {
+    accounts.write(ACCOUNT);
+    await expectKeptElsewhere(accounts, 'holdfast_cloud_account.own');
   });
 
   it('gets new credentials with a new version', async () => {

@@ -38,9 +38,11 @@ type Settings struct {
 
 // Client is safe for concurrent use.
 type Client struct {
-	settings  Settings
-	http      *http.Client
-	delay     time.Duration
+	settings Settings
+	http     *http.Client
+	delay    time.Duration
+	// grace is how long a change in doubt is still repeated after an interrupt or a time-out.
+	grace     time.Duration
 	turnsByID sync.Map
 }
 
@@ -69,7 +71,7 @@ func New(settings Settings) (*Client, error) {
 	// A redirect would send the secrets in a request's body to another address.
 	stay := func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
 	client := &http.Client{Transport: transport, CheckRedirect: stay, Timeout: attemptTimeout}
-	return &Client{settings: settings, http: client, delay: 250 * time.Millisecond}, nil
+	return &Client{settings: settings, http: client, delay: 250 * time.Millisecond, grace: time.Minute}, nil
 }
 
 // Path joins segments below /v1, and escapes each.
@@ -87,7 +89,7 @@ func (c *Client) Get(ctx context.Context, path string, result any) error {
 }
 
 // Change sends a request with a reason and an idempotency key, and repeats it with that key while there is no answer.
-// Once it was sent, cancelling ctx does not end the attempt: the caller must learn what it has created.
+// Once it was sent, cancelling ctx ends neither the attempt nor, at first, the repeats: the caller must learn what it has created.
 func (c *Client) Change(ctx context.Context, request Request, result any) error {
 	if err := ctx.Err(); err != nil {
 		return err
@@ -105,25 +107,42 @@ func (c *Client) Change(ctx context.Context, request Request, result any) error 
 }
 
 func (c *Client) repeat(ctx context.Context, request Request, key string, result any) error {
-	attemptCtx := ctx
+	// Some paths come from a response. Appended to the URL, other text could name another host.
+	if !strings.HasPrefix(request.Path, "/v1/") {
+		return fmt.Errorf("the path %q does not begin with /v1/, so nothing was sent. Check the provider's url", request.Path)
+	}
+	attemptCtx, pauseCtx := ctx, ctx
 	if key != "" {
 		attemptCtx = context.WithoutCancel(ctx)
 	}
+	patient, release := outlasting(ctx, c.grace)
+	defer release()
 	isInDoubt := false
 	for attempt := 1; ; attempt++ {
 		err := c.attempt(attemptCtx, request, key, result)
 		if err == nil {
 			return nil
 		}
-		isInDoubt = isInDoubt || key != "" && mayHaveWorked(err)
-		if isTransient(err) && attempt < attemptsMax && pause(ctx, c.delay<<(attempt-1)) == nil {
+		if key != "" && mayHaveWorked(err) {
+			isInDoubt, attemptCtx, pauseCtx = true, patient, patient
+		}
+		if isTransient(err) && attempt < attemptsMax && pause(pauseCtx, c.delay<<(attempt-1)) == nil {
 			continue
 		}
 		if isInDoubt {
-			// Not wrapped: a repeat may be refused just because the first attempt has worked.
-			return fmt.Errorf("%v\nThe change may have been made. Check with: holdfast audit", err)
+			return &InDoubt{err}
 		}
 		return err
+	}
+}
+
+// outlasting returns a context that ends when grace has passed after the end of ctx.
+func outlasting(ctx context.Context, grace time.Duration) (context.Context, func()) {
+	patient, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	stop := context.AfterFunc(ctx, func() { time.AfterFunc(grace, cancel) })
+	return patient, func() {
+		stop()
+		cancel()
 	}
 }
 

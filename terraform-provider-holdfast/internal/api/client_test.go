@@ -120,3 +120,37 @@ func TestOnlyAnOperationThatHasEndedCountsAsFailed(t *testing.T) {
 		}
 	}
 }
+
+func TestAnInterruptDoesNotEndTheRepeatsOfAChangeInDoubt(t *testing.T) {
+	ctx, interrupt := context.WithCancel(t.Context())
+	client, _ := scripted(t, func(w http.ResponseWriter, r *http.Request) {
+		interrupt()
+		hangUp(w, r)
+	}, reply(503, `{"code":"not-ready"}`), accepted)
+	if result, err := client.Start(ctx, change(), nil); err != nil || result.Operation.Cluster.ID != "cl-1" {
+		t.Fatalf("got %v, %v", result, err)
+	}
+}
+
+func TestOnlyAPathOfTheAPIIsRequested(t *testing.T) {
+	client, requests := scripted(t, accepted)
+	for _, path := range []string{"/other", "", "/v1"} {
+		_, err := client.Start(t.Context(), Request{Method: http.MethodPost, Path: path}, nil)
+		if err == nil || !strings.Contains(err.Error(), "/v1/") || strings.Contains(err.Error(), "may have been made") || len(requests()) > 0 {
+			t.Errorf("%q: got %v after %d requests", path, err, len(requests()))
+		}
+	}
+}
+
+func TestTheRepeatsAfterAnInterruptEnd(t *testing.T) {
+	ctx, interrupt := context.WithCancel(t.Context())
+	client, requests := scripted(t, func(w http.ResponseWriter, r *http.Request) {
+		interrupt()
+		hangUp(w, r)
+	})
+	client.delay, client.grace = time.Hour, time.Millisecond
+	_, err := client.Start(ctx, change(), nil)
+	if _, isInDoubt := errors.AsType[*InDoubt](err); !isInDoubt || len(requests()) != 1 {
+		t.Fatalf("got %v after %d requests", err, len(requests()))
+	}
+}

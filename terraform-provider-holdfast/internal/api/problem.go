@@ -14,6 +14,8 @@ const unexpectedAnswer = "unexpected-answer"
 // Fault is what is wrong with one field of a request or a document.
 type Fault struct {
 	Field, Code, Detail string
+	// Consent is what `allow` lacks.
+	Consent string
 }
 
 // Problem is a refusal by the API.
@@ -52,6 +54,13 @@ func problemOf(url string, status int, body []byte) *Problem {
 	}
 	problem.Status = status
 	return &problem
+}
+
+// InDoubt is the error for a change that may have been made. It wraps nothing: a repeat may be refused just because the first attempt has worked.
+type InDoubt struct{ last error }
+
+func (d *InDoubt) Error() string {
+	return d.last.Error() + "\nThe change may have been made. Check with: holdfast audit"
 }
 
 type unanswered struct {

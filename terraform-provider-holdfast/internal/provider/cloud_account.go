@@ -2,9 +2,11 @@ package provider
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 
+	"github.com/hashicorp/terraform-plugin-framework/diag"
 	"github.com/hashicorp/terraform-plugin-framework/path"
 	"github.com/hashicorp/terraform-plugin-framework/resource"
 	"github.com/hashicorp/terraform-plugin-framework/resource/schema"
@@ -34,6 +36,8 @@ func (m accountModel) credentials() map[string]any {
 		"token": m.Token, "accessKeyId": m.AccessKeyID, "secretAccessKey": m.SecretAccessKey, "sessionToken": m.SessionToken,
 	})
 }
+
+func (m accountModel) stream() string { return "accounts-" + m.Project.ValueString() }
 
 func (r accountResource) Metadata(_ context.Context, _ resource.MetadataRequest, resp *resource.MetadataResponse) {
 	resp.TypeName = "holdfast_cloud_account"
@@ -95,6 +99,7 @@ func (r accountResource) Create(ctx context.Context, req resource.CreateRequest,
 	}
 	state := accountModel{Name: config.Name, Provider: config.Provider, Version: config.Version}
 	state.ID, state.Project = types.StringValue(added.ID), types.StringValue(added.Project)
+	r.api.rememberInstallation(ctx, &resp.Diagnostics, resp.Private, state.stream())
 	resp.Diagnostics.Append(resp.State.Set(ctx, state)...)
 }
 
@@ -103,13 +108,23 @@ func (r accountResource) Read(ctx context.Context, req resource.ReadRequest, res
 	if failed(&resp.Diagnostics, req.State.Get(ctx, &state)) {
 		return
 	}
-	err := r.api.Get(ctx, api.Path("cloud-accounts", state.ID.ValueString()), nil)
-	if api.HasCode(err, "unknown-account") {
-		if err = r.checkProject(ctx, state); err == nil {
-			resp.State.RemoveResource(ctx)
-		}
+	exists, err := r.exists(ctx, &resp.Diagnostics, resp.Private, state)
+	if !reported(&resp.Diagnostics, "Cannot read the cloud account "+state.Name.ValueString(), err) && !exists {
+		resp.State.RemoveResource(ctx)
 	}
-	reported(&resp.Diagnostics, "Cannot read the cloud account "+state.Name.ValueString(), err)
+}
+
+// exists returns false without an error only if the account has been removed.
+func (r accountResource) exists(ctx context.Context, all *diag.Diagnostics, store private, state accountModel) (bool, error) {
+	err := r.api.Get(ctx, api.Path("cloud-accounts", state.ID.ValueString()), nil)
+	isFound := err == nil
+	if api.HasCode(err, "unknown-account") {
+		err = r.checkProject(ctx, state)
+	}
+	if err != nil {
+		return false, err
+	}
+	return isFound, r.api.checkInstallation(ctx, all, store, state.stream(), isFound)
 }
 
 // checkProject tells an account that was removed from one that another project cannot see.
@@ -128,7 +143,12 @@ func (r accountResource) Update(ctx context.Context, req resource.UpdateRequest,
 	}
 	if isRotated(prior.Version, config.Version) {
 		route, body := api.Path("cloud-accounts", prior.ID.ValueString(), "rotate"), map[string]any{"credentials": config.credentials()}
-		err := r.api.Change(ctx, api.Request{Method: http.MethodPost, Path: route, Body: body}, nil)
+		exists, err := r.exists(ctx, &resp.Diagnostics, resp.Private, prior)
+		if err == nil && !exists {
+			err = errors.New("somebody has removed the account. Plan again, with a refresh")
+		} else if err == nil {
+			err = r.api.Change(ctx, api.Request{Method: http.MethodPost, Path: route, Body: body}, nil)
+		}
 		if reported(&resp.Diagnostics, "Cannot replace the credentials of "+prior.Name.ValueString(), err) {
 			return
 		}
@@ -141,9 +161,9 @@ func (r accountResource) Delete(ctx context.Context, req resource.DeleteRequest,
 	if failed(&resp.Diagnostics, req.State.Get(ctx, &state)) {
 		return
 	}
-	err := r.api.Change(ctx, api.Request{Method: http.MethodDelete, Path: api.Path("cloud-accounts", state.ID.ValueString())}, nil)
-	if api.HasCode(err, "unknown-account") {
-		err = r.checkProject(ctx, state)
+	exists, err := r.exists(ctx, &resp.Diagnostics, resp.Private, state)
+	if err == nil && exists {
+		err = r.api.Change(ctx, api.Request{Method: http.MethodDelete, Path: api.Path("cloud-accounts", state.ID.ValueString())}, nil)
 	}
 	reported(&resp.Diagnostics, "Cannot remove the cloud account "+state.Name.ValueString(), err)
 }

@@ -44,6 +44,8 @@ func (r clusterResource) Read(ctx context.Context, req resource.ReadRequest, res
 		return
 	}
 	maps.Copy(state, addressesOf(cluster, state))
+	// They hold for one plan only.
+	delete(state, "planned_removals")
 	resp.State.Raw = state.object(req.State.Raw.Type())
 	remember(ctx, &resp.Diagnostics, resp.Private, digestKey, digest)
 }
@@ -167,6 +169,7 @@ func (r clusterResource) Create(ctx context.Context, req resource.CreateRequest,
 func (r clusterResource) Update(ctx context.Context, req resource.UpdateRequest, resp *resource.UpdateResponse) {
 	config, state := valuesOf(req.Config.Raw), valuesOf(req.Plan.Raw)
 	run := newClusterRun(r.api, config, state)
+	run.digest = recall(ctx, &resp.Diagnostics, resp.Private, digestKey)
 	err := run.apply(ctx)
 	if err == nil {
 		err = run.replaceLogins(ctx, rotatedKinds(config, valuesOf(req.State.Raw)))

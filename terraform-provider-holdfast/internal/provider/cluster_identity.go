@@ -38,14 +38,14 @@ func recall(ctx context.Context, all *diag.Diagnostics, store private, key strin
 // knownCluster reads the cluster that a resource is or belongs to, and reports whether it could.
 // The API keeps deleted clusters, so one that it does not find is not gone: the provider asks in the wrong place.
 func (h *holdfast) knownCluster(ctx context.Context, all *diag.Diagnostics, store private, id string) (api.Cluster, bool) {
-	const advice = "Check the provider's url, token and project. To forget the resource, run: tofu state rm ADDRESS"
 	cluster, err := h.Cluster(ctx, id)
 	// Ids are derived from names, so another installation can have the same one.
 	requestedAt := recall(ctx, all, store, requestedAtKey)
 	if api.HasCode(err, "unknown-cluster") {
-		err = fmt.Errorf("this project of this installation has never had the cluster %s.\n%s", id, advice)
+		err = fmt.Errorf("this project of this installation has never had the cluster %s.\n%s", id, wrongPlaceAdvice)
 	} else if err == nil && requestedAt != "" && requestedAt != cluster.RequestedAt {
-		err = fmt.Errorf("the cluster %s here was created at %s, and the one in the state at %s.\n%s", cluster.Name, cluster.RequestedAt, requestedAt, advice)
+		const text = "the cluster %s here was created at %s, and the one in the state at %s.\n%s"
+		err = fmt.Errorf(text, cluster.Name, cluster.RequestedAt, requestedAt, wrongPlaceAdvice)
 	}
 	if reported(all, "Cannot read the cluster "+id, err) {
 		return cluster, false

@@ -22,6 +22,11 @@ var liftedByOtherResources = []string{
 	"unknown-host", "not-enough-machines", "not-enough-zones", "host-too-small", "no-cloud-account", "unknown-cloud-account",
 }
 
+var refusalsOfNames = []string{"invalid-name", "name-in-use", "name-taken"}
+
+// No comparison has a key with this prefix.
+const loginKeyPrefix = "login:"
+
 // clusterPlan is the planning of one cluster. Terraform plans again just before it applies, and the result must then be the same or more exact.
 type clusterPlan struct {
 	clusterResource
@@ -103,6 +108,10 @@ func (p clusterPlan) planUpdate(ctx context.Context) error {
 	if err := p.keepMatching(ctx); err != nil {
 		return err
 	}
+	// Never unknown, so that the planning just before the apply cannot add a removal that nobody has seen.
+	if removals := removalsOf(comparison); removals != nil {
+		p.planned.setTexts("planned_removals", removals)
+	}
 	p.planKeys(keysOf(comparison), isCertain)
 	return nil
 }
@@ -123,9 +132,19 @@ func (p clusterPlan) checkFresh(ctx context.Context, comparison api.Comparison) 
 	if comparison.ID != id && comparison.Result != "" {
 		return errors.New("it was deleted after it was read, or the provider acts in another project. Nothing was changed. Plan again, with a refresh")
 	}
-	document, err := p.api.Document(ctx, id)
-	if err == nil && digest != "" && digest != digestOf(document) {
-		return errors.New("somebody has changed it since it was read. Nothing was changed here. Plan again, with a refresh")
+	return p.api.checkDigest(ctx, id, digest)
+}
+
+var errChangedByOthers = errors.New("somebody has changed it since it was read. Nothing was changed here. Plan again, with a refresh")
+
+// checkDigest accepts any cluster if the digest is empty.
+func (h *holdfast) checkDigest(ctx context.Context, id, digest string) error {
+	if digest == "" {
+		return nil
+	}
+	document, err := h.Document(ctx, id)
+	if err == nil && digest != digestOf(document) {
+		return errChangedByOthers
 	}
 	return err
 }
@@ -155,7 +174,7 @@ func (p clusterPlan) keepMatching(ctx context.Context) (err error) {
 // planKeys leaves the plan empty if there is nothing to do.
 func (p clusterPlan) planKeys(keys []string, isCertain bool) {
 	for _, kind := range rotatedKinds(p.config, p.prior) {
-		keys = append(keys, "login:"+kind)
+		keys = append(keys, loginKeyPrefix+kind)
 	}
 	isUnchanged := func() bool {
 		return !slices.ContainsFunc(slices.Collect(maps.Keys(p.planned)), func(name string) bool { return !p.planned[name].Equal(p.prior[name]) })
@@ -224,19 +243,28 @@ func (p clusterPlan) show(ctx context.Context, comparison api.Comparison) bool {
 		isKnown = isKnown && p.config[attribute].IsFullyKnown()
 	}
 	for _, refusal := range comparison.Refusals {
-		exact, detail := pathOf(ctx, refusal.Field), fmt.Sprintf("%s (%s)", refusal.Detail, refusal.Code)
+		summary, detail := "Holdfast refuses the cluster "+name, explain(refusal)
+		exact := pathOf(ctx, refusal.Field)
 		if strings.HasPrefix(refusal.Field, "allow.") {
 			exact = path.Root("allow")
 		}
-		// OpenTofu finds the line only of an attribute at the top.
-		at := path.Root(exact.Steps()[0].String())
-		isFinal := isKnown || refusal.Code == "cannot-change" && refusal.Field != "mode"
-		if isFinal && !slices.Contains(liftedByOtherResources, refusal.Code) {
-			p.all.AddAttributeError(at, fmt.Sprintf("Holdfast refuses %s of the cluster %s", exact, name), detail)
-		} else {
-			const later = "\nOther resources of this apply may change that, so it is checked again before the cluster is changed."
-			p.all.AddAttributeWarning(at, "Holdfast would refuse the cluster "+name+" now", detail+later)
+		// The API names the field `name` also if it refuses a deployment as a whole.
+		isOfName := refusal.Field == "name" && (comparison.Result == "" || slices.Contains(refusalsOfNames, refusal.Code))
+		isOfAttribute := isOfName || !exact.Equal(path.Root("name"))
+		if isOfAttribute {
+			summary = fmt.Sprintf("Holdfast refuses %s of the cluster %s", exact, name)
 		}
+		var found diag.Diagnostic = diag.NewErrorDiagnostic(summary, detail)
+		isFinal := isKnown || refusal.Code == "cannot-change" && refusal.Field != "mode"
+		if !isFinal || slices.Contains(liftedByOtherResources, refusal.Code) {
+			const later = "\nOther resources of this apply may change that, so it is checked again before the cluster is changed."
+			found = diag.NewWarningDiagnostic("Holdfast would refuse the cluster "+name+" now", detail+later)
+		}
+		if isOfAttribute {
+			// OpenTofu finds the line only of an attribute at the top.
+			found = diag.WithPath(path.Root(exact.Steps()[0].String()), found)
+		}
+		p.all.Append(found)
 	}
 	lines := slices.Clone(comparison.Notes)
 	if !isKnown {
@@ -261,6 +289,23 @@ func keysOf(comparison api.Comparison) (keys []string) {
 		keys = append(keys, change.Key)
 	}
 	return keys
+}
+
+func removalsOf(comparison api.Comparison) (keys []string) {
+	for _, change := range comparison.Changes {
+		if change.Destroys != "" {
+			keys = append(keys, change.Key)
+		}
+	}
+	return keys
+}
+
+func explain(refusal api.Fault) string {
+	text := fmt.Sprintf("%s (%s)", refusal.Detail, refusal.Code)
+	if refusal.Consent != "" {
+		text += fmt.Sprintf("\nAdd %q to allow.", refusal.Consent)
+	}
+	return text
 }
 
 func describe(changes []api.Change) (lines []string) {

@@ -12,6 +12,9 @@ import (
 	"terraform-provider-holdfast/internal/api"
 )
 
+// Besides one for each change of the plan.
+const lostRacesMax = 5
+
 // clusterRun applies one plan: it compares, makes the first change, and compares again.
 type clusterRun struct {
 	api *holdfast
@@ -21,17 +24,34 @@ type clusterRun struct {
 	// keys are the changes that may be made. If the plan could not tell, they are those of the first comparison.
 	keys      []string
 	isPlanned bool
-	done      []string
+	// removals are those keys that may destroy something.
+	removals []string
+	done     []string
+	// digest is that of the cluster's document when the plan was made, if it is known.
+	digest    string
+	lostRaces int
+	// isOutrun is set once the API has refused a change because somebody else has changed the cluster.
+	isOutrun bool
 }
 
 func newClusterRun(h *holdfast, config, planned values) *clusterRun {
-	const keys = "planned_changes"
-	return &clusterRun{api: h, wanted: wantedOf(config), id: planned.text("id"), keys: planned.texts(keys), isPlanned: planned[keys].IsKnown()}
+	return &clusterRun{
+		api: h, wanted: wantedOf(config), id: planned.text("id"),
+		keys: planned.texts("planned_changes"), isPlanned: planned["planned_changes"].IsKnown(), removals: planned.texts("planned_removals"),
+	}
 }
 
 func (run *clusterRun) apply(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, run.api.timeout)
 	defer cancel()
+	if run.id != "" {
+		// The operations of this apply's own databases and users would also make a comparison out of date.
+		done, err := run.api.Turn(ctx, run.id)
+		if err != nil {
+			return err
+		}
+		defer done()
+	}
 	for {
 		comparison, err := run.api.Compare(ctx, run.document, run.allow)
 		if err == nil && comparison.BusyWith != "" {
@@ -40,12 +60,29 @@ func (run *clusterRun) apply(ctx context.Context) error {
 			if err = run.check(comparison); err != nil || len(comparison.Changes) == 0 {
 				return err
 			}
-			err = run.carryOut(ctx, comparison.Changes[0])
+			if err = run.checkFresh(ctx, comparison); err == nil {
+				err = run.carryOut(ctx, comparison.Changes[0])
+			}
 		}
 		if err != nil {
 			return err
 		}
 	}
+}
+
+// checkFresh returns an error if somebody has changed the cluster between the plan and the first change, which could overwrite that.
+// Another run of the same configuration is no error: it shows in a planned change that is no longer needed.
+func (run *clusterRun) checkFresh(ctx context.Context, comparison api.Comparison) error {
+	needed := keysOf(comparison)
+	isDoneElsewhere := func(key string) bool { return !strings.HasPrefix(key, loginKeyPrefix) && !slices.Contains(needed, key) }
+	if run.id == "" || len(run.done) > 0 || slices.ContainsFunc(run.keys, isDoneElsewhere) {
+		return nil
+	}
+	if run.isOutrun {
+		return errChangedByOthers
+	}
+	// There is no 412 for a change that was made before this comparison.
+	return run.api.checkDigest(ctx, run.id, run.digest)
 }
 
 // check returns an error unless the comparison is of the right cluster, and has only changes that were planned.
@@ -59,7 +96,7 @@ func (run *clusterRun) check(comparison api.Comparison) error {
 	case len(comparison.Refusals) > 0:
 		var lines []string
 		for _, refusal := range comparison.Refusals {
-			lines = append(lines, fmt.Sprintf("%s (%s)", refusal.Detail, refusal.Code))
+			lines = append(lines, explain(refusal))
 		}
 		return errors.New(strings.Join(lines, "\n"))
 	case len(comparison.Changes) == 0 && comparison.Result != "unchanged":
@@ -69,7 +106,8 @@ func (run *clusterRun) check(comparison api.Comparison) error {
 		run.keys, run.isPlanned = keysOf(comparison), true
 	}
 	for _, change := range comparison.Changes {
-		if !slices.Contains(run.keys, change.Key) || slices.Contains(run.done, change.Key) {
+		isUnseenRemoval := change.Destroys != "" && !slices.Contains(run.removals, change.Key)
+		if isUnseenRemoval || !slices.Contains(run.keys, change.Key) || slices.Contains(run.done, change.Key) {
 			return fmt.Errorf("the cluster now needs a change that the plan did not have: %s\nPlan again to review it", change.Summary)
 		}
 	}
@@ -86,7 +124,15 @@ func (run *clusterRun) carryOut(ctx context.Context, change api.Change) error {
 	}
 	accepted, err := run.api.Start(ctx, change.Request, change.Proposal)
 	if api.HasCode(err, "cluster-changed", "plan-changed", "cluster-busy", "concurrent-changes") {
+		run.isOutrun = run.isOutrun || api.HasCode(err, "cluster-changed")
+		if run.lostRaces++; run.lostRaces > lostRacesMax+len(run.keys) {
+			return fmt.Errorf("%w\nThat has happened %d times. Plan again", err, run.lostRaces)
+		}
 		return run.api.AwaitConflict(ctx, err)
+	}
+	isDeployment := run.id == ""
+	if _, isInDoubt := errors.AsType[*api.InDoubt](err); isInDoubt && isDeployment {
+		return fmt.Errorf("%w\nThe cluster may exist and be billed, but is not in the state. %s", err, importAdvice(fmt.Sprint(run.document["name"])))
 	}
 	if err != nil {
 		return err
@@ -95,7 +141,6 @@ func (run *clusterRun) carryOut(ctx context.Context, change api.Change) error {
 	if accepted.Operation.ID == "" {
 		return nil
 	}
-	isDeployment := run.id == ""
 	run.id = accepted.Operation.Cluster.ID
 	err = run.api.Await(ctx, accepted.Operation.ID)
 	if _, hasFailed := errors.AsType[*api.Failed](err); hasFailed && isDeployment {

@@ -138,6 +138,9 @@ func (r clusterResource) Schema(_ context.Context, _ resource.SchemaRequest, res
 		"planned_changes": schema.ListAttribute{
 			Computed: true, ElementType: types.StringType, Description: "The changes of the plan, in order. No others are applied.",
 		},
+		"planned_removals": schema.ListAttribute{
+			Computed: true, ElementType: types.StringType, Description: "Those changes of the plan that destroy something, such as a node. No others may.",
+		},
 		"backup_logins_wo": schema.MapNestedAttribute{
 			Optional: true, Sensitive: true, WriteOnly: true, NestedObject: logins, Description: "The secrets of backup repositories, by their `kind`.",
 		},

@@ -54,7 +54,7 @@ func (r databaseResource) ModifyPlan(ctx context.Context, req resource.ModifyPla
 	if failed(&resp.Diagnostics, req.Config.Get(ctx, &planned)) {
 		return
 	}
-	databases.checkPlan(&resp.Diagnostics, prior.sqlObject, planned.sqlObject)
+	databases.checkPlan(ctx, r.api, &resp.Diagnostics, prior.sqlObject, planned.sqlObject)
 	switch {
 	case planned.Owner.IsNull() && prior.ID.IsNull():
 		resp.Diagnostics.Append(resp.Plan.SetAttribute(ctx, path.Root("owner"), defaultOwner)...)

@@ -118,7 +118,8 @@ func (r hostResource) ModifyPlan(ctx context.Context, req resource.ModifyPlanReq
 		if failed(all, resp.Plan.Set(ctx, planned)) || !planned.needsRegistration(prior) {
 			return
 		}
-		if found, err := r.find(ctx, prior.ID.ValueString()); !reported(all, "Cannot read the host "+prior.ID.ValueString(), err) && found.Status == "in-use" {
+		found, err := r.known(ctx, all, resp.Private, prior.ID.ValueString())
+		if !reported(all, "Cannot read the host "+prior.ID.ValueString(), err) && found.Status == "in-use" {
 			const detail = "Its keys, user, jump host and data directory can change only while it hosts no node. Move the node to another host first."
 			all.AddError("The host "+found.ID+" is in use", detail)
 		}
@@ -133,7 +134,7 @@ func (r hostResource) Read(ctx context.Context, req resource.ReadRequest, resp *
 	if failed(&resp.Diagnostics, req.State.Get(ctx, &prior)) {
 		return
 	}
-	found, err := r.find(ctx, prior.ID.ValueString())
+	found, err := r.known(ctx, &resp.Diagnostics, resp.Private, prior.ID.ValueString())
 	if reported(&resp.Diagnostics, "Cannot read the host "+prior.ID.ValueString(), err) {
 		return
 	}

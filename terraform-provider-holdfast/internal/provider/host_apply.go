@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"strings"
 
+	"github.com/hashicorp/terraform-plugin-framework/diag"
 	"github.com/hashicorp/terraform-plugin-framework/resource"
 	"github.com/hashicorp/terraform-plugin-framework/types"
 
@@ -37,16 +38,20 @@ func (h host) refusal() error {
 	return errors.New(strings.Join(lines, "\n"))
 }
 
-// find returns an empty host if none has the id.
-func (r hostResource) find(ctx context.Context, id string) (host, error) {
+func hostStream(id string) string { return "host-" + id }
+
+// known reads a host of the state. It returns an empty host if that has been removed.
+func (r hostResource) known(ctx context.Context, all *diag.Diagnostics, store private, id string) (found host, err error) {
 	var list struct{ Items []host }
-	err := r.api.Get(ctx, api.Path("hosts"), &list)
+	if err := r.api.Get(ctx, api.Path("hosts"), &list); err != nil {
+		return found, err
+	}
 	for _, each := range list.Items {
 		if each.ID == id {
-			return each, nil
+			found = each
 		}
 	}
-	return host{}, err
+	return found, r.api.checkInstallation(ctx, all, store, hostStream(id), found.ID != "")
 }
 
 func (r hostResource) register(ctx context.Context, planned, config hostModel) (registered host, err error) {
@@ -95,6 +100,7 @@ func (r hostResource) Create(ctx context.Context, req resource.CreateRequest, re
 		return
 	}
 	state.ID, state.Fingerprint = types.StringValue(checked.ID), textOrNull(checked.Fingerprint)
+	r.api.rememberInstallation(ctx, &resp.Diagnostics, resp.Private, hostStream(checked.ID))
 	resp.Diagnostics.Append(resp.State.Set(ctx, state)...)
 }
 
@@ -105,7 +111,10 @@ func (r hostResource) Update(ctx context.Context, req resource.UpdateRequest, re
 		return
 	}
 	id, isRegisteredAgain := prior.ID.ValueString(), planned.needsRegistration(prior)
-	var err error
+	_, err := r.known(ctx, all, resp.Private, id)
+	if reported(all, "Cannot change the host "+id, err) {
+		return
+	}
 	if isRegisteredAgain {
 		// The API validates a registration before it notices that the host is known, so bad input removes nothing.
 		if _, err = r.register(ctx, planned, config); api.HasCode(err, "host-known") {
@@ -138,7 +147,12 @@ func (r hostResource) label(ctx context.Context, prior, planned hostModel) error
 
 func (r hostResource) Delete(ctx context.Context, req resource.DeleteRequest, resp *resource.DeleteResponse) {
 	var state hostModel
-	if !failed(&resp.Diagnostics, req.State.Get(ctx, &state)) {
-		reported(&resp.Diagnostics, "Cannot remove the host "+state.ID.ValueString(), r.remove(ctx, state.ID.ValueString()))
+	if failed(&resp.Diagnostics, req.State.Get(ctx, &state)) {
+		return
 	}
+	found, err := r.known(ctx, &resp.Diagnostics, resp.Private, state.ID.ValueString())
+	if err == nil && found.ID != "" {
+		err = r.remove(ctx, found.ID)
+	}
+	reported(&resp.Diagnostics, "Cannot remove the host "+state.ID.ValueString(), err)
 }

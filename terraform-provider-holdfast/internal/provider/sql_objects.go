@@ -44,7 +44,7 @@ func (kind sqlKind) attributes(own map[string]schema.Attribute) map[string]schem
 }
 
 // checkPlan refuses what would need a replacement. prior is empty for a new object.
-func (kind sqlKind) checkPlan(all *diag.Diagnostics, prior, planned sqlObject) {
+func (kind sqlKind) checkPlan(ctx context.Context, h *holdfast, all *diag.Diagnostics, prior, planned sqlObject) {
 	if !planned.ClusterID.IsUnknown() && !clusterIDPattern.MatchString(planned.ClusterID.ValueString()) {
 		const detail = "Expected a cluster's id, such as holdfast_cluster.shop.id. A name could later belong to another cluster."
 		all.AddAttributeError(path.Root("cluster_id"), "Invalid cluster_id", detail)
@@ -52,6 +52,21 @@ func (kind sqlKind) checkPlan(all *diag.Diagnostics, prior, planned sqlObject) {
 		advice := fmt.Sprintf("Add another holdfast_%s, and remove this one when it is no longer needed.", kind)
 		refuseChange(all, "cluster_id", prior.ClusterID, planned.ClusterID, advice)
 		refuseChange(all, "name", prior.Name, planned.Name, advice)
+	} else if !planned.ClusterID.IsUnknown() && !planned.Name.IsUnknown() {
+		kind.checkNew(ctx, h, all, planned)
+	}
+}
+
+// checkNew refuses while planning, since the same plan may drop the object under its former address.
+func (kind sqlKind) checkNew(ctx context.Context, h *holdfast, all *diag.Diagnostics, object sqlObject) {
+	name := object.Name.ValueString()
+	summary := fmt.Sprintf("Cannot create the %s %s", kind, name)
+	row, err := kind.find(ctx, h, object)
+	if api.HasCode(err, "cluster-not-running", "node-not-available") {
+		all.AddWarning(fmt.Sprintf("Cannot check whether the %s %s exists", kind, name), sentence(err))
+	} else if !reported(all, summary, err) && row != nil {
+		advice := importAdvice(object.ClusterID.ValueString()+"/"+name) + "\nIf you have renamed or moved its block, add a moved block instead."
+		all.AddAttributeError(path.Root("name"), summary, "It already exists. "+advice)
 	}
 }
 

@@ -36,7 +36,7 @@ func (r userResource) ModifyPlan(ctx context.Context, req resource.ModifyPlanReq
 	if !req.State.Raw.IsNull() && failed(&resp.Diagnostics, req.State.Get(ctx, &prior)) {
 		return
 	}
-	users.checkPlan(&resp.Diagnostics, prior.sqlObject, planned.sqlObject)
+	users.checkPlan(ctx, r.api, &resp.Diagnostics, prior.sqlObject, planned.sqlObject)
 	if !prior.ID.IsNull() && isRotated(prior.PasswordVersion, planned.PasswordVersion) {
 		resp.Diagnostics.AddWarning("The user "+prior.Name.ValueString()+" gets a new password", "The old one stops working at once. Open connections stay.")
 	}
