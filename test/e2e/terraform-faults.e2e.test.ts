@@ -175,6 +175,7 @@ describe('an operation that needs approval', () => {
     expect(items).toMatchObject([{ kind: 'drop-user' }]);
     for (const each of said) expect(each).toContain(`holdfast proposals approve ${String(items[0]?.['id'])}`);
     await late.succeeds('state', 'rm', 'holdfast_user.own');
+    late.write(cluster('late'));
     expect(await late.fails('destroy', '-auto-approve')).toMatch(/delete-cluster needs the approval of a second person/);
     await expectStoredAndUntainted(late, 'late');
   });
