@@ -4,5 +4,5 @@ export { HoldfastError, type Problem } from './holdfast-error.js';
 export type { EventOptions, ServerEvent } from './events.js';
 export type { RequestOptions, Schemas } from './routes.js';
 export type { components, paths } from './schema.generated.js';
-export type { Transport } from './transport.js';
+export { fetchTransport, type Transport } from './transport.js';
 export type { WaitOptions } from './waiting.js';

@@ -10,25 +10,32 @@ const CHANGE_PAUSE_MS = 1_000;
 /** How long to go on asking after the first attempt at a change has ended without a result. It also limits each further attempt. */
 const ASK_AGAIN_MS = 60_000;
 
-/** These change nothing, or are steps of a sign-in, whose results the API does not keep. */
-const WITHOUT_KEY =
-  /^GET |^POST \/v1\/(?:(?:clusters\/[^/]+\/)?plans|comparisons|codec\/\w+|device-logins(?:\/lookup|\/token)?|oidc\/start|sign-in-links\/holder)$|^\w+ \/v1\/session$/;
+/** These change nothing. */
+const READS = /^GET |^POST \/v1\/(?:(?:clusters\/[^/]+\/)?plans|comparisons|codec\/\w+|device-logins\/lookup|sign-in-links\/holder)$/;
+/** Steps of a sign-in. The API does not keep their results, so it cannot recognise a repeat, and a link or code works only once. */
+const SIGN_INS = /^POST \/v1\/(?:device-logins(?:\/token)?|oidc\/start)$|^\w+ \/v1\/session$/;
 
 /** Returns the body of a successful response. Throws HoldfastError, or the reason of the request's signal if nothing was changed. */
 export const send = (server: Server, request: HttpRequest): Promise<unknown> => {
-  if (!WITHOUT_KEY.test(`${request.method} ${request.path.split('?')[0]}`)) return untilAnswered(server, request);
+  const route = `${request.method} ${request.path.split('?')[0]}`;
+  const isRead = READS.test(route);
+  if (!isRead && !SIGN_INS.test(route)) return untilAnswered(server, request);
   const { 'idempotency-key': _, ...headers } = request.headers;
-  return untilRead(() => exchange(server, { ...request, headers }), request);
+  return untilRead(() => exchange(server, { ...request, headers }), request, isRead ? undefined : isInDoubt);
 };
 
-/** Repeats an attempt that changes nothing. */
-export const untilRead = async <T>(attempt: () => Promise<T>, { retryMs, signal }: HttpRequest): Promise<T> => {
+/** Repeats an attempt that has changed nothing. */
+export const untilRead = async <T>(
+  attempt: () => Promise<T>,
+  { retryMs, signal }: HttpRequest,
+  mayHaveChanged?: (failure: HoldfastError) => boolean,
+): Promise<T> => {
   const deadline = performance.now() + retryMs;
   for (let failures = 1; ; failures += 1) {
     try {
       return await attempt();
     } catch (failure) {
-      if (!(failure instanceof HoldfastError)) throw failure;
+      if (!(failure instanceof HoldfastError) || mayHaveChanged?.(failure) === true) throw failure;
       // A server may close an idle connection at any time, so a broken one is replaced even if `retryMs` is 0.
       const isBroken = failure instanceof NoResponse && failure.kind === 'broken' && failures < READ_ATTEMPTS;
       const pauseMs = isBroken ? READ_PAUSE_MS : pauseBefore(deadline, failure, failures);

@@ -296,6 +296,12 @@ describe('responses of a busy API or a proxy', () => {
     ]);
   });
 
+  it.each(['/v1/session', '/v1/device-logins/token'])('POST %s is repeated only if it has certainly done nothing', async (path) => {
+    stub.on(`POST ${path}`, () => (stub.seen.length === 1 ? busy(429, '0') : { broken: true }));
+    const failure = await failureOf(client().request('POST', path, { body: {}, retryMs: 3_000 }));
+    expect([failure.code, stub.seen.length]).toEqual(['api-unreachable', 2]);
+  });
+
   it('only changes have a key, also that of a cluster named plans', async () => {
     for (const route of ['POST /v1/plans', 'POST /v1/comparisons', 'GET /v1/clusters', 'DELETE /v1/clusters/plans']) {
       const [method = '', path = ''] = route.split(' ');

@@ -1,5 +1,6 @@
 import { withCommandNameIn } from '@holdfast/domain/grammar';
 import { HoldfastClient, HoldfastError, type Schemas } from '@holdfast/client';
+import { transport } from './transport.js';
 
 export type { Schemas };
 export type Cluster = Schemas['Cluster'];
@@ -15,7 +16,7 @@ export const shown: { project?: string | undefined } = {};
 /** Some requests wait for a cloud or a repository, so none has a time limit. An API that is away is reported at once: screens load again when it is back. */
 const request = <T>(method: string, path: string, options?: object): Promise<T> => {
   const project = path === '/v1/session' ? undefined : shown.project;
-  return new HoldfastClient({ url: location.origin, project, timeoutMs: Infinity, retryMs: 0 }).request<T>(method, path, options);
+  return new HoldfastClient({ url: location.origin, project, timeoutMs: Infinity, retryMs: 0, transport }).request<T>(method, path, options);
 };
 const route = (method: string) => <T>(path: string, options?: object): Promise<T> => request<T>(method, path, options);
 
