@@ -23,6 +23,8 @@ interface Call {
 export class HoldfastApi {
   readonly url: string;
   readonly http: Routes;
+  /** Yields the items of all pages. Throws CliFailure. */
+  readonly list: HoldfastClient['list'];
   private readonly client: HoldfastClient;
   readonly target: Target;
   /** Known after the first response, unless the server is too old to name it. */
@@ -50,6 +52,15 @@ export class HoldfastApi {
     this.client = new HoldfastClient({ url: this.url, token, project, timeoutMs, retryMs: 0, transport: this.transport });
     const route = (method: string) => (path: string, call?: Call) => this.call(method, path, call);
     this.http = { GET: route('GET'), POST: route('POST'), PUT: route('PUT'), DELETE: route('DELETE') } as unknown as Routes;
+    this.list = (path, ...options) => this.explaining(this.client.list(path, ...options));
+  }
+
+  private async *explaining<Item>(items: AsyncGenerator<Item, void>): AsyncGenerator<Item, void> {
+    try {
+      yield* items;
+    } catch (error) {
+      throw error instanceof HoldfastError ? this.failureOf(error) : error;
+    }
   }
 
   /** Returns the body of a successful response. Throws CliFailure otherwise. */

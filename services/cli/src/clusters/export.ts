@@ -32,12 +32,7 @@ export const exportClusters: Leaf<{ all?: boolean }> = {
 /** Sorted, so that two exports can be compared. */
 const allNames = async (api: HoldfastApi): Promise<string[]> => {
   const names: string[] = [];
-  let cursor: string | undefined;
-  do {
-    const page = await api.answer(api.http.GET('/v1/clusters', { params: { query: { limit: '500', cursor } } }));
-    names.push(...page.items.filter(({ status }) => status !== 'deleting').map(({ name }) => name));
-    cursor = page.nextCursor;
-  } while (cursor !== undefined);
+  for await (const { name, status } of api.list('/v1/clusters', { params: { query: { limit: '500' } } })) if (status !== 'deleting') names.push(name);
   return names.sort();
 };
 

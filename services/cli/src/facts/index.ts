@@ -19,13 +19,7 @@ const showFacts: Leaf<object> = {
 /** Reads all pages of a stream. */
 export const readStream = async (api: HoldfastApi, stream: string): Promise<readonly FactView[]> => {
   const items: FactView[] = [];
-  let cursor: string | undefined;
-  do {
-    const query = { limit: String(PAGE), ...(cursor === undefined ? {} : { cursor }) };
-    const page = await api.answer(api.http.GET('/v1/facts/{stream}', { params: { path: { stream }, query } }));
-    items.push(...page.items);
-    cursor = page.nextCursor;
-  } while (cursor !== undefined);
+  for await (const fact of api.list('/v1/facts/{stream}', { params: { path: { stream }, query: { limit: String(PAGE) } } })) items.push(fact);
   return items;
 };
 

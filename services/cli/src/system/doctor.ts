@@ -290,13 +290,11 @@ const checkClusters = async (context: CliContext, parts: readonly PartStatus[]):
   const notes: Finding[] = [];
   let count = 0;
   try {
-    for (let cursor: string | undefined, page = 1; page === 1 || cursor !== undefined; page += 1) {
-      const { items, nextCursor } = await api.answer(api.http.GET('/v1/clusters', { params: { query: cursor === undefined ? {} : { cursor } } }));
-      count += items.length;
-      for (const { name, health } of items) if (health === 'degraded' || health === 'unknown') findings.push(await checkCluster(api, name));
-      for (const { name } of items) findings.push(...(await checkBackups(api, name)));
-      for (const cluster of items) notes.push(...(await checkLocales(api, cluster)), ...(await checkTuning(api, cluster)));
-      cursor = nextCursor;
+    for await (const cluster of api.list('/v1/clusters')) {
+      count += 1;
+      if (cluster.health === 'degraded' || cluster.health === 'unknown') findings.push(await checkCluster(api, cluster.name));
+      findings.push(...(await checkBackups(api, cluster.name)));
+      notes.push(...(await checkLocales(api, cluster)), ...(await checkTuning(api, cluster)));
     }
   } catch {
     return []; // The token's finding tells why.
