@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { afterAll, afterEach, beforeEach, describe, expect, it } from '@jest/globals';
 import type { Report } from '../../services/cli/src/apply/report.js';
 import { accepted, operation } from './cli.sample.js';
-import { problem, StubApi, type Ended, type SeenRequest, type Surroundings } from './cli.stub-api.js';
+import { problem, StubApi, type Ended, type SeenRequest, type StubAnswer, type Surroundings } from './cli.stub-api.js';
 
 const folder = mkdtempSync(join(tmpdir(), 'holdfast-apply-'));
 const file = join(folder, 'clusters.yaml');
@@ -17,6 +17,7 @@ beforeEach(async () => {
   api.on('PUT /v1/clusters/cl-1/settings', { body: { operation: { id: 'of-somebody-else' } } });
   api.on('POST /v1/clusters/cl-1/nodes', { status: 202, body: accepted() });
   api.on('GET /v1/operations/add-node-1', { body: operation('succeeded') });
+  api.on('GET /v1/session', { body: { actor: 'token:admin' } });
 });
 afterEach(() => api.close());
 afterAll(() => rmSync(folder, { recursive: true }));
@@ -119,6 +120,14 @@ describe('secrets', () => {
     expect(out + err + JSON.stringify(api.seen.filter(({ path }) => path === '/v1/comparisons'))).not.toContain('hunter');
   });
 
+  it('are named in the plan', async () => {
+    compares([setting('a', { secrets })]);
+    const [text, json] = [await apply(['--plan-only'], { env: { KEY_ID: 'hunter1' } }), await apply(['--plan-only', '--json'])];
+    expect(text.out).toMatch(/Sends +the variable KEY_ID as login\.id\n +Sends +the file key as login\.key\n/);
+    expect(text.out).not.toContain('hunter');
+    expect((JSON.parse(json.out) as Report).clusters[0]?.changes[0]?.secrets).toEqual(secrets);
+  });
+
   it('of a later change that are missing stop the first one', async () => {
     rmSync(join(folder, 'key'), { force: true });
     compares([A, setting('b', { secrets })]);
@@ -146,6 +155,14 @@ describe('a run stops', () => {
     expect(out).toMatch(/\ndone +shop: Do a\.\nnot done +shop: Do b\.\nDone: 1 of 2 changes\./);
   });
 
+  it.each([
+    ['another node', 'the node pg-c3'],
+    ['nothing', undefined],
+  ])('before a removal that now destroys %s', async (_, destroys) => {
+    compares([A, setting('nodes:2', { destroys: 'the node pg-b2' })], [setting('nodes:2', { destroys })], []);
+    expect([(await apply(['--confirm', 'shop'])).code, changesSent().length]).toEqual([2, 1]);
+  });
+
   it('if somebody has changed the cluster while the plan was read', async () => {
     compares([A]);
     api.on('PUT /v1/clusters/cl-1/settings', problem(412, 'cluster-changed', 'Changed.'));
@@ -167,8 +184,130 @@ describe('a run stops', () => {
 
   it('at a stuck operation of somebody else', async () => {
     compares(comparison([A], { busyWith: 'add-node-1' }));
-    api.on('GET /v1/operations/add-node-1', { body: operation('stuck') });
-    expect([(await apply()).code, changesSent()]).toEqual([3, []]);
+    api.on('GET /v1/operations/add-node-1', { body: operation('stuck', { allowedAnswers: ['retry', 'abort'] }) });
+    const { code, err } = await apply();
+    expect([code, err, changesSent()]).toEqual([3, expect.stringContaining('holdfast operations retry|abort add-node-1'), []]);
+  });
+});
+
+describe('Ctrl-C', () => {
+  const interrupting = (answer: StubAnswer) => (): StubAnswer => {
+    process.emit('SIGINT');
+    return answer;
+  };
+
+  it.each([
+    ['an operation', 'GET /v1/operations/add-node-1', { body: operation('running') }, [ADDITION, B], 'started'],
+    ['a request', 'PUT /v1/clusters/cl-1/settings', {}, [A, B], 'done'],
+    ['the request for an operation', 'POST /v1/clusters/cl-1/nodes', { status: 202, body: accepted() }, [ADDITION, B], 'started'],
+  ])('during %s starts nothing more, and says what is left', async (_, route, answer, changes, status) => {
+    compares(changes, [B], []);
+    api.on('GET /v1/operations/add-node-1', { body: operation('running') });
+    api.on(route, interrupting(answer));
+    const { code, out } = await apply(['--json', '--timeout', '10']);
+    expect([code, JSON.parse(out)]).toMatchObject([130, { code: 'interrupted', clusters: [{ changes: [{ status }, { status: 'pending' }] }] }]);
+    expect([changesSent().length, process.listenerCount('SIGINT')]).toEqual([1, 0]);
+  });
+});
+
+const busy = (changes: object[], more: object = {}): object => comparison(changes, { busyWith: 'other-1', ...more });
+const other = (kind: string, actor: string, state: string): void =>
+  api.on('GET /v1/operations/other-1', { body: operation(state, { id: 'other-1', kind, actor }) });
+const planHash = async (): Promise<string> => (JSON.parse((await apply(['--plan-only', '--json'])).out) as Report).planHash;
+
+describe('an operation that the run did not start', () => {
+  it.each([
+    ['repair-cluster', 'system:watcher'],
+    ['add-node', 'system:watcher'],
+    ['configure-cluster', 'token:admin'],
+  ])('is ignored on an unchanged cluster: %s by %s', async (kind, actor) => {
+    writeFileSync(file, 'clusters: [{ name: idle, nodes: 3 }, { name: shop }]');
+    other(kind, actor, 'stuck');
+    let idle = comparison([], { name: 'idle' });
+    api.on('POST /v1/comparisons', ({ body }) => ({
+      body: { items: (body as { clusters: object[] }).clusters.length === 1 ? [comparison([])] : [idle, comparison([A])] },
+    }));
+    const hash = await planHash();
+    idle = busy([], { name: 'idle', hash: 'after its start' });
+    expect([(await apply(['--plan-hash', hash])).code, changesSent().length]).toEqual([0, 1]);
+  });
+
+  it.each([
+    ['repair-cluster', 0],
+    ['add-node', 5],
+  ])('is a difference for --plan-only only if the run would wait for it: %s', async (kind, exitCode) => {
+    compares(busy([]));
+    other(kind, 'token:admin', 'running');
+    expect(await apply(['--plan-only'])).toMatchObject({ code: exitCode, out: expect.stringContaining('other-1') });
+  });
+
+  it.each(
+    Object.entries({
+      ...{ 'deploy-cluster': 'engine', 'restrict-access': 'allowlist', 'add-node': 'shards', 'remove-node': 'nodes', 'resize-cluster': 'disk' },
+      ...{ 'add-extensions': 'extensions', 'configure-cluster': 'parameters', 'set-replication': 'replication', 'upgrade-cluster': 'version' },
+      ...{ 'enable-pool': 'pool', 'disable-pool': 'pool', 'create-user': 'users', 'drop-user': 'users' },
+      ...{ 'create-database': 'databases', 'drop-database': 'databases' },
+    }),
+  )('is waited for if it is %s and the file has %s', async (kind, field) => {
+    writeFileSync(file, `{ name: shop, ${field}: x }`);
+    compares(busy([]), []);
+    other(kind, 'token:admin', 'succeeded');
+    expect(await apply()).toMatchObject({ code: 0, err: expect.stringContaining('waiting for the running operation other-1') });
+  });
+
+  it('is reported when it fails, if an interrupted run may have started it', async () => {
+    compares(busy([]), [ADDITION], []);
+    other('add-node', 'token:admin', 'failed');
+    const { code, err } = await apply();
+    expect([code, err, changesSent()]).toEqual([1, expect.stringContaining('add-node of shop did not succeed'), []]);
+  });
+
+  it.each([
+    ['before the plan', 'repair-cluster', 'failed', [busy([A]), [A], []]],
+    ['that made the cluster look unchanged', 'add-node', 'cancelled', [busy([]), [A], []]],
+    ['after the last change', 'add-node', 'stuck', [[A], busy([])]],
+  ])('of somebody else %s does not fail the run', async (_, kind, state, answers) => {
+    compares(...answers);
+    other(kind, 'token:other', state);
+    expect([(await apply()).code, changesSent().length]).toEqual([0, 1]);
+  });
+
+  it('ends the run if others keep following it', async () => {
+    compares(...Array.from({ length: 20 }, () => busy([A])), [A], []);
+    other('repair-cluster', 'system:watcher', 'succeeded');
+    const { code, err } = await apply();
+    expect([code, err, changesSent()]).toEqual([2, expect.stringContaining('cluster-busy'), []]);
+  });
+});
+
+describe('--plan-hash', () => {
+  const applyPlan = async (plan: object[], ...later: object[]): Promise<number> => {
+    compares(plan, plan, ...later);
+    return (await apply(['--plan-hash', await planHash()])).code;
+  };
+
+  it.each([
+    ['a later request', [{}, problem(412, 'cluster-changed', 'Changed.')], [[B], [B], []]],
+    ['a request that is repeated', [problem(409, 'cluster-busy', 'Busy.'), problem(412, 'cluster-changed', 'Changed.')], [[A, B], [A, B], [B], []]],
+    ['the comparison before the first change', [problem(409, 'cluster-busy', 'Busy.')], [comparison([A, B], { hash: 'other' }), [B], []]],
+  ])('stops when %s finds the cluster changed', async (_, answers, later) => {
+    const left: StubAnswer[] = [...answers];
+    api.on('PUT /v1/clusters/cl-1/settings', () => left.shift() ?? {});
+    expect([await applyPlan([A, B], ...later), changesSent().length]).toEqual([2, answers.length]);
+  });
+
+  it.each([
+    ['stops at an operation of somebody else', 'configure-cluster', [ADDITION, B], 2, 1],
+    ['stops at one that only resembles a planned change', 'add-node', [ADDITION, B], 2, 1],
+    ['goes on after one that has made a planned change', 'add-node', [B], 0, 2],
+  ])('%s', async (_, kind, after, exitCode, sent) => {
+    other(kind, 'token:other', 'succeeded');
+    expect([await applyPlan([A, ADDITION, B], busy(after), after, after.slice(1), []), changesSent().length]).toEqual([exitCode, sent]);
+  });
+
+  it('goes on after a repair', async () => {
+    other('repair-cluster', 'system:watcher', 'succeeded');
+    expect([await applyPlan([A, B], busy([B]), [B], []), changesSent().length]).toEqual([0, 2]);
   });
 });
 
@@ -194,4 +333,13 @@ it('an export needs names or --all, and puts notes on standard error', async () 
   expect(await api.holdfast(['clusters', 'export', 'shop', 'shop'])).toEqual({ code: 0, out, err: 'shop: A note.\n' });
   for (const words of [[], ['shop', '--all'], ['shop', 'unknown']])
     expect(await api.holdfast(['clusters', 'export', ...words])).toMatchObject({ code: 2, out: '' });
+});
+
+it('an export of all clusters reads every page, and reports a refusal of one', async () => {
+  for (const name of ['a', 'b']) api.on(`GET /v1/clusters/${name}/document`, { body: { id: name, document: { name }, notes: [] } });
+  let second: StubAnswer = { body: { items: [{ name: 'a' }, { name: 'gone', status: 'deleting' }] } };
+  api.on('GET /v1/clusters', ({ query }) => (query.get('cursor') === 'next' ? second : { body: { items: [{ name: 'b' }], nextCursor: 'next' } }));
+  expect(await api.holdfast(['clusters', 'export', '--all'])).toMatchObject({ code: 0, out: 'clusters:\n  - name: a\n  - name: b\n' });
+  second = problem(403, 'forbidden', 'Not allowed.');
+  expect(await api.holdfast(['clusters', 'export', '--all'])).toMatchObject({ code: 2, out: '', err: expect.stringContaining('Not allowed.') });
 });

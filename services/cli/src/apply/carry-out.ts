@@ -1,21 +1,19 @@
 // Carries out a plan: one change, then a new comparison. Only changes of the plan are run, each at most once, so two runs cannot undo each other for ever.
 import { randomUUID } from 'node:crypto';
-import type { AcceptedOperation, HoldfastApi } from '../client/holdfast-api.js';
+import type { AcceptedOperation, OperationView } from '../client/holdfast-api.js';
 import type { CliContext } from '../context.js';
 import { escapeLine } from '../output/format.js';
 import { CliFailure, EXIT } from '../problem.js';
+import { isRoutine, whenIdle, withoutUnrelated, type Watching } from './busy-clusters.js';
 import type { WantedCluster } from './cluster-files.js';
-import { compare, digestOf, refusalsOf, type Change, type Compared, type Comparison, type Consent } from './compare.js';
+import { compare, digestOf, refusalsOf, type Change, type Compared, type Comparison } from './compare.js';
 import { refusedFor } from './file-faults.js';
 import type { ChangeReport, ClusterReport } from './report.js';
 import { bodyOf, type SecretValues } from './secrets.js';
-import { REPEAT, type Waiting } from './waiting.js';
+import { REPEAT } from './waiting.js';
 
-export interface Run {
+export interface Run extends Watching {
   readonly context: CliContext;
-  readonly api: HoldfastApi;
-  readonly waiting: Waiting;
-  readonly allow: readonly Consent[];
   readonly secrets: SecretValues;
   readonly options: { readonly reason?: string; readonly propose?: boolean; readonly planHash?: string };
   /** Aborted by Ctrl-C. */
@@ -28,29 +26,42 @@ const LOST_RACES_MAX = 5;
 
 /** Brings one cluster to its document, and notes each change's outcome in `report`. Throws CliFailure if it stops before that. */
 export const carryOut = async (run: Run, { wanted, comparison: shown }: Compared, report: ClusterReport): Promise<void> => {
+  const isPinned = run.options.planHash !== undefined;
   let [comparison, lostRaces] = [shown, 0];
   for (let [change] = comparison.changes; change !== undefined; [change] = comparison.changes) {
-    if (run.signal.aborted) throw new CliFailure(EXIT.interrupted, { title: 'Interrupted', code: 'interrupted', detail: 'The run was interrupted.' }, REPEAT);
+    stopIfInterrupted(run);
     const entry = plannedAs(report, change) as ChangeReport;
     const lost = await attempt(run, wanted, report.name, change, entry);
-    const isPlanStale = lost !== undefined && comparison === shown && lost.problem.code !== 'cluster-busy';
-    if (isPlanStale && run.options.planHash !== undefined) throw changedByOthers(report.name, '');
+    const [code, isFirst] = [lost?.problem.code, comparison === shown];
+    if (isPinned && (code === 'cluster-changed' || (code === 'plan-changed' && isFirst))) throw changedByOthers(report.name, '');
     if (lost !== undefined && ++lostRaces > LOST_RACES_MAX + report.changes.length) throw new CliFailure(lost.exitCode, lost.problem, REPEAT);
-    comparison = await compareWhenIdle(run, wanted);
+    comparison = await compareAgain(run, wanted, report);
     const unplanned = comparison.changes.find((each) => plannedAs(report, each) === undefined);
     if (unplanned !== undefined)
       throw changedByOthers(report.name, ` It now needs a change that is not in the plan, or was already made: ${unplanned.summary}`);
-    const keys = new Set(comparison.changes.map(({ key }) => key));
-    const gone = report.changes.filter(({ key, status }) => status === 'pending' && !keys.has(key));
+    const gone = goneFrom(report, comparison);
     for (const each of gone) each.status = 'done-elsewhere';
     // Another run of the same file would have made a planned change. Going on could overwrite what the plan did not show.
-    if (isPlanStale && lost.problem.code === 'cluster-changed' && gone.length === 0) throw changedByOthers(report.name, '');
+    if (isFirst && code === 'cluster-changed' && gone.length === 0) throw changedByOthers(report.name, '');
+    if (isPinned && report.changes.every(isPending) && comparison.hash !== shown.hash) throw changedByOthers(report.name, '');
   }
 };
 
-/** Returns undefined for a change that was not shown, was already run, or destroys something without having said so. */
+const stopIfInterrupted = ({ signal }: Run): void => {
+  if (signal.aborted) throw new CliFailure(EXIT.interrupted, { title: 'Interrupted', code: 'interrupted', detail: 'The run was interrupted.' }, REPEAT);
+};
+
+const isPending = ({ status }: ChangeReport): boolean => status === 'pending';
+
+/** Returns undefined for a change that was not shown, was already run, or does not destroy exactly what was shown. */
 const plannedAs = ({ changes }: ClusterReport, { key, destroys }: Change): ChangeReport | undefined =>
-  changes.find((each) => each.key === key && each.status === 'pending' && (destroys === undefined || each.destroys !== undefined));
+  changes.find((each) => each.key === key && isPending(each) && each.destroys === destroys);
+
+/** The planned changes that are no longer needed. */
+const goneFrom = ({ changes }: ClusterReport, comparison: Comparison): ChangeReport[] => {
+  const keys = new Set(comparison.changes.map(({ key }) => key));
+  return changes.filter((each) => isPending(each) && !keys.has(each.key));
+};
 
 const changedByOthers = (name: string, more: string): CliFailure =>
   new CliFailure(
@@ -59,14 +70,27 @@ const changedByOthers = (name: string, more: string): CliFailure =>
     `See who: ./holdfast audit --cluster ${name}   Then review the plan again: --plan-only`,
   );
 
-const compareWhenIdle = async ({ api, allow, waiting }: Run, wanted: WantedCluster): Promise<Comparison> => {
-  for (;;) {
-    const compared = (await compare(api, [wanted], allow))[0] as Compared;
-    const { name, busyWith, result } = compared.comparison;
-    if (busyWith !== undefined) await waiting.forOther(name, busyWith);
-    else if (result === 'refused') throw refusedFor('refused', `The remaining changes of ${name} are refused`, refusalsOf(compared));
-    else return compared.comparison;
-  }
+/** Waits for other operations while there is something left to do. With `--plan-hash`, each must be routine or make a planned change. */
+const compareAgain = async (run: Run, wanted: WantedCluster, report: ClusterReport): Promise<Comparison> => {
+  const first = (await compare(run.api, [wanted], run.allow))[0] as Compared;
+  const pending = report.changes.filter(isPending);
+  if (first.comparison.result === 'unchanged' && pending.length === 0) return first.comparison;
+  const foreign: OperationView[] = [];
+  const requireAmong = (changes: readonly ChangeReport[]): void => {
+    const kinds: (string | undefined)[] = changes.map(({ operation }) => operation);
+    for (const { id, kind } of foreign) {
+      if (!kinds.includes(kind)) throw changedByOthers(report.name, ` The operation ${id} is not in the plan.`);
+      kinds.splice(kinds.indexOf(kind), 1);
+    }
+  };
+  const compared = await whenIdle(run, await withoutUnrelated(run.api, first), async (operation) => {
+    if (run.options.planHash !== undefined && !(await isRoutine(operation))) foreign.push(operation);
+    requireAmong(pending);
+    stopIfInterrupted(run);
+  });
+  if (compared.comparison.result === 'refused') throw refusedFor('refused', `The remaining changes of ${report.name} are refused`, refusalsOf(compared));
+  requireAmong(goneFrom(report, compared.comparison));
+  return compared.comparison;
 };
 
 /** Runs or proposes the change. Returns the API's refusal if the comparison was out of date. */
@@ -101,6 +125,7 @@ const perform = async (run: Run, wanted: WantedCluster, name: string, change: Ch
     entry.status = 'started';
     entry.operationId = answer.operation.id;
     for (const warning of answer.warnings ?? []) if (!entry.warnings.includes(warning)) run.context.say(`  Warning: ${escapeLine(warning)}`);
+    stopIfInterrupted(run);
     await run.waiting.forSuccess(answer.operation.id);
   }
   entry.status = 'done';

@@ -23,7 +23,7 @@ export interface Compared {
 
 /** Fewer than the API takes, so that one request ends well within the client's time limit. */
 const BATCH_CLUSTERS_MAX = 250;
-/** The API takes 1 MiB. */
+/** Well below the 8 MiB that a comparison takes, for the same reason. */
 const BATCH_BYTES_MAX = 1_000_000;
 
 /** Compares any number of clusters, in their order. Throws CliFailure, with the places of all fields that the API finds malformed. */
@@ -75,7 +75,8 @@ export const refusalsOf = ({ wanted, comparison }: Compared): FileFault[] =>
     return faultAt(wanted, { field, code, detail: flag === undefined ? detail : `${detail} Add: ${flag}` });
   });
 
-/** Covers the clusters' order, which is the order of their changes, and not the files' names, comments or layout. */
-export const planHashOf = (compared: readonly Compared[]): string => digestOf(compared.map(({ comparison: { name, hash } }) => [name, hash]));
+/** Covers the clusters' order, which is the order of their changes. Not the files' names, comments or layout, nor what happens to an unchanged cluster. */
+export const planHashOf = (compared: readonly Compared[]): string =>
+  digestOf(compared.map(({ comparison: { name, result, hash } }) => [name, result === 'unchanged' ? result : hash]));
 
 export const digestOf = (value: unknown): string => createHash('sha256').update(JSON.stringify(value)).digest('hex');

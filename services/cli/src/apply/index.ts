@@ -5,8 +5,9 @@ import { HoldfastApi } from '../client/holdfast-api.js';
 import { agree, confirmName, type CliContext } from '../context.js';
 import { reasonOption, type Leaf } from '../leaf.js';
 import { CliFailure, EXIT, type ExitCode } from '../problem.js';
+import { whenIdle, withoutUnrelated, type Watching } from './busy-clusters.js';
 import { carryOut, type Run } from './carry-out.js';
-import { readClusterFiles } from './cluster-files.js';
+import { readClusterFiles, type WantedCluster } from './cluster-files.js';
 import { compare, type Compared, type Consent } from './compare.js';
 import { refusedFor } from './file-faults.js';
 import { count, differs, renderOutcome, renderPlan, reportOf, type ClusterReport, type Report } from './report.js';
@@ -54,7 +55,7 @@ export const applyCommand: Leaf<Options> = {
     new Option('--allow-downtime', 'accept changes during which a cluster does not serve'),
     new Option('--allow-data-loss', 'accept changes that can lose data'),
     new Option('--allow-lockout', 'accept an allowlist that excludes your own address'),
-    new Option('--preview', 'accept engines and providers that are in preview'),
+    new Option('--preview', 'accept a mode or replication that was not tested on this version'),
     new Option('--timeout <seconds>', 'stop after waiting this long in total, such as 90 or 5m; a running operation continues').argParser(secondsOf),
     reasonOption(),
   ],
@@ -63,8 +64,7 @@ export const applyCommand: Leaf<Options> = {
     const api = new HoldfastApi(context);
     const allow = Object.entries(CONSENTS).flatMap(([option, consent]) => (options[option as keyof typeof CONSENTS] === true ? [consent] : []));
     const waiting = new Waiting(context, api, options.timeout);
-    let compared = await compare(api, wanted, allow);
-    while (options.planOnly !== true && (await waitedForOthers(waiting, compared))) compared = await compare(api, wanted, allow);
+    const compared = await plan({ api, allow, waiting }, wanted, options);
     const report = reportOf(compared);
     try {
       const exitCode = await act({ context, api, waiting, allow, options }, compared, report);
@@ -76,12 +76,14 @@ export const applyCommand: Leaf<Options> = {
   },
 };
 
-/** A plan that is made during an operation would not hold after it. Returns false if no cluster is busy, or the plan is refused anyway. */
-const waitedForOthers = async (waiting: Waiting, compared: readonly Compared[]): Promise<boolean> => {
-  const comparisons = compared.map(({ comparison }) => comparison);
-  if (comparisons.some(({ result, busyWith }) => result === 'refused' && busyWith === undefined)) return false;
-  for (const { name, busyWith } of comparisons) if (busyWith !== undefined) await waiting.forOther(name, busyWith);
-  return comparisons.some(({ busyWith }) => busyWith !== undefined);
+/** A plan that is made during an operation would not hold after it. Only the clusters that were waited for are compared again. */
+const plan = async (watching: Watching, wanted: readonly WantedCluster[], { planOnly }: Options): Promise<Compared[]> => {
+  const compared: Compared[] = [];
+  for (const each of await compare(watching.api, wanted, watching.allow)) compared.push(await withoutUnrelated(watching.api, each));
+  const isRefused = compared.some(({ comparison: { result, busyWith } }) => result === 'refused' && busyWith === undefined);
+  if (planOnly === true || isRefused) return compared;
+  for (const [index, each] of compared.entries()) compared[index] = await whenIdle(watching, each);
+  return compared;
 };
 
 type Setting = Omit<Run, 'secrets' | 'signal'> & { readonly options: Options };

@@ -7,8 +7,8 @@ import type { FileFault } from './file-faults.js';
 /** `done-elsewhere`: the difference went away without a request of this run. `started`: the run ended before the outcome was known. */
 export type ChangeStatus = 'pending' | 'started' | 'done' | 'done-elsewhere' | 'proposed' | 'failed' | 'stuck';
 
-/** Without the request, which is the client's business. */
-export interface ChangeReport extends Omit<Change, 'request' | 'secrets' | 'proposal'> {
+/** Without the request, which is the client's business. `secrets` holds only references. */
+export interface ChangeReport extends Omit<Change, 'request' | 'proposal'> {
   status: ChangeStatus;
   operationId?: string;
   proposalId?: string;
@@ -32,12 +32,12 @@ export const reportOf = (compared: readonly Compared[]): Report => ({
   }),
 });
 
-const changeReportOf = ({ key, field, summary, operation, expectedWritePauseMs, cost, warnings, destroys, isEstimate, plan }: Change): ChangeReport => ({
-  ...{ key, field, summary, operation, expectedWritePauseMs, cost, warnings, destroys, isEstimate, plan },
-  status: 'pending',
-});
+const changeReportOf = (change: Change): ChangeReport => {
+  const { key, field, summary, operation, expectedWritePauseMs, cost, warnings, destroys, secrets, isEstimate, plan } = change;
+  return { key, field, summary, operation, expectedWritePauseMs, cost, warnings, destroys, secrets, isEstimate, plan, status: 'pending' };
+};
 
-/** A cluster that is being changed cannot be called the same as its file. */
+/** A cluster whose operation the run would wait for cannot be called the same as its file. */
 export const differs = ({ result, busyWith }: ClusterReport): boolean => result !== 'unchanged' || busyWith !== undefined;
 
 export const count = (number: number, noun: string): string => `${number} ${noun}${number === 1 ? '' : 's'}`;
@@ -73,12 +73,14 @@ const clusterLines = ({ name, result, changes, notes, busyWith }: ClusterReport)
   '',
 ];
 
-const changeLines = ({ summary, operation, expectedWritePauseMs, cost, warnings, destroys, isEstimate }: ChangeReport, index: number): string[] => {
+const changeLines = (change: ChangeReport, index: number): string[] => {
+  const { summary, operation, expectedWritePauseMs, cost, warnings, destroys, secrets = [], isEstimate } = change;
   const estimated = isEstimate === true ? ' (estimate)' : '';
   return [
     `  ${index + 1}. ${summary}${operation === undefined ? '' : ` [${operation}]`}`,
     `     Write pause  ${expectedWritePauseMs === 0 ? 'none' : `about ${showDuration(expectedWritePauseMs)}`}${estimated}`,
     ...(cost === undefined || cost.items.length === 0 ? [] : [`     Cost change  ${showCost(cost)}${estimated}`]),
+    ...secrets.map(({ field, env, file }) => `     Sends        ${env === undefined ? `the file ${file}` : `the variable ${env}`} as ${field}`),
     ...warnings.map((warning) => `     Warning      ${warning}`),
     ...(destroys === undefined ? [] : [`     DESTROYS     ${destroys}`]),
   ];

@@ -7,6 +7,20 @@ import { CliFailure, EXIT } from '../problem.js';
 
 export const REPEAT = 'Repeat the command to continue.';
 
+/** Returns undefined for an operation that has succeeded. */
+export const failureOf = (operation: OperationView): CliFailure | undefined => {
+  const exitCode = exitCodeOf(operation);
+  if (exitCode === EXIT.ok) return undefined;
+  const { id: operationId, kind, cluster, state, stuck, problem, allowedAnswers } = operation;
+  const why = (stuck?.problem ?? problem)?.message;
+  const detail = `${kind} of ${cluster.name} ${state === 'stuck' ? 'is stuck' : `did not succeed (${state})`}${why === undefined ? '.' : `: ${why}`}`;
+  if (exitCode === EXIT.stuck) {
+    const next = `Fix the cause, and run: ./holdfast operations ${allowedAnswers.join('|') || 'show'} ${operationId}   Then repeat this command.`;
+    return new CliFailure(exitCode, { title: 'An operation is stuck', code: 'operation-stuck', detail, operationId }, next);
+  }
+  return new CliFailure(exitCode, { title: 'An operation failed', code: 'operation-failed', detail, operationId }, 'Fix the cause, and repeat the command.');
+};
+
 /** Waits for operations. All waiting of one run shares one time limit, and the time at a prompt does not count. */
 export class Waiting {
   private waitedMs = 0;
@@ -17,28 +31,24 @@ export class Waiting {
     private readonly timeoutS: number | undefined,
   ) {}
 
-  /** Waits for an operation that this run did not start. Throws CliFailure unless it succeeds. */
-  async forOther(cluster: string, operationId: string): Promise<void> {
+  /** Returns an operation that this run did not start, once it has ended or is stuck. */
+  forOther(cluster: string, operationId: string): Promise<OperationView> {
     this.context.say(escapeLine(`${cluster}: waiting for the running operation ${operationId}`));
-    await this.forSuccess(operationId);
+    return this.forEnd(operationId);
   }
 
-  /** Shows the steps as they run. Throws CliFailure unless the operation succeeds. */
+  /** Throws CliFailure unless the operation succeeds. */
   async forSuccess(operationId: string): Promise<void> {
+    const failure = failureOf(await this.forEnd(operationId));
+    if (failure !== undefined) throw failure;
+  }
+
+  /** Shows the steps as they run, and the outcome. */
+  private async forEnd(operationId: string): Promise<OperationView> {
     const operation = await this.watch(operationId);
-    const exitCode = exitCodeOf(operation);
-    if (exitCode === EXIT.ok) {
-      for (const { notice } of operation.steps) if (notice !== undefined) this.context.say(`  ${escapeLine(notice)}`);
-      return;
-    }
-    this.context.say(renderOperation(operation, this.context).trimEnd());
-    const { kind, cluster, state, stuck, problem } = operation;
-    const why = (stuck?.problem ?? problem)?.message;
-    const detail = `${kind} of ${cluster.name} ${state === 'stuck' ? 'is stuck' : `did not succeed (${state})`}${why === undefined ? '.' : `: ${why}`}`;
-    if (exitCode === EXIT.stuck) {
-      throw new CliFailure(exitCode, { title: 'An operation is stuck', code: 'operation-stuck', detail, operationId }, 'Resolve it, and repeat the command.');
-    }
-    throw new CliFailure(exitCode, { title: 'An operation failed', code: 'operation-failed', detail, operationId }, 'Fix the cause, and repeat the command.');
+    if (exitCodeOf(operation) !== EXIT.ok) this.context.say(renderOperation(operation, this.context).trimEnd());
+    else for (const { notice } of operation.steps) if (notice !== undefined) this.context.say(`  ${escapeLine(notice)}`);
+    return operation;
   }
 
   private async watch(operationId: string): Promise<OperationView> {
