@@ -1,6 +1,6 @@
 // Comparisons and exports on the real event store: every announced request is sent to its real route.
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from '@jest/globals';
-import { backupsStream } from '@holdfast/domain';
+import { backupsStream, holdingsStream, hostStream } from '@holdfast/domain';
 import { Ajv } from 'ajv';
 import fc from 'fast-check';
 import { GIB, machineFor } from '../../domain/src/cloud/offer.test-support.js';
@@ -87,6 +87,16 @@ describe('a document', () => {
     expect(keysOf(await scene.apply({ name: 'shop', ...change })).join(' ')).toBe(keys);
   });
 
+  it('removes a node whose host shares its zone', async () => {
+    const clusterId = await created({ ...SHOP, provider: 'ssh' });
+    for (const [at, zone] of [...'aab'].entries()) {
+      const hostId = `127.0.1.${at}-22`;
+      await scene.record(hostStream(hostId), 'HostRegistered', { hostId, address: `127.0.1.${at}`, port: 22, user: 'root', keyReference: 'none', zone });
+      await scene.record(hostStream(hostId), 'HostAssigned', { hostId, clusterId, machineId: `${clusterId}-n${at + 1}`, ports: [] });
+    }
+    expect(keysOf(await scene.compare({ ...SHOP, nodes: 2 }))).toEqual(['remove:shop-2']);
+  });
+
   it('upgrades a cluster, and leaves the upgrade open', async () => {
     await created({ ...SHOP, version: 15 });
     expect(keysOf(await scene.apply(SHOP))).toEqual(['version:18']);
@@ -144,6 +154,15 @@ describe('on a cloud', () => {
     expect(await scene.apply({ ...CLOUD, disk: 40 })).toMatchObject({ result: 'unchanged', notes: [expect.stringContaining('never shrink')] });
     expect(keysOf(await scene.apply({ ...CLOUD, size: 'medium', disk: '40GB' }))).toEqual(['size:medium,40GB']);
     expect(await machines()).toEqual(['medium 90', 'medium 40', 'medium 40']);
+  });
+
+  it('a removal keeps the spread over zones', async () => {
+    const id = await created(CLOUD);
+    for (const [at, zone] of [...'aab'].entries()) {
+      await scene.record(holdingsStream(id), 'CloudMachineOrdered', { orderId: `o${at}`, machineId: `${id}-n${at + 1}` });
+      await scene.record(holdingsStream(id), 'CloudServerRequested', { orderId: `o${at}`, request: { zone } });
+    }
+    expect(keysOf(await scene.compare({ ...CLOUD, nodes: 2 }))).toEqual(['remove:shop-2']);
   });
 
   it('no disk grows beyond what is asked', async () => {

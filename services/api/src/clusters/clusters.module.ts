@@ -288,6 +288,6 @@ class ClustersController {
     ClustersService, CredentialsService, NodeHosts,
     { provide: ClusterLocator, inject: [API_DEPENDENCIES], useFactory: ({ store, backups }: ApiDependencies) => new ClusterLocator(store, backups.readings) },
   ],
-  exports: [ClusterLocator],
+  exports: [ClusterLocator, NodeHosts],
 })
 export class ClustersModule {}

@@ -15,6 +15,7 @@ import { Inject, Injectable } from '@nestjs/common';
 import { allows, permissionOf, requirePermission, SETTINGS } from '../access/permissions.js';
 import { API_DEPENDENCIES, type ApiDependencies } from '../api-dependencies.js';
 import { ClusterLocator, type ExistingHistory } from '../clusters/cluster-locator.js';
+import { NodeHosts } from '../clusters/node-hosts.js';
 import { preconditionOf } from '../clusters/precondition.js';
 import { LIMIT_MAX, type RequestContext } from '../http/requests.js';
 import { OperationPlanner } from '../operations/accept-operation.js';
@@ -43,6 +44,7 @@ export class ComparisonsService {
   constructor(
     @Inject(API_DEPENDENCIES) private readonly ports: ApiDependencies,
     @Inject(ClusterLocator) private readonly locator: ClusterLocator,
+    @Inject(NodeHosts) private readonly hosts: NodeHosts,
     @Inject(OperationPlanner) private readonly planner: OperationPlanner,
     @Inject(SqlNodes) private readonly sqlNodes: SqlNodes,
   ) {}
@@ -115,6 +117,7 @@ export class ComparisonsService {
       defaultRepository: await this.defaultRepositoryFor(context, wanted, present),
       accountName: wanted.account === undefined ? undefined : cluster && (await this.accountNameOf(cluster)),
       unhealthyIds: cluster && mayLoseNodes(wanted, cluster) ? await this.unhealthyIdsOf(cluster) : [],
+      zones: cluster && mayLoseNodes(wanted, cluster) ? await this.hosts.zonesOf(cluster) : {},
     };
     const state = present && { ...present, sql: listsSqlObjects(wanted) ? await this.sqlObjectsOf(present.cluster) : undefined };
     return compareCluster(wanted, state, surroundings, this.plannerFor(context, history, budget));
