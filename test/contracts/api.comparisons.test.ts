@@ -68,7 +68,7 @@ describe('a document', () => {
     await fc.assert(
       fc.asyncProperty(wish, wish, async (...wishes) => {
         const name = `shop-${results.length}`;
-        for (const each of wishes) results.push((await scene.apply({ ...SHOP, name, ...each })).result);
+        for (const each of wishes) results.push((await scene.apply({ ...SHOP, name, ...each }, ['data-loss'])).result);
       }),
       { numRuns: 15, endOnFailure: true },
     );

@@ -118,6 +118,7 @@ export class ComparisonsService {
       accountName: wanted.account === undefined ? undefined : cluster && (await this.accountNameOf(cluster)),
       unhealthyIds: cluster && mayLoseNodes(wanted, cluster) ? await this.unhealthyIdsOf(cluster) : [],
       zones: cluster && mayLoseNodes(wanted, cluster) ? await this.hosts.zonesOf(cluster) : {},
+      pendingRestart: cluster && wanted.parameters && (await this.pendingRestartOf(cluster)),
     };
     const state = present && { ...present, sql: listsSqlObjects(wanted) ? await this.sqlObjectsOf(present.cluster) : undefined };
     return compareCluster(wanted, state, surroundings, this.plannerFor(context, history, budget));
@@ -171,6 +172,14 @@ export class ComparisonsService {
   private async unhealthyIdsOf({ id }: ExistingCluster): Promise<string[]> {
     const { nodes, lostAt } = await this.ports.readModels.readingsOf(id);
     return lostAt === undefined ? nodes.filter(({ condition }) => !['healthy', 'unknown'].includes(condition)).map(({ nodeId }) => nodeId) : [];
+  }
+
+  private async pendingRestartOf({ id, nodes }: ExistingCluster): Promise<string[] | undefined> {
+    const readings = await this.ports.readModels.readingsOf(id);
+    const seen = nodes.map((node) => readings.nodes.find(({ nodeId }) => nodeId === node.id));
+    const pending = [...new Set(seen.flatMap((reading) => reading?.pendingRestart ?? []))].sort();
+    const isKnown = pending.length > 0 || seen.every((reading) => reading?.condition === 'healthy');
+    return readings.lostAt === undefined && isKnown ? pending : undefined;
   }
 
   private async undeletionNotes(context: RequestContext, history: ExistingHistory | undefined): Promise<string[]> {

@@ -37,6 +37,8 @@ export interface Surroundings {
   readonly unhealthyIds?: readonly string[] | undefined;
   /** The zones of the nodes' hosts or machines, by node id. */
   readonly zones?: Readonly<Record<string, string | undefined>> | undefined;
+  /** The parameters for which some server was last seen to need a restart. Absent if that is unknown. */
+  readonly pendingRestart?: readonly string[] | undefined;
   /** The name of the cluster's cloud account. */
   readonly accountName?: string | undefined;
   readonly defaultRepository?: DefaultRepository | undefined;

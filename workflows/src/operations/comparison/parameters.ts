@@ -12,12 +12,7 @@ import { withCluster, wrong, type Aspect, type Finding, type Step, type Surround
 /** As many as one request takes. */
 const CHANGES_MAX = 100;
 
-interface Readings {
-  /** The parameters for which some server was last seen to need a restart. Absent if that is unknown. */
-  readonly pendingRestart?: readonly string[] | undefined;
-}
-
-export const parameters: Aspect = ({ parameters: wanted }, { cluster }, { pendingRestart }: Surroundings & Readings) => {
+export const parameters: Aspect = ({ parameters: wanted }, { cluster }, { pendingRestart }) => {
   if (wanted === undefined) return [];
   const spec = specOf(cluster.engine);
   const [refusals, listed, changed]: [Finding[], Set<string>, [string, string | null][]] = [[], new Set(), []];
@@ -106,7 +101,7 @@ const PROJECTED_RESTART: OperationRecord = { id: 'projected', kind: configureClu
  * The parameters that a failed change may have recorded without putting them into effect. Readings only narrow them down: they lag, and
  * alone would ask for the restart again just after it has succeeded.
  */
-const unappliedOf = (cluster: ExistingCluster, pendingRestart: Readings['pendingRestart']): readonly string[] => {
+const unappliedOf = (cluster: ExistingCluster, pendingRestart: Surroundings['pendingRestart']): readonly string[] => {
   const { outcome = 'succeeded' } = Object.values(cluster.operations).findLast(({ kind }) => kind === configureCluster.name) ?? {};
   if (cluster.status !== 'running' || outcome === 'succeeded' || outcome === 'running') return [];
   return pendingRestart ?? needingRestart(cluster, cluster.parameters);
