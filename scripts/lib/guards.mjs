@@ -35,7 +35,7 @@ const SHARDS = ['e2e/sharded-cluster', 'e2e/synchronous-shards', 'chaos/reshardi
 const GROUPS = ['e2e/multi-primary-cluster', 'e2e/groups-and-shards', 'e2e/five-members'];
 const CLOUD_LIVES = ['clouds/hetzner.cluster', 'clouds/*.cluster', 'clouds/*.cluster-*'];
 const CLOUD_ACCOUNTS = ['contract/cloud-accounts', 'clouds/costs', 'browser/cloud-accounts'];
-const APPLY = ['contract/api', 'e2e/apply', 'e2e/terraform', 'e2e/apply-upgrade'];
+const APPLY = ['contract/api', 'e2e/apply', 'e2e/terraform', 'e2e/apply-upgrade', 'machines/declared.ssh'];
 const ofCloud = (name) => [`clouds/${name}.driver`, `clouds/${name}.orders`, `clouds/${name}.*`];
 const ofPeers = (engine) => [`contract/peers-${engine}*`, `*peers* ${engine}*`];
 const POSTGRESQL_BACKUPS = ['contract/backups-postgresql*', 'contract/backup-inspection postgresql-*', 'contract/backups-node-faults', ...BACKUPS];

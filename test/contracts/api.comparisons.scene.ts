@@ -104,7 +104,7 @@ export class ComparisonScene {
     for (const announced = keysOf(first); announced.length > 0; announced.shift()) {
       expect(keysOf(compared)).toEqual(announced);
       await this.finish(await this.send(compared.changes[0]));
-      compared = await this.compare(document, allow);
+      compared = await this.compare(document, first.result === 'create' ? [...allow, 'downtime', 'data-loss'] : allow);
     }
     expect(compared).toMatchObject({ result: 'unchanged', changes: [], refusals: [] });
     const exported = (await this.get(`/clusters/${compared.id}/document`)).body.document;

@@ -145,7 +145,8 @@ it('refuses the hash of a plan after somebody has changed the cluster', async ()
 it('removes a node only when the cluster is named, and resizes the others', async () => {
   const text = only('nodes: 2');
   expect(expectExit(await apply(text, '--yes'), 2).code).toBe('confirmation-required');
-  expect(outcomeOf(await converge(stack, text, '--confirm', NAME))).toEqual(['nodes:2 done']);
+  const newest = (await readCluster(stack, NAME)).nodes.findLast(({ role }) => role === 'replica');
+  expect(outcomeOf(await converge(stack, text, '--confirm', NAME))).toEqual([`remove:${newest?.name} done`]);
   const larger = only('nodes: 2, plan: SMALL-1C-2G');
   expect(expectExit(await apply(larger), 2).detail).toContain('Add: --allow-downtime');
   await converge(stack, larger, '--allow-downtime');

@@ -28,7 +28,7 @@ const configurationOf = (servers: readonly string[], address: string): string =>
     provider_name = "ssh"
     address       = "${address}"
     nodes         = 2
-    parameters    = { work_mem = "8MB" }
+    parameters    = { work_mem = "8MB", max_connections = "80" }
     depends_on    = [holdfast_host.server]
   }
 

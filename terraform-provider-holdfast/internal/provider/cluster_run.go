@@ -52,8 +52,13 @@ func (run *clusterRun) apply(ctx context.Context) error {
 		}
 		defer done()
 	}
+	allow := run.allow
+	if run.id == "" {
+		// The plan of a new cluster has assumed these: it has no clients and no data.
+		allow = slices.Compact(slices.Sorted(slices.Values(slices.Concat(allow, []string{"downtime", "data-loss"}))))
+	}
 	for {
-		comparison, err := run.api.Compare(ctx, run.document, run.allow)
+		comparison, err := run.api.Compare(ctx, run.document, allow)
 		if err == nil && comparison.BusyWith != "" {
 			err = run.api.AwaitEnd(ctx, comparison.BusyWith)
 		} else if err == nil {

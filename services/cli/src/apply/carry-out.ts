@@ -25,7 +25,9 @@ const OUT_OF_DATE = ['cluster-changed', 'plan-changed', 'cluster-busy'];
 const LOST_RACES_MAX = 5;
 
 /** Brings one cluster to its document, and notes each change's outcome in `report`. Throws CliFailure if it stops before that. */
-export const carryOut = async (run: Run, { wanted, comparison: shown }: Compared, report: ClusterReport): Promise<void> => {
+export const carryOut = async (given: Run, { wanted, comparison: shown }: Compared, report: ClusterReport): Promise<void> => {
+  // The plan of a new cluster has assumed these consents: it has no clients and no data.
+  const run: Run = shown.result === 'create' ? { ...given, allow: [...new Set([...given.allow, 'downtime', 'data-loss'] as const)] } : given;
   const isPinned = run.options.planHash !== undefined;
   let [comparison, lostRaces] = [shown, 0];
   for (let [change] = comparison.changes; change !== undefined; [change] = comparison.changes) {

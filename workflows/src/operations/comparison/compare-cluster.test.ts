@@ -286,6 +286,13 @@ describe('a consent is named when it is missing, and passed on when it is given'
     expect(inputsOf(await compare(wish, state, { allow: [consent] }))).toMatchObject([input]);
   });
 
+  it.each<Wish>([
+    { engine: 'postgresql', parameters: { shared_buffers: '200MB' } },
+    { engine: 'postgresql', parameters: { max_slot_wal_keep_size: '1GB' } },
+  ])('is not needed for the downtime or the data of a new cluster: %j', async (wish) => {
+    expect(await compare(wish, undefined)).toMatchObject({ result: 'create', refusals: [] });
+  });
+
   it.each<[Wish, ClusterState | undefined, string]>([
     [{ engine: 'postgresql', nodes: 3 }, undefined, 'version'],
     [{ replication: 'sync' }, serving(), 'replication'],

@@ -25,6 +25,9 @@ const ASPECTS: readonly Aspect[] = [
   ...[version, alternativeNames, protectionOff, mode],
 ];
 
+/** A cluster that does not exist yet has no clients and no data. The run that creates it sends these with its later comparisons. */
+const NEW_CLUSTER_CONSENTS: readonly Consent[] = ['downtime', 'data-loss'];
+
 export interface PlannedCall {
   /** The cluster that the plan is for; for a deployment, the new one without nodes. */
   readonly shape: Parameters<typeof givenOf>[1];
@@ -68,7 +71,8 @@ export const compareCluster = async (
   if (fixed.length > 0) return { result: 'refused', changes: [], refusals: fixed, notes: [] };
   if (status === 'deploying') return waiting('change', `Cluster ${name} is being deployed, and can be compared when that has ended.`);
 
-  const walk = new Walk(wanted, surroundings, planner);
+  const allow = present === undefined ? [...surroundings.allow, ...NEW_CLUSTER_CONSENTS] : surroundings.allow;
+  const walk = new Walk(wanted, { ...surroundings, allow }, planner);
   const left = await walk.from(present);
   const refused = [...left, ...walk.missingConsents].flatMap((finding) => ('refusal' in finding ? [finding] : []));
   // The state is in flux while an operation runs, so what it forbids now may be possible afterwards.
