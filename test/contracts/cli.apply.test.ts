@@ -63,6 +63,16 @@ describe('a plan', () => {
     expect(api.seen[0]?.body).toMatchObject({ allow: ['data-loss', 'lockout', 'preview'] });
   });
 
+  it('is requested in halves if it has too many changes for one request', async () => {
+    writeFileSync(file, 'clusters: [{ name: one }, { name: two }, { name: three }]');
+    api.on('POST /v1/comparisons', ({ body }) => {
+      const { clusters } = body as { clusters: object[] };
+      return clusters.length > 1 ? problem(422, 'too-many-changes', 'Too many.') : { body: { items: [comparison([A], clusters[0])] } };
+    });
+    const { code, out } = await apply(['--plan-only', '--json']);
+    expect([code, (JSON.parse(out) as Report).clusters.map(({ name }) => name)]).toEqual([5, ['one', 'two', 'three']]);
+  });
+
   it('is requested in batches that the API takes, and errors of each get their lines', async () => {
     const lines = Array.from(
       { length: 1200 },

@@ -119,3 +119,8 @@ export const operationNamed = (name: string): Operation => {
 
 /** The plan of a request on the cluster as it is now, or why there is none. Takes no lock and changes nothing. */
 export const planOperation = (cluster: Cluster, request: OperationRequest, context: OperationContext): PlanResult => makePlan(operationNamed(request.kind), cluster, request, context);
+
+/** The watcher's operations that keep a cluster as it was configured. Backups are not among a cluster's `operations` at all. */
+export const ROUTINE_OPERATIONS: ReadonlySet<string> = new Set(
+  [failOverCluster, repairCluster, replaceEndpoint, renewCertificates, retireCredentials].map(({ name }) => name),
+);

@@ -2,11 +2,8 @@
 import { isDeepStrictEqual } from 'node:util';
 import {
   DEFAULT_SCHEDULE,
-  ENDPOINT_REPLACEMENT,
-  FAILOVER,
   isDefaultPending,
   readBackups,
-  REPAIR,
   scheduleOf,
   type BackupSubject,
   type ClusterSettings,
@@ -14,7 +11,7 @@ import {
   type ExistingCluster,
 } from '@holdfast/domain';
 import { digestOf } from '@holdfast/infra/digest';
-import { OPERATIONS, renewCertificates, retireCredentials } from '@holdfast/workflows/operations';
+import { OPERATIONS, ROUTINE_OPERATIONS } from '@holdfast/workflows/operations';
 import { SETTINGS } from '../access/permissions.js';
 import type { RequestContext } from '../http/requests.js';
 import { Problem } from '../problems/problem.js';
@@ -38,9 +35,6 @@ export const IF_MATCH_PARAMETER = {
   schema: { type: 'string' },
 } as const;
 
-/** The watcher's operations that keep a cluster as it was configured. Backups are not among a cluster's `operations` at all. */
-const ROUTINE: ReadonlySet<string> = new Set([FAILOVER, REPAIR, ENDPOINT_REPLACEMENT, renewCertificates.name, retireCredentials.name]);
-
 /** The tag of a name that no cluster has. */
 const ABSENT = '"absent"';
 
@@ -53,7 +47,7 @@ const configurationOf = (cluster: ExistingCluster): object => {
     settings: Object.fromEntries(Object.keys(SETTINGS).map((name) => [name, cluster[name as keyof ClusterSettings]])),
     window: scheduleOf(cluster).window,
     // Stands for what only the servers know, such as users and databases, and for a change that has just begun.
-    lastOperation: Object.values(cluster.operations).findLast(({ kind }) => !ROUTINE.has(kind)),
+    lastOperation: Object.values(cluster.operations).findLast(({ kind }) => !ROUTINE_OPERATIONS.has(kind)),
   };
 };
 

@@ -214,10 +214,13 @@ export const comparisonBody = fieldsOf({ clusters }, { allow: allow.meta({ descr
 export const bodyAroundDocuments = fieldsOf({ clusters: distinctList(z.unknown(), 'name', 'cluster', DOCUMENTS_MAX) }, { allow, $schema });
 
 /** In draft 7, which editors know best. */
-export const clusterFileSchema = (): Record<string, unknown> =>
-  z.toJSONSchema(fieldsOf({ clusters }, { $schema }).meta({ title: 'Holdfast cluster file' }), {
+export const clusterFileSchema = (): Record<string, unknown> => ({
+  ...z.toJSONSchema(fieldsOf({ clusters }, { $schema }).meta({ title: 'Holdfast cluster file' }), {
     io: 'input',
     target: 'draft-7',
     // Strict validators refuse this keyword of OpenAPI.
     override: ({ jsonSchema }) => void delete jsonSchema['example'],
-  });
+  }),
+  // They hold values for YAML's anchors, and the CLI does not send them.
+  patternProperties: { '^x-': {} },
+});

@@ -49,9 +49,8 @@ export const whenIdle = async ({ api, allow, waiting }: Watching, first: Compare
 
 /** Reports whether an operation keeps a cluster as it was configured. `If-Match` ignores the same ones. */
 export const isRoutine = async ({ kind }: OperationView): Promise<boolean> => {
-  const { ENDPOINT_REPLACEMENT, FAILOVER, REPAIR } = await import('@holdfast/domain');
-  const { renewCertificates, retireCredentials } = await import('@holdfast/workflows/operations');
-  return new Set<string>([FAILOVER, REPAIR, ENDPOINT_REPLACEMENT, renewCertificates.name, retireCredentials.name]).has(kind);
+  const { ROUTINE_OPERATIONS } = await import('@holdfast/workflows/operations');
+  return ROUTINE_OPERATIONS.has(kind);
 };
 
 const readOperation = (api: HoldfastApi, operation: string): Promise<OperationView> =>

@@ -32,7 +32,7 @@ export const compare = async (api: HoldfastApi, clusters: readonly WantedCluster
   const faults: FileFault[] = [];
   for (const batch of batchesOf(clusters)) {
     try {
-      const { items } = await api.send<{ items: Comparison[] }>('POST', '/v1/comparisons', { clusters: batch.map(({ document }) => document), allow });
+      const items = await compareBatch(api, batch, allow);
       compared.push(...batch.map((wanted, index) => ({ wanted, comparison: items[index] as Comparison })));
     } catch (failure) {
       const placed = failure instanceof CliFailure ? faultsOf(failure, batch) : [];
@@ -42,6 +42,17 @@ export const compare = async (api: HoldfastApi, clusters: readonly WantedCluster
   }
   if (faults.length > 0) throw invalidFiles(faults);
   return compared;
+};
+
+/** Halves a batch that has more changes than the API plans in one request. */
+const compareBatch = async (api: HoldfastApi, batch: readonly WantedCluster[], allow: readonly Consent[]): Promise<Comparison[]> => {
+  try {
+    return (await api.send<{ items: Comparison[] }>('POST', '/v1/comparisons', { clusters: batch.map(({ document }) => document), allow })).items;
+  } catch (failure) {
+    if (!(failure instanceof CliFailure) || failure.problem.code !== 'too-many-changes' || batch.length === 1) throw failure;
+    const half = Math.ceil(batch.length / 2);
+    return [...(await compareBatch(api, batch.slice(0, half), allow)), ...(await compareBatch(api, batch.slice(half), allow))];
+  }
 };
 
 const batchesOf = (clusters: readonly WantedCluster[]): WantedCluster[][] => {
