@@ -34,9 +34,10 @@ try {
   ended.abort();
 }
 
+// A refusal has a code that stays the same in later versions.
 try {
-  await holdfast.GET('/v1/clusters/{cluster}', { params: { path } });
+  await holdfast.POST('/v1/clusters/{cluster}/nodes', { params: { path }, body: {} });
 } catch (error) {
-  if (!(error instanceof HoldfastError) || error.status !== 404) throw error;
-  console.log(`${name} is gone: ${error.code}`);
+  if (!(error instanceof HoldfastError) || error.code !== 'cluster-deleted') throw error;
+  console.log(`Refused: ${error.code}`);
 }

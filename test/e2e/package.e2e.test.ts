@@ -77,7 +77,7 @@ describe('the package from an archive', () => {
       outputOf(await compile('cluster-life.ts', '--module', 'nodenext'));
       const env = { HOLDFAST_API_URL: `http://127.0.0.1:${current.apiPort}`, HOLDFAST_TOKEN_FILE: current.tokenFile };
       expect(outputOf(await nodeIn(project, ['cluster-life.js'], env))).toMatch(
-        /^example is running with 1 node.\nHistory: ClusterRequested\n.*History: ClusterDeployed\n.*Event: ClusterDeleted\nexample is gone: /s,
+        /^example is running with 1 node.\nHistory: ClusterRequested\n.*History: ClusterDeployed\n.*Event: ClusterDeleted\nRefused: cluster-deleted$/s,
       );
     },
     TEST_MS,
@@ -87,7 +87,7 @@ describe('the package from an archive', () => {
     "has types that find a user's mistakes, and files that can be required",
     async () => {
       writeFileSync(join(project, 'mistakes.ts'), MISTAKES);
-      const { out } = await compile('mistakes.ts', '--noEmit', '--module', 'preserve', '--moduleResolution', 'bundler');
+      const { out } = await compile('mistakes.ts', '--noEmit', '--pretty', 'false', '--module', 'preserve', '--moduleResolution', 'bundler');
       expect(out.match(/^\S+\(\d+/gm)).toEqual([3, 4, 5, 6].map((line) => `mistakes.ts(${line}`));
       const script = `require.resolve('holdfast/bin/holdfast.cjs'); [require('holdfast/package.json').version, require('holdfast/client').HoldfastClient.name].join()`;
       expect(outputOf(await nodeIn(project, ['--input-type=commonjs', '--print', script]))).toBe(`${version},HoldfastClient`);
