@@ -39,19 +39,19 @@ export class HoldfastClient {
   }
 
   GET<Path extends PathWith<'get'>>(path: Path, ...[options]: ArgumentsOf<paths[Path]['get']>): Promise<ResultOf<paths[Path]['get']>> {
-    return this.request('GET', path, options as Call);
+    return this.request('GET', path, options);
   }
 
   POST<Path extends PathWith<'post'>>(path: Path, ...[options]: ArgumentsOf<paths[Path]['post']>): Promise<ResultOf<paths[Path]['post']>> {
-    return this.request('POST', path, options as Call);
+    return this.request('POST', path, options);
   }
 
   PUT<Path extends PathWith<'put'>>(path: Path, ...[options]: ArgumentsOf<paths[Path]['put']>): Promise<ResultOf<paths[Path]['put']>> {
-    return this.request('PUT', path, options as Call);
+    return this.request('PUT', path, options);
   }
 
   DELETE<Path extends PathWith<'delete'>>(path: Path, ...[options]: ArgumentsOf<paths[Path]['delete']>): Promise<ResultOf<paths[Path]['delete']>> {
-    return this.request('DELETE', path, options as Call);
+    return this.request('DELETE', path, options);
   }
 
   /** For a route that is known only at run time. */
@@ -73,7 +73,7 @@ export class HoldfastClient {
 
   /** Yields a response that may be too large to hold. It is repeated only until its first bytes have arrived. */
   async *download<Path extends PathWith<'get'>>(path: Path, ...[options]: ArgumentsOf<paths[Path]['get']>): AsyncGenerator<Uint8Array, void> {
-    const request = requestOf(this.server(), 'GET', path, (options ?? {}) as Call);
+    const request = requestOf(this.server(), 'GET', path, options ?? {});
     const { first, chunks } = await untilRead(async () => {
       const chunks = stream(this.server(), request);
       return { first: await chunks.next(), chunks };
