@@ -10,7 +10,10 @@ import { extensionsToRestore } from '../catalogue/extensions.js';
 import { accept, refuse, type Decision, type Refusal } from '../kernel/decision.js';
 import type { Moment, ObjectLock, RepositoryLocation, RepositoryLogin } from '../ports/backups.js';
 import type { RepositoryKind } from './backup-choice.js';
-import { chainOf, currentRepository, loginTraitsOf, findBackup, isStale, MANIFEST, repositoryOf, retires, timeOf, type Backup, type BackupEvent, type BackupInspection, type BackupReading, type BackupSchedule, type ClusterBackups, type Proof, type Repository } from './backups.state.js';
+import {
+  chainOf, currentRepository, findBackup, isStale, loginTraitsOf, MANIFEST, repositoryOf, retires, timeOf, type Backup, type BackupEvent,
+  type BackupInspection, type BackupReading, type BackupSchedule, type ClusterBackups, type Proof, type Repository,
+} from './backups.state.js';
 
 const HOUR_MS = 3_600_000;
 const DAY_MS = 24 * HOUR_MS;

@@ -31,7 +31,10 @@ export const addClusterCommands = (program: Command, running: Running, verb?: st
   addScheduleCommands(noun, running);
   addLeaf(noun, running, showTuning);
   addLeaf(noun, running, showRehearsal);
-  return addWithOperations(noun, running, verb, [exportClusters, showSchema, listClusters, showCluster, showCredentials('connect <cluster>', 'clusters connect'), supportLevel, protectCluster, autoFailover, autoReplace, maxLag, autoGrow, showFailoverReport, alternativeNames, maintainCluster]);
+  return addWithOperations(noun, running, verb, [
+    exportClusters, showSchema, listClusters, showCluster, showCredentials('connect <cluster>', 'clusters connect'), supportLevel, protectCluster,
+    autoFailover, autoReplace, maxLag, autoGrow, showFailoverReport, alternativeNames, maintainCluster,
+  ]);
 };
 
 const listClusters: Leaf<ListOptions & { status?: string; deleted?: boolean }> = {

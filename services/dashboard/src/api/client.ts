@@ -66,7 +66,8 @@ export const answer = async <T>(result: Promise<T>): Promise<T> => {
     if (error.status === 401) sessionEvents.dispatchEvent(new Event('unauthenticated'));
     if (error.code !== 'api-unreachable') throw new ApiProblem(error.status ?? 400, withCommandNameIn(COMMAND, error.problem as Partial<Schemas['Problem']>));
     const doubt = error.outcome === 'unknown' ? ' The change may have been made.' : '';
-    throw new ApiProblem(0, { title: 'Holdfast cannot be reached', code: 'unreachable', detail: `The API is unreachable.${doubt} Your clusters keep running. To see what is wrong, run ./holdfast status.` });
+    const detail = `The API is unreachable.${doubt} Your clusters keep running. To see what is wrong, run ./holdfast status.`;
+    throw new ApiProblem(0, { title: 'Holdfast cannot be reached', code: 'unreachable', detail });
   }
 };
 
