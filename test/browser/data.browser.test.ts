@@ -60,7 +60,9 @@ it('[27] a server is migrated after a failing check was fixed, cut over when its
   /** Confirms the open dialog, and returns how its operation has ended when the page has seen that. */
   const perform = async (name?: string): Promise<string> => {
     const [answer] = await Promise.all([page.waitForResponse((response) => response.status() === 202), confirm(page, name)]);
-    const state = await stack.ended((await answer.json()).operation.id, OPERATION_MS);
+    // Chromium does not keep the body of a response that the page has read as a stream.
+    const operationId = decodeURIComponent(answer.headers()['location']?.split('/').at(-1) ?? '');
+    const state = await stack.ended(operationId, OPERATION_MS);
     await page.getByRole('region', { name: 'Running operation' }).waitFor({ state: 'hidden' });
     return state;
   };
