@@ -1,5 +1,6 @@
 import { PROBE_TIMEOUT_MS, type EngineMonitor, type NodeProbe, type PasswordLogin, type PeerHealth, type ServerAddress } from '@holdfast/domain';
-import { HttpSession } from '../kit/http.js';
+import { keptConnections } from '@holdfast/infra/networks';
+import { callHttp, HttpSession, type HttpAnswer, type HttpCall } from '../kit/http.js';
 import { PROBE_CONNECT_MS, unreachable } from '../kit/kept-probe.js';
 import { NodeNotAnswering } from '../kit/node-errors.js';
 import { CONNECTIONS_MAX } from './configuration.js';
@@ -70,9 +71,9 @@ const probeWith = <Result>(
   look: (ask: Ask) => Promise<Result>,
 ): NodeProbe<Result | Exclude<PeerHealth, Reachable>> => {
   const session = new HttpSession(node, login);
+  const send = (call: HttpCall): Promise<HttpAnswer> => (keptConnections() === undefined ? session.call(call) : callHttp(node, login, call));
   let limitMs = PROBE_CONNECT_MS;
-  const ask = async <Row>(statement: string, timeoutMs = limitMs): Promise<Row> =>
-    rowsIn(node, await session.call({ ...callOf(statement), timeoutMs }))[0] as Row;
+  const ask = async <Row>(statement: string, timeoutMs = limitMs): Promise<Row> => rowsIn(node, await send({ ...callOf(statement), timeoutMs }))[0] as Row;
   return {
     look: async () => {
       try {

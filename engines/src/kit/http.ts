@@ -1,6 +1,7 @@
 import * as http from 'node:http';
 import * as https from 'node:https';
 import type { PasswordLogin, ServerAddress } from '@holdfast/domain';
+import { keptConnections } from '@holdfast/infra/networks';
 import { AnswerTooLarge, requireOwnListener, tlsTo, unprovenOr } from './connection-checks.js';
 import { EngineNodeError, fieldOf, NodeNotAnswering } from './node-errors.js';
 
@@ -96,12 +97,18 @@ export class HttpSession {
   }
 }
 
-/** One call on a connection of its own. */
+/** One call. Within an activity, it reuses the connection of an earlier one. It is never repeated here, since the server may have carried it out. */
 export const callHttp = async (server: ServerAddress, login: PasswordLogin | undefined, call: HttpCall): Promise<HttpAnswer> => {
-  const session = new HttpSession(server, login);
+  const kept = keptConnections();
+  const key = JSON.stringify(['http', server.name, server.machine.address, server.port, server.authority, login]);
+  const session = (kept?.take(key) as HttpSession | undefined) ?? new HttpSession(server, login);
   try {
-    return await session.call(call);
-  } finally {
+    const answer = await session.call(call);
+    if (kept === undefined) session.close();
+    else kept.keep(key, session);
+    return answer;
+  } catch (error) {
     session.close();
+    throw error;
   }
 };
