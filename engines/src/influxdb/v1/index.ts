@@ -1,5 +1,6 @@
 import { buffer } from 'node:stream/consumers';
 import { CLIENT_LOGINS } from '@holdfast/domain';
+import { accountsOf } from '../../kit/accounts.js';
 import { BackupDamaged, WORKSPACE_DATA } from '../../kit/backup-workspace.js';
 import { managedUsers } from '../accounts.js';
 import type { Edition } from '../edition.js';
@@ -16,9 +17,10 @@ export const VERSION_1: Edition = {
   listLogins,
   countInSandbox,
 
-  async initialize({ machine }, { superuser }) {
+  async initialize({ machine }, credentials) {
+    const clients = accountsOf(credentials).flatMap(({ logins }) => logins);
     await machine.run({ argv: ['mkdir', '-p', '-m', '700', LAYOUT.data], timeoutMs: TOOL_TIMEOUT_MS });
-    await machine.writeFile(LAYOUT.metadata, await firstMetadata(superuser), { mode: 0o600 });
+    await machine.writeFile(LAYOUT.metadata, await firstMetadata(credentials.superuser, clients), { mode: 0o600 });
   },
 
   async prepareCopy({ node: { machine, name }, credentials }) {

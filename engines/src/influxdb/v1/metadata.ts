@@ -9,7 +9,7 @@ const USER = { name: 1, hash: 2, isAdmin: 3 } as const;
 const POLICY_OF_DATABASE = 3;
 const SUBSCRIPTION_OF_POLICY = 6;
 const [NUMBER, BYTES] = [0n, 2n];
-/** The password is long and random, so a slow hash would add nothing. */
+/** The passwords are long and random, so a slow hash would add nothing. */
 const BCRYPT_COST = 4;
 const MATCHES_NO_PASSWORD = Buffer.from('!');
 
@@ -59,19 +59,23 @@ const without = (fields: readonly Field[], number: number): Field[] => fields.fi
 
 const nameOf = (user: readonly Field[]): string => String(new Map(user).get(USER.name));
 
-const withSuperuser = async (data: readonly Field[], { user, password }: PasswordLogin): Promise<Buffer> => {
+const userField = async ({ user, password }: PasswordLogin, isAdmin: boolean): Promise<Field> => {
   const { hash } = await import('bcryptjs');
-  const superuser = encode([
+  const fields: Field[] = [
     [USER.name, Buffer.from(user)],
     [USER.hash, Buffer.from(await hash(password, BCRYPT_COST))],
-    [USER.isAdmin, 1n],
-  ]);
-  return encode([...data.filter(([number, value]) => number !== DATA.user || nameOf(decode(value)) !== user), [DATA.user, superuser]]);
+    [USER.isAdmin, isAdmin ? 1n : 0n],
+  ];
+  return [DATA.user, encode(fields)];
 };
 
-export const firstMetadata = (superuser: PasswordLogin): Promise<Buffer> => {
+const withSuperuser = async (data: readonly Field[], superuser: PasswordLogin): Promise<Buffer> =>
+  encode([...data.filter(([number, value]) => number !== DATA.user || nameOf(decode(value)) !== superuser.user), await userField(superuser, true)]);
+
+/** @param others get no privileges here. The server would take longer to hash their passwords than to start. */
+export const firstMetadata = async (superuser: PasswordLogin, others: readonly PasswordLogin[]): Promise<Buffer> => {
   const zeros = [DATA.term, DATA.clusterId, DATA.maxNodeId, DATA.maxShardGroupId, DATA.maxShardId].map((number): Field => [number, 0n]);
-  return withSuperuser([...zeros, [DATA.index, 1n]], superuser);
+  return withSuperuser([...zeros, [DATA.index, 1n], ...(await Promise.all(others.map((login) => userField(login, false))))], superuser);
 };
 
 /**
