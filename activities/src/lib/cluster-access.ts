@@ -191,9 +191,14 @@ export const ensureCredentials = async (secrets: Secrets, clusterId: string, rea
     if (password === undefined) throw secretMissing(await readCluster(), referenceOf(login));
     return password;
   };
-  const [superuser, replication, application = unknownPassword(), known] = await Promise.all([passwordOf('superuser'), passwordOf('replication'), findPassword('application'), findPassword('administrator')]);
-  // A new health check password is safe to generate: it locks no client out.
-  const checkPassword = await secrets.ensure(checkPasswordReference(clusterId));
+  const [superuser, replication, application = unknownPassword(), known, checkPassword] = await Promise.all([
+    passwordOf('superuser'),
+    passwordOf('replication'),
+    findPassword('application'),
+    findPassword('administrator'),
+    // A new health check password is safe to generate: it locks no client out.
+    secrets.ensure(checkPasswordReference(clusterId)),
+  ]);
   const lost = logins.administrator && unknownPassword();
   const administrator = known ?? lost ?? (makesAdministrator ? await secrets.ensure(secretReference(clusterId, 'administrator')) : undefined);
   return {

@@ -4,6 +4,7 @@ import {
   CLUSTER_STREAM_PREFIX, usesAddress, type EventStore, type ExistingCluster, type NewFact, type OperationAcceptedData, type RecordedFact,
   CONTROL_PLANE_STREAM, type ControlPlaneRecovered,
 } from '@holdfast/domain';
+import { Queues } from '@holdfast/infra/waiting';
 import type { StepContext } from '@holdfast/workflows/contracts';
 import { Refused } from './failures.js';
 
@@ -14,6 +15,9 @@ type ClusterFact = RecordedFact<ClusterEvent>;
 
 /** The facts of clusters, as activities read and write them. */
 export class ClusterLedger {
+  /** The nodes of a step record at the same moment, and would cause each other conflicts. */
+  private readonly writers = new Queues();
+
   constructor(private readonly store: EventStore) {}
 
   /**
@@ -48,7 +52,12 @@ export class ClusterLedger {
    * An event equal to this step's last fact about the same subject is skipped, so a repeated call writes nothing; what was undone
    * and done again is a new fact.
    */
-  async record(context: StepContext, events: readonly ClusterEvent[]): Promise<void> {
+  record(context: StepContext, events: readonly ClusterEvent[]): Promise<void> {
+    // By attempt, so that a write that hangs does not hold up the attempts after it.
+    return this.writers.run(`${context.operationId}/${context.step}/${context.fencingToken}`, () => this.append(context, events));
+  }
+
+  private async append(context: StepContext, events: readonly ClusterEvent[]): Promise<void> {
     for (let attempt = 1; ; attempt += 1) {
       const stream = clusterStream(context.clusterId);
       const [known, bounds] = await Promise.all([this.store.readState(stream, CLUSTER_FOLD), this.store.readOperationBounds(context.operationId), this.journalOf(context)]);

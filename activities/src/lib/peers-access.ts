@@ -37,11 +37,12 @@ export const peersOf = async (
     .filter(({ id, status, returning }) => id !== without && (status === 'active' || returning === true || including.includes(id)))
     .map(({ id }) => id);
   const all = ids.map((id) => recordedPeer(open, id));
-  const members = (await nodesInReach(open, ids)).map((node): PeerNode => ({ ...node, ...numbered(memberOf(cluster, node.name)), members: all }));
+  const [inReach, secret] = await Promise.all([nodesInReach(open, ids), secrets.ensure(groupIdentityReference(cluster.id))]);
+  const members = inReach.map((node): PeerNode => ({ ...node, ...numbered(memberOf(cluster, node.name)), members: all }));
   return {
     clusterName: cluster.name,
     // The id alone follows from the name, so another installation may have it too.
-    identity: factId('peers', cluster.id, await secrets.ensure(groupIdentityReference(cluster.id))),
+    identity: factId('peers', cluster.id, secret),
     mode: cluster.mode,
     members,
     unreachable: all.filter(({ name }) => members.every((member) => member.name !== name)),
