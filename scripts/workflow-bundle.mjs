@@ -9,6 +9,9 @@ const root = dirname(dirname(fileURLToPath(import.meta.url)));
 
 export const ENCRYPTING_CONVERTER = join(root, 'infra/src/temporal/failure-converter.ts');
 
+/** Loaded once for all workflows, so their modules must keep no state. */
+const STATELESS = ['domain/src/index.ts', 'engines/src/specs.ts'].map((file) => join(root, file));
+
 /** Logs only warnings and errors. */
 const quiet = {
   log: () => undefined,
@@ -32,6 +35,7 @@ export const bundleWorkflows = async ({
   const { code } = await bundleWorkflowCode({
     workflowsPath,
     ...(failureConverterPath === undefined ? {} : { failureConverterPath }),
+    preloadModules: STATELESS,
     logger: quiet,
     webpackConfigHook: (config) => ({ ...config, resolve: { ...config.resolve, conditionNames: ['holdfast-source', '...'] } }),
   });

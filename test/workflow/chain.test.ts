@@ -19,7 +19,7 @@ describe('chained steps', () => {
     ['promote-node', ['preflightPromotion', 'reserveReplicas', 'prepareSwitchover', 'runSteps'], ['fencePrimary', 'promote', 'recordFacts']],
     ['fail-over-cluster', ['runSteps'], ['haltPrimary', 'findSuccessors', 'promoteSuccessor', 'recordFacts']],
     ['add-node', ['recordFacts', 'runSteps'], ['provisionNode', 'cloneReplica', 'startReplica', 'routeEndpoint']],
-    ['deploy-cluster', ['recordFacts', 'runSteps'], ['provisionNode', 'startPrimary', 'cloneReplica', 'openEndpoint']],
+    ['deploy-cluster', ['runSteps'], ['recordFacts', 'provisionNode', 'startPrimary', 'cloneReplica', 'openEndpoint']],
   ])(
     'are one activity in %s',
     async (kind, first, inside) => {
@@ -29,6 +29,19 @@ describe('chained steps', () => {
       expect(names.slice(0, first.length)).toEqual(first);
       expect(names.filter((name) => inside.includes(name))).toEqual([]);
       expect(started.world.of('FencingTokenRaised')).toEqual([]);
+    },
+    TIMEOUT_MS,
+  );
+
+  it(
+    'that are all in the journal cost the workflow no timer of their own',
+    async () => {
+      const request = requestFor('deploy-cluster', { nodes: 3 });
+      const started = await harness.start(request);
+      expect(await started.result()).toBe('succeeded');
+      const events = (await started.handle.fetchHistory()).events ?? [];
+      expect(events.filter((event) => event.timerStartedEventAttributes)).toHaveLength(1);
+      expect(started.world.of('StepCompleted').map(({ step }) => step)).toEqual(request.input.plan.steps.map(({ name }) => name));
     },
     TIMEOUT_MS,
   );

@@ -4,6 +4,7 @@ import { Worker } from '@temporalio/worker';
 import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { peersShape } from '../../domain/src/cluster/peers.test-support.js';
 import { REPOSITORY_ROOT } from '../support/repository-root.js';
 import { workflowBundle } from '../support/workflow-bundle.js';
 import { failing, faltering, hanging, nthOf } from './fakes/behaviours.js';
@@ -105,6 +106,13 @@ function describeRecording(): void {
     await started.answer('skip', 'settle');
     return started;
   });
+
+  // The first history of each is older than the shorter chains.
+  const lone = requestFor('deploy-cluster', peersShape('influxdb', 1));
+  for (const age of ['', ' shortened']) {
+    record(`deploy-cluster of 1 peer${age}`, () => harness.start(lone));
+    record(`deploy-cluster of 1 peer retried${age}`, () => harness.start(lone, { behaviour: faltering(nthOf('form-cluster', 1)) }));
+  }
 
   // The ways in which a workflow takes over from a chain.
   const [switchover, promotion] = [requestFor('promote-node', { nodes: 3 }), nthOf('promote', 1)];

@@ -36,16 +36,16 @@ const runSteps = async (activities: ChainJournalActivities, first: StepContext, 
     const entries = [entryOf(context, `${name}/1/completed`, 'StepCompleted', told)];
     const next = steps[index + 1]?.planned;
     if (next !== undefined) {
-      if (isWorkerStopping()) break;
+      if (isWorkerStopping()) return { done };
       currentCancellation().throwIfAborted();
       const following = { ...context, step: next.name };
       if (next.afterPointOfNoReturn && !afterPointOfNoReturn) entries.push(entryOf(following, 'point-of-no-return', 'PointOfNoReturnPassed'));
       entries.push(entryOf(following, `${next.name}/1/started`, 'StepStarted', { attempt: 1 }));
     }
     // Any other fact in between ends the chain: the workflow goes on from here.
-    if (!(await activities.continueJournal(context, `${name}/1/started`, entries))) break;
+    if (!(await activities.continueJournal(context, `${name}/1/started`, entries))) return { done };
   }
-  return { done };
+  return { done, isJournalled: true };
 };
 
 /** That is no failure of a step: the workflow goes on with another worker. */

@@ -14,6 +14,8 @@ export interface ChainOrder {
 export interface ChainEnd {
   /** The steps that were done, from the first on. */
   readonly done: readonly { readonly result?: unknown; readonly durationMs?: number }[];
+  /** All steps are done, and the journal says so. */
+  readonly isJournalled?: true;
   /** Present if the next step was begun and is not done. Without `failure`, the workflow has to repeat it. */
   readonly begun?: { readonly failure?: { readonly type: string; readonly message: string; readonly detail?: FailureDetail } };
 }

@@ -38,8 +38,11 @@ const local = proxyLocalActivities<ChainJournalActivities>({
 const chainFrom = (run: OperationRun, first: PlannedStep, listed: readonly ListedStep[]): PlannedStep[] => {
   const { plan, cluster, acceptedVersion } = run.input;
   const rest = plan.steps.slice(plan.steps.indexOf(first));
-  const isChained = ({ name }: PlannedStep): boolean =>
-    listed.some((step) => step.planned.name === name && step.isChained) && run.before?.steps.some((step) => step.name === name) !== true;
+  const isChained = ({ name }: PlannedStep): boolean => {
+    const step = listed.find(({ planned }) => planned.name === name);
+    if (step?.isChained !== true || run.before?.steps.some((begun) => begun.name === name) === true) return false;
+    return step.chainedSince === undefined || patched(step.chainedSince);
+  };
   const end = rest.findIndex((step) => !isChained(step));
   const steps = end < 0 ? rest : rest.slice(0, end);
   const isPossible = steps.length > 1 && run.isNew && cluster !== undefined && acceptedVersion !== undefined && run.answers.cancelledBy === undefined;
@@ -75,6 +78,7 @@ export class Chain implements ChainOfRun {
   /** How many of those the workflow has reached. */
   private reached = 0;
   private mustClose = false;
+  private isJournalled = false;
 
   constructor(
     private readonly run: OperationRun,
@@ -101,7 +105,9 @@ export class Chain implements ChainOfRun {
     const { run, steps } = this;
     const [first] = steps as [PlannedStep];
     run.notices.stepStarted(first, 1);
-    await run.append(first.name, ...entries, run.entry(`${first.name}/1/started`, 'StepStarted', { step: first.name, attempt: 1 }));
+    const journalling = run.append(first.name, ...entries, this.started(first));
+    // Finding the host only reads, so it need not wait for the journal.
+    await (run.isUnplaced && patched('chains-placed-early') ? Promise.all([journalling, run.place()]) : journalling);
     const { context, taskQueue } = await run.reserveAttempts(first.name, steps.length);
     const { kind, cluster, input, plan } = run.input;
     const order = { operation: { kind, input, plan, ...(cluster && { cluster }) }, steps: steps.map(({ name }) => name) };
@@ -111,11 +117,24 @@ export class Chain implements ChainOfRun {
     if (this.end !== undefined && 'done' in this.end) {
       this.done = this.end.done;
       this.begun = this.done.length + (this.end.begun === undefined ? 0 : 1);
+      this.isJournalled = this.end.isJournalled === true && patched('journalled-chains-taken-whole');
       return;
     }
     const journalled = (await this.closeInJournal(context)).steps.filter(({ name }) => order.steps.includes(name));
     this.done = journalled.filter(({ status }) => status === 'completed');
     this.begun = journalled.length;
+  }
+
+  /** The result of the next step, if the chain has journalled all of its steps: nothing is left to attempt or to write then. */
+  takeJournalled(entries: readonly JournalEntry[]): { readonly result: unknown } | undefined {
+    const { run } = this;
+    const [step, done] = [this.steps[this.reached], this.done[this.reached]];
+    if (!this.isJournalled || step === undefined || done === undefined) return undefined;
+    this.reached += 1;
+    if (this.isFollowed) run.notices.stepStarted(step, 1);
+    const completed = run.entry(`${step.name}/1/completed`, 'StepCompleted', { step: step.name, durationMs: 0, ...done });
+    run.journal.noteStored([...entries, this.started(step), completed]);
+    return { result: done.result };
   }
 
   /** The work of the next step that the chain has begun: its first attempt is the chain's. */
@@ -132,6 +151,10 @@ export class Chain implements ChainOfRun {
         return outcome === undefined ? listed.do(tools) : outcome.result;
       },
     };
+  }
+
+  private started({ name }: PlannedStep): JournalEntry {
+    return this.run.entry(`${name}/1/started`, 'StepStarted', { step: name, attempt: 1 });
   }
 
   /** Waits for the step in which the chain ends. Returns undefined if it has to be repeated. */

@@ -172,7 +172,7 @@ export class OperationRun {
       const end = await this.attempt.run(async () => {
         if (pauseMs > 0) await sleep(pauseMs, { summary: `Pause before ${step} is retried: its workers keep dying` });
         if (this.chain?.isOver !== false && this.history.isNear) await this.history.leave();
-        return work(toolsOn(this.isNew ? await (this.queue ??= this.findTaskQueue()) : {}));
+        return work(toolsOn(this.isNew ? await this.place() : {}));
       });
       // Another run has brought the operation to its end: nothing is left to do or to undo here.
       if (this.isNew && end.ended === 'failed' && end.problem.code === 'lock-not-held') throw ApplicationFailure.nonRetryable(end.problem.message, end.problem.code);
@@ -187,7 +187,16 @@ export class OperationRun {
     this.attempts += 1;
     const context = { ...this.contextOf(step), ...this.fencing() };
     this.attempts += count - 1;
-    return { context, ...(await (this.queue ??= this.findTaskQueue())) };
+    return { context, ...(await this.place()) };
+  }
+
+  /** Whether the first attempt would have to ask where the cluster's machines are. */
+  get isUnplaced(): boolean {
+    return this.queue === undefined && this.input.cluster?.workerHost === undefined;
+  }
+
+  place(): Promise<Pick<StepWatch, 'taskQueue'>> {
+    return (this.queue ??= this.findTaskQueue());
   }
 
   private continuation(): Continuation {
@@ -205,7 +214,7 @@ export class OperationRun {
 
   /** Returns when a worker on the machines' computer picks up a call. */
   async untilHostAnswers(): Promise<void> {
-    const options = { ...(await (this.queue ??= this.findTaskQueue())), summary: 'Wait for the cluster’s host' };
+    const options = { ...(await this.place()), summary: 'Wait for the cluster’s host' };
     // Not part of the attempt, which may be stopped meanwhile.
     await this.shield.run(() => whenever.placeCluster.executeWithOptions(options, [contextFor('placeCluster', this.contextOf(this.currentStep))]));
   }

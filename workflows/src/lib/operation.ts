@@ -161,6 +161,8 @@ export interface ForwardStep<R> {
   readonly givesUp?: true | 'operation';
   /** Consecutive steps with this flag run in one activity. Not with `by-watcher`. See docs/explanation/chained-steps.md. */
   readonly isChained?: boolean;
+  /** For a step that was released unchained: the name of the patch from which on it may be chained. */
+  readonly chainedSince?: string;
 }
 
 /** A step before the point of no return says how it is undone, or why it need not be. */

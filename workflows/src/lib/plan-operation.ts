@@ -70,6 +70,7 @@ export interface ListedStep {
   readonly skippable: boolean;
   readonly givesUp?: true | 'operation';
   readonly isChained?: boolean;
+  readonly chainedSince?: string | undefined;
   readonly undo?: StepUndo;
 }
 
@@ -112,6 +113,7 @@ export const readRunbook = (operation: Operation, given: Given, results: Readonl
       skippable: step.skippable !== undefined,
       ...(step.givesUp && { givesUp: step.givesUp }),
       isChained: step.isChained ?? (summary.isChained === true && step.skippable !== 'by-watcher'),
+      chainedSince: step.chainedSince,
       ...(undo === undefined ? {} : { undo }),
       planned: {
         name,

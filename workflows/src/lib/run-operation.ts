@@ -97,7 +97,7 @@ const goForward = async (
     if (commits && answers.cancelledBy !== undefined) return { reason: { outcome: 'cancelled', step: planned.name }, registered };
     const entries = commits ? commit(run, planned) : [];
     if (run.chain?.isFollowed !== false) await startChain(run, planned, { steps, results, entries });
-    const end = await doStep(run, planned, run.chain?.isFollowed === false ? run.chain.follow(listed) : listed, entries);
+    const end = run.chain?.takeJournalled(entries) ?? (await doStep(run, planned, run.chain?.isFollowed === false ? run.chain.follow(listed) : listed, entries));
     if ('stop' in end) return { reason: end.stop, registered };
     results.set(name, end.result);
   }

@@ -1,4 +1,5 @@
 import type { StepProblem } from '@holdfast/domain';
+import type { JournalEntry } from './journal.js';
 import type { StepTools } from './operation.js';
 import type { ListedStep } from './plan-operation.js';
 
@@ -16,5 +17,6 @@ export interface ChainOfRun {
   readonly isFollowed: boolean;
   readonly isOver: boolean;
   close(): Promise<void>;
+  takeJournalled(entries: readonly JournalEntry[]): { readonly result: unknown } | undefined;
   follow(listed: ListedStep): StepWork;
 }

@@ -32,13 +32,15 @@ export const deployPeers = (given: RunbookGiven<DeployClusterInput>): RunbookSum
     },
     undo: { title: 'Destroy the generated passwords; the servers are destroyed with their machines.', do: ({ destroySecrets }) => destroySecrets() },
   });
+  // Without an election or copies to wait for, `verify` checks the same.
+  const mustSettle = claimed !== undefined || rulesOf(cluster)?.hasVoters !== false || rulesOf(cluster)?.keepsCopies !== false;
   step('form-cluster', {
     title: 'Wait until the servers have formed the cluster, and create its users.',
     nodes,
     deadline: '30m',
-    do: async ({ peers, engine }) => {
+    do: async ({ peers, engine, patched }) => {
       await peers.formPeers();
-      await peers.settlePeers();
+      if (mustSettle || !patched('lone-peers-only-verified')) await peers.settlePeers();
       for (const { id } of parameters === undefined ? [] : nodes) await engine.configureNode(id, {});
     },
     noUndo: GOES_WITH_THE_MACHINE,
