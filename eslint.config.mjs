@@ -21,6 +21,10 @@ const NOT_PURE = [
   { selector: "NewExpression[callee.name='Date'][arguments.length=0]", message: 'No clock here: time comes in as an argument.' },
   { selector: "CallExpression[callee.name='Date']", message: 'No clock here: time comes in as an argument.' },
 ];
+/** For the modules that scripts/workflow-bundle.mjs loads once for all workflows. */
+const MODULE_STATE = ['Program', 'Program > ExportNamedDeclaration']
+  .flatMap((top) => [`${top} > VariableDeclaration[kind='let']`, `${top} > VariableDeclaration > VariableDeclarator > NewExpression[arguments.length=0]`])
+  .map((selector) => ({ selector, message: 'All workflows share this module, so it must keep no state.' }));
 const NOT_PURE_PROPERTIES = [
   { object: 'Date', property: 'now', message: 'No clock here: time comes in as an argument.' },
   { object: 'Math', property: 'random', message: 'No randomness here: ids come in as arguments.' },
@@ -74,6 +78,11 @@ export default defineConfig(
       'no-restricted-properties': ['error', ...NOT_PURE_PROPERTIES],
       'no-restricted-syntax': ['error', EMPTY_CATCH, ...NOT_PURE],
     },
+  },
+  {
+    files: ['domain/src/**/*.ts', 'engines/src/**/spec.ts', 'engines/src/**/spec/**/*.ts', 'engines/src/specs.ts'],
+    ignores: TESTS,
+    rules: { 'no-restricted-syntax': ['error', EMPTY_CATCH, ...NOT_PURE, ...MODULE_STATE] },
   },
   {
     files: ['services/dashboard/**/*.ts', 'services/dashboard/**/*.tsx'],

@@ -1,6 +1,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { describe, expect, it } from '@jest/globals';
 import { ApplicationFailure } from '@temporalio/common';
+import { peersShape } from '../../domain/src/cluster/peers.test-support.js';
 import { faltering, hanging, nthOf } from './fakes/behaviours.js';
 import { begun, callsOf, undone, type Call } from './fakes/fake-world.js';
 import { Harness, reached, type Started } from './harness.js';
@@ -42,6 +43,18 @@ describe('chained steps', () => {
       const events = (await started.handle.fetchHistory()).events ?? [];
       expect(events.filter((event) => event.timerStartedEventAttributes)).toHaveLength(1);
       expect(started.world.of('StepCompleted').map(({ step }) => step)).toEqual(request.input.plan.steps.map(({ name }) => name));
+    },
+    TIMEOUT_MS,
+  );
+
+  it.each([
+    ['clickhouse', 'sharded', ['formPeers()'], ['settlePeers()']],
+    ['kafka', 'multi-primary', ['formPeers()', 'settlePeers()'], ['verifyPeers()']],
+  ] as const)(
+    'of a deployment of %s wait for the members to settle, and check nothing twice',
+    async (engine, mode, forming, verifying) => {
+      const world = await harness.run(requestFor('deploy-cluster', peersShape(engine, 3, mode)));
+      expect(['form-cluster', 'verify'].map((step) => callsOf(world, step))).toEqual([forming, verifying]);
     },
     TIMEOUT_MS,
   );

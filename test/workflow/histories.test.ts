@@ -108,10 +108,12 @@ function describeRecording(): void {
   });
 
   // The first history of each is older than the shorter chains.
-  const lone = requestFor('deploy-cluster', peersShape('influxdb', 1));
+  const shards = requestFor('deploy-cluster', peersShape('clickhouse', 3, 'sharded'));
   for (const age of ['', ' shortened']) {
-    record(`deploy-cluster of 1 peer${age}`, () => harness.start(lone));
-    record(`deploy-cluster of 1 peer retried${age}`, () => harness.start(lone, { behaviour: faltering(nthOf('form-cluster', 1)) }));
+    record(`deploy-cluster of sharded peers${age}`, () => harness.start(shards));
+    for (const step of ['form-cluster', 'verify']) {
+      record(`deploy-cluster of sharded peers ${step} retried${age}`, () => harness.start(shards, { behaviour: faltering(nthOf(step, 1)) }));
+    }
   }
 
   // The ways in which a workflow takes over from a chain.

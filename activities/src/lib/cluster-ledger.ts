@@ -10,13 +10,15 @@ import { Refused } from './failures.js';
 
 /** A cluster's stream has few writers, so more consecutive conflicts than this indicate a problem. */
 const ATTEMPTS_MAX = 5;
+/** A write takes milliseconds. One that hangs must not hold up its own retry. */
+const TURN_WAIT_MS_MAX = 1_000;
 
 type ClusterFact = RecordedFact<ClusterEvent>;
 
 /** The facts of clusters, as activities read and write them. */
 export class ClusterLedger {
   /** The nodes of a step record at the same moment, and would cause each other conflicts. */
-  private readonly writers = new Queues();
+  private readonly writers = new Queues(TURN_WAIT_MS_MAX);
 
   constructor(private readonly store: EventStore) {}
 
@@ -53,8 +55,7 @@ export class ClusterLedger {
    * and done again is a new fact.
    */
   record(context: StepContext, events: readonly ClusterEvent[]): Promise<void> {
-    // By attempt, so that a write that hangs does not hold up the attempts after it.
-    return this.writers.run(`${context.operationId}/${context.step}/${context.fencingToken}`, () => this.append(context, events));
+    return this.writers.run(context.operationId, () => this.append(context, events));
   }
 
   private async append(context: StepContext, events: readonly ClusterEvent[]): Promise<void> {

@@ -17,6 +17,7 @@ import {
   type ExistingCluster,
   type ExpectedVersion,
 } from '@holdfast/domain';
+import { Queues } from '@holdfast/infra/waiting';
 import { sameJson } from './cluster-ledger.js';
 
 /** An operation holds the cluster's lock, which a failover may need, so it waits no longer than this for the hook. */
@@ -33,7 +34,7 @@ interface NameState {
 /** Makes DNS names say what the facts say. Needs no lock: see `settle`. */
 export class DnsNames {
   /** By name: the end of the calls that this process has begun. */
-  private readonly queues = new Map<string, Promise<unknown>>();
+  private readonly queues = new Queues();
 
   constructor(
     private readonly store: Pick<EventStore, 'readState' | 'append'>,
@@ -49,14 +50,7 @@ export class DnsNames {
    * @param isRefresh calls the hook even if it was told already
    */
   async settle(name: string, clusterId?: string, isRefresh = false): Promise<string | undefined> {
-    const run = (): Promise<string | undefined> => this.converge(name, clusterId, isRefresh);
-    const queued = (this.queues.get(name) ?? Promise.resolve()).then(run, run);
-    this.queues.set(name, queued);
-    try {
-      return await queued;
-    } finally {
-      if (this.queues.get(name) === queued) this.queues.delete(name);
-    }
+    return this.queues.run(name, () => this.converge(name, clusterId, isRefresh));
   }
 
   private async converge(name: string, clusterId: string | undefined, isRefresh: boolean): Promise<string | undefined> {

@@ -10,6 +10,8 @@ export interface PeersMode {
   readonly hasVoters: boolean;
   /** Data can have copies on several members. If not, a member's data is unavailable while it is down. */
   readonly keepsCopies: boolean;
+  /** The driver's `awaitSettled` waits for just what a verification checks: that every member serves and sees the others. */
+  readonly settlingVerifies?: true;
   /** A sentence. With it, a cluster that others can reach must have an allowlist. */
   readonly whyNeedsAllowlist?: string;
   /** What the engine cannot do in this mode, each with sentences that say why and what to do instead. */

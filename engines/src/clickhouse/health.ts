@@ -71,6 +71,7 @@ const probeWith = <Result>(
   look: (ask: Ask) => Promise<Result>,
 ): NodeProbe<Result | Exclude<PeerHealth, Reachable>> => {
   const session = new HttpSession(node, login);
+  // An activity's other statements have usually connected already. The watcher keeps a connection for each probe.
   const send = (call: HttpCall): Promise<HttpAnswer> => (keptConnections() === undefined ? session.call(call) : callHttp(node, login, call));
   let limitMs = PROBE_CONNECT_MS;
   const ask = async <Row>(statement: string, timeoutMs = limitMs): Promise<Row> => rowsIn(node, await send({ ...callOf(statement), timeoutMs }))[0] as Row;

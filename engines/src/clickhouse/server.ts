@@ -9,6 +9,7 @@ import {
   type PeerWait,
   type ServerIdentity,
 } from '@holdfast/domain';
+import { keptConnections } from '@holdfast/infra/networks';
 import { allEnded } from '@holdfast/infra/waiting';
 import { CERTIFICATE_FILES, ServerNotProven } from '../kit/connection-checks.js';
 import { LOG_TAIL_LINES, NodeNotAnswering, StopTimedOut } from '../kit/node-errors.js';
@@ -35,6 +36,8 @@ export const launch = async (node: EngineNode): Promise<void> => {
 };
 
 export const stop = async ({ machine, name }: EngineNode, timeoutMs: number): Promise<void> => {
+  // The server refuses new connections while it waits for the open ones.
+  keptConnections()?.closeIdle();
   try {
     await machine.stopService(SERVICE, { timeoutMs, killAfterTimeout: false });
   } catch (error) {

@@ -29,6 +29,7 @@ const PEERS: PeersTrait = {
     },
     sharded: {
       ...WITHOUT_COPIES,
+      settlingVerifies: true,
       refusals: { replace: 'A shard has no copy to rebuild it from. Bring its machine back, or restore a backup.' },
       warnings: {
         deploy: `${ON_LIBRARY} Shards run without Keeper, so ON CLUSTER is not available: create tables and users on every node.`,

@@ -27,6 +27,10 @@ export class KeptConnections {
   /** Also closes those that work left running gives back later. */
   closeAll(): void {
     this.isOver = true;
+    this.closeIdle();
+  }
+
+  closeIdle(): void {
     for (const connection of [...this.idle.keys()]) this.discard(connection);
   }
 

@@ -45,7 +45,7 @@ export const makeNodes = (
     title: `Reserve ${namesOf(nodes).join(', ')}.`,
     nodes,
     deadline: '1m',
-    // Any worker can do this, but a chain would wait for the machines' host. A new cluster gets the host of a worker that has just answered.
+    // Any worker can do this, but a chain would wait for the machines' host. A new cluster's host has just answered, so its chain does not wait.
     ...(makesCluster && cluster.provider === 'local' ? { chainedSince: 'first-reservation-chained' } : { isChained: false }),
     do: ({ record }) => record(...nodes.map(({ id, status: _, ...node }) => ({ type: 'NodeReserved' as const, nodeId: id, ...node }))),
     undo: {

@@ -32,16 +32,16 @@ export const deployPeers = (given: RunbookGiven<DeployClusterInput>): RunbookSum
     },
     undo: { title: 'Destroy the generated passwords; the servers are destroyed with their machines.', do: ({ destroySecrets }) => destroySecrets() },
   });
-  // Without an election or copies to wait for, `verify` checks the same.
-  const mustSettle = claimed !== undefined || rulesOf(cluster)?.hasVoters !== false || rulesOf(cluster)?.keepsCopies !== false;
+  // Each check has every member query all others, so one that would be made twice is left to `verify`.
+  const checksOnce = ({ patched }: StepTools): boolean => claimed === undefined && rulesOf(cluster)?.settlingVerifies === true && patched('peers-checked-once');
   step('form-cluster', {
     title: 'Wait until the servers have formed the cluster, and create its users.',
     nodes,
     deadline: '30m',
-    do: async ({ peers, engine, patched }) => {
-      await peers.formPeers();
-      if (mustSettle || !patched('lone-peers-only-verified')) await peers.settlePeers();
-      for (const { id } of parameters === undefined ? [] : nodes) await engine.configureNode(id, {});
+    do: async (tools) => {
+      await tools.peers.formPeers();
+      if (!checksOnce(tools)) await tools.peers.settlePeers();
+      for (const { id } of parameters === undefined ? [] : nodes) await tools.engine.configureNode(id, {});
     },
     noUndo: GOES_WITH_THE_MACHINE,
   });
@@ -59,7 +59,7 @@ export const deployPeers = (given: RunbookGiven<DeployClusterInput>): RunbookSum
     title: 'Check that every member serves and sees the others.',
     nodes,
     deadline: '5m',
-    do: ({ peers }) => peers.verifyPeers(),
+    do: (tools) => (checksOnce(tools) ? tools.peers.settlePeers() : tools.peers.verifyPeers()),
     noUndo: ONLY_READS,
   });
   publishCluster(given, nodes);

@@ -1,0 +1,20 @@
+import { expect, it } from '@jest/globals';
+import { Queues } from './queues.js';
+
+it('runs the work of a key in order, also after a failure, and that of other keys beside it', async () => {
+  const [queues, first, begun] = [new Queues(), Promise.withResolvers<void>(), [] as string[]];
+  const failing = queues.run('a', () => first.promise);
+  const second = queues.run('a', async () => begun.push('a'));
+  await queues.run('b', async () => begun.push('b'));
+  expect(begun).toEqual(['b']);
+  first.reject(new Error('It failed.'));
+  await expect(failing).rejects.toThrow('It failed.');
+  await second;
+  expect(begun).toEqual(['b', 'a']);
+});
+
+it('does not wait longer than its patience for work that hangs', async () => {
+  const queues = new Queues(10);
+  void queues.run('a', () => new Promise(() => undefined));
+  expect(await queues.run('a', async () => 'done')).toBe('done');
+});
