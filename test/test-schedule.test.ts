@@ -45,6 +45,26 @@ describe('CI', () => {
     for (const turn of turns) expect(turn.map(({ name }) => name)).toContain('contract/peers-kafka');
   });
 
+  it.each([
+    ['activities/src/machine.activities.ts', []],
+    ['activities/src/backup.activities.ts', []],
+    ['infra/src/providers/ssh/ssh-provider.adapter.ts', []],
+    ['infra/src/providers/hetzner/servers.ts', []],
+    ['test/clouds/server/router.ts', []],
+    ['engines/src/clickhouse/peers.ts', ['clickhouse']],
+    ['test/peers/opensearch/client.ts', ['opensearch']],
+    ['activities/src/peers.activities.ts', ['influxdb', 'kafka']],
+  ])('tests, for a change of %s, these engines of peers: %j', (path, engines) => {
+    const chosen: object[] = runner.withinEngineBudgets(runner.inOrder(suites, { paths: [path] }), 0);
+    expect([...new Set(chosen.flatMap((each) => runner.peersEngineOf(each) ?? []))].sort()).toEqual(engines);
+  });
+
+  it('counts the suite of data in a bucket as one of ClickHouse', () => {
+    const reasonFor = (path: string): unknown =>
+      runner.withinEngineBudgets(runner.inOrder(suites, { paths: [path] }), 0).find(({ name }: { name: string }) => name === 'e2e/data-bucket')?.reason;
+    expect(['README.md', 'domain/src/cluster/data-bucket.ts'].map(reasonFor)).toEqual([undefined, 'changed']);
+  });
+
   it('gives each changed folder its first suite before any gets its second', () => {
     const paths = ['services/dashboard/src/main.tsx', 'infra/src/audit/seal.ts', 'deploy/container.sh'];
     const chosen = runner.inOrder(suites, { paths }).flatMap(({ name, reason }: Record<string, string>) => (reason === 'changed' ? [name] : []));

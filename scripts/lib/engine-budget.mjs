@@ -3,7 +3,7 @@
 export const ENGINE_BUDGET_MS = 10 * 60_000;
 
 /** Returns the engine of a suite such as `contract/peers-kafka` or `e2e/peers kafka-killed`, and undefined for other suites. */
-export const peersEngineOf = ({ name }) => /peers(?:(?:\.ssh|-lost)? |-)([a-z]+)/.exec(name)?.[1];
+export const peersEngineOf = ({ name }) => (name === 'e2e/data-bucket' ? 'clickhouse' : /peers(?:(?:\.ssh|-lost)? |-)([a-z]+)/.exec(name)?.[1]);
 
 /** Filters the result of `inOrder`. An engine's contract comes first, and its other suites take turns for the time that is left. */
 export const withinEngineBudgets = (suites, turn) => {

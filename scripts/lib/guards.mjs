@@ -1,6 +1,7 @@
 // Which suites guard which source. CI runs them for the paths that changed, the first of each row first.
 // A path takes the row with its longest prefix, and the rows of subjects (`*word`) that occur in it.
-// A name stands for a suite with all its variants; `*` stands for any text.
+// A name stands for a suite with all its variants; `*` stands for any text, and `(?!peers)` leaves out the suites of peers.
+// Those run only for their engine's code and for the code that only peers use: see engine-budget.mjs.
 
 const PROVIDERS = ['machines/machine.ssh', 'machines/cluster.ssh', 'machines/machine.docker', 'machines/cluster.docker'];
 const MAKER_SOURCES = ['contract/maker-sources', 'machines/maker-sources.ssh'];
@@ -13,7 +14,6 @@ const BACKUPS = [
   'e2e/restore-in-place',
   'e2e/inspect-backup',
   'e2e/backup-faults',
-  'e2e/peers influxdb',
 ];
 const FAILOVERS = [
   'chaos/failover',
@@ -30,19 +30,22 @@ const PARAMETERS = ['contract/parameters-*', 'e2e/parameters'];
 const PEOPLE = ['contract/api*', 'contract/cli', 'browser/device-login', 'contract/proposals', 'browser/people'];
 const LIVE_UPGRADES = ['e2e/major-upgrade', 'e2e/major-upgrade-faults', 'machines/major-upgrade.ssh'];
 const UPGRADES = ['e2e/upgrade b7a1cc57', 'e2e/upgrade 738a419b'];
-const OPERATIONS = ['e2e/operations', 'e2e/add-node', 'e2e/restrict-access', 'e2e/resync-cluster', 'e2e/peers kafka'];
+const OPERATIONS = ['e2e/operations', 'e2e/add-node', 'e2e/restrict-access', 'e2e/resync-cluster'];
 const SHARDS = ['e2e/sharded-cluster', 'e2e/synchronous-shards', 'chaos/resharding', 'e2e/groups-and-shards valkey'];
 const GROUPS = ['e2e/multi-primary-cluster', 'e2e/groups-and-shards', 'e2e/five-members'];
 const CLOUD_LIVES = ['clouds/hetzner.cluster', 'clouds/*.cluster', 'clouds/*.cluster-*'];
 const CLOUD_ACCOUNTS = ['contract/cloud-accounts', 'clouds/costs', 'browser/cloud-accounts'];
 const APPLY = ['contract/api', 'e2e/apply', 'e2e/terraform', 'e2e/apply-upgrade', 'machines/declared.ssh'];
-const ofCloud = (name) => [`clouds/${name}.driver`, `clouds/${name}.orders`, `clouds/${name}.*`];
-const ofPeers = (engine) => [`contract/peers-${engine}*`, `*peers* ${engine}*`];
+const ofCloud = (name) => [`clouds/${name}.driver`, `clouds/${name}.orders`, `clouds/${name}.(?!peers)*`];
+const ofPeers = (engine) => [`contract/peers-${engine}*`, `*peers* ${engine}*`, ...(engine === 'clickhouse' ? ['e2e/data-bucket'] : [])];
+/** The files that all peers share. The subject `*peer` would also cover one engine's, such as those of test/peers/kafka/. */
+const PEERS_SUBJECTS = ['*peer-', '*peers-', '*-peers.ts', '*.peers.ts', '*peers.activities', '*peers.rules', '*ports/peers', '*spec/peers'];
 const POSTGRESQL_BACKUPS = ['contract/backups-postgresql*', 'contract/backup-inspection postgresql-*', 'contract/backups-node-faults', ...BACKUPS];
 
 export const GUARDS = {
   '*-migration.ts': MIGRATIONS,
-  '*peer': ['workflow/runbooks.peers', 'e2e/peers influxdb*', 'e2e/peers kafka*', 'e2e/peers-lost kafka', 'browser/peers'],
+  '*peer': ['workflow/runbooks.peers', 'browser/peers'],
+  ...Object.fromEntries(PEERS_SUBJECTS.map((subject) => [subject, ['e2e/peers influxdb*', 'e2e/peers kafka*', 'e2e/peers-lost kafka']])),
   '*pinned': ['contract/pinned-software', 'machines/pinned-software.ssh'],
   '*data-bucket': ['e2e/data-bucket'],
   ...Object.fromEntries(
@@ -223,7 +226,7 @@ export const GUARDS = {
   'infra/src/providers/docker/': ['machines/provider.docker', 'machines/debian-image.docker', 'machines/*.docker', 'machines/cluster.docker'],
   '*pid-files': ['contract/power-cut', 'machines/machine.ssh'],
   'infra/src/providers/local/': ['contract/power-cut', 'contract/machine', 'contract/provider', 'contract/takeover', 'contract/machine-reaper'],
-  'infra/src/providers/ssh/': ['contract/ssh-*', 'contract/host-registry', 'contract/host-placement', 'machines/provider.ssh', 'machines/*.ssh'],
+  'infra/src/providers/ssh/': ['contract/ssh-*', 'contract/host-registry', 'contract/host-placement', 'machines/provider.ssh', 'machines/(?!peers)*.ssh'],
   'infra/src/read-models/': ['contract/projections', 'contract/audit', 'contract/alerts', 'contract/node-samples', 'contract/api*'],
   'infra/src/relay/': ['contract/node-access', 'browser/node'],
   'infra/src/repositories/': ['contract/repositories*', 'contract/object-lock', 'e2e/backups', 'e2e/backup-faults'],
@@ -296,7 +299,7 @@ export const GUARDS = {
   'services/cli/src/system/doctor-clouds': ['contract/cloud-accounts'],
   'services/worker/src/address-watch': ['clouds/*.cluster losses'],
   'docs/reference/clouds/': ['clouds/*.driver'],
-  'test/clouds/': ['clouds/*.driver', 'clouds/*'],
+  'test/clouds/': ['clouds/*.driver', 'clouds/(?!*peers)*'],
 
   'workflows/src/operations/comparison/': APPLY,
   'services/api/src/comparisons/': [...APPLY, 'e2e/mcp'],
