@@ -124,6 +124,27 @@ describe(`a cluster of ${subject.engine}`, () => {
     });
   }
 
+  // Kafka refuses this until the topic is deleted, and Cassandra's variant has no time for it.
+  if (subject.engine === 'opensearch') {
+    change('replaces a node that had the only copy of some data, but only with --allow-data-loss', async () => {
+      const [fragile, lost] = [new Writes('fragile'), await oldest()];
+      // Each of the three nodes gets one of its shards.
+      await fill(fragile, 1);
+      await loseMachine(stack, lost, 'local');
+      const refused = await stack.api.accepted('POST', `${PATH}/nodes`, { replace: lost.name });
+      expect(await outcomeOf(refused)).toMatchObject({ problem: { code: 'data-at-risk' } });
+      const alert = expect.objectContaining({ rule: 'data-unavailable' });
+      await holdsSoon(async () => expect((await stack.api.get('/alerts')).body.items).toContainEqual(alert), NOTICED_MS);
+      await operate('POST', `${PATH}/nodes`, { replace: lost.name, allowDataLoss: true });
+      await connected(async (client) => {
+        expect(await writes.missing(client)).toEqual([]);
+        await expect(client.read(fragile.name)).rejects.toThrow('search_phase_execution_exception');
+        await client.drop(fragile.name);
+      });
+      await expectWhole(4, 5, 6);
+    });
+  }
+
   check('is cloned as it is now into one node, which has its own password and its own data', async () => {
     await run(stack, `backups configure ${NAME} local`);
     const newest = new Writes('newest');

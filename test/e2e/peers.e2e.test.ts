@@ -4,6 +4,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect } from '@jest/globals';
 import type { ClusterNode, PeerChange } from '@holdfast/domain';
 import { connectedTo, deploymentOf, targetOf } from '../peers/deployed-peers.js';
+import { freezeMachine } from '../peers/frozen-machine.js';
 import { inOrder, STEP_MS } from '../peers/in-order.js';
 import type { PeersClient } from '../peers/peers-client.js';
 import { copiesOf, modeOf, nodesOf, subjectOf } from '../peers/subjects.js';
@@ -62,10 +63,10 @@ describe(`a cluster of ${CHOSEN}`, () => {
   beforeAll(async () => {
     stack = await TestStack.start();
     search = await SecretSearch.start(stack);
-    // The contract looks at process lists.
-    search.stop();
+    // These variants run the same programs, and have no time to spare.
+    if (KILLS) search.stop();
   }, STEP_MS);
-  afterAll(() => stack.stop(), STEP_MS);
+  afterAll(() => stack.stop().finally(() => search.stop()), STEP_MS);
 
   change('is deployed, and takes writes', async () => {
     await operate('POST', '/clusters', { ...deploymentOf(subject, NAME), preview: true });
@@ -108,11 +109,11 @@ describe(`a cluster of ${CHOSEN}`, () => {
     });
   }
 
-  if (!KILLS) {
+  if (!KILLS || subject.mode === 'single') {
     change('takes a parameter, a new password and new certificates', async () => {
       const before = await targetOf(stack, subject, NAME);
-      await run(stack, `clusters configure ${NAME} --set ${subject.parameter.name}=${subject.parameter.value} --wait`);
-      await run(stack, `credentials rotate ${NAME} --grace 0 --wait`);
+      await operate('POST', `${PATH}/configure`, { set: { [subject.parameter.name]: subject.parameter.value } });
+      await operate('POST', `${PATH}/rotate-credentials`, { graceMs: 0 });
       // Where sessions cannot be ended, the watcher completes the rotation.
       await holdsSoon(async () => {
         const { logins, busyWith } = await readCluster(stack, NAME);
@@ -154,6 +155,18 @@ describe(`a cluster of ${CHOSEN}`, () => {
     });
   }
 
+  if (!can('replace') && !KILLS) {
+    change('raises an alert for a silent node that cannot be replaced, and is whole when it returns', async () => {
+      const silent = await oldest();
+      const alert = { rule: 'node-down', nodeIds: [silent.id], advice: expect.stringContaining('Restore a backup') };
+      const alerts = async () => (await stack.api.get('/alerts')).body.items;
+      expect(await alerts()).not.toContainEqual(expect.objectContaining(alert));
+      const thaw = await freezeMachine(stack, silent);
+      await holdsSoon(async () => expect(await alerts()).toContainEqual(expect.objectContaining(alert)), NOTICED_MS).finally(thaw);
+      await expectWhole();
+    });
+  }
+
   if (KILLS && keepsCopies) return;
 
   // These runbooks are the same for every engine, so those that start quickly stand for all.
@@ -183,7 +196,9 @@ describe(`a cluster of ${CHOSEN}`, () => {
     expect(await connected((client) => writes.missing(client))).toEqual(subject.restoresRecords ? [] : writes.acknowledged);
   });
 
-  check('has left no secret in an event, a history or a file that others can read', async () => {
+  check('has left no secret in an event, a history, the arguments of a process or a file that others can read', async () => {
+    search.stop();
+    if (!KILLS) expect([...search.commandLines].join()).toContain((await oldest()).id);
     // A folder's login is stored as an empty object.
     const secrets = (await search.everySecret()).filter(([name, value]) => !name.includes('identity') && value !== '{}');
     expect((await search.find(secrets)).filter((place) => !place.includes('in private file') || place.includes('/services/'))).toEqual([]);

@@ -1,9 +1,9 @@
 import { expect } from '@jest/globals';
-import { peersOnHosts } from '../peers/on-hosts.contract.js';
+import { peersOnHosts, type Hosts } from '../peers/on-hosts.contract.js';
 import { startSshContainers } from '../support/ssh-containers.js';
 import { chosenSystem, systemImage } from '../support/system-images.js';
 
-peersOnHosts(async () => {
+const startHosts = async (): Promise<Hosts> => {
   const containers = await startSshContainers();
   const asTheyWere = new Map<string, readonly string[]>();
   return {
@@ -27,4 +27,6 @@ peersOnHosts(async () => {
     },
     stop: () => containers.stop(),
   };
-});
+};
+
+peersOnHosts(startHosts, ['opensearch']);

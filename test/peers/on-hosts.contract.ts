@@ -34,7 +34,7 @@ export interface Hosts {
   readonly placement: object;
   /** Runs an operation that takes so many new machines, and calls `prepare` for each before it gets software. */
   supply(stack: TestStack, count: number, prepare: (address: string) => Promise<void>, operation: () => Promise<void>): Promise<void>;
-  /** @param addresses of the nodes that the cluster had last */
+  /** @param addresses of all nodes that were removed or deleted */
   expectNothingLeft(addresses: readonly string[]): Promise<void>;
   stop(): Promise<void>;
 }
@@ -44,6 +44,8 @@ const BUILDS = PACKAGE_RECIPES.find(({ software }) => software === subject.engin
 const NAME = 'peers';
 const PATH = `/clusters/${NAME}`;
 const NOTICED_MS = 180_000;
+/** The Java engines, which keep copies, have no time for every operation in their ten minutes. */
+const IS_QUICK = !modeOf(subject).keepsCopies;
 
 const connects = async (host: string, port: number, localAddress: string): Promise<boolean> => {
   const socket = connect({ host, port, localAddress });
@@ -52,13 +54,15 @@ const connects = async (host: string, port: number, localAddress: string): Promi
   return isConnected;
 };
 
-export const peersOnHosts = (startHosts: () => Promise<Hosts>): void => {
+/** @param alsoDrained Java engines that have time to drain and remove a node on these hosts */
+export const peersOnHosts = (startHosts: () => Promise<Hosts>, alsoDrained: readonly string[] = []): void => {
   let hosts: Hosts;
   let stack: TestStack;
   const started: { stop(): Promise<void> | void }[] = [];
   const writes = new Writes('kept');
+  const released = new Set<string>();
   const on = (address: string): Inside => hosts.containers.inside.bind(hosts.containers, address);
-  const addresses = async (): Promise<string[]> => (await readCluster(stack, NAME)).nodes.flatMap(({ address }) => address ?? []);
+  const addresses = async (name = NAME): Promise<string[]> => (await readCluster(stack, name)).nodes.flatMap(({ address }) => address ?? []);
   const health = async (): Promise<unknown> => (await stack.api.get(PATH)).body.health;
   const journalOf = (address: string): Promise<string> => on(address)('journalctl', '-u', `holdfast-${subject.engine}*`, '-o', 'cat', '-n', '40').catch(String);
   const { check, change } = inOrder(async () => [JSON.stringify(await health()), ...(await Promise.all((await addresses()).map(journalOf)))].join('\n\n'));
@@ -80,10 +84,14 @@ export const peersOnHosts = (startHosts: () => Promise<Hosts>): void => {
       if (state === 'stuck' || endedAt !== undefined) return expect({ state, problem, stuck }).toEqual({ state: 'succeeded' });
     }
   };
-  const expectWhole = async (): Promise<void> => {
+  const expectWhole = async (nodes = nodesOf(subject)): Promise<void> => {
     await holdsSoon(async () => expect(await health()).toMatchObject({ state: 'healthy' }), NOTICED_MS);
-    expect(await addresses()).toHaveLength(nodesOf(subject));
+    expect(await addresses()).toHaveLength(nodes);
     expect(await connected((client) => writes.add(client, 10).then(() => writes.missing(client)))).toEqual([]);
+  };
+  const deleteCluster = async (name: string, input: object): Promise<void> => {
+    for (const address of await addresses(name)) released.add(address);
+    await operate('DELETE', `/clusters/${name}`, { confirm: name, ...input });
   };
   /** Tries every port on which a process of Holdfast's account listens, declared or not. */
   const openToClient = async (address: string): Promise<number[]> => {
@@ -152,9 +160,50 @@ export const peersOnHosts = (startHosts: () => Promise<Hosts>): void => {
     });
   }
 
+  if (IS_QUICK) {
+    change('restores that backup as another cluster', async () => {
+      await hosts.supply(stack, nodesOf(subject), prepare, () => operate('POST', `${PATH}/restores`, { name: 'copy', noBackups: true }));
+      expect(await connectedTo(stack, subject, 'copy', (client) => writes.missing(client))).toEqual([]);
+      await deleteCluster('copy', { noBackup: true });
+    });
+  }
+
+  if (subject.mode !== 'single' && (IS_QUICK || alsoDrained.includes(subject.engine))) {
+    change('drains and removes its oldest node while a client writes', async () => {
+      // Three copies need three nodes that stay.
+      if (!IS_QUICK) await hosts.supply(stack, 1, prepare, () => operate('POST', `${PATH}/nodes`, {}));
+      const { nodes } = await readCluster(stack, NAME);
+      const { name, address = '' } = nodes[0]!;
+      const remove = async (): Promise<void> => {
+        await operate('POST', `${PATH}/nodes/${name}/drain`, {});
+        await operate('DELETE', `${PATH}/nodes/${name}`, { confirm: name });
+      };
+      const { errors, count } = await connected((client) => writes.during(client, remove));
+      released.add(address);
+      expect([[...new Set(errors)], count > 0]).toEqual([[], true]);
+      await expectWhole(nodes.length - 1);
+    });
+  }
+
+  if (IS_QUICK) {
+    change('restarts its nodes in turn, which stay behind the allowlist', async () => {
+      const all = await addresses();
+      await operate('POST', `${PATH}/reboot`, { allowDowntime: true });
+      await expectWhole(all.length);
+      expect((await Promise.all(all.map(openToClient))).flat()).toEqual([]);
+    });
+
+    change('is deleted, and undeleted with its newest data and its password', async () => {
+      const { seeds, password } = await targetOf(stack, subject, NAME);
+      await deleteCluster(NAME, {});
+      await hosts.supply(stack, seeds.length, prepare, () => operate('POST', `${PATH}/undelete`, { noBackups: true }));
+      expect((await targetOf(stack, subject, NAME)).password).toBe(password);
+      await expectWhole(seeds.length);
+    });
+  }
+
   change('leaves nothing when it is deleted', async () => {
-    const last = await addresses();
-    await operate('DELETE', PATH, { confirm: NAME, noBackup: true });
-    await hosts.expectNothingLeft(last);
+    await deleteCluster(NAME, { noBackup: true });
+    await hosts.expectNothingLeft([...released]);
   });
 };
