@@ -245,12 +245,17 @@ describe('calls made at once', () => {
 });
 
 describe('a deployment', () => {
-  it(
-    'that is cancelled while its first step cannot be written is discarded, and its name is free',
-    async () => {
-      const deploy = requestFor('deploy-cluster');
+  // On `local` that step is chained, so the next one may have begun when the cancellation arrives.
+  it.each([
+    ['docker', ['reserve-nodes']],
+    ['local', ['reserve-nodes', 'provision-machines']],
+  ])(
+    'on %s that is cancelled while its first step cannot be written is discarded, and its name is free',
+    async (provider, mayBegin) => {
+      const deploy = requestFor('deploy-cluster', { provider });
       let isAway = true;
       const started = await harness.start(deploy, {
+        behaviour: hanging((call) => call.text.startsWith('provision')),
         beforeWrite: (types) => {
           if (isAway && types.includes('StepStarted')) throw ApplicationFailure.retryable('The event store is away.', 'event-store-unavailable');
         },
@@ -261,8 +266,8 @@ describe('a deployment', () => {
       await cancelled;
       await started.result();
       expect(started.world.clusterEvents.slice(-2).map((event) => event.type)).toEqual(['ClusterDiscarded', 'OperationCancelled']);
-      expect(begun(started.world)).toEqual(['reserve-nodes']);
-      expect(undone(started.world)).toEqual(['reserve-nodes']);
+      expect(mayBegin).toEqual(expect.arrayContaining(begun(started.world)));
+      expect(undone(started.world)).toEqual(begun(started.world).toReversed());
     },
     TIMEOUT_MS,
   );
