@@ -18,7 +18,7 @@ import { administratorOf, ask, bash, writeLines } from './calls.js';
 
 const { parameters: spec, client: clientSpec } = traitsOf('influxdb');
 
-const restartWith = async (scene: PeersScene, parameters: ServerParameters): Promise<readonly string[]> => {
+export const restartWith = async (scene: PeersScene, parameters: ServerParameters): Promise<readonly string[]> => {
   scene.parameters = { ...scene.parameters, ...parameters };
   const { restartNeeded } = await scene.driver.configure(scene.member(), { parameters }, scene.credentials);
   await scene.restart(scene.member());

@@ -1,15 +1,57 @@
 import { once } from 'node:events';
 import { connect } from 'node:net';
 import { expect } from '@jest/globals';
-import type { PeersContract } from '../peers.contract.js';
+import { holdsSoon } from '../../support/holds-soon.js';
+import { expectWhole, type PeersContext, type PeersContract } from '../peers.contract.js';
 import { newPassword } from '../peers.scene.js';
 import { administratorOf, ask, bash, inTerminal, writeLines } from './calls.js';
+import { restartWith } from './specifics.js';
 
 const OTHER = '.other data';
 const visitor = { user: 'visitor', password: newPassword() };
 
+const faults = (context: PeersContext): void => {
+  const { scene, change } = context;
+
+  change('warns when it fails to store points', async () => {
+    await restartWith(scene, { 'cache-max-memory-size': '64m', 'max-body-size': '0' });
+    const largerThanCache = Array.from({ length: 1100 }, (_, time) => `flood text="${'x'.repeat(64_000)}" ${time}`).join('\n');
+    const probe = scene.driver.probe(scene.member(), scene.credentials.superuser);
+    try {
+      await holdsSoon(async () => expect(await probe.look()).toMatchObject({ warnings: [] }));
+      expect(await writeLines(scene, largerThanCache)).toBe(500);
+      await holdsSoon(async () => expect(await probe.look()).toMatchObject({ isServing: true, warnings: [expect.stringContaining('failed to store points')] }));
+    } finally {
+      probe.close();
+    }
+    expect(await scene.logs()).toContain('cache-max-memory-size exceeded');
+    await restartWith(scene, { 'cache-max-memory-size': null, 'max-body-size': null });
+  });
+
+  change('does not start on metadata that is cut short, and leaves it as it is', async () => {
+    await scene.kill(scene.member());
+    await bash(scene, 'mv data/meta.db saved.db; head -c 100 saved.db | tee damaged.db > data/meta.db');
+    await expect(scene.start(scene.member())).rejects.toMatchObject({ name: 'ServerDidNotStart', message: expect.stringMatching(/unexpected EOF/) });
+    await scene.kill(scene.member());
+    await bash(scene, 'cmp damaged.db data/meta.db && rm damaged.db && mv saved.db data/meta.db');
+    await scene.start(scene.member());
+    await expectWhole(context);
+  });
+};
+
 export const VERSION_1: Required<Pick<PeersContract, 'specifics' | 'restored'>> = {
-  specifics({ scene, check }) {
+  specifics(context) {
+    const { scene, check } = context;
+    check('sends no usage reports', async () => {
+      const { series } = JSON.parse((await ask(scene, "SHOW DIAGNOSTICS FOR 'config'", scene.credentials.superuser)).text).results[0];
+      const [{ columns, values }] = series as [{ columns: string[]; values: [unknown[]] }];
+      const shown = columns.map((name, at) => `${name} = ${String(values[0][at])}`).filter((line) => line.startsWith('reporting-'));
+      // Debian's build knows only the first, and the makers' only the second.
+      const off = ['reporting-enabled = false', 'reporting-disabled = true'];
+      expect(off).toContain(shown.join());
+      expect((await scene.member().machine.readFile('influxdb.running.toml')).split('\n')).toEqual(expect.arrayContaining(off));
+    });
+
     check('takes no connection on its backup port', async () => {
       const { pid } = await scene.member().machine.serviceStatus(scene.service);
       const inodes: string[] = (await bash(scene, `ls -l /proc/${pid}/fd`)).match(/(?<=socket:\[)\d+/g) ?? [];
@@ -37,6 +79,7 @@ export const VERSION_1: Required<Pick<PeersContract, 'specifics' | 'restored'>> 
       ];
       expect((await ask(scene, statements.join('; '), scene.credentials.superuser)).text).toContain('"forward"');
     });
+    faults(context);
   },
 
   async restored(copy) {
