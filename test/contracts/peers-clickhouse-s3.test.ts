@@ -45,6 +45,13 @@ describe('ClickHouse on S3', () => {
     expect(`${(await valuesOn(scene, 0, 'SELECT * FROM system.disks')).join()}${await scene.logs(5000)}`).not.toContain(s3.login.secretAccessKey);
   });
 
+  check('has zero-copy replication off, whatever the server’s default', async () => {
+    for (const table of ['merge_tree_settings', 'replicated_merge_tree_settings']) {
+      const setting = `SELECT value, changed FROM system.${table} WHERE name = 'allow_remote_fs_zero_copy_replication'`;
+      expect(await valuesOn(scene, 0, setting)).toEqual(['0', 1]);
+    }
+  });
+
   change('grows from one shard while a client writes', async () => {
     const local = 'CREATE TABLE app.spread_local ENGINE = MergeTree PARTITION BY id ORDER BY id AS SELECT number AS id FROM numbers(2)';
     await runOn(scene, scene.members, local, 'CREATE TABLE app.spread AS app.spread_local ENGINE = Distributed(default, app, spread_local, rand())');

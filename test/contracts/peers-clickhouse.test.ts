@@ -1,12 +1,15 @@
 // Shards on the makers' library, or on the server in HOLDFAST_CLICKHOUSE. See test/peers/clickhouse/stand-in.py for what the library cannot show.
+import { execFile } from 'node:child_process';
+import { promisify } from 'node:util';
 import { expect, jest } from '@jest/globals';
 import type { AcceptedLogins } from '@holdfast/domain';
 import { Sql } from '@holdfast/engines/clickhouse';
+import { traitsOf } from '@holdfast/engines/specs';
 import { SUBJECT } from '../peers/clickhouse/client.js';
 import { afterStatement, beforeRebalancing, rebalancing } from '../peers/clickhouse/rebalancing.js';
 import { asAdministrator, runOn, SHOP, SHOP_SUMMARY, valuesOn } from '../peers/clickhouse/statements.js';
 import { expectWhole, peersContract, type PeersContext } from '../peers/peers.contract.js';
-import { newPassword } from '../peers/peers.scene.js';
+import { newPassword, seedsOf } from '../peers/peers.scene.js';
 
 let summary: unknown[];
 
@@ -44,6 +47,27 @@ const accounts = ({ scene, check }: PeersContext): void => {
     const inForce = "SELECT getSetting('max_execution_time'), value FROM system.server_settings WHERE name = 'max_server_memory_usage'";
     expect(await valuesOn(scene, 0, inForce)).toEqual([600, String(Math.floor(0.9 * scene.member().memoryBytes))]);
     await expect(scene.driver.configure(scene.member(), { parameters: { max_threads: 'many' } }, scene.credentials)).rejects.toThrow(/whole number/);
+  });
+
+  // The library is built without the reporter and its settings, so it cannot be asked.
+  check('is configured to send no crash reports', async () => {
+    for (const { machine } of scene.members) {
+      const config = (await machine.readFile('etc/config.xml')).replaceAll(/\s/g, '');
+      expect(config).toContain('<send_crash_reports><enabled>false</enabled><send_logical_errors>false</send_logical_errors></send_crash_reports>');
+    }
+  });
+
+  check('gives a snippet that connects', async () => {
+    const { machine, authority = '' } = scene.member();
+    await machine.writeFile('ca.pem', authority);
+    const snippet = traitsOf('clickhouse').client.snippet?.text({ ...scene.credentials.application, seeds: seedsOf(scene.members), isEncrypted: true });
+    const running = promisify(execFile)(process.execPath, ['--input-type=module']);
+    running.child.stdin?.end(`process.chdir(${JSON.stringify(machine.dataDirectory)});
+${snippet}
+const answer = await client.query({ query: 'SELECT currentUser(), currentDatabase(), count() > 0 FROM kept', format: 'TabSeparated' });
+process.stdout.write(await answer.text());
+await client.close();`);
+    expect((await running).stdout).toBe('app\tapp\t1\n');
   });
 };
 
