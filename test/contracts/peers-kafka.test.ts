@@ -1,6 +1,6 @@
 import { advertised } from '../peers/kafka/advertised.js';
 import { SUBJECT } from '../peers/kafka/client.js';
-import { afterAdding, afterReplacing, restored, specifics } from '../peers/kafka/specifics.js';
+import { afterAdding, afterReplacing, restored, specifics, whileLost } from '../peers/kafka/specifics.js';
 import { peersContract } from '../peers/peers.contract.js';
 
-peersContract({ subject: SUBJECT, advertised, specifics, afterAdding, afterReplacing, restored });
+peersContract({ subject: SUBJECT, advertised, specifics, afterAdding, whileLost, afterReplacing, restored });

@@ -14,6 +14,7 @@ import { Writes } from '../writes.js';
 import type { KafkaClient } from './client.js';
 
 const SLOW_MS = 120_000;
+const NO_QUORUM = 'only 1 of 3 voters would be up, which is no quorum';
 
 const asClient = <T>(scene: PeersScene, work: (client: KafkaClient) => Promise<T>, login?: Partial<PeersTarget>): Promise<T> =>
   scene.connected((client) => work(client as KafkaClient), login);
@@ -115,6 +116,12 @@ export const specifics = (context: PeersContext): void => {
 /** With the node that is killed and replaced later. */
 let formerPeers: Peers;
 
+const whileStopped = async (scene: PeersScene, node: PeerNode, assertions: () => Promise<void>): Promise<void> => {
+  await scene.driver.stop(node, scene.credentials, SLOW_MS);
+  await holdsSoon(assertions, SLOW_MS);
+  await scene.start(node);
+};
+
 export const afterAdding = (context: PeersContext): void => {
   const { scene, check, change } = context;
   check('keeps three voters among four nodes, and gives the new node its share of every topic', async () => {
@@ -122,6 +129,12 @@ export const afterAdding = (context: PeersContext): void => {
     expect(await voters(scene)).toEqual([1, 2, 3]);
     for (const topic of ['kept', '__consumer_offsets', '__transaction_state', '__share_group_state']) expect(await holders(scene, topic)).toEqual([1, 2, 3, 4]);
   });
+
+  change('refuses a stop that would cost min.insync.replicas while a node without a vote is down', () =>
+    whileStopped(scene, scene.member(-1), async () => {
+      expect(await scene.driver.whyUnsafeToStop(scene.member(), scene.peers)).toMatch(/partitions of kept.* would fall below min\.insync\.replicas/);
+    }),
+  );
 
   change('throttles a drain, takes writes to a moving topic with one replica, and undoes an interrupted one', async () => {
     const [node, bulk, interruption] = [scene.member(-1), new Writes('bulk'), new AbortController()];
@@ -149,6 +162,20 @@ export const afterAdding = (context: PeersContext): void => {
       for (const topic of ['wide', bulk.name]) await client.drop(topic);
     });
     await expectWhole(context);
+  });
+
+  // The drain has left the fourth node empty, so it could take every replica of the founder.
+  change('refuses a removal that would cost the quorum while another voter is down', () =>
+    whileStopped(scene, scene.member(2), async () => {
+      expect(await scene.driver.whyUnsafeToRemove(scene.member(), scene.peers)).toContain(NO_QUORUM);
+    }),
+  );
+};
+
+export const whileLost = ({ scene, check }: PeersContext): void => {
+  check('says what a second node’s stop or removal would cost', async () => {
+    expect(await scene.driver.whyUnsafeToStop(scene.member(), scene.peers)).toContain(NO_QUORUM);
+    expect(await scene.driver.whyUnsafeToRemove(scene.member(), scene.peers)).toMatch(/1 running node could not hold all replicas of .* kept/);
   });
 };
 
