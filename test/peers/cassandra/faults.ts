@@ -8,17 +8,40 @@ import { cql } from './cql.js';
 
 const NOTICED_MS = 180_000;
 
-/** The contract's removal of the founder then continues this one. */
+/** Begins or continues the founder's decommission, as a worker that stops once it has to wait for the streams. */
+const leaveWhileStreaming = async (scene: PeersScene): Promise<void> => {
+  const worker = new AbortController();
+  const wait = { signal: worker.signal, onProgress: (awaited: string) => awaited.includes('streaming') && worker.abort(new WorkerStopping()) };
+  await expect(scene.driver.decommission(scene.member(), scene.peers, wait)).rejects.toThrow(WorkerStopping);
+};
+
+/** The contract's removal of the founder then finishes this one. */
 export const afterAdding = ({ scene, change }: PeersContext): void => {
-  change('goes on with a decommission without its worker, and refuses to grow meanwhile', async () => {
-    const worker = new AbortController();
-    const wait = { signal: worker.signal, onProgress: (awaited: string) => awaited.includes('streaming') && worker.abort(new WorkerStopping()) };
-    await expect(scene.driver.decommission(scene.member(), scene.peers, wait)).rejects.toThrow(WorkerStopping);
-    await holdsSoon(async () => expect(await scene.driver.whyUnsafeToAdd?.(scene.peers)).toMatch(/is still leaving/), NOTICED_MS);
+  change('keeps a node whose decommission hangs on a frozen receiver, says why, and refuses to grow meanwhile', async () => {
+    const [leaving, frozen] = [scene.member(), scene.member(-1)];
+    const [before, { pid }] = [await leaving.machine.serviceStatus(scene.service), await frozen.machine.serviceStatus(scene.service)];
+    await leaveWhileStreaming(scene);
+    process.kill(Number(pid), 'SIGSTOP');
+    try {
+      await holdsSoon(async () => expect(await scene.driver.whyUnsafeToAdd?.(scene.peers)).toMatch(/is still leaving/), NOTICED_MS);
+      const stuck = { data: 'degraded', detail: expect.stringContaining(`${frozen.machine.address} is down`) };
+      await holdsSoon(async () => expect(await scene.health(leaving)).toMatchObject(stuck), NOTICED_MS);
+      await leaveWhileStreaming(scene);
+      expect(await scene.driver.whyUnsafeToRemove(leaving, scene.peers)).toContain(`${frozen.name} is down, so its data cannot be moved`);
+      expect(await leaving.machine.serviceStatus(scene.service)).toEqual(before);
+    } finally {
+      process.kill(Number(pid), 'SIGCONT');
+    }
+    await holdsSoon(async () => expect(await scene.driver.whyUnsafeToRemove(leaving, scene.peers)).toBeUndefined(), NOTICED_MS);
   });
 };
 
 export const whileLost = ({ scene, check }: PeersContext): void => {
+  check('says what a second node’s stop or removal would cost', async () => {
+    expect(await scene.driver.whyUnsafeToStop(scene.member(), scene.peers)).toMatch(/app.* would have no QUORUM/);
+    expect(await scene.driver.whyUnsafeToRemove(scene.member(), scene.peers)).toContain('replication factor of 3, and only 2 of the nodes would remain');
+  });
+
   check('reports a repair that failed for lack of the killed node', async () => {
     await scene.member().machine.exec({ argv: ['sh', 'nodetool.sh', 'repair', '--full', 'system_distributed'], timeoutMs: NOTICED_MS });
     expect(JSON.stringify(await scene.health(scene.member()))).toMatch(/last repair of .*system_distributed.* failed/);
