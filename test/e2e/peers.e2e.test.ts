@@ -44,9 +44,9 @@ describe(`a cluster of ${CHOSEN}`, () => {
     }
   };
   const ended = (id: string) => viewUntil(id, () => false);
-  const operate = async (method: string, path: string, body: object = {}): Promise<void> => {
+  const operate = async (method: string, path: string, body: object = {}, kills = KILLS): Promise<void> => {
     const id = await stack.api.accepted(method, path, body);
-    if (KILLS && !(IS_UPKEEP && path === '/clusters')) await killWorkerInSteps(stack, id);
+    if (kills && !(IS_UPKEEP && path === '/clusters')) await killWorkerInSteps(stack, id);
     const { state, problem } = await ended(id);
     expect({ state, problem }).toEqual({ state: 'succeeded' });
   };
@@ -109,17 +109,19 @@ describe(`a cluster of ${CHOSEN}`, () => {
     });
   }
 
-  if (!KILLS || subject.mode === 'single') {
-    change('takes a parameter, a new password and new certificates', async () => {
+  if (!KILLS) {
+    // No `-killed` variant has time for these operations.
+    const kills = subject.mode === 'single';
+    change(`takes a parameter, a new password and new certificates${kills ? ', with the worker killed in each step' : ''}`, async () => {
       const before = await targetOf(stack, subject, NAME);
-      await operate('POST', `${PATH}/configure`, { set: { [subject.parameter.name]: subject.parameter.value } });
-      await operate('POST', `${PATH}/rotate-credentials`, { graceMs: 0 });
+      await operate('POST', `${PATH}/configure`, { set: { [subject.parameter.name]: subject.parameter.value } }, kills);
+      await operate('POST', `${PATH}/rotate-credentials`, { graceMs: 0 }, kills);
       // Where sessions cannot be ended, the watcher completes the rotation.
       await holdsSoon(async () => {
         const { logins, busyWith } = await readCluster(stack, NAME);
         expect(logins?.application?.formerValidUntil ?? busyWith).toBeUndefined();
       }, NOTICED_MS);
-      if (subject.encrypts) await operate('POST', `${PATH}/renew-certificates`);
+      if (subject.encrypts) await operate('POST', `${PATH}/renew-certificates`, {}, kills);
       await expect(subject.connect(before).then((client) => client.read(writes.name).finally(() => client.close()))).rejects.toThrow();
       await expectWhole();
     });
