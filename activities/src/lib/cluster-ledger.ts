@@ -4,9 +4,9 @@ import {
   CLUSTER_STREAM_PREFIX, usesAddress, type EventStore, type ExistingCluster, type NewFact, type OperationAcceptedData, type RecordedFact,
   CONTROL_PLANE_STREAM, type ControlPlaneRecovered,
 } from '@holdfast/domain';
-import { Queues } from '@holdfast/infra/waiting';
 import type { StepContext } from '@holdfast/workflows/contracts';
 import { Refused } from './failures.js';
+import { Queues } from './queues.js';
 
 /** A cluster's stream has few writers, so more consecutive conflicts than this indicate a problem. */
 const ATTEMPTS_MAX = 5;

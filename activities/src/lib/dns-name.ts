@@ -17,8 +17,8 @@ import {
   type ExistingCluster,
   type ExpectedVersion,
 } from '@holdfast/domain';
-import { Queues } from '@holdfast/infra/waiting';
 import { sameJson } from './cluster-ledger.js';
+import { Queues } from './queues.js';
 
 /** An operation holds the cluster's lock, which a failover may need, so it waits no longer than this for the hook. */
 const WAIT_MS = 2_000;

@@ -3,8 +3,6 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { Command, CommandResult, Machine } from '@holdfast/domain';
 import { CommandFailed } from '@holdfast/domain';
 
-export { Queues } from './queues.js';
-
 /** Short, because writes are paused during every wait of a switchover. One query takes well under 1 ms. */
 export const POLL_INTERVAL_MS = 5;
 
