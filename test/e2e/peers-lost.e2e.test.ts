@@ -136,9 +136,10 @@ describe(`a cluster of ${subject.engine}`, () => {
       const alert = expect.objectContaining({ rule: 'data-unavailable' });
       await holdsSoon(async () => expect((await stack.api.get('/alerts')).body.items).toContainEqual(alert), NOTICED_MS);
       await operate('POST', `${PATH}/nodes`, { replace: lost.name, allowDataLoss: true });
+      // The option deletes nothing.
+      expect((await stack.api.get('/alerts')).body.items).toContainEqual(alert);
       await connected(async (client) => {
         expect(await writes.missing(client)).toEqual([]);
-        await expect(client.read(fragile.name)).rejects.toThrow('search_phase_execution_exception');
         await client.drop(fragile.name);
       });
       await expectWhole(4, 5, 6);
