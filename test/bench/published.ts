@@ -2,7 +2,7 @@
 export const PUBLISHED_RUNS: Readonly<Record<string, number>> = {
   'add-node': 9,
   deploy: 5,
-  promote: 3,
+  promote: 5,
   endpoint: 5,
   migration: 3,
   upgrade: 10,
