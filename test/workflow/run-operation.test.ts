@@ -266,7 +266,7 @@ describe('a deployment', () => {
       await cancelled;
       await started.result();
       expect(started.world.clusterEvents.slice(-2).map((event) => event.type)).toEqual(['ClusterDiscarded', 'OperationCancelled']);
-      expect(mayBegin).toEqual(expect.arrayContaining(begun(started.world)));
+      expect([['reserve-nodes'], mayBegin]).toContainEqual(begun(started.world));
       expect(undone(started.world)).toEqual(begun(started.world).toReversed());
     },
     TIMEOUT_MS,
