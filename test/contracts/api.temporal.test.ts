@@ -3,8 +3,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { ownCallsOnly } from '@holdfast/activities';
 import { startWith, TemporalClientGateway } from '@holdfast/api';
+import { EMPTY_JOURNAL, evolveJournal, type OperationEvent } from '@holdfast/domain';
 import { AnswerVerifier, CodecEndpoint, connectTemporal, createDataConverter, EncryptionCodec, loadOrCreateCodecKeys, loadOrCreateSigningKeys, type Signed, type TemporalClient } from '@holdfast/infra/temporal';
-import { TASK_QUEUE, workflowIdOf } from '@holdfast/workflows/contracts';
+import { TASK_QUEUE, workflowIdOf, type StepContext } from '@holdfast/workflows/contracts';
 import { afterAll, beforeAll, describe, expect, it } from '@jest/globals';
 import { activityInfo, ApplicationFailure, Context } from '@temporalio/activity';
 import type { TestWorkflowEnvironment } from '@temporalio/testing';
@@ -20,12 +21,17 @@ let client: TemporalClient;
 let worker: Worker;
 let working: Promise<void>;
 let api: ApiHarness;
+const journalled: OperationEvent[] = [];
 
 /** The workflow's own part is real; of its activities only the journal and the check of signatures, and every step waits for ever. */
 const activities = (verifier: AnswerVerifier): { default: (...given: unknown[]) => Promise<unknown> } => ({
-  default: async (_, given) => {
+  default: async (context, given) => {
     const { activityType } = activityInfo();
     if (activityType === 'verifyAnswer' && !verifier.isSigned(given as Signed<object>)) throw ApplicationFailure.nonRetryable('The signature is not the API’s.', 'answer-not-signed');
+    if (activityType === 'appendJournal') journalled.push(...(given as { event: OperationEvent }[]).map(({ event }) => event));
+    if (activityType === 'readJournal') {
+      return journalled.filter(({ data }) => data.operationId === (context as StepContext).operationId).reduce(evolveJournal, EMPTY_JOURNAL);
+    }
     // What `placeCluster` answers: any worker will do.
     if (['verifyAnswer', 'appendJournal', 'endOperation', 'placeCluster'].includes(activityType)) return {};
     return Context.current().cancelled;
