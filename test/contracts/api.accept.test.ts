@@ -1,3 +1,4 @@
+import { AnswerRefused } from '@holdfast/api';
 import { clusterStream, type ClusterEvent, type RecordedFact } from '@holdfast/domain';
 import { afterAll, beforeAll, describe, expect, it } from '@jest/globals';
 import { digestOf } from '@holdfast/infra/digest';
@@ -7,11 +8,17 @@ import { ApiHarness, expectProblem, type Reply } from './api.harness.js';
 
 let api: ApiHarness;
 const answers: OperatorAnswer[] = [];
+/** An answer with this reason arrives after its operation has succeeded. */
+const TOO_LATE = 'too late';
 beforeAll(async () => {
   // A cancelled operation ends at once.
   const answer = async (given: OperatorAnswer): Promise<void> => {
     answers.push(given);
     const { clusterId, kind } = api.started.find(({ operationId }) => operationId === given.operationId) as OperationWorkflowInput;
+    if (given.reason === TOO_LATE) {
+      await api.facts.succeeded(clusterId);
+      throw new AnswerRefused('operation-not-started', 'It is not running in Temporal.');
+    }
     await api.facts.append(clusterId, { type: 'OperationCancelled', data: { clusterId, kind, operationId: given.operationId, step: given.step, undone: [], durationMs: 1 } });
   };
   api = await ApiHarness.open({ temporal: { answer, check: async () => undefined,
@@ -202,6 +209,18 @@ describe('a change of a cluster', () => {
     expect(answers).toMatchObject([{ operationId: adding, verb: 'cancel', actor: 'token:admin', reason: 'it burns' }]);
     expect(expectProblem(await failOver(), 409, 'cluster-busy').detail).toContain('busy with fail-over-cluster');
     expect(answers).toHaveLength(1);
+  });
+
+  it('that ends while its cancellation is on the way is reported as ended, and holds up no failover', async () => {
+    await api.facts.deployed(await deploy('ending'));
+    const add = async (): Promise<string> => {
+      const { operation } = (await api.post('/clusters/ending/nodes', {})).body;
+      return eventually('it is handed over', 30_000, async () => api.started.find(({ operationId }) => operationId === operation.id)?.operationId);
+    };
+    const cancelled = await api.post(`/operations/${await add()}/cancel`, { reason: TOO_LATE });
+    await add();
+    const failedOver = await api.post('/clusters/ending/fail-over', { confirm: 'ending', reason: TOO_LATE });
+    expect([cancelled.body.code, failedOver.status]).toEqual(['operation-ended', 202]);
   });
 
   it('by twenty at once is accepted once', async () => {

@@ -333,7 +333,7 @@ export class OperationAnswers {
   /** Returns the step that the answer applied to. Throws a Problem if the answer is refused. */
   async give(caller: InProject, operationId: string, { verb, actor, step: meant, reason }: GivenAnswer): Promise<string> {
     const operation = await this.reader.read(caller, operationId);
-    if (operation.end !== undefined) throw new Problem(409, 'operation-ended', `Operation ${operationId} has ended: ${stateOf(operation)}.`);
+    requireNotEnded(operationId, operation);
     if (meant === undefined && verb !== 'cancel') {
       const at = currentStep(operation);
       throw new Problem(422, 'step-required', `Specify the step: the operation is at ${at}.`, { errors: [{ field: 'step', code: 'step-required', detail: `It is at ${at}.` }] });
@@ -343,7 +343,11 @@ export class OperationAnswers {
     try {
       await this.temporal.answer({ operationId, step, verb, actor, ...(reason === undefined ? {} : { reason }), expiresAt, nonce: v4() });
     } catch (error) {
-      if (error instanceof AnswerRefused) throw new Problem(409, error.code, error.message, { operationId });
+      if (error instanceof AnswerRefused) {
+        // Temporal reports a workflow that has just ended like one that has not started.
+        requireNotEnded(operationId, await this.reader.read(caller, operationId));
+        throw new Problem(409, error.code, error.message, { operationId });
+      }
       if (error instanceof TemporalUnavailable) throw unavailable('temporal-unavailable', error.message);
       throw error;
     }
@@ -361,17 +365,26 @@ export class OperationAnswers {
     const { nodes, lostAt } = await this.readModels.readingsOf(clusterId);
     const serves = lostAt === undefined && nodes.some(({ nodeId, condition }) => nodeId === primary?.id && condition === 'healthy');
     if (primary === undefined || serves || operationNamed(kind).takesOver === true || statusWord(cluster) === 'deleting') return false;
-    const { journal } = await this.reader.read(caller, operationId);
+    const { journal, end } = await this.reader.read(caller, operationId);
+    if (end !== undefined) return true;
     if (journal.pointOfNoReturnPassed) {
       throw new Problem(409, 'cluster-busy', `${kind} has passed its point of no return, and must finish before a replica can take over.`, { operationId });
     }
-    if (!journal.undoing && !journal.answers.some(({ verb }) => verb === 'cancel')) await this.give(caller, operationId, { ...by, verb: 'cancel' });
+    if (!journal.undoing && !journal.answers.some(({ verb }) => verb === 'cancel')) {
+      await this.give(caller, operationId, { ...by, verb: 'cancel' }).catch((error: unknown) => {
+        if (!(error instanceof Problem && error.code === 'operation-ended')) throw error;
+      });
+    }
     for (const deadline = performance.now() + END_WAIT_MS; performance.now() < deadline; await delay(END_INTERVAL_MS)) {
       if ((await this.reader.read(caller, operationId)).end !== undefined) return true;
     }
     throw new Problem(409, 'cluster-busy', `${kind} is being undone, so that a replica can take over. Run this again when it has ended.`, { operationId });
   }
 }
+
+const requireNotEnded = (operationId: string, operation: OperationHistory): void => {
+  if (operation.end !== undefined) throw new Problem(409, 'operation-ended', `Operation ${operationId} has ended: ${stateOf(operation)}.`, { operationId });
+};
 
 /** Returns the stuck step, otherwise the last step started, otherwise the first step of the plan. */
 const currentStep = ({ journal, accepted }: OperationHistory): string => journal.stuck?.step ?? journal.steps.at(-1)?.name ?? accepted.data.plan.steps[0]?.name ?? '';
