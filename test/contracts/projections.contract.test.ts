@@ -204,6 +204,16 @@ describe('read models', () => {
     await running;
   }, 120_000);
 
+  it('need no further transaction once they have reached the newest known fact', async () => {
+    await catchUp();
+    // More than one batch.
+    await append(20, 360);
+    const [[projection], upTo] = [PROJECTIONS as [Projection], await store.head()];
+    expect(await advance(store.pool, store, projection, { upTo })).toBe('advanced');
+    expect(await advance(store.pool, store, projection, { upTo })).toBe('idle');
+    expect(await readModels.position(projection.name)).toBe(upTo);
+  }, 120_000);
+
   it('are advanced by one process at a time', async () => {
     const lock = await store.pool.connect();
     await lock.query('begin');
@@ -252,8 +262,8 @@ describe('read models', () => {
       names.push(...page.items.map((row) => row.name));
       cursor = page.nextCursor;
     } while (cursor !== undefined);
-    expect(names).toHaveLength(210);
-    expect(new Set(names).size).toBe(210);
+    expect(names).toHaveLength(230);
+    expect(new Set(names).size).toBe(230);
     const { items } = await readModels.operations({ limit: 2, cluster: 'history-7' });
     expect(items).toMatchObject([
       { id: 'deploy-cluster-7', state: 'succeeded', cluster: { id: 'cl-7', name: 'history-7' }, actor: 'token:test', reason: 'history' },

@@ -8,7 +8,7 @@ type Fact = Pick<RecordedFact, 'type' | 'meta'>;
 const isProgress = ({ type, meta }: Fact): boolean => type.startsWith('Step') || (meta.step !== undefined && !type.startsWith('Operat'));
 
 /**
- * Starts a round of the read models at once, but for the progress of steps at most one per INTERVAL_MS. A round takes some fifty statements,
+ * Starts a round of the read models at once, but for the progress of steps at most one per INTERVAL_MS. A round takes some thirty statements,
  * however few facts it applies. After every step, they would slow the operation down.
  */
 export class Pace {

@@ -17,6 +17,13 @@ export interface Projection {
 /** What one call of `advance` did. `busy`: another process holds the lock. `failed`: a fact cannot be applied, and the projection has stopped. */
 export type Progress = 'advanced' | 'idle' | 'busy' | 'failed';
 
+interface Target {
+  /** Default: the live tables. */
+  readonly schema?: string;
+  /** A batch that reaches this position answers `idle`, which saves the transaction that would find nothing. The caller must learn of later facts. */
+  readonly upTo?: Position | undefined;
+}
+
 /** Facts applied in one transaction: enough to be fast, and few enough that it takes milliseconds. */
 const BATCH = 500;
 
@@ -39,10 +46,12 @@ interface Checkpoint {
  * fails is alone; then its problem is stored in the checkpoint, and the projection stops. Throws on transient errors, such as a
  * server that is down: nothing has changed then.
  */
-export const advance = async (pool: Pool, store: EventStore, projection: Projection, schema: string = LIVE_SCHEMA): Promise<Progress> => {
+export const advance = async (pool: Pool, store: EventStore, projection: Projection, { schema = LIVE_SCHEMA, upTo }: Target = {}): Promise<Progress> => {
   for (let limit = BATCH; ; limit = Math.max(1, Math.floor(limit / 2))) {
     try {
-      return await applyBatch(pool, store, projection, schema, limit);
+      const end = await applyBatch(pool, store, projection, schema, limit);
+      if (typeof end === 'string') return end;
+      return upTo !== undefined && end.reached >= upTo ? 'idle' : 'advanced';
     } catch (error) {
       if (!(error instanceof CannotApply)) throw error;
       limit = Math.min(limit, error.facts.length);
@@ -53,7 +62,9 @@ export const advance = async (pool: Pool, store: EventStore, projection: Project
   }
 };
 
-const applyBatch = async (pool: Pool, store: EventStore, projection: Projection, schema: string, limit: number): Promise<Progress> => {
+type BatchEnd = Exclude<Progress, 'advanced'> | { readonly reached: Position };
+
+const applyBatch = async (pool: Pool, store: EventStore, projection: Projection, schema: string, limit: number): Promise<BatchEnd> => {
   const client = await pool.connect();
   let broken = false;
   try {
@@ -100,7 +111,7 @@ const applyAfter = async (
   schema: string,
   checkpoint: Checkpoint | undefined,
   limit: number,
-): Promise<Progress> => {
+): Promise<BatchEnd> => {
   if (checkpoint === undefined) return 'busy';
   if (checkpoint.problem !== null) return 'failed';
   const after = checkpoint.position;
@@ -119,7 +130,7 @@ const applyAfter = async (
     after,
   ]);
   if (rowCount !== 1) throw new Error(`The checkpoint of ${projection.name} was changed by another process.`);
-  return 'advanced';
+  return { reached: next };
 };
 
 /** A projection stops at a fact that it cannot apply: without that fact the read model would be silently wrong. */

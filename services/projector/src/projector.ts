@@ -1,5 +1,5 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import { POSITION_START, PositionLost, type EventStore } from '@holdfast/domain';
+import { POSITION_START, PositionLost, type EventStore, type Position } from '@holdfast/domain';
 import { checkTables, DatabaseTooNew, migrate } from '@holdfast/infra/migrations';
 import { createRegistry, type Monitored } from '@holdfast/infra/monitoring';
 import { within } from '@holdfast/infra/networks';
@@ -21,6 +21,8 @@ interface Running {
   readonly store: EventStore;
   readonly logger: Logger;
   readonly signal: AbortSignal;
+  /** The newest position that the subscription has delivered. It wakes the read models for every later fact. */
+  announced?: Position | undefined;
 }
 
 /**
@@ -28,7 +30,7 @@ interface Running {
  * does not block the others. The subscription to the store serves only as a wake-up.
  */
 export const runProjector = async (pool: Pool, store: EventStore, logger: Logger, signal: AbortSignal): Promise<void> => {
-  const running = { pool, store, logger, signal };
+  const running: Running = { pool, store, logger, signal };
   await untilDone(running, async () => {
     await migrate(pool);
     if (await rebuildOutdated(pool, store)) logger.info('read models of an older version or another event store were rebuilt');
@@ -37,10 +39,14 @@ export const runProjector = async (pool: Pool, store: EventStore, logger: Logger
   const notifyAll = (): void => followers.forEach(({ facts }) => facts.notify());
   const pace = new Pace(notifyAll);
   const listen = async (): Promise<void> => {
+    running.announced = undefined;
     // If the store is down, subscribe from the start: this costs extra reads but misses nothing.
     const after = await store.head().catch(() => POSITION_START);
     notifyAll();
-    for await (const { facts } of store.subscribe({ after, signal })) pace.request(facts);
+    for await (const { facts, next } of store.subscribe({ after, signal })) {
+      running.announced = next;
+      pace.request(facts);
+    }
   };
   await Promise.all([untilDone(running, listen), ...followers.map(({ projection, facts }) => follow(running, projection, facts))]);
 };
@@ -57,13 +63,13 @@ const follow = async (running: Running, projection: Projection, facts: Notify): 
   }
 };
 
-const catchUp = async ({ pool, store, signal, logger }: Running, projection: Projection): Promise<Progress> => {
+const catchUp = async ({ pool, store, signal, logger, announced }: Running, projection: Projection): Promise<Progress> => {
   const isLost = (error: unknown): 'lost' => {
     if (!(error instanceof PositionLost)) throw error;
     return 'lost';
   };
   for (;;) {
-    const progress = await advance(pool, store, projection).catch(isLost);
+    const progress = await advance(pool, store, projection, { upTo: announced }).catch(isLost);
     if (progress === 'lost') {
       logger.warn({ readModel: projection.name }, 'the event store was restored without the database; read models are rebuilt');
       // Another follower may have done it meanwhile.
@@ -218,7 +224,7 @@ class Rebuild {
     let progress: Progress[];
     do {
       this.lost.throwIfAborted();
-      progress = await Promise.all(PROJECTIONS.map((projection) => advance(this.pool, this.store, projection, BESIDE)));
+      progress = await Promise.all(PROJECTIONS.map((projection) => advance(this.pool, this.store, projection, { schema: BESIDE })));
       const failed = PROJECTIONS.find((_, index) => progress[index] === 'failed');
       if (failed !== undefined && this.aim === 'all-or-nothing') throw new Error(`Read model ${failed.name} cannot be rebuilt: ${await this.problemOf(failed.name)}`);
     } while (progress.some((each) => each !== 'idle' && each !== 'failed'));
