@@ -54,9 +54,11 @@ export const GUARDS = {
       [`test/peers/${engine}/`, ofPeers(engine)],
     ]),
   ),
-  'engines/src/kit/http': ['contract/peers-influxdb', 'contract/peers-clickhouse'],
+  'engines/src/kit/http': ['contract/peers-influxdb', 'contract/peers-clickhouse', 'contract/peers-opensearch'],
   'engines/src/kit/java': ['contract/peers-kafka', 'contract/peers-opensearch', 'contract/peers-cassandra'],
   'test/peers/': ['contract/peers-*'],
+  // api.temporal.test.ts answers a real deployment's workflow.
+  ...Object.fromEntries(['*workflows/src/lib/', '*common-steps'].map((subject) => [subject, ['contract/api']])),
   '*lag.ts': ['contract/replica-lag'],
   '*dns': ['contract/dns-hook', 'contract/endpoint-on-nodes', 'machines/dns-name.ssh'],
   '*endpoint': ['machines/lost-servers.ssh'],
