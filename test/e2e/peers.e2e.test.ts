@@ -1,5 +1,6 @@
 // The life of a cluster of peers. HOLDFAST_TEST_ENGINES names the engine.
 // With `-killed` after it, the worker is killed in each step. Clusters of several nodes leave what follows a removal to `-killed-upkeep`.
+// `-killed-rest` has the operations that neither has time for, and is too long for CI.
 import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect } from '@jest/globals';
 import type { ClusterNode, PeerChange } from '@holdfast/domain';
@@ -7,6 +8,7 @@ import { connectedTo, deploymentOf, targetOf } from '../peers/deployed-peers.js'
 import { freezeMachine } from '../peers/frozen-machine.js';
 import { inOrder, STEP_MS } from '../peers/in-order.js';
 import type { PeersClient } from '../peers/peers-client.js';
+import { rotationEnded } from '../peers/rotation-ended.js';
 import { copiesOf, modeOf, nodesOf, subjectOf } from '../peers/subjects.js';
 import { Writes } from '../peers/writes.js';
 import { provenBackups, run } from '../support/backups.js';
@@ -20,6 +22,7 @@ import { leftovers, readCluster } from '../support/truth.js';
 const CHOSEN = process.env['HOLDFAST_TEST_ENGINES'] ?? 'influxdb';
 const KILLS = CHOSEN.includes('-killed');
 const IS_UPKEEP = CHOSEN.endsWith('-upkeep');
+const IS_REST = CHOSEN.endsWith('-rest');
 const subject = await subjectOf(CHOSEN.replace(/-killed.*/, ''));
 const { keepsCopies, refusals } = modeOf(subject);
 const NAME = `peers-${subject.engine}${KILLS ? '-k' : ''}${IS_UPKEEP ? 'u' : ''}`;
@@ -35,6 +38,7 @@ describe(`a cluster of ${CHOSEN}`, () => {
   const { check, change } = inOrder(async () => JSON.stringify((await shown()).health));
   const connected = <T>(work: (client: PeersClient) => Promise<T>): Promise<T> => connectedTo(stack, subject, NAME, work);
   const oldest = async () => (await readCluster(stack, NAME)).nodes[0] as ClusterNode;
+  const processes = async () => (await leftovers(stack, (await readCluster(stack, NAME)).id)).processes;
 
   const viewUntil = async (id: string, isSo: (view: Awaited<ReturnType<typeof shown>>) => boolean) => {
     for (; ; await delay(500)) {
@@ -46,7 +50,7 @@ describe(`a cluster of ${CHOSEN}`, () => {
   const ended = (id: string) => viewUntil(id, () => false);
   const operate = async (method: string, path: string, body: object = {}, kills = KILLS): Promise<void> => {
     const id = await stack.api.accepted(method, path, body);
-    if (kills && !(IS_UPKEEP && path === '/clusters')) await killWorkerInSteps(stack, id);
+    if (kills && !((IS_UPKEEP || IS_REST) && path === '/clusters')) await killWorkerInSteps(stack, id);
     const { state, problem } = await ended(id);
     expect({ state, problem }).toEqual({ state: 'succeeded' });
   };
@@ -92,7 +96,7 @@ describe(`a cluster of ${CHOSEN}`, () => {
     });
   }
 
-  if (can('add') && !IS_UPKEEP) {
+  if (can('add') && !IS_UPKEEP && !IS_REST) {
     change('gets a node while a client writes', async () => {
       await unnoticed(() => operate('POST', `${PATH}/nodes`));
       await expectWhole(nodesOf(subject) + 1);
@@ -109,30 +113,29 @@ describe(`a cluster of ${CHOSEN}`, () => {
     });
   }
 
-  if (!KILLS) {
-    // No `-killed` variant has time for these operations.
-    const kills = subject.mode === 'single';
+  if (!KILLS || IS_REST) {
+    const kills = IS_REST || subject.mode === 'single';
     change(`takes a parameter, a new password and new certificates${kills ? ', with the worker killed in each step' : ''}`, async () => {
       const before = await targetOf(stack, subject, NAME);
       await operate('POST', `${PATH}/configure`, { set: { [subject.parameter.name]: subject.parameter.value } }, kills);
       await operate('POST', `${PATH}/rotate-credentials`, { graceMs: 0 }, kills);
-      // Where sessions cannot be ended, the watcher completes the rotation.
-      await holdsSoon(async () => {
-        const { logins, busyWith } = await readCluster(stack, NAME);
-        expect(logins?.application?.formerValidUntil ?? busyWith).toBeUndefined();
-      }, NOTICED_MS);
+      await rotationEnded(stack, NAME);
       if (subject.encrypts) await operate('POST', `${PATH}/renew-certificates`, {}, kills);
       await expect(subject.connect(before).then((client) => client.read(writes.name).finally(() => client.close()))).rejects.toThrow();
       await expectWhole();
     });
   }
 
-  if (KILLS && can('add') && !IS_UPKEEP) return;
+  if (KILLS && can('add') && !IS_UPKEEP && !IS_REST) return;
 
-  change('restarts its nodes in turn', async () => {
-    await (keepsCopies ? unnoticed(() => operate('POST', `${PATH}/reboot`)) : operate('POST', `${PATH}/reboot`, { allowDowntime: true }));
-    await expectWhole();
-  });
+  if (!IS_REST) {
+    change('restarts its nodes in turn', async () => {
+      const before = await processes();
+      await (keepsCopies ? unnoticed(() => operate('POST', `${PATH}/reboot`)) : operate('POST', `${PATH}/reboot`, { allowDowntime: true }));
+      expect((await processes()).filter((pid) => before.includes(pid))).toEqual([]);
+      await expectWhole();
+    });
+  }
 
   if (keepsCopies && !KILLS) {
     change('is whole after a rolling restart that is cancelled while a server is down', async () => {
@@ -146,7 +149,7 @@ describe(`a cluster of ${CHOSEN}`, () => {
     });
   }
 
-  if (can('replace')) {
+  if (can('replace') && !IS_REST) {
     change('reports a lost node, and replaces it', async () => {
       const lost = await oldest();
       await loseMachine(stack, lost, 'local');
@@ -169,10 +172,10 @@ describe(`a cluster of ${CHOSEN}`, () => {
     });
   }
 
-  if (KILLS && keepsCopies) return;
+  if (KILLS && keepsCopies && !IS_REST) return;
 
   // These runbooks are the same for every engine, so those that start quickly stand for all.
-  if (!keepsCopies && !KILLS) {
+  if (!keepsCopies && (!KILLS || IS_REST)) {
     change('is stopped, started, repaired, resized and updated', async () => {
       await operate('POST', `${PATH}/stop`, { confirm: NAME });
       expect((await leftovers(stack, (await oldest()).id)).processes).toEqual([]);

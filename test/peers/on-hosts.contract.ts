@@ -1,4 +1,5 @@
 // The life of a cluster of peers on Debian machines. HOLDFAST_TEST_ENGINES names the engine.
+// With `-rest` after it, it runs the operations for which that engine's ten minutes in CI are too short.
 import { once } from 'node:events';
 import { connect } from 'node:net';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -16,6 +17,7 @@ import { readCluster } from '../support/truth.js';
 import { connectedTo, deploymentOf, targetOf } from './deployed-peers.js';
 import { inOrder, STEP_MS, trace } from './in-order.js';
 import type { PeersClient } from './peers-client.js';
+import { rotationEnded } from './rotation-ended.js';
 import { publishStandIn } from './stand-in-source.js';
 import { copiesOf, modeOf, nodesOf, subjectOf } from './subjects.js';
 import { Writes } from './writes.js';
@@ -39,7 +41,9 @@ export interface Hosts {
   stop(): Promise<void>;
 }
 
-const subject = await subjectOf(process.env['HOLDFAST_TEST_ENGINES'] ?? 'influxdb');
+const CHOSEN = process.env['HOLDFAST_TEST_ENGINES'] ?? 'influxdb';
+const IS_REST = CHOSEN.endsWith('-rest');
+const subject = await subjectOf(CHOSEN.replace('-rest', ''));
 const BUILDS = PACKAGE_RECIPES.find(({ software }) => software === subject.engine)?.pinned ?? [];
 const NAME = 'peers';
 const PATH = `/clusters/${NAME}`;
@@ -84,10 +88,14 @@ export const peersOnHosts = (startHosts: () => Promise<Hosts>, alsoDrained: read
       if (state === 'stuck' || endedAt !== undefined) return expect({ state, problem, stuck }).toEqual({ state: 'succeeded' });
     }
   };
-  const expectWhole = async (nodes = nodesOf(subject)): Promise<void> => {
+  const expectWhole = async (nodes = nodesOf(subject), missing: number[] = []): Promise<void> => {
     await holdsSoon(async () => expect(await health()).toMatchObject({ state: 'healthy' }), NOTICED_MS);
     expect(await addresses()).toHaveLength(nodes);
-    expect(await connected((client) => writes.add(client, 10).then(() => writes.missing(client)))).toEqual([]);
+    expect(await connected((client) => writes.add(client, 10).then(() => writes.missing(client)))).toEqual(missing);
+  };
+  const unnoticed = async (work: () => Promise<void>): Promise<void> => {
+    const { errors, count } = await connected((client) => writes.during(client, work));
+    expect([[...new Set(errors)], count > 0]).toEqual([[], true]);
   };
   const deleteCluster = async (name: string, input: object): Promise<void> => {
     for (const address of await addresses(name)) released.add(address);
@@ -148,7 +156,7 @@ export const peersOnHosts = (startHosts: () => Promise<Hosts>, alsoDrained: read
     await provenBackups(stack, NAME, 1);
   });
 
-  if (subject.mode !== 'single' && modeOf(subject).refusals?.replace === undefined) {
+  if (subject.mode !== 'single' && modeOf(subject).refusals?.replace === undefined && !IS_REST) {
     change('replaces a node that lost its power, behind the allowlist', async () => {
       const { name, address = '' } = (await readCluster(stack, NAME)).nodes[0]!;
       await hosts.containers.kill(address);
@@ -169,31 +177,42 @@ export const peersOnHosts = (startHosts: () => Promise<Hosts>, alsoDrained: read
     });
   }
 
-  if (subject.mode !== 'single' && (IS_QUICK || alsoDrained.includes(subject.engine))) {
+  if (subject.mode !== 'single' && (IS_QUICK || alsoDrained.includes(subject.engine) !== IS_REST)) {
     change('drains and removes its oldest node', async () => {
       // Three copies need three nodes that stay.
-      if (!IS_QUICK) await hosts.supply(stack, 1, prepare, () => operate('POST', `${PATH}/nodes`, {}));
+      if (!IS_QUICK || IS_REST) await hosts.supply(stack, 1, prepare, () => operate('POST', `${PATH}/nodes`, {}));
       const { nodes } = await readCluster(stack, NAME);
       const { name, address = '' } = nodes[0]!;
       const remove = async (): Promise<void> => {
-        await operate('POST', `${PATH}/nodes/${name}/drain`, {});
+        if (modeOf(subject).refusals?.drain === undefined) await operate('POST', `${PATH}/nodes/${name}/drain`, {});
         await operate('DELETE', `${PATH}/nodes/${name}`, { confirm: name });
       };
       // ClickHouse's stand-in restarts in place of a reload, and can hold back only the requests on its own machine.
-      if (subject.engine === 'clickhouse') await remove();
-      else {
-        const { errors, count } = await connected((client) => writes.during(client, remove));
-        expect([[...new Set(errors)], count > 0]).toEqual([[], true]);
-      }
+      await (subject.engine === 'clickhouse' ? remove() : unnoticed(remove));
       released.add(address);
       await expectWhole(nodes.length - 1);
     });
   }
 
-  if (IS_QUICK) {
+  if (IS_QUICK || IS_REST) {
+    change('shows metrics and logs, and takes a parameter and a new password', async () => {
+      const [before, { nodes }] = [await targetOf(stack, subject, NAME), await readCluster(stack, NAME)];
+      await holdsSoon(async () => expect((await stack.api.get(`${PATH}/metrics`)).body.nodes[0].latest).toHaveProperty('writesPerSecond'), NOTICED_MS);
+      expect((await stack.api.get(`${PATH}/nodes/${nodes[0]!.name}/logs`)).body.items.length).toBeGreaterThan(0);
+      await operate('POST', `${PATH}/configure`, { set: { [subject.parameter.name]: subject.parameter.value } });
+      await operate('POST', `${PATH}/rotate-credentials`, { graceMs: 0 });
+      await rotationEnded(stack, NAME);
+      await expect(subject.connect(before).then((client) => client.read(writes.name).finally(() => client.close()))).rejects.toThrow();
+      await expectWhole(nodes.length);
+    });
+
     change('restarts its nodes in turn, which stay behind the allowlist', async () => {
       const all = await addresses();
-      await operate('POST', `${PATH}/reboot`, { allowDowntime: true });
+      const runOf = (address: string) => on(address)('systemctl', 'show', '--property=InvocationID', `holdfast-${subject.engine}*`);
+      const before = await Promise.all(all.map(runOf));
+      const reboot = () => operate('POST', `${PATH}/reboot`, IS_QUICK ? { allowDowntime: true } : {});
+      await (IS_QUICK ? reboot() : unnoticed(reboot));
+      expect((await Promise.all(all.map(runOf))).filter((run) => before.includes(run))).toEqual([]);
       await expectWhole(all.length);
       expect((await Promise.all(all.map(openToClient))).flat()).toEqual([]);
     });
@@ -203,7 +222,7 @@ export const peersOnHosts = (startHosts: () => Promise<Hosts>, alsoDrained: read
       await deleteCluster(NAME, {});
       await hosts.supply(stack, seeds.length, prepare, () => operate('POST', `${PATH}/undelete`, { noBackups: true }));
       expect((await targetOf(stack, subject, NAME)).password).toBe(password);
-      await expectWhole(seeds.length);
+      await expectWhole(seeds.length, subject.restoresRecords ? [] : [...writes.acknowledged]);
     });
   }
 
