@@ -10,11 +10,14 @@ let api: ApiHarness;
 const answers: OperatorAnswer[] = [];
 /** An answer with this reason arrives after its operation has succeeded. */
 const TOO_LATE = 'too late';
+/** The first answer with this reason arrives before its workflow has started. */
+const TOO_EARLY = 'too early';
 beforeAll(async () => {
   // A cancelled operation ends at once.
   const answer = async (given: OperatorAnswer): Promise<void> => {
     answers.push(given);
     const { clusterId, kind } = api.started.find(({ operationId }) => operationId === given.operationId) as OperationWorkflowInput;
+    if (answers.find(({ reason }) => reason === TOO_EARLY) === given) throw new AnswerRefused('operation-not-started', 'It is not running in Temporal.');
     if (given.reason === TOO_LATE) {
       await api.facts.succeeded(clusterId);
       throw new AnswerRefused('operation-not-started', 'It is not running in Temporal.');
@@ -209,6 +212,13 @@ describe('a change of a cluster', () => {
     expect(answers).toMatchObject([{ operationId: adding, verb: 'cancel', actor: 'token:admin', reason: 'it burns' }]);
     expect(expectProblem(await failOver(), 409, 'cluster-busy').detail).toContain('busy with fail-over-cluster');
     expect(answers).toHaveLength(1);
+  });
+
+  it('that refuses its cancellation at first holds up no failover', async () => {
+    await api.facts.deployed(await deploy('starting'));
+    const { operation } = (await api.post('/clusters/starting/nodes', {})).body;
+    await eventually('it is handed over', 30_000, async () => api.started.find(({ operationId }) => operationId === operation.id));
+    expect((await api.post('/clusters/starting/fail-over', { confirm: 'starting', reason: TOO_EARLY })).status).toBe(202);
   });
 
   it('that ends while its cancellation is on the way is reported as ended, and holds up no failover', async () => {

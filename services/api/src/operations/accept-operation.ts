@@ -365,19 +365,24 @@ export class OperationAnswers {
     const { nodes, lostAt } = await this.readModels.readingsOf(clusterId);
     const serves = lostAt === undefined && nodes.some(({ nodeId, condition }) => nodeId === primary?.id && condition === 'healthy');
     if (primary === undefined || serves || operationNamed(kind).takesOver === true || statusWord(cluster) === 'deleting') return false;
-    const { journal, end } = await this.reader.read(caller, operationId);
-    if (end !== undefined) return true;
-    if (journal.pointOfNoReturnPassed) {
-      throw new Problem(409, 'cluster-busy', `${kind} has passed its point of no return, and must finish before a replica can take over.`, { operationId });
-    }
-    if (!journal.undoing && !journal.answers.some(({ verb }) => verb === 'cancel')) {
-      await this.give(caller, operationId, { ...by, verb: 'cancel' }).catch((error: unknown) => {
-        if (!(error instanceof Problem && error.code === 'operation-ended')) throw error;
-      });
-    }
+    let refusal: Problem | undefined;
     for (const deadline = performance.now() + END_WAIT_MS; performance.now() < deadline; await delay(END_INTERVAL_MS)) {
-      if ((await this.reader.read(caller, operationId)).end !== undefined) return true;
+      const { journal, end } = await this.reader.read(caller, operationId);
+      if (end !== undefined) return true;
+      if (journal.pointOfNoReturnPassed) {
+        throw new Problem(409, 'cluster-busy', `${kind} has passed its point of no return, and must finish before a replica can take over.`, { operationId });
+      }
+      refusal = undefined;
+      if (journal.undoing || journal.answers.some(({ verb }) => verb === 'cancel')) continue;
+      try {
+        await this.give(caller, operationId, { ...by, verb: 'cancel' });
+      } catch (error) {
+        // The operation has not started yet, has ended, or the watcher has just cancelled it.
+        if (!(error instanceof Problem && error.status === 409)) throw error;
+        refusal = error;
+      }
     }
+    if (refusal !== undefined) throw refusal;
     throw new Problem(409, 'cluster-busy', `${kind} is being undone, so that a replica can take over. Run this again when it has ended.`, { operationId });
   }
 }
