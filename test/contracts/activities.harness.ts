@@ -129,7 +129,7 @@ export class Scene {
     for (let ordinal = 1; ordinal <= shape.nodes; ordinal += 1) this.world.installs(node(ordinal).name);
   }
 
-  private async placed({ nodes }: { readonly nodes: number }, history: readonly ClusterEvent[]): Promise<void> {
+  async placed({ nodes }: { readonly nodes: number }, history: readonly ClusterEvent[]): Promise<void> {
     await this.write([...history.flatMap((event) => (event.type === 'NodeReserved' ? [event, machineOf(event.data)] : [event])), acceptedOperation(this.operationId, 'add-node')]);
     const machines = Array.from({ length: nodes }, (_, index) => this.id(index + 1));
     for (const machineId of machines) this.world.machines.set(machineId, { address: `127.1.0.${this.world.machines.size + 1}`, state: 'present' });

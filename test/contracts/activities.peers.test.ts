@@ -4,7 +4,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { describe, expect, it, jest } from '@jest/globals';
 import { CommandFailed, type ClusterEvent, type PeerAddress, type PeerHealth, type Peers, type PeersDriver } from '@holdfast/domain';
 import { Context } from '@temporalio/activity';
-import { CLUSTER_ID, node, reservedIn } from '../../domain/src/cluster/cluster.test-support.js';
+import { CLUSTER_ID, node, reservedIn, servingCluster } from '../../domain/src/cluster/cluster.test-support.js';
 import { peersShape } from '../../domain/src/cluster/peers.test-support.js';
 import { WrongNodeState } from '../../engines/src/kit/node-errors.js';
 import { Scene } from './activities.harness.js';
@@ -48,6 +48,18 @@ describe('the activities of peers', () => {
     lose(2);
     expect(await scene.failureOf((a, c) => a.bootstrapPeers(c))).toMatchObject({ type: 'machine-unreachable', nonRetryable: false });
     expect(calls).toEqual([]);
+  });
+
+  it('settle a new cluster only with every founder', async () => {
+    const scene = new Scene(store, keys);
+    await scene.placed(
+      SHAPE,
+      servingCluster(SHAPE).filter(({ type }) => !/^Operation|ClusterDeployed/.test(type)),
+    );
+    Object.assign(scene.ports.drivers.engines, { opensearch: [{ topology: 'peers', server: { awaitSettled: async () => undefined } }] });
+    await scene.run((a, c) => a.settlePeers(c));
+    scene.world.machines.delete(scene.id(2));
+    expect(await scene.failureOf((a, c) => a.settlePeers(c))).toMatchObject({ type: 'verification-failed', nonRetryable: true });
   });
 
   it('leave a replaced node out of the cluster, and record each fact once', async () => {
