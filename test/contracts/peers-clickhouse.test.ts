@@ -5,6 +5,7 @@ import { expect, jest } from '@jest/globals';
 import type { AcceptedLogins } from '@holdfast/domain';
 import { Sql } from '@holdfast/engines/clickhouse';
 import { traitsOf } from '@holdfast/engines/specs';
+import { buffers } from '../peers/clickhouse/buffers.js';
 import { SUBJECT } from '../peers/clickhouse/client.js';
 import { afterStatement, beforeRebalancing, rebalancing } from '../peers/clickhouse/rebalancing.js';
 import { asAdministrator, runOn, SHOP, SHOP_SUMMARY, valuesOn } from '../peers/clickhouse/statements.js';
@@ -172,6 +173,41 @@ const moving = (context: PeersContext): void => {
   });
 };
 
+const hiddenRows = ({ scene, writes, check }: PeersContext): void => {
+  // The check does not ask Keeper, so four shards can stand in for replicas.
+  const whyReplicaStays = () => scene.driver.whyUnsafeToRemove(scene.member(), { ...scene.peers, mode: 'multi-primary' });
+  for (const [problem, statement] of Object.entries({
+    'is detached': 'VERB TABLE app.own',
+    'has detached parts': 'ALTER TABLE app.own VERB PARTITION tuple()',
+  })) {
+    check(`refuses to remove a replica with a table that ${problem}`, async () => {
+      await scene.driver.drain?.(scene.member(), scene.peers, scene.wait());
+      expect(await whyReplicaStays()).toBeUndefined();
+      await runOn(scene, [scene.member()], 'CREATE TABLE app.own ENGINE = MergeTree ORDER BY id AS SELECT 1 AS id', statement.replace('VERB', 'DETACH'));
+      const why = await whyReplicaStays();
+      await runOn(scene, [scene.member()], statement.replace('VERB', 'ATTACH'), 'DROP TABLE app.own SYNC');
+      expect(why).toContain(`app.own ${problem}`);
+    });
+  }
+
+  check('fills the drained shard again', async () => {
+    await scene.driver.resume?.(scene.peers, scene.wait());
+    await scene.connected((client) => writes.add(client, 8));
+  });
+};
+
+const lookupTables = ({ scene, check }: PeersContext): void =>
+  check('warns that a new shard’s lookup tables are empty, which the manual’s statement fills', async () => {
+    const rows = () => valuesOn(scene, -1, 'SELECT id FROM app.countries');
+    const before = await rows();
+    await runOn(scene, [scene.member(-1)], `INSERT INTO app.countries SELECT * FROM cluster(holdfast_node_${scene.member().number}, app.countries)`);
+    const after = await rows();
+    await runOn(scene, scene.members, 'DROP TABLE app.countries SYNC');
+    expect([before, after]).toEqual([[], [1]]);
+    const { peers } = traitsOf('clickhouse');
+    for (const warning of [peers?.modes.sharded?.warnings?.add, peers?.restoreGives]) expect(warning).toMatch(/lookup table.*empty.*INSERT/);
+  });
+
 peersContract({
   subject: SUBJECT,
   specifics: (context) => {
@@ -185,10 +221,16 @@ peersContract({
     accounts(context);
     refusals(context);
     beforeRebalancing(context);
+    change('takes a lookup table on every shard', () =>
+      runOn(scene, scene.members, 'CREATE TABLE app.countries ENGINE = MergeTree ORDER BY id AS SELECT 1 AS id'),
+    );
   },
   afterAdding: (context) => {
+    lookupTables(context);
     rebalancing(context);
     moving(context);
+    buffers(context);
+    hiddenRows(context);
   },
   afterReplacing: (context) => context.check('has each row once after the founder was removed', () => expectEachRowOnce(context)),
   restored: async (copy) => expect(await valuesOn(copy, 0, SHOP_SUMMARY)).toEqual(summary),

@@ -4,7 +4,7 @@ import type { ClientPasswords, EngineCredentials, EngineNode, NodeSettings, Pass
 import { readIfThere } from '@holdfast/infra/machine-files';
 import { accountsOf } from '../kit/accounts.js';
 import { checkedParameters } from '../kit/checked-parameters.js';
-import { OWN_PROFILE } from './configuration.js';
+import { BUFFER_PROFILE, OWN_PROFILE } from './configuration.js';
 import { FILES } from './layout.js';
 import { PARAMETERS, QUERY_SETTINGS } from './spec/parameters.js';
 import { CODES, failedWith, identifier, literal, Sql, sqlOn } from './sql.js';
@@ -69,21 +69,25 @@ const userOf = (hashes: readonly string[], profile: string, grants: readonly str
 
 const usersOf = ({ hashes = {}, parameters = {}, isReplicated, isClosed }: Access, { superuser, application }: EngineCredentials): Elements => {
   const grantsOf = (user: string): string[] => (user === application.user ? forApplication(application.database) : FOR_ADMINISTRATOR);
+  // Otherwise an insert is acknowledged before its shard, or a majority of the replicas, has it.
+  const durable = { distributed_foreground_insert: 1, ...(isReplicated === true && { insert_quorum: 'auto' }) };
   return {
     profiles: {
       default: {
-        // Otherwise an insert is acknowledged before its shard has it.
-        distributed_foreground_insert: 1,
-        ...(isReplicated === true && { insert_quorum: 'auto', default_table_engine: 'ReplicatedMergeTree' }),
+        ...durable,
+        ...(isReplicated === true && { default_table_engine: 'ReplicatedMergeTree' }),
         ...Object.fromEntries(Object.entries(parameters).flatMap(([name, value]) => (value === null ? [] : [[name, value]]))),
         readonly: isClosed === true ? 2 : 0,
         constraints: Object.fromEntries(FIXED.map((name) => [name, { const: '' }])),
       },
       [OWN_PROFILE]: {
         ...Object.fromEntries(Object.keys(QUERY_SETTINGS).map((name) => [name, 0])),
+        ...durable,
         readonly: 0,
         show_table_uuid_in_table_create_query_if_not_nil: 1,
       },
+      // A Buffer table's rows are acknowledged already. While a shard is down they must queue on the disk, or a stop would lose them.
+      [BUFFER_PROFILE]: { profile: OWN_PROFILE, distributed_foreground_insert: 0 },
     },
     users: {
       [superuser.user]: userOf([hashOf(superuser)], OWN_PROFILE, ['ALL ON *.* WITH GRANT OPTION']),

@@ -8,6 +8,7 @@ import type { Elements } from './xml.js';
 
 export const CONNECTIONS_MAX = 4096;
 export const OWN_PROFILE = 'holdfast';
+export const BUFFER_PROFILE = 'holdfast_buffer';
 const LOCAL_POLICY = { local: { volumes: { main: { disk: 'default' } } } };
 
 /** The server needs these secrets in clear text, so none of them is a password. */
@@ -40,8 +41,11 @@ export const serverConfiguration = (node: PeerNode, peers: Peers): Elements => (
   async_load_databases: false,
   shutdown_wait_unfinished_queries: true,
   shutdown_wait_unfinished: 20,
+  // An idle connection that outlasts that wait makes the server exit without shutting its tables down.
+  keep_alive_timeout: 10,
   default_profile: 'default',
   system_profile: OWN_PROFILE,
+  buffer_profile: BUFFER_PROFILE,
   allow_no_password: false,
   user_directories: {
     users_xml: { path: pathOn(node, FILES.users) },

@@ -2,6 +2,7 @@ import type { PeerNode, Peers, PeersDriver } from '@holdfast/domain';
 import { allEnded } from '@holdfast/infra/waiting';
 import { awaitPeers } from '../kit/peer-wait.js';
 import { applySettings, changeAccess } from './access.js';
+import { tryFlushBuffers } from './buffers.js';
 import { membersConfiguration, serverConfiguration } from './configuration.js';
 import { refuseEmptyMajority, whyNoKeeperJoins } from './empty-keepers.js';
 import { probe } from './health.js';
@@ -31,7 +32,12 @@ export const PEERS_DRIVER: PeersDriver = {
   install,
   certify,
   probe,
-  stop: (node, _credentials, timeoutMs) => stop(node, timeoutMs),
+
+  // The flush is not in `prepareStop`, which the stop of a whole cluster does not call.
+  stop: async (node, credentials, timeoutMs) => {
+    await tryFlushBuffers(sqlOn(node, { credentials }));
+    await stop(node, timeoutMs);
+  },
 
   configure: async (node, settings, credentials) => {
     await applySettings(node, settings, credentials);

@@ -2,7 +2,9 @@
 import type { PeerAddress, PeerNode, Peers, PeerWait } from '@holdfast/domain';
 import { WrongNodeState } from '../kit/node-errors.js';
 import { awaitPeers } from '../kit/peer-wait.js';
+import { flushBuffers } from './buffers.js';
 import { replicaNameOf } from './configuration.js';
+import { whyDataIsHidden } from './hidden-data.js';
 import { everyone, FILES, OWN_DATABASES, SERVICE, without } from './layout.js';
 import { awaitFetched, copyTables } from './replica-tables.js';
 import { answering, answers, awaitAnswer, publish, stop, STOP_MS } from './server.js';
@@ -59,7 +61,8 @@ export const whyReplicaStays = async (node: PeerAddress, peers: Peers): Promise<
   if (why !== undefined || member === undefined) return why;
   if (!(await answers(node, peers))) return `${node.name} does not answer, and may have tables that are not replicated. Repair the cluster first.`;
   const only = (await tablesOn(sqlOn(node, peers))).find((table) => mayHaveRows(table) && !table.engine.startsWith('Replicated'));
-  return only && `${node.name} has the only copy of its rows in ${titleOf(only)}. Copy them into a Replicated table, and truncate this one.`;
+  if (only === undefined) return whyDataIsHidden(member, peers);
+  return `${node.name} has the only copy of its rows in ${titleOf(only)}. Copy them into a Replicated table, and truncate this one.`;
 };
 
 /** A Replicated database fetches its tables itself. */
@@ -127,6 +130,7 @@ export const removeReplica = async (node: PeerNode, peers: Peers, wait: PeerWait
   const rest = without(peers, node);
   if (await answers(node, peers)) {
     await publish(peers, node);
+    await flushBuffers(sqlOn(node, peers), wait.signal);
     for (const member of await answering(rest)) await catchUp(sqlOn(member, peers), wait);
   }
   await stop(node, STOP_MS);

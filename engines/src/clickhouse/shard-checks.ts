@@ -1,9 +1,8 @@
 // Whether a shard's rows can move without changing what queries return.
 import type { PeerNode, Peers } from '@holdfast/domain';
-import { OWN_DATABASES } from './layout.js';
-import { pendingMove } from './part-moves.js';
+import { whyDataIsHidden } from './hidden-data.js';
 import { placePartitions, receiversOf } from './placement.js';
-import { literal, qualified, sqlOn, type TableName } from './sql.js';
+import { literal, qualified, sqlOn } from './sql.js';
 import { columnsOn, engineOf, feedersAmong, isMergeTree, mayHaveRows, tablesOn, titleOf, type Table } from './tables.js';
 
 /** Of rows with one key, these keep the one inserted last. A moved row would win over a newer one. */
@@ -32,26 +31,6 @@ const whyTablesStay = async (node: PeerNode, peers: Peers, all: readonly Table[]
       (table) => columns.get(qualified(table))?.join() !== own.get(qualified(table))?.join() || engineOf(theirs.get(qualified(table))) !== engineOf(table),
     );
     if (unlike !== undefined) return `The table ${titleOf(unlike)} is missing on ${receiver.name}, or differs from that on ${node.name}. Make them alike.`;
-  }
-  return undefined;
-};
-
-const whyDataIsHidden = async (node: PeerNode, peers: Peers): Promise<string | undefined> => {
-  const moving = literal((await pendingMove(node))?.name ?? '');
-  // Databases of other engines fail when they are asked for detached tables.
-  const atomic = await sqlOn(node, peers).column("SELECT name FROM system.databases WHERE engine = 'Atomic'");
-  const kinds = [
-    [`system.detached_parts WHERE reason = '' AND name != ${moving}`, 'has detached parts', 'Attach or drop them'],
-    [`system.detached_tables WHERE database IN (${atomic.map(literal).join(', ')})`, 'is detached', 'Attach it'],
-    [
-      "system.parts WHERE active AND startsWith(partition_id, 'patch-')",
-      'has lightweight updates',
-      'Run ALTER TABLE … APPLY PATCHES, and wait until the patch parts are gone',
-    ],
-  ];
-  for (const [from, problem, advice] of kinds) {
-    const [table] = await sqlOn(node, peers).run<TableName>(`SELECT database, table FROM ${from} AND database NOT IN ${OWN_DATABASES} LIMIT 1`);
-    if (table !== undefined) return `The table ${titleOf(table)} ${problem} on ${node.name}, and that data would be lost. ${advice}.`;
   }
   return undefined;
 };

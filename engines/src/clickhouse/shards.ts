@@ -2,8 +2,9 @@
 import { MachineUnreachable, type PeerAddress, type PeerNode, type Peers, type PeerWait } from '@holdfast/domain';
 import { NodeNotAnswering, WrongNodeState } from '../kit/node-errors.js';
 import { awaitPeers } from '../kit/peer-wait.js';
-import { changeAccess, reopen } from './access.js';
+import { applyAccess, reopen } from './access.js';
 import { copySchema } from './backups/schema.js';
+import { flushBuffers } from './buffers.js';
 import { everyone, FILES, without } from './layout.js';
 import { moveParts, settleMove } from './part-moves.js';
 import { answering, awaitAnswer, launch, publish, stop, STOP_MS } from './server.js';
@@ -41,10 +42,9 @@ export const admitShard = async (node: PeerNode, source: PeerNode, peers: Peers,
 const flush = async (peers: Peers, { signal }: PeerWait): Promise<void> => {
   for (const sql of peers.members.map((member) => sqlOn(member, peers))) {
     await sql.end('holdfast-flush');
-    const tables = await tablesOn(sql);
-    for (const [kind, verb] of Object.entries({ Buffer: 'OPTIMIZE TABLE', Distributed: 'SYSTEM FLUSH DISTRIBUTED' })) {
-      for (const table of tables.filter(({ engine }) => engine === kind)) await sql.runLong('holdfast-flush', `${verb} ${qualified(table)}`, signal);
-    }
+    await flushBuffers(sql, signal);
+    const tables = (await tablesOn(sql)).filter(({ engine }) => engine === 'Distributed');
+    for (const table of tables) await sql.runLong('holdfast-flush', `SYSTEM FLUSH DISTRIBUTED ${qualified(table)}`, signal);
   }
 };
 
@@ -95,7 +95,10 @@ export const resumeShards = async (peers: Peers, { signal }: PeerWait): Promise<
 /** Clients may write to the node's own tables. Open sessions keep their settings, so only a restart stops them all. */
 const closeAndEmpty = async (node: PeerNode, peers: Peers, wait: PeerWait): Promise<void> => {
   await awaitEarlierQueries(peers, wait);
-  await changeAccess(node, peers.credentials, { isClosed: true });
+  // The first flush fails before clients are refused. The second takes the rows that arrived in between.
+  await flushBuffers(sqlOn(node, peers), wait.signal);
+  await applyAccess(node, peers.credentials, { isClosed: true });
+  await flushBuffers(sqlOn(node, peers), wait.signal);
   await stop(node, STOP_MS);
   await launch(node);
   await awaitAnswer(node, peers, wait);

@@ -15,7 +15,8 @@ export interface Table extends TableName {
 }
 
 /** Databases of other engines show the tables of other servers. */
-const HERE = `database IN (SELECT name FROM system.databases WHERE engine IN ('Atomic', 'Replicated', 'Ordinary', 'Memory') AND name NOT IN ${OWN_DATABASES})`;
+export const HERE = `database IN (SELECT name FROM system.databases
+  WHERE engine IN ('Atomic', 'Replicated', 'Ordinary', 'Memory') AND name NOT IN ${OWN_DATABASES})`;
 
 export const tablesOn = (sql: Sql): Promise<Table[]> =>
   sql.run(`SELECT database, name AS table, uuid, engine, engine_full AS engineFull, create_table_query AS definition, total_rows AS rows, total_bytes AS bytes,

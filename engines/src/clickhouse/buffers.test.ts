@@ -1,0 +1,56 @@
+// What the library cannot show: replicas, queue tables, and flushes that hang. Machines and answers are simulated.
+import { jest } from '@jest/globals';
+import type { PeerNode, Peers } from '@holdfast/domain';
+import { NodeNotAnswering } from '../kit/node-errors.js';
+import { changeAccess } from './access.js';
+import { FILES } from './layout.js';
+import { PEERS_DRIVER as driver } from './peers.js';
+import { Sql, StatementFailed } from './sql.js';
+
+const LOGIN = { user: 'u', password: 'p', database: 'app' };
+const BUFFERS = Array.from({ length: 20 }, (_, at) => ({ database: 'app', table: `buffer${at}` }));
+
+const replica = () => {
+  const [files, stopService] = [new Map<string, string>(), jest.fn()];
+  const machine = {
+    addresses: { peers: '127.0.0.1' },
+    fileExists: async (path: string) => files.has(path),
+    readFile: async (path: string) => files.get(path),
+    writeFile: async (path: string, text: string) => void files.set(path, text),
+    stopService,
+  };
+  const node = { name: 'n-1', number: 1, machine } as unknown as PeerNode;
+  const credentials = { superuser: LOGIN, replication: LOGIN, application: LOGIN };
+  return { files, stopService, node, peers: { mode: 'multi-primary', members: [node], unreachable: [], credentials } as unknown as Peers };
+};
+
+afterEach(() => void jest.restoreAllMocks());
+
+it('makes the server’s own inserts wait for their shard and for a quorum', async () => {
+  const { files, node, peers } = replica();
+  await changeAccess(node, peers.credentials, { isReplicated: true });
+  const profile = /<holdfast>.*?<\/holdfast>/s.exec(files.get(FILES.users) ?? '')?.[0];
+  expect(profile).toContain('<distributed_foreground_insert>1<');
+  expect(profile).toContain('<insert_quorum>auto<');
+});
+
+it('stops a server after 30 s of flushes that hang', async () => {
+  const { stopService, node, peers } = replica();
+  let nowMs = 0;
+  jest.spyOn(performance, 'now').mockImplementation(() => nowMs);
+  jest.spyOn(Sql.prototype, 'run').mockImplementation(async (statement, timeoutMs = Infinity) => {
+    if (statement.startsWith('SELECT')) return BUFFERS;
+    nowMs += timeoutMs;
+    throw new NodeNotAnswering(node.name, '127.0.0.1', 'no response', 'ETIMEDOUT');
+  });
+  await driver.stop(node, peers.credentials, 120_000);
+  expect([nowMs, stopService.mock.calls.length]).toEqual([30_000, 1]);
+});
+
+it('keeps a leaving replica running while a Buffer table cannot be flushed', async () => {
+  const { stopService, node, peers } = replica();
+  jest.spyOn(Sql.prototype, 'run').mockImplementation(async (statement) => (statement.includes("'Buffer'") ? BUFFERS : []));
+  jest.spyOn(Sql.prototype, 'runLong').mockRejectedValue(new StatementFailed(node.name, 'cannot flush'));
+  await expect(driver.decommission(node, peers, { signal: new AbortController().signal, onProgress: () => undefined })).rejects.toThrow('cannot flush');
+  expect(stopService).not.toHaveBeenCalled();
+});
