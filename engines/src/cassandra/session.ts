@@ -4,14 +4,14 @@ import type { PasswordLogin, ServerAddress } from '@holdfast/domain';
 import { tlsTo, unprovenOr } from '../kit/connection-checks.js';
 import { EngineNodeError, fieldOf, NodeNotAnswering, WrongNodeState } from '../kit/node-errors.js';
 import { hostAndPort } from '../kit/spec/values.js';
-import { guardConnections } from './guarded-connections.js';
+import { bytesReceivedBy, guardConnections, RESPONSE_BYTES_MAX, ROWS_MAX } from './guarded-connections.js';
 
 const TIMEOUT_MS = 30_000;
 /** The protocol's codes for unavailable, overloaded, bootstrapping, and a write or read that timed out. */
 const TRANSIENT: readonly unknown[] = [0x1000, 0x1001, 0x1002, 0x1100, 0x1200];
 
 export interface Session {
-  /** Returns all pages. */
+  /** Returns all pages. Throws NodeNotAnswering if together they exceed the limits of one response. */
   rows<Row>(statement: string, timeoutMs?: number): Promise<Row[]>;
 }
 
@@ -60,9 +60,15 @@ export const withSession = async <T>(node: ServerAddress, login: PasswordLogin, 
     throw translated(node, error);
   };
   const read = async <Row>(statement: string, readTimeout: number): Promise<Row[]> => {
+    const bytesBefore = bytesReceivedBy(client);
     const result = await client.execute(statement, [], { readTimeout });
     const rows: Row[] = [];
-    if (result.rowLength !== undefined) for await (const row of result) rows.push(row as Row);
+    if (result.rowLength === undefined) return rows;
+    for await (const row of result) {
+      if (bytesReceivedBy(client) - bytesBefore > RESPONSE_BYTES_MAX) throw new Error(`it sent more than ${RESPONSE_BYTES_MAX} bytes for one statement`);
+      if (rows.length === ROWS_MAX) throw new Error(`it sent more than ${ROWS_MAX} rows for one statement`);
+      rows.push(row as Row);
+    }
     return rows;
   };
   try {
