@@ -6,7 +6,7 @@ import { AnswerTooLarge, requireOwnListener, tlsTo, unprovenOr } from './connect
 import { EngineNodeError, fieldOf, NodeNotAnswering } from './node-errors.js';
 
 const TIMEOUT_MS = 60_000;
-const ANSWER_BYTES_MAX = 64 * 1024 ** 2;
+export const ANSWER_BYTES_MAX = 64 * 1024 ** 2;
 
 export interface HttpCall {
   readonly method?: 'GET' | 'POST' | 'PUT' | 'PATCH' | 'DELETE';

@@ -1,5 +1,6 @@
 import { describe, expect, it } from '@jest/globals';
-import { afterSnapshot, leadOf } from './most-advanced.js';
+import { nodeSending } from '../kit/node-output.test-support.js';
+import { afterSnapshot, leadOf, readLogEnd } from './most-advanced.js';
 
 const command = (...words: string[]): string => `*${words.length}\r\n${words.map((word) => `$${word.length}\r\n${word}\r\n`).join('')}`;
 const logOf = (first: number, last: number): string => Array.from({ length: last - first + 1 }, (_, at) => command('SET', `key:${first + at}`, 'x')).join('');
@@ -29,4 +30,10 @@ describe('the ends of two logs', () => {
     expect(leadOf(same(100_000), same(90_000))).toBeUndefined();
     expect(leadOf(logOf(1, 50) + same(20_000), logOf(1, 50) + same(19_990))).toBe(same(10).length);
   });
+});
+
+it('reads as much of a log as it asked for, and no more', async () => {
+  const lengthOf = async (mib: number): Promise<number> => (await readLogEnd({ ...nodeSending(mib), engineVersion: '8' })).text.length;
+  expect(await lengthOf(16)).toBe(16 * 1024 ** 2);
+  await expect(lengthOf(17)).rejects.toThrow(/more than \d+ bytes/);
 });

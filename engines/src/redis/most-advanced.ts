@@ -1,5 +1,6 @@
 /** Decides which of two servers has more data: for the successor of a lost primary, and for a primary that returns after an unclean stop. */
 import type { EngineCredentials, EngineNode } from '@holdfast/domain';
+import { downloadAtMost } from '../kit/node-output.js';
 import { dialectOf } from './dialect.js';
 import { readState, type ReplicationState } from './info.js';
 import { LAYOUT, SINGLE_LOG, termOf } from './layout.js';
@@ -96,10 +97,8 @@ export const readLogEnd = async (node: EngineNode, folder: string = LAYOUT.data)
   const { machine } = node;
   const copy = `${machine.dataDirectory.replace(/\/+$/, '')}/${LAYOUT.logEnd}`;
   const { stdout } = await machine.run({ argv: ['sh', '-c', SCRIPT, 'sh', folder, copy, String(COMPARED_BYTES)], timeoutMs: READ_TIMEOUT_MS });
-  const pieces: Uint8Array[] = [];
-  for await (const piece of machine.download(LAYOUT.logEnd)) pieces.push(piece);
+  const text = (await downloadAtMost(node, LAYOUT.logEnd, COMPARED_BYTES)).toString('latin1');
   await machine.removePath(LAYOUT.logEnd);
-  const text = Buffer.concat(pieces).toString('latin1');
   return { text: dialectOf(node).hasLogFolder ? text : afterSnapshot(text), writtenAt: Number(stdout) };
 };
 

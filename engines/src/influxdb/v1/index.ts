@@ -1,7 +1,7 @@
-import { buffer } from 'node:stream/consumers';
 import { CLIENT_LOGINS } from '@holdfast/domain';
 import { accountsOf } from '../../kit/accounts.js';
 import { BackupDamaged, WORKSPACE_DATA } from '../../kit/backup-workspace.js';
+import { downloadAtMost } from '../../kit/node-output.js';
 import { managedUsers } from '../accounts.js';
 import type { Edition } from '../edition.js';
 import { LAYOUT, TOOL_TIMEOUT_MS } from '../layout.js';
@@ -9,6 +9,9 @@ import { configuration } from './configuration.js';
 import { firstMetadata, MetadataDamaged, restoredMetadata } from './metadata.js';
 import { countInSandbox } from './sandbox.js';
 import { ensureAccounts, listLogins, setLogins } from './users.js';
+
+/** Room for about a million shard groups. */
+const METADATA_BYTES_MAX = 64 * 1024 ** 2;
 
 export const VERSION_1: Edition = {
   configuration,
@@ -23,9 +26,10 @@ export const VERSION_1: Edition = {
     await machine.writeFile(LAYOUT.metadata, await firstMetadata(credentials.superuser, clients), { mode: 0o600 });
   },
 
-  async prepareCopy({ node: { machine, name }, credentials }) {
+  async prepareCopy({ node, credentials }) {
+    const { machine, name } = node;
     const path = `${WORKSPACE_DATA}/meta.db`;
-    const saved = await buffer(machine.download(path));
+    const saved = await downloadAtMost(node, path, METADATA_BYTES_MAX);
     const metadata = await restoredMetadata(saved, credentials.superuser, managedUsers(credentials)).catch((error: unknown) => {
       throw error instanceof MetadataDamaged ? new BackupDamaged(name, [error.message]) : error;
     });

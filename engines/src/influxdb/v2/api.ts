@@ -1,6 +1,7 @@
 import type { EngineNode } from '@holdfast/domain';
 import { callHttp, type HttpCall } from '../../kit/http.js';
 import { WrongNodeState } from '../../kit/node-errors.js';
+import { tooLarge } from '../../kit/node-output.js';
 import { LAYOUT, OPERATOR_TOKEN } from '../layout.js';
 
 export interface Resource {
@@ -13,6 +14,8 @@ export interface Resource {
 }
 
 const PAGE = 100;
+/** For all pages. Tasks are listed with their scripts. */
+const LIST_BYTES_MAX = 128 * 1024 ** 2;
 
 /** The management API, as the operator. A path without a leading slash is below `/api/v2/`. */
 export class Api {
@@ -45,9 +48,12 @@ export class Api {
 
   /** @param by how the route is paged */
   async listAll(route: string, by: 'after' | 'offset', filter: Record<string, string> = {}): Promise<Resource[]> {
+    let bytes = 0;
     for (const all: Resource[] = []; ;) {
       const last = all.at(-1);
       const page = await this.list(route, { ...filter, limit: String(PAGE), ...(last && { [by]: by === 'after' ? last.id : String(all.length) }) });
+      bytes += Buffer.byteLength(JSON.stringify(page));
+      if (bytes > LIST_BYTES_MAX) throw tooLarge(this.node.name, `the list of ${route}`, LIST_BYTES_MAX);
       all.push(...page);
       if (page.length < PAGE) return all;
     }

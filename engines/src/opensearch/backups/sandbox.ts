@@ -4,7 +4,9 @@ import type { BackupJob } from '@holdfast/domain';
 import { clusterOf } from '../../kit/backup-cluster.js';
 import { hostAndPort } from '../../kit/spec/values.js';
 import { NoRoomForBackup, runFor, sandboxLog, startSandbox, WORKSPACE } from '../../kit/backup-workspace.js';
+import { ANSWER_BYTES_MAX } from '../../kit/http.js';
 import { LOG_TAIL_LINES, ServerDidNotStart } from '../../kit/node-errors.js';
+import { NodeOutput } from '../../kit/node-output.js';
 import { once } from '../../kit/resumable.js';
 import { apiOver, unlessSilent, type Api } from '../api.js';
 import { ensureAdminCertificate } from '../certificates.js';
@@ -32,20 +34,20 @@ const SETTINGS: Settings = {
 };
 
 /** Calls go through curl on the node, with the admin certificate. */
-const apiAt = ({ node, signal }: BackupJob, address: string): Api =>
+export const apiAt = ({ node, signal }: BackupJob, address: string): Api =>
   apiOver(node, async ({ method = 'GET', path, body }) => {
     const { machine, name, port } = node;
-    const pieces: string[] = [];
+    const response = new NodeOutput(name, 'a response of the sandbox', ANSWER_BYTES_MAX);
     const connection = ['--noproxy', '*', '--cacert', LAYOUT.authority, '--cert', LAYOUT.adminIdentity, '--connect-to', `::${address}`];
     const content = body === undefined ? [] : ['-H', 'Content-Type: application/json', '--data-binary', '@-'];
     const { exitCode, stderr } = await machine.exec({
       argv: ['curl', '-qsSg', ...connection, ...content, '-X', method, '-w', '%{http_code}', `https://${hostAndPort(machine.addresses.bind, port)}${path}`],
       ...(body !== undefined && { stdin: JSON.stringify(body) }),
-      onOutput: ({ stream, text }) => stream === 'stdout' && pieces.push(text),
+      onOutput: ({ stream, text }) => (stream === 'stdout' ? response.add(text) : undefined),
       timeoutMs: CALL_TIMEOUT_MS,
       signal,
     });
-    const output = pieces.join('');
+    const output = response.bytes().toString();
     if (exitCode === 0) return { status: Number(output.slice(-3)), text: output.slice(0, -3) };
     const log = await sandboxLog(node);
     if (log.includes('OutOfMemoryError')) throw new NoRoomForBackup(name, 'the sandbox ran out of memory. Restore the backup to a new cluster to check it.');

@@ -43,7 +43,13 @@ export const nodeServer = (job: Job, node: EngineNode): Word[] => {
 /** Runs the program on the target's machine. It is read from standard input, so that no file or argument holds a password. */
 export const runProgram = async (job: Job, settings: readonly Setting[], timeoutMs: number, onText: (text: string) => void): Promise<void> => {
   const { target, signal } = job;
-  const onOutput = ({ stream, text }: { stream: string; text: string }): void => (stream === 'stdout' ? onText(text) : undefined);
+  let length = 0;
+  const onOutput = ({ stream, text }: { stream: string; text: string }): void => {
+    if (stream !== 'stdout') return;
+    length += text.length;
+    if (length > ANSWER_BYTES_MAX) throw new MigrationRefused('The source has sent a reply that is too large.');
+    onText(text);
+  };
   requireEnded(job, await target.machine.exec({ argv: ['perl', '-'], stdin: renderProgram(settings), env: { LC_ALL: 'C' }, timeoutMs, signal, onOutput }));
 };
 
@@ -60,10 +66,7 @@ export const tryOnSource = (job: Job, commands: readonly Command[]): Promise<Rep
 /** Runs the program in a mode that prints a list as JSON. */
 export const askProgram = async (job: Job, settings: readonly Setting[], timeoutMs = ASK_TIMEOUT_MS): Promise<Reply[]> => {
   let answer = '';
-  await runProgram(job, settings, timeoutMs, (text) => {
-    answer += text;
-    if (answer.length > ANSWER_BYTES_MAX) throw new MigrationRefused('The source has sent a reply that is too large.');
-  });
+  await runProgram(job, settings, timeoutMs, (text) => void (answer += text));
   return JSON.parse(answer) as Reply[];
 };
 

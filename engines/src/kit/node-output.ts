@@ -1,0 +1,40 @@
+// One faulty node must not exhaust the memory of a worker that serves all clusters.
+import type { EngineNode } from '@holdfast/domain';
+import { AnswerTooLarge } from './connection-checks.js';
+
+/** Returns a file's content. Throws AnswerTooLarge, and ends the download, if the file is longer. */
+export const downloadAtMost = async ({ name, machine }: EngineNode, path: string, bytesMax: number): Promise<Buffer> => {
+  const output = new NodeOutput(name, `the file ${path}`, bytesMax);
+  for await (const piece of machine.download(path)) output.add(piece);
+  return output.bytes();
+};
+
+/** Collects what a node sends, up to a limit. */
+export class NodeOutput {
+  // One buffer: a list of very small pieces would take many times their size.
+  private buffer = Buffer.alloc(0);
+  private length = 0;
+
+  constructor(
+    private readonly nodeName: string,
+    private readonly subject: string,
+    private readonly bytesMax: number,
+  ) {}
+
+  /** Throws AnswerTooLarge beyond the limit. In a command's `onOutput`, that ends the command. */
+  add(piece: Uint8Array | string): void {
+    const bytes = typeof piece === 'string' ? Buffer.from(piece) : piece;
+    const length = this.length + bytes.length;
+    if (length > this.bytesMax) throw tooLarge(this.nodeName, this.subject, this.bytesMax);
+    if (length > this.buffer.length) this.buffer = Buffer.concat([this.buffer], Math.min(this.bytesMax, 2 * length));
+    this.buffer.set(bytes, this.length);
+    this.length = length;
+  }
+
+  bytes(): Buffer {
+    return this.buffer.subarray(0, this.length);
+  }
+}
+
+export const tooLarge = (nodeName: string, subject: string, bytesMax: number): AnswerTooLarge =>
+  new AnswerTooLarge(`${nodeName}: it sent more than ${bytesMax} bytes for ${subject}. Check the node and its server's log.`);
