@@ -79,6 +79,20 @@ export const VERSION_1: Required<Pick<PeersContract, 'specifics' | 'restored'>> 
       ];
       expect((await ask(scene, statements.join('; '), scene.credentials.superuser)).text).toContain('"forward"');
     });
+
+    check('lets the application read another database through a continuous query, as the manual warns', async () => {
+      const { superuser } = scene.credentials;
+      await ask(scene, 'CREATE DATABASE apart', superuser);
+      expect(await writeLines(scene, 'kept id=4712', superuser, 'apart')).toBe(204);
+      expect((await ask(scene, 'SELECT id FROM apart.autogen.kept')).status).toBe(403);
+      const create = (name: string, into: string, from: string) =>
+        ask(scene, `CREATE CONTINUOUS QUERY ${name} ON app RESAMPLE FOR 5m BEGIN SELECT max(id) INTO ${into} FROM ${from} GROUP BY time(1s) END`);
+      expect((await create('outward', 'apart.autogen.copied', 'kept')).status).toBe(403);
+      expect((await create('inward', 'copied', 'apart.autogen.kept')).status).toBe(200);
+      await holdsSoon(async () => expect((await ask(scene, 'SELECT max FROM copied')).text).toContain(',4712]'));
+      expect(await inTerminal(scene, "influx -execute 'SHOW CONTINUOUS QUERIES'")).toContain('FROM apart.autogen.kept');
+      await ask(scene, 'DROP CONTINUOUS QUERY inward ON app; DROP MEASUREMENT copied; DROP DATABASE apart', superuser);
+    });
     faults(context);
   },
 
