@@ -13,6 +13,7 @@ import { LAYOUT, SERVICE } from './layout.js';
 import { decommission, forget } from './leaving.js';
 import { writeBans } from './member-lists.js';
 import { healthOf } from './ring.js';
+import { whyRoomIsShort } from './room.js';
 import { whyUnsafeToAdd, whyUnsafeToRemove, whyUnsafeToStop } from './safety.js';
 import { certify, configure, refresh, stop } from './server.js';
 import { anyStatus, awaitRing, probeWith, statusIfUp } from './status.js';
@@ -40,7 +41,10 @@ const server: PeersDriver = {
     const status = await statusIfUp(node, peers);
     return status && whyUnsafeToStop(status, node, peers);
   },
-  whyUnsafeToRemove: async (node, peers) => whyUnsafeToRemove(await anyStatus(peers), node, peers),
+  whyUnsafeToRemove: async (node, peers) => {
+    const ring = await anyStatus(peers);
+    return whyUnsafeToRemove(ring, node, peers) ?? whyRoomIsShort(ring, node, peers);
+  },
   decommission,
   forget,
 };

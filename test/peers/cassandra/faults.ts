@@ -1,4 +1,4 @@
-import { expect } from '@jest/globals';
+import { expect, jest } from '@jest/globals';
 import { WorkerStopping, type PeerNode } from '@holdfast/domain';
 import { holdsSoon } from '../../support/holds-soon.js';
 import { folderRepository } from '../../support/repositories.js';
@@ -16,7 +16,20 @@ const leaveWhileStreaming = async (scene: PeersScene): Promise<void> => {
 };
 
 /** The contract's removal of the founder then finishes this one. */
-export const afterAdding = ({ scene, change }: PeersContext): void => {
+export const afterAdding = ({ scene, check, change }: PeersContext): void => {
+  check('refuses a removal for which another node has no room, but not the undo of a join', async () => {
+    const [leaving, { name, machine }] = [scene.member(), scene.member(1)];
+    // Local machines share one disk, which cannot be filled.
+    const full = { ...(await machine.metrics()), diskFreeBytes: 1024 };
+    const metrics = jest.spyOn(machine, 'metrics').mockResolvedValue(full);
+    try {
+      expect(await scene.driver.whyUnsafeToRemove(leaving, scene.peers)).toMatch(new RegExp(`^${name} needs about [\\d.]+ Mi?B for its share`));
+      expect(await scene.driver.whyUnsafeToRemove({ ...leaving, isJoining: true }, scene.peers)).toBeUndefined();
+    } finally {
+      metrics.mockRestore();
+    }
+  });
+
   change('keeps a node whose decommission hangs on a frozen receiver, says why, and refuses to grow meanwhile', async () => {
     const [leaving, frozen] = [scene.member(), scene.member(-1)];
     const [before, { pid }] = [await leaving.machine.serviceStatus(scene.service), await frozen.machine.serviceStatus(scene.service)];

@@ -3,6 +3,7 @@ import { promisify } from 'node:util';
 import { expect } from '@jest/globals';
 import { specOf } from '@holdfast/engines/specs';
 import { bytesHandled } from '../../../engines/src/cassandra/progress.js';
+import { withSession } from '../../../engines/src/cassandra/session.js';
 import { holdsSoon } from '../../support/holds-soon.js';
 import type { PeersContext } from '../peers.contract.js';
 import { newPassword, seedsOf, type PeersScene } from '../peers.scene.js';
@@ -28,8 +29,16 @@ export const specifics = ({ scene, check }: PeersContext): void => {
     }
   });
 
-  check('measures its streams and validations', async () => {
+  check('answers the queries for the progress of streams and validations', async () => {
     expect(await bytesHandled(scene.peers)).toBeGreaterThanOrEqual(0);
+  });
+
+  check('changes its limits of throughput while it runs', async () => {
+    const node = scene.member();
+    await scene.driver.configure(node, { parameters: { compaction_throughput: '33MiB/s', stream_throughput_outbound: '44MiB/s' } }, scene.credentials);
+    const statement = "SELECT value FROM system_views.settings WHERE name IN ('compaction_throughput', 'stream_throughput_outbound')";
+    const rows = await withSession(node, scene.credentials.superuser, (session) => session.rows<{ value: string }>(statement));
+    expect(rows.map(({ value }) => value).sort()).toEqual(['33MiB/s', '44MiB/s']);
   });
 
   check('has a snippet that runs', async () => {
