@@ -176,13 +176,21 @@ describe(`a cluster of ${CHOSEN}`, () => {
 
   // These runbooks are the same for every engine, so those that start quickly stand for all.
   if (!keepsCopies && (!KILLS || IS_REST)) {
-    change('is stopped, started, repaired, resized and updated', async () => {
+    change('is stopped, started and repaired', async () => {
       await operate('POST', `${PATH}/stop`, { confirm: NAME });
       expect((await leftovers(stack, (await oldest()).id)).processes).toEqual([]);
       await operate('POST', `${PATH}/start`);
       await operate('POST', `${PATH}/repair`, { rebalance: true });
+      await expectWhole();
+    });
+
+    change('resets its parameter, and is resized', async () => {
       await operate('POST', `${PATH}/configure`, { unset: [subject.parameter.name], restart: true });
       await operate('POST', `${PATH}/resize`, { plan: 'LARGE-4C-8G', allowDowntime: true });
+      expect((await readCluster(stack, NAME)).nodes.filter(({ plan }) => plan !== 'LARGE-4C-8G')).toEqual([]);
+    });
+
+    change('is updated', async () => {
       await operate('POST', `${PATH}/update`, { allowDowntime: true });
       await expectWhole();
     });
