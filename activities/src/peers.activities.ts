@@ -6,7 +6,7 @@ import type { DataBuckets } from './lib/data-buckets.js';
 import { updateFormerRules } from './lib/firewall.js';
 import { failIfLost } from './lib/not-back.js';
 import { recordedPeer } from './lib/peers-access.js';
-import { staysLost, expectAllReachable, expectAllServe, expectLostToAll, expectNoObjection, lookAtPeer } from './lib/peers-checks.js';
+import { staysLost, expectAllServe, expectLostToAll, expectNoObjection, lookAtPeer } from './lib/peers-checks.js';
 import { changePeers, findPeer, openPeers, reachablePeer, type ChangeScope, type OpenPeers, type ShowAwaited } from './lib/peers-work.js';
 import { cancellationSignal, forAll } from './lib/poll.js';
 import { adoptParameters, STOP_TIMEOUT_MS } from './lib/restarts.js';
@@ -40,7 +40,7 @@ export class PeersActivitiesOnDriver implements PeersActivities {
     return this.#change(context, scope, async ({ open, driver, peers }, wait) => {
       await driver.awaitSettled(peers, wait);
       // Drivers wait only for reachable members, and this may be a deployment's last check.
-      if (open.cluster.status === 'deploying') expectAllReachable(peers);
+      if (open.cluster.status === 'deploying' && peers.unreachable.length > 0) await this.verifyPeers(context);
     });
   }
 

@@ -56,7 +56,12 @@ describe('the activities of peers', () => {
       SHAPE,
       servingCluster(SHAPE).filter(({ type }) => !/^Operation|ClusterDeployed/.test(type)),
     );
-    Object.assign(scene.ports.drivers.engines, { opensearch: [{ topology: 'peers', server: { awaitSettled: async () => undefined } }] });
+    const server = { awaitSettled: jest.fn(), probe: () => ({ look: async () => WHOLE, close: () => undefined }) };
+    Object.assign(scene.ports.drivers.engines, { opensearch: [{ topology: 'peers', server }] });
+    // The first time, the machine returns during the wait.
+    const machine = scene.world.machines.get(scene.id(2))!;
+    server.awaitSettled.mockImplementationOnce(() => scene.world.machines.set(scene.id(2), machine));
+    scene.world.machines.delete(scene.id(2));
     await scene.run((a, c) => a.settlePeers(c));
     scene.world.machines.delete(scene.id(2));
     expect(await scene.failureOf((a, c) => a.settlePeers(c))).toMatchObject({ type: 'verification-failed', nonRetryable: true });

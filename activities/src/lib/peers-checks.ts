@@ -1,4 +1,4 @@
-import { peersModeOf, type PeerAddress, type PeerHealth, type Peers } from '@holdfast/domain';
+import { peersModeOf, type PeerAddress, type PeerHealth } from '@holdfast/domain';
 import { specOf } from '@holdfast/engines/specs';
 import { Context } from '@temporalio/activity';
 import { isGone, nodesInReach, type OpenCluster } from './cluster-access.js';
@@ -29,16 +29,12 @@ export const lookAtPeer = async ({ driver, peers }: OpenPeers, node: PeerAddress
   }
 };
 
-const failed = (sentence: string, name: string): ConditionNotMet => new ConditionNotMet('verification-failed', sentence, name, true);
-
-export const expectAllReachable = ({ unreachable: [silent] }: Peers): void => {
-  if (silent !== undefined) throw failed(`The machine of ${silent.name} is unreachable. Bring it back, or replace the node.`, silent.name);
-};
-
 /** Ignores the state of the data: the engine judges that for each change, and a change may be the cure. */
 export const expectAllServe = async (opened: OpenPeers): Promise<void> => {
-  const { members } = opened.peers;
-  expectAllReachable(opened.peers);
+  const { members, unreachable } = opened.peers;
+  const failed = (sentence: string, name: string): ConditionNotMet => new ConditionNotMet('verification-failed', sentence, name, true);
+  const [silent] = unreachable;
+  if (silent !== undefined) throw failed(`The machine of ${silent.name} is unreachable. Bring it back, or replace the node.`, silent.name);
   await forAll(members, (node) =>
     untilContent(async () => {
       const [{ name }, health] = [node, await lookAtPeer(opened, node)];
