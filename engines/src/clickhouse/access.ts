@@ -4,7 +4,7 @@ import type { ClientPasswords, EngineCredentials, EngineNode, NodeSettings, Pass
 import { readIfThere } from '@holdfast/infra/machine-files';
 import { accountsOf } from '../kit/accounts.js';
 import { checkedParameters } from '../kit/checked-parameters.js';
-import { BUFFER_PROFILE, OWN_PROFILE } from './configuration.js';
+import { BUFFER_PROFILE, OWN_PROFILE, SYSTEM_PROFILE } from './configuration.js';
 import { FILES } from './layout.js';
 import { PARAMETERS, QUERY_SETTINGS } from './spec/parameters.js';
 import { CODES, failedWith, identifier, literal, Sql, sqlOn } from './sql.js';
@@ -82,12 +82,13 @@ const usersOf = ({ hashes = {}, parameters = {}, isReplicated, isClosed }: Acces
       },
       [OWN_PROFILE]: {
         ...Object.fromEntries(Object.keys(QUERY_SETTINGS).map((name) => [name, 0])),
-        ...durable,
         readonly: 0,
         show_table_uuid_in_table_create_query_if_not_nil: 1,
       },
+      // Apart from OWN_PROFILE, with which a server flushes Buffer tables until its configuration names BUFFER_PROFILE.
+      [SYSTEM_PROFILE]: { profile: OWN_PROFILE, ...durable },
       // A Buffer table's rows are acknowledged already. While a shard is down they must queue on the disk, or a stop would lose them.
-      [BUFFER_PROFILE]: { profile: OWN_PROFILE, distributed_foreground_insert: 0 },
+      [BUFFER_PROFILE]: { profile: SYSTEM_PROFILE, distributed_foreground_insert: 0 },
     },
     users: {
       [superuser.user]: userOf([hashOf(superuser)], OWN_PROFILE, ['ALL ON *.* WITH GRANT OPTION']),

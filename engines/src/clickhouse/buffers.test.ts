@@ -8,6 +8,7 @@ import { PEERS_DRIVER as driver } from './peers.js';
 import { Sql, StatementFailed } from './sql.js';
 
 const LOGIN = { user: 'u', password: 'p', database: 'app' };
+const WAIT = { signal: new AbortController().signal, onProgress: () => undefined };
 const BUFFERS = Array.from({ length: 20 }, (_, at) => ({ database: 'app', table: `buffer${at}` }));
 
 const replica = () => {
@@ -29,7 +30,9 @@ afterEach(() => void jest.restoreAllMocks());
 it('makes the server’s own inserts wait for their shard and for a quorum', async () => {
   const { files, node, peers } = replica();
   await changeAccess(node, peers.credentials, { isReplicated: true });
-  const profile = /<holdfast>.*?<\/holdfast>/s.exec(files.get(FILES.users) ?? '')?.[0];
+  // Servers that were configured without `buffer_profile` flush with this one.
+  expect(/<holdfast>.*?<\/holdfast>/s.exec(files.get(FILES.users) ?? '')?.[0]).not.toContain('foreground');
+  const profile = /<holdfast_system>.*?<\/holdfast_system>/s.exec(files.get(FILES.users) ?? '')?.[0];
   expect(profile).toContain('<distributed_foreground_insert>1<');
   expect(profile).toContain('<insert_quorum>auto<');
 });
@@ -51,6 +54,17 @@ it('keeps a leaving replica running while a Buffer table cannot be flushed', asy
   const { stopService, node, peers } = replica();
   jest.spyOn(Sql.prototype, 'run').mockImplementation(async (statement) => (statement.includes("'Buffer'") ? BUFFERS : []));
   jest.spyOn(Sql.prototype, 'runLong').mockRejectedValue(new StatementFailed(node.name, 'cannot flush'));
-  await expect(driver.decommission(node, peers, { signal: new AbortController().signal, onProgress: () => undefined })).rejects.toThrow('cannot flush');
+  await expect(driver.drain?.(node, peers, WAIT)).rejects.toThrow('cannot flush');
+  await expect(driver.decommission(node, peers, WAIT)).rejects.toThrow('cannot flush');
+  expect(stopService).not.toHaveBeenCalled();
+});
+
+it('keeps a leaving replica whose flush has filled a table that is not replicated', async () => {
+  const { stopService, node, peers } = replica();
+  const table = { database: 'app', table: 'own', engine: 'MergeTree', rows: 0 };
+  const rowsOf = (statement: string) => (statement.includes("'Buffer'") ? BUFFERS : statement.includes('total_rows') ? [table] : []);
+  jest.spyOn(Sql.prototype, 'run').mockImplementation(async (statement) => rowsOf(statement));
+  jest.spyOn(Sql.prototype, 'runLong').mockImplementation(async () => void (table.rows = 1));
+  await expect(driver.decommission(node, peers, WAIT)).rejects.toThrow('only copy of its rows in app.own');
   expect(stopService).not.toHaveBeenCalled();
 });

@@ -8,6 +8,7 @@ import type { Elements } from './xml.js';
 
 export const CONNECTIONS_MAX = 4096;
 export const OWN_PROFILE = 'holdfast';
+export const SYSTEM_PROFILE = 'holdfast_system';
 export const BUFFER_PROFILE = 'holdfast_buffer';
 const LOCAL_POLICY = { local: { volumes: { main: { disk: 'default' } } } };
 
@@ -44,7 +45,7 @@ export const serverConfiguration = (node: PeerNode, peers: Peers): Elements => (
   // An idle connection that outlasts that wait makes the server exit without shutting its tables down.
   keep_alive_timeout: 10,
   default_profile: 'default',
-  system_profile: OWN_PROFILE,
+  system_profile: SYSTEM_PROFILE,
   buffer_profile: BUFFER_PROFILE,
   allow_no_password: false,
   user_directories: {

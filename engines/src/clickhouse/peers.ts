@@ -2,7 +2,7 @@ import type { PeerNode, Peers, PeersDriver } from '@holdfast/domain';
 import { allEnded } from '@holdfast/infra/waiting';
 import { awaitPeers } from '../kit/peer-wait.js';
 import { applySettings, changeAccess } from './access.js';
-import { tryFlushBuffers } from './buffers.js';
+import { flushBuffers, tryFlushBuffers } from './buffers.js';
 import { membersConfiguration, serverConfiguration } from './configuration.js';
 import { refuseEmptyMajority, whyNoKeeperJoins } from './empty-keepers.js';
 import { probe } from './health.js';
@@ -86,7 +86,7 @@ export const PEERS_DRIVER: PeersDriver = {
   whyUnsafeToStop: async (node, peers) => (isReplicated(peers) ? whyMajorityIsLost(node, peers) : undefined),
   whyUnsafeToRemove: (node, peers) => (isReplicated(peers) ? whyReplicaStays : whyShardStays)(node, peers),
 
-  drain: async (node, peers, wait) => (isReplicated(peers) ? undefined : drainShard(node, peers, wait)),
+  drain: async (node, peers, wait) => (isReplicated(peers) ? flushBuffers(sqlOn(node, peers), wait.signal) : drainShard(node, peers, wait)),
 
   resume: async (peers, wait) => {
     await resumeShards(peers, wait);

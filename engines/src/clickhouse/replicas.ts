@@ -60,8 +60,12 @@ export const whyReplicaStays = async (node: PeerAddress, peers: Peers): Promise<
   const member = peers.members.find(({ name }) => name === node.name);
   if (why !== undefined || member === undefined) return why;
   if (!(await answers(node, peers))) return `${node.name} does not answer, and may have tables that are not replicated. Repair the cluster first.`;
+  return whyCopyIsLast(member, peers);
+};
+
+const whyCopyIsLast = async (node: PeerNode, peers: Peers): Promise<string | undefined> => {
   const only = (await tablesOn(sqlOn(node, peers))).find((table) => mayHaveRows(table) && !table.engine.startsWith('Replicated'));
-  if (only === undefined) return whyDataIsHidden(member, peers);
+  if (only === undefined) return whyDataIsHidden(node, peers);
   return `${node.name} has the only copy of its rows in ${titleOf(only)}. Copy them into a Replicated table, and truncate this one.`;
 };
 
@@ -131,6 +135,8 @@ export const removeReplica = async (node: PeerNode, peers: Peers, wait: PeerWait
   if (await answers(node, peers)) {
     await publish(peers, node);
     await flushBuffers(sqlOn(node, peers), wait.signal);
+    const why = node.isJoining === true ? undefined : await whyCopyIsLast(node, peers);
+    if (why !== undefined) throw new WrongNodeState(node.name, why);
     for (const member of await answering(rest)) await catchUp(sqlOn(member, peers), wait);
   }
   await stop(node, STOP_MS);
