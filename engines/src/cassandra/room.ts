@@ -12,7 +12,7 @@ export const whyRoomIsShort = async (ring: Ring, leaving: PeerAddress, peers: Pe
   // A removal that has begun must be able to end, and a join must be undoable: the others still have the new node's data.
   if (entryOf(ring, leaving)?.state !== 'normal' || leaving.isJoining === true) return undefined;
   const survivors = new Set(ring.owners).size - 1;
-  for (const node of without(peers, leaving).members) {
+  for (const node of without(peers, leaving).members.filter((each) => entryOf(ring, each)?.state === 'normal')) {
     const [storedBytes, { diskFreeBytes }] = await Promise.all([tableBytesOf(node, peers), node.machine.metrics()]);
     const neededBytes = Math.ceil((HEADROOM * storedBytes) / survivors);
     if (diskFreeBytes >= neededBytes) continue;
