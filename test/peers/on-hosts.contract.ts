@@ -10,7 +10,7 @@ import { specOf } from '@holdfast/engines/specs';
 import { startArtifactMirror } from '../support/artifact-mirror.js';
 import { provenBackups } from '../support/backups.js';
 import { holdsSoon } from '../support/holds-soon.js';
-import { reportEnoughOpenFiles, reportMapCount, type Inside } from '../support/reported-limits.js';
+import { reportEnoughOpenFiles, reportMapCount, reportMapCountAfterBoots, type Inside } from '../support/reported-limits.js';
 import { startS3 } from '../support/s3-server.js';
 import { TestStack } from '../support/test-stack.js';
 import { readCluster } from '../support/truth.js';
@@ -75,6 +75,7 @@ export const peersOnHosts = (startHosts: () => Promise<Hosts>, alsoDrained: read
   const prepare = async (address: string): Promise<void> => {
     for (const { limits } of BUILDS.filter((build) => build.limits.areRequired)) {
       await reportMapCount(on(address), limits.mapCount);
+      if (IS_REST) await reportMapCountAfterBoots(on(address), limits.mapCount);
       await reportEnoughOpenFiles(on(address));
     }
   };

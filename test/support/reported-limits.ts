@@ -7,9 +7,23 @@ import { join } from 'node:path';
 /** Runs a program as root in the container. */
 export type Inside = (...argv: readonly string[]) => Promise<string>;
 
-/** Covers the setting with an ordinary file. */
-export const reportMapCount = (inside: Inside, count: number): Promise<string> =>
-  inside('sh', '-ec', `echo ${count} > /run/max_map_count; mount --bind /run/max_map_count /proc/sys/vm/max_map_count`);
+const coverMapCount = (count: number): string => `echo ${count} > /run/max_map_count; mount --bind /run/max_map_count /proc/sys/vm/max_map_count`;
+
+/** Covers the setting with an ordinary file, until the container restarts. */
+export const reportMapCount = (inside: Inside, count: number): Promise<string> => inside('sh', '-ec', coverMapCount(count));
+
+/** Covers it again at each later boot. */
+export const reportMapCountAfterBoots = (inside: Inside, count: number): Promise<string> => {
+  const unit = `[Unit]
+DefaultDependencies=no
+Before=sysinit.target
+[Service]
+Type=oneshot
+RemainAfterExit=yes
+ExecStart=sh -ec '${coverMapCount(count)}'`;
+  const install = 'cd /etc/systemd/system; echo "$0" > map-count.service; mkdir -p sysinit.target.wants; ln -sf ../map-count.service sysinit.target.wants';
+  return inside('sh', '-ec', install, unit);
+};
 
 const LIBRARY = `#define _GNU_SOURCE
 #include <errno.h>
