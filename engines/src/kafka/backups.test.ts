@@ -1,9 +1,9 @@
 import { expect, it } from '@jest/globals';
-import type { RestoreJob } from '@holdfast/domain';
-import { nodeSending } from '../kit/node-output.test-support.js';
+import { restoreOf } from '../kit/node-output.test-support.js';
 import { BACKUPS } from './backups.js';
 
-it('stops reading definitions that are too large', async () => {
-  const job = { node: nodeSending(257), chain: [{ objects: [], details: { engine: 'kafka 1' } }] } as unknown as RestoreJob;
-  await expect(BACKUPS.verify(job)).rejects.toThrow(/more than \d+ bytes for .*definitions\.json/);
-}, 60_000);
+it.each([100, 300 * 1024 ** 2])('limits the definitions to their recorded size of %d bytes', async (bytes) => {
+  // The piece is refused by its length, so its memory is never touched.
+  const job = restoreOf('kafka', { name: 'definitions.json', bytes }, [Buffer.alloc(bytes + 1)]);
+  await expect(BACKUPS.verify(job)).rejects.toThrow(new RegExp(`more than ${bytes} bytes for .*definitions\\.json`));
+});

@@ -6,6 +6,7 @@ import {
   BackupRefused,
   clearWorkspace,
   marked,
+  recordedBytes,
   requireResources,
   runFor,
   startSandbox,
@@ -14,7 +15,7 @@ import {
   WORKSPACE_DATA,
 } from '../kit/backup-workspace.js';
 import { LOG_TAIL_LINES } from '../kit/node-errors.js';
-import { downloadAtMost } from '../kit/node-output.js';
+import { downloadJson } from '../kit/node-output.js';
 import { withCluster, type Cluster } from './cluster.js';
 import { CORDON, PRIVATE, renderProperties, serverSettings } from './configuration.js';
 import { applyDefinitions, promisesOf, readDefinitions, type Definitions } from './definitions.js';
@@ -27,8 +28,6 @@ import { unlessSilent, withSession } from './wire/session.js';
 const OBJECT = 'definitions.json';
 const FILE = `${WORKSPACE}/${OBJECT}`;
 const MIB = 1024 ** 2;
-/** Room for about three million offsets of consumer groups. */
-const DEFINITIONS_BYTES_MAX = 256 * MIB;
 const SANDBOX_START_MS = 180_000;
 const STALLED_MS = 120_000;
 /** The sandbox starts empty, so nothing in its log shows a damaged backup. */
@@ -61,7 +60,7 @@ const read = async (job: BackupJob, cluster: Cluster): Promise<Definitions> => {
 const fetchDefinitions = async (job: RestoreJob): Promise<Definitions> => {
   const { node, repository, signal } = job;
   for (const object of backupFor(job, SERVICE).objects) await repository.get(object, marked(node, ['sh', '-c', 'cat > "$0"', FILE]), { signal });
-  return JSON.parse((await downloadAtMost(node, FILE, DEFINITIONS_BYTES_MAX)).toString()) as Definitions;
+  return downloadJson<Definitions>(node, FILE, recordedBytes(job));
 };
 
 const restoreInto = (job: RestoreJob, peers: Peers, saved: Definitions): Promise<void> =>

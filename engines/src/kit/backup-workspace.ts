@@ -158,6 +158,9 @@ export const backupFor = ({ chain: [backup], node }: RestoreJob, engine: string)
   return backup;
 };
 
+/** The recorded size of the backup's objects before compression. No file in them is larger, whereas `dataBytes` may count the blocks of a compressing disk. */
+export const recordedBytes = ({ chain: [{ objects }] }: RestoreJob): number => objects.reduce((sum, { bytes }) => sum + bytes, 0);
+
 /** Pipes the backup into a command that fills WORKSPACE_DATA. */
 export const unpack = async (job: RestoreJob, consumer: Command['argv']): Promise<void> => {
   await runFor(job, ['mkdir', '-p', '-m', '700', WORKSPACE_DATA]);

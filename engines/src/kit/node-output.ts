@@ -1,12 +1,24 @@
 // One faulty node must not exhaust the memory of a worker that serves all clusters.
+import { StringDecoder } from 'node:string_decoder';
 import type { EngineNode } from '@holdfast/domain';
 import { AnswerTooLarge } from './connection-checks.js';
+
+const DECODED_BYTES = 1024 ** 2;
 
 /** Returns a file's content. Throws AnswerTooLarge, and ends the download, if the file is longer. */
 export const downloadAtMost = async ({ name, machine }: EngineNode, path: string, bytesMax: number): Promise<Buffer> => {
   const output = new NodeOutput(name, `the file ${path}`, bytesMax);
   for await (const piece of machine.download(path)) output.add(piece);
   return output.bytes();
+};
+
+/** As `downloadAtMost`, for a JSON file of a backup. Take the limit from the backup's recorded size: a fixed one would refuse a large backup. */
+export const downloadJson = async <T>(node: EngineNode, path: string, bytesMax: number): Promise<T> => {
+  const [bytes, decoder] = [await downloadAtMost(node, path, bytesMax), new StringDecoder()];
+  let text = '';
+  // In pieces: `toString` refuses more bytes than a string can have characters, even if the text would fit.
+  for (let at = 0; at < bytes.length; at += DECODED_BYTES) text += decoder.write(bytes.subarray(at, at + DECODED_BYTES));
+  return JSON.parse(text + decoder.end()) as T;
 };
 
 /** Collects what a node sends, up to a limit. */

@@ -66,7 +66,7 @@ export const VERSION_2: Required<Pick<PeersContract, 'specifics' | 'restored'>> 
     expect([await writeWith(copy, source.usersToken), await writeWith(copy, source.operatorToken)]).toEqual([204, 401]);
     expect([(await signIn(copy, administratorOf(copy))).status, (await signIn(copy, source.administrator)).status]).toEqual([204, 401]);
     const api = await Api.on(copy.member());
-    expect(await api.listAll('tasks', 'after', { orgID: source.orgID })).toMatchObject([{ name: 'yearly', status: 'active' }]);
+    expect(await api.list('tasks', { orgID: source.orgID })).toMatchObject([{ name: 'yearly', status: 'active' }]);
     const { createdAt } = await api.call<{ createdAt: string }>('GET', `authorizations/${(await api.list('authorizations', { user: 'holdfast' }))[0]?.id}`);
     expect(Date.parse(createdAt)).toBeGreaterThan(1000 * Number(await bash(copy, 'stat -c %Y data/restored-from')));
     expect(await api.list('remotes', { orgID: source.orgID })).toHaveLength(1);

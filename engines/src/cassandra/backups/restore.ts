@@ -17,6 +17,7 @@ import {
   withinRoom,
   WORKSPACE,
 } from '../../kit/backup-workspace.js';
+import { downloadJson } from '../../kit/node-output.js';
 import { awaitPeers } from '../../kit/peer-wait.js';
 import { nextJob, once } from '../../kit/resumable.js';
 import { baseSettings } from '../configuration.js';
@@ -43,9 +44,10 @@ const DAMAGE = /CorruptSSTableException|CorruptBlockException|Invalid SSTable/;
 
 const bytesOf = (objects: readonly StoredObject[]): number => objects.reduce((sum, { bytes }) => sum + bytes, 0);
 
-const fetchManifest = async (job: RestoreJob): Promise<Manifest> => {
-  await job.repository.get(backupFor(job, SOFTWARE).objects[0] as StoredObject, marked(job.node, ['sh', '-c', `cat > ${MANIFEST}`]), { signal: job.signal });
-  return JSON.parse(await job.node.machine.readFile(MANIFEST)) as Manifest;
+export const fetchManifest = async (job: RestoreJob): Promise<Manifest> => {
+  const object = backupFor(job, SOFTWARE).objects[0] as StoredObject;
+  await job.repository.get(object, marked(job.node, ['sh', '-c', `cat > ${MANIFEST}`]), { signal: job.signal });
+  return downloadJson<Manifest>(job.node, MANIFEST, object.bytes);
 };
 
 const forEachBatch = async <T>(order: RestoreJob, memoryBytes: number, use: (job: RestoreJob) => Promise<T>): Promise<T[]> => {

@@ -1,6 +1,6 @@
 import { CLIENT_LOGINS } from '@holdfast/domain';
 import { accountsOf } from '../../kit/accounts.js';
-import { BackupDamaged, WORKSPACE_DATA } from '../../kit/backup-workspace.js';
+import { BackupDamaged, recordedBytes, WORKSPACE_DATA } from '../../kit/backup-workspace.js';
 import { downloadAtMost } from '../../kit/node-output.js';
 import { managedUsers } from '../accounts.js';
 import type { Edition } from '../edition.js';
@@ -9,9 +9,6 @@ import { configuration } from './configuration.js';
 import { firstMetadata, MetadataDamaged, restoredMetadata } from './metadata.js';
 import { countInSandbox } from './sandbox.js';
 import { ensureAccounts, listLogins, setLogins } from './users.js';
-
-/** Room for about a million shard groups. */
-const METADATA_BYTES_MAX = 64 * 1024 ** 2;
 
 export const VERSION_1: Edition = {
   configuration,
@@ -26,10 +23,11 @@ export const VERSION_1: Edition = {
     await machine.writeFile(LAYOUT.metadata, await firstMetadata(credentials.superuser, clients), { mode: 0o600 });
   },
 
-  async prepareCopy({ node, credentials }) {
+  async prepareCopy(job) {
+    const { node, credentials } = job;
     const { machine, name } = node;
     const path = `${WORKSPACE_DATA}/meta.db`;
-    const saved = await downloadAtMost(node, path, METADATA_BYTES_MAX);
+    const saved = await downloadAtMost(node, path, recordedBytes(job));
     const metadata = await restoredMetadata(saved, credentials.superuser, managedUsers(credentials)).catch((error: unknown) => {
       throw error instanceof MetadataDamaged ? new BackupDamaged(name, [error.message]) : error;
     });

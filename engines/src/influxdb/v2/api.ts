@@ -14,8 +14,6 @@ export interface Resource {
 }
 
 const PAGE = 100;
-/** For all pages. Tasks are listed with their scripts. */
-const LIST_BYTES_MAX = 128 * 1024 ** 2;
 
 /** The management API, as the operator. A path without a leading slash is below `/api/v2/`. */
 export class Api {
@@ -46,15 +44,20 @@ export class Api {
     return (Object.values(answer).find(Array.isArray) as Resource[] | undefined) ?? [];
   }
 
-  /** @param by how the route is paged */
-  async listAll(route: string, by: 'after' | 'offset', filter: Record<string, string> = {}): Promise<Resource[]> {
+  /**
+   * Returns the ids on all pages.
+   * @param by how the route is paged
+   * @param bytesMax for the ids alone, since the server lists more than it stores, such as links
+   */
+  async listIds(route: string, by: 'after' | 'offset', bytesMax: number, filter: Record<string, string> = {}): Promise<string[]> {
     let bytes = 0;
-    for (const all: Resource[] = []; ;) {
+    for (const all: string[] = []; ;) {
       const last = all.at(-1);
-      const page = await this.list(route, { ...filter, limit: String(PAGE), ...(last && { [by]: by === 'after' ? last.id : String(all.length) }) });
-      bytes += Buffer.byteLength(JSON.stringify(page));
-      if (bytes > LIST_BYTES_MAX) throw tooLarge(this.node.name, `the list of ${route}`, LIST_BYTES_MAX);
-      all.push(...page);
+      const page = await this.list(route, { ...filter, limit: String(PAGE), ...(last && { [by]: by === 'after' ? last : String(all.length) }) });
+      const ids = page.map(({ id }) => id);
+      bytes += Buffer.byteLength(JSON.stringify(ids));
+      if (bytes > bytesMax) throw tooLarge(this.node.name, `the list of ${route}`, bytesMax);
+      all.push(...ids);
       if (page.length < PAGE) return all;
     }
   }

@@ -1,5 +1,5 @@
 import { CLIENT_LOGINS, type BackupJob } from '@holdfast/domain';
-import { WORKSPACE_DATA } from '../../kit/backup-workspace.js';
+import { recordedBytes, WORKSPACE_DATA } from '../../kit/backup-workspace.js';
 import type { Edition } from '../edition.js';
 import { LAYOUT, OPERATOR_TOKEN, TASKS_PAUSED } from '../layout.js';
 import { stopServer } from '../server.js';
@@ -35,10 +35,12 @@ export const VERSION_2: Edition = {
     const { node, credentials, withoutJobs } = job;
     if (!(await node.machine.fileExists(`${LAYOUT.data}/${TASKS_PAUSED}`))) return;
     const api = await replaceOperatorToken(job);
+    const bytesMax = recordedBytes(job);
     // Replications would send the copy's writes to the source's receivers.
-    for (const { id: orgID } of await api.listAll('orgs', 'offset')) {
+    for (const orgID of await api.listIds('orgs', 'offset', bytesMax)) {
       for (const { id } of await api.list('replications', { orgID })) await api.call('DELETE', `replications/${id}`);
-      for (const { id } of withoutJobs ? await api.listAll('tasks', 'after', { orgID }) : []) await api.call('PATCH', `tasks/${id}`, { status: 'inactive' });
+      for (const id of withoutJobs ? await api.listIds('tasks', 'after', bytesMax, { orgID }) : [])
+        await api.call('PATCH', `tasks/${id}`, { status: 'inactive' });
     }
     await ensureAccounts(node, credentials, CLIENT_LOGINS);
     await stopServer(node);

@@ -1,6 +1,7 @@
 // The JSON objects of a backup. They pass through the workspace of the job's node.
 import type { BackupJob, RestoreJob, StoredObject } from '@holdfast/domain';
 import { BackupDamaged, marked, WORKSPACE } from '../../kit/backup-workspace.js';
+import { downloadJson } from '../../kit/node-output.js';
 import { once } from '../../kit/resumable.js';
 
 export const storeDocument = async (
@@ -17,5 +18,5 @@ export const fetchDocument = async <T>({ node, repository, signal, chain }: Rest
   const object = chain[0].objects.find((each) => each.name.endsWith(name));
   if (object === undefined) throw new BackupDamaged(node.name, [`It has no ${name}.`]);
   await repository.get(object, marked(node, ['sh', '-c', 'umask 077; cat > "$0"', `${WORKSPACE}/${name}`]), { signal });
-  return JSON.parse(await node.machine.readFile(`${WORKSPACE}/${name}`)) as T;
+  return downloadJson<T>(node, `${WORKSPACE}/${name}`, object.bytes);
 };
