@@ -1,5 +1,4 @@
 import type { EngineBackups, RestoreJob, ServerBackup } from '@holdfast/domain';
-import { readIfThere } from '@holdfast/infra/machine-files';
 import {
   backupFor,
   BackupRefused,
@@ -12,23 +11,18 @@ import {
   timeOn,
   unpack,
   withinRoom,
-  WORKSPACE,
   WORKSPACE_DATA,
 } from '../kit/backup-workspace.js';
 import { HttpSession } from '../kit/http.js';
 import { sizeOnDisk } from '../kit/kept-data.js';
 import { LOG_TAIL_LINES } from '../kit/node-errors.js';
+import { replaceDataOnce } from '../kit/replace-data.js';
 import { once, removeReadBack } from '../kit/resumable.js';
 import { editionOf } from './editions.js';
 import { LAYOUT, SOFTWARE } from './layout.js';
 import { awaitServing, ensureRunning, stopServer } from './server.js';
 import { PACK, SNAPSHOT } from './snapshot.js';
 import { readStatistics } from './statistics.js';
-
-/** Names the backup. It is inside the data, so that both appear at once. */
-const RESTORED = 'restored-from';
-const MOVE = `sync -f ${WORKSPACE_DATA} && chmod 700 ${WORKSPACE_DATA} && { [ ! -e ${LAYOUT.data} ] || mv -T ${LAYOUT.data} ${WORKSPACE}/replaced; } &&
-mv -T ${WORKSPACE_DATA} ${LAYOUT.data} && sync -d .`;
 
 const SET_ASIDE =
   'its server has set these corrupt files aside, so the node and this backup lack their points. ' +
@@ -84,14 +78,8 @@ export const BACKUPS: EngineBackups = {
 
   async restore(job) {
     const { node } = job;
-    const { objects, dataBytes } = backupOf(job);
-    await inResumedWorkspace(job, async (resumed) => {
-      if ((await readIfThere(node.machine, `${LAYOUT.data}/${RESTORED}`)) === JSON.stringify(objects)) return;
-      await withinRoom(resumed, { diskBytes: dataBytes }, unpackForCluster);
-      await once('mark', () => node.machine.writeFile(`${WORKSPACE_DATA}/${RESTORED}`, JSON.stringify(objects)));
-      await stopServer(node);
-      await runJobFor(resumed, 'move', ['sh', '-c', MOVE]);
-    });
+    backupOf(job);
+    await replaceDataOnce(job, { data: LAYOUT.data, fill: unpackForCluster, stop: () => stopServer(node) });
     await serve(job);
     await editionOf(node).adoptCopy(job);
     await serve(job);

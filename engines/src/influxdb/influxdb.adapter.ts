@@ -1,6 +1,6 @@
-import type { PeerAddress, PeersDriver } from '@holdfast/domain';
+import type { PeersDriver } from '@holdfast/domain';
 import { CERTIFICATE_FILES } from '../kit/connection-checks.js';
-import { WrongNodeState } from '../kit/node-errors.js';
+import { onlyOnePeer } from '../kit/one-peer.js';
 import { changedPasswords } from './accounts.js';
 import { changeConfiguration, writeConfiguration } from './configuration.js';
 import { editionOf } from './editions.js';
@@ -13,13 +13,10 @@ import { REFUSALS } from './spec.js';
 const RENEWING = 'renewing-certificate';
 const RESTART_MS = 60 * 60_000;
 
-const refused =
-  (why: string) =>
-  ({ name }: PeerAddress): Promise<never> =>
-    Promise.reject(new WrongNodeState(name, why));
-
 /** A cluster of exactly one peer. */
 export const INFLUXDB_SERVER: PeersDriver = {
+  ...onlyOnePeer(REFUSALS),
+
   async install(node) {
     await programsOf(node);
   },
@@ -69,11 +66,4 @@ export const INFLUXDB_SERVER: PeersDriver = {
 
   stop: (node, _credentials, timeoutMs) => stopServer(node, timeoutMs),
   probe: probeHealth,
-
-  whyUnsafeToStop: () => Promise.resolve(undefined),
-  whyUnsafeToAdd: () => Promise.resolve(REFUSALS.add),
-  whyUnsafeToRemove: () => Promise.resolve(REFUSALS.remove),
-  admit: refused(REFUSALS.add),
-  decommission: refused(REFUSALS.remove),
-  forget: refused(REFUSALS.replace),
 };

@@ -1,17 +1,10 @@
 import { NOTHING_BUILT, type CatalogueEngine, type EngineCapabilities, type EngineTraits } from '@holdfast/domain';
-import { NO_REPLICATION_CHOICE, noMigration, WITHOUT_COPIES, WITHOUT_PRIMARY } from '../kit/spec/peers.js';
+import { NO_REPLICATION_CHOICE, noMigration, refusalsOfOneNode, WITHOUT_COPIES, WITHOUT_PRIMARY } from '../kit/spec/peers.js';
 import { CLIENT } from './spec/client.js';
 import { PARAMETERS, TUNING } from './spec/parameters.js';
 import { TESTED } from './spec/tested.js';
 
-const ONE_NODE = 'The free edition of InfluxDB runs on one node.';
-
-export const REFUSALS = {
-  add: `${ONE_NODE} Resize that node instead.`,
-  remove: `${ONE_NODE} Delete the cluster instead.`,
-  drain: `${ONE_NODE} To move its data, clone the cluster.`,
-  replace: `${ONE_NODE} No other has its data, so restore a backup instead.`,
-} as const;
+export const REFUSALS = refusalsOfOneNode('The free edition of InfluxDB runs on one node.');
 
 const RESTARTS = 'InfluxDB reads its certificate only when it starts, so each renewal, every 60 days, restarts the server.';
 
