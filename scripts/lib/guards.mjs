@@ -54,6 +54,10 @@ export const GUARDS = {
       [`test/peers/${engine}/`, ofPeers(engine)],
     ]),
   ),
+  // CI has no server of it. Its scripts have unit tests.
+  'engines/src/mysql/columnstore/': [],
+  'test/peers/columnstore/': [],
+  ...Object.fromEntries(['one-peer', 'replace-data'].map((name) => [`engines/src/kit/${name}`, ['contract/peers-influxdb']])),
   'engines/src/kit/http': ['contract/peers-influxdb', 'contract/peers-clickhouse', 'contract/peers-opensearch'],
   'engines/src/kit/java': ['contract/peers-kafka', 'contract/peers-opensearch', 'contract/peers-cassandra'],
   'test/peers/': ['contract/peers-*'],

@@ -3,6 +3,7 @@ import { ENGINE_BUDGET_MS, peersEngineOf } from './engine-budget.mjs';
 import { GUARDS } from './guards.mjs';
 import { covers, inOrder, rowsOf, standsFor, TURN_MS } from './order.mjs';
 import { predictRun } from './run-suites.mjs';
+import { suitesWithAllServers } from './suites.mjs';
 
 /** What `.ci/run` leaves to the suites on a new machine. */
 export const CI = { lanes: 2, limitMs: 52 * 60_000 };
@@ -18,7 +19,7 @@ const UNIT_TEST =
  * @param {{ suites: object[], files: string[], guards?: Record<string, string[]> }} project suites with `expectedMs`; all files of the repository
  */
 export const scheduleFaults = ({ suites, files, guards = GUARDS }) => {
-  const inSuites = new Set(suites.flatMap((suite) => suite.files));
+  const inSuites = new Set([...suites, ...suitesWithAllServers()].flatMap((suite) => suite.files));
   const withoutSuite = files.filter((file) => file.endsWith('.test.ts') && !UNIT_TEST.test(file) && !inSuites.has(file));
   const withoutRow = files.filter((file) => SOURCE.test(file) && file.includes('/src/') && rowsOf(file, guards).length === 0);
   const emptyRows = Object.keys(guards).filter((prefix) => !files.some((file) => covers(prefix, file)));

@@ -27,6 +27,7 @@ const CHOICES = {
   'e2e/peers': { ...PEERS, further: [...PEERS.further, 'influxdb-killed', ...PEERS.further.flatMap((id) => [`${id}-killed`, `${id}-killed-upkeep`])] },
   'e2e/peers-lost': { ...PEERS, further: ['kafka', 'opensearch', 'cassandra'] },
   'contract/peers-influxdb': { setting: 'HOLDFAST_TEST_ENGINES', usual: [UNSET] },
+  'contract/peers-columnstore': { setting: 'HOLDFAST_TEST_ENGINES' },
   'machines/peers.ssh': PEERS,
   'clouds/hetzner.peers': PEERS,
   'machines/lost-servers.ssh': { setting: 'HOLDFAST_TEST_ENDPOINT', usual: ['address'], further: ['nodes'] },
@@ -136,6 +137,8 @@ const BY_HAND = {
   HOLDFAST_KEYDB: { 'contract/engine-redis': 'keydb-6', 'contract/backups-redis': 'keydb-6', 'e2e/every-engine': 'keydb', 'e2e/undelete-cluster': 'keydb',
     'e2e/automatic-failover': 'keydb' },
   HOLDFAST_INFLUXDB: { 'contract/peers-influxdb': 'influxdb-2' },
+  HOLDFAST_COLUMNSTORE: { 'contract/peers-columnstore': UNSET, 'e2e/peers': ['columnstore', 'columnstore-killed'], 'machines/peers.ssh': 'columnstore',
+    'clouds/hetzner.peers': 'columnstore' },
   HOLDFAST_HYDRA: { 'contract/engine-postgresql.variants': 'hydra-16', 'contract/backups-postgresql': 'hydra-16', 'e2e/every-engine': 'hydra',
     'e2e/automatic-failover': 'hydra' },
   HOLDFAST_TIMESCALEDB: { 'contract/engine-postgresql.variants': 'timescaledb-17-tsl', 'contract/major-upgrade-timescaledb': 'built',
@@ -179,6 +182,9 @@ export const fileSuites = (env = process.env) => [
     return [...files].flatMap(([name, names]) => chosen(name, env).map((changes) => suite(name, { files: names.map((file) => `${folder}/${file}`), ...changes })));
   }),
 ];
+
+/** The suites of someone who has every server that is built outside the project. */
+export const suitesWithAllServers = () => fileSuites(Object.fromEntries(Object.keys(BY_HAND).map((variable) => [variable, 'a server'])));
 
 const suite = (name, { choice, ...changes } = {}) => {
   const part = name.split('/')[0];

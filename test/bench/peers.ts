@@ -16,7 +16,7 @@ import { using, type BenchContext, type Benchmark } from './benchmark.js';
 import { paired, timed, type Figure } from './figures.js';
 import { operate, withStack } from './real-cluster.js';
 
-const ENGINES = ['influxdb', 'clickhouse', 'kafka', 'opensearch', 'cassandra'];
+const ENGINES = ['influxdb', 'clickhouse', 'kafka', 'opensearch', 'cassandra', ...(process.env['HOLDFAST_COLUMNSTORE'] ? ['columnstore'] : [])];
 const RATIO_MAX = 1.5;
 const LIMIT_MS = 900_000;
 const PAUSE_MS = 20;

@@ -1,4 +1,5 @@
 // What suites and benchmarks need of an engine whose servers are peers. Each engine has a folder here, with a `client.ts` that imports nothing of jest.
+import type { Socket } from 'node:net';
 import type { ClusterMode } from '@holdfast/domain';
 
 export interface PeersTarget {
@@ -36,6 +37,8 @@ export interface PeersSubject {
   readonly restoresRecords: boolean;
   /** False if the build that is tested has no TLS. */
   readonly encrypts: boolean;
+  /** For a protocol that begins unencrypted: does what precedes the TLS handshake. */
+  readonly askForTls?: (socket: Socket) => Promise<void>;
   /** Ports that a stand-in opens for itself, and the real server does not. */
   readonly portsOfStandIn?: readonly number[];
 }

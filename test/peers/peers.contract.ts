@@ -1,5 +1,7 @@
 // What every PeersDriver promises, on one cluster of real servers. `-t 'deploys|WORDS'` runs a part.
 import { X509Certificate } from 'node:crypto';
+import { once } from 'node:events';
+import { connect as connectPlain } from 'node:net';
 import { connect } from 'node:tls';
 import { afterAll, describe, expect } from '@jest/globals';
 import type { AcceptedLogins, PeerChange, PeerNode, Peers, ServerBackup } from '@holdfast/domain';
@@ -112,13 +114,15 @@ const unnoticedByClients = async (context: PeersContext, work: () => Promise<unk
   await expectWhole(context);
 };
 
-const fingerprintAt = ({ machine, port, authority }: PeerNode): Promise<string> =>
-  new Promise((resolve, reject) => {
-    const socket = connect({ host: machine.address, port, ca: authority }, () => {
-      resolve(socket.getPeerCertificate().fingerprint256);
-      socket.end();
-    }).on('error', reject);
-  });
+const fingerprintAt = async ({ machine, port, authority }: PeerNode, { askForTls }: PeersSubject): Promise<string> => {
+  const plain = connectPlain(port, machine.address);
+  await (askForTls?.(plain) ?? once(plain, 'connect'));
+  const socket = connect({ socket: plain, host: machine.address, ca: authority });
+  await once(socket, 'secureConnect');
+  const { fingerprint256 } = socket.getPeerCertificate();
+  socket.destroy();
+  return fingerprint256;
+};
 
 const securing: Tests = ({ scene, writes, check }) => {
   const { subject, driver } = scene;
@@ -138,7 +142,7 @@ const securing: Tests = ({ scene, writes, check }) => {
       const node = scene.member();
       const identity = await identityFor(node);
       expect(await driver.certify?.(node, identity, scene.credentials)).toBe(true);
-      await holdsSoon(async () => expect(await fingerprintAt(node)).toBe(new X509Certificate(identity.certificate).fingerprint256));
+      await holdsSoon(async () => expect(await fingerprintAt(node, subject)).toBe(new X509Certificate(identity.certificate).fingerprint256));
     });
   }
 

@@ -20,6 +20,8 @@ const LONG_AGO = '20240101T000000!';
 export interface FilledPackage {
   readonly version: string;
   readonly depends: string;
+  /** Packages whose files it may overwrite. */
+  readonly replaces?: string;
   /** Writes its files below this folder. */
   readonly fill: (root: string) => void;
 }
@@ -56,8 +58,8 @@ export class AptPublisher {
   }
 
   /** Returns the package's entry in the index. */
-  private build(folder: string, name: string, { version, depends, fill }: Partial<FilledPackage>): string {
-    const needs = depends === undefined ? '' : `Depends: ${depends}\n`;
+  private build(folder: string, name: string, { version, depends, replaces, fill }: Partial<FilledPackage>): string {
+    const needs = `${depends === undefined ? '' : `Depends: ${depends}\n`}${replaces === undefined ? '' : `Replaces: ${replaces}\n`}`;
     const control = `Package: ${name}\nVersion: ${version}\nArchitecture: all\n${needs}Maintainer: Test <test@example.test>\nDescription: for tests\n`;
     const tree = join(this.home, 'trees', name);
     fill?.(tree);

@@ -90,7 +90,7 @@ const TOPOLOGIES: { readonly [Name in Topology]: TopologyTraits & { readonly nam
 };
 
 /** Peers in every mode. Events name only the engine and the mode, and are folded without the catalogue, so the list is here. */
-const ENGINES_OF_PEERS: ReadonlySet<string> = new Set(['cassandra', 'clickhouse', 'clickhouse-s3', 'influxdb', 'kafka', 'opensearch']);
+const ENGINES_OF_PEERS: ReadonlySet<string> = new Set(['cassandra', 'clickhouse', 'clickhouse-s3', 'columnstore', 'influxdb', 'kafka', 'opensearch']);
 
 const TOPOLOGY_OF_MODE: Readonly<Record<ClusterMode, Topology>> = {
   single: 'primary-replica',

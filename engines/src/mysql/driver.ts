@@ -1,6 +1,7 @@
 import type { EngineDrivers, EngineRegistry } from '@holdfast/domain';
 import { mysqlSqlAdministration } from './administration/index.js';
 import { mysqlChangeCapture } from './change-capture.js';
+import { COLUMNSTORE_DRIVERS } from './columnstore/driver.js';
 import type { Dialect } from './dialect.js';
 import { mysqlDisk } from './disk.js';
 import { GaleraEngine } from './galera/galera.adapter.js';
@@ -37,4 +38,8 @@ const driversOf = (dialect: Dialect, group: GaleraEngine | GroupReplicationEngin
   ];
 };
 
-export const MYSQL_DRIVERS: EngineRegistry = { mariadb: driversOf(MARIADB, new GaleraEngine()), mysql: driversOf(MYSQL, new GroupReplicationEngine()) };
+export const MYSQL_DRIVERS: EngineRegistry = {
+  mariadb: driversOf(MARIADB, new GaleraEngine()),
+  mysql: driversOf(MYSQL, new GroupReplicationEngine()),
+  columnstore: COLUMNSTORE_DRIVERS,
+};

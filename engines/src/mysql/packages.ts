@@ -44,6 +44,9 @@ const MYSQL_PACKAGINGS: PackageRecipe['packagings'] = [
   { leading: 'mysql-community-server-core', companions: ['mysql-community-client-core'] },
 ];
 
+/** The package enables a unit for each. */
+const COLUMNSTORE_PROCESSES = 'controllernode ddlproc dmlproc exemgr loadbrm primproc storagemanager workernode@1 writeengineserver'.split(' ');
+
 export const MYSQL_RECIPES: readonly PackageRecipe[] = [
   {
     software: 'mariadb',
@@ -72,5 +75,16 @@ export const MYSQL_RECIPES: readonly PackageRecipe[] = [
       fromOracle('8.4', 'mysql-8.4-lts', ['bookworm', 'trixie', 'jammy', 'noble']),
       fromOracle('8.0', 'mysql-8.0', ['bookworm', 'jammy', 'noble']),
     ],
+  },
+  {
+    software: 'columnstore',
+    // It depends on the mariadb-server of the same build.
+    packagings: [{ leading: 'mariadb-plugin-columnstore', companions: ['mariadb-server', 'mariadb-backup', 'bubblewrap'] }],
+    versionParts: 2,
+    programs: { in: '/usr/bin' },
+    units: ['mariadb.service', 'mariadb-columnstore.service', ...COLUMNSTORE_PROCESSES.map((name) => `mcs-${name}.service`)],
+    accounts: ['mysql'],
+    // Ubuntu 24.04 does not let bubblewrap create namespaces.
+    fromMaker: [{ ...fromMariaDb('10.11', ['bookworm', 'jammy']), architectures: ['amd64'] }],
   },
 ];

@@ -2,6 +2,7 @@ import { checksOfReplicas, NOTHING_BUILT, type CatalogueEngine, type EngineCapab
 import { MARIADB_CAPTURE, MYSQL_CAPTURE } from './spec/change-capture.js';
 import { GALERA_CHECK, GROUP_REPLICATION_CHECK, MARIADB_REPLICA_CHECK, MYSQL_REPLICA_CHECK } from './spec/checks.js';
 import { MARIADB_CLIENT, MYSQL_CLIENT } from './spec/client.js';
+import { COLUMNSTORE } from './spec/columnstore.js';
 import { parametersOf } from './spec/parameters.js';
 import { MARIADB_TESTED, MYSQL_TESTED } from './spec/tested.js';
 import { MARIADB_TUNING, MYSQL_TUNING } from './spec/tuning.js';
@@ -110,4 +111,5 @@ export const MYSQL_FAMILY: readonly CatalogueEngine[] = [
       memberChecks: { ...checksOfReplicas(MARIADB_REPLICA_CHECK), 'multi-primary': GALERA_CHECK },
     },
   },
+  COLUMNSTORE,
 ];

@@ -5,7 +5,7 @@ import { LAYOUT } from './layout.js';
 
 /** The client uses the local socket, so the password never leaves the machine. A socket's path is limited to 107 bytes, so it starts at an open folder. */
 export const mysqlTerminal =
-  ({ software, clientProgram, socketOptions }: Dialect): TerminalStartup =>
+  ({ software: usual, clientProgram, socketOptions }: Dialect, software: string = usual): TerminalStartup =>
   async (node, { user, password }) => {
     const options = [
       ...['no-defaults', 'protocol=socket', `user=${user}`, `database=${LOGINS.application.database}`, ...socketOptions],

@@ -1,7 +1,5 @@
 import { NOTHING_BUILT, type CatalogueEngine } from '@holdfast/domain';
 
-const NO_DRIVER = 'Its driver is not built yet, because neither Debian nor conda-forge has a binary package of its server to test one on.';
-
 /** Engines without a driver: what they could do, and why they cannot be deployed. */
 export const PLANNED_ENGINES: readonly CatalogueEngine[] = [
   {
@@ -18,15 +16,8 @@ export const PLANNED_ENGINES: readonly CatalogueEngine[] = [
       syncPromise: 'Each request sets how many nodes must acknowledge it.',
       pointInTimeRecovery: 'not-in-engine',
     },
-    notDeployable: `${NO_DRIVER} Use Cassandra (cassandra), which takes the same clients.`,
-  },
-  {
-    id: 'columnstore',
-    title: 'MariaDB ColumnStore',
-    category: 'analytics',
-    description: 'MariaDB with tables that are stored by column, for SQL reports.',
-    versions: ['23'],
-    capabilities: NOTHING_BUILT,
-    notDeployable: `${NO_DRIVER} Use ClickHouse (clickhouse) for reports over large tables, or MariaDB (mariadb) to keep your clients.`,
+    notDeployable:
+      'Its driver is not built yet, because neither Debian nor conda-forge has a binary package of its server to test one on. ' +
+      'Use Cassandra (cassandra), which takes the same clients.',
   },
 ];

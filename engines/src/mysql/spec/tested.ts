@@ -23,3 +23,10 @@ export const MARIADB_TESTED: readonly Evidence[] = [
   { version: '10.11', suite: 'machines/cluster.docker mariadb', provider: 'docker', shows: ['primary-replica'] },
   { version: '10.11', suite: 'machines/cluster.docker mariadb-group', provider: 'docker', shows: ['multi-primary'] },
 ];
+
+const OF_COLUMNSTORE = { version: '10.11', byHand: 'HOLDFAST_COLUMNSTORE' } as const;
+
+export const COLUMNSTORE_TESTED: readonly Evidence[] = [
+  { ...OF_COLUMNSTORE, suite: 'contract/peers-columnstore', shows: ['single', 'encryption:single'] },
+  { ...OF_COLUMNSTORE, suite: 'machines/peers.ssh columnstore', provider: 'ssh', shows: ['single', 'encryption:single', 'allowlist'] },
+];

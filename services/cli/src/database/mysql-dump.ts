@@ -23,7 +23,7 @@ export const planMysqlDump = async (context: CliContext, credentials: Credential
   const warn = (text: string): void => void context.streams.err.write(`${escapeLine(text)}\n`);
   const isDumped = (name: string): boolean => name === database || (more.some((word) => /^(--databases|-B)$/.test(word)) && more.includes(name));
   // The dump program may have been given other options for its connection, and reports a server that is away by itself.
-  const survey = await surveyForDump(engine === 'mariadb' ? MARIADB : MYSQL, credentials, isDumped).catch((error: unknown) => {
+  const survey = await surveyForDump(engine === 'mysql' ? MYSQL : MARIADB, credentials, isDumped).catch((error: unknown) => {
     warn(`The database was not checked for broken views and four-byte characters in definitions: ${error instanceof Error ? error.message : String(error)}`);
   });
   const { brokenViews = [], hiddenRoutines = [], exactColumns = [] } = survey ?? {};

@@ -72,7 +72,15 @@ export const supervisorCommand = (places: StackPlaces, node: string = process.ex
 ];
 
 /** They say where programs are, which stacks can share. */
-const PROGRAM_FOLDERS = ['HOLDFAST_TOOLS', 'HOLDFAST_KEYDB', 'HOLDFAST_HYDRA', 'HOLDFAST_TIMESCALEDB', 'HOLDFAST_INFLUXDB', 'HOLDFAST_CLICKHOUSE'];
+const PROGRAM_FOLDERS = [
+  'HOLDFAST_TOOLS',
+  'HOLDFAST_KEYDB',
+  'HOLDFAST_HYDRA',
+  'HOLDFAST_TIMESCALEDB',
+  'HOLDFAST_INFLUXDB',
+  'HOLDFAST_CLICKHOUSE',
+  'HOLDFAST_COLUMNSTORE',
+];
 /** Without them, a stack would call the vendors although its user has sent those calls elsewhere. */
 const CLOUD_ENDPOINTS = ['HOLDFAST_HETZNER_ENDPOINT', 'HOLDFAST_DIGITALOCEAN_ENDPOINT', 'HOLDFAST_AWS_ENDPOINT'];
 

@@ -1,0 +1,53 @@
+import { spawnSync } from 'node:child_process';
+import { mkdtempSync, readdirSync, readFileSync, rmSync, utimesSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { PREPARE_EXTENT_MAP } from './extent-map.js';
+
+let folder: string;
+beforeEach(() => void (folder = mkdtempSync(join(tmpdir(), 'extent-map-'))));
+afterEach(() => rmSync(folder, { recursive: true }));
+
+const write = (name: string, content: string | Buffer, atSecond: number): void => {
+  writeFileSync(join(folder, name), content);
+  utimesSync(join(folder, name), atSecond, atSecond);
+};
+const snapshot = (suffix: string, atSecond: number): void => {
+  for (const part of ['em', 'vbbm', 'vss']) write(`BRM_saves${suffix}_${part}`, `${part} of ${atSecond}`, atSecond);
+};
+const prepare = () => spawnSync('bash', ['-c', PREPARE_EXTENT_MAP, 'bash', folder], { encoding: 'utf8' });
+const read = (name: string): string => readFileSync(join(folder, name), 'latin1');
+
+it.each([
+  ['the one that is named', 'BRM_savesA\n', 40, 20],
+  ['the one before a snapshot that was begun', '', 30, 20],
+  ['the newest, if the next was not begun', '', 40, 30],
+  ['the one of the last start, if the first snapshot was begun', '', 20, 10],
+])('chooses %s, also when it runs again', (_, current, changedAt, chosen) => {
+  snapshot('', 10);
+  snapshot('A', 20);
+  snapshot('B', 30);
+  write('BRM_saves_current', current, changedAt);
+  write('BRM_saves_journal', '', 1);
+  for (let run = 0; run < 2; run += 1) {
+    expect(prepare().status).toBe(0);
+    expect(['current', 'em', 'vss'].map((part) => read(`BRM_saves_${part}`))).toEqual(['BRM_saves\n', `em of ${chosen}`, `vss of ${chosen}`]);
+    expect(readdirSync(folder).filter((name) => /^BRM_saves[AB]/.test(name))).toEqual([]);
+  }
+});
+
+it.each(['', '\x05\0', '\x05\0\0\0ab', '\0\0\0\0\0\0\0\0'])('keeps the whole entries of a journal that ends with %j', (tail) => {
+  const entries = '\x03\0\0\0abc\x01\0\0\0d';
+  snapshot('', 10);
+  write('BRM_saves_current', 'BRM_saves\n', 10);
+  write('BRM_saves_journal', Buffer.from(entries + tail, 'latin1'), 20);
+  expect(prepare().status).toBe(0);
+  expect(read('BRM_saves_journal')).toBe(entries);
+});
+
+it('takes no older snapshot in place of a lost one, and deletes nothing', () => {
+  snapshot('A', 10);
+  write('BRM_saves_current', 'BRM_savesB\n', 20);
+  expect(prepare()).toMatchObject({ status: 1, stdout: expect.stringContaining('Restore a backup') });
+  expect(read('BRM_savesA_em')).toBe('em of 10');
+});

@@ -1,0 +1,46 @@
+import { whyMemoryIsShort, whyNotOpen, type ParameterSpec, type TuningSpec } from '@holdfast/domain';
+import { powerOf, quantityOf, switchOf, type ValueRule } from '@holdfast/domain/value-rules';
+import { parametersOf } from './parameters.js';
+import { MARIADB_VARIABLES, MYSQL_OPEN_IN_SQL, mysqlBytesOf } from './variables.js';
+
+const MIB = 1024 ** 2;
+const SIZES = ['block_cache_size', 'total_um_memory', 'innodb_buffer_pool_size'];
+
+const size: ValueRule = (text) => {
+  const { amount, unit } = quantityOf(text);
+  const megabytes = Math.floor((amount * 1024 ** (powerOf(unit) ?? NaN)) / MIB);
+  return megabytes >= 64 && megabytes <= 4 * MIB ? { value: `${megabytes}M` } : { expected: 'a size from 64M to 4096G' };
+};
+
+const flag = switchOf(/^(?:on|off)$/i, 'ON', 'OFF');
+
+/** The node's servers read these only when they start. */
+export const START_SETTINGS: Readonly<Record<string, ValueRule>> = {
+  ...Object.fromEntries(SIZES.map((name) => [name, size])),
+  allow_disk_based_aggregation: flag,
+  allow_disk_based_join: flag,
+};
+
+/** A node has no binary log. */
+const isOpen = (name: string): boolean => MYSQL_OPEN_IN_SQL.includes(name) && !/^(?:binlog|log_bin)_/.test(name);
+const RULES = { ...Object.fromEntries(Object.entries(MARIADB_VARIABLES).filter(([name]) => isOpen(name))), ...START_SETTINGS };
+
+export const COLUMNSTORE_PARAMETERS: ParameterSpec = {
+  ...parametersOf(RULES),
+  whyClosed: (name) => whyNotOpen(name, Object.keys(RULES)),
+  mayNeedRestart: (name) => Object.hasOwn(START_SETTINGS, name),
+};
+
+export const COLUMNSTORE_TUNING: TuningSpec = {
+  // The rest is for eight processes, and for bulk loads, whose buffers are not counted in any of these.
+  settingsFor: ({ memoryBytes }) => {
+    const share = (divisor: number): string => `${Math.max(64, Math.floor(memoryBytes / divisor / MIB))}M`;
+    return { block_cache_size: share(4), total_um_memory: share(4), innodb_buffer_pool_size: share(16) };
+  },
+  needsRestart: true,
+  whyTooLarge: (values, memoryBytes) => {
+    const given = SIZES.filter((name) => typeof values[name] === 'string');
+    const bytes = given.reduce((sum, name) => sum + Number(mysqlBytesOf(values[name] ?? '0')), 0);
+    return whyMemoryIsShort(given.join(' + '), bytes, memoryBytes);
+  },
+};

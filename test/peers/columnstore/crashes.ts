@@ -1,0 +1,85 @@
+// HOLDFAST_TEST_ROUNDS says how often each process is killed.
+import { setTimeout as delay } from 'node:timers/promises';
+import { expect } from '@jest/globals';
+import { holdsSoon } from '../../support/holds-soon.js';
+import { expectWhole, type PeersContext } from '../peers.contract.js';
+import { PeersScene } from '../peers.scene.js';
+import { localHarness } from '../../contracts/machine.local-harness.js';
+import { ask, bash, pidOf } from './calls.js';
+
+const ROUNDS = Number(process.env['HOLDFAST_TEST_ROUNDS'] ?? 1);
+const PROGRAMS = ['workernode', 'controllernode', 'PrimProc', 'WriteEngineServer', 'ExeMgr', 'DMLProc', 'DDLProc', 'mariadbd', 'bwrap'];
+const METADATA = 'data/columnstore/data1/systemFiles/dbrm';
+const RESTARTED_MS = 180_000;
+
+export const crashes = (context: PeersContext): void => {
+  const { scene, writes, check, change } = context;
+  const whileStopped = async (script: string): Promise<void> => {
+    await scene.kill(scene.member());
+    await bash(scene, `set -e; cd ${METADATA}; ${script}`);
+  };
+
+  for (const program of PROGRAMS) {
+    change(`returns by itself with every acknowledged load when ${program} is killed`, async () => {
+      for (let round = 0; round < ROUNDS; round += 1) {
+        const [pid, server] = [pidOf(scene, program), pidOf(scene, 'mariadbd')];
+        const kill = async (): Promise<void> => {
+          await delay(1_000 + Math.random() * 1_500);
+          process.kill(pid ?? NaN, 'SIGKILL');
+          await holdsSoon(async () => expect(pidOf(scene, 'mariadbd')).not.toBe(server), RESTARTED_MS);
+        };
+        await scene.connected((client) => writes.during(client, kill, 0));
+        await scene.settled();
+        await scene.connected((client) => writes.add(client));
+        await expectWhole(context);
+      }
+    });
+  }
+
+  change('keeps committed rows and rolls back an open transaction after a kill', async () => {
+    await ask(scene, 'CREATE TABLE changed (id INT) ENGINE=ColumnStore', 'INSERT INTO changed VALUES (1), (2)', 'UPDATE changed SET id = 3 WHERE id = 2');
+    const open = ask(scene, 'BEGIN', 'UPDATE changed SET id = 9', 'DO SLEEP(600)').catch(() => 'ended');
+    await holdsSoon(async () => expect((await ask(scene, 'SHOW PROCESSLIST')).join()).toContain('DO SLEEP'));
+    await scene.kill(scene.member());
+    expect(await open).toBe('ended');
+    await scene.start(scene.member());
+    expect(await ask(scene, 'INSERT INTO changed VALUES (4)', 'SELECT id FROM changed ORDER BY id')).toEqual([[1], [3], [4]]);
+  });
+
+  change('starts after a kill in a snapshot of the extent map, and in an entry of its journal', async () => {
+    await scene.connected((client) => writes.add(client));
+    await whileStopped(String.raw`case $(cat BRM_saves_current) in *A) next=B ;; *) next=A ;; esac
+      : > BRM_saves_current; echo torn > BRM_saves$next"_em"; printf '\100\0\0\0torn' >> BRM_saves_journal`);
+    await scene.start(scene.member());
+    await ask(scene, 'INSERT INTO changed VALUES (5)');
+    await whileStopped(':');
+    await scene.start(scene.member());
+    expect(await ask(scene, 'SELECT MAX(id) FROM changed')).toEqual([[5]]);
+    await expectWhole(context);
+  });
+
+  change('does not start with empty tables when its extent map is lost, and says what to do', async () => {
+    await whileStopped('mkdir saved; mv BRM_saves*_em saved');
+    await expect(scene.start(scene.member())).rejects.toThrow(/extent map of ColumnStore is missing or empty.* Restore a backup/);
+    await whileStopped('mv saved/* .; rmdir saved');
+    await scene.start(scene.member());
+    await expectWhole(context);
+  });
+
+  check('finishes a first start that was killed', async () => {
+    const other = new PeersScene(scene.subject);
+    other.local = await localHarness();
+    try {
+      const node = await other.newMember();
+      await other.driver.start(node, other.peers, 'bootstrap', other.wait());
+      await holdsSoon(async () => expect(await node.machine.fileExists('data/columnstore/data1/000.dir')).toBe(true));
+      await other.kill(node);
+      expect(await node.machine.fileExists('data/unfinished')).toBe(true);
+      await other.driver.start(node, other.peers, 'bootstrap', other.wait());
+      await other.driver.createAccounts(other.peers, other.wait());
+      expect(await ask(other, 'CREATE TABLE first (id INT) ENGINE=ColumnStore', 'INSERT INTO first SELECT 1', 'SELECT * FROM first')).toEqual([[1]]);
+    } finally {
+      await other.close();
+    }
+  });
+};
