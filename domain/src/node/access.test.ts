@@ -23,6 +23,9 @@ describe('a line of a log', () => {
     ['2030.01.01 12:00:00.000000 [ 7 ] {} <Warning> Context: little memory', 'warning'],
     ['ts=2030-01-01T12:00:00.000000Z lvl=error msg="No space"', 'error'],
     ['ts=2030-01-01T12:00:00.000000Z lvl=warn msg="lvl=error"', 'warning'],
+    ['cpimport.bin[2854]: 34.184118 |0|0|0| E 34 CAL0087: BulkLoad Error', 'error'],
+    ['DMLProc[17808]: 23.420651 |0|0|0| W 20 CAL0002: DMLProc started bulkrollback', 'warning'],
+    ['holdfast: the data of this node is missing. Mount its disk, or restore a backup.', 'error'],
   ])('%s is of level %s', (text, level) => expect(present(text)).toEqual([{ id: '0', level, text }]));
 
   it('has the level of its entry throughout a Java stack trace', () => {

@@ -129,6 +129,8 @@ const JAVA = String.raw`^\[?[\dTZ:.,-]{19,30}(?: |\]\[)`;
 /** `TIME [ THREAD ] {QUERY} <Level>` */
 const TAGGED = String.raw`^[\d.]{10} [\d:.]{8,15} \[ \d+ \] \{[^}]*\} `;
 const LOGFMT = String.raw`^ts=\S+ lvl=`;
+/** `PROCESS[PID]: SECONDS |SESSION|TRANSACTION|THREAD| LETTER` */
+const LETTERED = String.raw`^[\w.]{1,40}\[\d+\]: [\d.]+ (?:\|\d+){3}\| `;
 /** The lines of a stack trace that are not indented. */
 const STACK_TRACE = String.raw`^(?:Caused by: |[a-z]+\.[\w.$]{1,200}(?:Exception|Error)\b)`;
 const CONTINUATION = new RegExp(String.raw`^\s|${STACK_TRACE}|${POSTGRESQL}(?:DETAIL|HINT|STATEMENT|CONTEXT|QUERY):`);
@@ -139,4 +141,6 @@ const LEVELS: readonly (readonly [LogLevel, RegExp])[] = [
   ['warning', new RegExp(String.raw`${POSTGRESQL}WARNING:|${MYSQL}\[Warning\]|^\d+:[A-Z] \d+ \w+ \d+ [\d:.]+ # `)],
   ['error', new RegExp(String.raw`${JAVA}(?:ERROR|FATAL)|${TAGGED}<(?:Error|Critical|Fatal)>|${LOGFMT}(?:error|fatal|panic)|^Exception in thread |^panic: `)],
   ['warning', new RegExp(String.raw`${JAVA}WARN|${TAGGED}<Warning>|${LOGFMT}warn`)],
+  ['error', new RegExp(String.raw`${LETTERED}[EC] |^holdfast: .*[Rr]estore a backup`)],
+  ['warning', new RegExp(`${LETTERED}W `)],
 ];

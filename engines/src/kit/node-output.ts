@@ -5,9 +5,12 @@ import { AnswerTooLarge } from './connection-checks.js';
 
 const DECODED_BYTES = 1024 ** 2;
 
+/** Whatever size was recorded with a backup, since its node has reported that. Node cannot parse JSON of half as many characters. */
+const FILE_BYTES_MAX = 1024 ** 3;
+
 /** Returns a file's content. Throws AnswerTooLarge, and ends the download, if the file is longer. */
 export const downloadAtMost = async ({ name, machine }: EngineNode, path: string, bytesMax: number): Promise<Buffer> => {
-  const output = new NodeOutput(name, `the file ${path}`, bytesMax);
+  const output = new NodeOutput(name, `the file ${path}`, Math.min(bytesMax, FILE_BYTES_MAX));
   for await (const piece of machine.download(path)) output.add(piece);
   return output.bytes();
 };

@@ -17,7 +17,7 @@ export const PLANNED_ENGINES: readonly CatalogueEngine[] = [
       pointInTimeRecovery: 'not-in-engine',
     },
     notDeployable:
-      'Its driver is not built yet, because neither Debian nor conda-forge has a binary package of its server to test one on. ' +
+      'Its driver is not built yet, because there is no server to test one on: neither Debian nor conda-forge has it, and compiling it takes many hours. ' +
       'Use Cassandra (cassandra), which takes the same clients.',
   },
 ];

@@ -52,7 +52,7 @@ export const backups = (context: PeersContext): void => {
       const proof = async (prefix: string) => scene.part('backups').verify({ ...job, chain: [await scene.part('backups').take({ ...job, prefix })] });
       const counts = (said: string): number[] => (said.match(/\d+/g) ?? []).map(Number);
       const [tables = 0, rows = 0] = counts(await proof('base/before/'));
-      const types = 'TINYINT,BIGINT UNSIGNED,DECIMAL(38;2),DOUBLE,DATE,TIME,DATETIME,TIMESTAMP NULL,CHAR(2),VARCHAR(300),TEXT,BLOB,VARBINARY(20)'.split(',');
+      const types = 'TINYINT,BIGINT UNSIGNED,DECIMAL(38;2),DOUBLE,DATE,TIME,DATETIME,TIMESTAMP NULL,CHAR(2),VARCHAR(300),TEXT,BLOB'.split(',');
       const columns = types.map((type, at) => `c${at} ${type.replace(';', ',')}`).join(', ');
       const odd = '`odd ``\\! name;ü`';
       await ask(scene, `CREATE TABLE types (${columns}) ENGINE=ColumnStore`, "INSERT INTO types (c0, c10) VALUES (1, 'text')");

@@ -25,12 +25,12 @@ export const ask = async (scene: PeersScene, ...statements: string[]): Promise<u
 export const bash = async (scene: PeersScene, script: string): Promise<string> =>
   (await scene.member().machine.run({ argv: ['bash'], stdin: script, timeoutMs: 60_000 })).stdout;
 
-/** The node's process with this name. Some leave their working directory, but all have it in their environment. */
+/** The node's process with this name. Some leave their working directory, but have it in their environment or arguments. */
 export const pidOf = (scene: PeersScene, program: string): number | undefined => {
   const isOurs = (pid: number): boolean => {
     try {
-      const environment = readFileSync(`/proc/${pid}/environ`, 'utf8');
-      return readFileSync(`/proc/${pid}/comm`, 'utf8').trim() === program.slice(0, 15) && environment.includes(`${scene.member().machine.dataDirectory}/`);
+      const named = ['environ', 'cmdline'].map((file) => readFileSync(`/proc/${pid}/${file}`, 'utf8')).join();
+      return readFileSync(`/proc/${pid}/comm`, 'utf8').trim() === program.slice(0, 15) && named.includes(`${scene.member().machine.dataDirectory}/`);
     } catch {
       return false; // It has ended.
     }

@@ -29,6 +29,8 @@ export const SUBJECT: PeersSubject = {
     // A pool would keep trying a refused login.
     await (await mariadb.createConnection(optionsOf(target))).end();
     const pool = mariadb.createPool({ ...optionsOf(target), connectionLimit: 2, acquireTimeout: 10_000, initializationTimeout: 9_000 });
+    // It reports each attempt to reconnect. A query fails by itself.
+    pool.on('error', () => undefined);
     return {
       create: (name) => pool.query(`CREATE TABLE IF NOT EXISTS ${name} (id INT, note VARCHAR(40)) ENGINE=ColumnStore`),
       drop: (name) => pool.query(`DROP TABLE ${name}`),

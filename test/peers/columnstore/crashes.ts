@@ -1,11 +1,16 @@
 // HOLDFAST_TEST_ROUNDS says how often each process is killed.
+import { execFileSync } from 'node:child_process';
+import { mkdtempSync, rmdirSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { PassThrough } from 'node:stream';
 import { setTimeout as delay } from 'node:timers/promises';
 import { expect } from '@jest/globals';
+import { localHarness, localHarnessIn } from '../../contracts/machine.local-harness.js';
 import { holdsSoon } from '../../support/holds-soon.js';
 import { expectWhole, type PeersContext } from '../peers.contract.js';
 import { PeersScene } from '../peers.scene.js';
-import { localHarness } from '../../contracts/machine.local-harness.js';
-import { ask, bash, pidOf } from './calls.js';
+import { ask, bash, connect, pidOf } from './calls.js';
 
 const ROUNDS = Number(process.env['HOLDFAST_TEST_ROUNDS'] ?? 1);
 const PROGRAMS = ['workernode', 'controllernode', 'PrimProc', 'WriteEngineServer', 'ExeMgr', 'DMLProc', 'DDLProc', 'mariadbd', 'bwrap'];
@@ -36,6 +41,19 @@ export const crashes = (context: PeersContext): void => {
     });
   }
 
+  change('keeps no row of a load that MariaDB’s death has interrupted', async () => {
+    await ask(scene, 'CREATE TABLE halted (id INT) ENGINE=ColumnStore');
+    const [connection, file, server] = [await connect(scene), new PassThrough(), pidOf(scene, 'mariadbd')];
+    connection.on('error', () => undefined);
+    const loading = connection.query({ sql: "LOAD DATA LOCAL INFILE 'file' INTO TABLE halted", infileStreamFactory: () => file }).catch(() => 'ended');
+    file.write('1234567\n'.repeat(200_000));
+    await holdsSoon(async () => expect([pidOf(scene, 'cpimport.bin') !== undefined, file.writableLength]).toEqual([true, 0]));
+    process.kill(server ?? NaN, 'SIGKILL');
+    expect(await loading).toBe('ended');
+    await scene.settled();
+    expect(await ask(scene, 'INSERT INTO halted SELECT 1', 'SELECT COUNT(*) FROM halted')).toEqual([[1]]);
+  });
+
   change('keeps committed rows and rolls back an open transaction after a kill', async () => {
     await ask(scene, 'CREATE TABLE changed (id INT) ENGINE=ColumnStore', 'INSERT INTO changed VALUES (1), (2)', 'UPDATE changed SET id = 3 WHERE id = 2');
     const open = ask(scene, 'BEGIN', 'UPDATE changed SET id = 9', 'DO SLEEP(600)').catch(() => 'ended');
@@ -59,11 +77,36 @@ export const crashes = (context: PeersContext): void => {
   });
 
   change('does not start with empty tables when its extent map is lost, and says what to do', async () => {
-    await whileStopped('mkdir saved; mv BRM_saves*_em saved');
-    await expect(scene.start(scene.member())).rejects.toThrow(/extent map of ColumnStore is missing or empty.* Restore a backup/);
+    await whileStopped('mkdir saved; mv BRM_*_em saved');
+    await expect(scene.start(scene.member())).rejects.toThrow(/extent map of ColumnStore is missing or damaged.* Restore a backup/);
     await whileStopped('mv saved/* .; rmdir saved');
     await scene.start(scene.member());
     await expectWhole(context);
+  });
+
+  check('keeps its tables over a restart after its disk was full', async () => {
+    const [other, disk] = [new PeersScene(scene.subject), mkdtempSync(join(tmpdir(), 'small-disk-'))];
+    execFileSync('mount', ['-t', 'tmpfs', '-o', 'size=1g,mode=755', 'holdfast-test', disk]);
+    try {
+      other.local = await localHarnessIn(disk);
+      const node = await other.newMember();
+      await other.driver.start(node, other.peers, 'bootstrap', other.wait());
+      await other.driver.createAccounts(other.peers, other.wait());
+      await ask(other, 'CREATE TABLE filled (id INT) ENGINE=ColumnStore', 'INSERT INTO filled VALUES (1)');
+      const open = await connect(other);
+      for (const statement of ['BEGIN', 'INSERT INTO filled VALUES (2)']) await open.query(statement);
+      await bash(other, 'cat /dev/zero > filler 2> /dev/null; :');
+      // Whether it succeeds or not, it ends with a snapshot.
+      await open.query('ROLLBACK').catch(() => undefined);
+      open.destroy();
+      await bash(other, 'rm filler');
+      await other.restart(node);
+      expect(await ask(other, 'INSERT INTO filled VALUES (3)', 'SELECT id FROM filled ORDER BY id')).toEqual([[1], [3]]);
+    } finally {
+      await other.close();
+      execFileSync('umount', ['--lazy', disk]);
+      rmdirSync(disk);
+    }
   });
 
   check('finishes a first start that was killed', async () => {

@@ -1,5 +1,7 @@
 // What ColumnStore offers, and what its namespaces and guards keep out.
+import { execFileSync } from 'node:child_process';
 import { once } from 'node:events';
+import { readdirSync } from 'node:fs';
 import { connect as connectSocket } from 'node:net';
 import { Readable } from 'node:stream';
 import { runInNewContext } from 'node:vm';
@@ -47,8 +49,18 @@ export const queriesAndSettings = (context: PeersContext): void => {
     await bash(scene, 'echo private > data/mariadb/note');
     await expect(ask(scene, `INSERT INTO ${name} SELECT 'own'`)).rejects.toThrow();
     expect(await ask(scene, 'SELECT * FROM loaded')).toEqual([]);
+    expect(await scene.logs()).toContain('a bulk load was refused');
     await bash(scene, 'rm data/mariadb/note');
     await expect(ask(scene, "SELECT caldroppartitions('kept', '0.0.1')")).rejects.toThrow(/does not exist/);
+  });
+
+  check('hides the passwords from the account of joins, and the keys of backups from the server', async () => {
+    const password = /<Password>(.*)</.exec(await bash(scene, 'cat Columnstore.xml'))?.[1] ?? '';
+    const join = await connect(scene, { user: 'holdfast_join', password });
+    expect(await join.query('SELECT id FROM kinds')).toHaveLength(3);
+    await expect(join.query('SELECT * FROM mysql.global_priv').finally(() => join.destroy())).rejects.toThrow(/denied/);
+    const visible = readdirSync(`/proc/${pidOf(scene, 'mariadbd')}/root${scene.member().machine.dataDirectory}`);
+    expect(['accounts.sql', 'data', 'parameters.cnf', 'run', 'scripts', 'server.cnf', 'tls']).toEqual(expect.arrayContaining(visible));
   });
 
   change('sets MariaDB’s variables at once, and its own at a restart', async () => {
@@ -72,8 +84,9 @@ export const queriesAndSettings = (context: PeersContext): void => {
 
   change('reports a read-only engine, which a restart mends', async () => {
     const pid = pidOf(scene, 'controllernode');
-    await bash(scene, `xargs -0 -a /proc/${pid}/environ sh -c 'exec nsenter -t ${pid} -U -m -n --preserve-credentials env "$@" dbrmctl readonly' sh`);
-    const readOnly = { isServing: true, data: 'unavailable', warnings: [expect.stringContaining('reboot the cluster')] };
+    // Entering the namespaces needs root.
+    execFileSync('xargs', ['-0', '-a', `/proc/${pid}/environ`, 'sh', '-c', `exec nsenter -t ${pid} -m -n env "$@" dbrmctl readonly`, 'sh']);
+    const readOnly = { isServing: true, data: 'unavailable', warnings: [expect.stringContaining('clusters reboot')] };
     await holdsSoon(async () => expect(await scene.health(scene.member())).toMatchObject(readOnly));
     await scene.restart(scene.member());
     await scene.connected((client) => context.writes.add(client));

@@ -20,6 +20,9 @@ const replaceOperatorToken = async ({ node, credentials }: BackupJob): Promise<A
   return api;
 };
 
+/** Room for seven million ids. */
+const IDS_BYTES_MAX = 128 * 1024 ** 2;
+
 export const VERSION_2: Edition = {
   configuration,
   initialize,
@@ -35,7 +38,7 @@ export const VERSION_2: Edition = {
     const { node, credentials, withoutJobs } = job;
     if (!(await node.machine.fileExists(`${LAYOUT.data}/${TASKS_PAUSED}`))) return;
     const api = await replaceOperatorToken(job);
-    const bytesMax = recordedBytes(job);
+    const bytesMax = Math.min(recordedBytes(job), IDS_BYTES_MAX);
     // Replications would send the copy's writes to the source's receivers.
     for (const orgID of await api.listIds('orgs', 'offset', bytesMax)) {
       for (const { id } of await api.list('replications', { orgID })) await api.call('DELETE', `replications/${id}`);

@@ -6,7 +6,7 @@ import { renderAccounts } from '../accounts.js';
 import type { Login } from '../dialect.js';
 import { MARIADB } from '../mariadb.dialect.js';
 
-/** With it, ColumnStore reads the InnoDB tables of a join. MariaDB has checked the user's own privileges before. */
+/** With it, ColumnStore reads the InnoDB tables of a join. Its statements contain names that users choose, so it must not read passwords. */
 export const joinLogin = ({ replication }: EngineCredentials): Login => ({
   user: 'holdfast_join',
   password: createHash('sha256').update(`holdfast join ${replication.password}`).digest('hex'),
@@ -20,29 +20,28 @@ const FUNCTIONS: readonly (readonly [kind: string, returns: string, library: str
   ['AGGREGATE FUNCTION', 'INTEGER', 'libregr_mysql', 'regr_count'],
 ];
 
-/** The statements that MariaDB runs at each start, before it accepts a client. */
-export const renderStartStatements = (credentials: EngineCredentials): string => {
+/**
+ * The statements that MariaDB runs at each start, before it accepts a client. It skips the rest after an error.
+ * @param isRestored the data has another cluster's passwords, which must never work on the copy
+ */
+export const renderStartStatements = (credentials: EngineCredentials, isRestored = false): string => {
   const login = joinLogin(credentials);
   const name = `${escape(login.user)}@'127.0.0.1'`;
-  return `${renderAccounts(MARIADB, credentials)}${oneALine([
+  const statements = [
+    ...(isRestored ? accountsOf(credentials) : []).flatMap(({ name: user, logins }) =>
+      MARIADB.passwords.clauses(logins, credentials).map((clause) => `ALTER USER IF EXISTS ${escape(user)}@'%' ${clause}`),
+    ),
     `CREATE OR REPLACE USER ${name} ${MARIADB.identifiedBy(login, credentials)}`,
-    `GRANT SELECT ON *.* TO ${name}`,
+    // Only the most specific grant for a database counts, so one without SELECT excludes it from the pattern.
+    ...['mysql', 'holdfast', 'sys'].map((database) => `GRANT SHOW VIEW ON ${database}.* TO ${name}`),
+    `GRANT SELECT ON \`%\`.* TO ${name}`,
     ...FUNCTIONS.flatMap(([kind, returns, library, names]) =>
       names.split(' ').map((each) => `CREATE ${kind} IF NOT EXISTS ${each} RETURNS ${returns} SONAME '${library}.so'`),
     ),
-  ])}`;
+  ];
+  return `${renderAccounts(MARIADB, credentials)}${statements.map((statement) => `${statement};\n`).join('')}`;
 };
-
-/** Statements for the first start of restored data, so that the source's passwords never work on the copy. */
-export const renderOwnPasswords = (credentials: EngineCredentials): string =>
-  oneALine(
-    accountsOf(credentials).flatMap(({ name, logins }) =>
-      MARIADB.passwords.clauses(logins, credentials).map((clause) => `ALTER USER IF EXISTS ${escape(name)}@'%' ${clause}`),
-    ),
-  );
 
 /** An option file for MariaDB's programs on the node. @param socket relative, because a socket's path is limited to 107 bytes */
 export const renderClientOptions = ({ user, password }: Login, socket: string): string =>
   `[client]\nprotocol=socket\nsocket=${socket}\ndefault-character-set=utf8mb4\nuser=${user}\npassword=${JSON.stringify(password)}\n`;
-
-const oneALine = (statements: readonly string[]): string => statements.map((statement) => `${statement};\n`).join('');

@@ -1,4 +1,4 @@
-import { CommandFailed, type EngineBackups, type RestoreJob, type ServerBackup } from '@holdfast/domain';
+import { CommandFailed, type BackupJob, type EngineBackups, type RestoreJob, type ServerBackup } from '@holdfast/domain';
 import {
   backupFor,
   BackupRefused,
@@ -10,37 +10,38 @@ import {
   throwIfDamaged,
   unpack,
   withinRoom,
+  WORKSPACE,
   WORKSPACE_DATA,
 } from '../../kit/backup-workspace.js';
 import { sizeOnDisk } from '../../kit/kept-data.js';
 import { replaceDataOnce } from '../../kit/replace-data.js';
 import { once, removeReadBack } from '../../kit/resumable.js';
 import { backupLogin } from '../accounts.js';
-import { renderClientOptions, renderOwnPasswords, renderStartStatements } from './accounts.js';
-import { awaitServing } from './health.js';
+import { renderClientOptions, renderStartStatements } from './accounts.js';
+import { awaitServing, requireWritable } from './health.js';
 import { LAYOUT, SOFTWARE } from './layout.js';
 import { countInSandbox, SANDBOX_MEMORY_BYTES } from './sandbox.js';
 import { ensureRunning, programsOf, stopServer } from './server.js';
-import { CLIENT_OPTIONS, COPY_UNDER_LOCK, INCOMPLETE, MATCH_CONTENTS, NOTE_FILES, STREAM_FILES } from './snapshot.js';
+import { CLIENT_OPTIONS, COPY_UNDER_LOCK, INCOMPLETE, MATCH_CONTENTS, NOTE_FILES, STREAM_FILES, UNPACK } from './snapshot.js';
 
-const takeSnapshot: EngineBackups['take'] = async (job) => {
+/** From a file, so that an error quotes its name and not its text. */
+const runScript = async (job: BackupJob, name: string, script: string, ...args: string[]): Promise<string> => {
+  await job.node.machine.writeFile(`${WORKSPACE}/${name}`, script);
+  return runJobFor(job, name, ['bash', `${WORKSPACE}/${name}`, ...args]);
+};
+
+const numbersIn = (output: string): number[] => output.trim().split(' ').map(Number);
+
+const takeSnapshot = async (job: Parameters<EngineBackups['take']>[0], streamedBytes: number): Promise<ServerBackup> => {
   const { node, credentials, repository, prefix } = job;
   const { machine } = node;
-  await runJobFor(job, 'note files', ['bash', '-c', NOTE_FILES]);
-  const streamedBytes = await once('size', () => sizeOnDisk(machine, LAYOUT.columns));
   const columns = await repository.put(`${prefix}columns.tar`, marked(node, ['sh', '-c', STREAM_FILES]), expecting(job, streamedBytes));
   await machine.writeFile(CLIENT_OPTIONS, renderClientOptions(backupLogin(credentials), LAYOUT.socket), { mode: 0o600 });
-  const lockedAt = await runJobFor(job, 'copy under lock', ['bash', '-c', COPY_UNDER_LOCK, 'bash', await programsOf(node)]);
-  const copiedBytes = await sizeOnDisk(machine, WORKSPACE_DATA);
+  const [lockedAt = NaN, dataBytes = NaN] = numbersIn(await runScript(job, 'copy-under-lock', COPY_UNDER_LOCK, await programsOf(node)));
   const pack = marked(node, ['tar', '-b', '256', '--sparse', '-cf', '-', '-C', WORKSPACE_DATA, '.']);
-  const changes = await repository.put(`${prefix}changes.tar`, pack, expecting(job, copiedBytes));
-  return {
-    objects: [columns, changes],
-    isIncremental: false,
-    consistentAt: new Date(Number(lockedAt)).toISOString(),
-    dataBytes: streamedBytes + copiedBytes,
-    details: { engine: `${SOFTWARE} ${node.engineVersion}` },
-  };
+  const changes = await repository.put(`${prefix}changes.tar`, pack, expecting(job, await sizeOnDisk(machine, WORKSPACE_DATA)));
+  const details = { engine: `${SOFTWARE} ${node.engineVersion}` };
+  return { objects: [columns, changes], isIncremental: false, consistentAt: new Date(lockedAt).toISOString(), dataBytes, details };
 };
 
 const backupOf = (job: RestoreJob): ServerBackup => {
@@ -50,8 +51,8 @@ const backupOf = (job: RestoreJob): ServerBackup => {
 
 const unpackBoth = (job: RestoreJob): Promise<void> =>
   once('unpack', async () => {
-    await unpack(job, ['tar', '-xf', '-', '-C', WORKSPACE_DATA]);
-    await runJobFor(job, 'match contents', ['bash', '-c', MATCH_CONTENTS]).catch((error: unknown) => {
+    await unpack(job, ['sh', '-c', UNPACK]);
+    await runScript(job, 'match-contents', MATCH_CONTENTS).catch((error: unknown) => {
       if (error instanceof CommandFailed) throwIfDamaged(job.node, error.outputTail, new RegExp(`^${INCOMPLETE}`));
       throw error;
     });
@@ -63,11 +64,12 @@ const check = async (job: RestoreJob): Promise<string> => {
 };
 
 export const BACKUPS: EngineBackups = {
-  async take(job) {
-    // How many of ColumnStore's files will change is not known.
-    const diskBytes = await sizeOnDisk(job.node.machine, LAYOUT.mariadb);
-    return inResumedWorkspace(job, (resumed) => withinRoom(resumed, { diskBytes }, takeSnapshot));
-  },
+  take: (job) =>
+    inResumedWorkspace(job, async (resumed) => {
+      const [columnBytes = NaN, mariadbBytes = NaN] = numbersIn(await runScript(resumed, 'note-files', NOTE_FILES));
+      // How many of ColumnStore's files will change is not known.
+      return withinRoom(resumed, { diskBytes: mariadbBytes }, (guarded) => takeSnapshot(guarded, columnBytes));
+    }),
 
   async verify(job) {
     const room = { diskBytes: backupOf(job).dataBytes, memoryBytes: SANDBOX_MEMORY_BYTES };
@@ -77,17 +79,18 @@ export const BACKUPS: EngineBackups = {
   async restore(job) {
     const { node, credentials, signal, onProgress } = job;
     const { dataBytes } = backupOf(job);
-    const writeAccounts = (more = ''): Promise<void> =>
-      node.machine.writeFile(LAYOUT.accounts, `${renderStartStatements(credentials)}${more}`, { mode: 0o600 });
+    const writeAccounts = (isRestored: boolean): Promise<void> =>
+      node.machine.writeFile(LAYOUT.accounts, renderStartStatements(credentials, isRestored), { mode: 0o600 });
     await replaceDataOnce(job, {
       data: LAYOUT.data,
       fill: unpackBoth,
-      stop: () => stopServer(node).then(() => writeAccounts(renderOwnPasswords(credentials))),
+      stop: () => stopServer(node).then(() => writeAccounts(true)),
     });
     await ensureRunning(node);
     await awaitServing(node, credentials.superuser, { signal, onProgress: () => onProgress?.({ doneBytes: dataBytes, totalBytes: dataBytes }) });
     // Users may change their passwords from now on.
-    await writeAccounts();
+    await writeAccounts(false);
+    await requireWritable(node, credentials.superuser);
   },
 
   async cleanUp(node) {

@@ -1,12 +1,13 @@
 import type { EngineNode, PeersDriver } from '@holdfast/domain';
 import { onlyOnePeer } from '../../kit/one-peer.js';
 import { MARIADB } from '../mariadb.dialect.js';
-import { reloadCertificate, writeIdentity } from '../primary.js';
+import { reloadCertificate } from '../primary.js';
 import { configureServer, Server } from '../server.js';
 import { COLUMNSTORE_REFUSALS } from '../spec/columnstore.js';
 import { noticeOfMissingZones } from '../zoneinfo.js';
-import { changeConfiguration, splitParameters, writeConfiguration } from './configuration.js';
+import { certificateFilesOf, changeConfiguration, splitParameters, writeConfiguration } from './configuration.js';
 import { awaitServing, probeHealth } from './health.js';
+import { LAYOUT, TOOL_TIMEOUT_MS } from './layout.js';
 import { ensureRunning, install, isRunning, markAsNew, programsOf, stopServer } from './server.js';
 
 /** Finds MariaDB's programs among ColumnStore's. */
@@ -23,7 +24,11 @@ export const COLUMNSTORE_SERVER: PeersDriver = {
   noticeOfFirstStart: noticeOfMissingZones,
 
   async certify(node, identity, credentials) {
-    const certified = await writeIdentity(node, identity);
+    const [{ machine }, files] = [node, certificateFilesOf(node)];
+    await machine.run({ argv: ['mkdir', '-p', LAYOUT.tls], timeoutMs: TOOL_TIMEOUT_MS });
+    await machine.writeFile(files.authority, identity.authority);
+    await machine.writeFile(files.identity, identity.key + identity.certificate, { mode: 0o600 });
+    const certified = { ...node, authority: identity.authority };
     if (credentials !== undefined && (await isRunning(node))) await reloadCertificate(new Programs(MARIADB), certified, identity, credentials);
     return true;
   },
@@ -47,7 +52,6 @@ export const COLUMNSTORE_SERVER: PeersDriver = {
 
   async configure(node, settings, credentials) {
     const { atStart, atOnce } = splitParameters(node, settings.parameters ?? {});
-    // First, because it needs no running server: a value that keeps the server from starting can be taken back.
     const restartNeeded = await changeConfiguration(node, credentials, atStart);
     return { ...(await configureServer(MARIADB, node, { ...settings, parameters: atOnce }, credentials, true)), restartNeeded };
   },

@@ -1,6 +1,7 @@
 import type { EngineCredentials, EngineNode, ServerParameters } from '@holdfast/domain';
 import { readIfThere } from '@holdfast/infra/machine-files';
 import { checkedParameters } from '../../kit/checked-parameters.js';
+import { CERTIFICATE_FILES } from '../../kit/connection-checks.js';
 import { pathOn, pathsOf } from '../layout.js';
 import { MARIADB } from '../mariadb.dialect.js';
 import { includeParameters, lines, renderServer } from '../server.js';
@@ -10,6 +11,11 @@ import { renderEngineConfig } from './engine-config.js';
 import { LAYOUT, SERVICE } from './layout.js';
 
 type Values = Readonly<Record<string, string>>;
+
+export const certificateFilesOf = (node: EngineNode): { identity: string; authority: string } => ({
+  identity: pathOn(node, `${LAYOUT.tls}/${CERTIFICATE_FILES.identity}`),
+  authority: pathOn(node, `${LAYOUT.tls}/${CERTIFICATE_FILES.authority}`),
+});
 
 /** Checks all parameters, and splits them by when the servers read them. */
 export const splitParameters = (node: EngineNode, parameters: ServerParameters): { atStart: ServerParameters; atOnce: ServerParameters } => {
@@ -28,7 +34,7 @@ export const writeConfiguration = async (node: EngineNode, credentials: EngineCr
   const settings: Values = { allow_disk_based_aggregation: 'OFF', allow_disk_based_join: 'OFF', ...COLUMNSTORE_TUNING.settingsFor(node, 'peers'), ...set };
   const inRoot = (path: string): string => pathOn(node, sandbox === undefined ? path : `${sandbox}/${path}`);
   const encrypts = sandbox === undefined && node.authority !== undefined;
-  const paths = { ...pathsOf(node), data: inRoot(LAYOUT.mariadb), temporary: inRoot(`${LAYOUT.run}/tmp`) };
+  const paths = { ...pathsOf(node), ...certificateFilesOf(node), data: inRoot(LAYOUT.mariadb), temporary: inRoot(`${LAYOUT.run}/tmp`) };
   const source = { ...node, address: node.machine.addresses.bind, paths, encrypts };
   const own = lines([
     ['init_file', inRoot(LAYOUT.accounts)],

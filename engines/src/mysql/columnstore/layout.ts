@@ -16,11 +16,14 @@ export const LAYOUT = {
   config: MARIADB_LAYOUT.config,
   accounts: MARIADB_LAYOUT.accounts,
   engineConfig: 'Columnstore.xml',
+  variables: MARIADB_LAYOUT.parameters,
   /** Users' values of `START_SETTINGS`. */
   parameters: 'parameters.json',
   /** The values of all `START_SETTINGS`. */
   settings: 'settings.json',
   scripts: 'scripts',
+  /** Holds the certificate's files. A mounted file would not show its replacement. */
+  tls: 'tls',
   /** Made anew at each start: temporary files, the logs of bulk loads, and the settings in force. */
   run: 'run',
 } as const;

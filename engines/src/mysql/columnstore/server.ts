@@ -1,19 +1,30 @@
 import { CommandFailed, type Command, type EngineNode } from '@holdfast/domain';
 import { LOG_TAIL_LINES, StopTimedOut, WrongNodeState } from '../../kit/node-errors.js';
 import { adminPortOf } from '../layout.js';
-import { PREPARE_EXTENT_MAP } from './extent-map.js';
+import { LOAD_EXTENT_MAP, PROTECT_EXTENT_MAP, SAVE_EXTENT_MAP } from './extent-map.js';
+import { GUARDED_CPIMPORT } from './guarded-cpimport.js';
 import { LAYOUT, SERVICE, SOFTWARE, TOOL_TIMEOUT_MS } from './layout.js';
 import { ISOLATION, STARTER } from './starter.js';
-import { GUARDED_CPIMPORT, SUPERVISOR } from './supervisor.js';
+import { SUPERVISOR } from './supervisor.js';
 
 const STOP_MS = 120_000;
-const SCRIPTS = { start: STARTER, supervise: SUPERVISOR, 'prepare-extent-map': PREPARE_EXTENT_MAP, 'bin/cpimport': GUARDED_CPIMPORT };
+const AFTER_SLOW_STOP = 'It will then restart by itself. Wait for its rollbacks to end, and try again.';
+const SCRIPTS = {
+  start: STARTER,
+  supervise: SUPERVISOR,
+  'load-extent-map': LOAD_EXTENT_MAP,
+  'protect-extent-map': PROTECT_EXTENT_MAP,
+  'save-extent-map': SAVE_EXTENT_MAP,
+  'bin/cpimport': GUARDED_CPIMPORT,
+};
 
 export const programsOf = async ({ machine, engineVersion }: EngineNode): Promise<string> =>
   (await machine.ensureSoftware(SOFTWARE, engineVersion)).binDirectory;
 
 export const install = async (node: EngineNode): Promise<void> => {
-  await programsOf(node);
+  const programs = await programsOf(node);
+  if (!(await node.machine.fileExists(`${programs}/mariadb-backup`)))
+    throw new WrongNodeState(node.name, `ColumnStore could not be backed up, because ${programs} lacks mariadb-backup. Install that package.`);
   const { exitCode, stderr } = await node.machine.exec({ argv: ['sh', '-c', `bwrap ${ISOLATION.join(' ')} true`], timeoutMs: TOOL_TIMEOUT_MS });
   if (exitCode === 0) return;
   const advice = 'Install bubblewrap, and allow unprivileged user namespaces on the machine.';
@@ -40,8 +51,8 @@ export const markAsNew = async ({ machine }: EngineNode): Promise<void> => {
 
 export const isRunning = async ({ machine }: EngineNode): Promise<boolean> => (await machine.serviceStatus(SERVICE)).state === 'running';
 
+/** Also for a running server, which an interrupted stop may have left disabled. */
 export const ensureRunning = async (node: EngineNode): Promise<void> => {
-  if (await isRunning(node)) return;
   const { machine, port } = node;
   const command = await prepareCommand(node, machine.dataDirectory);
   await machine.ensureService({ name: SERVICE, argv: [...command, machine.addresses.bind, String(port), String(adminPortOf(port))], stopSignal: 'SIGTERM' });
@@ -52,7 +63,7 @@ export const stopServer = async ({ machine, name }: EngineNode, timeoutMs = STOP
     await machine.stopService(SERVICE, { timeoutMs, killAfterTimeout: false });
   } catch (error) {
     if (!(error instanceof CommandFailed)) throw error;
-    const detail = `it did not stop in ${timeoutMs} ms. It starts again when it has stopped. Let its long writes end, and try again.`;
+    const detail = `it did not stop in ${Math.round(timeoutMs / 1000)} s and is still shutting down. ${AFTER_SLOW_STOP}`;
     throw new StopTimedOut(name, detail, await machine.serviceLog(SERVICE, LOG_TAIL_LINES));
   }
 };

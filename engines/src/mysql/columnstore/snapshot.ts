@@ -7,6 +7,8 @@ import { LAYOUT } from './layout.js';
 export const LOCK_SECONDS_MAX = 900;
 export const CLIENT_OPTIONS = `${WORKSPACE}/client.cnf`;
 
+/** The files as they were when they were last streamed or copied. */
+const COPIED = `${WORKSPACE}/copied`;
 /** In the second archive: the folders and files at the backup's moment. */
 const CONTENTS = 'contents';
 
@@ -14,40 +16,48 @@ const CONTENTS = 'contents';
 const FUNCTIONS = `set -eu -o pipefail
 umask 077
 export LC_ALL=C
-list() { (cd "$1" && find columnstore -ignore_readdir_race -type d -printf '%p/\\n' -o -type f -printf '%p %s %C@ %i\\n' | sort); }`;
+list() { (cd "$1" && find columnstore -ignore_readdir_race -type d -printf '%p/\\n' -o -type f -printf '%p %s %C@ %i\\n' | sort); }
+sum_sizes() { awk '{ sum += $2 } END { printf "%.0f", sum }'; }`;
 
-/** Notes the files before they are streamed. File times are coarse: after the pause, every write gives another one. */
+/** Notes the files before they are streamed, and prints the bytes of both engines. File times are coarse: after the pause, every write gives another one. */
 export const NOTE_FILES = `${FUNCTIONS}
-list ${LAYOUT.data} > ${WORKSPACE}/streamed
-sleep 0.1`;
+list ${LAYOUT.data} > ${COPIED}
+sleep 0.1
+echo "$(sum_sizes < ${COPIED}) $(find ${LAYOUT.mariadb} -ignore_readdir_race -type f -printf '- %s\\n' | sum_sizes)"`;
 
 /** tar exits with 1 if a file changes or vanishes meanwhile. */
 export const STREAM_FILES = `tar -b 256 --sparse --warning=no-file-changed --warning=no-file-removed -cf - -C ${LAYOUT.data} columnstore || [ $? = 1 ]`;
 
-/** Defines `copy_changes`, which returns when no file has changed while it copied. Rollbacks and some reads change files even under the lock. */
+/** Defines `copy_changes`, and `copy_until_still`: rollbacks and some reads change files even under the lock. */
 export const COPY_CHANGES = `${FUNCTIONS}
+copy=$PWD/${WORKSPACE_DATA}
+mkdir -p "$copy"
+
 copy_changes() {
-  local copy=$PWD/${WORKSPACE_DATA} round has_failed
-  mkdir -p "$copy"
-  cp ${WORKSPACE}/streamed ${WORKSPACE}/copied
+  list ${LAYOUT.data} > "$copy/${CONTENTS}"
+  sleep 0.1
+  if comm -13 ${COPIED} "$copy/${CONTENTS}" | sed '/\\/$/d; s/ .*//' |
+    (cd ${LAYOUT.data} && xargs -r -d '\\n' cp --reflink=auto --parents --preserve=timestamps -t "$copy"); then
+    cp "$copy/${CONTENTS}" ${COPIED}
+  # A file may have vanished. Any other failure stays.
+  elif list ${LAYOUT.data} | cmp -s - "$copy/${CONTENTS}"; then
+    exit 1
+  fi
+}
+
+copy_until_still() {
+  local round
   for ((round = 0; round < 50; round++)); do
-    list ${LAYOUT.data} > "$copy/${CONTENTS}"
-    if ((round > 0)) && cmp -s ${WORKSPACE}/copied "$copy/${CONTENTS}"; then return 0; fi
-    sleep 0.1
-    has_failed=0
-    comm -13 ${WORKSPACE}/copied "$copy/${CONTENTS}" | { grep -v '/$' || [ $? = 1 ]; } | cut -d ' ' -f 1 |
-      (cd ${LAYOUT.data} && xargs -r cp --reflink=auto --parents --preserve=timestamps -t "$copy") || has_failed=1
-    ((has_failed)) || cp "$copy/${CONTENTS}" ${WORKSPACE}/copied
-    # A file may have vanished. Any other failure stays.
-    if ((has_failed)) && list ${LAYOUT.data} | cmp -s - "$copy/${CONTENTS}"; then return 1; fi
+    copy_changes
+    if list ${LAYOUT.data} | cmp -s - ${COPIED}; then cp ${COPIED} "$copy/${CONTENTS}"; return; fi
   done
   echo "ColumnStore's files kept changing under the lock. Take the backup when no large transaction is being rolled back." >&2
-  return 1
+  exit 1
 }`;
 
 /**
- * Argument: the folder of the programs. Copies the changes and MariaDB's own tables while writes wait, and prints the time in milliseconds.
- * Writes also queue behind a request for the lock, so each request is short.
+ * Argument: the folder of the programs. Copies the changes and MariaDB's own tables while writes wait, and prints the time in milliseconds
+ * and the bytes of the data. Most changes are copied beforehand. Writes also queue behind a request for the lock, so each request is short.
  */
 export const COPY_UNDER_LOCK = `${COPY_CHANGES}
 ${MILLISECONDS}
@@ -56,8 +66,10 @@ trap '' PIPE
 # The client exits at the first error.
 succeeds() { echo "$1; SELECT 'done';" >&6 2> /dev/null && read -r _ <&5; }
 
+copy_changes
 attempts=0
 while :; do
+  copy_changes
   coproc SESSION { exec "$programs/mariadb" --defaults-file=${CLIENT_OPTIONS} --batch --skip-column-names --unbuffered --skip-reconnect; }
   exec 5<&"\${SESSION[0]}" 6>&"\${SESSION[1]}"
   succeeds 'SET lock_wait_timeout = 10, max_statement_time = 0, wait_timeout = ${LOCK_SECONDS_MAX}'
@@ -67,15 +79,21 @@ while :; do
 done
 
 at=$(milliseconds)
-copy_changes
+copy_until_still
 rm -rf ${WORKSPACE_DATA}/mariadb
-"$programs/mariadb-backup" --defaults-file=${CLIENT_OPTIONS} --backup --no-lock --target-dir="$PWD/${WORKSPACE_DATA}/mariadb"
+# It connects again after it has changed its directory.
+"$programs/mariadb-backup" --defaults-file=${CLIENT_OPTIONS} --socket=/proc/$$/cwd/${LAYOUT.socket} \\
+  --backup --no-lock --target-dir="$PWD/${WORKSPACE_DATA}/mariadb"
 if ! succeeds 'UNLOCK TABLES'; then
   echo 'The lock ended before the copy: the server has restarted, or the copy took over ${LOCK_SECONDS_MAX / 60} minutes. Take the backup when less is written.' >&2
   exit 1
 fi
 "$programs/mariadb-backup" --no-defaults --prepare --target-dir="$PWD/${WORKSPACE_DATA}/mariadb"
-echo "$at"`;
+echo "$at $(($(sum_sizes < ${COPIED}) + $(du -s -B1 ${WORKSPACE_DATA}/mariadb | cut -f 1)))"`;
+
+/** The second archive must not be unpacked through a link in the first. */
+export const UNPACK = `tar -xf - -C ${WORKSPACE_DATA} || exit
+[ -z "$(find ${WORKSPACE_DATA} ! -type f ! -type d -print -quit)" ] || { echo 'The backup holds a link or a device, which a node never has.' >&2; exit 1; }`;
 
 export const INCOMPLETE = 'The backup lacks a file, or has it in another size';
 
@@ -83,8 +101,8 @@ export const INCOMPLETE = 'The backup lacks a file, or has it in another size';
 export const MATCH_CONTENTS = `${FUNCTIONS}
 cd ${WORKSPACE_DATA}
 names() { cut -d ' ' -f 1 | sort; }
-comm -23 <(list . | names) <(names < ${CONTENTS}) | xargs -r rm -rf --
-grep '/$' ${CONTENTS} | xargs mkdir -p --
+comm -23 <(list . | names) <(names < ${CONTENTS}) | xargs -r -d '\\n' rm -rf --
+grep -xE 'columnstore/([[:alnum:]][^/]*/)*' ${CONTENTS} | xargs -d '\\n' mkdir -p --
 sizes() { cut -d ' ' -f 1,2 | sort; }
 lacking=$(comm -13 <(list . | sizes) <(sizes < ${CONTENTS}) | sed -n '1,10s/^/${INCOMPLETE}: /p')
 [ -z "$lacking" ] || { echo "$lacking" >&2; exit 1; }`;

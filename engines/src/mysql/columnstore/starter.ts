@@ -56,13 +56,20 @@ cp ${LAYOUT.engineConfig} "$prefix"/../etc/columnstore/{ErrorMessage,MessageFile
 # Bulk loads give their files to this account.
 echo "mysql:x:$(id -u):$(id -g)::/:/bin/false" > ${LAYOUT.run}/passwd
 
+# Not the whole root, which has the keys of backups.
+own_files=()
+for file in ${[LAYOUT.scripts, LAYOUT.tls, LAYOUT.config, LAYOUT.accounts, LAYOUT.variables].join(' ')}; do
+  own_files+=(--ro-bind-try "$root/$file" "$root/$file")
+done
+
 # The paths of the character sets and of cpimport.bin are compiled in. The system's programs remain in /bin.
 relocated=()
 [ "$prefix" = /usr ] || relocated=(--tmpfs /usr/share --ro-bind "$prefix/share/mysql" /usr/share/mysql --ro-bind "$prefix/bin" /usr/bin)
 
 command=(bwrap
   ${ISOLATION.join('\n  ')}
-  "\${relocated[@]}" --ro-bind "$prefix" "$prefix" --ro-bind "$root" "$root"
+  "\${relocated[@]}" --ro-bind "$prefix" "$prefix"
+  "\${own_files[@]}"
   --bind "$root/${LAYOUT.data}" "$root/${LAYOUT.data}" --bind "$root/${LAYOUT.run}" "$root/${LAYOUT.run}"
   --bind "$root/${LAYOUT.columns}" /var/lib/columnstore
   --bind "$root/${LAYOUT.run}/etc" /etc/columnstore --ro-bind "$root/${LAYOUT.run}/passwd" /etc/passwd

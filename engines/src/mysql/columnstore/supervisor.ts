@@ -30,20 +30,13 @@ my $log;
 socket($log, AF_UNIX, SOCK_DGRAM, 0) && bind($log, pack_sockaddr_un("/dev/log")) or die "/dev/log: $!\\n";
 while (defined recv($log, my $message, 8192, 0)) { print "$2\\n" if $message =~ /^<(\\d+)>.{16}(.*?)\\s*$/s && $1 % 8 == 4 }`;
 
-/**
- * Runs in the server's namespaces. Arguments: the programs' prefix, and 1 if it has sockets for clients.
- * Starts ColumnStore's seven processes and then MariaDB. They do not recover one by one, so all are stopped when one exits.
- * Every start loads the extent map from disk, so a crash needs no other recovery than a clean stop.
- */
-export const SUPERVISOR = `# Written by Holdfast.
-set -eu
-prefix=$1 has_clients=$2
-export PATH=$PWD/${LAYOUT.scripts}/bin:$prefix/bin:$prefix/sbin:/usr/bin:/bin COLUMNSTORE_PROGRAMS=$prefix/bin
-export LD_LIBRARY_PATH=$prefix/lib/$(uname -m)-linux-gnu
-# The vendor's units use it too: with the C library's allocator, the memory of finished queries is not returned.
-allocator=/usr/lib/$(uname -m)-linux-gnu/libjemalloc.so.2
-[ -e $allocator ] || allocator=
-pids=() names=()
+/** As long as the vendor's unit gives a rollback. Killing one can damage the table. */
+const ROLLBACK_SECONDS = 900;
+const RESERVE = `"$PWD/${LAYOUT.run}/reserve"`;
+
+export const STILL_LOCKED = 'holdfast: a bulk load that a crash has interrupted could not be rolled back, so its table stays locked. Restore a backup.';
+
+const FUNCTIONS = `pids=() names=() asked_at=
 
 start() {
   local name=$1
@@ -55,8 +48,13 @@ start() {
 all_run() {
   local at
   for at in "\${!pids[@]}"; do
-    kill -0 "\${pids[at]}" 2> /dev/null || { echo "holdfast: the program ended: \${names[at]}. All of ColumnStore restarts."; return 1; }
+    kill -0 "\${pids[at]}" 2> /dev/null || { echo "holdfast: the program ended: \${names[at]}. All of ColumnStore restarts." >&2; return 1; }
   done
+}
+
+# Waits so many seconds, and notes when the end of the input asks for a stop. A status over 128 is the timeout.
+pause() {
+  if [ -n "$asked_at" ]; then sleep "$1"; else read -r -t "$1" || (($? > 128)) || asked_at=$SECONDS; fi
 }
 
 # The write engine prints some thirty lines for each bulk load. Errors go to standard error.
@@ -65,19 +63,47 @@ serve() {
   shift
   start "$1" env LD_PRELOAD=$allocator "$@" > /dev/null 3<&- 4<&-
   until grep -q ":$(printf %04X "$port") 00000000:0000 0A" /proc/self/net/tcp; do
-    all_run || exit 1
-    sleep 0.05
+    all_run && ((SECONDS - \${asked_at:-SECONDS} < ${ROLLBACK_SECONDS})) || exit 1
+    pause 0.05
   done
 }
-
-has_locks() { timeout 10 viewtablelock 2> /dev/null | grep -qE 'There (is|are) [0-9]+ table lock'; }
 
 # Arguments: a process, and the seconds that it gets.
 end() {
   local until=$((SECONDS + $2))
   kill -TERM "$1" 2> /dev/null || return 0
-  while kill -0 "$1" 2> /dev/null && ((SECONDS < until)); do sleep 0.05; done
+  while kill -0 "$1" 2> /dev/null; do
+    ((SECONDS < until)) || kill -KILL "$1" 2> /dev/null || break
+    sleep 0.05
+  done
 }
+
+locks_of_loads() { viewtablelock < /dev/null | sed -nE 's/.* ([0-9]+) +cpimport .*/\\1/p'; }
+
+# A rollback that has failed keeps its lock, so it also takes a write engine that has read or written in the last ten seconds.
+traffic= traffic_at=0
+is_rolling_back() {
+  local said now
+  said=$(timeout 10 viewtablelock 2>&1) || [ $? != 124 ] || said=DMLProc
+  now=$(grep char "/proc/$write_engine/io") || now=
+  [ "$now" = "$traffic" ] || traffic=$now traffic_at=$SECONDS
+  [[ $said =~ DMLProc|DDLProc ]] && ((SECONDS - traffic_at < 10))
+}`;
+
+/**
+ * Runs in the server's namespaces. Arguments: the programs' prefix, and 1 if it has sockets for clients.
+ * Starts ColumnStore's seven processes and then MariaDB. They do not recover one by one, so all are stopped when one exits.
+ */
+export const SUPERVISOR = `# Written by Holdfast.
+set -eu
+prefix=$1 has_clients=$2
+export PATH=$PWD/${LAYOUT.scripts}/bin:$prefix/bin:$prefix/sbin:/usr/bin:/bin COLUMNSTORE_PROGRAMS=$prefix/bin
+export LD_LIBRARY_PATH=$prefix/lib/$(uname -m)-linux-gnu
+# The vendor's units use it too: with the C library's allocator, the memory of finished queries is not returned.
+allocator=/usr/lib/$(uname -m)-linux-gnu/libjemalloc.so.2
+[ -e $allocator ] || allocator=
+
+${FUNCTIONS}
 
 start syslog perl -e '${PRINT_WARNINGS}' 3<&- 4<&-
 if [ -e ${LAYOUT.unfinished} ]; then
@@ -88,15 +114,18 @@ if [ -e ${LAYOUT.unfinished} ]; then
     --auth-root-authentication-method=normal --skip-test-db --skip-name-resolve --force < /dev/null &> ${LAYOUT.run}/install.log &
   installing=$!
 else
-  bash ${LAYOUT.scripts}/prepare-extent-map ${METADATA}
-  load_brm ${METADATA}/BRM_saves || { echo 'holdfast: the extent map of ColumnStore is damaged. Restore a backup.'; exit 1; }
+  bash ${LAYOUT.scripts}/load-extent-map ${METADATA} < /dev/null
+  # First, so that recovery does not begin on a full disk.
+  bash ${LAYOUT.scripts}/protect-extent-map ${METADATA} ${RESERVE}
 fi
 
 serve ${PORTS.worker} workernode DBRM_Worker1 fg
+worker=$!
 serve ${PORTS.controller} controllernode fg
 # Without -d, these two insist on a limit of exactly 65,536 open files.
 serve ${PORTS.primitives} PrimProc -f -d
 serve ${PORTS.writeEngine} WriteEngineServer -f -d
+write_engine=$!
 serve ${PORTS.executor} ExeMgr -f
 # It listens when it has rolled back what a crash has left.
 serve ${PORTS.dml} DMLProc -f
@@ -105,40 +134,42 @@ serve ${PORTS.ddl} DDLProc -f
 if [ -e ${LAYOUT.unfinished} ]; then
   dbbuilder 7 < /dev/null > /dev/null
   wait $installing || { cat ${LAYOUT.run}/install.log; exit 1; }
+  bash ${LAYOUT.scripts}/protect-extent-map ${METADATA} ${RESERVE}
   find ${LAYOUT.data} -exec sync -d {} +
   rm ${LAYOUT.unfinished}
   sync -d ${LAYOUT.data}
 fi
 
+# DMLProc passes over a load whose process still exists, if only as a zombie.
+for ((attempt = 0; ; attempt++)); do
+  locks=$(locks_of_loads)
+  [ -n "$locks" ] || break
+  ((attempt < 15)) || { echo '${STILL_LOCKED}'; break; }
+  for lock in $locks; do cleartablelock "$lock" < /dev/null > ${LAYOUT.run}/log/cleartablelock.log || sleep 2; done
+done
+
 start mariadbd perl -e '${LISTEN}' "$has_clients" mariadbd --defaults-file="$PWD/${LAYOUT.config}" --basedir="$prefix" \\
   --plugin-dir="$prefix/lib/mysql/plugin" --lc-messages-dir="$prefix/share/mysql" --character-sets-dir="$prefix/share/mysql/charsets"
 exec 3<&- 4<&-
 
-failed=1 seconds_to_stop=20 cleaned_at=$SECONDS
-while all_run; do
-  # A status over 128 is the timeout.
-  read -r -t 0.2 || (($? > 128)) || { failed=0 seconds_to_stop=86400; break; }
+cleaned_at=$SECONDS
+while [ -z "$asked_at" ] && all_run; do
+  pause 0.2
   ((SECONDS - cleaned_at >= 3600)) || continue
   # Each bulk load leaves files.
   find ${LAYOUT.run}/log -ignore_readdir_race -type f -mtime +0 -delete || echo 'holdfast: old logs of bulk loads could not be removed.'
   cleaned_at=$SECONDS
 done
 
-end "\${pids[-1]}" $seconds_to_stop
-# The writes of the sessions that have just ended are being rolled back.
-until=$((SECONDS + (failed ? 2 : 30)))
-while ((SECONDS < until)) && has_locks; do sleep 0.2; done
-for ((at = \${#pids[@]} - 2; at >= 0; at--)); do end "\${pids[at]}" 5; done
-exit $failed
-`;
-
-/**
- * Takes the place of cpimport for MariaDB, which builds the command of a bulk load as one text and splits it at blanks.
- * A table's name could so add options, or the name of a file on the node to load.
- */
-export const GUARDED_CPIMPORT = `#!/bin/bash
-# Written by Holdfast.
-usual='^-m 1 -N (-P 1 )?-s [^ ] -e 0 -T [^ ]+ -E [\\]?[^ ] [^ -][^ ]* [^ -][^ ]*$'
-[[ $* =~ $usual ]] || exit 1
-exec "$COLUMNSTORE_PROGRAMS/cpimport" "$@"
+# Without one of ColumnStore's processes, its statements may never end.
+if [ -n "$asked_at" ]; then end "\${pids[-1]}" 86400; else end "\${pids[-1]}" 10; fi
+unset 'pids[-1]'
+until=$((SECONDS + ${ROLLBACK_SECONDS}))
+while ((SECONDS < until)) && all_run 2> /dev/null && is_rolling_back; do sleep 0.2; done
+has_whole_map=$(kill -0 $worker 2> /dev/null && echo yes || echo no)
+for ((at = \${#pids[@]} - 1; at >= 0; at--)); do end "\${pids[at]}" 5; done
+if [ $has_whole_map = yes ]; then
+  bash ${LAYOUT.scripts}/save-extent-map ${METADATA} ${RESERVE} || echo 'holdfast: the extent map was not saved, so the next start loads its last snapshot.'
+fi
+[ -n "$asked_at" ]
 `;

@@ -6,9 +6,9 @@ import { COLUMNSTORE_TESTED } from './tested.js';
 
 export const COLUMNSTORE_REFUSALS = refusalsOfOneNode('Holdfast runs ColumnStore on one node, because its clusters need shared storage.');
 
-const CRASHES =
-  'ColumnStore recovers from a crash less reliably than InnoDB: one during INSERT … VALUES, UPDATE or DELETE can damage the table. ' +
-  'Load rows with LOAD DATA or INSERT … SELECT, and keep backups.';
+const RISKS =
+  'ColumnStore recovers less reliably than InnoDB: a crash during INSERT … VALUES, UPDATE or DELETE can damage the table, and a power cut all tables. ' +
+  'Load rows with LOAD DATA or INSERT … SELECT, and keep backups. It does not isolate users, so trust every login with all data.';
 
 const snippet = ({ seeds: [seed], user, password, database, isEncrypted }: SnippetTarget): string =>
   [
@@ -31,7 +31,7 @@ const TRAITS: EngineTraits = {
   adminPort: 3316,
   endpointPorts: { readWrite: 3306, readOnly: 3306 },
   peers: {
-    modes: { single: { ...WITHOUT_COPIES, refusals: COLUMNSTORE_REFUSALS, warnings: { deploy: CRASHES } } },
+    modes: { single: { ...WITHOUT_COPIES, refusals: COLUMNSTORE_REFUSALS, warnings: { deploy: RISKS } } },
     memoryBytesMin: 1.5 * 1024 ** 3,
     safeWrites: 'An acknowledged bulk load survives a crash of the server, but only backups survive the loss of the node.',
     restoreGives:
@@ -59,7 +59,7 @@ export const COLUMNSTORE: CatalogueEngine = {
   tested: COLUMNSTORE_TESTED,
   howToInstall:
     'Hosts get it from MariaDB’s package source, on Debian 12 or Ubuntu 22.04 for amd64. ' +
-    'For provider local, install bubblewrap and mariadb-plugin-columnstore, or set HOLDFAST_COLUMNSTORE to the folder usr/bin of a build.',
+    'For provider local, install mariadb-plugin-columnstore, mariadb-backup and bubblewrap, or set HOLDFAST_COLUMNSTORE to the folder usr/bin of a build.',
   capabilities: {
     ...NOTHING_BUILT,
     modes: ONLY_SINGLE,

@@ -2,10 +2,10 @@ import { spawnSync } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { GUARDED_CPIMPORT } from './supervisor.js';
+import { GUARDED_CPIMPORT } from './guarded-cpimport.js';
 
 const programs = mkdtempSync(join(tmpdir(), 'cpimport-'));
-beforeAll(() => writeFileSync(join(programs, 'cpimport'), '#!/bin/sh\n', { mode: 0o755 }));
+beforeAll(() => ['cpimport', 'logger'].forEach((name) => writeFileSync(join(programs, name), '#!/bin/sh\n', { mode: 0o755 })));
 afterAll(() => rmSync(programs, { recursive: true }));
 
 it.each([
@@ -16,6 +16,6 @@ it.each([
   // A user has set the enclosing character to a blank, so that the table's name gives the database too.
   ['-s \x07 -e 0 -T SYSTEM -E app other table', 1],
 ])('answers the bulk load %j with %i', (words, status) => {
-  const env = { ...process.env, COLUMNSTORE_PROGRAMS: programs };
+  const env = { PATH: `${programs}:${process.env['PATH']}`, COLUMNSTORE_PROGRAMS: programs };
   expect(spawnSync('bash', ['-c', GUARDED_CPIMPORT, 'cpimport', '-m', '1', '-N', ...words.split(' ')], { env }).status).toBe(status);
 });
