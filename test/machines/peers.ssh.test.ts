@@ -22,8 +22,8 @@ const startHosts = async (): Promise<Hosts> => {
       await Promise.all(Array.from({ length: count }, add));
       await operation();
     },
-    expectNothingLeft: async (addresses) => {
-      for (const address of addresses) expect(await containers.stateOf(address)).toEqual(asTheyWere.get(address));
+    expectNothingLeft: async (addresses, except = []) => {
+      for (const address of addresses) expect((await containers.stateOf(address)).filter((line) => !except.includes(line))).toEqual(asTheyWere.get(address));
     },
     stop: () => containers.stop(),
   };

@@ -37,7 +37,7 @@ export interface Hosts {
   /** Runs an operation that takes so many new machines, and calls `prepare` for each before it gets software. */
   supply(stack: TestStack, count: number, prepare: (address: string) => Promise<void>, operation: () => Promise<void>): Promise<void>;
   /** @param addresses of all nodes that were removed or deleted */
-  expectNothingLeft(addresses: readonly string[]): Promise<void>;
+  expectNothingLeft(addresses: readonly string[], except?: readonly string[]): Promise<void>;
   stop(): Promise<void>;
 }
 
@@ -229,6 +229,6 @@ export const peersOnHosts = (startHosts: () => Promise<Hosts>, alsoDrained: read
 
   change('leaves nothing when it is deleted', async () => {
     await deleteCluster(NAME, { noBackup: true });
-    await hosts.expectNothingLeft([...released]);
+    await hosts.expectNothingLeft([...released], subject.leftByPackages);
   });
 };

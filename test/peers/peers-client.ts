@@ -39,6 +39,8 @@ export interface PeersSubject {
   readonly encrypts: boolean;
   /** For a protocol that begins unencrypted: does what precedes the TLS handshake. */
   readonly askForTls?: (socket: Socket) => Promise<void>;
+  /** Names of the folders that its packages leave when they are purged. */
+  readonly leftByPackages?: readonly string[];
   /** Ports that a stand-in opens for itself, and the real server does not. */
   readonly portsOfStandIn?: readonly number[];
 }

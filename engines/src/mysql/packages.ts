@@ -78,8 +78,8 @@ export const MYSQL_RECIPES: readonly PackageRecipe[] = [
   },
   {
     software: 'columnstore',
-    // It depends on the mariadb-server of the same build.
-    packagings: [{ leading: 'mariadb-plugin-columnstore', companions: ['mariadb-server', 'mariadb-backup', 'bubblewrap'] }],
+    // It depends on the mariadb-server of the same build. That brings gawk, which apt never removes by itself.
+    packagings: [{ leading: 'mariadb-plugin-columnstore', companions: ['mariadb-server', 'mariadb-backup', 'bubblewrap', 'gawk'] }],
     versionParts: 2,
     programs: { in: '/usr/bin' },
     units: ['mariadb.service', 'mariadb-columnstore.service', ...COLUMNSTORE_PROCESSES.map((name) => `mcs-${name}.service`)],

@@ -18,6 +18,8 @@ export const SUBJECT: PeersSubject = {
   parameter: { name: 'group_concat_max_len', value: '4096' },
   restoresRecords: true,
   encrypts: true,
+  // In /var/log and /var/lib. The second could hold an owner's data, so nothing removes it.
+  leftByPackages: ['mariadb', 'mysql'],
 
   async askForTls(socket) {
     await once(socket, 'data');

@@ -24,22 +24,35 @@ export const crashes = (context: PeersContext): void => {
     await bash(scene, `set -e; cd ${METADATA}; ${script}`);
   };
 
+  /** From the next restart that the driver does not make. By default there is one after 100,000 changes. */
+  const snapshotOften = () => bash(scene, "sed -i 's#^ *<SystemName>#<DBRMSnapshotInterval>1</DBRMSnapshotInterval>&#' Columnstore.xml");
+  const killAndAwaitReturn = async (program: string): Promise<void> => {
+    const server = pidOf(scene, 'mariadbd');
+    process.kill(pidOf(scene, program) ?? NaN, 'SIGKILL');
+    await holdsSoon(async () => expect(pidOf(scene, 'mariadbd')).not.toBe(server), RESTARTED_MS);
+    await scene.settled();
+  };
+
   for (const program of PROGRAMS) {
     change(`returns by itself with every acknowledged load when ${program} is killed`, async () => {
+      await snapshotOften();
       for (let round = 0; round < ROUNDS; round += 1) {
-        const [pid, server] = [pidOf(scene, program), pidOf(scene, 'mariadbd')];
-        const kill = async (): Promise<void> => {
-          await delay(1_000 + Math.random() * 1_500);
-          process.kill(pid ?? NaN, 'SIGKILL');
-          await holdsSoon(async () => expect(pidOf(scene, 'mariadbd')).not.toBe(server), RESTARTED_MS);
-        };
-        await scene.connected((client) => writes.during(client, kill, 0));
-        await scene.settled();
+        await scene.connected((client) => writes.during(client, () => delay(1_000 + Math.random() * 1_500).then(() => killAndAwaitReturn(program)), 0));
         await scene.connected((client) => writes.add(client));
         await expectWhole(context);
       }
     });
   }
+
+  change('keeps a load whose snapshots of the extent map found no room', async () => {
+    await snapshotOften();
+    await killAndAwaitReturn('mariadbd');
+    await bash(scene, `cd ${METADATA}; for prefix in A B; do ln -sf /dev/full BRM_saves$prefix"_em"; done`);
+    await scene.connected((client) => writes.add(client));
+    expect(await bash(scene, `cat ${METADATA}/BRM_saves_current`)).toMatch(/BRM_saves[AB]/);
+    await scene.restart(scene.member());
+    await expectWhole(context);
+  });
 
   change('keeps no row of a load that MariaDB’s death has interrupted', async () => {
     await ask(scene, 'CREATE TABLE halted (id INT) ENGINE=ColumnStore');
@@ -96,7 +109,7 @@ export const crashes = (context: PeersContext): void => {
       const open = await connect(other);
       for (const statement of ['BEGIN', 'INSERT INTO filled VALUES (2)']) await open.query(statement);
       await bash(other, 'cat /dev/zero > filler 2> /dev/null; :');
-      // Whether it succeeds or not, it ends with a snapshot.
+      // If it fails, the next start repeats it.
       await open.query('ROLLBACK').catch(() => undefined);
       open.destroy();
       await bash(other, 'rm filler');

@@ -63,7 +63,7 @@ const PROCESSES: Readonly<Record<string, Section>> = {
   },
   QueryStats: { Enabled: 'N' },
   UserPriority: { Enabled: 'N' },
-  StorageManager: { Enabled: 'N' },
+  ['StorageManager']: { Enabled: 'N' },
   QueryTele: { Host: '127.0.0.1', Port: 0 },
 };
 
@@ -82,7 +82,7 @@ const storage = ({ temporary }: EngineConfigSource): Readonly<Record<string, Sec
     hdfsRdwrScratch: '/rdwrscratch',
     SystemTempFileDir: temporary,
   },
-  SessionManager: { MaxConcurrentTransactions: 1000, TxnIDFile: `${METADATA}/SMTxnID` },
+  ['SessionManager']: { MaxConcurrentTransactions: 1000, TxnIDFile: `${METADATA}/SMTxnID` },
   VersionBuffer: { VersionBufferFileSize: '1GB' },
   OIDManager: { OIDBitmapFile: `${METADATA}/oidbitmap`, FirstOID: 3000 },
   ExtentMap: { FilesPerColumnPartition: 4 },
