@@ -10,6 +10,7 @@ import { localHarness, localHarnessIn } from '../../contracts/machine.local-harn
 import { holdsSoon } from '../../support/holds-soon.js';
 import { expectWhole, type PeersContext } from '../peers.contract.js';
 import { PeersScene } from '../peers.scene.js';
+import { Writes } from '../writes.js';
 import { ask, bash, connect, pidOf } from './calls.js';
 
 const ROUNDS = Number(process.env['HOLDFAST_TEST_ROUNDS'] ?? 1);
@@ -33,12 +34,15 @@ export const crashes = (context: PeersContext): void => {
     await scene.settled();
   };
 
+  // Not the contract's table, which must hold nothing unacknowledged: a load may commit just before a kill.
+  const loads = new Writes('under_kills');
   for (const program of PROGRAMS) {
     change(`returns by itself with every acknowledged load when ${program} is killed`, async () => {
       await snapshotOften();
+      await scene.connected((client) => client.create(loads.name, 1));
       for (let round = 0; round < ROUNDS; round += 1) {
-        await scene.connected((client) => writes.during(client, () => delay(1_000 + Math.random() * 1_500).then(() => killAndAwaitReturn(program)), 0));
-        await scene.connected((client) => writes.add(client));
+        await scene.connected((client) => loads.during(client, () => delay(1_000 + Math.random() * 1_500).then(() => killAndAwaitReturn(program)), 0));
+        expect(await scene.connected((client) => loads.add(client).then(() => loads.missing(client)))).toEqual([]);
         await expectWhole(context);
       }
     });
