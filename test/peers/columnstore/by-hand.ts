@@ -17,7 +17,7 @@ mariadbd --no-defaults --user=root --basedir="$1" --datadir="$PWD/data" --socket
   --lc-messages-dir="$1/share/mysql" --plugin-load-add=ha_columnstore.so --ssl-cert="$PWD/cert.pem" --ssl-key="$PWD/key.pem" &
 sql() { mariadb --no-defaults --socket=/tmp/socket --user=root "$@"; }
 until sql -e 'DO 1'; do sleep 0.05; done
-grep '^CREATE OR REPLACE.* FUNCTION' "$1/sbin/install_mcs_mysql.sh" | sql
+grep '^CREATE OR REPLACE.* FUNCTION' "$1/sbin/install_mcs_mysql.sh" | grep -v libudf | sql
 sql -e 'CREATE DATABASE app'
 for user in holdfast app admin; do sql -e "GRANT ALL ON app.* TO $user IDENTIFIED BY '$RANDOM$RANDOM'"; done
 echo ready >&3
