@@ -8,15 +8,15 @@ import { LAYOUT, TOOL_TIMEOUT_MS } from './layout.js';
 import { prepareCommand, programsOf } from './server.js';
 import { STILL_LOCKED } from './supervisor.js';
 
-/** What its eight processes take with the caches below. */
+/** An estimate for the sandbox's eight processes with the caches below. */
 export const SANDBOX_MEMORY_BYTES = 768 * 1024 ** 2;
 const SMALL_CACHES = { block_cache_size: '64M', total_um_memory: '256M', innodb_buffer_pool_size: '64M' };
-/** Not for any line with these words, which a table's name could have. */
+/** Matches by the start of a line, because other errors quote tables, and a table's name could contain these words. */
 const DAMAGE = /^holdfast: the extent map of ColumnStore is missing|^PrimProc\[\d+\]: .* Error (?:decompressing|reading compression header)/;
 
 /**
  * Prints a query for each table. ColumnStore reads only the columns that a query names, and the texts of a column only for a function.
- * With that comment, a table exists only in MariaDB.
+ * Skips tables with the comment SCHEMA SYNC ONLY, which exist only in MariaDB.
  */
 const LIST_QUERIES = `SET group_concat_max_len = 16777216;
 SELECT CONCAT('SELECT COUNT(*)', IFNULL(GROUP_CONCAT(
