@@ -207,4 +207,5 @@ const main = async () => {
 };
 
 if (process.argv[2] === 'soak') runSource('test/soak/main.ts', process.argv.slice(3));
+else if (process.argv[2] === 'simulate') runSource('test/simulation/main.ts', process.argv.slice(3));
 else await main();

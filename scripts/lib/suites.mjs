@@ -126,8 +126,7 @@ const CHOICES = {
   },
   'e2e/five-members': { setting: 'HOLDFAST_TEST_ENGINES', further: ['mariadb', 'mysql'] },
   'e2e/rotate-credentials': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['postgresql'], further: ['valkey-sharded', 'mariadb-group'] },
-  // The releases that brought a new format of stored data.
-  'e2e/upgrade': { setting: 'HOLDFAST_TEST_UPGRADE_FROM', usual: ['b7a1cc57', '738a419b'] },
+  'e2e/upgrade': { setting: 'HOLDFAST_TEST_UPGRADE_FROM', usual: ['0c016c71', 'b7a1cc57', '738a419b'] },
   'e2e/unknown-machines': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['postgresql'], further: ['mariadb', 'mysql', 'valkey'] },
   'e2e/sharded-cluster': { setting: 'HOLDFAST_TEST_SHARDS', usual: ['valkey-9'], further: ['valkey-8', 'redis-8', 'redis-7'] },
 };
@@ -151,6 +150,7 @@ const FIRST = ['check', 'unit', 'workflow/histories', 'contract/api.accept', 'co
 export const TOOLING_TESTS = ['compatibility', 'import-rules', 'lint-rules', 'test-runner'].map((name) => `test/${name}.test.ts`);
 /** Each file is a suite, except that contract files with the same prefix, such as `api.…`, form one. Those of engines and three of the API stay separate. */
 const FOLDERS = {
+  simulation: ['test/simulation', /^(.+)\.test\.ts$/],
   workflow: ['test/workflow', /^(.+)\.test\.ts$/],
   contract: ['test/contracts', /^(engine-.+|api\.(?:accept|projects|any-input)|[^.]+)(?:\..*)?\.test\.ts$/],
   machines: ['test/machines', /^(.+)\.test\.ts$/],
@@ -161,7 +161,13 @@ const FOLDERS = {
   browser: ['test/browser', /^(.+)\.browser\.test\.ts$/],
   chaos: ['test/chaos', /^(.+)\.chaos\.test\.ts$/],
 };
-export const PARTS = ['check', 'unit', ...Object.keys(FOLDERS)];
+export const PARTS = ['check', 'unit', ...Object.keys(FOLDERS), 'journey'];
+/** The rows of test/journeys/table.ts. */
+const JOURNEYS = [
+  ...['postgresql', 'mysql', 'galera', 'group-replication', 'valkey', 'shards'],
+  ...['influxdb', 'kafka', 'opensearch', 'clickhouse', 'cassandra', 'ssh', 'cloud'],
+];
+const USES_DOCKER = /^machines\/|^clouds\/.*(?:cluster|containers|peers|provider|selftest)|^journey\/(?:ssh|cloud)$/;
 
 /**
  * @typedef {{ name: string, part: string, tier: string, files: string[], env: Record<string, string>, lanes: number, uses: string[], expectedMs?: number }} Suite
@@ -175,12 +181,13 @@ export const fileSuites = (env = process.env) => [
   suite('unit/tooling', { files: TOOLING_TESTS }),
   ...Object.entries(FOLDERS).flatMap(([part, [folder, pattern]]) => {
     const files = new Map();
-    for (const file of readdirSync(join(root, folder), { recursive: part === 'clouds' }).filter((each) => pattern.test(each)).sort()) {
-      const name = `${part}/${pattern.exec(file)[1].replace('/', '.')}`;
+    for (const file of readdirSync(join(root, folder), { recursive: ['clouds', 'simulation'].includes(part) }).filter((each) => pattern.test(each)).sort()) {
+      const name = `${part}/${pattern.exec(file)[1].replaceAll('/', '.')}`;
       files.set(name, [...(files.get(name) ?? []), file]);
     }
     return [...files].flatMap(([name, names]) => chosen(name, env).map((changes) => suite(name, { files: names.map((file) => `${folder}/${file}`), ...changes })));
   }),
+  ...JOURNEYS.map((name) => suite(`journey/${name}`, { files: ['test/journeys/cluster.journey.test.ts'], env: { HOLDFAST_TEST_JOURNEY: name } })),
 ];
 
 /** The suites of someone who has every server that is built outside the project. */
@@ -196,7 +203,7 @@ const suite = (name, { choice, ...changes } = {}) => {
     env: {},
     lanes: 1,
     // Each Docker changes the same packet filter when it starts.
-    uses: part === 'machines' || /^clouds\/.*(?:cluster|containers|peers|provider|selftest)/.test(name) ? ['docker'] : [],
+    uses: USES_DOCKER.test(name) ? ['docker'] : [],
     ...changes,
   };
 };
