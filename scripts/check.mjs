@@ -50,7 +50,7 @@ const PARTS = [
   },
   { name: 'compatibility', commands: [[node, 'scripts/check-compatibility.mjs']] },
   { name: 'format', commands: [[node, 'scripts/check-format.mjs']] },
-  { name: 'schedule', commands: [[node, 'scripts/check-schedule.mjs']] },
+  { name: 'gate', commands: [[node, 'scripts/check-gate.mjs']] },
   { name: 'generated-files', commands: [[node, 'scripts/check-generated.mjs']] },
 ];
 

@@ -1,45 +1,50 @@
 // `./holdfast test`: the suites to run after every change. `./holdfast test --all`: everything. The last line is always
 // `N passed, N failed`. Whole output of each suite: tmp/test/. See test/README.md.
-import { mkdirSync, rmSync } from 'node:fs';
+import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
 import { parseArgs } from 'node:util';
-import { countCheck, countJest } from './lib/counts.mjs';
-import { withinEngineBudgets } from './lib/engine-budget.mjs';
-import { inOrder } from './lib/order.mjs';
-import { makeOwnFolder, removeOwnFolder } from './lib/own-folder.mjs';
+import { GATE } from '../test/gate/parts.mjs';
+import { COMMITTED } from './lib/durations.mjs';
+import { openGateRecord } from './lib/gate-record.mjs';
+import { gateReport, verdictOf } from './lib/gate-report.mjs';
+import { ciSuites, gateSuites, longestFirst, partInTurn } from './lib/gate.mjs';
 import { openRecord } from './lib/record.mjs';
-import { collectResults } from './lib/results.mjs';
+import { collectResults, withInterruption } from './lib/results.mjs';
 import { nodeProgram, root, runLimited } from './lib/run-limited.mjs';
 import { runSource } from './lib/run-source.mjs';
-import { predictRun, runSuites } from './lib/run-suites.mjs';
-import { fileSuites, listCellSuites, PARTS, TOOLING_TESTS } from './lib/suites.mjs';
-import { clock, lineOf, plural, summaryOf, sumOf } from './lib/summary.mjs';
-import { changedPaths, hasCommit, turnOf } from './lib/working-tree.mjs';
+import { runSuite } from './lib/run-suite.mjs';
+import { predictMs, runSuites } from './lib/run-suites.mjs';
+import { fileSuites, listCellSuites, PARTS, TIERS } from './lib/suites.mjs';
+import { clock, countsOf, lineOf, plural, summaryOf, sumOf } from './lib/summary.mjs';
+import { drawnFixes, undoFixes } from './lib/undo.mjs';
+import { hasCommit, headOf, treeId, turnOf } from './lib/working-tree.mjs';
 
 const HELP = `./holdfast test [NAME …] [options]
   Without a name: check, unit tests, recorded workflows, and the life of a PostgreSQL cluster with a failover, a backup and a restore.
-  NAME                 a part (${PARTS.join(', ')}) or a suite, such as contract/api
+  NAME                 a project (${PARTS.join(', ')}) or a suite, such as contract/api
   --all                every engine, version, machine and mode, and all cells of test/chaos; what has passed with the same files is not run again
   --again              with --all: runs it all the same
-  --within MINUTES     with --all: starts only what is expected to end in this time; what ./holdfast test runs is always started
-  --since COMMIT       with --all: what changed after this commit is tested first; by default the branch, or the last 12 hours of main
+  --chapter NAME       runs only this chapter of the named journeys; can be repeated
   --repeat-failed      runs a suite that failed once more, by itself; when it passes then, it counts as passed and is listed as unstable
   --record             writes how long suites took to test/durations.json
-  --list               prints the suites in their order, with --within those that fit, and runs nothing
+  --list               prints the suites in their order, and runs nothing
+./holdfast test gate [PART …] [--again] [--record] [--list] [--report]
+  The fixed list that shows that a commit works. Suites that have passed or failed with the same files are not run again, except with --again.
+  PART                 ${Object.keys(GATE).join(', ')}
+  --report             prints the report, and runs nothing
+./holdfast test ci [PART …] [--list]
+  What ./holdfast test runs, the simulation, and the part of the gate whose turn it is, with --repeat-failed.
+./holdfast test undo [COMMIT …] [--list]
+  Undoes past fixes in a copy of the last commit, and expects a suite of the gate to fail for each.
+./holdfast test simulate [options]
+  Seeded faults in a simulated world: see docs/contributing/simulation.md
 ./holdfast test soak [options]
   Random faults on servers over SSH, for as long as you like: see ./holdfast test soak --help`;
 
 const MINUTE = 60_000;
 const LANES = Number(process.env.HOLDFAST_TEST_LANES ?? 2);
-/** A suite's timeout is this multiple of its expected duration, and at least LIMIT_MS_MIN: enough for a busy machine, while a hung suite still ends. */
-const LIMIT_FACTOR = 5;
-const LIMIT_MS_MIN = 15 * MINUTE;
-/** HOLDFAST_CHAOS may select every cell, so allow a whole day. */
-const LIMIT_MS = process.env.HOLDFAST_CHAOS === undefined ? 0 : 24 * 60 * MINUTE;
-/** Suites that are still running this long after the --within deadline are stopped. */
-const OVERTIME_MS = 4 * MINUTE;
 const ALIVE_MS = 2 * MINUTE;
 const INSTALL_TRIES = 3;
 
@@ -53,16 +58,11 @@ const refuse = (why) => {
   process.exit(2);
 };
 
-const readArguments = () => {
+const readArguments = (args, flags, more = {}) => {
   const flag = { type: 'boolean', default: false };
-  const text = { type: 'string' };
+  const options = { ...Object.fromEntries([...flags, 'list', 'yes'].map((name) => [name, flag])), ...more };
   try {
-    const { values, positionals } = parseArgs({
-      allowPositionals: true,
-      options: { all: flag, again: flag, within: text, since: text, 'repeat-failed': flag, record: flag, list: flag, yes: flag, help: { ...flag, short: 'h' } },
-    });
-    if (values.within !== undefined && !(Number(values.within) > 0)) throw new Error('--within needs a number of minutes.');
-    if (values.since !== undefined && !hasCommit(values.since)) throw new Error(`--since needs a commit, and this clone has no ${values.since}.`);
+    const { values, positionals } = parseArgs({ args, allowPositionals: true, options });
     return { ...values, names: positionals };
   } catch (problem) {
     return refuse(`${problem.message}\n${HELP}`);
@@ -73,7 +73,7 @@ const readArguments = () => {
 const choose = (suites, { names, all }) => {
   const isNamed = (suite, name) => [suite.part, suite.name].includes(name) || [' ', '.'].some((mark) => suite.name.startsWith(`${name}${mark}`));
   const unknown = names.filter((name) => !suites.some((suite) => isNamed(suite, name)));
-  if (unknown.length > 0) refuse(`There is no part or suite ${unknown.join(', ')}. Parts: ${PARTS.join(', ')}. Suites: ./holdfast test --all --list`);
+  if (unknown.length > 0) refuse(`There is no project or suite ${unknown.join(', ')}. Projects: ${PARTS.join(', ')}. Suites: ./holdfast test --all --list`);
   if (names.length === 0) return suites.filter(({ tier }) => all || tier === 'first');
   return suites.filter((suite) => names.some((name) => isNamed(suite, name) && (all || suite.name === name || ['first', 'usual'].includes(suite.tier))));
 };
@@ -86,12 +86,11 @@ const canRun = ({ name, env }) => {
   return false;
 };
 
-/** With a time limit, only the suites that are expected to start, each with its time. */
-const listOf = (suites, within) => {
-  const listed = within === undefined ? suites : predictRun(suites, { lanes: LANES, limitMs: Number(within) * MINUTE });
-  const start = ({ startMs }) => (startMs === undefined ? '' : `${clock(startMs).padStart(6)}  `);
-  return listed.map((suite) => `${start(suite)}${suite.reason.padEnd(8)} ${clock(suite.expectedMs).padStart(6)}  ${suite.name}`).join('\n');
-};
+const listOf = (title, suites) =>
+  [
+    `${title}: about ${clock(predictMs(suites, LANES))} on ${plural(LANES, 'lane')}`,
+    ...suites.map(({ name, expectedMs }) => `${clock(expectedMs).padStart(8)}  ${name}`),
+  ].join('\n');
 
 /** Compiles what the installer needs, then installs the programs that tests use. Returns the environment variables that locate them. */
 const installTools = async () => {
@@ -114,98 +113,129 @@ const installTools = async () => {
   }
 };
 
-const jestCommand = (suite, jsonFile) => [
-  ...[node, '--experimental-vm-modules', '--disable-warning=ExperimentalWarning', join(root, 'node_modules/jest/bin/jest.js')],
-  ...[`--selectProjects=${suite.part}`, '--ci', '--json', `--outputFile=${jsonFile}`],
-  // A test that failed may leave a client that writes for ever.
-  '--forceExit',
-  ...(suite.lanes > 1 ? [`--maxWorkers=${suite.lanes}`] : ['--runInBand']),
-  // `check` runs these already, with coverage.
-  ...(suite.name === 'unit'
-    ? ['--testPathIgnorePatterns', '/node_modules/', 'test/tidy(\\.test|/(engine-names|modes))', '<rootDir>/(domain|workflows)/src/', ...TOOLING_TESTS]
-    : []),
-  ...(suite.files.length > 0 ? ['--runTestsByPath', ...suite.files.map((file) => join(root, file))] : []),
-];
-
-/** Runs a suite in a folder of its own for temporary files. */
-const runSuite = async (suite, env, stop) => {
-  const fileName = suite.name.replaceAll(/[^\w.-]+/g, '-');
-  const jsonFile = join(logs, `${fileName}.json`);
-  rmSync(jsonFile, { force: true });
-  const isCheck = suite.part === 'check';
-  const limitMs = Math.max(LIMIT_MS_MIN, LIMIT_MS, suite.expectedMs * LIMIT_FACTOR);
-  const folder = makeOwnFolder();
-  const ended = await runLimited(isCheck ? [node, join(root, 'scripts/check.mjs'), '--report', jsonFile] : jestCommand(suite, jsonFile), {
-    timeoutMs: limitMs,
-    logFile: join(logs, `${fileName}.log`),
-    env: { ...env, ...suite.env, TMPDIR: folder, FORCE_COLOR: '0' },
-    stop,
-  });
-  const left = await removeOwnFolder(folder);
-  const counts = isCheck ? countCheck(jsonFile, ended) : countJest(jsonFile, { ...ended, limitMs });
-  const notes = left.length > 0 && counts.failed === 0 && !ended.stopped ? [`It left behind, and the runner ended: ${left.join(', ')}.`] : [];
-  return { suite, durationMs: ended.durationMs, stopped: ended.stopped, ...counts, notes: [...counts.notes, ...notes] };
-};
-
 /** The result of a suite for which the runner itself threw. */
 const failureOf = (suite, problem) => ({ suite, passed: 0, failed: 1, skipped: 0, durationMs: 0, stopped: false, notes: [problem.stack ?? String(problem)] });
 
-const main = async () => {
-  const options = readArguments();
-  if (options.help) return say(HELP);
-  mkdirSync(logs, { recursive: true });
-  const record = openRecord(logs);
-  const results = [];
-  const prepare = async (name, work, otherwise) => {
-    try {
-      return await work();
-    } catch (problem) {
-      const result = failureOf({ name, part: name }, problem);
-      say(lineOf(result, since()));
-      results.push(result);
-      return otherwise;
-    }
-  };
-  const cells = options.all && process.env.HOLDFAST_CHAOS === undefined ? await prepare('cells', listCellSuites, []) : [];
-  const chosen = choose([...fileSuites(), ...cells], options).filter(canRun);
-  const ordered = inOrder(chosen.map(record.expect), { paths: changedPaths(root, options.since), turn: turnOf() });
-  const suites = options.within === undefined || options.names.length > 0 ? ordered : withinEngineBudgets(ordered, turnOf());
-  if (options.list) return say(listOf(suites, options.within));
-
-  const isDone = (suite) => options.all && !options.again && record.passedBefore(suite) !== undefined;
-  const done = suites.filter(isDone);
-  results.push(...done.map((suite) => ({ suite, failed: 0, durationMs: 0, notes: [], ...record.passedBefore(suite) })));
-  if (done.length > 0) say(`${plural(done.length, 'suite')} passed before with the same files, and will not be run again; --again runs all.`);
-
+const stopSignal = () => {
   const stopping = new AbortController();
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(signal, () => stopping.abort());
-  const deadline = begun + Number(options.within ?? Infinity) * MINUTE;
-  if (options.within !== undefined) setTimeout(() => stopping.abort(), deadline + OVERTIME_MS - performance.now()).unref();
+  return stopping.signal;
+};
 
-  const env = await prepare('tools', installTools, {});
+/** Runs suites and prints their progress. `remember` gets those that pass at the first attempt, and `onResult` gets all. */
+const execute = async (suites, { remember, repeatsFailed = false, onResult = () => undefined }) => {
+  const env = suites.length === 0 ? {} : await installTools();
+  const stop = stopSignal();
   const running = new Map();
   const alive = setInterval(() => say(`${clock(since()).padStart(6)}  …      ${[...running].map(([name, from]) => `${name} ${clock(performance.now() - from)}`).join(', ')}`), ALIVE_MS);
   const run = async (suite) => {
     running.set(suite.name, performance.now());
-    const result = await runSuite(suite, env, stopping.signal).catch((problem) => failureOf(suite, problem));
+    const result = await runSuite(suite, { logs, env, stop }).catch((problem) => failureOf(suite, problem));
     running.delete(suite.name);
-    // An interrupted suite of the first tier counts as failed.
-    if (result.stopped && suite.tier === 'first') result.failed ||= 1;
     say(lineOf(result, since()));
+    onResult(result);
     return result;
   };
-  const waiting = suites.filter((suite) => !isDone(suite));
-  const collected = collectResults({ run, remember: record.remember, repeatsFailed: options['repeat-failed'], lanes: LANES });
-  const notStarted = await runSuites(waiting, { lanes: LANES, deadline, run: collected.runAndKeep, stop: stopping.signal });
-  results.push(...collected.results.values());
-  clearInterval(alive);
-
-  if (options.record) record.commitDurations();
-  say(summaryOf({ results, notStarted, unstable: collected.unstable, sinceMs: since() }));
-  const isIncomplete = notStarted.some(({ tier }) => tier === 'first');
-  process.exitCode = sumOf(results).failed > 0 || isIncomplete ? 1 : 0;
+  const { runAndKeep, results, unstable } = collectResults({ run, remember, repeatsFailed, lanes: LANES });
+  const left = await runSuites(suites, { lanes: LANES, run: runAndKeep, stop }).finally(() => clearInterval(alive));
+  return { results: [...results.values()], unstable, notStarted: left.filter(({ isRepeat }) => !isRepeat) };
 };
 
-if (process.argv[2] === 'soak') runSource('test/soak/main.ts', process.argv.slice(3));
-else if (process.argv[2] === 'simulate') runSource('test/simulation/main.ts', process.argv.slice(3));
-else await main();
+const finish = ({ results, unstable = [], notStarted = [] }) => {
+  const all = withInterruption(results, notStarted);
+  say(summaryOf({ results: all, unstable, sinceMs: since() }));
+  process.exitCode = sumOf(all).failed > 0 ? 1 : 0;
+};
+
+const runNamed = async (args) => {
+  const options = readArguments(args, ['all', 'again', 'repeat-failed', 'record'], { chapter: { type: 'string', multiple: true } });
+  const record = openRecord(logs);
+  const cells = options.all && process.env.HOLDFAST_CHAOS === undefined ? listCellSuites() : [];
+  const chosen = choose([...fileSuites(), ...cells], options).filter(canRun).map(record.expect);
+  const suites = TIERS.flatMap((tier) => {
+    const own = chosen.filter((suite) => suite.tier === tier);
+    return tier === 'first' ? longestFirst(own) : own;
+  });
+  if (options.chapter !== undefined) {
+    if (!suites.every(({ part }) => part === 'journey')) refuse('--chapter is only for journeys: ./holdfast test journey/postgresql --chapter NAME');
+    process.env.HOLDFAST_TEST_CHAPTERS = options.chapter.join(',');
+  }
+  if (options.list) return say(listOf(plural(suites.length, 'suite'), suites));
+
+  const done = suites.filter((suite) => options.all && !options.again && record.passedBefore(suite) !== undefined);
+  const before = done.map((suite) => ({ suite, failed: 0, durationMs: 0, notes: [], ...record.passedBefore(suite) }));
+  if (done.length > 0) say(`${plural(done.length, 'suite')} passed before with the same files, and will not be run again; --again runs all.`);
+  // Some chapters say nothing about the whole journey.
+  const remember = process.env.HOLDFAST_TEST_CHAPTERS === undefined ? record.remember : () => undefined;
+  const run = await execute(suites.filter((suite) => !done.includes(suite)), { remember, repeatsFailed: options['repeat-failed'] });
+  if (options.record) record.commitDurations();
+  finish({ ...run, results: [...before, ...run.results] });
+};
+
+/** Refuses unknown parts, and settings that would change what the gate's suites run. */
+const checkParts = (names) => {
+  const unknown = names.filter((name) => !Object.hasOwn(GATE, name));
+  if (unknown.length > 0) refuse(`The gate has no part ${unknown.join(', ')}. Parts: ${Object.keys(GATE).join(', ')}.`);
+  const settings = Object.keys(process.env).filter((name) => /^HOLDFAST_(?:CHAOS$|TEST_(?!LANES$))/.test(name));
+  if (settings.length > 0) refuse(`The gate is the same in every run. Unset ${settings.join(', ')}.`);
+};
+
+const runGate = async (args) => {
+  const options = readArguments(args, ['again', 'record', 'report']);
+  checkParts(options.names);
+  const parts = options.names.length > 0 ? options.names : Object.keys(GATE);
+  const record = openRecord(logs);
+  const suites = gateSuites(fileSuites({}).map(record.expect));
+  const wanted = suites.filter(({ gatePart }) => parts.includes(gatePart));
+  if (options.list) {
+    for (const part of parts) say(listOf(part, wanted.filter(({ gatePart }) => gatePart === part)));
+    return say(`In one run: about ${clock(predictMs(wanted, LANES))}`);
+  }
+
+  const head = headOf();
+  const { tree, resultOf, keep, forget } = openGateRecord(join(logs, 'gate.json'), () => treeId([COMMITTED]));
+  if (!options.report) {
+    if (options.again) wanted.forEach(forget);
+    await execute(wanted.filter((suite) => resultOf(suite) === undefined), { remember: record.remember, onResult: keep });
+  }
+  if (options.record) record.commitDurations();
+  const report = gateReport({ ...head, tree, suites, resultOf });
+  writeFileSync(join(logs, 'gate-report.txt'), `${report}\n`);
+  say(`\nTook ${clock(since())}. This report is also in tmp/test/gate-report.txt.\n\n${report}`);
+  process.exitCode = verdictOf(wanted, resultOf) === 'passed' ? 0 : 1;
+};
+
+const runCi = async (args) => {
+  const { names, list } = readArguments(args, []);
+  checkParts(names);
+  const parts = names.length > 0 ? names : [partInTurn(turnOf())];
+  const record = openRecord(logs);
+  const suites = ciSuites(fileSuites({}).map(record.expect), parts).filter(canRun);
+  say(listOf(`./holdfast test, the simulation, and the gate's part ${parts.join(', ')}`, suites));
+  if (!list) finish(await execute(suites, { remember: record.remember, repeatsFailed: true }));
+};
+
+const runUndo = async (args) => {
+  const { names, list } = readArguments(args, []);
+  const drawn = drawnFixes();
+  const find = (name) => drawn.find(({ commit }) => name.startsWith(commit)) ?? refuse(`${name} is not a drawn fix. See ./holdfast test undo --list`);
+  const fixes = names.length > 0 ? names.map(find) : drawn;
+  if (list) return say(fixes.map(({ commit, subject }) => `${commit} ${subject}`).join('\n'));
+  const caught = await undoFixes(fixes, { logs, env: await installTools(), stop: stopSignal() });
+  say(countsOf({ passed: caught, failed: fixes.length - caught }));
+  process.exitCode = caught === fixes.length ? 0 : 1;
+};
+
+const PROGRAMS = new Map([['soak', 'test/soak/main.ts'], ['simulate', 'test/simulation/main.ts']]);
+const COMMANDS = new Map([['gate', runGate], ['ci', runCi], ['undo', runUndo]]);
+const words = process.argv.slice(2);
+if (PROGRAMS.has(words[0])) runSource(PROGRAMS.get(words[0]), words.slice(1));
+else if (words.includes('--help') || words.includes('-h')) say(HELP);
+else {
+  mkdirSync(logs, { recursive: true });
+  await (COMMANDS.get(words[0])?.(words.slice(1)) ?? runNamed(words)).catch((problem) => {
+    const result = failureOf({ name: 'runner', part: 'runner' }, problem);
+    say(lineOf(result, since()));
+    finish({ results: [result] });
+  });
+}

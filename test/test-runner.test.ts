@@ -32,14 +32,14 @@ interface Result {
 interface Runner {
   countJest(file: string, result: Ended & { limitMs: number }): { passed: number; failed: number; skipped: number; notes: string[] };
   runLimited(argv: string[], options: { timeoutMs: number; logFile: string; onLine?: (line: string) => void; stop?: AbortSignal }): Promise<Ended>;
-  runSuites(suites: readonly Suite[], options: { lanes: number; deadline: number; run: (suite: Suite) => Promise<Suite | undefined>; now: () => number }): Promise<Suite[]>;
+  runSuites(suites: readonly Suite[], options: { lanes: number; run: (suite: Suite) => Promise<Suite | undefined>; stop?: AbortSignal }): Promise<Suite[]>;
   collectResults(options: { run: (suite: Suite) => Promise<Result>; remember: (result: Result) => void; repeatsFailed: boolean; lanes: number }): {
     results: Map<string, Result>;
-    unstable: Suite[];
+    unstable: Result[];
     runAndKeep: (suite: Suite) => Promise<Suite | undefined>;
   };
   treeId(except?: readonly string[], folder?: string): string | undefined;
-  changedPaths(folder?: string): string[];
+  headOf(folder?: string): { commit?: string; isDirty: boolean };
   makeOwnFolder(): string;
   removeOwnFolder(folder: string): Promise<string[]>;
 }
@@ -142,7 +142,7 @@ it('a folder of a suite is removed with the processes that work in it', async ()
 describe('the suites', () => {
   const named = (name: string, changes: Partial<Suite> = {}): Suite => ({ name, part: name, tier: 'usual', files: [], env: {}, lanes: 1, uses: [], expectedMs: 10, ...changes });
 
-  it('run beside each other as far as lanes and what they share allow, and only when they are expected to end in time', async () => {
+  it('run beside each other as far as lanes and what they share allow', async () => {
     let now = 0;
     const log: string[] = [];
     const running = new Set<Suite>();
@@ -160,14 +160,17 @@ describe('the suites', () => {
       named('docker-1', { uses: ['docker'], expectedMs: 30 }),
       named('docker-2', { uses: ['docker'] }),
       named('small'),
-      named('long', { expectedMs: 1000 }),
-      named('must', { tier: 'first', expectedMs: 1000 }),
     ];
-    const left = await runner.runSuites(suites, { lanes: 2, deadline: 500, run, now: () => now });
-    expect(left.map(({ name }) => name)).toEqual(['long']);
+    const left = await runner.runSuites(suites, { lanes: 2, run });
+    expect(left).toEqual([]);
     expect(log.slice(0, 3)).toEqual(['both', 'docker-1', 'docker-1+small']);
-    expect(log.filter((line) => line.split('+').includes('must'))).not.toEqual([]);
     expect(log.filter((line) => line.includes('docker-1') && line.includes('docker-2'))).toEqual([]);
+  });
+
+  it('are not started after an interruption', async () => {
+    const stopping = new AbortController();
+    const run = async (): Promise<undefined> => void stopping.abort();
+    expect(await runner.runSuites([named('one'), named('two')], { lanes: 1, run, stop: stopping.signal })).toEqual([named('two')]);
   });
 
   it('that failed are run once more by themselves where that is wanted, of cells only the one that failed, and are named when they pass then', async () => {
@@ -183,15 +186,15 @@ describe('the suites', () => {
         return { suite, passed: 4, failed, failedTitles: [cell], durationMs: 1 };
       };
       const { results, unstable, runAndKeep } = runner.collectResults({ run, remember: ({ suite }) => remembered.push(suite.name), repeatsFailed, lanes: 2 });
-      await runner.runSuites(suites, { lanes: 2, deadline: 1, run: runAndKeep, now: () => 0 - 1000 });
+      await runner.runSuites(suites, { lanes: 2, run: runAndKeep });
       const counts = [...results.values()].map(({ suite, passed, failed }) => `${suite.name} ${passed} ${failed}`).sort();
-      return { runs: runs.sort(), remembered: remembered.sort(), unstable: unstable.map(({ name }) => name).sort(), counts };
+      return { runs: runs.sort(), remembered: remembered.sort(), unstable: unstable.map(({ suite }) => suite.name).sort(), counts };
     };
     const once = ['breaks', 'cells valkey/sharded/local/add-shard/worker', 'good', 'shaky', 'unit'];
     expect(await play(false)).toEqual({ runs: once, remembered: ['good'], unstable: [], counts: ['breaks 4 1', 'cells 4 1', 'good 4 0', 'shaky 4 1', 'unit 4 1'] });
     expect(await play(true)).toEqual({
       runs: [...once, 'breaks', `cells ${cell}`, 'shaky'].sort(),
-      remembered: ['cells', 'good', 'shaky'],
+      remembered: ['good'],
       unstable: ['cells', 'shaky'],
       counts: ['breaks 4 1', 'cells 5 0', 'good 4 0', 'shaky 5 0', 'unit 4 1'],
     });
@@ -209,7 +212,7 @@ describe('the files that are tested', () => {
     git(at, 'commit', '-q', '-m', name);
   };
 
-  it('have an id that is the same in every clone and before and after the commit; what changed lately is known there', () => {
+  it('have an id that is the same in every clone and before and after the commit', () => {
     const [origin, clone, shallow] = ['origin', 'a clone', 'shallow'].map((name) => join(folder, name)) as [string, string, string];
     mkdirSync(origin);
     git(origin, 'init', '-q', '-b', 'main');
@@ -217,25 +220,18 @@ describe('the files that are tested', () => {
     commit(origin, 'lately', '2026-01-03T00:00:00Z');
     writeFileSync(join(origin, 'new'), 'new');
     const before = runner.treeId([], origin);
-    expect(runner.changedPaths(origin)).toEqual(['lately', 'new']);
+    expect(runner.headOf(origin)).toEqual({ commit: git(origin, 'rev-parse', 'HEAD'), isDirty: true });
     commit(origin, 'new', '2026-01-03T01:00:00Z');
     expect(runner.treeId([], origin)).toBe(before);
     expect(git(origin, 'rev-parse', 'HEAD^{tree}')).toBe(before);
     git(folder, 'clone', '-q', origin, clone);
-    expect([runner.treeId([], clone), runner.changedPaths(clone)]).toEqual([before, ['lately', 'new']]);
+    expect([runner.treeId([], clone), runner.headOf(clone).isDirty]).toEqual([before, false]);
     git(folder, 'clone', '-q', '--depth', '1', `file://${origin}`, shallow);
-    expect([runner.treeId([], shallow), runner.changedPaths(shallow)]).toEqual([before, ['lately', 'new', 'old']]);
+    expect(runner.treeId([], shallow)).toBe(before);
     git(clone, 'checkout', '-q', '-b', 'branch');
     commit(clone, 'of-the-branch', '2026-01-03T02:00:00Z');
-    expect(runner.changedPaths(clone)).toEqual(['of-the-branch']);
     expect(runner.treeId([], clone)).not.toBe(before);
     expect(runner.treeId(['of-the-branch'], clone)).toBe(before);
     expect(runner.treeId([], folder)).toBeUndefined();
   });
-});
-
-it('./holdfast test knows its parts', () => {
-  const answer = spawnSync(process.execPath, [join(repository, 'scripts/test.mjs'), 'everything'], { encoding: 'utf8' });
-  expect(answer.status).toBe(2);
-  expect(answer.stderr).toContain('There is no part or suite everything. Parts: check, unit, workflow, contract, machines, clouds, model, e2e, browser, chaos.');
 });

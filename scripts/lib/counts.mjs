@@ -1,7 +1,6 @@
 // The result of a suite: how many tests passed and failed, and in a few lines why.
 import { existsSync, readFileSync } from 'node:fs';
 
-const FAILURES_SHOWN = 20;
 const LINES_SHOWN = 30;
 
 const readReport = (file) => (existsSync(file) ? JSON.parse(readFileSync(file, 'utf8')) : undefined);
@@ -32,6 +31,12 @@ export const countJest = (reportFile, { exitCode, timedOut, stopped, limitMs, ou
 
 const titlesOf = (results) => (results?.testResults ?? []).flatMap((suite) => suite.assertionResults.filter(({ status }) => status === 'failed').map(({ title }) => title));
 
+/** @type {(reportFile: string) => import('./run-suite.mjs').Chapter[]} */
+export const chaptersOf = (reportFile) =>
+  (readReport(reportFile)?.testResults ?? [])
+    .flatMap(({ assertionResults }) => assertionResults)
+    .map(({ title, status, duration }) => ({ title, status, durationMs: duration ?? 0 }));
+
 /** Counts of `npm run check`: each of its parts is a test. */
 export const countCheck = (reportFile, { exitCode, timedOut, stopped }) => {
   const results = readReport(reportFile) ?? [];
@@ -46,13 +51,11 @@ export const countCheck = (reportFile, { exitCode, timedOut, stopped }) => {
 };
 
 const failuresOf = (results) => {
-  const failures = results.testResults.flatMap((suite) => {
+  return results.testResults.flatMap((suite) => {
     const failed = suite.assertionResults.filter((test) => test.status === 'failed');
     if (failed.length > 0) return failed.map((test) => `${test.fullName}\n${shorten(test.failureMessages.join('\n'))}`);
     return suite.status === 'failed' ? [`${suite.name}\n${shorten(suite.message)}`] : [];
   });
-  const hidden = failures.length - FAILURES_SHOWN;
-  return hidden > 0 ? [...failures.slice(0, FAILURES_SHOWN), `… and ${hidden} more.`] : failures;
 };
 
 const lastLines = (output) => shorten(output.trimEnd().split('\n').slice(-LINES_SHOWN).join('\n'));

@@ -3,7 +3,7 @@ import { existsSync, readFileSync } from 'node:fs';
 
 /** In seconds, for machines that have measured nothing yet. */
 export const COMMITTED = 'test/durations.json';
-/** High, so that a suite of unknown length is not started shortly before a deadline. */
+/** High, so that a suite of unknown length gets a generous time limit. */
 const GUESS_MS = 10 * 60_000;
 const OTHER_VARIANT_FACTOR = 1.5;
 

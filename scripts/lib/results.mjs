@@ -1,7 +1,7 @@
 // Collects the result of each suite, and reruns failed suites on request.
 
 /** These parts do not depend on servers or on machine load. */
-const NEVER_REPEATED = ['check', 'unit'];
+const NEVER_REPEATED = ['check', 'unit', 'simulation', 'model'];
 
 /** Narrows a group of chaos cells to the failed cell, if exactly one failed. */
 const whatFailed = ({ suite, failedTitles = [] }) =>
@@ -9,10 +9,10 @@ const whatFailed = ({ suite, failedTitles = [] }) =>
 
 /**
  * @param {{ run: (suite: object) => Promise<object>, remember: (result: object) => void, repeatsFailed: boolean, lanes: number }} options
- *   `run` returns a suite's counts; `remember` is called for suites that passed. With `repeatsFailed` a suite that failed is run once more in
+ *   `run` returns a suite's counts; `remember` is called for suites that passed at once. With `repeatsFailed` a suite that failed is run once more in
  *   all `lanes`, and counts as passed when it passes then.
  * @returns {{ results: Map<string, object>, unstable: object[], runAndKeep: (suite: object) => Promise<object | undefined> }}
- *   `runAndKeep` returns the suite to rerun; `unstable` lists the suites that passed only on the rerun
+ *   `runAndKeep` returns the suite to rerun; `unstable` lists the first results of the suites that passed only on the rerun
  */
 export const collectResults = ({ run, remember, repeatsFailed, lanes }) => {
   const results = new Map();
@@ -27,13 +27,24 @@ export const collectResults = ({ run, remember, repeatsFailed, lanes }) => {
     if (before === undefined) {
       keep(result);
       const isRepeated = repeatsFailed && result.failed > 0 && !result.stopped && !NEVER_REPEATED.includes(suite.part);
-      return isRepeated ? { ...whatFailed(result), lanes, tier: 'first' } : undefined;
+      return isRepeated ? { ...whatFailed(result), lanes, isRepeat: true } : undefined;
     }
     if (result.failed === 0 && !result.stopped) {
-      unstable.push(suite);
-      keep({ ...result, passed: Math.max(result.passed, before.passed + before.failed), durationMs: before.durationMs });
+      unstable.push(before);
+      results.set(suite.name, { ...result, passed: Math.max(result.passed, before.passed + before.failed), durationMs: before.durationMs });
     }
     return undefined;
   };
   return { results, unstable, runAndKeep };
+};
+
+/**
+ * Adds one failure if suites were interrupted or never started.
+ * @type {(results: import('./run-suite.mjs').Result[], notStarted: { name: string }[]) => import('./run-suite.mjs').Result[]}
+ */
+export const withInterruption = (results, notStarted) => {
+  const names = [...results.filter(({ stopped }) => stopped).map(({ suite }) => suite), ...notStarted].map(({ name }) => name);
+  if (names.length === 0) return results;
+  const notes = [`A signal or CI's time limit stopped the run.\nUnfinished (${names.length}): ${names.join(', ')}`];
+  return [...results, { suite: { name: 'runner', part: 'runner' }, passed: 0, failed: 1, skipped: 0, durationMs: 0, stopped: false, notes }];
 };

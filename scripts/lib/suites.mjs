@@ -147,7 +147,7 @@ const BY_HAND = {
 /** What else `./holdfast test` runs. Keep it short: the goal is ten minutes on two cores, with the installation. */
 const FIRST = ['check', 'unit', 'workflow/histories', 'contract/api.accept', 'contract/event-store-postgres', 'e2e/failover-and-restore'];
 /** Tests of the checks and of the runner itself. They start compilers and linters, so they are not part of `unit`. */
-export const TOOLING_TESTS = ['compatibility', 'import-rules', 'lint-rules', 'test-runner'].map((name) => `test/${name}.test.ts`);
+export const TOOLING_TESTS = ['compatibility', 'import-rules', 'lint-rules', 'test-gate', 'test-runner'].map((name) => `test/${name}.test.ts`);
 /** Each file is a suite, except that contract files with the same prefix, such as `api.…`, form one. Those of engines and three of the API stay separate. */
 const FOLDERS = {
   simulation: ['test/simulation', /^(.+)\.test\.ts$/],
@@ -162,11 +162,13 @@ const FOLDERS = {
   chaos: ['test/chaos', /^(.+)\.chaos\.test\.ts$/],
 };
 export const PARTS = ['check', 'unit', ...Object.keys(FOLDERS), 'journey'];
-/** The rows of test/journeys/table.ts. */
-const JOURNEYS = [
-  ...['postgresql', 'mysql', 'galera', 'group-replication', 'valkey', 'shards'],
-  ...['influxdb', 'kafka', 'opensearch', 'clickhouse', 'cassandra', 'ssh', 'cloud'],
-];
+/** The rows of test/journeys/table.ts, with the minutes that each is expected to take until test/durations.json has it. */
+const JOURNEYS = {
+  ...{ postgresql: 30, mysql: 15, galera: 15, 'group-replication': 15, valkey: 10, shards: 10 },
+  ...{ influxdb: 6, kafka: 15, opensearch: 15, clickhouse: 15, cassandra: 15, ssh: 15, cloud: 15 },
+};
+/** Likewise for all files of the simulation together. */
+const SIMULATION_MS = 10 * 60_000;
 const USES_DOCKER = /^machines\/|^clouds\/.*(?:cluster|containers|peers|provider|selftest)|^journey\/(?:ssh|cloud)$/;
 
 /**
@@ -185,9 +187,14 @@ export const fileSuites = (env = process.env) => [
       const name = `${part}/${pattern.exec(file)[1].replaceAll('/', '.')}`;
       files.set(name, [...(files.get(name) ?? []), file]);
     }
-    return [...files].flatMap(([name, names]) => chosen(name, env).map((changes) => suite(name, { files: names.map((file) => `${folder}/${file}`), ...changes })));
+    const share = part === 'simulation' ? { expectedMs: SIMULATION_MS / files.size } : {};
+    return [...files].flatMap(([name, names]) =>
+      chosen(name, env).map((changes) => suite(name, { files: names.map((file) => `${folder}/${file}`), ...share, ...changes })),
+    );
   }),
-  ...JOURNEYS.map((name) => suite(`journey/${name}`, { files: ['test/journeys/cluster.journey.test.ts'], env: { HOLDFAST_TEST_JOURNEY: name } })),
+  ...Object.entries(JOURNEYS).map(([name, minutes]) =>
+    suite(`journey/${name}`, { files: ['test/journeys/cluster.journey.test.ts'], env: { HOLDFAST_TEST_JOURNEY: name }, expectedMs: minutes * 60_000 }),
+  ),
 ];
 
 /** The suites of someone who has every server that is built outside the project. */
@@ -228,7 +235,6 @@ const cellSuite = ({ file, cells, count }) => {
   const isElsewhere = /\/(?:docker|ssh)\//.test(cells);
   return suite(`chaos/${file}`, {
     ...{ choice: cells, tier: 'further', files: [`test/chaos/${file}.chaos.test.ts`], env: { HOLDFAST_CHAOS: cells }, uses: isElsewhere ? ['docker'] : [] },
-    isCells: true,
     expectedMs: (count + 2) * CELL_MS * (isElsewhere ? 3 : 1),
   });
 };

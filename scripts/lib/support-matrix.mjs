@@ -1,5 +1,4 @@
 // The page docs/reference/support-matrix.generated.md, from the catalogue and its evidence.
-import { peersEngineOf } from './engine-budget.mjs';
 import { fileSuites } from './suites.mjs';
 
 /** The suite for each feature in which the server has no part. */
@@ -62,8 +61,7 @@ const evidenceRows = (versions, { FEATURE_TITLES, providerOf }) => {
   const tiers = new Map(fileSuites({}).map(({ name, tier }) => [name, tier]));
   const runs = ({ suite, byHand, standIn }) => {
     if (byHand !== undefined) return `by hand, on a server built outside the project and named by \`${byHand}\``;
-    const chosen = peersEngineOf({ name: suite }) === undefined ? 'by change and in rotation' : 'by change, if it fits the engine’s ten minutes';
-    const when = tiers.get(suite) === 'first' ? 'in every run of CI' : `in CI, ${chosen}`;
+    const when = tiers.get(suite) === 'first' ? 'in every run of CI' : 'by hand';
     return standIn === undefined ? when : `${when}, on ${standIn}`;
   };
   return versions.flatMap((each) =>

@@ -1,4 +1,4 @@
-// Uses git to identify the tree under test and its recent changes.
+// Uses git to identify the tree under test.
 import { spawnSync } from 'node:child_process';
 import { copyFileSync, existsSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -6,8 +6,6 @@ import { join, resolve } from 'node:path';
 import { root } from './run-limited.mjs';
 
 const GIT_MS = 60_000;
-/** Without a branch to compare with, what was committed in this time before the newest commit counts as the change. */
-const CHANGE_HOURS = 12;
 
 const git = (folder, argv, env = {}) => {
   const { status, stdout } = spawnSync('git', ['-c', `safe.directory=${folder}`, ...argv], { cwd: folder, encoding: 'utf8', timeout: GIT_MS, maxBuffer: 256 * 1024 * 1024, env: { ...process.env, ...env } });
@@ -44,31 +42,11 @@ export const projectFiles = (folder = root) => {
 
 export const hasCommit = (commit, folder = root) => git(folder, ['cat-file', '-e', `${commit}^{commit}`]) !== undefined;
 
-/** The rotation's turn: the number of commits. A shallow clone cannot count them, and takes a number from the commit's id. */
+/** CI's turn: the number of commits. A shallow clone cannot count them, and takes a number from the commit's id. */
 export const turnOf = (folder = root) =>
   git(folder, ['rev-parse', '--is-shallow-repository']) === 'true'
     ? Number.parseInt(git(folder, ['rev-parse', 'HEAD']).slice(0, 6), 16)
     : Number(git(folder, ['rev-list', '--count', 'HEAD']) ?? 0);
 
-/**
- * Returns the paths that have uncommitted changes, or were changed by commits after `since`. By default that is where the branch diverged from
- * origin/HEAD or, on that branch itself, some hours before its newest commit. In a clone of one commit every path may have changed.
- */
-export const changedPaths = (folder = root, since = undefined) => {
-  const base = since ?? baseOf(folder);
-  if (since === undefined && git(folder, ['rev-list', '--count', '--max-count=2', 'HEAD']) === '1') return projectFiles(folder).sort();
-  const committed = base === undefined ? '' : (git(folder, ['diff', '--name-only', '--no-renames', '-z', base, 'HEAD']) ?? '');
-  const uncommitted = git(folder, ['status', '--porcelain', '--untracked-files=all', '--no-renames', '-z']) ?? '';
-  return [...new Set([...committed.split('\0'), ...uncommitted.split('\0').map((line) => line.slice(3))])].filter((path) => path !== '').sort();
-};
-
-const baseOf = (folder) => {
-  const head = git(folder, ['rev-parse', 'HEAD']);
-  const branchPoint = git(folder, ['merge-base', 'HEAD', 'origin/HEAD']);
-  if (branchPoint !== undefined && branchPoint !== head) return branchPoint;
-  const newest = Number(git(folder, ['show', '-s', '--format=%ct', 'HEAD']));
-  if (!(newest > 0)) return undefined;
-  const before = git(folder, ['rev-list', '--first-parent', '--max-count=1', `--before=${newest - CHANGE_HOURS * 3600}`, 'HEAD']);
-  // If every commit is more recent, use the oldest available.
-  return before || git(folder, ['rev-list', '--first-parent', '--max-parents=0', 'HEAD'])?.split('\n').at(-1);
-};
+/** @type {(folder?: string) => { commit?: string, isDirty: boolean }} */
+export const headOf = (folder = root) => ({ commit: git(folder, ['rev-parse', 'HEAD']), isDirty: git(folder, ['status', '--porcelain']) !== '' });

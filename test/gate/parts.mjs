@@ -1,0 +1,63 @@
+// What `./holdfast test gate` runs. Every other test file is listed in full-matrix.mjs.
+
+/** @type {(project: string, ...names: string[]) => string[]} */
+export const of = (project, ...names) => names.map((name) => `${project}/${name}`);
+
+/**
+ * The suites of each part, by their exact names. `simulation` stands for all files of test/simulation.
+ * @type {Record<string, string[]>}
+ */
+export const GATE = {
+  core: [
+    ...['check', 'unit', 'unit/tooling', 'simulation', 'model/leases'],
+    ...of('workflow', 'chain', 'histories', 'history-limit', 'host-away', 'late-start', 'lost-primary', 'operator-answers', 'rolling-change'),
+    ...of('workflow', 'run-operation', 'toy-operations', 'undoing', 'web-ui', 'without-temporal'),
+    ...of('contract', 'activities', 'dispatcher', 'watcher', 'takeover', 'temporal-access', 'alerts', 'notifications', 'windows', 'backup-keeper'),
+    ...of('contract', 'event-store', 'event-store-postgres', 'event-store-kurrentdb', 'projections', 'secrets', 'audit'),
+  ],
+  installation: [
+    ...of('machines', 'compose', 'systemd-hosts'),
+    ...of('e2e', 'package', 'recover', 'upgrade 738a419b', 'upgrade b7a1cc57', 'upgrade 0c016c71'),
+    'contract/stack',
+  ],
+  postgresql: [
+    'journey/postgresql',
+    ...of('contract', 'engine-postgresql 18', 'backups-postgresql postgresql-18', 'migration-postgresql 14-postgresql-18', 'pool', 'endpoint'),
+    ...of('contract', 'change-capture-postgresql postgresql-18', 'postgresql-extensions postgresql-18', 'parameters-postgresql', 'tuning postgresql-18'),
+    ...of('contract', 'major-upgrade-postgresql 14-18', 'major-upgrade-in-place postgresql-14-18', 'postgresql-privileges', 'postgresql-subnets'),
+    ...of('contract', 'repositories local', 'repositories s3', 'repositories borg'),
+    ...['e2e/restrict-access', 'chaos/failover'],
+  ],
+  mysql: [
+    'journey/mysql',
+    ...of('contract', 'engine-mysql.mysql', 'engine-mysql.mariadb', 'backups-mysql mysql', 'backups-mysql mariadb', 'migration-mysql mariadb'),
+    ...of('contract', 'cdc-mysql mariadb', 'parameters-mysql mariadb', 'live-upgrade-mysql mariadb-10.11-11.8', 'major-upgrade-in-place mariadb-10.11-11.8'),
+  ],
+  groups: [...of('journey', 'galera', 'group-replication'), ...of('contract', 'engine-groups mariadb', 'engine-groups mysql')],
+  ssh: [
+    'journey/ssh',
+    ...of('machines', 'machine.ssh', 'provider.ssh', 'firewall.ssh'),
+    ...of('contract', 'machine', 'provider', 'ssh-hosts', 'ssh-transport', 'host-placement', 'host-registry', 'endpoint-on-nodes', 'dns-hook'),
+    ...of('contract', 'maker-sources', 'node-access', 'machine-reaper'),
+  ],
+  valkey: [
+    ...of('journey', 'valkey', 'shards'),
+    ...of('contract', 'engine-redis valkey-9', 'engine-redis.sharded valkey-9', 'backups-redis valkey-9', 'migration-redis redis-7 valkey-9'),
+    ...of('contract', 'live-upgrade-redis valkey-8-9', 'major-upgrade-in-place valkey-8-9'),
+  ],
+  'clouds-docker': [
+    ...['journey/cloud', 'contract/cloud-accounts'],
+    ...of('clouds', 'aws.driver', 'digitalocean.driver', 'hetzner.driver', 'hetzner.document'),
+    ...of('machines', 'machine.docker', 'provider.docker'),
+  ],
+  'kafka-opensearch': [...of('journey', 'kafka', 'opensearch'), ...of('contract', 'peers-kafka', 'peers-opensearch')],
+  'other-peers': [
+    ...of('journey', 'cassandra', 'clickhouse', 'influxdb'),
+    ...of('contract', 'peers-cassandra', 'peers-clickhouse', 'peers-clickhouse-replicas', 'peers-clickhouse-s3', 'peers-influxdb'),
+  ],
+  interfaces: [
+    ...of('contract', 'api', 'api.accept', 'api.any-input', 'api.projects', 'cli', 'client', 'input', 'proposals', 'terraform-provider'),
+    ...of('e2e', 'terraform', 'mcp'),
+    ...of('browser', 'screens', 'clusters', 'people', 'input', 'databases', 'device-login', 'endpoint', 'export', 'extensions-and-capture', 'migration'),
+  ],
+};
