@@ -1,4 +1,5 @@
 import { advertised } from '../peers/cassandra/advertised.js';
+import { bans } from '../peers/cassandra/bans.js';
 import { SUBJECT } from '../peers/cassandra/client.js';
 import { afterAdding, afterReplacing, growsAndLosesItsFounder, whileLost } from '../peers/cassandra/faults.js';
 import { restored, specifics } from '../peers/cassandra/specifics.js';
@@ -7,7 +8,10 @@ import { peersContract } from '../peers/peers.contract.js';
 peersContract({
   subject: SUBJECT,
   advertised,
-  specifics,
+  specifics: (context) => {
+    specifics(context);
+    bans(context);
+  },
   afterAdding,
   whileLost,
   afterReplacing,

@@ -18,7 +18,7 @@ export const CATCHES = {
   c52af850: { suite: 'contract/notifications', test: 'the rest of a page' },
   '6b77a485': { suite: 'unit', file: 'engines/src/postgresql/administration/queries.test.ts' },
   '67f03b63': { suite: 'unit', file: 'infra/src/providers/debian/node-output.test.ts' },
-  e7fa65a5: { suite: 'contract/peers-cassandra' },
+  e7fa65a5: { suite: 'contract/peers-cassandra', test: 'deploys, and takes writes|a banned node' },
   '001af06b': { suite: 'workflow/lost-primary', test: 'a lost replica is powered off' },
   '5b83fa19': { suite: 'browser/input', test: 'allowlist' },
   a2fb68d8: { suite: 'workflow/chain', test: 'the whole duration' },
