@@ -3,7 +3,9 @@ import { eventually } from '../../support/api-client.js';
 import { familyOf } from '../../support/family-of.js';
 import type { TestStack } from '../../support/test-stack.js';
 import { inventoryOf, type EngineInventory, type Inventory, type Login } from './inventory.js';
+import { MYSQL } from './mysql.js';
 import { POSTGRESQL } from './postgresql.js';
+import { REDIS } from './redis.js';
 import { ANSWER_MS, serversOf } from './servers.js';
 
 export { NODES_DIFFER, type Inventory, type Login } from './inventory.js';
@@ -11,6 +13,9 @@ export { NODES_DIFFER, type Inventory, type Login } from './inventory.js';
 /** By engine, or else by family. */
 const ENGINES: Readonly<Record<string, EngineInventory>> = {
   postgresql: POSTGRESQL,
+  redis: REDIS,
+  mysql: MYSQL,
+  columnstore: MYSQL,
 };
 
 /** Makes one of everything that a user can make, with the logins that users get. Call it once. Returns the new logins when every node accepts them. */
