@@ -49,7 +49,7 @@ it('splits the allowlist of a new cluster at semicolons too', async () => {
   const page = await browser.open(origin, '/deploy?step=configure&engine=postgresql&name=fresh', api.token);
   const planned = page.waitForRequest((request) => request.postData()?.includes('10.0.0.2') === true);
   await page.getByLabel('IP allowlist').fill('10.0.0.1; 10.0.0.2');
-  expect((await planned).postDataJSON()).toMatchObject({ allow: ['10.0.0.1', '10.0.0.2'] });
+  expect((await planned).postDataJSON()).toMatchObject({ input: { allow: ['10.0.0.1', '10.0.0.2'] } });
 });
 
 it('reads a duration with its units', async () => {
