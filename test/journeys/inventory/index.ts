@@ -2,8 +2,13 @@
 import { eventually } from '../../support/api-client.js';
 import { familyOf } from '../../support/family-of.js';
 import type { TestStack } from '../../support/test-stack.js';
+import { CASSANDRA } from './cassandra.js';
+import { CLICKHOUSE } from './clickhouse.js';
+import { INFLUXDB } from './influxdb.js';
 import { inventoryOf, type EngineInventory, type Inventory, type Login } from './inventory.js';
+import { KAFKA } from './kafka.js';
 import { MYSQL } from './mysql.js';
+import { OPENSEARCH } from './opensearch.js';
 import { POSTGRESQL } from './postgresql.js';
 import { REDIS } from './redis.js';
 import { ANSWER_MS, serversOf } from './servers.js';
@@ -16,6 +21,12 @@ const ENGINES: Readonly<Record<string, EngineInventory>> = {
   redis: REDIS,
   mysql: MYSQL,
   columnstore: MYSQL,
+  influxdb: INFLUXDB,
+  kafka: KAFKA,
+  opensearch: OPENSEARCH,
+  clickhouse: CLICKHOUSE,
+  'clickhouse-s3': CLICKHOUSE,
+  cassandra: CASSANDRA,
 };
 
 /** Makes one of everything that a user can make, with the logins that users get. Call it once. Returns the new logins when every node accepts them. */

@@ -52,3 +52,6 @@ export const takesWrites = ({ node }: Server): boolean => node.role !== 'replica
 
 /** A login with a random password that needs no quoting. */
 export const newLogin = (user: string): Login => ({ label: user, user, password: `Pw-${randomBytes(12).toString('hex')}` });
+
+/** Holdfast's own accounts, and those that stand in for `app` and `admin` after a rotation. */
+export const isInternalAccount = (name: string): boolean => /^(holdfast($|_)|(app|admin)_alt$)/.test(name);

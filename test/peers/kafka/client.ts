@@ -21,9 +21,10 @@ export const javaWithKafka = async (tools: string): Promise<[string, ...string[]
   return [`${java.binDirectory}/java`, '-XX:-UsePerfData', '-XX:TieredStopAtLevel=1', '-XX:+UseSerialGC', '-cp', `${kafka.binDirectory}/lib/*`];
 };
 
-const startJava = async (): Promise<Ask> => {
+/** Runs a Java source file that answers requests as Client.java does. */
+export const startJava = async (source = 'test/peers/kafka/Client.java'): Promise<Ask> => {
   const [program, ...flags] = await javaWithKafka(process.env['HOLDFAST_TOOLS'] ?? join(ROOT, '.holdfast', 'tools'));
-  const child = spawn(program, [...flags, '-Xmx256m', '-Dlog4j2.level=OFF', join(ROOT, 'test/peers/kafka/Client.java')], {
+  const child = spawn(program, [...flags, '-Xmx256m', '-Dlog4j2.level=OFF', join(ROOT, source)], {
     stdio: ['pipe', 'pipe', 'inherit'],
   });
   const waiting = new Map<string, (outcome: string, text: string) => void>();
