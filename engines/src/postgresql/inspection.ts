@@ -15,9 +15,11 @@ import { clientUserOf, scramVerifier, userOf } from './users.js';
 /** Given as arguments, which override the node's configuration and what ALTER SYSTEM left in the copy. */
 const ISOLATED = ['primary_conninfo=', 'primary_slot_name=', 'restore_command=', 'synchronous_standby_names=', 'archive_mode=off', 'shared_buffers=32MB'];
 
-/** For data from before the first rotation of credentials. One line, as single-user mode reads it. */
+/** For data from before the first rotation of credentials. One line, as single-user mode reads it. With `exit_on_error`, no error can be caught. */
 const createAlternate = ({ user, account }: { readonly user: string; readonly account: string }): string =>
-  `do $$ begin create role ${quoteIdentifier(user)} in role ${quoteIdentifier(account)}; alter role ${quoteIdentifier(user)} set role = ${quoteLiteral(account)}; exception when duplicate_object or undefined_object then null; end $$\n`;
+  `do $$ begin if to_regrole(${quoteLiteral(quoteIdentifier(user))}) is null and to_regrole(${quoteLiteral(quoteIdentifier(account))}) is not null then ` +
+  `create role ${quoteIdentifier(user)} in role ${quoteIdentifier(account)}; alter role ${quoteIdentifier(user)} set role = ${quoteLiteral(account)}; ` +
+  'end if; end $$\n';
 
 /** Nobody could open a database later, since the server is read-only. */
 const OPEN_DATABASES = `update pg_catalog.pg_database set datallowconn = true, datconnlimit = -1 where datname <> 'template0' and datconnlimit <> -2\n`;
