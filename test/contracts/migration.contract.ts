@@ -36,7 +36,7 @@ export const handOverSteps = (migrator: Migrator, job: MigrationJob, from: Side)
 const TEST_MS = 600_000;
 
 /** What every Migrator promises. The tests build on each other, with one source and one cluster. */
-export const migrationContract = (name: string, makeHarness: () => Promise<MigrationHarness>): void =>
+export const migrationContract = (name: string, makeHarness: () => Promise<MigrationHarness>, { hasSockets = true } = {}): void =>
   describe(`a migration of ${name}`, () => {
     let harness: MigrationHarness;
     let job: MigrationJob;
@@ -94,12 +94,14 @@ export const migrationContract = (name: string, makeHarness: () => Promise<Migra
       expect([await harness.foreign.leftovers(), await reds()]).toEqual([[], []]);
     }, TEST_MS);
 
-    it.each(['live', 'offline'] as const)('continues its copy when the worker has stopped: %s', async (method) => {
-      await (method === 'live' ? harness.foreign.fill(RESUMED_BYTES) : migrator.fence({ ...job, method }, 'source'));
-      await expectResumed(migrator, { ...job, method });
-      await migrator.open({ ...job, method }, 'source');
-      await cancel();
-    }, TEST_MS);
+    if (hasSockets) {
+      it.each(['live', 'offline'] as const)('continues its copy when the worker has stopped: %s', async (method) => {
+        await (method === 'live' ? harness.foreign.fill(RESUMED_BYTES) : migrator.fence({ ...job, method }, 'source'));
+        await expectResumed(migrator, { ...job, method });
+        await migrator.open({ ...job, method }, 'source');
+        await cancel();
+      }, TEST_MS);
+    }
 
     it('copies while clients write, reaches the replicas, and keeps clients from writing to the target', async () => {
       const before = await order('source');

@@ -15,7 +15,12 @@ import { installWithCertificate } from './node-identity.js';
  *
  * @param specifics what only this engine does, with the group as the contract leaves it
  */
-export const multiPrimaryEngineContract = (name: string, make: MakeGroupHarness, specifics: (context: GroupContext) => void = () => undefined): void => {
+export const multiPrimaryEngineContract = (
+  name: string,
+  make: MakeGroupHarness,
+  specifics: (context: GroupContext) => void = () => undefined,
+  { hasSockets = true } = {},
+): void => {
   describe(`${name} as a group of members that all take writes`, () => {
     const context = {} as GroupContext;
     beforeAll(async () => {
@@ -27,10 +32,10 @@ export const multiPrimaryEngineContract = (name: string, make: MakeGroupHarness,
 
     serving(context);
     configuring(context);
-    encrypting(context);
+    if (hasSockets) encrypting(context);
     growing(context);
     shrinking(context);
-    leading(context);
+    if (hasSockets) leading(context);
     restarting(context);
     losingQuorum(context);
     losingPower(context);

@@ -12,7 +12,7 @@ import { folderRepository, type TestRepository } from '../support/repositories.j
 import { inOrder, STEP_MS } from './in-order.js';
 import { expectNewAddressServed, type Advertised } from './new-address.js';
 import type { PeersSubject, PeersTarget } from './peers-client.js';
-import { newPassword, PeersScene, seedsOf, STOP_MS } from './peers.scene.js';
+import { newPassword, PeersScene, seedsOf, STOP_MS, type SimulatedPeers } from './peers.scene.js';
 import { copiesOf, modeOf, nodesOf } from './subjects.js';
 import { Writes } from './writes.js';
 
@@ -40,28 +40,31 @@ export interface PeersContract {
   readonly restored?: (copy: PeersScene) => Promise<void>;
   /** Absent if the servers give clients no addresses. */
   readonly advertised?: Advertised;
+  readonly simulated?: SimulatedPeers;
 }
 
 export const peersContract = (contract: PeersContract): void =>
   describe(`peers of ${contract.subject.engine} ${contract.subject.version}`, () => {
-    const { subject } = contract;
-    const [scene, copy] = [new PeersScene(subject), new PeersScene(subject, modeOf(subject).keepsCopies ? 'single' : subject.mode)];
+    const { subject, simulated } = contract;
+    const scene = new PeersScene(subject, subject.mode, simulated);
+    const copy = new PeersScene(subject, modeOf(subject).keepsCopies ? 'single' : subject.mode, simulated);
     const context = { scene, writes: new Writes('kept'), ...inOrder(async () => `${await scene.logs()}${await copy.logs()}`) };
     const { check, change, writes } = context;
-    let store: TestRepository | undefined;
+    let store: (Pick<TestRepository, 'repository'> & Partial<TestRepository>) | undefined;
     let taken: { backup: ServerBackup; ids: number[] } | undefined;
-    afterAll(() => Promise.all([scene.close(), copy.close()]).finally(() => store?.destroy()), STEP_MS);
+    afterAll(() => Promise.all([scene.close(), copy.close()]).finally(() => store?.destroy?.()), STEP_MS);
 
     change('deploys, and takes writes', async () => {
       await scene.deploy(nodesOf(subject));
       await scene.connected((client) => client.create(writes.name, copiesOf(subject)).then(() => writes.add(client, 30)));
       await expectWhole(context);
     });
-    securing(context);
+    if (simulated === undefined) securing(context);
+    configuring(context);
     contract.specifics?.(context);
 
     check('takes a backup, and proves it', async () => {
-      store = await folderRepository();
+      store = simulated ?? (await folderRepository());
       const [backups, job, ids] = [scene.part('backups'), await scene.backupJob(store), [...writes.acknowledged]];
       taken = { backup: await backups.take({ ...job, prefix: 'base/first/' }), ids };
       expect(await backups.verify({ ...job, chain: [taken.backup] })).toMatch(/\d/);
@@ -152,6 +155,11 @@ const securing: Tests = ({ scene, writes, check }) => {
     const { dataBytes, logBytes } = await scene.part('disk').survey(scene.member().machine);
     expect(dataBytes + logBytes).toBeGreaterThan(0);
   });
+};
+
+const configuring: Tests = ({ scene, writes, check }) => {
+  const { subject, driver } = scene;
+  const readAs = (target: Partial<PeersTarget>): Promise<unknown> => scene.connected((client) => client.read(writes.name), target);
 
   check('sets a parameter, and refuses an unknown one', async () => {
     scene.parameters = { [subject.parameter.name]: subject.parameter.value };

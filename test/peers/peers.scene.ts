@@ -2,6 +2,7 @@ import { randomBytes, randomUUID } from 'node:crypto';
 import {
   portsOfNode,
   type BackupJob,
+  type BackupRepository,
   type ClusterMode,
   type EngineCredentials,
   type ModeDriver,
@@ -11,6 +12,7 @@ import {
   type Peers,
   type PeersDriver,
   type PeerWait,
+  type Provider,
   type ServerParameters,
 } from '@holdfast/domain';
 import { ENGINE_DRIVERS } from '@holdfast/engines/drivers';
@@ -28,6 +30,13 @@ const PATIENCE_MS = Number(process.env['HOLDFAST_TEST_PATIENCE_S'] ?? 300) * 100
 export const STOP_MS = 120_000;
 
 export const newPassword = (): string => randomBytes(24).toString('base64url');
+
+/** Stands in for the engine's driver, local machines and a folder of backups. */
+export interface SimulatedPeers {
+  readonly parts: Extract<ModeDriver, { topology: 'peers' }>;
+  readonly provider: Provider;
+  readonly repository: BackupRepository;
+}
 
 /** A cluster of real servers on local machines, changed in the orders that `PeersDriver` states. */
 export class PeersScene {
@@ -50,8 +59,9 @@ export class PeersScene {
   constructor(
     readonly subject: PeersSubject,
     public mode: ClusterMode = subject.mode,
+    private readonly simulated?: SimulatedPeers,
   ) {
-    const parts = ENGINE_DRIVERS[subject.engine]?.find((each) => each.topology === 'peers');
+    const parts = simulated?.parts ?? ENGINE_DRIVERS[subject.engine]?.find((each) => each.topology === 'peers');
     if (parts === undefined) throw new Error(`${subject.engine} has no driver for peers.`);
     [this.parts, this.driver] = [parts, parts.server];
   }
@@ -100,7 +110,7 @@ export class PeersScene {
   async newMember(): Promise<PeerNode> {
     const [spec, number] = [specOf(this.subject.engine), (this.lastNumber += 1)];
     const name = `${this.clusterName}-${number}`;
-    const machine = await this.local.provider.create(request(portsOfNode(spec, this.mode), name));
+    const machine = await (this.simulated ?? this.local).provider.create(request(portsOfNode(spec, this.mode), name));
     const memoryBytes = Math.max(1024 ** 3, spec.traits.peers?.memoryBytesMin ?? 0);
     const node = { machine, name, number, port: spec.traits.serverPort, engineVersion: this.subject.version, memoryBytes };
     await installWithCertificate(this.driver, node);
@@ -110,7 +120,7 @@ export class PeersScene {
   }
 
   async deploy(count: number): Promise<void> {
-    this.local = await localHarness();
+    if (this.simulated === undefined) this.local = await localHarness();
     while (this.members.length < count) await this.newMember();
     await this.twice((peers, wait) => allEnded(peers.members.map((node) => this.driver.start(node, peers, 'bootstrap', wait))));
     await this.twice((peers, wait) => this.driver.createAccounts(peers, wait));
@@ -137,7 +147,7 @@ export class PeersScene {
     await this.twice((peers, wait) => this.driver.drain?.(node, peers, wait));
     await this.twice((peers, wait) => this.driver.decommission(node, peers, wait));
     this.leaveOut(node);
-    await this.local.provider.destroy(node.machine.id);
+    await (this.simulated ?? this.local).provider.destroy(node.machine.id);
     await this.settled();
   }
 
@@ -175,7 +185,7 @@ export class PeersScene {
     return work(client).finally(() => client.close());
   }
 
-  async backupJob({ repository }: TestRepository): Promise<BackupJob> {
+  async backupJob({ repository }: Pick<TestRepository, 'repository'>): Promise<BackupJob> {
     const node = this.member();
     const cluster: BackupJob['cluster'] = { peers: this.peers, repositoryOn: ({ machine }) => repository.attach(machine) };
     return { node, cluster, credentials: this.credentials, repository: await repository.attach(node.machine), signal: AbortSignal.timeout(2 * PATIENCE_MS) };
@@ -190,7 +200,7 @@ export class PeersScene {
     if (this.members.length === 0) return;
     await Promise.all(this.members.map((node) => this.kill(node)));
     this.members = [];
-    await this.local.destroy();
+    if (this.simulated === undefined) await this.local.destroy();
   }
 }
 

@@ -1,0 +1,39 @@
+// The simulated engines under the contracts of the real drivers. These tests do not apply:
+// - encryption, in all topologies: simulated servers have no sockets;
+// - the endpoint of a group: it tests HAProxy's health checks;
+// - the resumed copy of a migration: it holds a TCP connection half way;
+// - the process list, log, metrics and disk of peers: simulated servers have none.
+import { afterAll, beforeAll, describe } from '@jest/globals';
+import { rejoining, switchover } from '../../../contracts/engine.contract-changing.js';
+import { configuring } from '../../../contracts/engine.contract-configuring.js';
+import { TEST_TIMEOUT_MS, type Context } from '../../../contracts/engine.contract-context.js';
+import { commits, copying, deployment, removal } from '../../../contracts/engine.contract-serving.js';
+import { successors } from '../../../contracts/engine.contract-successors.js';
+import { deploy } from '../../../contracts/engine.harness.js';
+import { migrationContract } from '../../../contracts/migration.contract.js';
+import { multiPrimaryEngineContract } from '../../../contracts/multi-primary-engine.contract.js';
+import { lostShardPrimaries } from '../../../contracts/sharded-engine.contract-lost-primary.js';
+import { shardedEngineContract } from '../../../contracts/sharded-engine.contract.js';
+import { peersContract } from '../../../peers/peers.contract.js';
+import { groupHarness } from './group.js';
+import { simulatedPeers } from './peers.js';
+import { migrationHarness, replicatedHarness } from './replicated.js';
+import { shardsHarness } from './shards.js';
+
+const NAME = 'the model';
+
+describe(`${NAME} as a replicated engine`, () => {
+  const context = {} as Context;
+  beforeAll(async () => {
+    context.harness = await replicatedHarness();
+    context.cluster = await deploy(context.harness, 'first', 2);
+  }, TEST_TIMEOUT_MS);
+  afterAll(() => context.harness.destroy());
+  for (const tests of [deployment, copying, switchover, commits, configuring, rejoining, removal]) tests(context);
+});
+successors(NAME, replicatedHarness);
+migrationContract(NAME, migrationHarness, { hasSockets: false });
+multiPrimaryEngineContract(NAME, groupHarness, undefined, { hasSockets: false });
+shardedEngineContract(NAME, shardsHarness);
+lostShardPrimaries(NAME, shardsHarness);
+peersContract(simulatedPeers());

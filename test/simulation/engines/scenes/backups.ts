@@ -1,0 +1,44 @@
+import { timeOf } from '@holdfast/domain';
+import type { Fields, Scene } from '../../scenes/scene.js';
+import type { Simulation } from '../../simulation.js';
+import { backupsOf } from '../backups/state.js';
+import { addRepository, ALL, BACKED_UP, backupProven, FLOATING, newestBackup, run, scenes, type Kind, type Preparation } from './building.js';
+
+const WITH_ENDPOINT: readonly Kind[] = ['replicas', 'group'];
+const COPY = { name: 'copy' };
+/** Time for the archiver, and for the keeper to list its segment. */
+const ARCHIVING_MS = 36_000;
+
+const ARCHIVED: readonly Preparation[] = [(simulation) => addRepository(simulation, true), (simulation) => simulation.pass(2 * ARCHIVING_MS), backupProven];
+const RESTORED: readonly Preparation[] = [...BACKED_UP, run('restore-in-place', newestBackup)];
+
+/** A time that only the archived log reaches. */
+export const afterBackup = (simulation: Simulation): Fields => {
+  const backup = backupsOf(simulation).backups.at(-1);
+  return backup === undefined ? {} : { at: new Date(Date.parse(timeOf(backup)) + 5_000).toISOString() };
+};
+
+const hasCopy = (_: unknown, simulation: Simulation): boolean => simulation.cluster(COPY.name).status === 'running';
+const hasBackups = (count: number) => (_: unknown, simulation: Simulation) => backupsOf(simulation).backups.length === count;
+
+export const BACKUP_SCENES: readonly Scene[] = [
+  ...scenes('back-up-cluster', ALL, { after: [addRepository], isDone: hasBackups(1) }),
+  ...scenes('back-up-cluster', ['replicas'], { suffix: 'incremental', after: BACKED_UP, fields: { incremental: true }, isDone: hasBackups(2) }),
+  ...scenes('verify-backup', ALL, { after: BACKED_UP, fields: newestBackup }),
+  ...scenes('delete-backup', ALL, { after: BACKED_UP, fields: newestBackup, isDone: hasBackups(0) }),
+  ...scenes('restore-backup', ALL, { after: BACKED_UP, fields: COPY, isDone: hasCopy }),
+  ...scenes('restore-backup', ['replicas'], { suffix: 'at', after: ARCHIVED, fields: (simulation) => ({ ...COPY, ...afterBackup(simulation) }), isDone: hasCopy }),
+  ...scenes('clone-cluster', ALL, { after: [addRepository], fields: COPY, isDone: hasCopy }),
+  ...scenes('clone-cluster', ['replicas'], { suffix: 'log', after: ARCHIVED, fields: COPY, isDone: hasCopy }),
+  ...scenes('delete-cluster', ALL, { after: [addRepository], isDone: ({ status }) => status === 'deleted' }),
+  ...scenes('undelete-cluster', ALL, { after: [addRepository, run('delete-cluster')], isDone: ({ status }) => status === 'running' }),
+  ...scenes('restore-in-place', WITH_ENDPOINT, { after: BACKED_UP, fields: newestBackup, isDone: ({ swaps }) => swaps?.length === 1 }),
+  ...scenes('restore-in-place', ['replicas'], { suffix: 'floating', cluster: FLOATING, after: ARCHIVED, fields: afterBackup }),
+  ...scenes('revert-restore', WITH_ENDPOINT, { after: RESTORED, isDone: ({ swaps }) => swaps?.length === 2 }),
+  ...scenes('accept-restore', WITH_ENDPOINT, { after: RESTORED, isDone: ({ aside }) => aside === undefined }),
+  ...scenes('inspect-backup', ['replicas'], { after: ARCHIVED, fields: afterBackup, isDone: (_, { engines }) => engines.backups.shown.size > 0 }),
+  ...scenes('end-backup-inspection', ['replicas'], {
+    after: [...ARCHIVED, run('inspect-backup', afterBackup)],
+    isDone: (_, simulation) => backupsOf(simulation).inspection === undefined,
+  }),
+];
