@@ -5,6 +5,7 @@ import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import openapiTS, { astToString } from 'openapi-typescript';
+import { tsImport } from 'tsx/esm/api';
 import { supportMatrix } from './lib/support-matrix.mjs';
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)));
@@ -37,9 +38,10 @@ const engines = ENGINES.filter(({ traits }) => traits !== undefined).map(({ id, 
   return [id, { title, syncCommitSurvivesFailover, countsLogBytes, hasLocales, hasDefaultUser, protocol: traits.migration.protocol, peers }];
 });
 const { FACT_TYPES } = await import(pathToFileURL(join(root, 'domain/dist/fact-types.js')).href);
+const { JOURNEYS } = await tsImport('../test/journeys/table.ts', import.meta.url);
 const files = {
   'services/dashboard/src/api/fact-types.generated.json': `${JSON.stringify(FACT_TYPES.toSorted(), null, 2)}\n`,
-  'docs/reference/support-matrix.generated.md': supportMatrix(ENGINES, await import(pathToFileURL(join(root, 'domain/dist/index.js')).href)),
+  'docs/reference/support-matrix.generated.md': supportMatrix(ENGINES, await import(pathToFileURL(join(root, 'domain/dist/index.js')).href), JOURNEYS),
   'services/dashboard/src/api/engines.generated.json': `${JSON.stringify(Object.fromEntries(engines), null, 2)}\n`,
   'services/dashboard/src/api/roles.generated.json': `${JSON.stringify(sorted(roles), null, 2)}\n`,
   'services/dashboard/src/api/operations.generated.json': `${JSON.stringify(Object.fromEntries(declarations), null, 2)}\n`,

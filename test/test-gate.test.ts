@@ -4,6 +4,9 @@ import { execFileSync, spawnSync } from 'node:child_process';
 import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
+import * as domain from '@holdfast/domain';
+import { ENGINES } from '@holdfast/engines/specs';
+import { JOURNEYS } from './journeys/table.js';
 import { repository } from './tidy/repository-files.js';
 
 const load = (path: string) => import(join(repository, `${path}.mjs`));
@@ -12,6 +15,7 @@ const { openGateRecord } = await load('scripts/lib/gate-record');
 const { verdictOf } = await load('scripts/lib/gate-report');
 const { withInterruption } = await load('scripts/lib/results');
 const { fileSuites } = await load('scripts/lib/suites');
+const { supportMatrix } = await load('scripts/lib/support-matrix');
 const { catchVerdict, drawnFixes } = await load('scripts/lib/undo');
 const { GATE } = await load('test/gate/parts');
 const { CATCHES } = await load('test/gate/undone-fixes');
@@ -58,6 +62,21 @@ it('CI runs the first tier and the simulation in every turn, and the whole gate 
   const runs = Object.keys(GATE).map((_, at) => namesOf(ciSuites(suites, [partInTurn(1000 + at)])));
   for (const run of runs) expect(run.filter((name) => always.includes(name)).sort()).toEqual(always.sort());
   expect(runs.flat()).toEqual(expect.arrayContaining(namesOf(gateSuites(suites))));
+});
+
+it('the gate has every journey of the table', () => {
+  const journeys = namesOf(gateSuites(fileSuites({}))).filter((name) => name.startsWith('journey/'));
+  expect(journeys.sort()).toEqual(JOURNEYS.map(({ name }) => `journey/${name}`).sort());
+});
+
+it('the support matrix says works only for what the gate runs, and keeps previews', () => {
+  const modesOf = (title: string, journeys: object[] = []) =>
+    new RegExp(`^\\| ${title} \\| (.*) \\|$`, 'm').exec(supportMatrix(ENGINES, domain, journeys))?.[1]?.split(' | ') ?? [];
+  const journey = { name: 'postgresql', engine: 'postgresql', versions: ['16'], mode: 'primary-replica' };
+  expect(modesOf('PostgreSQL 18').slice(0, 2)).toEqual(['works', 'works']);
+  expect(modesOf('PostgreSQL 16').slice(0, 2)).toEqual(['tested by hand', 'tested by hand']);
+  expect(modesOf('PostgreSQL 16', [journey]).slice(0, 2)).toEqual(['tested by hand', 'works']);
+  expect(modesOf('MariaDB 11.8', [{ name: 'galera', engine: 'mariadb', versions: ['11.8'], mode: 'multi-primary' }])[2]).toBe('**preview**');
 });
 
 it('an interrupted run has failed', () => {

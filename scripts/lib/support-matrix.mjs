@@ -1,39 +1,59 @@
 // The page docs/reference/support-matrix.generated.md, from the catalogue and its evidence.
+import { gateSuites } from './gate.mjs';
 import { fileSuites } from './suites.mjs';
 
 /** The suite for each feature in which the server has no part. */
 export const SHARED_SUITES = { allowlist: 'e2e/restrict-access' };
 
+const BY_HAND = 'tested by hand';
+const IN_GATE = new Set(gateSuites(fileSuites({})).map(({ name }) => name));
+
+/**
+ * The cells `standing` and `suite` of something that these suites show together.
+ * @type {(...suites: string[]) => string[]}
+ */
+const shownBy = (...suites) => [suites.every((suite) => IN_GATE.has(suite)) ? 'works' : BY_HAND, suites.map((suite) => `\`${suite}\``).join(', ')];
+
 const HOST_SYSTEMS = [
-  ['Debian 12', '`machines/machine.ssh`', 'the contract of machines, and every other suite'],
-  ['Debian 13', '`machines/machine.ssh debian-13`', 'the contract of machines, and a power cut of PostgreSQL'],
+  ['Debian 12', ...shownBy('machines/machine.ssh'), 'the contract of machines, and every other suite'],
+  ['Debian 13', ...shownBy('machines/machine.ssh debian-13'), 'the contract of machines, and a power cut of PostgreSQL'],
   [
     'Ubuntu 24.04, 26.04',
-    '`machines/machine.ssh like-ubuntu`',
+    ...shownBy('machines/machine.ssh like-ubuntu'),
     '**Ubuntu itself was not run.** The contract of machines ran on Debian testing with uutils, sudo-rs, systemd 262 and needrestart',
   ],
 ];
 
 const REPOSITORIES = [
-  ['MinIO', '`contract/repositories s3`', 'the contract of repositories; in further suites versions, object lock, policies and roles'],
-  ['Garage 2.2', '`contract/repositories s3-garage`', 'the contract of repositories, except a full disk. Garage has no versions, object lock or roles'],
-  ['Borg 1.2', '`contract/repositories borg-ssh`', 'the contract of repositories; in a further suite relative paths and restricted servers'],
+  ['MinIO', ...shownBy('contract/repositories s3'), 'the contract of repositories; in further suites versions, object lock, policies and roles'],
+  [
+    'Garage 2.2',
+    ...shownBy('contract/repositories s3-garage'),
+    'the contract of repositories, except a full disk. Garage has no versions, object lock or roles',
+  ],
+  ['Borg 1.2', ...shownBy('contract/repositories borg'), 'the contract of repositories'],
+  ['Borg 1.2 over SSH', ...shownBy('contract/repositories borg-ssh'), 'the contract of repositories; in a further suite relative paths and restricted servers'],
 ];
 
 const CHANGES = [
-  ['resize on `local`: PostgreSQL, Valkey, shards', 'works', '`e2e/resize-cluster`'],
+  ['resize on `local`: PostgreSQL, Valkey, shards', ...shownBy('journey/postgresql', 'journey/valkey', 'journey/shards')],
   ['resize elsewhere; growing disks', '**preview**', '`clouds/aws.cluster-resize`, with a stand-in for `df`. No mounted file system has grown in a test'],
-  ['update of PostgreSQL over SSH and on `local`', 'works', '`machines/updates.ssh`, `contract/local-updates`'],
-  ['update of Valkey on `local`', 'works', '`e2e/update-kills`'],
+  ['update of PostgreSQL over SSH and on `local`', ...shownBy('machines/updates.ssh', 'contract/local-updates')],
+  ['update of Valkey on `local`', ...shownBy('e2e/update-kills')],
   ['update of other engines, in Docker and on clouds', '**preview**', 'none'],
-  ['live upgrade on `local`', 'works', '`contract/major-upgrade-postgresql`, `contract/live-upgrade-*`, `e2e/major-upgrade`'],
-  ['live and offline upgrade of PostgreSQL over SSH', 'works', '`machines/major-upgrade.ssh`, with a stand-in for the maker’s package source'],
+  ['live upgrade on `local`: PostgreSQL, MySQL, Valkey', ...shownBy('journey/postgresql', 'journey/mysql', 'journey/valkey')],
+  ['live upgrade on `local`: MariaDB', ...shownBy('contract/live-upgrade-mysql mariadb-10.11-11.8')],
+  ['live upgrade on `local`: Redis', ...shownBy('e2e/major-upgrade redis')],
+  ['live and offline upgrade of PostgreSQL over SSH, with a stand-in for the maker’s package source', ...shownBy('machines/major-upgrade.ssh')],
   ['other live upgrades', '**preview**', 'none'],
-  ['upgrade in place on `local`', 'works', '`contract/major-upgrade-in-place`, `contract/pg-upgrade`, `e2e/major-upgrade-in-place`'],
-  ['other upgrades in place, and those of groups or sharded Redis', '**preview**', 'only the drivers of groups'],
-  ['offline upgrade of TimescaleDB', '**preview**', '`contract/major-upgrade-timescaledb built`, by hand, from source. In CI only its refusal, and 17 to 17'],
+  ['upgrade in place on `local`: PostgreSQL, MySQL, Valkey', ...shownBy('journey/postgresql', 'journey/mysql', 'journey/valkey')],
+  ['upgrade in place on `local`: MariaDB', ...shownBy('contract/major-upgrade-in-place mariadb-10.11-11.8')],
+  ['upgrade in place on `local`: Redis, sharded Valkey', ...shownBy('contract/major-upgrade-in-place redis-7-8', 'e2e/major-upgrade-in-place shards')],
+  ['other upgrades in place, and those of groups or sharded Redis', '**preview**', 'the drivers of groups, `journey/galera`, `journey/shards`'],
+  ['offline upgrade of TimescaleDB', '**preview**', '`contract/major-upgrade-timescaledb built`, by hand, from source'],
   ['live upgrade of TimescaleDB', '–', 'logical replication does not carry the new chunks of hypertables'],
-  ['rehearsal on `local`: PostgreSQL, sharded Valkey', 'works', '`e2e/rehearsal`'],
+  ['rehearsal on `local`: PostgreSQL', ...shownBy('journey/postgresql')],
+  ['rehearsal on `local`: sharded Valkey', ...shownBy('e2e/rehearsal valkey-sharded')],
   ['other rehearsals', '**preview**', '`contract/statement-planner`'],
 ];
 
@@ -42,12 +62,37 @@ const CELLS = { works: 'works', preview: '**preview**', 'not-built': 'not built'
 const table = (header, rows) => [header, header.map(() => '---'), ...rows].map((cells) => `| ${cells.join(' | ')} |`).join('\n');
 const nameOf = ({ engine, version }) => `${engine.title} ${version}`;
 
+/** @typedef {import('@holdfast/domain').Evidence} Evidence */
+
+/**
+ * What a journey shows by its row alone, on the version that it deploys.
+ * @type {(journey: import('../../test/journeys/table.js').Journey) => Evidence}
+ */
+const evidenceOfJourney = ({ name, versions, provider, mode, replication, extensions }) => ({
+  version: versions[0],
+  suite: `journey/${name}`,
+  provider,
+  shows: [mode, replication, mode !== 'single' && 'onlineAdd', extensions && 'extensions'].filter(Boolean),
+});
+
+/** @type {(engine: import('@holdfast/domain').CatalogueEngine, version: string, journeys: object[]) => Evidence[]} */
+const evidenceOf = ({ id, tested = [] }, version, journeys) => {
+  const standIn = tested.find((each) => each.version === version)?.standIn;
+  const own = journeys.filter(({ engine }) => engine === id).map((journey) => ({ ...evidenceOfJourney(journey), standIn }));
+  return [...tested, ...own].filter((each) => each.version === version);
+};
+
+/** @type {(row: { engine: import('@holdfast/domain').CatalogueEngine, evidence: Evidence[] }, feature: string) => boolean} */
+const isInGate = ({ engine, evidence }, feature) =>
+  evidence.some(({ suite, shows }) => IN_GATE.has(suite) && shows.includes(feature)) ||
+  (engine.traits?.peers === undefined && IN_GATE.has(SHARED_SUITES[feature]) && evidence.some(({ suite }) => IN_GATE.has(suite)));
+
 /** A row for each version, and a column for each feature that `isWanted`. */
 const featureTable = (versions, { featuresOf, FEATURE_TITLES }, isWanted) => {
   const features = Object.keys(FEATURE_TITLES).filter(isWanted);
   const rows = versions.map((each) => {
     const support = Object.fromEntries(featuresOf(each.engine, each.version));
-    return [nameOf(each), ...features.map((feature) => CELLS[support[feature]])];
+    return [nameOf(each), ...features.map((feature) => (support[feature] === 'works' && !isInGate(each, feature) ? BY_HAND : CELLS[support[feature]]))];
   });
   return table(['engine', ...features.map((feature) => FEATURE_TITLES[feature].replace(/^(?:the|mode) /, ''))], rows);
 };
@@ -58,27 +103,24 @@ const noticeRows = (versions, { choicesNeedingPreview, unmaintainedNoticeOf }) =
     .filter(([, ...notices]) => notices.some((notice) => notice !== ''));
 
 const evidenceRows = (versions, { FEATURE_TITLES, providerOf }) => {
-  const tiers = new Map(fileSuites({}).map(({ name, tier }) => [name, tier]));
   const runs = ({ suite, byHand, standIn }) => {
     if (byHand !== undefined) return `by hand, on a server built outside the project and named by \`${byHand}\``;
-    const when = tiers.get(suite) === 'first' ? 'in every run of CI' : 'by hand';
+    const when = IN_GATE.has(suite) ? 'in the gate' : 'by hand';
     return standIn === undefined ? when : `${when}, on ${standIn}`;
   };
   return versions.flatMap((each) =>
-    (each.engine.tested ?? [])
-      .filter(({ version }) => version === each.version)
-      .map((evidence) => {
-        const shows = evidence.shows.map((feature) => FEATURE_TITLES[feature]).join(', ');
-        return [nameOf(each), providerOf(evidence), `\`${evidence.suite}\``, shows, runs(evidence)];
-      }),
+    each.evidence.map((evidence) => {
+      const shows = evidence.shows.map((feature) => FEATURE_TITLES[feature]).join(', ');
+      return [nameOf(each), providerOf(evidence), `\`${evidence.suite}\``, shows, runs(evidence)];
+    }),
   );
 };
 
 /** @param domain the exports of the workspace `domain` */
-export const supportMatrix = (engines, domain) => {
+export const supportMatrix = (engines, domain, journeys) => {
   const versions = engines
     .filter(({ notDeployable }) => notDeployable === undefined)
-    .flatMap((engine) => engine.versions.map((version) => ({ engine, version })));
+    .flatMap((engine) => engine.versions.map((version) => ({ engine, version, evidence: evidenceOf(engine, version, journeys) })));
   const isMode = (feature) => domain.CLUSTER_MODES.includes(feature);
   const isEncryption = (feature) => feature.startsWith('encryption:');
   const limits = [...engines, ...domain.PROVIDERS].flatMap(({ title, notDeployable, untested }) => {
@@ -88,7 +130,9 @@ export const supportMatrix = (engines, domain) => {
   const parts = [
     '# Support matrix',
     'Generated by `scripts/generate-api-client.mjs` from the catalogue and the suites. [Compatibility](compatibility.md) explains it.',
-    '`works`: a suite has passed on that real server, or for ClickHouse on its library. `preview`: built, but tested only in part.',
+    '`works`: the gate (`./holdfast test gate`) runs it on that real server, or for ClickHouse on its library.',
+    'Tested by hand: a suite outside the gate has passed on some commit. It needs no flag, and the API and the CLI call it `works` too.',
+    '`preview`: built, but tested only in part.',
     'A dash: the engine has no such thing.',
     '## Modes',
     featureTable(versions, domain, isMode),
@@ -104,10 +148,10 @@ export const supportMatrix = (engines, domain) => {
     table(['name', 'limit'], limits),
     '## Operating systems of hosts',
     'See [operating systems](../how-to/add-servers.md).',
-    table(['system', 'suite', 'what ran'], HOST_SYSTEMS),
+    table(['system', 'standing', 'suite', 'what ran'], HOST_SYSTEMS),
     '## Servers of backup repositories',
     '**Amazon S3 itself was not run.** See [set up a repository](../how-to/set-up-a-repository.md).',
-    table(['server', 'suite', 'what ran'], REPOSITORIES),
+    table(['server', 'standing', 'suite', 'what ran'], REPOSITORIES),
     'Only x86-64 has a pinned rclone. **arm64 uses the distribution’s package, and was not run.**',
     '## Evidence',
     `Run a suite with \`./holdfast test 'SUITE'\`. The server has no part in the allowlist, so \`${SHARED_SUITES.allowlist}\` shows it for every engine.`,

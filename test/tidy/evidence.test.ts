@@ -1,4 +1,4 @@
-// The catalogue says `works` on the strength of these lists. `check-schedule.mjs` shows that CI chooses every suite that exists.
+// The catalogue says `works` on the strength of these lists.
 import { join } from 'node:path';
 import { describe, expect, it } from '@jest/globals';
 import { defaultVersionOf, evidenceFor, featuresOf, findProvider, providerOf, workingReplication } from '@holdfast/domain';
