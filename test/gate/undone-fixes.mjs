@@ -8,7 +8,7 @@ export const DRAWS = 20;
  * @type {Record<string, { suite: string, file?: string, test?: string }>}
  */
 export const CATCHES = {
-  '202dc6f9': { suite: 'contract/postgresql-extensions postgresql-18' },
+  '202dc6f9': { suite: 'contract/postgresql-extensions postgresql-18', test: '^(?!other servers)' },
   d93b6176: { suite: 'browser/extensions-and-capture', test: 'adds an extension' },
   '2111588c': { suite: 'contract/parameters-mysql mariadb', test: 'a variable that is unset' },
   '05d4cd8e': { suite: 'contract/parameters-postgresql', test: 'reports a pending restart|starts with room' },

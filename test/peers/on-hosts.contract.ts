@@ -1,5 +1,5 @@
 // The life of a cluster of peers on Debian machines. HOLDFAST_TEST_ENGINES names the engine.
-// With `-rest` after it, it runs the operations for which that engine's ten minutes in CI are too short.
+// With `-rest` after it, it runs the operations that the suite leaves out for their length.
 import { once } from 'node:events';
 import { connect } from 'node:net';
 import { setTimeout as delay } from 'node:timers/promises';
