@@ -1,3 +1,4 @@
+import { once } from 'node:events';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { AnswerInRun, StepContext } from '@holdfast/workflows/contracts';
 import { asyncLocalStorage, type Context } from '@temporalio/activity';
@@ -43,7 +44,12 @@ export const activityInterceptors = (context: Context): ActivityInterceptors => 
 /** Calls an activity without Temporal, with those parts of its context that activities use. Throws the failures that it would throw in Temporal. */
 export const outsideTemporal = (activity: (...args: unknown[]) => Promise<unknown>, args: unknown[], signal: AbortSignal, log: Pick<Context['log'], 'debug' | 'info' | 'warn'>): Promise<unknown> => {
   const parts = { info: { isLocal: true, attempt: 1 }, cancellationSignal: signal, heartbeat: () => undefined, sleep: (ms: number) => delay(ms, undefined, { signal }), log };
-  const context = parts as unknown as Context;
+  const cancellation = async (): Promise<never> => {
+    if (!signal.aborted) await once(signal, 'abort');
+    throw signal.reason;
+  };
+  // A getter, since a rejection that no activity awaits would end the process.
+  const context = Object.defineProperty(parts, 'cancelled', { get: cancellation }) as unknown as Context;
   return asyncLocalStorage.run(context, () => activityInterceptors(context).inbound.execute({ args }, () => activity(...args)));
 };
 
