@@ -96,7 +96,11 @@ export class ShardActivitiesOnDriver implements ShardActivities {
     for (const nodeId of nodeIds.filter((_, index) => lost[index] === false)) await driver.forgetNode(await engineNode(open, nodeId), others, credentials);
     // Also keep unreachable nodes, which may come back.
     const kept = otherIds.map((id) => memberOf(open.cluster, id)).map((node) => `${peerAddressOf(node)}:${node.port}`);
-    if (lost.includes(true)) await driver.forgetLostNodes(others, kept, credentials);
+    if (lost.includes(true)) {
+      const addresses = nodeIds.filter((_, index) => lost[index]).map((id) => memberOf(open.cluster, id)).map((node) => `${peerAddressOf(node)}:${node.port}`);
+      await awaitFailed({ driver, open, credentials }, others, addresses.filter((address) => !kept.includes(address)));
+      await driver.forgetLostNodes(others, kept, credentials);
+    }
     await record('NodeFenced', added.filter(({ status, returning }) => status === 'active' || returning));
   }
 
@@ -176,6 +180,19 @@ export class ShardActivitiesOnDriver implements ShardActivities {
     }, VERIFY_LIMITS);
   }
 }
+
+/**
+ * Waits until the members count these addresses as failed, since they forget no lost node before. Gives up without an error: the verdict needs
+ * a majority of primaries, and a failover may be waiting for the lock.
+ */
+const awaitFailed = async ({ driver, credentials }: OpenShards, members: readonly EngineNode[], addresses: readonly string[]): Promise<void> => {
+  const countsOne = (seen: ShardNodeHealth): boolean =>
+    seen.reachable && addresses.some((address) => seen.knownAddresses.includes(address) && seen.failedAddresses?.includes(address) !== true);
+  const deadline = performance.now() + VERIFY_LIMITS.timeoutMs;
+  while (performance.now() < deadline && (await Promise.all(members.map((node) => driver.shardHealth(node, credentials)))).some(countsOne)) {
+    await Context.current().sleep(VERIFY_LIMITS.intervalMs);
+  }
+};
 
 /** Reports whether the replica's shard may need it: it may have data, and its primary is not seen to serve. */
 const mayHaveOnlyCopy = async ({ driver, open, credentials }: OpenShards, { id, shard }: ClusterNode): Promise<boolean> => {
