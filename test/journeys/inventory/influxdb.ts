@@ -44,10 +44,13 @@ const furnish = async (servers: Servers): Promise<Login[]> => {
 
 const readAccounts = async (query: Query): Promise<Entry[]> => {
   const entries: Entry[] = [];
-  for (const { user = '', admin } of await query('SHOW USERS')) {
-    if (isInternalAccount(user)) continue;
-    entries.push([`account/${user}/attributes`, `admin=${admin}`]);
-    for (const { database, privilege = '' } of await query(`SHOW GRANTS FOR ${JSON.stringify(user)}`)) entries.push([`right/${user}/${database}`, privilege]);
+  const users = await query('SHOW USERS');
+  for (const { user = '', admin } of users) {
+    // After a rotation, the account `app` is the user `app_alt`.
+    const name = user.replace(/^(app|admin)_alt$/, '$1');
+    if (isInternalAccount(name) || users.some((other) => other['user'] === `${user}_alt`)) continue;
+    entries.push([`account/${name}/attributes`, `admin=${admin}`]);
+    for (const { database, privilege = '' } of await query(`SHOW GRANTS FOR ${JSON.stringify(user)}`)) entries.push([`right/${name}/${database}`, privilege]);
   }
   return entries;
 };

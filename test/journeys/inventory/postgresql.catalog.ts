@@ -39,6 +39,11 @@ const rights = (lists: string): string => `
     concat(privilege_type, case when is_grantable then '*' end) privilege
   where who !~ ${INTERNAL} group by path, who`;
 
+/** Null where they differ from the built-in ones only by a grant to Holdfast's own accounts. */
+const DEFAULT_RIGHTS = `nullif(
+  array(select item from unnest(defaclacl) item where item::text !~ '^holdfast'),
+  acldefault(translate(defaclobjtype::text, 'S', 's')::"char", defaclrole))`;
+
 const USER_DATABASES = `pg_database d where datname not in ('postgres', 'template0', 'template1')`;
 
 export const OF_CLUSTER: readonly string[] = [
@@ -164,7 +169,7 @@ export const OF_DATABASE: readonly string[] = [
     union all select path, coalesce(proacl, acldefault('f', proowner)) from ${userObjects('pg_proc')}
     union all select path, coalesce(typacl, acldefault('T', typowner)) from ${userObjects('pg_type')}
     union all select path, coalesce(srvacl, acldefault('S', srvowner)) from ${userObjects('pg_foreign_server')}
-    union all select path, defaclacl from ${userObjects('pg_default_acl')}`),
+    union all select path, ${DEFAULT_RIGHTS} from ${userObjects('pg_default_acl')}`),
   // Without its version, which follows the server's.
   `select 'extension/' || current_database() || '/' || extname, 'schema ' || extnamespace::regnamespace from pg_extension`,
   `select 'publication/' || current_database() || '/' || pubname,

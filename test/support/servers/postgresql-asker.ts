@@ -25,8 +25,13 @@ const roleOf = async (client: Client): Promise<ServerSays['role']> => {
 
 const ask = (target: ServerTarget): Promise<ServerSays> =>
   onServer(target, async (client) => {
-    const feeds = await client.query<{ name: string }>(`select application_name as name from pg_stat_replication where state = 'streaming' order by 1`);
-    const slots = await client.query<{ name: string }>(`select slot_name as name from pg_replication_slots where not active and slot_name <> 'holdfast_archive' order by 1`);
+    const feeds = await client.query<{ name: string }>(
+      `select application_name as name from pg_stat_replication where state = 'streaming' and usename <> 'holdfast_cdc' order by 1`,
+    );
+    const slots = await client.query<{ name: string }>(
+      `select slot_name as name from pg_replication_slots
+       where not active and slot_name <> 'holdfast_archive' and plugin is distinct from 'test_decoding' order by 1`,
+    );
     return { role: await roleOf(client), feeds: feeds.rows.map((row) => row.name), keptForNobody: slots.rows.map((row) => row.name) };
   });
 

@@ -1,0 +1,131 @@
+import { setTimeout as delay } from 'node:timers/promises';
+import { expect } from '@jest/globals';
+import { hasPeers } from '@holdfast/domain';
+import { subjectOf } from '../../peers/subjects.js';
+import type { Json } from '../../support/api-client.js';
+import { clientUrl } from '../../support/client-url.js';
+import { holdsSoon } from '../../support/holds-soon.js';
+import { askerOf } from '../../support/servers/index.js';
+import { archivesLog, capturesChanges, hasEndpoint, hasOnePrimary, isSql, type Chapter } from '../chapter.js';
+import type { NamedChange } from '../differences.js';
+import type { Life } from '../life.js';
+import { NAME, PATIENCE_MS } from '../operator.js';
+import type { Journey } from '../table.js';
+import { CAPTURE_ENDS, replaceLogin } from './settings.js';
+
+const COPY = 'copy';
+const IN_A_COPY: readonly NamedChange[] = [
+  CAPTURE_ENDS,
+  [/^login\/(application|administrator)$/, /passwords/],
+  [/^cluster\/(address|endpoint|hosts)$/, /addresses/],
+  [/^cluster\/backups$/, /backed up|backups/],
+  // The request asks for one node, to save time. It has no settings for failovers.
+  [/^cluster\/(nodes|mode|replication|autoFailover|failoversPerHour|maxLagMs|maxLossBytes)$/, /Create 1 machine|Reserve copy-1\./],
+];
+
+export const BACKUPS: readonly Chapter[] = [
+  {
+    name: 'backup',
+    operations: ['back-up-cluster', 'verify-backup', 'delete-backup'],
+    run: async (life) => {
+      const listed = async () => (await life.operator.get('/backups')).items;
+      const backup = await backUp(life);
+      await life.operator.run('verify-backup', { backup });
+      expect((await listed()).find(({ id }) => id === backup)).toMatchObject({ proof: { outcome: 'proven' } });
+      await life.operator.run('delete-backup', { backup });
+      expect((await listed()).map(({ id }) => id)).not.toContain(backup);
+    },
+  },
+  {
+    name: 'restore',
+    operations: ['restore-backup', 'inspect-backup', 'end-backup-inspection'],
+    run: async (life) => {
+      const { operator, application, journey } = life;
+      const before = await application.nextWrite();
+      const point = archivesLog(journey) ? { at: await timeBetweenWrites() } : { backup: await backUp(life) };
+      const after = await application.nextWrite();
+      if (point.at !== undefined) {
+        await holdsSoon(async () => expect((await operator.get('/backups')).restorable.some(({ to }) => to > point.at)).toBe(true), PATIENCE_MS);
+        await operator.run('inspect-backup', point);
+        const { host, port } = (await operator.get('/backups')).inspection;
+        const rows = await rowsInInspection(life, `${host}:${port}`);
+        expect([rows.includes(before), rows.includes(after)]).toEqual([true, false]);
+        await operator.run('end-backup-inspection');
+      }
+      const restored = await operator.run('restore-backup', { ...copyOf(journey), ...point });
+      expect(await application.rows(COPY)).not.toContain(after);
+      await examineCopy(life, restored, before);
+    },
+  },
+  {
+    name: 'clone',
+    operations: ['clone-cluster'],
+    run: async (life) => {
+      const before = await life.application.nextWrite();
+      await examineCopy(life, await life.operator.run('clone-cluster', copyOf(life.journey)), before);
+    },
+  },
+  {
+    name: 'restore-in-place',
+    operations: ['restore-in-place', 'revert-restore', 'accept-restore'],
+    isIn: hasEndpoint,
+    run: async (life) => {
+      const { operator, application, journey } = life;
+      const before = await application.nextWrite();
+      const backup = await backUp(life);
+      const after = await Promise.all(life.writers.map((writer) => writer.nextWrite()));
+      if (isSql(journey)) {
+        await life.compare(await operator.run('reset-user-password', { user: 'clerk' }), [/^login\/clerk$/, /password/]);
+        await replaceLogin(life, 'clerk');
+      }
+      await life.capture.stop();
+      await life.compareCopy(NAME, await operator.run('restore-in-place', { backup }), CAPTURE_ENDS, [/^login\/clerk$/, /users/i]);
+      await application.nextWrite();
+      expect([await application.missing(NAME, before), (await application.rows()).has(after[0])]).toEqual([[], false]);
+      await life.withoutWriters(async () => {
+        // What was written to the restored nodes stays with them.
+        for (const [index, writer] of life.writers.entries()) {
+          const restored = await writer.rows();
+          writer.acknowledged = writer.acknowledged.filter((id) => id <= after[index] || !restored.has(id));
+        }
+        await life.compareCopy(NAME, await operator.run('revert-restore'), CAPTURE_ENDS);
+      });
+      await operator.run('accept-restore');
+      if (capturesChanges(journey)) await life.capture.enable();
+    },
+  },
+];
+
+/** Returns the backup's id. */
+export const backUp = async ({ operator }: Life): Promise<string> => {
+  await operator.run('back-up-cluster');
+  return (await operator.get('/backups')).items.find(({ origin }) => origin === 'manual')!.id;
+};
+
+export const restoresRows = async (journey: Journey): Promise<boolean> => !hasPeers(journey) || (await subjectOf(journey.engine)).restoresRecords;
+
+export const rowsInInspection = async ({ operator, journey, application }: Life, host: string): Promise<number[]> => {
+  const url = Object.assign(new URL(clientUrl(await operator.get('/credentials'))), { host });
+  const rows = await askerOf(journey.engine).connect(url.href, application.table);
+  return (await rows.idsFrom(1).finally(() => rows.close())).map(Number);
+};
+
+/** Later than all commits so far, and earlier than those that follow. MariaDB dates commits in whole seconds. */
+const timeBetweenWrites = async (): Promise<string> => {
+  const at = new Date(Date.now() + 1_000);
+  await delay(2_000);
+  return at.toISOString();
+};
+
+const copyOf = (journey: Journey): object => ({ name: COPY, ...(hasOnePrimary(journey) && { nodes: 1 }) });
+
+const examineCopy = async (life: Life, operation: Json, lastWrite: number): Promise<void> => {
+  const copy = await life.compareCopy(COPY, operation, ...IN_A_COPY);
+  if (await restoresRows(life.journey)) expect(await life.application.missing(COPY, lastWrite)).toEqual([]);
+  const plan = JSON.stringify(operation.plan);
+  if (copy['login/clerk'] === 'accepted' && /own [\w ]*passwords/.test(plan) && !/keep their/.test(plan))
+    life.findings.push(`${operation.kind}: the plan promises own passwords, but that of clerk is the source's`);
+  if ('publication/app/changes' in copy && !(await life.operator.get('/cdc', COPY)).enabled)
+    life.findings.push(`${operation.kind}: capture is off, but its publication stays`);
+  await life.operator.run('delete-cluster', { noBackup: true }, { cluster: COPY });
+};

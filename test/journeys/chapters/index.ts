@@ -1,0 +1,23 @@
+import type { Chapter } from '../chapter.js';
+import type { Journey } from '../table.js';
+import { BACKUPS } from './backups.js';
+import { BEGINNING } from './beginning.js';
+import { END } from './end.js';
+import { LOSSES } from './losses.js';
+import { MIGRATION } from './migration.js';
+import { NODES } from './nodes.js';
+import { SETTINGS } from './settings.js';
+import { UPGRADES } from './upgrades.js';
+import { UPKEEP } from './upkeep.js';
+
+/** In the order of a cluster's life. */
+export const CHAPTERS: readonly Chapter[] = [BEGINNING, MIGRATION, SETTINGS, NODES, LOSSES, UPKEEP, BACKUPS, UPGRADES, END].flat();
+
+/** The journey's chapters, or only those that are wanted. Throws if it lacks one of these. */
+export const chaptersOf = (journey: Journey, wanted?: readonly string[]): Chapter[] => {
+  const chapters = CHAPTERS.filter(({ isIn }) => isIn?.(journey) ?? true);
+  const names = chapters.map(({ name }) => name);
+  const unknown = wanted?.filter((name) => !names.includes(name)) ?? [];
+  if (unknown.length > 0) throw new Error(`The journey ${journey.name} has no chapter ${unknown.join(', ')}. It has: ${names.join(', ')}.`);
+  return chapters.filter(({ name }) => wanted?.includes(name) ?? true);
+};

@@ -1,0 +1,84 @@
+import { expect } from '@jest/globals';
+import { holderOf, type ClusterNode, type ExistingCluster } from '@holdfast/domain';
+import { connectedTo } from '../../peers/deployed-peers.js';
+import { subjectOf } from '../../peers/subjects.js';
+import { holdsSoon } from '../../support/holds-soon.js';
+import { allows, hasOnePrimary, hasReplicas, isOnServers, isSql, type Chapter } from '../chapter.js';
+import type { Life } from '../life.js';
+import { NAME, OperationFailed, PATIENCE_MS } from '../operator.js';
+import { rowsInInspection } from './backups.js';
+
+export const LOSSES: readonly Chapter[] = [
+  {
+    name: 'failover',
+    operations: ['fail-over-cluster', 'repair-cluster', 'inspect-node', 'end-inspection'],
+    isIn: hasReplicas,
+    run: async (life) => {
+      const old = await life.primary();
+      const written = await life.application.nextWrite();
+      // Valkey and Redis acknowledge a write before a replica has it.
+      const boot = await (isSql(life.journey) ? life.site.crash(old) : life.withoutWriters(() => life.site.crash(old)));
+      await heals(life, ({ nodes }) => expect(nodes.find(({ id }) => id === old.id)?.role).not.toBe(old.role));
+      await boot();
+      await life.operator.run('repair-cluster');
+      if (!isSql(life.journey)) return;
+      await life.operator.run('inspect-node', {}, { node: old.name });
+      const { inspectionPort } = (await life.cluster()).nodes.find(({ id }) => id === old.id)!;
+      expect(await rowsInInspection(life, `${old.address}:${inspectionPort}`)).toContain(written);
+      await life.operator.run('end-inspection', {}, { node: old.name });
+    },
+  },
+  {
+    name: 'lose-endpoint',
+    operations: ['replace-endpoint'],
+    isIn: isOnServers,
+    run: async (life) => {
+      const holder = holderOf(await life.cluster())!;
+      const boot = await life.site.crash(holder);
+      await heals(life, (cluster) => expect(holderOf(cluster)?.id).not.toBe(holder.id));
+      await boot();
+      await life.operator.run('repair-cluster');
+    },
+  },
+  {
+    name: 'lose-node',
+    operations: ['add-node', 'remove-node'],
+    isIn: (journey) => allows(journey, 'replace'),
+    run: async (life) => {
+      if (life.journey.engine === 'kafka') await dropTopicWithOneReplica(life);
+      const lost = await life.replica();
+      await life.site.lose(lost);
+      await holdsSoon(async () => expect((await life.operator.get()).health).toMatchObject({ state: 'degraded' }), PATIENCE_MS);
+      await life.application.nextWrite();
+      if (hasOnePrimary(life.journey)) await removeLost(life, lost);
+      await life.operator.run('add-node', hasOnePrimary(life.journey) ? {} : { replace: lost.name });
+      expect((await life.cluster()).nodes.map(({ id }) => id)).not.toContain(lost.id);
+    },
+  },
+];
+
+/** Without any command, the cluster becomes as expected and takes writes again. */
+const heals = async (life: Life, expectation: (cluster: ExistingCluster) => void): Promise<void> => {
+  await holdsSoon(async () => expectation(await life.cluster()), 2 * PATIENCE_MS);
+  await life.application.nextWrite();
+};
+
+/** Holdfast replaces no node that had a partition's only replica. */
+const dropTopicWithOneReplica = async (life: Life): Promise<void> => {
+  await connectedTo(life.stack, await subjectOf('kafka'), NAME, (client) => client.drop('inv_single'));
+  life.inventory = Object.fromEntries(Object.entries(life.inventory).filter(([key]) => !key.includes('inv_single')));
+};
+
+/** Holdfast cannot clean a host that is off, and asks the operator. */
+const removeLost = async ({ operator, stack, journey }: Life, { name }: ClusterNode): Promise<void> => {
+  const id = await operator.begin('remove-node', { lost: true }, { node: name });
+  if (journey.provider === 'ssh') {
+    await holdsSoon(async () => {
+      const { body } = await stack.api.get(`/operations/${id}`);
+      expect(body.steps).toContainEqual(expect.objectContaining({ name: 'destroy-machine', startedAt: expect.any(String) }));
+      expect((await stack.api.post(`/operations/${id}/skip`)).status).toBeLessThan(300);
+    }, PATIENCE_MS);
+  }
+  const operation = await operator.ended(id);
+  if (operation.state !== 'succeeded') throw new OperationFailed(operation);
+};

@@ -1,0 +1,79 @@
+import { expect } from '@jest/globals';
+import { hasPeers, holderOf, replicasOf } from '@holdfast/domain';
+import { allows, hasReplicas, hasShards, isOnServers, type Chapter } from '../chapter.js';
+import { NAME } from '../operator.js';
+
+export const NODES: readonly Chapter[] = [
+  {
+    name: 'grow',
+    operations: ['add-node', 'remove-node'],
+    isIn: (journey) => allows(journey, 'add'),
+    run: async (life) => {
+      const { nodes } = await life.cluster();
+      const leaving = hasReplicas(life.journey) ? await life.replica() : nodes[0];
+      const added = await life.operator.run('add-node', hasShards(life.journey) ? { shard: leaving.shard } : {});
+      await life.compareCopy(NAME, added, [/^cluster\/(nodes|replicasPerShard)$/, /Reserve/]);
+      expect((await life.cluster()).nodes).toHaveLength(nodes.length + 1);
+      await life.operator.run('remove-node', {}, { node: leaving.name });
+      expect((await life.cluster()).nodes.map(({ id }) => id)).not.toContain(leaving.id);
+    },
+  },
+  {
+    name: 'reshard',
+    operations: ['add-node', 'remove-node'],
+    isIn: hasShards,
+    run: async (life) => {
+      const between = await life.compareCopy(NAME, await life.operator.run('add-node', { newShard: true }), [/^cluster\/(nodes|shards)$/, /slots/]);
+      expect(between['cluster/shards']).toBe('4');
+      await life.expectWhole();
+      await life.operator.run('remove-node', { wholeShard: true }, { node: (await life.primary()).name });
+    },
+  },
+  {
+    name: 'switchover',
+    operations: ['promote-node'],
+    isIn: hasReplicas,
+    run: async (life) => {
+      const [{ role }, { name }] = [await life.primary(), await life.replica()];
+      await life.operator.run('promote-node', {}, { node: name });
+      expect((await life.cluster()).nodes).toContainEqual(expect.objectContaining({ name, role }));
+    },
+  },
+  {
+    name: 'drain',
+    operations: ['drain-node', 'undrain-node'],
+    isIn: (journey) => allows(journey, 'drain'),
+    run: async (life) => {
+      const { operator, journey } = life;
+      const node = (await life.primary()).name;
+      // Three copies of the data need three other nodes.
+      if (hasPeers(journey)) await operator.run('add-node');
+      await operator.run('drain-node', hasPeers(journey) ? {} : { graceMs: 0 }, { node });
+      expect((await life.cluster()).nodes).toContainEqual(expect.objectContaining({ name: node, drained: true }));
+      await life.application.nextWrite();
+      await operator.run('undrain-node', {}, { node });
+      if (hasPeers(journey)) await operator.run('remove-node', {}, { node });
+    },
+  },
+  {
+    name: 'resync',
+    operations: ['resync-cluster'],
+    isIn: (journey) => !hasPeers(journey),
+    run: async (life) => {
+      await life.operator.run('resync-cluster', { rows: true, checkOnly: true });
+      const node = (await life.replica()).name;
+      await life.operator.run('resync-cluster', { node, copy: true, ...(hasShards(life.journey) && { allowNoReplica: true }) });
+    },
+  },
+  {
+    name: 'move-endpoint',
+    operations: ['move-endpoint'],
+    isIn: isOnServers,
+    run: async (life) => {
+      const cluster = await life.cluster();
+      const { name } = replicasOf(cluster).find(({ id }) => id !== holderOf(cluster)?.id)!;
+      await life.operator.run('move-endpoint', { to: name });
+      expect(holderOf(await life.cluster())?.name).toBe(name);
+    },
+  },
+];

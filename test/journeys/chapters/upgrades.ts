@@ -1,0 +1,73 @@
+import { expect } from '@jest/globals';
+import { hasOnePrimary, capturesChanges, type Chapter } from '../chapter.js';
+import type { NamedChange } from '../differences.js';
+import type { Life } from '../life.js';
+import { NAME } from '../operator.js';
+import type { Journey } from '../table.js';
+import { backUp } from './backups.js';
+import { CAPTURE_ENDS } from './settings.js';
+
+const hasNewerVersion = ({ versions }: Journey): boolean => versions.length > 1;
+
+export const UPGRADES: readonly Chapter[] = [
+  {
+    name: 'rehearse',
+    operations: ['rehearse-upgrade'],
+    isIn: hasNewerVersion,
+    run: async (life) => {
+      const version = await nextVersion(life);
+      await life.operator.run('rehearse-upgrade', { version, backup: await backUp(life) });
+      expect(await life.operator.get('/upgrade/rehearsal')).toMatchObject({ state: 'succeeded', to: version });
+    },
+  },
+  {
+    name: 'upgrade',
+    operations: ['upgrade-cluster', 'roll-back-upgrade', 'finish-upgrade'],
+    isIn: (journey) => hasNewerVersion(journey) && hasOnePrimary(journey),
+    run: (life) =>
+      withoutCapture(life, async () => {
+        const { operator, journey } = life;
+        const [old, version] = [(await life.cluster()).version, await nextVersion(life)];
+        const upgraded = await life.compareCopy(NAME, await operator.run('upgrade-cluster', { version }), newVersion(version));
+        expect((await life.cluster()).version).toBe(version);
+        await life.expectWhole();
+        await life.compareCopy(NAME, await operator.run('roll-back-upgrade'));
+        expect((await life.cluster()).version).toBe(old);
+        await life.expectWhole();
+        // The newest version is left for the upgrade in place.
+        if (version !== journey.versions.at(-1)) {
+          await operator.run('upgrade-cluster', { version });
+          life.inventory = upgraded;
+        }
+        await life.compare(await operator.run('finish-upgrade'));
+      }),
+  },
+  {
+    name: 'upgrade-in-place',
+    operations: ['upgrade-cluster'],
+    isIn: hasNewerVersion,
+    run: (life) =>
+      withoutCapture(life, async () => {
+        const version = await nextVersion(life);
+        await backUp(life);
+        await life.compare(await life.operator.run('upgrade-cluster', { version, ...(hasOnePrimary(life.journey) && { offline: true }) }), newVersion(version));
+        expect((await life.cluster()).version).toBe(version);
+      }),
+  },
+];
+
+const newVersion = (version: string): NamedChange => [/^cluster\/version$/, new RegExp(version)];
+
+const nextVersion = async (life: Life): Promise<string> => {
+  const { versions } = life.journey;
+  return versions[versions.indexOf((await life.cluster()).version) + 1];
+};
+
+/** Upgrades are refused while capture is on. */
+const withoutCapture = async (life: Life, work: () => Promise<void>): Promise<void> => {
+  if (!capturesChanges(life.journey)) return work();
+  await life.capture.stop();
+  await life.compare(await life.operator.run('disable-cdc'), CAPTURE_ENDS);
+  await work();
+  await life.compare(await life.capture.enable(), CAPTURE_ENDS);
+};

@@ -1,0 +1,66 @@
+// Defects that journeys show and that are not fixed yet. Each is also a row of docs/reference/known-limits.md.
+import { JOURNEYS } from './table.js';
+
+export interface ExpectedFailure {
+  readonly id: string;
+  /** It must show in each of these chapters of each of these journeys. */
+  readonly journeys: readonly string[];
+  readonly chapters: readonly string[];
+  /** It shows only if this earlier chapter runs too. */
+  readonly after?: string;
+  readonly findings: RegExp;
+}
+
+const ALL = JOURNEYS.map(({ name }) => name);
+const POSTGRESQL = ['postgresql', 'ssh'];
+const SQL = [...POSTGRESQL, 'mysql', 'cloud', 'galera', 'group-replication'];
+const COPIES = ['restore', 'clone'];
+const FROM_BACKUP = [...COPIES, 'undelete'];
+
+export const EXPECTED_FAILURES: readonly ExpectedFailure[] = [
+  { id: 'window-lost', journeys: ALL, chapters: FROM_BACKUP, findings: /^\S+: cluster\/window: .* -> "off"$/ },
+  { id: 'pool-lost', journeys: POSTGRESQL, chapters: FROM_BACKUP, findings: /^\S+: cluster\/pool: .* -> "off"$/ },
+  {
+    id: 'failover-settings-lost',
+    journeys: [...POSTGRESQL, 'mysql', 'cloud', 'valkey'],
+    chapters: ['undelete'],
+    findings: /^undelete-cluster: cluster\/failoversPerHour: /,
+  },
+  {
+    id: 'rotated-login-refused',
+    journeys: [...POSTGRESQL, 'influxdb'],
+    chapters: ['undelete'],
+    findings: /^undelete-cluster: login\/application: accepted -> refused$/,
+  },
+  { id: 'password-forgotten', journeys: SQL, chapters: FROM_BACKUP, findings: /^\S+: login\/shown-clerk: accepted -> \(absent\)$/ },
+  { id: 'password-shared', journeys: SQL, chapters: COPIES, findings: /^\S+: the plan promises own passwords/ },
+  { id: 'password-outdated', journeys: SQL, chapters: ['restore-in-place'], findings: /^restore-in-place: login\/shown-clerk: accepted -> refused$/ },
+  { id: 'slot-lost', journeys: ['postgresql'], chapters: [...FROM_BACKUP, 'restore-in-place'], findings: /^\S+: slot\/consumer: .* -> \(absent\)$/ },
+  { id: 'publication-left', journeys: POSTGRESQL, chapters: COPIES, findings: /^\S+: capture is off, but its publication stays$/ },
+  { id: 'event-stops', journeys: ['galera'], chapters: ['grow'], findings: /^at the end: job\/app\/inv_yearly\/enabled-on-nodes: 1 -> 0$/ },
+  { id: 'shard-lacks-users', journeys: ['shards'], chapters: ['reshard'], findings: /: (account|right|login)\/inv_\S+: .* -> nodes differ/ },
+  {
+    id: 'rights-of-old-version',
+    journeys: ['shards'],
+    chapters: ['undelete'],
+    after: 'upgrade-in-place',
+    findings: /: right\/(admin|app|default): .* -> .*-@dangerous/,
+  },
+  {
+    id: 'event-disabled',
+    journeys: ['galera', 'group-replication'],
+    chapters: [...FROM_BACKUP, 'restore-in-place'],
+    findings: /^\S+: job\/app\/inv_yearly\/enabled-on-nodes: 1 -> 0$/,
+  },
+];
+
+export const expectedIn = (journey: string, chapter: string, running: readonly string[]): ExpectedFailure[] =>
+  EXPECTED_FAILURES.filter(({ journeys, chapters, after = chapter }) => journeys.includes(journey) && chapters.includes(chapter) && running.includes(after));
+
+/** The findings that nobody expected, and the expected failures that did not show. */
+export const surprises = (found: readonly string[], expected: readonly ExpectedFailure[]): string[] => [
+  ...found.filter((line) => !expected.some(({ findings }) => findings.test(line))),
+  ...expected
+    .filter(({ findings }) => !found.some((line) => findings.test(line)))
+    .map(({ id }) => `The expected failure ${id} did not show. If it is fixed, remove it from test/journeys/expected-failures.ts.`),
+];

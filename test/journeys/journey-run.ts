@@ -1,0 +1,101 @@
+import { cpSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { stripVTControlCharacters } from 'node:util';
+import { expect } from '@jest/globals';
+import { findSoftware } from '@holdfast/engines/programs';
+import { REPOSITORY_ROOT } from '../support/repository-root.js';
+import type { Chapter } from './chapter.js';
+import { deploy, putInUse } from './chapters/beginning.js';
+import { differences } from './differences.js';
+import { Life } from './life.js';
+import { NAME, Operator } from './operator.js';
+import { startSite } from './site.js';
+import { killsIn, type Journey } from './table.js';
+import { WorkerKills } from './worker-kills.js';
+
+const LASTING = 'at the end';
+
+const tell = (line: string): void => void process.stderr.write(`${new Date().toISOString().slice(11, 19)} ${line}\n`);
+
+/** Runs chapters on one cluster. After a chapter that has thrown or has left the cluster changed, the next gets a new installation. */
+export class JourneyRun {
+  private readonly kills = new WorkerKills(tell);
+  private readonly stops: (() => Promise<unknown>)[] = [];
+  private life: Life | undefined;
+
+  constructor(private readonly journey: Journey) {}
+
+  start(): Promise<void> {
+    return this.kills.listen();
+  }
+
+  async stop(): Promise<void> {
+    tell(`The worker was killed in ${this.kills.killed.size} distinct steps.`);
+    await this.discard().finally(() => this.kills.close());
+  }
+
+  /** Returns all that was wrong, a line each. */
+  async findingsOf(chapter: Chapter): Promise<string[]> {
+    tell(chapter.name);
+    const errors: string[] = [];
+    try {
+      await this.run(await this.prepare(chapter), chapter);
+    } catch (problem) {
+      errors.push(stripVTControlCharacters(String((problem as Error).stack ?? problem)));
+    }
+    const findings = [...(this.life?.findings.splice(0) ?? []), ...errors];
+    for (const finding of findings) tell(`  ! ${finding}`);
+    if (errors.length === 0 && findings.some((finding) => finding.startsWith(LASTING))) await this.discard();
+    if (errors.length > 0) await this.keepEvidence(chapter).finally(() => this.discard());
+    return findings;
+  }
+
+  private async run(life: Life, { name, needs, run }: Chapter): Promise<void> {
+    await (killsIn(this.journey, name) ? this.kills.during(life.stack, () => run(life)) : run(life));
+    if (needs !== undefined) return;
+    await life.expectWhole();
+    const before = life.inventory;
+    life.inventory = await life.takeInventory();
+    life.findings.push(...differences(before, life.inventory).map((line) => `${LASTING}: ${line}`));
+    expect({ stray: await life.site.strayMachines((await life.cluster()).nodes) }).toEqual({ stray: [] });
+  }
+
+  private async prepare({ needs }: Chapter): Promise<Life> {
+    const life = (this.life ??= await this.install());
+    if (needs === 'nothing') return life;
+    if (life.stage === 'nothing') await deploy(life);
+    if (life.stage === 'empty' && needs !== 'empty-cluster') await putInUse(life);
+    return life;
+  }
+
+  private async install(): Promise<Life> {
+    const site = await startSite(this.journey, (stop) => this.stops.push(stop));
+    // Else they are installed within the request that configures the repository, which can outlast its time limit.
+    for (const tool of ['age', this.journey.repository === 'borg' ? 'borg' : 'rclone']) await findSoftware(tool, 'any', site.stack.configuration.tools);
+    await this.kills.attachTo(site.stack);
+    const life = new Life(this.journey, site, new Operator(site.stack, this.kills, tell));
+    this.stops.push(() => Promise.all([life.capture, ...life.writers].map((client) => client.stop())));
+    return life;
+  }
+
+  private async keepEvidence({ name }: Chapter): Promise<void> {
+    if (this.life === undefined) return;
+    const { api, configuration, store } = this.life.stack;
+    const folder = join(REPOSITORY_ROOT, 'tmp', 'journeys', `${this.journey.name}-${name}`);
+    rmSync(folder, { recursive: true, force: true });
+    cpSync(join(configuration.home, 'log'), folder, { recursive: true });
+    const { rows } = await store.pool.query('select at, type, data from event_store.events order by at');
+    writeFileSync(join(folder, 'events.jsonl'), rows.map((row) => JSON.stringify(row)).join('\n'));
+    for (const node of (await api.get(`/clusters/${NAME}`)).body.nodes ?? []) {
+      const log = await api.get(`/clusters/${NAME}/nodes/${node.name}/logs`).then(({ body }) => body, String);
+      writeFileSync(join(folder, `${node.name}.json`), JSON.stringify(log, undefined, 1));
+    }
+  }
+
+  private async discard(): Promise<void> {
+    this.life = undefined;
+    await this.stops
+      .pop()?.()
+      .finally(() => this.discard());
+  }
+}

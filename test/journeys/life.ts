@@ -1,0 +1,126 @@
+import { setTimeout as delay } from 'node:timers/promises';
+import { expect } from '@jest/globals';
+import { hasPeers, type ClusterNode, type ExistingCluster } from '@holdfast/domain';
+import type { Json } from '../support/api-client.js';
+import { holdsSoon } from '../support/holds-soon.js';
+import { clusterIsAsFactsSay } from '../support/mode-truth.js';
+import type { TestStack } from '../support/test-stack.js';
+import { readCluster } from '../support/truth.js';
+import { Application } from './application.js';
+import { Capture } from './capture.js';
+import { differences, namedBy, type NamedChange } from './differences.js';
+import { NODES_DIFFER, readInventory, type Inventory, type Login } from './inventory/index.js';
+import { canonical } from './inventory/inventory.js';
+import { NAME, PATIENCE_MS, type Operator } from './operator.js';
+import type { Site } from './site.js';
+import type { Journey } from './table.js';
+
+const CATCH_UP_MS = 15_000;
+
+/** What chapters work with: the cluster, its clients, and its last inventory. */
+export class Life {
+  stage: 'nothing' | 'empty' | 'in-use' = 'nothing';
+  /** What is wrong, but does not stop the chapter. */
+  readonly findings: string[] = [];
+  /** The logins that clients have. Where Holdfast knows the password, it shows it at `path`. */
+  logins: (Login & { readonly path?: string })[] = [];
+  readonly stack: TestStack;
+  readonly application: Application;
+  /** The application, and a second one where there is a pool. */
+  readonly writers: Application[];
+  readonly capture = new Capture(this);
+  inventory: Inventory = {};
+
+  constructor(
+    readonly journey: Journey,
+    readonly site: Site,
+    readonly operator: Operator,
+  ) {
+    this.stack = site.stack;
+    this.application = new Application(this.stack, journey, 'written');
+    this.writers = [this.application];
+  }
+
+  cluster(name = NAME): Promise<ExistingCluster> {
+    return readCluster(this.stack, name);
+  }
+
+  /** The oldest node that takes writes. */
+  async primary(): Promise<ClusterNode> {
+    return (await this.cluster()).nodes.find(({ role }) => !role.endsWith('replica'))!;
+  }
+
+  /** A replica of that node, or else the newest member. */
+  async replica(): Promise<ClusterNode> {
+    const [{ nodes }, { shard }] = [await this.cluster(), await this.primary()];
+    return nodes.find((node) => node.role.endsWith('replica') && node.shard === shard) ?? nodes.at(-1)!;
+  }
+
+  /** Gives clients the password that Holdfast shows now. */
+  async adoptLogin(label: string, path: string): Promise<void> {
+    const { user, password } = await this.operator.get(path);
+    this.logins = [...this.logins.filter((login) => login.label !== label), { label, user, password, path }];
+  }
+
+  async withoutWriters<T>(work: () => Promise<T>): Promise<T> {
+    await Promise.all(this.writers.map((writer) => writer.stop()));
+    return work().finally(() => this.writers.forEach((writer) => writer.start()));
+  }
+
+  /** Waits until the cluster is healthy and idle, and its servers say what the events say. */
+  async settle(name = NAME): Promise<void> {
+    await holdsSoon(async () => {
+      const { health, operation } = await this.operator.get('', name);
+      if (health?.state !== 'healthy' || operation !== undefined) throw new Error(`${name} does not settle: ${JSON.stringify({ health, operation })}`);
+    }, PATIENCE_MS);
+    // During a live upgrade the primary also feeds the other set of nodes, which that check does not expect.
+    if (!hasPeers(this.journey) && (await this.operator.get('', name)).upgrade === undefined) await clusterIsAsFactsSay(this.stack, name);
+  }
+
+  /** The cluster has settled, takes writes, and has all that were acknowledged. */
+  async expectWhole(): Promise<void> {
+    await this.settle();
+    for (const writer of this.writers) {
+      await writer.nextWrite();
+      expect({ table: writer.table, lost: await writer.missing() }).toEqual({ table: writer.table, lost: [] });
+    }
+    await this.capture.expectComplete();
+  }
+
+  /** Takes a new inventory after an operation. Each difference is a finding, unless it is among the changes and the plan names it. */
+  async compare(operation: Json, ...changes: NamedChange[]): Promise<void> {
+    this.inventory = await this.compareCopy(NAME, operation, ...changes);
+  }
+
+  /** As `compare`, but later inventories are still compared with the earlier one. */
+  async compareCopy(name: string, { kind, plan }: Json, ...changes: NamedChange[]): Promise<Inventory> {
+    await this.settle(name);
+    const after = await this.takeInventory(name);
+    this.findings.push(...differences(this.inventory, after, namedBy(plan, changes)).map((line) => `${kind}: ${line}`));
+    return after;
+  }
+
+  /** What the servers have, whether the passwords that Holdfast shows work (`login/shown-…`), and Holdfast's own settings (`cluster/…`). */
+  async takeInventory(name = NAME): Promise<Inventory> {
+    const shown: Login[] = [];
+    for (const { label, path } of this.logins.filter((login) => login.path !== undefined)) {
+      const { status, body } = await this.stack.api.get(`/clusters/${name}${path}`);
+      if (status === 200) shown.push({ label: `shown-${label}`, user: body.user, password: body.password });
+    }
+    const { document } = await this.operator.get('/document', name);
+    const settings = Object.entries(document).filter(([key]) => key !== 'name');
+    return {
+      ...(await this.readServers(name, [...this.logins, ...shown])),
+      ...Object.fromEntries(settings.map(([key, value]) => [`cluster/${key}`, canonical(value)])),
+    };
+  }
+
+  /** Gives replicas time to catch up. If the nodes still disagree, the inventory says so. */
+  private async readServers(name: string, logins: readonly Login[]): Promise<Inventory> {
+    for (const deadline = performance.now() + CATCH_UP_MS; ; await delay(1_000)) {
+      const inventory = await readInventory(this.stack, name, logins);
+      const disagree = Object.entries(inventory).some(([key, value]) => value.startsWith(NODES_DIFFER) && value !== this.inventory[key]);
+      if (!disagree || performance.now() > deadline) return inventory;
+    }
+  }
+}

@@ -1,0 +1,38 @@
+// Preloaded into a journey's worker. Each activity reports to worker-kills.ts when its work is done, or well under way, and waits for the answer.
+// So the worker can be killed after a side effect and before Temporal hears of it, however short the step is.
+import { once } from 'node:events';
+import { connect } from 'node:net';
+import { setTimeout as delay } from 'node:timers/promises';
+import { isMainThread } from 'node:worker_threads';
+
+const UNDER_WAY_MS = 1_500;
+/** They are called with a step's context, but are no part of its work. */
+const BOOKKEEPING = /Journal$|^(placeCluster|raiseFencingToken|lastWatched|endOperation|verifyAnswer)$/;
+
+const report = async (call) => {
+  const socket = connect(process.env.HOLDFAST_TEST_KILL_SOCKET);
+  socket.end(JSON.stringify(call));
+  await once(socket.resume(), 'close');
+};
+
+const reporting =
+  (activity, work) =>
+  async (context, ...rest) => {
+    const result = work(context, ...rest);
+    await Promise.race([result, delay(UNDER_WAY_MS, undefined, { ref: false })]);
+    const call = activity === 'recordFacts' ? rest[0][0]?.type : activity;
+    await report({ operationId: context.operationId, step: context.step, call });
+    return result;
+  };
+
+// Reading source maps is a large part of a worker's start.
+process.setSourceMapsEnabled(false);
+
+if (isMainThread && process.argv[1]?.endsWith('/worker/dist/main.js')) {
+  const { prototype } = (await import('../../services/worker/dist/background-process.js')).BackgroundProcess;
+  const { forwarding } = prototype;
+  prototype.forwarding = function (activities) {
+    const all = Object.entries(forwarding.call(this, activities));
+    return Object.fromEntries(all.map(([name, work]) => [name, BOOKKEEPING.test(name) ? work : reporting(name, work)]));
+  };
+}

@@ -1,0 +1,104 @@
+// The journeys of the gate. table.test.ts checks that together they run every operation, and kill the worker in every chapter of every topology.
+import type { ClusterMode } from '@holdfast/domain';
+
+export interface Journey {
+  readonly name: string;
+  readonly engine: string;
+  /** It is deployed in the first, and upgraded to the others. */
+  readonly versions: readonly string[];
+  readonly mode: ClusterMode;
+  readonly replication?: 'sync' | 'async';
+  readonly provider: 'local' | 'ssh' | 'hetzner';
+  readonly endpoint: 'machine' | 'floating-address' | 'none';
+  readonly repository: 'local' | 's3' | 'borg';
+  /** The first is installed with the deployment, and the others are added later. */
+  readonly extensions?: readonly string[];
+  /** The chapters in which the worker is killed. Journeys of one topology share them, since a kill costs over ten seconds. */
+  readonly kills: readonly string[] | 'all';
+}
+
+const REPLICATED = { mode: 'primary-replica', replication: 'sync', provider: 'local', endpoint: 'machine' } as const;
+const GROUP = { mode: 'multi-primary', provider: 'local', endpoint: 'machine' } as const;
+const PEERS = { mode: 'multi-primary', provider: 'local', endpoint: 'none', repository: 'local' } as const;
+
+export const JOURNEYS: readonly Journey[] = [
+  {
+    ...REPLICATED,
+    name: 'postgresql',
+    engine: 'postgresql',
+    versions: ['17', '18'],
+    repository: 's3',
+    extensions: ['vector', 'auto_explain'],
+    kills: ['pool', 'extensions', 'capture', 'parameters', 'failover', 'restore', 'upgrade-in-place'],
+  },
+  {
+    ...REPLICATED,
+    name: 'mysql',
+    engine: 'mysql',
+    versions: ['8.0', '8.4', '9.7'],
+    repository: 'local',
+    kills: ['migrate', 'users', 'credentials', 'resync'],
+  },
+  {
+    ...REPLICATED,
+    name: 'valkey',
+    engine: 'valkey',
+    versions: ['8', '9'],
+    replication: 'async',
+    repository: 'borg',
+    kills: ['drain', 'reboot', 'replication', 'stop', 'resize', 'update', 'clone', 'restore-in-place', 'rehearse', 'upgrade', 'undelete'],
+  },
+  {
+    ...REPLICATED,
+    name: 'ssh',
+    engine: 'postgresql',
+    versions: ['15'],
+    provider: 'ssh',
+    endpoint: 'floating-address',
+    repository: 's3',
+    extensions: ['auto_explain', 'pg_cron'],
+    kills: ['switchover', 'move-endpoint', 'lose-endpoint', 'retune', 'access', 'backup'],
+  },
+  {
+    ...REPLICATED,
+    name: 'cloud',
+    engine: 'mariadb',
+    versions: ['10.11'],
+    provider: 'hetzner',
+    endpoint: 'floating-address',
+    repository: 's3',
+    kills: ['deploy', 'grow', 'lose-node', 'delete'],
+  },
+  {
+    ...GROUP,
+    name: 'galera',
+    engine: 'mariadb',
+    versions: ['10.11', '11.8'],
+    repository: 's3',
+    kills: ['deploy', 'grow', 'resync', 'resize', 'update', 'restore', 'clone', 'restore-in-place', 'rehearse', 'upgrade-in-place', 'undelete', 'delete'],
+  },
+  {
+    ...GROUP,
+    name: 'group-replication',
+    engine: 'mysql',
+    versions: ['9.7'],
+    repository: 'local',
+    kills: ['users', 'parameters', 'credentials', 'access', 'drain', 'reboot', 'stop', 'lose-node', 'backup'],
+  },
+  { name: 'shards', engine: 'redis', versions: ['7', '8'], mode: 'sharded', provider: 'local', endpoint: 'none', repository: 'local', kills: 'all' },
+  {
+    ...PEERS,
+    name: 'influxdb',
+    engine: 'influxdb',
+    versions: ['1'],
+    mode: 'single',
+    repository: 'borg',
+    kills: ['access', 'stop', 'resize', 'update', 'clone', 'undelete', 'delete'],
+  },
+  { ...PEERS, name: 'kafka', engine: 'kafka', versions: ['4'], kills: ['deploy', 'credentials', 'drain'] },
+  { ...PEERS, name: 'opensearch', engine: 'opensearch', versions: ['2'], repository: 's3', kills: ['reboot', 'backup'] },
+  { ...PEERS, name: 'clickhouse', engine: 'clickhouse', versions: ['26'], mode: 'sharded', kills: ['grow', 'parameters', 'restore'] },
+  { ...PEERS, name: 'cassandra', engine: 'cassandra', versions: ['5'], kills: ['lose-node'] },
+];
+
+export const killsIn = ({ kills }: Journey, chapter: string): boolean => kills === 'all' || kills.includes(chapter);

@@ -1,0 +1,90 @@
+import { once } from 'node:events';
+import { createServer, type Socket } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import type { TestStack } from '../support/test-stack.js';
+
+interface Call {
+  readonly operationId: string;
+  readonly step: string;
+  readonly call: string;
+}
+
+/**
+ * Kills the worker once in each distinct step, whoever has started the operation.
+ * Two steps are the same if their names differ only in numbers and they begin with the same activity.
+ */
+export class WorkerKills {
+  /** The operation in which each distinct step was interrupted. */
+  readonly killed = new Map<string, string>();
+  private readonly begun = new Set<string>();
+  private readonly path = join(tmpdir(), `kills-${process.pid}.sock`);
+  private readonly server = createServer({ allowHalfOpen: true }, (socket) => this.receive(socket));
+  private readonly failures: unknown[] = [];
+  private victim: TestStack | undefined;
+  private restart: Promise<unknown> = Promise.resolve();
+
+  constructor(private readonly tell: (line: string) => void) {}
+
+  /** Restarts the worker so that it reports its activities. An installation drops the NODE_OPTIONS that it is started with. */
+  async attachTo(stack: TestStack): Promise<void> {
+    Object.assign(stack.env, {
+      HOLDFAST_TEST_KILL_SOCKET: this.path,
+      NODE_OPTIONS: `--import=${new URL('report-activities.mjs', import.meta.url).href}`,
+      NODE_COMPILE_CACHE: join(tmpdir(), 'compile-cache'),
+    });
+    await stack.stopPart('worker');
+    await stack.startPart('worker');
+  }
+
+  async listen(): Promise<void> {
+    await once(this.server.listen(this.path), 'listening');
+  }
+
+  close(): void {
+    this.server.close();
+  }
+
+  async during(stack: TestStack, work: () => Promise<void>): Promise<void> {
+    this.begun.clear();
+    this.victim = stack;
+    try {
+      await work();
+    } finally {
+      this.victim = undefined;
+      await this.restart;
+    }
+    if (this.failures.length > 0) throw new Error(`The worker could not be restarted: ${this.failures.splice(0).join('; ')}`);
+    if (this.begun.size === 0) throw new Error('The worker reported no activity, so it could not be killed. See report-activities.mjs.');
+  }
+
+  hasInterrupted(operationId: string): boolean {
+    return [...this.killed.values()].includes(operationId);
+  }
+
+  private receive(socket: Socket): void {
+    let text = '';
+    // A killed worker resets its connections, or leaves them empty.
+    socket.on('error', () => socket.destroy());
+    socket.on('data', (piece) => (text += String(piece)));
+    socket.on('end', () => {
+      const done = text === '' ? Promise.resolve() : this.killIfNew(JSON.parse(text) as Call);
+      void done.then(() => socket.end());
+    });
+  }
+
+  private async killIfNew({ operationId, step, call }: Call): Promise<void> {
+    const stack = this.victim;
+    if (stack === undefined || this.begun.has(`${operationId}/${step}`)) return;
+    this.begun.add(`${operationId}/${step}`);
+    const distinct = `${step.replaceAll(/\d+/g, 'N')} (${call})`;
+    if (this.killed.has(distinct)) return;
+    this.killed.set(distinct, operationId);
+    this.tell(`    kill in ${distinct}`);
+    this.restart = this.restart
+      .then(() => stack.kill('worker'))
+      .then(() => stack.startPart('worker'))
+      .catch((problem: unknown) => this.failures.push(problem));
+    await this.restart;
+  }
+}
