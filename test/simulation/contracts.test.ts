@@ -5,7 +5,7 @@ import { afterAll, beforeAll, jest } from '@jest/globals';
 const delay = (ms: number, value?: unknown, { signal }: { signal?: AbortSignal } = {}): Promise<unknown> =>
   new Promise((resolve, reject) => {
     signal?.throwIfAborted();
-    const abort = (): void => reject(signal?.reason);
+    const abort = (): void => reject(signal?.reason as Error);
     signal?.addEventListener('abort', abort);
     setTimeout(() => {
       signal?.removeEventListener('abort', abort);

@@ -1,14 +1,29 @@
+import { topologyOf, writerOf, type ExistingCluster } from '@holdfast/domain';
 import type { Fields } from '../scenes/scene.js';
 import type { Simulation } from '../simulation.js';
 
 type Request = readonly [operation: string, fields: Fields];
 
-/** What a person requests for a finding, provided that a notice or a problem has told them to. */
-const ADVICE: readonly { readonly finding: RegExp; readonly told: RegExp; readonly requests: readonly Request[] }[] = [
-  { finding: /replication is async/, told: /set-replication \S+ --to async/, requests: [['set-replication', { to: 'async' }]] },
-];
-
-export const advisedRequests = ({ store }: Simulation, finding: string): readonly Request[] | undefined =>
-  ADVICE.find(
-    (advice) => advice.finding.test(finding) && store.all.some(({ type, data }) => type !== 'OperationAccepted' && advice.told.test(JSON.stringify(data))),
-  )?.requests;
+/** What Holdfast's notices and refusals tell a person to request, where a repair or a replacement is not enough. */
+export const advisedRequests = ({ store, world }: Simulation, cluster: ExistingCluster, finding: string): readonly Request[] | undefined => {
+  const { id, status, nodes, migration, upgrade } = cluster;
+  const gone = nodes.find((node) => !world.hosts.has(node.id));
+  const fenced = nodes.find((node) => node.status === 'fenced');
+  const topology = topologyOf(cluster).name;
+  const wasTold = (text: string): boolean => store.all.some(({ type, data }) => type !== 'OperationAccepted' && JSON.stringify(data).includes(text));
+  if (status !== 'running' || gone?.role === 'primary') return undefined;
+  if (finding.includes('replication is async') && wasTold('--to async')) return [['set-replication', { to: 'async' }]];
+  if (gone === undefined && fenced !== undefined && (topology === 'group' || topology === 'slots')) {
+    return [
+      ['resync-cluster', { node: fenced.name }],
+      ['repair-cluster', {}],
+    ];
+  }
+  // A start whose undo was skipped keeps its copy, closed.
+  if (migration?.phase === 'configured' && migration.accepted !== undefined && gone === undefined) return [['cancel-migration', {}]];
+  if (gone === undefined) return undefined;
+  if (writerOf(cluster) !== undefined) return [[writerOf(cluster) === 'source' ? 'cancel-migration' : 'finish-migration', {}]];
+  if (upgrade !== undefined) return [['finish-upgrade', {}]];
+  if (topology === 'group' && !world.serversOf(id).some(({ takesWrites }) => takesWrites)) return [['repair-cluster', { withoutSilent: true }]];
+  return undefined;
+};

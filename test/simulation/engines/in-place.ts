@@ -7,7 +7,7 @@ import { dataAt } from './catalogue.js';
 const CONVERTED = 'converted-data';
 
 /** Changes a server's version, and refuses every step that comes out of order. */
-export const inPlaceUpgrader = (world: World, archive: Archive): InPlaceUpgrader => ({
+export const inPlaceUpgrader = (world: World, archive: Archive, convertsFiles: boolean): InPlaceUpgrader => ({
   async prepare({ node, signal }) {
     await world.spend(500, signal);
     world.command(node.machine).temporary.delete(CONVERTED);
@@ -17,7 +17,7 @@ export const inPlaceUpgrader = (world: World, archive: Archive): InPlaceUpgrader
 
   async convert({ node, signal }) {
     if (world.manage(node).isEnabled) throw new WrongNodeState(node.name, 'it was not shut down cleanly.');
-    world.command(node.machine).temporary.add(CONVERTED);
+    if (convertsFiles) world.command(node.machine).temporary.add(CONVERTED);
     await world.spend(1_000, signal);
     world.command(node.machine);
   },

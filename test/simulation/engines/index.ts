@@ -1,5 +1,6 @@
 import type { BackupReading, DriverParts, Topology } from '@holdfast/domain';
 import { ENGINE_DRIVERS } from '@holdfast/engines/drivers';
+import { traitsOf } from '@holdfast/engines/specs';
 import type { EngineModels } from '../world/engine-model.js';
 import type { World } from '../world/world.js';
 import { Backups } from './backups/backups.js';
@@ -24,7 +25,7 @@ export const createEngineModels = (world: World) => {
       backups: backups.driver(ENGINE_DRIVERS[engine]?.find((driver) => driver.topology === topology)?.backups),
       changeCapture: changeCapture(world),
       extensions: engineExtensions(world, engine),
-      inPlace: inPlaceUpgrader(world, backups.archive),
+      inPlace: inPlaceUpgrader(world, backups.archive, traitsOf(engine).runsVersionsSideBySide === true),
       migrator: migrator(world, links, source),
       planner: statementPlanner(world),
       sql: sqlAdministration(world),

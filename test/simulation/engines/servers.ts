@@ -45,3 +45,9 @@ export const keepData = (server: Server): KeptData | undefined => {
 /** The servers of the nodes that the events call active, without those whose machines are gone. */
 export const activeServers = <S extends Server>(world: World, { nodes }: ExistingCluster): S[] =>
   nodes.filter(({ status }) => status === 'active').flatMap(({ id }) => (world.hosts.get(id)?.server as S | undefined) ?? []);
+
+/** A driver starts the programs of the recorded version, which open the files of an older one. */
+export const startAs = (server: Server, { engineVersion }: EngineNode): void => {
+  if (!server.isRunning) server.version = engineVersion;
+  server.start();
+};

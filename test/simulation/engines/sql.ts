@@ -39,6 +39,7 @@ export const sqlAdministration = (world: World): SqlAdministration => {
 
     async apply({ server }, change, password) {
       const value = await valueOf(change, password);
+      if (creates(change) && dataAt(world, server).get(keyOf(change)) !== undefined) return;
       await commit(world, world.connect(server), { [keyOf(change)]: value });
     },
 

@@ -81,7 +81,7 @@ export class Backups {
     const server = this.world.connect(node);
     const log = logOf(server);
     const parentLength = Number(parent?.details['length']);
-    const isIncremental = hasIncrements && parent !== undefined && String(log[parentLength - 1]?.id) === parent.details['lastId'];
+    const isIncremental = hasIncrements && String(log[parentLength - 1]?.id) === parent?.details['lastId'];
     const slots = server instanceof ShardNode ? [...(server.upstream ?? server).slots] : [];
     const [name, changes] = [`${prefix}data`, log.slice(isIncremental ? parentLength : 0)];
     this.repositories.placeOf(repository).folder.objects.set(name, { changes, slots, version: server.version } satisfies Snapshot);

@@ -22,7 +22,7 @@ export class Bench<S extends Server = Server> {
     destroy: async (): Promise<void> => clearInterval(this.ticking),
     createNode: async (name: string): Promise<EngineNode> => {
       const { traits, versions } = specOf(this.engine);
-      return { name, machine: await this.provider.create(request([], name)), port: traits.serverPort, engineVersion: versions[0]!, memoryBytes: 1024 ** 3 };
+      return { name, machine: await this.provider.create(request([], name)), port: traits.serverPort, engineVersion: versions[0], memoryBytes: 1024 ** 3 };
     },
     freeze: async (node: EngineNode): Promise<() => Promise<void>> => {
       const { host } = this.server(node);

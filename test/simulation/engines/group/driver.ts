@@ -5,7 +5,7 @@ import { findGroup, type Search } from '../../../../engines/src/mysql/group-star
 import { ask, commonDriver, probeOf } from '../../replicated/common.js';
 import { Data } from '../../world/data.js';
 import type { World } from '../../world/world.js';
-import { answering, comparing, keepData } from '../servers.js';
+import { answering, comparing, keepData, startAs } from '../servers.js';
 import { Group, Member } from './member.js';
 
 const JOIN_TIMEOUT_MS = 60_000;
@@ -25,7 +25,6 @@ export const groupDriver = (world: World, engine: string): MultiPrimaryEngine =>
 
   const begin = (member: Member, members: readonly EngineNode[], history: number): void => {
     member.knows = addressesOf(members);
-    member.start();
     new Group(member.data ?? new Data(), history).admit(member);
   };
 
@@ -40,7 +39,7 @@ export const groupDriver = (world: World, engine: string): MultiPrimaryEngine =>
       if (member.history !== donor.history) keepData(member);
     }
     member.knows = addressesOf(members);
-    member.start();
+    startAs(member, node);
     await world.until(() => member.takesWrites || !member.answers, JOIN_TIMEOUT_MS, signal);
     if (!world.manage(node).takesWrites) throw new ServerDidNotStart(node.name, 'it has not joined its group.');
   };
@@ -49,10 +48,11 @@ export const groupDriver = (world: World, engine: string): MultiPrimaryEngine =>
     for (const node of present) (await manage(node)).stop();
     const states = present.map((node) => {
       const { data, history } = world.manage<Member>(node);
-      return { node, state: data && { history: String(history), number: BigInt(data.log.length) } };
+      return { node, state: data && { history: String(history), number: data.log.length } };
     });
     const { node, state } = mostAdvanced(states);
     const first = await manage(node);
+    startAs(first, node);
     begin(first, present, isWhole ? Number(state.history) : world.nextId());
     return first;
   };
@@ -71,6 +71,7 @@ export const groupDriver = (world: World, engine: string): MultiPrimaryEngine =>
       const [running] = othersOf(node, members);
       if (running !== undefined) throw new WrongNodeState(node.name, `it cannot bootstrap a group: ${running.name} is already running.`);
       if (member.history !== undefined) throw new WrongNodeState(node.name, 'its group must be started as a whole.');
+      startAs(member, node);
       begin(member, members, world.nextId());
     },
 

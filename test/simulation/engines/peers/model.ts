@@ -14,7 +14,8 @@ export const peersModel = (world: World): TopologyModel<'peers'> => {
   return {
     driver: (engine) => peersDriver(world, engine, rings),
     write: (cluster, row) => ringOf(cluster)?.commit(row),
-    read: (cluster) => ringOf(cluster)?.partitions.flatMap(({ rows, holders }) => ([...holders].some(({ host }) => world.hosts.has(host.id)) ? rows : [])) ?? [],
+    read: (cluster) =>
+      ringOf(cluster)?.partitions.flatMap(({ rows, holders }) => ([...holders].some(({ host }) => world.hosts.has(host.id)) ? rows : [])) ?? [],
     rivalWriters({ id }) {
       const founded = (world.serversOf(id) as Peer[]).filter(({ ring }) => ring);
       return founded.some(({ ring }) => ring !== founded[0]?.ring) ? founded.filter(({ takesWrites }) => takesWrites) : [];

@@ -27,7 +27,12 @@ export const BACKUP_SCENES: readonly Scene[] = [
   ...scenes('verify-backup', ALL, { after: BACKED_UP, fields: newestBackup }),
   ...scenes('delete-backup', ALL, { after: BACKED_UP, fields: newestBackup, isDone: hasBackups(0) }),
   ...scenes('restore-backup', ALL, { after: BACKED_UP, fields: COPY, isDone: hasCopy }),
-  ...scenes('restore-backup', ['replicas'], { suffix: 'at', after: ARCHIVED, fields: (simulation) => ({ ...COPY, ...afterBackup(simulation) }), isDone: hasCopy }),
+  ...scenes('restore-backup', ['replicas'], {
+    suffix: 'at',
+    after: ARCHIVED,
+    fields: (simulation) => ({ ...COPY, ...afterBackup(simulation) }),
+    isDone: hasCopy,
+  }),
   ...scenes('clone-cluster', ALL, { after: [addRepository], fields: COPY, isDone: hasCopy }),
   ...scenes('clone-cluster', ['replicas'], { suffix: 'log', after: ARCHIVED, fields: COPY, isDone: hasCopy }),
   ...scenes('delete-cluster', ALL, { after: [addRepository], isDone: ({ status }) => status === 'deleted' }),

@@ -30,7 +30,10 @@ const destroyEndpoint: Preparation = (simulation) => destroyHost(simulation.worl
 const crash =
   (from: number, to?: number): Preparation =>
   (simulation) => {
-    for (const server of simulation.cluster().nodes.slice(from, to).map((node) => simulation.server(node))) {
+    for (const server of simulation
+      .cluster()
+      .nodes.slice(from, to)
+      .map((node) => simulation.server(node))) {
       server.hasCrashed = true;
       server.host.struckAt = Date.now();
       setTimeout(() => server.isEnabled && server.start(), RESTART_MS);
@@ -58,6 +61,8 @@ export const TOPOLOGY_SCENES: readonly Scene[] = [
   ...scenes('promote-node', ['shards'], { fields: last }),
   ...scenes('drain-node', ['group', 'peers'], { cluster: FOUR, fields: first }),
   ...scenes('undrain-node', ['group', 'peers'], { cluster: FOUR, after: [run('drain-node', first)], fields: first }),
+  ...scenes('drain-node', ['shards'], { fields: first }),
+  ...scenes('undrain-node', ['shards'], { after: [run('drain-node', first)], fields: first }),
   ...scenes('reboot-node', KINDS, { fields: also(first, { allowDowntime: true }) }),
   ...scenes('reboot-cluster', KINDS, { fields: { allowDowntime: true } }),
   ...scenes('resync-cluster', ['group'], { fields: also(last, { copy: true }) }),

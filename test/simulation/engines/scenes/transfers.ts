@@ -11,6 +11,8 @@ const validated = (method: string): Preparation[] => [onSource, run('configure-m
 const STARTED = [...validated('live'), run('start-migration')];
 const COMPARED = [...STARTED, run('compare-migration')];
 const CUT_OVER = [...COMPARED, run('cut-over-migration')];
+/** Not the final phase: the operator ends a migration in order to replace a node. */
+const hasRecorded = (event: string) => (_: unknown, simulation: Simulation) => simulation.store.all.some(({ type }) => type === event);
 const isIn = (phase: string) => (cluster: ExistingCluster) => cluster.migration?.phase === phase;
 
 const UPGRADED = [run('upgrade-cluster', nextVersion)];
@@ -20,12 +22,12 @@ const isNewest = ({ engine, version }: ExistingCluster): boolean => version === 
 export const TRANSFER_SCENES: readonly Scene[] = [
   ...scenes('configure-migration', ['replicas'], { after: [onSource], fields: SOURCE_LOGIN, isDone: isIn('configured') }),
   ...scenes('validate-migration', ['replicas'], { after: [onSource, run('configure-migration', SOURCE_LOGIN)] }),
-  ...scenes('start-migration', ['replicas'], { after: validated('live'), fields: { forward: true }, isDone: isIn('replicating') }),
-  ...scenes('start-migration', ['replicas'], { suffix: 'fast', after: validated('fast'), isDone: isIn('replicating') }),
+  ...scenes('start-migration', ['replicas'], { after: validated('live'), fields: { forward: true }, isDone: hasRecorded('MigrationReady') }),
+  ...scenes('start-migration', ['replicas'], { suffix: 'fast', after: validated('fast'), isDone: hasRecorded('MigrationReady') }),
   ...scenes('compare-migration', ['replicas'], { after: STARTED }),
-  ...scenes('cut-over-migration', ['replicas'], { after: COMPARED, isDone: isIn('cut-over') }),
-  ...scenes('cut-over-migration', ['replicas'], { suffix: 'offline', after: [...validated('offline'), run('start-migration')], isDone: isIn('cut-over') }),
-  ...scenes('roll-back-migration', ['replicas'], { after: CUT_OVER, isDone: isIn('replicating') }),
+  ...scenes('cut-over-migration', ['replicas'], { after: COMPARED, isDone: hasRecorded('MigrationCutOver') }),
+  ...scenes('cut-over-migration', ['replicas'], { suffix: 'offline', after: [...validated('offline'), run('start-migration')], isDone: hasRecorded('MigrationCutOver') }),
+  ...scenes('roll-back-migration', ['replicas'], { after: CUT_OVER, isDone: hasRecorded('MigrationRolledBack') }),
   ...scenes('finish-migration', ['replicas'], { after: CUT_OVER, isDone: isIn('finished') }),
   ...scenes('cancel-migration', ['replicas'], { after: STARTED, isDone: isIn('cancelled') }),
 

@@ -3,7 +3,7 @@ import { PromotionTimedOut, ReplicaNotReady, WrongNodeState } from '../../../../
 import { ask, commonDriver, probeOf } from '../../replicated/common.js';
 import { Data } from '../../world/data.js';
 import type { World } from '../../world/world.js';
-import { answering, comparing, keepData } from '../servers.js';
+import { answering, comparing, keepData, startAs } from '../servers.js';
 import { mostAdvanced, ShardNode, SLOT_COUNT } from './shard-node.js';
 import { moveToEvenShares } from './slot-moves.js';
 
@@ -34,7 +34,7 @@ export const shardsDriver = (world: World, engine: string): ShardedEngine => {
     ...comparing(world),
     probe: (node) => probeOf(world, node, (server: ShardNode) => server.health()),
     shardHealth: look,
-    start: async (node) => world.manage(node).start(),
+    start: async (node) => startAs(world.manage(node), node),
     attachReplica: async (node, primary, _, signal) => attach(node, primary, signal),
     drainShard: async (primary, others, _, options) => moveToEvenShares(world, [primary, ...without(others, primary)], options, primary),
     spreadEvenly: async (primaries, _, options) => moveToEvenShares(world, primaries, options),

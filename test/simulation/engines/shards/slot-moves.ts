@@ -7,7 +7,12 @@ import { slotOf, type ShardNode } from './shard-node.js';
 const AGREEMENT_TIMEOUT_MS = 60_000;
 
 /** Moves slots with their rows, by the real driver's plan. @param drained gives all of its slots away */
-export const moveToEvenShares = async (world: World, nodes: readonly EngineNode[], { signal, onProgress }: MoveOptions, drained?: EngineNode): Promise<void> => {
+export const moveToEvenShares = async (
+  world: World,
+  nodes: readonly EngineNode[],
+  { signal, onProgress }: MoveOptions,
+  drained?: EngineNode,
+): Promise<void> => {
   const primaries = nodes.map((node) => world.connect<ShardNode>(node)).map((server) => server.upstream ?? server);
   for (const primary of primaries) {
     const serves = await world.until(() => primary.isClusterOk, AGREEMENT_TIMEOUT_MS, signal);

@@ -12,7 +12,8 @@ type Job = Omit<MigrationJob, 'method'>;
 
 const OTHER = { source: 'target', target: 'source' } as const;
 
-const check = (id: string, holds: boolean, fix: string): Precheck => (holds ? { id, level: 'green', found: 'Fit.' } : { id, level: 'red', found: 'Unfit.', fix });
+const check = (id: string, holds: boolean, fix: string): Precheck =>
+  holds ? { id, level: 'green', found: 'Fit.' } : { id, level: 'red', found: 'Unfit.', fix };
 
 /** Follows PostgreSQL's migrator. Both sides are reached from the target's machine. The method `fast` copies like `live`. */
 export const migrator = (world: World, links: Links, source: Server): Migrator => {
