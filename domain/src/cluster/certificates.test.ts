@@ -3,7 +3,7 @@ import { allEncrypt, authorityReference, certificateNames, certificateWarning, i
 import type { ClusterEvent } from './cluster.events.js';
 import type { ClusterNode, NodeCertificate } from './cluster.shape.js';
 import { CLUSTER_ID, existing, node, servingCluster } from './cluster.test-support.js';
-import { findNode, type ExistingCluster } from './cluster.state.js';
+import { evolveCluster, findNode, type ExistingCluster } from './cluster.state.js';
 import { poolPasswordReference, secretPrefix } from './logins.js';
 
 const DAY_MS = 24 * 60 * 60_000;
@@ -30,6 +30,11 @@ describe('a certificate', () => {
     expect(certificateNames(certified(), first(certified()))).toEqual(['127.0.0.1', '127.0.0.9', '10.0.0.9']);
     expect(certificateNames({ alternativeNames: ['db.example.com', '127.0.0.1'] }, first(certified()))).toEqual(['127.0.0.1', 'db.example.com']);
     expect(certificateNames({}, { id: 'n', name: 'pg-1', ordinal: 1, role: 'replica', status: 'reserved', plan: 'SMALL-1C-1G' })).toEqual([]);
+  });
+  it('stays as it is after the empty events that earlier releases recorded for an unreachable machine', () => {
+    const cluster = { ...certified(), pool: { port: 6432 } };
+    expect(evolveCluster(cluster, { type: 'NodeCertified', data: ABOUT } as ClusterEvent)).toEqual(cluster);
+    expect(evolveCluster(cluster, { type: 'PoolOpened', data: { clusterId: CLUSTER_ID } } as ClusterEvent)).toEqual(cluster);
   });
   it('is renewed at two thirds of its life, and when clients come by another address', () => {
     const cluster = certified(['127.0.0.9', '10.0.0.9']);

@@ -87,7 +87,7 @@ export const foldCluster = (events: Iterable<ClusterEvent>): Cluster => {
 /** How the event store keeps the state of a cluster's stream. A test fails when `shape` must be raised. */
 export const CLUSTER_FOLD: StateFold<Cluster> = {
   name: 'cluster',
-  shape: 12,
+  shape: 13,
   initial: ABSENT_CLUSTER,
   evolve: (cluster, fact) => evolveCluster(cluster, fact as unknown as ClusterEvent),
 };
@@ -158,7 +158,7 @@ const evolveLife = (cluster: ExistingCluster, event: Told<ClusterLifeEvent>): Ex
     }
     case 'PoolOpened': {
       const { clusterId: _, ...pool } = event.data;
-      return { ...cluster, pool };
+      return 'port' in pool ? { ...cluster, pool } : cluster; // Earlier releases recorded empty ones.
     }
     case 'PoolClosed': {
       const { pool: _, ...rest } = cluster;
@@ -268,7 +268,7 @@ const evolveNode = (cluster: ExistingCluster, event: ClusterNodeEvent): Existing
       return patchNode(cluster, event.data.nodeId, { status: 'configured' });
     case 'NodeCertified': {
       const { clusterId: _, nodeId, ...certificate } = event.data;
-      return patchNode(cluster, nodeId, { certificate });
+      return 'names' in certificate ? patchNode(cluster, nodeId, { certificate }) : cluster; // Earlier releases recorded empty ones.
     }
     case 'PrimaryStarted':
     case 'ReplicaJoined':

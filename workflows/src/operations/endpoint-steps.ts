@@ -1,4 +1,6 @@
-import { canonicalEndpointChoice, grantorOf, holderOf, type ClusterNode, type ClusterShape, type EndpointChoice, type NodeCertificate } from '@holdfast/domain';
+import {
+  canonicalEndpointChoice, grantorOf, holderOf, type ClusterNode, type ClusterPool, type ClusterShape, type EndpointChoice, type NodeCertificate,
+} from '@holdfast/domain';
 import type { RoutingChange } from '../contracts/activity-context.js';
 import type { ClusterFact, RunbookGiven, StepTools } from '../lib/operation.js';
 
@@ -88,8 +90,7 @@ export const certifyForEndpoint = ({ cluster, step }: Pick<Given, 'cluster' | 's
     deadline: '2m',
     do: async ({ engine, endpoint, each, record }) => {
       await record(...certifiedFacts(await each(nodes, async ({ id }) => ({ nodeId: id, certificate: await engine.certifyNode(id, false) }))));
-      const pool = cluster.pool === undefined ? null : await endpoint.certifyPool();
-      if (pool !== null) await record({ type: 'PoolOpened', ...pool });
+      if (cluster.pool !== undefined) await record(...poolFacts(await endpoint.certifyPool()));
     },
     noUndo: 'Servers keep working with the new certificate.',
   });
@@ -97,8 +98,11 @@ export const certifyForEndpoint = ({ cluster, step }: Pick<Given, 'cluster' | 's
 
 export interface Certified {
   readonly nodeId: string;
-  readonly certificate: NodeCertificate | null;
+  readonly certificate: NodeCertificate | null | undefined;
 }
 
+/** An activity's null reaches a step as undefined. */
 export const certifiedFacts = (certified: readonly Certified[]): ClusterFact[] =>
-  certified.flatMap(({ nodeId, certificate }) => (certificate === null ? [] : [{ type: 'NodeCertified' as const, nodeId, ...certificate }]));
+  certified.flatMap(({ nodeId, certificate }) => (certificate ? [{ type: 'NodeCertified' as const, nodeId, ...certificate }] : []));
+
+export const poolFacts = (pool: ClusterPool | null | undefined): ClusterFact[] => (pool ? [{ type: 'PoolOpened', ...pool }] : []);

@@ -2,7 +2,7 @@ import { hasPeers, allEncrypt, capabilitiesOf, primaryOf, replicasOf, topologyOf
 import { findEngine, traitsOf } from '@holdfast/engines/specs';
 import { operation, type InputOf } from '../lib/operation.js';
 import { conflict } from '../lib/plan-operation.js';
-import { certifiedFacts, type Certified } from './endpoint-steps.js';
+import { certifiedFacts, poolFacts, type Certified } from './endpoint-steps.js';
 import { rollNodesForward, type NodeWork } from './rolling-change.js';
 import { oneAtATime } from './rolling-steps.js';
 import { RESTART_MS } from './rolling-summary.js';
@@ -84,10 +84,7 @@ export const renewCertificates = operation<typeof INPUT, InputOf<typeof INPUT>>(
       forwardStep('certify-pool', {
         title: 'Give the pooled address a new certificate. Existing connections stay open.',
         deadline: '2m',
-        do: async ({ endpoint, record }) => {
-          const pool = await endpoint.certifyPool();
-          if (pool !== null) await record({ type: 'PoolOpened', ...pool });
-        },
+        do: async ({ endpoint, record }) => record(...poolFacts(await endpoint.certifyPool())),
         skippable: true,
       });
     }
