@@ -75,7 +75,9 @@ export class NodeActivities implements Pick<EngineActivities, 'installEngine' | 
 
   async startNode(context: StepContext, nodeId: string, how?: 'unless-lost'): Promise<void> {
     const open = await this.clusters.open(context);
-    if (!hasServed(memberOf(open.cluster, nodeId))) return;
+    const member = memberOf(open.cluster, nodeId);
+    // A fenced replica may be a former primary, and would start as one. Only rejoining starts it.
+    if (!hasServed(member) || (member.role === 'replica' && member.status === 'fenced')) return;
     const credentials = await this.clusters.credentials(context);
     await passingOver(open, nodeId, how, async () => start(open, await engineNode(open, nodeId), credentials));
   }
