@@ -139,6 +139,8 @@ export class PeersActivitiesOnDriver implements PeersActivities {
         // Another member may have failed since the check, while the worker was away or during an earlier attempt.
         const mustServe = !(await this.#acceptsDowntime(context, opened.open.cluster));
         if (mustServe) await expectNoObjection('unsafe-to-stop', node.name, () => driver.whyUnsafeToStop(node, peers));
+        // The step may have been undone during the checks, and nothing would take the preparation back.
+        await node.machine.assertFencingToken();
         await driver.prepareStop?.(node, peers, wait);
       }
       await driver.stop(node, peers.credentials, STOP_TIMEOUT_MS, 'while-flushing', wait.signal);

@@ -3,7 +3,7 @@ import {
   SecretNotFound,
   SqlChangeRefused,
   userPasswordReference,
-  type SqlAdministration,
+  type EngineNode, type SqlAdministration,
   type SqlChange,
   type SqlTarget,
   type Told,
@@ -14,6 +14,8 @@ import { partOf } from './lib/engine-drivers.js';
 import { ConditionNotMet, problemOf, Refused, toApplicationFailure } from './lib/failures.js';
 import { unlessLost, whilePrimaryLives } from './lib/lost-node.js';
 
+type Writer = SqlTarget & { readonly server: EngineNode };
+
 /** Creates and drops databases and users, and sets users' passwords. */
 export class SqlActivities implements SqlCalls {
   constructor(private readonly clusters: ClusterAccess) {}
@@ -23,7 +25,7 @@ export class SqlActivities implements SqlCalls {
   }
 
   applySqlChange(context: StepContext, change: SqlChange): Promise<void> {
-    return onWriter(this.clusters, context, (driver, target) => driver.apply(target, change, () => this.clusters.secrets.ensure(newPassword(context))));
+    return onWriter(this.clusters, context, (driver, target) => driver.apply(target, change, () => passwordToSet(this.clusters, context, target)));
   }
 
   async withdrawSqlChange(context: StepContext, change: SqlChange): Promise<Told> {
@@ -64,11 +66,19 @@ export class SqlActivities implements SqlCalls {
 
 const newPassword = ({ clusterId, operationId }: StepContext): string => rotationReference(clusterId, operationId);
 
+/** Refuses an attempt that was overtaken. The password may have been published and moved since, and it would set a new one that nobody is told. */
+const passwordToSet = async ({ ledger, secrets }: ClusterAccess, context: StepContext, { server }: Writer): Promise<string> => {
+  await ledger.held(context);
+  const password = await secrets.ensure(newPassword(context));
+  await server.machine.assertFencingToken();
+  return password;
+};
+
 /** Works on the primary. In a group, it works on the first member that succeeds. */
 const onWriter = async (
   clusters: ClusterAccess,
   context: StepContext,
-  work: (driver: SqlAdministration, target: SqlTarget) => Promise<void>,
+  work: (driver: SqlAdministration, target: Writer) => Promise<void>,
 ): Promise<void> => {
   const open = await clusters.open(context);
   const [driver, credentials] = [partOf(open, 'sql'), await clusters.credentials(context)];
