@@ -1,0 +1,48 @@
+import { allNodesOf, secretPrefix, writerOf, type ExistingCluster } from '@holdfast/domain';
+import type { Simulation } from '../simulation.js';
+import { disagreements } from './agreement.js';
+import { Violation, type Invariant } from './violation.js';
+
+export interface Finding {
+  readonly invariant: Invariant;
+  readonly text: string;
+  readonly cluster: ExistingCluster | undefined;
+}
+
+/** What must no longer be so, once the faults are over and all operations have ended. */
+export const findingsAtRest = async (simulation: Simulation): Promise<Finding[]> => {
+  const findings: Finding[] = [];
+  const add = (invariant: Invariant, texts: Iterable<string>, cluster?: ExistingCluster): void => {
+    for (const text of texts) findings.push({ invariant, text, cluster });
+  };
+  const clusters = [...simulation.clusters.values()];
+  for (const cluster of clusters) {
+    if (cluster.status !== 'deleted') add('events-disagree', disagreements(simulation, cluster), cluster);
+    add('left-behind', leftovers(simulation, cluster), cluster);
+    for (const [invariant, text] of simulation.engineChecks.findings(cluster)) add(invariant, [text], cluster);
+    const mustServe = cluster.status === 'running' && writerOf(cluster) !== 'source';
+    if (mustServe && !simulation.client.write(cluster)) add('not-serving', [`${cluster.name} takes no writes`], cluster);
+  }
+  return findings;
+};
+
+export const requireNoLostWrite = ({ clusters, client }: Simulation): void => {
+  for (const cluster of clusters.values()) {
+    const lost = cluster.status === 'running' ? client.lost(cluster) : [];
+    if (lost.length > 0) throw new Violation('write-lost', `${cluster.name} lacks ${lost.length} acknowledged rows, the first being ${lost[0]}`);
+  }
+};
+
+function* leftovers({ world, secrets }: Simulation, cluster: ExistingCluster): Generator<string> {
+  const isDeleted = cluster.status === 'deleted';
+  const recorded = isDeleted ? [] : [...allNodesOf(cluster).map(({ id }) => id), cluster.endpoint?.machineId];
+  // The reaper destroys a machine some days after it has put it in quarantine.
+  for (const host of world.hostsOf(cluster.id).filter(({ isQuarantined }) => !isQuarantined)) {
+    const { name } = host.request;
+    if (!recorded.includes(host.id)) yield `the machine ${name}`;
+    if (host.id !== cluster.endpoint?.machineId && (host.routing ?? host.pool ?? host.movingAddress) !== undefined) yield `a part of the endpoint on ${name}`;
+    for (const thing of host.temporary) yield `${thing} on ${name}`;
+  }
+  const prefix = secretPrefix(cluster.id);
+  for (const reference of isDeleted ? secrets.values.keys() : []) if (reference.startsWith(prefix)) yield `the secret ${reference.slice(prefix.length)}`;
+}

@@ -1,0 +1,68 @@
+import { confirmsCommits, topologyOf, type ExistingCluster } from '@holdfast/domain';
+import type { Simulation } from '../simulation.js';
+import type { Host } from '../world/host.js';
+import type { Server } from '../world/server.js';
+
+/** Of a write that was acknowledged while the events promised no second copy. */
+interface SoleCopy {
+  readonly on: Host;
+  readonly at: number;
+}
+
+/** Writes rows to the clusters, and remembers which were acknowledged. */
+export class Client {
+  /** Ids of the clusters that must stay empty for a migration. The client only asks whether they would take a write. */
+  readonly idle = new Set<string>();
+  private readonly rows = new Map<string, Map<number, SoleCopy | undefined>>();
+
+  constructor(private readonly simulation: Simulation) {}
+
+  /** Writes through every proxy that it reaches, also one that should have been closed. Returns whether the recorded endpoint acknowledged. */
+  write(cluster: ExistingCluster): boolean {
+    const { world } = this.simulation;
+    if (!topologyOf(cluster).hasEndpoint) return this.writeTo(cluster, world.serversOf(cluster.id));
+    let isServed = false;
+    for (const { id, routing, isReachable, passesReplies } of world.hostsOf(cluster.id)) {
+      if (routing?.readWrite === undefined || !isReachable || !passesReplies) continue;
+      const backends = [routing.readWrite, ...(routing.allTakeWrites ? routing.readOnly : [])];
+      const servers = backends.flatMap(({ host }) => world.hostAt(host)?.server ?? []);
+      if (this.writeTo(cluster, servers) && id === cluster.endpoint?.machineId) isServed = true;
+    }
+    return isServed;
+  }
+
+  acknowledged(clusterId: string): number[] {
+    return [...this.of(clusterId).keys()];
+  }
+
+  /** For rows that an operation is meant to discard. */
+  forget(clusterId: string, isDiscarded: (row: number) => boolean): void {
+    for (const row of this.acknowledged(clusterId)) if (isDiscarded(row)) this.of(clusterId).delete(row);
+  }
+
+  /** For rows that a copy must have. */
+  expect(clusterId: string, rows: Iterable<number>): void {
+    for (const row of rows) this.of(clusterId).set(row, undefined);
+  }
+
+  /** An asynchronous write may be missing only if a fault has since struck the machine that acknowledged it. */
+  lost(cluster: ExistingCluster): number[] {
+    const found = new Set(this.simulation.modelOf(cluster).read(cluster));
+    return [...this.of(cluster.id)].filter(([row, sole]) => !found.has(row) && (sole === undefined || sole.on.struckAt < sole.at)).map(([row]) => row);
+  }
+
+  private writeTo(cluster: ExistingCluster, servers: readonly Server[]): boolean {
+    if (this.idle.has(cluster.id)) return servers.some(({ takesWrites }) => takesWrites);
+    const row = this.simulation.world.nextId();
+    const server = this.simulation.modelOf(cluster).write(cluster, row, servers);
+    if (server === undefined) return false;
+    const isPromised = confirmsCommits(cluster) || ['group', 'peers'].includes(topologyOf(cluster).name);
+    this.of(cluster.id).set(row, isPromised ? undefined : { on: server.host, at: Date.now() });
+    return true;
+  }
+
+  private of(clusterId: string): Map<number, SoleCopy | undefined> {
+    if (!this.rows.has(clusterId)) this.rows.set(clusterId, new Map());
+    return this.rows.get(clusterId)!;
+  }
+}

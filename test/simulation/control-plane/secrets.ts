@@ -1,0 +1,47 @@
+import { randomUUID } from 'node:crypto';
+import { SecretNotFound, type CertificateIssuer, type Identity, type Secrets } from '@holdfast/domain';
+
+export class MemorySecrets implements Secrets {
+  readonly values = new Map<string, { readonly current: string; next?: string }>();
+
+  async ensure(reference: string, make = async (): Promise<string> => randomUUID()): Promise<string> {
+    const current = this.values.get(reference)?.current ?? (await make());
+    if (!this.values.has(reference)) this.values.set(reference, { current });
+    return this.find(reference).current;
+  }
+
+  async put(reference: string, current: string): Promise<void> {
+    this.values.set(reference, { current });
+  }
+
+  async get(reference: string): Promise<string> {
+    return this.find(reference).current;
+  }
+
+  async prepareNext(reference: string): Promise<string> {
+    return (this.find(reference).next ??= randomUUID());
+  }
+
+  async activateNext(reference: string): Promise<void> {
+    const next = this.values.get(reference)?.next;
+    if (next !== undefined) this.values.set(reference, { current: next });
+  }
+
+  async destroy(prefix: string): Promise<void> {
+    for (const reference of this.values.keys()) if (reference.startsWith(prefix)) this.values.delete(reference);
+  }
+
+  private find(reference: string): { readonly current: string; next?: string } {
+    const secret = this.values.get(reference);
+    if (secret === undefined) throw new SecretNotFound(reference);
+    return secret;
+  }
+}
+
+const identityFor = (request: object): Identity => ({ key: `${randomUUID()}\n`, certificate: `-----BEGIN CERTIFICATE-----\n${JSON.stringify(request)}\n` });
+
+/** A certificate is the text of its request. Real keys are made on other threads, whose timing no seed repeats. */
+export const PLAIN_ISSUER: CertificateIssuer = {
+  makeAuthority: async (request) => identityFor(request),
+  issue: async (_, request) => identityFor(request),
+};

@@ -1,0 +1,50 @@
+import type { ActivityPorts } from '@holdfast/activities';
+import type { ModeDriver } from '@holdfast/domain';
+import { ENGINE_DRIVERS } from '@holdfast/engines/drivers';
+import { commonParts } from '../replicated/common.js';
+import type { Simulation } from '../simulation.js';
+import { simulatedEndpoint, simulatedPool } from '../world/endpoint.js';
+import { simulatedProvider } from '../world/provider.js';
+import { SIGNATURE } from './api.js';
+import { PLAIN_ISSUER } from './secrets.js';
+
+const PROVIDERS = ['local', 'docker', 'ssh'];
+
+/** Connects the activities and the watcher to the simulated world. */
+export const wire = (simulation: Simulation): ActivityPorts => {
+  const { ports, world, engines } = simulation;
+  const { defaultFolder, readings, repositories } = engines.ports.backups;
+  const drivers = Object.entries(ENGINE_DRIVERS).map(([engine, real]) => [engine, real.flatMap((driver) => modelOf(simulation, engine, driver))] as const);
+  return {
+    migrations: ports.wrap('readings', engines.ports.migrations),
+    backups: {
+      defaultFolder,
+      readings: ports.wrap('readings', readings),
+      repositories: { generateKey: () => repositories.generateKey(), open: (access) => ports.wrap('repository', repositories.open(access)) },
+    },
+    store: ports.wrap('store', simulation.store),
+    secrets: ports.wrap('secrets', simulation.secrets),
+    watches: ports.wrap('readings', simulation.readings),
+    certificates: PLAIN_ISSUER,
+    clock: { now: () => new Date() },
+    signatures: { isSigned: ({ signature }) => signature === SIGNATURE },
+    whyNotSource: async () => undefined,
+    drivers: {
+      engines: Object.fromEntries(drivers),
+      providers: Object.fromEntries(PROVIDERS.map((name) => [name, ports.wrap('provider', simulatedProvider(world, name))])),
+      endpoint: ports.wrap('endpoint', simulatedEndpoint(world)),
+      pool: ports.wrap('pool', simulatedPool(world)),
+    },
+  };
+};
+
+/** Has no part that the real driver lacks. */
+const modelOf = ({ ports, world, engines, topologies }: Simulation, engine: string, real: ModeDriver): ModeDriver[] => {
+  const { topology, passwords } = real;
+  const server = topologies[topology]?.driver(engine);
+  if (server === undefined) return [];
+  const parts = Object.entries({ ...commonParts(world, passwords?.areReplicated ?? false), ...engines.parts(engine, topology), server })
+    .filter(([name, part]) => part !== undefined && Reflect.get(real, name) !== undefined)
+    .map(([name, part]) => [name, ports.wrap(name, part as object)]);
+  return [{ topology, ...Object.fromEntries(parts) } as ModeDriver];
+};

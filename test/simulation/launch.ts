@@ -1,0 +1,34 @@
+import { spawn, type ChildProcess, type StdioOptions } from 'node:child_process';
+import { once } from 'node:events';
+import { text } from 'node:stream/consumers';
+import { fileURLToPath } from 'node:url';
+
+export interface CaseResult {
+  readonly name: string;
+  /** The outcome of the operation, or `stuck`. Absent after a failure. */
+  readonly ending?: string;
+  /** Begins with the name of the invariant, or with `error`. */
+  readonly failure?: string;
+  /** Those that ended, with deployments and those of the watcher. */
+  readonly operations: number;
+  readonly virtualMs: number;
+  /** Of the trace. */
+  readonly digest: string;
+}
+
+const pathOf = (file: string): string => fileURLToPath(new URL(file, import.meta.url));
+
+/** Simulations get a process of their own, since they replace its clock. */
+export const launch = (args: readonly string[], stdio: StdioOptions): ChildProcess => {
+  const node = ['--conditions=holdfast-source', '--max-semi-space-size=64', ...(args.includes('--trace') ? ['--enable-source-maps'] : [])];
+  const preloaded = ['kernel/loader.mjs', 'kernel/platform.ts'].flatMap((file) => ['--import', pathOf(file)]);
+  return spawn(process.execPath, [...node, ...preloaded, pathOf('command.ts'), ...args], { stdio });
+};
+
+/** Takes the options of the command. */
+export const simulate = async (...args: string[]): Promise<CaseResult[]> => {
+  const child = launch([...args, '--json'], 'pipe');
+  const [output, errors] = await Promise.all([text(child.stdout!), text(child.stderr!), once(child, 'close')]);
+  if (output === '') throw new Error(`The simulation ended with ${child.exitCode ?? child.signalCode}: ${errors}`);
+  return JSON.parse(output) as CaseResult[];
+};

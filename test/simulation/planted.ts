@@ -1,0 +1,67 @@
+// Each case breaks the world or the control plane on purpose, to show that an invariant notices.
+import { primaryOf, replicasOf, secretReference } from '@holdfast/domain';
+import { playCase, type Played } from './case.js';
+import { requireNoLostWrite } from './checks/at-rest.js';
+import { plantedInEngines } from './engines/planted.js';
+import { Faults } from './faults.js';
+import { Operator } from './operator.js';
+import { SHOP, type Simulation } from './simulation.js';
+import type { Server } from './world/server.js';
+
+const primary = (simulation: Simulation): Server => simulation.server(primaryOf(simulation.cluster())!);
+
+/** Lets a method of a port report success without doing anything. */
+const skip = ({ ports }: Simulation, method: string): void =>
+  void ports.interceptors.add(({ name }, proceed) => (name === method ? Promise.resolve() : proceed()));
+
+const cutOffPrimary = async (simulation: Simulation): Promise<void> => {
+  const { host } = primary(simulation);
+  Object.assign(host, { isCutOff: true, struckAt: Date.now() });
+  await simulation.pass(30_000);
+  host.isCutOff = false;
+};
+
+const PLANTS: Readonly<Record<string, (simulation: Simulation) => unknown>> = {
+  nothing: cutOffPrimary,
+  'lease-not-enforced': (simulation) => {
+    primary(simulation).host.lease = undefined;
+    return cutOffPrimary(simulation);
+  },
+  'commits-not-confirmed': (simulation) => {
+    primary(simulation).sync = { required: 0, among: [] };
+    simulation.client.write(simulation.cluster());
+    return cutOffPrimary(simulation);
+  },
+  'machine-kept': (simulation) => {
+    simulation.wiring.drivers.providers['docker']!.quarantine = async () => undefined;
+    skip(simulation, 'provider.destroy');
+    return simulation.run('remove-node', { node: replicasOf(simulation.cluster())[0]!.name });
+  },
+  'secret-kept': async (simulation) => {
+    await simulation.run('delete-cluster', { noBackup: true });
+    await simulation.secrets.ensure(secretReference(simulation.cluster().id, 'superuser'));
+  },
+  'journal-hangs': (simulation) => {
+    simulation.ports.interceptors.add(() => new Promise(() => undefined));
+    return simulation.api.request('renew-certificates', {}, SHOP);
+  },
+  'routing-ignored': (simulation) => {
+    skip(simulation, 'endpoint.route');
+    return simulation.run('add-node');
+  },
+  'primary-read-only': (simulation) => primary(simulation).closedBy.add('a test'),
+};
+
+export async function* planted(): AsyncGenerator<Played> {
+  for (const [name, plant] of Object.entries(PLANTS)) {
+    yield await playCase(name, name, async (simulation) => {
+      await simulation.deploy({ replication: 'sync' });
+      await simulation.pass(3_000);
+      await plant(simulation);
+      const ending = await new Operator(simulation, new Faults(simulation, simulation.random)).settle();
+      requireNoLostWrite(simulation);
+      return ending;
+    });
+  }
+  yield* plantedInEngines();
+}

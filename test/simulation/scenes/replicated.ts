@@ -1,0 +1,144 @@
+// The operations that every cluster with one primary offers.
+import assert from 'node:assert/strict';
+import { primaryOf, replicasOf, type ExistingCluster } from '@holdfast/domain';
+import { DEPLOYMENT, type Simulation } from '../simulation.js';
+import { destroyHost } from '../world/provider.js';
+import type { Fields, Scene } from './scene.js';
+
+export const REPLICATED_CLUSTERS = {
+  sync: { replication: 'sync' },
+  async: { engine: 'mariadb', replication: 'async' },
+  pair: { replication: 'sync', nodes: 2 },
+  single: { nodes: 1 },
+  local: { replication: 'sync', provider: 'local' },
+  floating: { replication: 'sync', provider: 'ssh', address: '192.0.2.100' },
+  servers: { replication: 'sync', provider: 'ssh', endpoint: 'machine' },
+} as const satisfies Record<string, Fields>;
+
+type Prepare = NonNullable<Scene['prepare']>;
+type Variant = keyof typeof REPLICATED_CLUSTERS | `${keyof typeof REPLICATED_CLUSTERS}-${string}`;
+
+/**
+ * @param variants each begins with the name of its cluster
+ * @param isDone must hold if the operation has succeeded
+ */
+const scenes = (
+  operation: string,
+  variants: Variant[],
+  given: Fields | Prepare = {},
+  isDone?: (cluster: ExistingCluster, simulation: Simulation) => boolean,
+): Scene[] =>
+  variants.map((variant) => ({
+    operation,
+    variant,
+    cluster: REPLICATED_CLUSTERS[variant.split('-')[0] as keyof typeof REPLICATED_CLUSTERS],
+    prepare: typeof given === 'function' ? given : () => given,
+    check: (simulation, outcome) => assert.ok(outcome !== 'succeeded' || (isDone?.(simulation.cluster(), simulation) ?? true), 'It succeeded without effect.'),
+  }));
+
+const byWatcher = (scene: Scene): Scene => ({ ...scene, isByWatcher: true });
+const nothing = (): Fields => ({});
+const replica = (simulation: Simulation): Fields => ({ node: replicasOf(simulation.cluster())[0]!.name });
+const primary = (simulation: Simulation): Fields => ({ node: primaryOf(simulation.cluster())!.name, allowDowntime: true });
+
+const after =
+  (operation: string, first: Prepare = nothing, then: Prepare = first): Prepare =>
+  async (simulation) => {
+    await simulation.run(operation, await first(simulation));
+    return then(simulation);
+  };
+
+/** Cuts a machine off for longer than its replacement takes. */
+const cutOff =
+  (idOf: (cluster: ExistingCluster) => string): Prepare =>
+  (simulation) => {
+    const host = simulation.world.hosts.get(idOf(simulation.cluster()))!;
+    Object.assign(host, { isCutOff: true, struckAt: Date.now() });
+    setTimeout(() => (host.isCutOff = false), 20_000);
+    return {};
+  };
+
+const primaryCutOff = cutOff((cluster) => primaryOf(cluster)!.id);
+const holderCutOff = cutOff(({ endpoint }) => endpoint!.machineId);
+
+const crashed =
+  (role: string): Prepare =>
+  (simulation) => {
+    const server = simulation.server(simulation.cluster().nodes.find((node) => node.role === role)!);
+    server.hasCrashed = true;
+    server.host.struckAt = Date.now();
+    return {};
+  };
+
+const endpointDestroyed: Prepare = (simulation) => {
+  destroyHost(simulation.world, simulation.world.hosts.get(simulation.cluster().endpoint!.machineId)!);
+  return {};
+};
+
+const replicaDestroyed = (simulation: Simulation): string => {
+  const { host, name } = simulation.server(replicasOf(simulation.cluster()).at(-1)!);
+  destroyHost(simulation.world, host);
+  return name;
+};
+
+export const offerUpdates = ({ world }: Simulation): Fields => {
+  for (const host of world.hosts.values()) host.update = 'offered';
+  return { allowDowntime: true };
+};
+
+const grown: Prepare = ({ world }) => {
+  for (const host of world.hosts.values()) host.request = { ...host.request, memoryBytes: 4 * host.request.memoryBytes };
+  return { restart: true };
+};
+
+const newCopy: Prepare = (simulation) => ({ ...replica(simulation), copy: true });
+const withKeptData = after('resync-cluster', newCopy, replica);
+const lastNode: Prepare = (simulation) => ({ to: simulation.cluster().nodes.at(-1)!.name });
+const SETTING = { set: { max_connections: '150' }, restart: true };
+const isSet = ({ parameters }: ExistingCluster): boolean => parameters?.['max_connections'] === '150';
+const hasPromoted = (_: unknown, { store }: Simulation): boolean => store.all.some(({ type }) => type === 'NodePromoted');
+
+export const REPLICATED_SCENES: readonly Scene[] = [
+  ...Object.entries(REPLICATED_CLUSTERS).map(([variant, fields]) => ({ operation: 'deploy-cluster', variant, prepare: () => ({ ...DEPLOYMENT, ...fields }) })),
+  ...scenes('add-node', ['sync', 'single', 'floating']),
+  ...scenes('promote-node', ['sync', 'async', 'pair', 'local', 'floating'], replica, hasPromoted),
+  ...scenes('promote-node', ['sync-pooled'], after('enable-pool', nothing, replica), hasPromoted),
+  ...scenes('remove-node', ['sync', 'async', 'floating'], replica, ({ nodes }) => nodes.every(({ ordinal }) => ordinal !== 2)),
+  ...scenes('remove-node', ['sync-lost'], (simulation) => ({ node: replicaDestroyed(simulation), lost: true })),
+  ...scenes('drain-node', ['sync', 'floating'], replica),
+  ...scenes('drain-node', ['sync-primary'], (simulation) => ({ node: primary(simulation)['node'] }), hasPromoted),
+  ...scenes('undrain-node', ['sync'], after('drain-node', replica), ({ nodes }) => nodes.every(({ drained }) => !drained)),
+  ...scenes('reboot-node', ['sync', 'floating'], replica),
+  ...scenes('reboot-node', ['sync-primary', 'single'], primary),
+  ...scenes('inspect-node', ['sync'], withKeptData),
+  ...scenes('end-inspection', ['sync'], after('inspect-node', withKeptData, replica), ({ nodes }) => nodes.every(({ inspectionPort }) => !inspectionPort)),
+  ...scenes('resync-cluster', ['sync', 'async'], newCopy),
+  ...scenes('resync-cluster', ['sync-rows'], { rows: true }),
+  ...scenes('enable-pool', ['sync', 'floating'], {}, ({ pool }) => pool !== undefined),
+  ...scenes('disable-pool', ['sync'], after('enable-pool'), ({ pool }) => pool === undefined),
+  ...scenes('fail-over-cluster', ['sync', 'pair', 'floating'], primaryCutOff, hasPromoted).map(byWatcher),
+  ...scenes('fail-over-cluster', ['async', 'local'], crashed('primary'), hasPromoted),
+  ...scenes('repair-cluster', ['sync', 'pair', 'floating'], crashed('replica')),
+  ...scenes('replace-endpoint', ['sync'], endpointDestroyed).map(byWatcher),
+  ...scenes('replace-endpoint', ['floating'], holderCutOff).map(byWatcher),
+  ...scenes('move-endpoint', ['floating'], lastNode),
+  ...scenes('move-endpoint', ['servers'], { address: '192.0.2.100' }, ({ endpoint }) => endpoint?.isMoving === true),
+  ...scenes('configure-cluster', ['sync', 'single'], SETTING, isSet),
+  ...scenes('configure-cluster', ['sync-switchover'], { set: { shared_buffers: '200MB' }, switchover: true }, hasPromoted),
+  ...scenes('restrict-access', ['sync', 'floating'], { allow: ['192.0.2.0/24'] }, ({ allowlist }) => allowlist?.length === 1),
+  ...scenes('renew-certificates', ['sync']),
+  ...scenes('renew-certificates', ['sync-pooled'], after('enable-pool')),
+  ...scenes('stop-cluster', ['sync', 'floating']),
+  ...scenes('start-cluster', ['sync', 'floating'], after('stop-cluster'), ({ status }) => status === 'running'),
+  ...scenes('delete-cluster', ['sync', 'floating'], { noBackup: true }, ({ status }) => status === 'deleted'),
+  ...scenes('reboot-cluster', ['sync', 'floating']),
+  ...scenes('set-replication', ['sync'], { to: 'async' }, ({ replication }) => replication === 'async'),
+  ...scenes('set-replication', ['async'], { to: 'sync' }, ({ replication }) => replication === 'sync'),
+  ...scenes('retune-cluster', ['floating'], grown),
+  ...scenes('resize-cluster', ['sync'], { plan: 'MEDIUM-2C-4G' }, ({ plan }) => plan === 'MEDIUM-2C-4G'),
+  ...scenes('resize-cluster', ['pair-replacing'], { plan: 'MEDIUM-2C-4G', newNodes: true }, hasPromoted),
+  ...scenes('update-cluster', ['servers', 'floating'], offerUpdates, (_, { world }) => [...world.hosts.values()].every(({ update }) => update !== 'offered')),
+  ...scenes('rotate-credentials', ['sync'], {}, ({ logins }) => logins?.application?.former !== undefined),
+  ...scenes('rotate-credentials', ['async'], { graceMs: 0 }, ({ logins }) => logins?.application !== undefined),
+  ...scenes('retire-credentials', ['sync'], after('rotate-credentials')),
+];
