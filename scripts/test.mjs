@@ -180,6 +180,18 @@ const checkParts = (names) => {
   if (settings.length > 0) refuse(`The gate is the same in every run. Unset ${settings.join(', ')}.`);
 };
 
+/**
+ * Refuses at the start what would fail, or be left out, hours later.
+ * @type {(suites: import('./lib/suites.mjs').Suite[]) => void}
+ */
+const checkPrerequisites = (suites) => {
+  const needsSpecs = suites.find(({ name }) => /^clouds\/|^journey\/cloud$/.test(name));
+  if (needsSpecs !== undefined && !process.env.HOLDFAST_CLOUD_SPECS) refuse(`${needsSpecs.name} needs HOLDFAST_CLOUD_SPECS. See test/README.md.`);
+  const needsRoot = suites.find(({ uses }) => uses.includes('docker'));
+  if (needsRoot !== undefined && process.getuid() !== 0) refuse(`${needsRoot.name} starts containers, so it must run as root.`);
+  if (!suites.every(canRun)) refuse('The gate cannot leave out a suite.');
+};
+
 const runGate = async (args) => {
   const options = readArguments(args, ['again', 'record', 'report']);
   checkParts(options.names);
@@ -195,6 +207,7 @@ const runGate = async (args) => {
   const head = headOf();
   const { tree, resultOf, keep, forget } = openGateRecord(join(logs, 'gate.json'), () => treeId([COMMITTED]));
   if (!options.report) {
+    checkPrerequisites(wanted);
     if (options.again) wanted.forEach(forget);
     await execute(wanted.filter((suite) => resultOf(suite) === undefined), { remember: record.remember, onResult: keep });
   }
@@ -210,9 +223,11 @@ const runCi = async (args) => {
   checkParts(names);
   const parts = names.length > 0 ? names : [partInTurn(turnOf())];
   const record = openRecord(logs);
-  const suites = ciSuites(fileSuites({}).map(record.expect), parts).filter(canRun);
+  const suites = ciSuites(fileSuites({}).map(record.expect), parts);
   say(listOf(`./holdfast test, the simulation, and the gate's part ${parts.join(', ')}`, suites));
-  if (!list) finish(await execute(suites, { remember: record.remember, repeatsFailed: true }));
+  if (list) return;
+  checkPrerequisites(suites);
+  finish(await execute(suites, { remember: record.remember, repeatsFailed: true }));
 };
 
 const runUndo = async (args) => {

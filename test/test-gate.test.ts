@@ -99,7 +99,7 @@ it.each([
 
 describe('the command, with real jest in a small repository,', () => {
   const JOURNEY = `
-    const { HOLDFAST_TEST_JOURNEY: name, HOLDFAST_TEST_CHAPTERS: chapters, FAILS_ONCE } = process.env;
+    const { HOLDFAST_TEST_JOURNEY: name = 'mysql', HOLDFAST_TEST_CHAPTERS: chapters, FAILS_ONCE } = process.env;
     const fs = require('node:fs');
     const isFirst = !fs.readFileSync('tmp/runs', 'utf8').includes(name);
     fs.appendFileSync('tmp/runs', [name, ...(chapters ? [chapters] : [])].join(':') + ' ');
@@ -107,12 +107,13 @@ describe('the command, with real jest in a small repository,', () => {
     it('deploy', () => { if (FAILS_ONCE === name && isFirst) throw new Error('two-writers'); });`;
   const FILES = {
     '.gitignore': 'tmp\nnode_modules',
-    'jest.config.mjs': `export default { displayName: 'journey', transform: {} };`,
+    'jest.config.mjs': `export default { displayName: process.env.HOLDFAST_TEST_JOURNEY ? 'journey' : 'e2e', transform: {} };`,
     'scripts/build.mjs': '',
     'infra/dist/configuration/index.js': `exports.readConfiguration = () => ({ tools: 'none' });`,
     'infra/dist/toolchain/index.js': 'exports.ensureTools = () => {};',
     'test/gate/parts.mjs': `export const GATE = { one: ['journey/mysql'], two: ['journey/valkey'] };`,
     'test/journeys/cluster.journey.test.ts': JOURNEY,
+    'test/e2e/life.e2e.test.ts': JOURNEY,
     'tmp/runs': '',
   };
   const newRepository = () => {
@@ -158,7 +159,8 @@ describe('the command, with real jest in a small repository,', () => {
 
   it.each([
     ['journey/mysql', 1, /Failed.*\n.*journey\/mysql: deploy.*two-writers\n1 passed, 1 failed\n$/],
-    ['journey/mysql --repeat-failed', 0, /Unstable.*\n.*journey\/mysql: deploy.*two-writers\n2 passed, 0 failed\n$/],
+    ['journey/mysql --repeat-failed', 1, /Failed.*\n.*journey\/mysql: deploy.*two-writers\n1 passed, 1 failed\n$/],
+    ['e2e/life --repeat-failed', 0, /Unstable.*\n.*e2e\/life: deploy.*two-writers\n2 passed, 0 failed\n$/],
   ])('ends %s with the cause and the counts', (words, status, end) => {
     expect(newRepository().run(words, { FAILS_ONCE: 'mysql' })).toMatchObject({ status, stdout: expect.stringMatching(end) });
   });
@@ -167,6 +169,16 @@ describe('the command, with real jest in a small repository,', () => {
     const { cwd, run } = newRepository();
     expect(run('journey/mysql --chapter deploy --chapter clone')).toMatchObject({ status: 0, runs: 'mysql:deploy,clone' });
     expect(() => readFileSync(join(cwd, 'tmp/test/passed.json'))).toThrow('ENOENT');
+  });
+
+  it.each([
+    ['clouds/hetzner.driver', 'test/clouds/hetzner.driver.test.ts'],
+    ['e2e/upgrade 0c016c71', 'test/e2e/upgrade.e2e.test.ts'],
+  ])('starts nothing if the machine lacks what %s needs', (name, file) => {
+    const { cwd, run } = newRepository();
+    writeFileSync(join(cwd, file), '');
+    writeFileSync(join(cwd, 'test/gate/parts.mjs'), `export const GATE = { one: ['journey/mysql', '${name}'] };`);
+    for (const command of ['gate', 'ci']) expect(run(command)).toMatchObject({ status: 2, runs: '' });
   });
 
   it('refuses unknown names, and whatever would narrow or repeat the gate', () => {

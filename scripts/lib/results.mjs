@@ -1,7 +1,7 @@
 // Collects the result of each suite, and reruns failed suites on request.
 
-/** These parts do not depend on servers or on machine load. */
-const NEVER_REPEATED = ['check', 'unit', 'simulation', 'model'];
+/** These parts do not depend on servers or on machine load, except journeys: a second run must not hide a lost write. */
+const NEVER_REPEATED = ['check', 'unit', 'simulation', 'model', 'journey'];
 
 /** Narrows a group of chaos cells to the failed cell, if exactly one failed. */
 const whatFailed = ({ suite, failedTitles = [] }) =>

@@ -1,5 +1,5 @@
 // A cluster of peers grows from one node, loses two and is cloned. HOLDFAST_TEST_ENGINES names the engine; one that keeps no copies is only cloned.
-// With `-killed` after it, which is too long for CI, the worker is killed in each step of the removal and the clone.
+// With `-killed` after it, which is too long for a suite, the worker is killed in each step of the removal and the clone.
 import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect } from '@jest/globals';
 import type { ClusterNode } from '@holdfast/domain';

@@ -1,6 +1,6 @@
 // The life of a cluster of peers. HOLDFAST_TEST_ENGINES names the engine.
 // With `-killed` after it, the worker is killed in each step. Clusters of several nodes leave what follows a removal to `-killed-upkeep`.
-// `-killed-rest` has the operations that neither has time for, and is too long for CI.
+// `-killed-rest` has the operations that neither has time for, and is too long for a suite.
 import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect } from '@jest/globals';
 import type { ClusterNode, PeerChange } from '@holdfast/domain';
