@@ -28,7 +28,7 @@ export const EXPECTED_FAILURES: readonly ExpectedFailure[] = [
   },
   {
     id: 'rotated-login-refused',
-    journeys: [...POSTGRESQL, 'influxdb'],
+    journeys: [...POSTGRESQL, 'influxdb', 'kafka', 'opensearch', 'cassandra'],
     chapters: ['undelete'],
     findings: /^undelete-cluster: login\/application: accepted -> refused$/,
   },
@@ -37,7 +37,7 @@ export const EXPECTED_FAILURES: readonly ExpectedFailure[] = [
   { id: 'password-outdated', journeys: SQL, chapters: ['restore-in-place'], findings: /^restore-in-place: login\/shown-clerk: accepted -> refused$/ },
   { id: 'slot-lost', journeys: ['postgresql'], chapters: [...FROM_BACKUP, 'restore-in-place'], findings: /^\S+: slot\/consumer: .* -> \(absent\)$/ },
   { id: 'publication-left', journeys: POSTGRESQL, chapters: COPIES, findings: /^\S+: capture is off, but its publication stays$/ },
-  { id: 'event-stops', journeys: ['galera'], chapters: ['grow'], findings: /^at the end: job\/app\/inv_yearly\/enabled-on-nodes: 1 -> 0$/ },
+  { id: 'event-stops', journeys: ['group-replication'], chapters: ['grow'], findings: /^at the end: job\/app\/inv_yearly\/enabled-on-nodes: 1 -> 0$/ },
   { id: 'shard-lacks-users', journeys: ['shards'], chapters: ['reshard'], findings: /: (account|right|login)\/inv_\S+: .* -> nodes differ/ },
   {
     id: 'rights-of-old-version',
@@ -48,9 +48,23 @@ export const EXPECTED_FAILURES: readonly ExpectedFailure[] = [
   },
   {
     id: 'event-disabled',
-    journeys: ['galera', 'group-replication'],
+    journeys: ['group-replication'],
     chapters: [...FROM_BACKUP, 'restore-in-place'],
     findings: /^\S+: job\/app\/inv_yearly\/enabled-on-nodes: 1 -> 0$/,
+  },
+  { id: 'event-enabled', journeys: ['mysql', 'cloud'], chapters: ['failover'], findings: /^at the end: job\/app\/inv_paused\/enabled-on-nodes: 0 -> 1$/ },
+  { id: 'collation-changes', journeys: ['galera'], chapters: ['upgrade-in-place'], findings: /^upgrade-cluster: setting\/server\/collation_server: / },
+  {
+    id: 'topic-settings-erased',
+    journeys: ['kafka'],
+    chapters: ['grow', 'drain', 'lose-node'],
+    findings: /: topic\/inv_(throttled|single)\/setting\/.* -> \(absent\)$/,
+  },
+  {
+    id: 'kafka-settings-lost',
+    journeys: ['kafka'],
+    chapters: FROM_BACKUP,
+    findings: /: (topic\/inv_throttled|group\/inv_reports)\/setting\/.* -> \(absent\)$/,
   },
 ];
 
@@ -63,4 +77,18 @@ export const surprises = (found: readonly string[], expected: readonly ExpectedF
   ...expected
     .filter(({ findings }) => !found.some((line) => findings.test(line)))
     .map(({ id }) => `The expected failure ${id} did not show. If it is fixed, remove it from test/journeys/expected-failures.ts.`),
+  { id: 'event-enabled', journeys: ['mysql', 'cloud'], chapters: ['failover'], findings: /^at the end: job\/app\/inv_paused\/enabled-on-nodes: 0 -> 1$/ },
+  { id: 'collation-changes', journeys: ['galera'], chapters: ['upgrade-in-place'], findings: /^upgrade-cluster: setting\/server\/collation_server: / },
+  {
+    id: 'topic-settings-erased',
+    journeys: ['kafka'],
+    chapters: ['grow', 'drain', 'lose-node'],
+    findings: /: topic\/inv_(throttled|single)\/setting\/.* -> \(absent\)$/,
+  },
+  {
+    id: 'kafka-settings-lost',
+    journeys: ['kafka'],
+    chapters: FROM_BACKUP,
+    findings: /: (topic\/inv_throttled|group\/inv_reports)\/setting\/.* -> \(absent\)$/,
+  },
 ];

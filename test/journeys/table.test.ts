@@ -1,3 +1,4 @@
+import { readFileSync } from 'node:fs';
 import { expect, it } from '@jest/globals';
 import { topologyOf } from '@holdfast/domain';
 import { OPERATIONS } from '@holdfast/workflows/operations';
@@ -32,4 +33,9 @@ it('each kind of repository serves a cluster with a primary, and one of peers', 
 
 it('a chapter that the journey lacks is refused', () => {
   expect(() => chaptersOf(JOURNEYS[0], ['reshard'])).toThrow('reshard');
+});
+
+it('each expected failure is a known limit', () => {
+  const page = readFileSync(new URL('../../docs/reference/known-limits.md', import.meta.url), 'utf8');
+  expect(EXPECTED_FAILURES.filter(({ id }) => !page.includes(`| \`${id}\` |`))).toEqual([]);
 });

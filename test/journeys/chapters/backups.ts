@@ -14,13 +14,16 @@ import type { Journey } from '../table.js';
 import { CAPTURE_ENDS, replaceLogin } from './settings.js';
 
 const COPY = 'copy';
+/** In Kafka's backups. */
+export const USERS_NOT_KEPT: NamedChange = [/^(account|login)\/inv_reader/, /must be created again/];
 const IN_A_COPY: readonly NamedChange[] = [
+  USERS_NOT_KEPT,
   CAPTURE_ENDS,
   [/^login\/(application|administrator)$/, /passwords/],
   [/^cluster\/(address|endpoint|hosts)$/, /addresses/],
   [/^cluster\/backups$/, /backed up|backups/],
   // The request asks for one node, to save time. It has no settings for failovers.
-  [/^cluster\/(nodes|mode|replication|autoFailover|failoversPerHour|maxLagMs|maxLossBytes)$/, /Create 1 machine|Reserve copy-1\./],
+  [/^cluster\/(nodes|mode|replication|autoFailover|failoversPerHour|maxLagMs|maxLossBytes|replaceAfterMs)$/, /Create 1 machine|Reserve copy-1\./],
 ];
 
 export const BACKUPS: readonly Chapter[] = [
@@ -122,6 +125,7 @@ const copyOf = (journey: Journey): object => ({ name: COPY, ...(hasOnePrimary(jo
 const examineCopy = async (life: Life, operation: Json, lastWrite: number): Promise<void> => {
   const copy = await life.compareCopy(COPY, operation, ...IN_A_COPY);
   if (await restoresRows(life.journey)) expect(await life.application.missing(COPY, lastWrite)).toEqual([]);
+  if (copy['login/application'] !== 'refused') life.findings.push(`${operation.kind}: the source's application can log in to the copy`);
   const plan = JSON.stringify(operation.plan);
   if (copy['login/clerk'] === 'accepted' && /own [\w ]*passwords/.test(plan) && !/keep their/.test(plan))
     life.findings.push(`${operation.kind}: the plan promises own passwords, but that of clerk is the source's`);

@@ -5,7 +5,7 @@ import { subjectOf } from '../../peers/subjects.js';
 import { provenBackups } from '../../support/backups.js';
 import { Application } from '../application.js';
 import { capturesChanges, hasOnePrimary, hasShards, isPostgresql, isSql, type Chapter } from '../chapter.js';
-import { furnish } from '../inventory/index.js';
+import { furnish, NODES_DIFFER } from '../inventory/index.js';
 import type { Life } from '../life.js';
 import { NAME } from '../operator.js';
 import type { Journey } from '../table.js';
@@ -51,6 +51,9 @@ export const putInUse = async (life: Life): Promise<void> => {
   await life.expectWhole();
   life.inventory = await life.takeInventory();
   expect(life.logins.filter(({ label }) => life.inventory[`login/${label}`] !== 'accepted').map(({ label }) => label)).toEqual([]);
+  // An inventory that lacks what was just made, or on which the nodes disagree, would hide later changes.
+  expect(Object.keys(life.inventory)).toEqual(expect.arrayContaining([/^(?!login).*inv/, `^setting/.*${name}$`].map((key) => expect.stringMatching(key))));
+  expect(Object.entries(life.inventory).filter(([, each]) => each.startsWith(NODES_DIFFER))).toEqual([]);
   life.stage = 'in-use';
 };
 

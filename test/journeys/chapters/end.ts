@@ -3,7 +3,7 @@ import { hasPeers } from '@holdfast/domain';
 import { leftovers } from '../../support/leftovers.js';
 import { isPostgresql, type Chapter } from '../chapter.js';
 import type { Life } from '../life.js';
-import { restoresRows } from './backups.js';
+import { restoresRows, USERS_NOT_KEPT } from './backups.js';
 import { poolOf } from './beginning.js';
 import { CAPTURE_ENDS, rotate } from './settings.js';
 
@@ -22,7 +22,7 @@ export const END: readonly Chapter[] = [
         return operator.run('undelete-cluster', journey.provider === 'ssh' ? site.placement : {});
       };
       // The deletion of peers does not disconnect clients before the last backup.
-      await life.compare(await (hasPeers(journey) ? life.withoutWriters(deleteAndUndelete) : deleteAndUndelete()), CAPTURE_ENDS);
+      await life.compare(await (hasPeers(journey) ? life.withoutWriters(deleteAndUndelete) : deleteAndUndelete()), CAPTURE_ENDS, USERS_NOT_KEPT);
       if (isPostgresql(journey)) await life.compare(await operator.run('enable-pool', poolOf(journey)), [/^cluster\/pool$/, /pool/]);
     },
   },

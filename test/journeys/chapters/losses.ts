@@ -33,7 +33,9 @@ export const LOSSES: readonly Chapter[] = [
     operations: ['replace-endpoint'],
     isIn: isOnServers,
     run: async (life) => {
-      const holder = holderOf(await life.cluster())!;
+      const holder = await life.replica();
+      if (holderOf(await life.cluster())?.id !== holder.id) await life.operator.run('move-endpoint', { to: holder.name });
+      await life.settle();
       const boot = await life.site.crash(holder);
       await heals(life, (cluster) => expect(holderOf(cluster)?.id).not.toBe(holder.id));
       await boot();
@@ -75,6 +77,7 @@ const removeLost = async ({ operator, stack, journey }: Life, { name }: ClusterN
   if (journey.provider === 'ssh') {
     await holdsSoon(async () => {
       const { body } = await stack.api.get(`/operations/${id}`);
+      if (body.endedAt !== undefined) return;
       expect(body.steps).toContainEqual(expect.objectContaining({ name: 'destroy-machine', startedAt: expect.any(String) }));
       expect((await stack.api.post(`/operations/${id}/skip`)).status).toBeLessThan(300);
     }, PATIENCE_MS);

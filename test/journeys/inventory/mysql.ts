@@ -49,8 +49,9 @@ const furnish = async (servers: Servers): Promise<Login[]> => {
 
 const isRefusal = (error: unknown): boolean => REFUSALS.includes((error as { errno: number }).errno);
 
-/** An event is enabled on only one node: the primary, or the member on which it was made. */
-const readJobStates = async ({ all, superuser }: Servers): Promise<Entry[]> => {
+/** An event is enabled on only one node: the primary, or the member on which it was made. MariaDB's groups run none. */
+const readJobStates = async ({ all, superuser, cluster }: Servers): Promise<Entry[]> => {
+  if (cluster.engine === 'mariadb' && cluster.mode === 'multi-primary') return [];
   const states = (await Promise.all(all.filter(takesWrites).map((server) => connected(server, superuser, readEventStates)))).flat();
   return [...new Set(states.map(([key]) => key))].map((key) => [key, String(states.filter(([other, state]) => other === key && state === 'ENABLED').length)]);
 };
