@@ -37,6 +37,11 @@ it('keeps every invariant with a fault in each step of each operation', () => {
   expect(results.map(({ ending }) => ending)).toEqual(expect.arrayContaining(['succeeded', 'failed', 'cancelled', 'undone']));
 });
 
+it('comes to rest in nearly all cases, since rows are checked only then', () => {
+  const unchecked = results.filter(({ ending }) => ending === undefined || ending === 'stuck');
+  expect(unchecked.length).toBeLessThan(results.length * 0.02);
+});
+
 it.each(['group', 'shards', 'peers'] as const)('plays every operation that is offered: %s', (kind) => {
   const offered = offeredBy(kind);
   expect(offered).toContain('deploy-cluster');

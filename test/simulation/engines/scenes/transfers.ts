@@ -26,7 +26,11 @@ export const TRANSFER_SCENES: readonly Scene[] = [
   ...scenes('start-migration', ['replicas'], { suffix: 'fast', after: validated('fast'), isDone: hasRecorded('MigrationReady') }),
   ...scenes('compare-migration', ['replicas'], { after: STARTED }),
   ...scenes('cut-over-migration', ['replicas'], { after: COMPARED, isDone: hasRecorded('MigrationCutOver') }),
-  ...scenes('cut-over-migration', ['replicas'], { suffix: 'offline', after: [...validated('offline'), run('start-migration')], isDone: hasRecorded('MigrationCutOver') }),
+  ...scenes('cut-over-migration', ['replicas'], {
+    suffix: 'offline',
+    after: [...validated('offline'), run('start-migration')],
+    isDone: hasRecorded('MigrationCutOver'),
+  }),
   ...scenes('roll-back-migration', ['replicas'], { after: CUT_OVER, isDone: hasRecorded('MigrationRolledBack') }),
   ...scenes('finish-migration', ['replicas'], { after: CUT_OVER, isDone: isIn('finished') }),
   ...scenes('cancel-migration', ['replicas'], { after: STARTED, isDone: isIn('cancelled') }),
