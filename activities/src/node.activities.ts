@@ -73,13 +73,12 @@ export class NodeActivities implements Pick<EngineActivities, 'installEngine' | 
     await (how === 'writes-wait' ? stop() : passingOver(open, nodeId, how, () => stop('while-flushing')));
   }
 
-  async startNode(context: StepContext, nodeId: string, how?: 'unless-lost'): Promise<void> {
+  async startNode(context: StepContext, nodeId: string, how?: 'unless-lost' | 'unless-fenced'): Promise<void> {
     const open = await this.clusters.open(context);
     const member = memberOf(open.cluster, nodeId);
-    // A fenced replica may be a former primary, and would start as one. Only rejoining starts it.
-    if (!hasServed(member) || (member.role === 'replica' && member.status === 'fenced')) return;
+    if (!hasServed(member) || (how === 'unless-fenced' && member.role === 'replica' && member.status === 'fenced')) return;
     const credentials = await this.clusters.credentials(context);
-    await passingOver(open, nodeId, how, async () => start(open, await engineNode(open, nodeId), credentials));
+    await passingOver(open, nodeId, how === 'unless-lost' ? how : undefined, async () => start(open, await engineNode(open, nodeId), credentials));
   }
 }
 

@@ -170,7 +170,8 @@ export interface EngineActivities extends CredentialCalls, CaptureCalls, Replica
    * A server that flushes gets up to an hour, but with `writes-wait` only two minutes. `fail-if-lost` throws `node-lost` instead of retrying.
    */
   stopNode(context: StepContext, nodeId: string, how?: 'unless-lost' | 'fail-if-lost' | 'writes-wait'): Promise<void>;
-  startNode(context: StepContext, nodeId: string, how?: 'unless-lost'): Promise<void>;
+  /** `unless-fenced` leaves a fenced replica to a repair: it may be a former primary, and would start as one. */
+  startNode(context: StepContext, nodeId: string, how?: 'unless-lost' | 'unless-fenced'): Promise<void>;
 }
 
 export interface Rotation {

@@ -127,7 +127,7 @@ const restart = (given: Given, waits: boolean, moved: Switchover | undefined): v
     do: async ({ engine, group }): Promise<{ runs: boolean } | undefined> => {
       if (isLeftRunning()) return undefined;
       if (restarted.result?.notice !== undefined) return { runs: false };
-      await (isMember ? group.joinGroup(node.id, cluster.nodes.map(({ id }) => id)) : engine.startNode(node.id));
+      await (isMember ? group.joinGroup(node.id, cluster.nodes.map(({ id }) => id)) : engine.startNode(node.id, 'unless-fenced'));
       return { runs: true };
     },
     skippable: true,
