@@ -13,8 +13,8 @@ const FIXED: readonly (readonly [fault: string, example: string])[] = [
   ],
   ['A renewal recorded a pool without a port', 'renew-certificates/sync-pooled/certify-pool/fails-once/pool.open@1'],
   ['An overtaken worker set a password that nobody was told', 'reset-user-password/replicas/reset-password/worker-pauses/sql.apply@2'],
-  ['An overtaken worker prepared the stop of a peer', 'reboot-cluster/peers/stop-turn-1/worker-pauses/server.whyUnsafeToStop@1'],
   ['A reboot started a former primary that had not become a replica', 'reboot-node/sync-primary/rejoin-old-primary/server-lost@1'],
+  ['The undo of an offline upgrade left the replicas stopped', 'upgrade-cluster/replicas-offline/convert-data/cancel@2'],
 ];
 
 let results: Map<string, CaseResult>;

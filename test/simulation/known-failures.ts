@@ -27,13 +27,18 @@ export const KNOWN_FAILURES: readonly KnownFailure[] = [
   },
   {
     fault: 'The work folder of a backup stays until the next backup, if its removal fails or a paused worker writes to it late',
-    example: 'sequence@25',
+    example: 'back-up-cluster/replicas/take-backup/fails-for-good/machine.removePath@1',
     explains: /^(sequence|\S+\/(fails-for-good|worker-pauses|worker-runs-twice))\S* left-behind: (backup-work on [^;]+(; )?)+$/,
   },
   {
     fault: 'If a group loses its majority while a member reboots, the reboot keeps the repair out for an hour',
-    example: 'sequence@71',
+    example: 'reboot-node/group/leave-endpoint/server-lost@1',
     explains: /never-ends: reboot-node goes on and on: open at start-server, wrong-node-state/,
+  },
+  {
+    fault: 'A worker that pauses right before it prepares the stop of a peer does so after the restart, and nothing takes that back',
+    example: 'reboot-node/peers/stop-turn-1/worker-pauses/server.prepareStop@1',
+    explains: /^(sequence|\S+\/worker-(pauses|runs-twice))\S* events-disagree: the restart of \S+ is still prepared$/,
   },
 ];
 

@@ -13,9 +13,9 @@ export const sequence = (seed: number): Promise<Played> =>
   playCase(`sequence@${seed}`, `sequence/${seed}`, async (simulation) => {
     await simulation.deploy(simulation.random.pick(CLUSTERS));
     for (let round = 0; round < ROUNDS; round += 1) if ((await playRound(simulation)) === 'stuck') return 'stuck';
-    const deletion = await orRefusal(simulation.api.request('delete-cluster', { noBackup: true }, SHOP));
+    await orRefusal(simulation.api.request('delete-cluster', { noBackup: true }, SHOP));
     await new Operator(simulation, new Faults(simulation, simulation.random)).settle();
-    return typeof deletion === 'string' ? 'deleted' : 'at-rest';
+    return simulation.cluster().status === 'deleted' ? 'deleted' : 'at-rest';
   });
 
 const playRound = async (simulation: Simulation): Promise<string> => {

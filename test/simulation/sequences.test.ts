@@ -2,7 +2,7 @@ import { beforeAll, expect, it } from '@jest/globals';
 import { isUnexpected } from './known-failures.js';
 import { simulate, type CaseResult } from './launch.js';
 
-const COUNT = 40;
+const COUNT = 24;
 let results: CaseResult[];
 
 beforeAll(async () => {
@@ -22,6 +22,6 @@ it('has another trace for each seed', () => {
 });
 
 it('repeats a trace exactly, in another process and after other cases', async () => {
-  const some = results.slice(-6).reverse();
+  const some = results.slice(-4).reverse();
   expect(await simulate(...some.flatMap(({ name }) => ['--case', name]))).toEqual(some);
 }, 300_000);

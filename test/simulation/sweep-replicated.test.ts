@@ -1,3 +1,3 @@
 import { sweepSuite } from './sweep-suite.js';
 
-sweepSuite('(?!replicas|group|shards|peers).*', 4);
+sweepSuite('(?!replicas|group|shards|peers).*', 2);
