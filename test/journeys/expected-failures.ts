@@ -77,18 +77,4 @@ export const surprises = (found: readonly string[], expected: readonly ExpectedF
   ...expected
     .filter(({ findings }) => !found.some((line) => findings.test(line)))
     .map(({ id }) => `The expected failure ${id} did not show. If it is fixed, remove it from test/journeys/expected-failures.ts.`),
-  { id: 'event-enabled', journeys: ['mysql', 'cloud'], chapters: ['failover'], findings: /^at the end: job\/app\/inv_paused\/enabled-on-nodes: 0 -> 1$/ },
-  { id: 'collation-changes', journeys: ['galera'], chapters: ['upgrade-in-place'], findings: /^upgrade-cluster: setting\/server\/collation_server: / },
-  {
-    id: 'topic-settings-erased',
-    journeys: ['kafka'],
-    chapters: ['grow', 'drain', 'lose-node'],
-    findings: /: topic\/inv_(throttled|single)\/setting\/.* -> \(absent\)$/,
-  },
-  {
-    id: 'kafka-settings-lost',
-    journeys: ['kafka'],
-    chapters: FROM_BACKUP,
-    findings: /: (topic\/inv_throttled|group\/inv_reports)\/setting\/.* -> \(absent\)$/,
-  },
 ];
