@@ -139,6 +139,12 @@ it('a folder of a suite is removed with the processes that work in it', async ()
   expect(existsSync(own)).toBe(false);
 });
 
+it('a folder of a suite is removed with the supervisor of an installation in it', async () => {
+  const own = runner.makeOwnFolder();
+  spawn('sleep', ['60'], { cwd: '/', env: { ...process.env, HOLDFAST_HOME: join(own, 'home') }, stdio: 'ignore', detached: true });
+  expect(await runner.removeOwnFolder(own)).toEqual(['sleep']);
+});
+
 describe('the suites', () => {
   const named = (name: string, changes: Partial<Suite> = {}): Suite => ({ name, part: name, tier: 'usual', files: [], env: {}, lanes: 1, uses: [], expectedMs: 10, ...changes });
 

@@ -56,7 +56,14 @@ const processesAt = (folder) =>
   readdirSync('/proc')
     .filter((entry) => /^\d+$/.test(entry) && Number(entry) !== process.pid)
     .map((pid) => ({ pid: Number(pid), name: read(() => readFileSync(`/proc/${pid}/comm`, 'utf8')).trim() }))
-    .filter(({ pid }) => [() => readFileSync(`/proc/${pid}/cmdline`, 'utf8'), () => readlinkSync(`/proc/${pid}/cwd`)].some((look) => read(look).includes(folder)) && lives({ pid }));
+    .filter(({ pid }) => [() => readFileSync(`/proc/${pid}/cmdline`, 'utf8'), () => readlinkSync(`/proc/${pid}/cwd`), () => homeOf(pid)]
+      .some((look) => read(look).includes(folder)) && lives({ pid }));
+
+/**
+ * Only its environment tells whose an installation's supervisor is. If it survived, it would start the other parts again.
+ * @type {(pid: number) => string}
+ */
+const homeOf = (pid) => readFileSync(`/proc/${pid}/environ`, 'utf8').split('\0').find((entry) => entry.startsWith('HOLDFAST_HOME=')) ?? '';
 
 /** Zombies do not count as alive. */
 const lives = ({ pid }) => /^\d+ \(.*\) [^ZX]/s.test(read(() => readFileSync(`/proc/${pid}/stat`, 'utf8')));
