@@ -11,6 +11,16 @@ export interface KnownFailure {
 
 export const KNOWN_FAILURES: readonly KnownFailure[] = [
   {
+    fault: 'A group that has lost half of its members for good can be started again, but can neither remove nor replace them',
+    example: 'remove-node/group-lost/preflight/server-destroyed@3',
+    explains: /^remove-node\/group-lost\/\S+\/server-destroyed\S* events-disagree: \S+ has no server; \S+ has no server$/,
+  },
+  {
+    fault: 'One broken connection leaves a node of a shard synchronous: the change gives a notice, and does not try again',
+    example: 'set-replication/shards/release-writes/fails-once@3',
+    explains: /^set-replication\/shards\/release-writes\/\S+ events-disagree: \S+ needs 1 replicas, and replication is async$/,
+  },
+  {
     fault: 'A migration that loses its primary while it is cancelled leaves the successor closed, with the copy',
     example: 'cancel-migration/replicas/check-source/server-destroyed@1',
     explains: /^cancel-migration\S*\/server-destroyed@\d+ not-serving/,

@@ -23,6 +23,8 @@ export const advisedRequests = ({ store, world }: Simulation, cluster: ExistingC
   if (migration?.phase === 'configured' && migration.accepted !== undefined && gone === undefined) return [['cancel-migration', {}]];
   if (gone === undefined) return undefined;
   if (writerOf(cluster) !== undefined) return [[writerOf(cluster) === 'source' ? 'cancel-migration' : 'finish-migration', {}]];
+  // The client still expects its rows.
+  if (gone.role === 'shard-primary' && wasTold('data-at-risk')) return [['fail-over-cluster', { shard: gone.shard, primaryIsOff: true, allowDataLoss: true }]];
   if (upgrade !== undefined) return [['finish-upgrade', {}]];
   if (topology === 'group' && !world.serversOf(id).some(({ takesWrites }) => takesWrites)) return [['repair-cluster', { withoutSilent: true }]];
   return undefined;
