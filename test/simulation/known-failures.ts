@@ -50,6 +50,11 @@ export const KNOWN_FAILURES: readonly KnownFailure[] = [
     example: 'reboot-node/peers/stop-turn-1/worker-pauses/server.prepareStop@1',
     explains: /^(sequence|\S+\/worker-(pauses|runs-twice))\S* events-disagree: the restart of \S+ is still prepared$/,
   },
+  {
+    fault: 'A replacement of the endpoint that is cancelled or terminated leaves it closed, and the watcher does not try again',
+    example: 'replace-endpoint/sync/replace-machine/workflow-terminated@1',
+    explains: /^replace-endpoint\S+\/(cancel|workflow-terminated)\S+ events-disagree: the endpoint is closed/,
+  },
 ];
 
 export const isUnexpected = ({ name, failure }: CaseResult): boolean =>

@@ -82,8 +82,11 @@ export class Operator {
   }
 
   private async mend({ cluster, text }: Finding): Promise<void> {
+    const isRepairOwed = cluster?.nodes.some(({ id }) => this.simulation.world.hosts.get(id)?.server?.hasCrashed) === true;
     const isDamaged =
-      cluster?.nodes.some(({ id }) => !this.simulation.world.hosts.has(id)) === true || DAMAGING_FAULTS.some((fault) => this.faults.struck.includes(fault));
+      isRepairOwed ||
+      cluster?.nodes.some(({ id }) => !this.simulation.world.hosts.has(id)) === true ||
+      DAMAGING_FAULTS.some((fault) => this.faults.struck.includes(fault));
     if (cluster === undefined || !isDamaged || this.actions >= ACTIONS_MAX || Date.now() - this.actedAt < PATIENCE_MS) return;
     const remedies = advisedRequests(this.simulation, cluster, text) ?? this.remediesFor(cluster);
     this.actedAt = Date.now();
