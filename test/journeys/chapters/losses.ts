@@ -3,7 +3,7 @@ import { holderOf, type ClusterNode, type ExistingCluster } from '@holdfast/doma
 import { connectedTo } from '../../peers/deployed-peers.js';
 import { subjectOf } from '../../peers/subjects.js';
 import { holdsSoon } from '../../support/holds-soon.js';
-import { allows, hasOnePrimary, hasReplicas, isOnServers, isSql, type Chapter } from '../chapter.js';
+import { allows, hasOnePrimary, hasReplicas, isOnServers, isPostgresql, isSql, type Chapter } from '../chapter.js';
 import type { Life } from '../life.js';
 import { NAME, OperationFailed, PATIENCE_MS } from '../operator.js';
 import { rowsInInspection } from './backups.js';
@@ -21,7 +21,8 @@ export const LOSSES: readonly Chapter[] = [
       await heals(life, ({ nodes }) => expect(nodes.find(({ id }) => id === old.id)?.role).not.toBe(old.role));
       await boot();
       await life.operator.run('repair-cluster');
-      if (!isSql(life.journey)) return;
+      // MySQL and MariaDB preserve data only if the crash happened to leave a transaction that no replica has.
+      if (!isPostgresql(life.journey)) return;
       await life.operator.run('inspect-node', {}, { node: old.name });
       const { inspectionPort } = (await life.cluster()).nodes.find(({ id }) => id === old.id)!;
       expect(await rowsInInspection(life, `${old.address}:${inspectionPort}`)).toContain(written);

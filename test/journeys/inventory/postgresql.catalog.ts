@@ -7,7 +7,7 @@ const FIRST_USER_OID = 16384;
 
 const OF_NODE = [
   '.*_file|dynamic_library_path|extension_control_path|port|listen_addresses|cluster_name|primary_.*|recovery_.*|restore_command|archive_command|summarize_wal',
-  'synchronous_standby_names|synchronized_standby_slots|sync_replication_slots',
+  'synchronous_standby_names|synchronized_standby_slots|sync_replication_slots|extension_destdir',
 ].join('|');
 /** These follow the node's size, role or version, unless a user has set them. */
 const DERIVED = [
