@@ -3,7 +3,8 @@ import {
   SecretNotFound,
   SqlChangeRefused,
   userPasswordReference,
-  type EngineNode, type SqlAdministration,
+  type EngineNode,
+  type SqlAdministration,
   type SqlChange,
   type SqlTarget,
   type Told,
@@ -75,11 +76,7 @@ const passwordToSet = async ({ ledger, secrets }: ClusterAccess, context: StepCo
 };
 
 /** Works on the primary. In a group, it works on the first member that succeeds. */
-const onWriter = async (
-  clusters: ClusterAccess,
-  context: StepContext,
-  work: (driver: SqlAdministration, target: Writer) => Promise<void>,
-): Promise<void> => {
+const onWriter = async (clusters: ClusterAccess, context: StepContext, work: (driver: SqlAdministration, target: Writer) => Promise<void>): Promise<void> => {
   const open = await clusters.open(context);
   const [driver, credentials] = [partOf(open, 'sql'), await clusters.credentials(context)];
   let failure: unknown = new ConditionNotMet('no-primary', `Cluster ${open.cluster.name} has no node that accepts writes.`, undefined, true);

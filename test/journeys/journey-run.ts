@@ -98,8 +98,12 @@ export class JourneyRun {
 
   private async discard(): Promise<void> {
     this.life = undefined;
-    await this.stops
-      .pop()?.()
-      .finally(() => this.discard());
+    const stop = this.stops.pop();
+    if (stop === undefined) return;
+    try {
+      await stop();
+    } finally {
+      await this.discard();
+    }
   }
 }

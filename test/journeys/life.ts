@@ -96,7 +96,7 @@ export class Life {
   async compareCopy(name: string, { kind, plan }: Json, ...changes: NamedChange[]): Promise<Inventory> {
     await this.settle(name);
     const after = await this.takeInventory(name);
-    this.findings.push(...differences(this.inventory, after, namedBy(plan, changes)).map((line) => `${kind}: ${line}`));
+    this.findings.push(...differences(this.inventory, after, namedBy(plan, changes)).map((line) => `${String(kind)}: ${line}`));
     return after;
   }
 

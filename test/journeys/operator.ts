@@ -22,7 +22,8 @@ export class OperationFailed extends Error {
   constructor(readonly operation: Json) {
     const { kind, state, failedStep, problem, stuck, steps } = operation;
     const open = steps.find(({ status }) => status === 'running');
-    super(`${kind} is ${state} in ${failedStep ?? stuck?.step ?? open?.name}: ${JSON.stringify(problem ?? stuck?.problem ?? open?.problem)}`);
+    const step = String(failedStep ?? stuck?.step ?? open?.name);
+    super(`${String(kind)} is ${String(state)} in ${step}: ${JSON.stringify(problem ?? stuck?.problem ?? open?.problem)}`);
   }
 }
 
