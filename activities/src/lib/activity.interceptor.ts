@@ -1,4 +1,3 @@
-import { once } from 'node:events';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { AnswerInRun, StepContext } from '@holdfast/workflows/contracts';
 import { asyncLocalStorage, type Context } from '@temporalio/activity';
@@ -45,7 +44,7 @@ export const activityInterceptors = (context: Context): ActivityInterceptors => 
 export const outsideTemporal = (activity: (...args: unknown[]) => Promise<unknown>, args: unknown[], signal: AbortSignal, log: Pick<Context['log'], 'debug' | 'info' | 'warn'>): Promise<unknown> => {
   const parts = { info: { isLocal: true, attempt: 1 }, cancellationSignal: signal, heartbeat: () => undefined, sleep: (ms: number) => delay(ms, undefined, { signal }), log };
   const cancellation = async (): Promise<never> => {
-    if (!signal.aborted) await once(signal, 'abort');
+    if (!signal.aborted) await new Promise((resolve) => signal.addEventListener('abort', resolve, { once: true }));
     throw signal.reason;
   };
   // A getter, since a rejection that no activity awaits would end the process.
