@@ -52,7 +52,13 @@ export const EXPECTED_FAILURES: readonly ExpectedFailure[] = [
     chapters: [...FROM_BACKUP, 'restore-in-place'],
     findings: /^\S+: job\/app\/inv_yearly\/enabled-on-nodes: 1 -> 0$/,
   },
-  { id: 'event-enabled', journeys: ['mysql', 'cloud'], chapters: ['failover'], findings: /^at the end: job\/app\/inv_paused\/enabled-on-nodes: 0 -> 1$/ },
+  {
+    id: 'privilege-added',
+    journeys: ['mysql'],
+    chapters: ['upgrade-in-place'],
+    after: 'upgrade',
+    findings: /^upgrade-cluster: right\/admin\/\*\.\*: (.*) -> GRANT MANAGE_DATA_MASKING_POLICY [^;]*; \1$/,
+  },
   { id: 'collation-changes', journeys: ['galera'], chapters: ['upgrade-in-place'], findings: /^upgrade-cluster: setting\/server\/collation_server: / },
   {
     id: 'topic-settings-erased',
