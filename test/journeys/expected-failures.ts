@@ -59,6 +59,12 @@ export const EXPECTED_FAILURES: readonly ExpectedFailure[] = [
     after: 'upgrade',
     findings: /^upgrade-cluster: right\/admin\/\*\.\*: (.*) -> GRANT MANAGE_DATA_MASKING_POLICY [^;]*; \1$/,
   },
+  {
+    id: 'replication-timing-changes',
+    journeys: ['postgresql'],
+    chapters: ['upgrade'],
+    findings: /^(upgrade-cluster|roll-back-upgrade): setting\/server\/wal_(receiver_timeout|retrieve_retry_interval): /,
+  },
   { id: 'collation-changes', journeys: ['galera'], chapters: ['upgrade-in-place'], findings: /^upgrade-cluster: setting\/server\/collation_server: / },
   {
     id: 'topic-settings-erased',

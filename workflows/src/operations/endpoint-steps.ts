@@ -1,5 +1,12 @@
 import {
-  canonicalEndpointChoice, grantorOf, holderOf, type ClusterNode, type ClusterPool, type ClusterShape, type EndpointChoice, type NodeCertificate,
+  canonicalEndpointChoice,
+  grantorOf,
+  holderOf,
+  type ClusterNode,
+  type ClusterPool,
+  type ClusterShape,
+  type EndpointChoice,
+  type NodeCertificate,
 } from '@holdfast/domain';
 import type { RoutingChange } from '../contracts/activity-context.js';
 import type { ClusterFact, RunbookGiven, StepTools } from '../lib/operation.js';
