@@ -38,7 +38,7 @@ const CHOICES = {
   'clouds/digitalocean.cluster-engines': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['redis-sharded', 'mariadb', 'mariadb-group'] },
   'clouds/server.containers': { setting: 'HOLDFAST_TEST_SYSTEM', usual: [UNSET], further: ['debian-13'] },
   'machines/soak.ssh': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['postgresql'], further: ['mariadb', 'valkey'] },
-  'chaos/failover-faults': { setting: 'HOLDFAST_TEST_FAULTS', usual: ['servers'], further: ['machines', 'worker'] },
+  'chaos/failover-faults': { setting: 'HOLDFAST_TEST_FAULTS', usual: ['servers'], further: ['machines'] },
   'contract/backups-postgresql': { setting: 'HOLDFAST_TEST_BACKUPS', usual: ['postgresql-18'], further: ['postgresql-15', 'timescaledb-17'] },
   'contract/backup-inspection': { setting: 'HOLDFAST_TEST_INSPECTION', usual: ['postgresql-18-btrfs', 'mariadb-10.11-ext4'], further: ['postgresql-16-ext4', 'timescaledb-17-xfs', 'mysql-9.7-btrfs'] },
   'contract/engine-postgresql': { setting: 'HOLDFAST_TEST_POSTGRESQL', usual: ['18', '15'], further: ['17', '16', '14'] },
@@ -232,7 +232,7 @@ export const listCellSuites = () => {
 };
 
 const cellSuite = ({ file, cells, count }) => {
-  const isElsewhere = /\/(?:docker|ssh)\//.test(cells);
+  const isElsewhere = cells.includes('/ssh/');
   return suite(`chaos/${file}`, {
     ...{ choice: cells, tier: 'further', files: [`test/chaos/${file}.chaos.test.ts`], env: { HOLDFAST_CHAOS: cells }, uses: isElsewhere ? ['docker'] : [] },
     expectedMs: (count + 2) * CELL_MS * (isElsewhere ? 3 : 1),

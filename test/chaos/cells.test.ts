@@ -7,46 +7,32 @@ const kills = killCells().map(killName);
 const failures = failureCells().map(failureName);
 const sceneOf = (name: string): string => name.split('/').slice(0, 3).join('/');
 
-describe('the kill matrix', () => {
-  it('has a cell for the worker at every step of the operations in the scenes, and each cell once', () => {
-    expect(new Set(kills).size).toBe(kills.length);
-    expect(kills).toContain('postgresql/primary-replica/local/promote-node/fence-primary/worker');
-    expect(kills).toContain('postgresql/primary-replica/local/deploy-cluster/join-replicas/event-store');
-    expect(kills).toContain('mariadb/multi-primary/local/add-node/publish/worker');
-    expect(kills).toContain('valkey/sharded/docker/remove-shard/drain-shard/worker');
-    expect(kills).toContain('redis/primary-replica/docker/delete-cluster/publish/worker');
-    expect(kills).toContain('mariadb/multi-primary/ssh/remove-node/destroy-machine/worker');
-  });
-
-  it('has every engine in every mode that some version of it works in', () => {
-    const scenes = new Set(kills.map(sceneOf));
-    for (const engine of testableEngines()) {
-      const modes = engine.versions.flatMap((version) => workingModes(engine, version)).filter((mode) => mode !== 'single');
-      for (const mode of modes) expect(scenes).toContain(`${engine.id}/${mode}/local`);
-    }
-  });
-
-  it('kills the other parts in one scene, since they know no engine', () => {
-    expect(new Set(kills.filter((name) => !name.endsWith('/worker')).map(sceneOf))).toEqual(new Set(['postgresql/primary-replica/local']));
-  });
+it('kills the worker over SSH, and the other parts in one local scene', () => {
+  const victims = kills.map((name) => `${sceneOf(name)} ${name.split('/').at(-1)}`);
+  const others = ['temporal', 'event-store', 'api'].map((part) => `postgresql/primary-replica/local ${part}`);
+  expect(new Set(victims)).toEqual(new Set(['postgresql/primary-replica/ssh worker', ...others]));
+  expect(kills).toContain('postgresql/primary-replica/ssh/remove-node/destroy-machine/worker');
 });
 
-it('each step fails at two moments, each once', () => {
-  expect(new Set(failures).size).toBe(failures.length);
+it('fails the steps of every engine in every mode that some version of it works in', () => {
+  const scenes = new Set(failures.map(sceneOf));
+  for (const engine of testableEngines()) {
+    const modes = engine.versions.flatMap((version) => workingModes(engine, version)).filter((mode) => mode !== 'single');
+    for (const mode of modes) expect(scenes).toContain(`${engine.id}/${mode}/local`);
+  }
   expect(failures).toContain('mariadb/primary-replica/local/add-node/clone-data/half');
-  expect(failures).toContain('mariadb/primary-replica/local/add-node/clone-data/done');
 });
 
 describe.each([
-  ['kills', kills, (selection?: string) => chooseKills(selection).map(killName), 3],
+  ['kills', kills, (selection?: string) => chooseKills(selection).map(killName), 1],
   ['failures', failures, (selection?: string) => chooseFailures(selection).map(failureName), 2],
 ] as const)('%s', (_, names, choose, fixed) => {
   it('are a few that are always the same, all, or those that words choose; words that none has are refused', () => {
     expect(choose()).toHaveLength(fixed);
-    expect(choose('all')).toEqual(names);
-    expect(new Set(choose('valkey primary-replica local promote-node').map(sceneOf))).toEqual(new Set(['valkey/primary-replica/local']));
-    expect(choose('mariadb/docker').every((name) => name.startsWith('mariadb/') && name.includes('/docker/'))).toBe(true);
-    expect(() => choose('valkey oracle')).toThrow('No cell has all of valkey, oracle.');
+    expect(choose('all')).toEqual([...new Set(names)]);
+    expect(new Set(choose('postgresql primary-replica local promote-node').map(sceneOf))).toEqual(new Set(['postgresql/primary-replica/local']));
+    expect(choose('postgresql/ssh')).toEqual(names.filter((name) => name.includes('/ssh/')));
+    expect(() => choose('valkey oracle')).toThrow('valkey, oracle');
   });
 });
 

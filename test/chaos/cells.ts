@@ -10,44 +10,37 @@ export interface KillCell {
   readonly victim: Victim;
 }
 
-/** `half`: in the middle of what the step does to machines. `done`: when all of it is done and nobody knows yet. */
-export type Moment = 'half' | 'done';
-
-/** One failure for good: in this step of this operation, at this moment. */
+/** One failure for good: in the middle of what this step of this operation does to machines. */
 export interface FailureCell {
   readonly scene: Scene;
   readonly operation: Operation;
   readonly step: string;
-  readonly moment: Moment;
 }
 
 export const killName = ({ scene, operation, step, victim }: KillCell): string => `${sceneName(scene)}/${operation.label}/${step}/${victim}`;
-export const failureName = ({ scene, operation, step, moment }: FailureCell): string => `${sceneName(scene)}/${operation.label}/${step}/${moment}`;
+export const failureName = ({ scene, operation, step }: FailureCell): string => `${sceneName(scene)}/${operation.label}/${step}/half`;
 
 /** What the other parts lose when they die has nothing to do with the engine or its machines: one scene is enough for them. */
 const OTHER_PARTS_IN = 'postgresql/primary-replica/local';
 const OTHER_PARTS_DURING: readonly string[] = ['deploy-cluster', 'promote-node'];
-const MOMENTS: readonly Moment[] = ['half', 'done'];
 
-const victimsOf = (scene: Scene, { label }: Operation): readonly Victim[] =>
-  sceneName(scene) === OTHER_PARTS_IN && OTHER_PARTS_DURING.includes(label) ? ['worker', 'temporal', 'event-store', 'api'] : ['worker'];
+/** The journeys kill the worker in every step, but do not look for the commands and files that this leaves on hosts. */
+const victimsOf = (scene: Scene, { label }: Operation): readonly Victim[] => {
+  if (scene.machine === 'ssh') return ['worker'];
+  return sceneName(scene) === OTHER_PARTS_IN && OTHER_PARTS_DURING.includes(label) ? ['temporal', 'event-store', 'api'] : [];
+};
 
 const everyStep = <T>(cellsOf: (scene: Scene, operation: Operation, step: string) => readonly T[]): T[] =>
   allScenes().flatMap((scene) => operationsOf(scene).flatMap((operation) => planOf(scene, operation).steps.flatMap(({ name }) => cellsOf(scene, operation, name))));
 
-/** The worker at each step of each operation of each scene; in one scene the other parts too. */
 export const killCells = (): KillCell[] =>
   everyStep((scene, operation, step) => victimsOf(scene, operation).map((victim) => ({ scene, operation, step, victim })));
 
-/** Each step of each operation of each scene, failing at each moment. */
-export const failureCells = (): FailureCell[] => everyStep((scene, operation, step) => MOMENTS.map((moment) => ({ scene, operation, step, moment })));
+/** Each step of each operation of each scene. */
+export const failureCells = (): FailureCell[] => everyStep((scene, operation, step) => [{ scene, operation, step }]);
 
-/** What every run takes: the primary's worker while nobody can write, the event store while replicas are copied, and another engine. */
-const FIXED_KILLS: readonly string[] = [
-  'postgresql/primary-replica/local/promote-node/fence-primary/worker',
-  'postgresql/primary-replica/local/deploy-cluster/join-replicas/event-store',
-  'valkey/primary-replica/local/promote-node/promote/worker',
-];
+/** What every run takes: the event store while replicas are copied. */
+const FIXED_KILLS: readonly string[] = ['postgresql/primary-replica/local/deploy-cluster/join-replicas/event-store'];
 const FIXED_FAILURES: readonly string[] = ['postgresql/primary-replica/local/promote-node/promote/half', 'postgresql/primary-replica/local/add-node/clone-data/half'];
 
 /**

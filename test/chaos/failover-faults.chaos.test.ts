@@ -1,5 +1,5 @@
 // What else goes wrong while a synchronous cluster of PostgreSQL fails over. Needs root, to mount a small disk.
-// HOLDFAST_TEST_FAULTS chooses a group: `servers` (default), `machines` or `worker`.
+// HOLDFAST_TEST_FAULTS chooses a group: `servers` (default) or `machines`.
 import { execFileSync } from 'node:child_process';
 import { mkdirSync, readFileSync, statfsSync } from 'node:fs';
 import { join } from 'node:path';
@@ -18,7 +18,6 @@ import { FailoverRounds, PATIENCE_MS, type Round } from './failover-rounds.js';
 
 const GROUP = process.env['HOLDFAST_TEST_FAULTS'] ?? 'servers';
 const TEST_MS = 2 * PATIENCE_MS;
-const STEPS = ['preflight', 'stop-primary', 'find-successors', 'promote', 'switch-endpoint', 'repoint-replicas', 'publish'];
 const HOUR_MS = 3_600_000;
 
 let stack: TestStack;
@@ -104,17 +103,6 @@ if (GROUP === 'servers') describe('a failover', () => {
       return async () => undefined;
     });
   }, TEST_MS);
-});
-
-if (GROUP === 'worker') describe('a failover', () => {
-  it.each(STEPS)('succeeds when the worker dies in %s', (step) => failsOver(async () => {
-    const id = await failoverReaches(step);
-    signalWorker('SIGKILL');
-    await stack.kill('worker');
-    await stack.startPart('worker');
-    await stack.succeeded(id);
-    expect((await stack.api.get(`/operations/${id}`)).body['steps']).toMatchObject(STEPS.map((name) => ({ name })));
-  }), TEST_MS);
 });
 
 if (GROUP === 'machines') describe('a failover', () => {

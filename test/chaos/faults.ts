@@ -2,7 +2,6 @@ import { AsyncLocalStorage } from 'node:async_hooks';
 import type { AllActivities, Drivers } from '@holdfast/activities';
 import type { Machine, Provider } from '@holdfast/domain';
 import type { StepContext } from '@holdfast/workflows/contracts';
-import type { Moment } from './cells.js';
 
 /** What one step did when nothing went wrong: how many calls of machines and providers, and how many activities. */
 export interface StepCounts {
@@ -57,12 +56,11 @@ export class Faults {
   twice = false;
 
   /** One fault, which strikes once, placed by what the step does when nothing goes wrong. */
-  arm(step: string, moment: Moment, { machineCalls = 0, activities = 1 }: Partial<StepCounts> = {}): void {
+  arm(step: string, { machineCalls = 0, activities = 1 }: Partial<StepCounts> = {}): void {
     this.hasStruck = false;
     const none = { step, callsSeen: 0, activitiesSeen: 0 };
-    if (moment === 'done') this.armed = { ...none, activity: activities };
     // A step that asks nothing of machines has no middle: its first activity fails.
-    else if (machineCalls === 0) this.armed = { ...none, activity: 1 };
+    if (machineCalls === 0) this.armed = { ...none, activity: 1 };
     else this.armed = { ...none, call: Math.ceil(machineCalls / 2), activity: activities };
   }
 

@@ -2,7 +2,7 @@
 import { failureCells, failureName, killCells, killName } from './cells.js';
 import { SHARD_FAULTS } from './resharding.cells.js';
 
-/** Cells of one operation of a scene to which the same happens: `valkey/sharded/local/add-shard/worker`. */
+/** Cells of one operation of a scene to which the same happens: `valkey/sharded/local/add-shard/half`. */
 const groupsOf = (file: string, names: readonly string[]): { file: string; cells: string; count: number }[] => {
   const groups = new Map<string, number>();
   for (const name of names) {

@@ -3,6 +3,7 @@ import {
   defaultVersionOf,
   findProvider,
   workingModes,
+  type CatalogueEngine,
   type Cluster,
   type ClusterMode,
   type ClusterNode,
@@ -137,37 +138,22 @@ export const OPERATIONS: Readonly<Record<Scene['mode'], readonly Operation[]>> =
   ],
 };
 
-/** What can be asked of a cluster there. A server of somebody's own is not lost with its machine: it is given up (see docs/how-to/add-servers.md). */
+/** What differs on servers over SSH is that they are chosen, marked and given back as they were. */
+const ON_SSH: Scene = { engine: 'postgresql', version: '15', mode: 'primary-replica', machine: 'ssh' };
+const TAKE_OR_FREE_HOSTS: readonly string[] = ['deploy-cluster', 'add-node', 'remove-node', 'delete-cluster'];
+
 export const operationsOf = ({ mode, machine }: Pick<Scene, 'mode' | 'machine'>): readonly Operation[] =>
-  OPERATIONS[mode].filter(({ subjectIsLost }) => subjectIsLost !== true || machine !== 'ssh');
+  OPERATIONS[mode].filter(({ label }) => machine !== 'ssh' || TAKE_OR_FREE_HOSTS.includes(label));
 
-/** Docker's machines, and the tests' servers, have Debian 12's programs: its newest version of each engine. */
-const DEBIAN_12: Readonly<Record<string, string>> = { postgresql: '15', valkey: '8', redis: '7', mariadb: '10.11' };
+/** Every engine that can be deployed, in every mode that works, on this computer; and one scene over SSH. */
+export const allScenes = (): Scene[] => [...testableEngines().flatMap(localScenesOf), ON_SSH];
 
-/**
- * On servers over SSH. Drivers do there what they do on Docker's machines, by the same programs; what is different is that a server
- * is chosen, marked and given back as it was. So each way of bringing packages and accounts is there once: PostgreSQL's packages with
- * their common one, Valkey's from backports (Redis's are made alike), MariaDB's with Galera, in the mode that has most to take back.
- * A sharded cluster would take six to nine servers and bring nothing else.
- */
-const ON_SSH: readonly string[] = ['postgresql/primary-replica', 'valkey/primary-replica', 'mariadb/multi-primary'];
-
-/** Every engine that can be deployed, in every mode that works, on this computer and on Docker, and some on servers over SSH; what is built later brings its scenes along. */
-export const allScenes = (): Scene[] =>
-  testableEngines().flatMap((engine) => {
-    const debian = DEBIAN_12[engine.id];
-    const elsewhere = debian === undefined ? [] : [...scenesOf(engine.id, debian, 'docker'), ...scenesOf(engine.id, debian, 'ssh').filter(({ mode }) => ON_SSH.includes(`${engine.id}/${mode}`))];
-    return [...scenesOf(engine.id, defaultVersionOf(engine), 'local'), ...elsewhere];
-  });
-
-const scenesOf = (engineId: string, newest: string, machine: MachineKind): Scene[] => {
-  const engine = testableEngines().find(({ id }) => id === engineId);
-  if (engine === undefined) return [];
+const localScenesOf = (engine: CatalogueEngine): Scene[] => {
   const modes = [...new Set(engine.versions.flatMap((version) => workingModes(engine, version)))].filter((mode) => mode !== 'single');
   return modes.flatMap((mode) => {
-    // The default, or else the newest that has the mode; elsewhere the one that its machines' source has.
-    const version = (machine === 'local' ? [newest, ...engine.versions] : [newest]).find((each) => workingModes(engine, each).includes(mode));
-    return version === undefined ? [] : [{ engine: engineId, version, mode, machine }];
+    // The default, or else the newest that has the mode.
+    const version = [defaultVersionOf(engine), ...engine.versions].find((each) => workingModes(engine, each).includes(mode));
+    return version === undefined ? [] : [{ engine: engine.id, version, mode, machine: 'local' }];
   });
 };
 

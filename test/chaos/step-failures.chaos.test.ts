@@ -106,7 +106,7 @@ describe.each(scenesOf(chosen).map((scene) => [sceneName(scene), scene] as const
     for (const operation of life) expect([...(counts.get(operation.label)?.keys() ?? [])].sort()).toEqual(planOf(scene, operation).steps.map((step) => step.name).sort());
   }, LIFE_MS);
 
-  it.each(own.map((cell) => [failureName(cell), cell] as const))('%s', async (_, { operation, step, moment }) => {
+  it.each(own.map((cell) => [failureName(cell), cell] as const))('%s', async (_, { operation, step }) => {
     const cluster = await clusterFor(operation);
     const isShared = cluster === shared;
     shared = undefined; // Until it has been seen to be well.
@@ -114,7 +114,7 @@ describe.each(scenesOf(chosen).map((scene) => [sceneName(scene), scene] as const
     await stage.prepare(operation, cluster);
     const plan = planOf(scene, operation);
     const planned = plan.steps.find((each) => each.name === step);
-    faults.arm(step, moment, counts.get(operation.label)?.get(step));
+    faults.arm(step, counts.get(operation.label)?.get(step));
     const asked = await stage.ask(operation, cluster);
     const end = await stage.ended(asked.operationId);
     expect(faults.disarm()).toBe(true);
