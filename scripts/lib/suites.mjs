@@ -21,9 +21,6 @@ const PEERS = { setting: 'HOLDFAST_TEST_ENGINES', usual: ['influxdb'], further: 
 
 /** Files that run once for each value of a setting. Without the setting, as when jest is run by hand, a file chooses by itself. */
 const CHOICES = {
-  'workflow/runbooks.groups': { setting: 'HOLDFAST_TEST_RUNBOOKS', usual: ['short'], further: ['all'] },
-  'workflow/runbooks.replicated': { setting: 'HOLDFAST_TEST_RUNBOOKS', usual: ['short'], further: ['all'] },
-  'workflow/runbooks.sharded': { setting: 'HOLDFAST_TEST_RUNBOOKS', usual: ['short'], further: ['all'] },
   'e2e/peers': { ...PEERS, further: [...PEERS.further, 'influxdb-killed', ...PEERS.further.flatMap((id) => [`${id}-killed`, `${id}-killed-upkeep`])] },
   'e2e/peers-lost': { ...PEERS, further: ['kafka', 'opensearch', 'cassandra'] },
   'contract/peers-influxdb': { setting: 'HOLDFAST_TEST_ENGINES', usual: [UNSET] },

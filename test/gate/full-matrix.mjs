@@ -5,7 +5,7 @@ import { of } from './parts.mjs';
  * @type {string[]}
  */
 export const FULL_MATRIX_ONLY = [
-  ...of('workflow', 'runbooks.endpoint', 'runbooks.groups', 'runbooks.peers', 'runbooks.replicated', 'runbooks.sharded'),
+  ...of('workflow', 'runbooks.endpoint', 'runbooks.peers', 'runbooks.replicated'),
 
   ...of('contract', 'archive-million', 'backup-inspection', 'backups-mysql-contents', 'backups-node-faults', 'backups-postgresql-busy'),
   ...of('contract', 'backups-postgresql-other-version', 'backups-resumed', 'busy-servers', 'database-failover', 'disks', 'engine-postgresql.variants'),

@@ -4,30 +4,28 @@ import { givenOf, operationNamed, readRunbook } from '@holdfast/workflows/operat
 import { failing, hanging, nthOf } from './fakes/behaviours.js';
 import { begun, callsOf, endData, journalOf, undone, type Entry, type FakeOperation } from './fakes/fake-world.js';
 import { Harness, runWithoutTemporal, type Started } from './harness.js';
-import { namesOf, scenesOf, undoOrder, upTo, withDeadline, type Scene } from './scenes.js';
+import { namesOf, undoOrder, upTo, withDeadline, type Scene } from './scenes.js';
 
 const ALL_MS = 300_000;
 /** Within it a step must come to its last call, beside all others on a busy computer. */
 const SHORT_DEADLINE_MS = 2_500;
-/** `HOLDFAST_TEST_RUNBOOKS=all`: every operation is late, cancelled and lost in each step. Else only those that change the primary are. */
-const IS_THOROUGH = process.env['HOLDFAST_TEST_RUNBOOKS'] === 'all';
-const ALWAYS_THOROUGH = ['promote-node', 'fail-over-cluster'];
+/** Only these are also late, cancelled and lost in each step. */
+export const CHANGE_PRIMARY = ['promote-node', 'fail-over-cluster'];
 const CAUSE = 'Its workflow was terminated in Temporal.';
 
 /**
- * Everything that must hold for every operation, step by step: it does what its plan says, and it fails here, is late here, is cancelled here, is
+ * An operation on a real Temporal, step by step: it does what its plan says, and it fails here, is late here, is cancelled here, is
  * lost here. What each step and each undo calls is in the reviewed snapshot beside the test file.
  */
-export const describeRunbooks = (sort: Parameters<typeof scenesOf>[0]): void => describeScenes(scenesOf(sort));
-
-export const describeScenes = (scenes: readonly Scene[], harness = new Harness()): void => {
+export const describeScenes = (scenes: readonly Scene[]): void => {
+  const harness = new Harness();
   describe.each(scenes)('$name', (scene) => describeScene(harness, scene));
 };
 
 /** How one operation ended when something happened in one step. */
 type Outcomes = ReadonlyMap<string, FakeOperation>;
 
-const describeScene = (harness: Harness, { request, brief }: Scene): void => {
+const describeScene = (harness: Harness, { request }: Scene): void => {
   const { plan } = request.input;
   // A rolling change has the same steps for each node: those of the last are tried.
   const kindOf = ({ name, afterPointOfNoReturn }: PlannedStep): string => `${name.replace(/(?<=-node|-turn|take-over)-\d+$/, '')} ${afterPointOfNoReturn}`;
@@ -97,8 +95,7 @@ const describeScene = (harness: Harness, { request, brief }: Scene): void => {
     ALL_MS,
   );
 
-  // No watcher runs a deletion.
-  if (plan.kind !== 'delete-cluster') it('does the same without Temporal, from each fact of the workflow on, and so does its undo', async () => {
+  it('does the same without Temporal, from each fact of the workflow on, and so does its undo', async () => {
     const failed = before.length === 0 ? [] : [await harness.run(request, { behaviour: failing(nthOf(undoable().at(-1)?.name ?? '', 1)) })];
     for (const model of [whole, ...failed]) {
       for (const written of prefixesOf(model)) {
@@ -114,7 +111,7 @@ const describeScene = (harness: Harness, { request, brief }: Scene): void => {
     }
   }, ALL_MS);
 
-  if (brief || !(IS_THOROUGH || ALWAYS_THOROUGH.includes(plan.kind))) return;
+  if (!CHANGE_PRIMARY.includes(plan.kind)) return;
 
   it(
     'that fails after its point of no return asks a person, and goes on after a retry',
@@ -211,8 +208,7 @@ const describeScene = (harness: Harness, { request, brief }: Scene): void => {
         expect(world.calls.map(({ step, text }) => `${step}: ${text}`).sort()).toEqual(whole.calls.filter(({ step }) => !completed.includes(step)).map(({ step, text }) => `${step}: ${text}`).sort());
         const back = backward?.[index] as FakeOperation;
         expect(back.end?.type).toBe(journal.pointOfNoReturnPassed ? 'OperationSucceeded' : 'OperationUndone');
-        const always = journal.steps.length === 0 && plan.kind === 'deploy-cluster' ? ['reserve-nodes'] : [];
-        if (!journal.pointOfNoReturnPassed) expect(undone(back)).toEqual([...undoOrder(plan.steps.filter(({ name }) => journal.steps.some((step) => step.name === name))), ...always]);
+        if (!journal.pointOfNoReturnPassed) expect(undone(back)).toEqual(undoOrder(plan.steps.filter(({ name }) => journal.steps.some((step) => step.name === name))));
       }
     },
     ALL_MS,

@@ -3,13 +3,11 @@ import { node } from '../../domain/src/cluster/cluster.test-support.js';
 import { failing, hanging, nthOf } from './fakes/behaviours.js';
 import { begun, endData, type FakeOperation } from './fakes/fake-world.js';
 import { Harness, reached } from './harness.js';
-import { PEERS_SCENES, peersRequest } from './peers-scenes.js';
-import { describeScenes } from './runbook-suite.js';
+import { peersRequest } from './peers-scenes.js';
 import type { Scene } from './scenes.js';
 
 jest.setTimeout(120_000);
 const harness = new Harness();
-describeScenes(PEERS_SCENES, harness);
 
 const called = ({ calls }: FakeOperation, pattern: RegExp): string[] => calls.map(({ text }) => text).filter((text) => pattern.test(text));
 

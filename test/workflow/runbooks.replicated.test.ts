@@ -1,3 +1,5 @@
-import { describeRunbooks } from './runbook-suite.js';
+// The simulation strikes the steps of every operation, but models Temporal. Those that change the primary also meet the real one.
+import { CHANGE_PRIMARY, describeScenes } from './runbook-suite.js';
+import { scenesOf } from './scenes.js';
 
-describeRunbooks('replicated');
+describeScenes(scenesOf('replicated').filter(({ request, brief }) => !brief && CHANGE_PRIMARY.includes(request.input.kind)));

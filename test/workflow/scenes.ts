@@ -40,7 +40,7 @@ export interface Scene {
   /** Such as `remove-node whole-shard of 4 shards`. */
   readonly name: string;
   readonly request: Request;
-  /** Only what it does is tested: another scene shows what happens when something goes wrong. */
+  /** Another scene has its steps, so it needs no faults and no history of its own. */
   readonly brief: boolean;
 }
 

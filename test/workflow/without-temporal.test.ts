@@ -1,4 +1,4 @@
-// What only a direct run does. That it does what a workflow does is shown for each operation: see runbook-suite.ts.
+// What only a direct run does. That it does what a workflow does is shown in runbook-suite.ts.
 import { describe, expect, it } from '@jest/globals';
 import { RAISES_MAX } from '@holdfast/workflows/operations';
 import { ApplicationFailure, Context } from '@temporalio/activity';

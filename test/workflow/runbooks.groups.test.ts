@@ -1,3 +1,0 @@
-import { describeRunbooks } from './runbook-suite.js';
-
-describeRunbooks('groups');
