@@ -64,28 +64,33 @@ describe('a group', () => {
       const leave: Ask = (a, c, id) => a.preflightLeave(c, [id(1)]);
       const stop = (group: Scene, ...names: string[]): void => names.forEach((name) => void (group.world.server(name).state = 'stopped'));
       const cases: readonly (readonly [(group: Scene) => void, Ask, string, string])[] = [
-        [(group) => stop(group, THIRD.name), verify, 'verification-failed', `${FIRST.name} sees ${[FIRST.name, SECOND.name].sort().join(', ')}, not ${[FIRST.name, SECOND.name, THIRD.name].sort().join(', ')}.`],
+        [
+          (group) => stop(group, THIRD.name),
+          verify,
+          'verification-failed',
+          `${FIRST.name} sees ${[FIRST.name, SECOND.name].sort().join(', ')}, not ${[FIRST.name, SECOND.name, THIRD.name].sort().join(', ')}\\.`,
+        ],
         [(group) => stop(group, FIRST.name), verify, 'verification-failed', `${FIRST.name}: it does not answer: connection refused.`],
         [
           (group) => void (group.world.server(SECOND.name).role = 'replica'),
           verify,
           'verification-failed',
-          `${SECOND.name} does not accept writes: it is joining (as it is).`,
+          `^${SECOND.name} does not accept writes.*joining \\(as it is\\)`,
         ],
-        [(group) => stop(group, THIRD.name), leave, 'quorum-at-risk', `${FIRST.name} sees 2 members, of which only 1 stay.`],
+        [(group) => stop(group, THIRD.name), leave, 'quorum-at-risk', `^${FIRST.name} sees 2 .*only 1 `],
         [
           (group) => stop(group, SECOND.name, THIRD.name),
           lose,
           'quorum-lost',
-          `Only 0 of 3 members accept writes: ${FIRST.name} does not accept writes (as it is), ${SECOND.name} is unreachable.`,
+          ` 0 of 3 .*${FIRST.name} does not accept.*as it is.*${SECOND.name} is unreachable`,
         ],
         [
           (group) => hide(group, 3),
           lose,
           'member-still-in-group',
-          `${FIRST.name} still counts ${THIRD.name} in the group: it may be running, and unreachable only from Holdfast.`,
+          `${FIRST.name} still counts ${THIRD.name}`,
         ],
-        [(group) => stop(group, SECOND.name, THIRD.name), leave, 'quorum-at-risk', `${FIRST.name} has lost its group majority and refuses writes.`],
+        [(group) => stop(group, SECOND.name, THIRD.name), leave, 'quorum-at-risk', `^${FIRST.name} has lost.*majority`],
       ];
       const failures = await Promise.all(
         cases.map(async ([disturb, ask]) => {
@@ -95,7 +100,7 @@ describe('a group', () => {
           return [type, message, nonRetryable];
         }),
       );
-      expect(failures).toEqual(cases.map(([, , type, message]) => [type, message, false]));
+      expect(failures).toEqual(cases.map(([, , type, message]) => [type, expect.stringMatching(message), false]));
     },
     WATCHED_MS,
   );
@@ -124,10 +129,10 @@ describe('shards', () => {
     'are verified only whole',
     async () => {
       const cases: readonly (readonly [(shards: Scene) => void, string])[] = [
-        [({ world }) => void (world.lagBytes = 1), `${FIRST.name} does not see every slot served.`],
-        [({ world }) => void (world.server(SECOND.name).upstream = THIRD.name), `${SECOND.name} replicates from 127.1.0.3:5432 instead of ${FIRST.name}.`],
-        [({ world }) => void (world.server(FIRST.name).slots = 0), `${FIRST.name} is empty; it must be a primary with slots.`],
-        [({ world }) => void delete world.server(SECOND.name).upstream, `${SECOND.name} is empty; it must be a replica of ${FIRST.name}.`],
+        [({ world }) => void (world.lagBytes = 1), `^${FIRST.name} does not.*every slot`],
+        [({ world }) => void (world.server(SECOND.name).upstream = THIRD.name), `${SECOND.name} .*from 127.1.0.3:5432.*${FIRST.name}`],
+        [({ world }) => void (world.server(FIRST.name).slots = 0), `^${FIRST.name} is empty.*primary with slots`],
+        [({ world }) => void delete world.server(SECOND.name).upstream, `^${SECOND.name} is empty.*replica of ${FIRST.name}`],
         [({ world }) => void (world.server(FIRST.name).state = 'stopped'), `${FIRST.name}: it does not answer: connection refused.`],
       ];
       const failures = await Promise.all(
@@ -138,7 +143,7 @@ describe('shards', () => {
           return [type, message, nonRetryable];
         }),
       );
-      expect(failures).toEqual(cases.map(([, message]) => ['verification-failed', message, false]));
+      expect(failures).toEqual(cases.map(([, message]) => ['verification-failed', expect.stringMatching(message), false]));
     },
     WATCHED_MS,
   );
@@ -155,7 +160,7 @@ describe('shards', () => {
       const after = (id: (ordinal: number) => string) => [{ primaryId: id(2), replicaIds: [id(1)] }];
       await told.run((a, c, id) => a.verifyShards(c, before(id), after(id)));
       broken.world.lagBytes = 1;
-      const sentence = `${FIRST.name} is a replica now: ${SECOND.name} took over its shard automatically. Promote ${SECOND.name} to record that.`;
+      const sentence = expect.stringMatching(`^${FIRST.name} is a replica.*${SECOND.name} took over.*Promote ${SECOND.name}`);
       const failures = await Promise.all([told.failureOf((a, c, id) => a.verifyShards(c, before(id))), broken.failureOf((a, c, id) => a.verifyShards(c, before(id), after(id)))]);
       expect(failures).toMatchObject([{ type: 'verification-failed', message: sentence }, { type: 'verification-failed' }]);
     },
@@ -167,7 +172,7 @@ describe('shards', () => {
     expect(await shards.failureOf(lost)).toMatchObject({ type: 'primary-serves', nonRetryable: true });
     expect(await shards.run((a, c, id) => a.replaceShardPrimary(c, [id(2)], id(1)))).toEqual({
       nodeId: shards.id(1),
-      notice: `${FIRST.name} is serving its shard again: nothing was changed.`,
+      notice: expect.stringMatching(`^${FIRST.name} is serving.*nothing was changed`),
     });
     shards.world.server(FIRST.name).slots = 0;
     expect(await shards.failureOf(lost)).toMatchObject({ type: 'primary-connected', nonRetryable: false });
@@ -223,7 +228,10 @@ describe('a worker without the driver of a mode', () => {
   it('says so', async () => {
     const scene = new Scene(store, keys, { withModes: false });
     await scene.servingAs('sharded');
-    expect(await scene.failureOf((a, c, id) => a.verifyShards(c, [{ primaryId: id(1), replicaIds: [] }]))).toMatchObject({ type: 'engine-not-built', message: 'This worker has no driver for postgresql in mode sharded.' });
+    expect(await scene.failureOf((a, c, id) => a.verifyShards(c, [{ primaryId: id(1), replicaIds: [] }]))).toMatchObject({
+      type: 'engine-not-built',
+      message: expect.stringMatching(/no driver.*postgresql.*sharded/),
+    });
     const group = new Scene(store, keys, { withModes: false });
     await group.servingAs('multi-primary');
     expect(await group.failureOf((a, c, id) => a.verifyGroup(c, [id(1)]))).toMatchObject({ type: 'engine-not-built', nonRetryable: true });

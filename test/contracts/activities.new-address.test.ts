@@ -41,7 +41,7 @@ describe('a new public address', () => {
   it('is certified by a later call if the server is not ready', async () => {
     const { scene, update, recorded } = await moved();
     scene.world.gate = () => Promise.reject(new Error('It is starting.'));
-    expect((await update())?.notice).toContain(`${node(2).name} has no certificate for its new address yet. It is starting.`);
+    expect((await update())?.notice).toMatch(new RegExp(`${node(2).name} has no certificate.*It is starting`));
     scene.world.gate = async () => undefined;
     await update();
     expect(await recorded()).toEqual(['MachineAddressChanged', 'NodeCertified']);

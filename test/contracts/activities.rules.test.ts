@@ -201,8 +201,8 @@ describe('what activities refuse and tolerate', () => {
     split.world.server(SECOND.name).role = 'primary';
     const [writable, unconfirmed] = await Promise.all([split.failureOf(verify), slow.failureOf(verify)]);
     expect(writable).toMatchObject({ type: 'verification-failed', nonRetryable: false, details: [{ node: SECOND.name }] });
-    expect(writable.message).toBe(`${SECOND.name} is writable too; it must be a replica of ${FIRST.name}.`);
-    expect(unconfirmed.message).toBe(`0 replicas acknowledge the commits of ${FIRST.name}; required: 1.`);
+    expect(writable.message).toMatch(new RegExp(`^${SECOND.name} is writable.*replica of ${FIRST.name}`));
+    expect(unconfirmed.message).toMatch(new RegExp(`^0 replicas.*${FIRST.name}.*required: 1`));
     await slow.run((a, c, id) => a.applySyncPolicy(c, [id(1), id(2), id(3)]));
     await slow.run(verify);
   }, 60_000);

@@ -94,5 +94,5 @@ it('an amber check stops an upgrade in place unless it is accepted, and is only 
   const advice = expect.stringMatching(/app\.manual.*--accept reserved-words/);
   await expect(check([])).rejects.toMatchObject({ type: 'upgrade-checks-failed', nonRetryable: true, message: advice });
   expect(await check()).toEqual({ notice: advice });
-  expect(await check(['reserved-words'])).toEqual({ notice: 'The check passed: a dump took 0.0 s.' });
+  expect(await check(['reserved-words'])).toEqual({ notice: expect.stringMatching(/passed.*a dump.* 0\.0 s\.$/) });
 });

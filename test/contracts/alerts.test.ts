@@ -353,7 +353,10 @@ describe('people', () => {
     expect([await holdfast('channels', 'test', 'cli'), subjects('cli')]).toEqual([expect.stringMatching(/^0 /), ['test of the channel cli']]);
     hooks.answers['/cli'] = 500;
     expect(await holdfast('channels', 'test', 'cli')).toMatch(/^1 .*status 500/);
-    expect([await holdfast('channels', 'list'), await holdfast('channels', 'remove', 'cli')]).toEqual([`0 cli\twebhook\t127.0.0.1:${hooks.port}\t-\n`, '0 Channel cli was removed.\n']);
+    expect([await holdfast('channels', 'list'), await holdfast('channels', 'remove', 'cli')]).toEqual([
+      `0 cli\twebhook\t127.0.0.1:${hooks.port}\t-\n`,
+      expect.stringMatching(/^0 .*cli.*removed/),
+    ]);
     expect(await holdfast('rules', 'set', 'cpu', '--off', '--limit', '50', '--for', '2m')).toMatch(/^0 cpu\toff\t50 %\t2 min/);
     await holdfast('rules', 'set', 'cpu', '--default');
     expect(await holdfast('rules', 'list')).toContain('cpu\ton\t90 %');

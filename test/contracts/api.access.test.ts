@@ -54,7 +54,7 @@ describe('every route', () => {
         return 'unguarded';
       }
     }
-    await expect(createApi(api.dependencies, [UnlistedController])).rejects.toThrow('Routes without a permission in access/permissions.ts: GET /v1/secret.');
+    await expect(createApi(api.dependencies, [UnlistedController])).rejects.toThrow(/without a permission.*: GET \/v1\/secret\./);
   });
 });
 

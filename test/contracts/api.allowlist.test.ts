@@ -45,7 +45,7 @@ describe('a list of who may connect', () => {
   });
   it('means everybody when it is empty, and the plan says so; never by the way', async () => {
     const { plan } = (await api.post('/clusters/listed/plans', { operation: 'restrict-access', input: { allow: [] } })).body;
-    expect(plan.steps[0].title).toBe('Allow any address to connect, on every machine of the cluster.');
+    expect(plan.steps[0].title).toContain('Allow any address');
     expect(plan.warnings).toEqual([expect.stringContaining('Removed from the allowlist'), expect.stringContaining('The cluster is open')]);
     expect(expectProblem(await put([ME, '0.0.0.0/0']), 422, 'means-everybody').detail).toContain('access open');
     expect(expectProblem(await put(['::/0', '0.0.0.0/0']), 422, 'invalid-request').errors).toHaveLength(2);

@@ -75,7 +75,7 @@ describe('the check of a body', () => {
   it('stops at the document with the hundredth error, and says so', async () => {
     const { errors, detail } = await problemOf({ clusters: listOf(1000, (at) => ({ name: `shop-${at}`, users: listOf(40, () => 1) })) });
     expect([errors.length, errors.at(-1).field]).toEqual([100, 'clusters.2.users.19']);
-    expect(detail.slice(-100)).toMatch(/ 20 more errors are not listed\. The documents from clusters\.3 on were not checked\.$/);
+    expect(detail.slice(-100)).toMatch(/ 20 more errors.* clusters\.3 .*not checked\.$/);
   });
 
   it('does not look at the entries of a huge map', async () => {

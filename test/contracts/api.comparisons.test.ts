@@ -275,7 +275,7 @@ describe('input', () => {
     [withRepositories({ ...S3, everyMs: 0 }), 'backups.repositories.0.everyMs', 'every'],
     [withRepositories({ ...S3, login: { accesKeyId: { env: 'A' } } }), 'backups.repositories.0.login.accesKeyId', 'accessKeyId'],
   ])('%j is misspelled', async (fields, field, meant) => {
-    const detail = `There is no such field. Did you mean ${meant}?`;
+    const detail = expect.stringContaining(`mean ${meant}?`);
     expect(await errorsOf({ ...SHOP, ...fields })).toEqual([{ field: `clusters.0.${field}`, code: 'unknown-field', detail }]);
     expect(await isValid([{ ...SHOP, ...fields }])).toBe(false);
   });

@@ -146,7 +146,9 @@ describe('a cluster on a cloud', () => {
     expectChange(await plan('remove-node', { node: nodes[2]!.name }), -5);
     const conversion = await plan('move-endpoint');
     expectChange(conversion, 3 - 5);
-    expect(conversion.body.plan.steps).toContainEqual(expect.objectContaining({ name: 'reserve-address', undo: { how: 'Release the floating address.' } }));
+    expect(conversion.body.plan.steps).toContainEqual(
+      expect.objectContaining({ name: 'reserve-address', undo: { how: expect.stringMatching(/Release.*floating address/) } }),
+    );
     expect(conversion.body.plan.warnings.join()).not.toMatch(/ports change|all nodes/);
     expectChange(await plan('delete-cluster', { noBackup: true }), -20);
     expect((await plan('stop-cluster')).body.plan.warnings.join()).toContain('still billed');

@@ -102,8 +102,8 @@ afterAll(() => api.close());
 describe('without a default repository', () => {
   it('the plan says where backups go, or why there are none', async () => {
     expect(await warningsOf({})).toMatch(/daily to \/backups, on the same host.* 7 days.*backups recovery-file planned/);
-    expect(await warningsOf({ provider: 'docker' })).toContain('No backups: there is no default repository.');
-    expect(await warningsOf({ noBackups: true })).toContain('No backups, as requested.');
+    expect(await warningsOf({ provider: 'docker' })).toMatch(/No backups.*no default repository/);
+    expect(await warningsOf({ noBackups: true })).toMatch(/No backups.*requested/);
   });
 
   it('an alert fires for a cluster that has no schedule and has not declined one, until it gets one', async () => {

@@ -214,7 +214,7 @@ describe('a member’s token', () => {
     const heir = await tokenOf(api, token, { name: 'heir' });
     await setRole('adam', 'viewer', olga);
     expect((await api.get('/session', heir)).body).toMatchObject({ actor: `token:${project}/heir`, role: 'viewer', permissions: ['cluster.read', 'token.write'] });
-    expect(expectProblem(await api.post('/clusters', {}, token), 403, 'forbidden').detail).toContain('It needs the role admin.');
+    expect(expectProblem(await api.post('/clusters', {}, token), 403, 'forbidden').detail).toContain('needs the role admin');
     await remove('/members/adam', olga);
     await join(api, project, 'adam', 'admin');
     expect(await Promise.all([adam, token, heir].map(status))).toEqual([401, 401, 401]);

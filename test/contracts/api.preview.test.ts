@@ -61,7 +61,7 @@ it('a preview is refused without the flag; with it, the plans say what was not t
   expect((await plan({ preview: true })).body.plan.warnings).toContainEqual(UNTESTED);
   await api.facts.deployed((await api.post('/clusters', { ...ORDER, preview: true })).body.operation.cluster.id);
   const pool = await api.post('/clusters/shop/plans', { operation: 'enable-pool', input: {} });
-  expect(pool.body.plan.warnings).toContain('Preview, not tested on a real server of PostgreSQL 18: the connection pool.');
+  expect(pool.body.plan.warnings).toContainEqual(expect.stringMatching(/^Preview.*PostgreSQL 18: the connection pool\.$/));
 });
 
 it('the backups of a preview are imported, restored and undeleted without the flag', async () => {

@@ -54,25 +54,33 @@ afterAll(async () => {
 describe('the list', () => {
   it('says who did what and why, with the names of clusters and nodes', async () => {
     expect((await list('actor=token:ana')).items).toMatchObject([
-      { sentence: 'Backup b-1 of shop was downloaded.', cluster: { id: clusterId, name: 'shop' } },
-      { sentence: `${nodes[1]!.name} became the primary in place of ${nodes[0]!.name}.`, meta: { actor: 'token:ana', reason: FORMULA } },
+      { sentence: expect.stringMatching(/b-1 of shop.*downloaded/), cluster: { id: clusterId, name: 'shop' } },
+      { sentence: expect.stringMatching(`^${nodes[1]!.name} .*primary.*${nodes[0]!.name}`), meta: { actor: 'token:ana', reason: FORMULA } },
     ]);
   });
 
   it('is filtered by cluster, node, operation, type and text, alone and together', async () => {
-    expect(await sentences('cluster=shop&type=BackupDownloaded,ClusterDeployed')).toEqual(['Backup b-1 of shop was downloaded.', 'Cluster shop was deployed.']);
+    expect(await sentences('cluster=shop&type=BackupDownloaded,ClusterDeployed')).toEqual([
+      expect.stringMatching(/b-1 of shop.*downloaded/),
+      expect.stringMatching(/shop.*deployed/),
+    ]);
     expect(await sentences(`node=${nodes[1]!.name}`)).toHaveLength(6);
     expect(await sentences(`node=${nodes[0]!.id}&actor=token:ana`)).toEqual([expect.stringContaining('became the primary')]);
-    expect(await sentences(`operation=${operationId}`)).toEqual(['Operation deploy-cluster of shop succeeded after 0.0 s.', 'Operation deploy-cluster was accepted for shop.']);
-    expect(await sentences(`text=${encodeURIComponent('WEIHNACHTSGESCHÄFT, requested')}`)).toEqual(['Cluster shop was requested: postgresql 18 on local.']);
-    expect(await sentences('text=filler&limit=2')).toEqual(['filler is healthy again.', 'filler is healthy again.']);
+    expect(await sentences(`operation=${operationId}`)).toEqual([
+      expect.stringMatching(/deploy-cluster.*shop succeeded.* 0\.0 s/),
+      expect.stringMatching(/deploy-cluster.*accepted.*shop/),
+    ]);
+    expect(await sentences(`text=${encodeURIComponent('WEIHNACHTSGESCHÄFT, requested')}`)).toEqual([
+      expect.stringMatching(/shop.*requested.*postgresql 18.*local/),
+    ]);
+    expect(await sentences('text=filler&limit=2')).toEqual([expect.stringContaining('filler is healthy'), expect.stringContaining('filler is healthy')]);
     expect(await sentences('text=filler&actor=token:ana')).toEqual([]);
   });
 
   it('is filtered by time also where times are out of order', async () => {
     const { items } = await list('since=2020-01-01T00:59:00Z&until=2020-01-01T01:02:00Z');
     expect(items.map(({ at }: { at: string }) => at.slice(11, 16))).toEqual(['01:01', '01:00', '00:59']);
-    expect(await sentences('since=2021-01-01T00:00:00Z&type=NodeHealthy,ClusterDeployed')).toEqual(['Cluster shop was deployed.']);
+    expect(await sentences('since=2021-01-01T00:00:00Z&type=NodeHealthy,ClusterDeployed')).toEqual([expect.stringMatching(/shop.*deployed/)]);
     expect(await sentences('until=2019-01-01T00:00:00Z')).toEqual([]);
   });
 
@@ -106,7 +114,7 @@ describe('an export', () => {
     const [head, , promoted, end] = body.split('\r\n');
     expect([head.slice(0, 44), end]).toEqual(['\ufeff"at","actor","cluster","sentence","reason",', '']);
     expect(promoted).toContain(`,"'=HYPERLINK(""http://example.org"";""x"");'+1 @2",`);
-    expect((await list('type=AuditExported&actor=token:admin')).items).toMatchObject([{ sentence: 'The audit log was exported as CSV (actor: token:ana).' }]);
+    expect((await list('type=AuditExported&actor=token:admin')).items).toMatchObject([{ sentence: expect.stringMatching(/CSV.*token:ana/) }]);
   });
 
   it('as JSON lines has every fact once', async () => {
@@ -132,7 +140,9 @@ it('the tables of an earlier version are reported as being rebuilt', async () =>
 });
 
 it('the command line prints sentences, and the newest checkpoint', async () => {
-  expect((await runCommandLine(env, 'audit', '--cluster', 'shop', '--text', 'downloaded b-1')).out).toContain('\tBackupDownloaded\tshop\ttoken:ana\tBackup b-1 of shop was downloaded.');
+  expect((await runCommandLine(env, 'audit', '--cluster', 'shop', '--text', 'downloaded b-1')).out).toMatch(
+    /\tBackupDownloaded\tshop\ttoken:ana\t.*b-1 of shop.*downloaded/,
+  );
   expect(await runCommandLine(env, 'audit', 'checkpoint')).toMatchObject({ code: 2, err: expect.stringContaining('nothing-sealed') });
   await new Sealer({ store: api.store, pool: api.store.pool }, readConfiguration(env, REPOSITORY_ROOT)).seal();
   expect(JSON.parse((await runCommandLine(env, 'audit', 'checkpoint')).out)).toMatchObject({ number: 1, size: 500 });

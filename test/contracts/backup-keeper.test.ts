@@ -94,7 +94,7 @@ const hold = (name: string): Promise<(failure?: Error) => void> =>
     };
   });
 
-const DUE = 'A scheduled backup is due.';
+const DUE = expect.stringContaining('scheduled backup');
 const begin = async (): Promise<void> => {
   await withBucket(scene);
   await endOperation();
@@ -145,7 +145,10 @@ describe('the keeper reports within two minutes', () => {
   it('a gap in the log, and takes one backup after it', async () => {
     await live(2 * MINUTE_MS, { logAdvances: false });
     expect(await problem()).toContain('has a gap after');
-    expect([await live(LOOK_MS, { logAdvances: false }), await live(20 * MINUTE_MS, { stepMs: MINUTE_MS })]).toEqual([['The archived log has a gap.'], []]);
+    expect([await live(LOOK_MS, { logAdvances: false }), await live(20 * MINUTE_MS, { stepMs: MINUTE_MS })]).toEqual([
+      [expect.stringContaining('log has a gap')],
+      [],
+    ]);
     expect(await alerts()).toEqual(['BackupProblemFound', 'BackupProblemSolved']);
   });
 

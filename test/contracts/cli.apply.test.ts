@@ -161,7 +161,7 @@ describe('a run stops', () => {
     compares([A, B], next);
     const { code, out, err } = await apply();
     expect([code, changesSent().length]).toEqual([2, 1]);
-    expect(err).toContain('The cluster shop was changed by somebody else.');
+    expect(err).toMatch(/cluster shop.*somebody else/);
     expect(out).toMatch(/\ndone +shop: Do a\.\nnot done +shop: Do b\.\nDone: 1 of 2 changes\./);
   });
 

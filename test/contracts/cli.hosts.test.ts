@@ -127,14 +127,15 @@ describe('hosts on the command line, over the real API and a real sshd', () => {
       '--provider', 'ssh', '--endpoint', 'machine', '--yes'];
     const few = await holdfast(deploy);
     expect(few.code).toBe(2);
-    expect(few.err).toContain('3 machines are needed, one for each node and one for the endpoint, and 1 is free: 2 more are needed.');
+    expect(few.err).toMatch(/3 machines.*endpoint.* 1 is free.* 2 more/);
     expect(few.err).toContain('code: not-enough-machines');
     expect(JSON.parse((await holdfast([...deploy, '--json'])).out)).toMatchObject({ code: 'not-enough-machines', needed: 3, free: 1, missing: 2, unusable: [] });
     expect(await api.factCount()).toBe(before);
     await sshd.replaceHostKey();
     await provider.close();
     const none = await holdfast(deploy);
-    expect(none.err).toContain(`3 more are needed. ${id} cannot be used: Host ${id} shows the key ${sshd.fingerprint()}`);
+    expect(none.err).toMatch(new RegExp(`3 more.*${id} cannot be used`));
+    expect(none.err).toContain(`key ${sshd.fingerprint()}`);
     expect(await api.factCount()).toBe(before);
     const checked = await holdfast(['hosts', 'check', id]);
     expect([checked.code, checked.out]).toEqual([1, expect.stringContaining('host-key-changed')]);

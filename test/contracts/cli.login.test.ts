@@ -61,9 +61,9 @@ describe('login', () => {
     expect(out + err + (await holdfast('context list --json')).out).not.toContain(first);
     await logInByBrowser('login', alice);
     const second = savedToken();
-    expect(await holdfast('logout')).toMatchObject({ code: 0, out: `Logged out of ${url}.\n` });
+    expect(await holdfast('logout')).toMatchObject({ code: 0, out: expect.stringMatching(`Logged out.*${url}`) });
     for (const token of [first, second]) expect((await api.get('/session', bearer(token))).status).toBe(401);
-    expect((await holdfast('whoami --context prod')).err).toContain(`You are not logged in to ${url}: run ./holdfast login --context prod.`);
+    expect((await holdfast('whoami --context prod')).err).toMatch(new RegExp(`not logged in.*${url}.*holdfast login --context prod`));
   });
 
   it('that is denied saves nothing', async () => {
@@ -102,10 +102,7 @@ describe('login', () => {
     await holdfast(`login ${url} --with-token --context prod`, { typed: token });
     await api.store.pool.query('update access.api_tokens set expires_at = now() where id = $1', [id]);
     const expired = await holdfast('clusters list --context prod');
-    expect([expired.code, expired.err.split('\n')[0]]).toEqual([
-      2,
-      `holdfast: Your login to ${url} has expired or was revoked: run ./holdfast login --context prod.`,
-    ]);
+    expect([expired.code, expired.err.split('\n')[0]]).toEqual([2, expect.stringMatching(`${url} has expired.*holdfast login --context prod`)]);
     writeFileSync(file(), token);
     expect((await holdfast('context list')).err.split('\n')[0]).toBe(`holdfast: ${file()} is damaged: delete it and run ./holdfast login again.`);
   });

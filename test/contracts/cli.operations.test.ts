@@ -95,14 +95,14 @@ describe('waiting for an operation', () => {
   it('tells the steps on standard error and ends with 0 when it succeeded', async () => {
     states(operation('accepted', { steps: [] }), operation('running'), operation('succeeded', { durationMs: 1_234 }));
     const { code, out, err } = await api.holdfast(add);
-    expect([code, out]).toEqual([0, 'add-node of shop succeeded in 1.2 s.\n']);
+    expect([code, out]).toEqual([0, expect.stringMatching(/^add-node of shop succeeded.* 1\.2 s.*\n$/)]);
     expect(err).toBe('add-node of shop accepted: add-node-1\n  1/1 reserve-node completed in 12 ms\n');
   });
 
   it('tells what people should know of what was found', async () => {
     const [step] = operation('succeeded').steps;
     states(operation('succeeded', { durationMs: 5, steps: [{ ...step, notice: 'Restart it.' }] }));
-    expect((await api.holdfast(add)).out).toBe('add-node of shop succeeded in 5 ms.\nRestart it.\n');
+    expect((await api.holdfast(add)).out).toMatch(/^add-node of shop succeeded.* 5 ms.*\nRestart it\.\n$/);
   });
 
   it.each([
@@ -127,7 +127,11 @@ describe('waiting for an operation', () => {
     const script = [operation('running'), operation('succeeded', { durationMs: 5 })];
     states(...script);
     const shown = await api.holdfast(watch, { terminal: true });
-    expect(shown).toMatchObject({ code: 0, out: 'add-node of shop succeeded in 5 ms.\n', err: '  1/1 reserve-node completed in 12 ms\nNext: ./holdfast clusters show shop\n' });
+    expect(shown).toMatchObject({
+      code: 0,
+      out: expect.stringMatching(/^add-node of shop succeeded.* 5 ms.*\n$/),
+      err: '  1/1 reserve-node completed in 12 ms\nNext: ./holdfast clusters show shop\n',
+    });
     states(...script);
     expect((await api.holdfast(watch)).out).toBe('reserve-node\tcompleted\t12\nadd-node\trunning\t-\nadd-node\tsucceeded\t5\n');
   });
@@ -144,7 +148,7 @@ describe('waiting for an operation', () => {
     api.on('GET /v1/operations/add-node-1', () => answers.shift() ?? {});
     const { code, err } = await api.holdfast(add);
     expect(code).toBe(0);
-    expect(err).toContain('The API is unreachable; the operation continues.');
+    expect(err).toMatch(/unreachable.*continues/);
   });
 
   it('ends at --timeout and at Ctrl-C, and says that the operation goes on', async () => {

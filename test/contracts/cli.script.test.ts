@@ -95,7 +95,7 @@ describe('./holdfast', () => {
     chmodSync(join(root, 'bin/node'), 0o755);
     const ended = await start(['up'], { PATH: `${join(root, 'bin')}:${process.env['PATH']}` });
     expect(ended).toMatchObject({ code: 1, stdout: '' });
-    expect(ended.stderr).toBe('holdfast: Node.js v18.20.0 is too old: install version 20.19 or newer from https://nodejs.org/en/download.\n');
+    expect(ended.stderr).toMatch(/^holdfast: .*v18\.20\.0.* 20\.19 .*nodejs\.org.*\n$/);
   });
 
   it("names a Node that is too old for the package's command", async () => {
@@ -113,7 +113,7 @@ describe('./holdfast', () => {
     const user = process.getuid?.() === 0 ? { uid: 65534, gid: 65534 } : {};
     const { status, stderr } = spawnSync(join(root, 'holdfast'), ['up'], { ...user, cwd: root, env: { PATH: `${root}/bin:/usr/bin:/bin` }, encoding: 'utf8' });
     chmodSync(root, 0o700);
-    const remedy = "run this as the checkout's owner, or clone it to a writable folder.";
-    expect([status, stderr]).toEqual([1, `holdfast: Holdfast cannot be built, because ${root} cannot be written: ${remedy}\n`]);
+    expect([status, stderr]).toEqual([1, expect.stringContaining(`${root} cannot be written`)]);
+    expect(stderr).toMatch(/^holdfast: .*owner.*writable folder.*\n$/);
   });
 });

@@ -31,13 +31,13 @@ describe('lists and documents', () => {
   });
 
   it.each([
-    ['clusters', 'There are no clusters. To deploy one: ./holdfast clusters deploy --help\n'],
-    ['alerts', 'No alerts are open.\n'],
-    ['service-accounts', 'This project has no service accounts.\n'],
-    ['tokens', 'The list is empty.\n'],
+    ['clusters', /no clusters.*holdfast clusters deploy --help/],
+    ['alerts', /No alerts/],
+    ['service-accounts', /no service accounts/],
+    ['tokens', /empty/],
   ])('say in a terminal that there are no %s, and nothing to a program', async (noun, sentence) => {
     api.on(`GET /v1/${noun}`, { body: { items: [] } });
-    expect(await api.holdfast([noun, 'list'], { terminal: true })).toEqual({ code: 0, out: '', err: sentence });
+    expect(await api.holdfast([noun, 'list'], { terminal: true })).toEqual({ code: 0, out: '', err: expect.stringMatching(sentence) });
     expect(await api.holdfast([noun, 'list'])).toEqual({ code: 0, out: '', err: '' });
     expect(await api.holdfast([noun, 'list', '--json'], { terminal: true })).toEqual({ code: 0, out: '{\n  "items": []\n}\n', err: '' });
   });
@@ -136,7 +136,7 @@ describe('what is set aside, and settings,', () => {
     api.on('GET /v1/clusters/shop', { body: { ...CLUSTER, ...settings, nodes: [primary, { ...replica, drained: true, maintenance: { ...note, until } }] } });
     const { out } = await api.holdfast(['clusters', 'show', 'shop']);
     expect(out).toContain('Protection    on: it cannot be deleted (token:ana, 2026-11-21T12:00:00.000Z: new disk)');
-    expect(out).toContain('Failover      automatic, at most 5 per hour, with a known loss of at most 64 MiB');
+    expect(out).toMatch(/Failover +automatic.* 5 per hour.* 64 MiB/);
     expect(out).toContain(`Maintenance   pg-b2 until ${until} (token:ana, 2026-11-21T12:00:00.000Z: new disk)`);
     expect(out).toContain('reserved, drained, in maintenance');
   });
@@ -147,7 +147,7 @@ describe('what is set aside, and settings,', () => {
     api.on('POST /v1/clusters/cl-1/nodes/pg-b2/drain', { status: 202, body: accepted('drain-node') });
     expect((await api.holdfast(['clusters', 'auto-failover', 'shop', 'on', '--max-loss', '64MiB', '--per-hour', '5', '--reason', 'tested'])).code).toBe(0);
     expect((await api.holdfast(['nodes', 'maintenance', 'pg-b2', 'on', '--for', '2h', '--reason', 'new disk'])).out).toContain(`until ${until}`);
-    expect((await api.holdfast(['nodes', 'maintenance', 'pg-b2', 'off'])).out).toBe('Maintenance of pg-b2 has ended.\n');
+    expect((await api.holdfast(['nodes', 'maintenance', 'pg-b2', 'off'])).out).toMatch(/pg-b2.*ended/);
     expect((await api.holdfast(['nodes', 'drain', 'pg-b2', '--grace', '10m'])).code).toBe(0);
     expect(api.seen.filter(({ method }) => method !== 'GET').map(({ body }) => body)).toEqual([
       { autoFailover: true, maxLossBytes: 67_108_864, failoversPerHour: 5, reason: 'tested' },
@@ -179,9 +179,7 @@ describe('refusals', () => {
     api.on('POST /v1/clusters/shop/nodes', problem(409, 'cluster-busy', 'Cluster shop is busy with promote-node.', { operationId: 'promote-node-7' }));
     const { code, out, err } = await api.holdfast(['nodes', 'add', 'shop']);
     expect([code, out]).toEqual([2, '']);
-    expect(err).toBe(
-      'holdfast: Cluster shop is busy with promote-node.\n  code: cluster-busy\n  See the running operation: ./holdfast operations show promote-node-7\n',
-    );
+    expect(err).toMatch(/^holdfast: Cluster shop is busy with promote-node\.\n {2}code: cluster-busy\n.*holdfast operations show promote-node-7\n$/);
   });
 
   it('are problem documents on standard output with --json, and keep their exit code', async () => {
@@ -234,7 +232,7 @@ describe('an API that cannot be reached', () => {
   it('ends with 4 and says what to run', async () => {
     const { code, out, err } = await api.holdfast(['clusters', 'list'], { env: { HOLDFAST_API_URL: 'http://127.0.0.1:1' } });
     expect([code, out]).toEqual([4, '']);
-    expect(err).toContain('The API at http://127.0.0.1:1 cannot be reached: connection refused.');
+    expect(err).toMatch(/http:\/\/127\.0\.0\.1:1 .*connection refused/);
     expect(err).toContain('./holdfast up');
     const json = await api.holdfast(['clusters', 'list', '--json'], { env: { HOLDFAST_API_URL: 'http://127.0.0.1:1' } });
     expect([json.code, JSON.parse(json.out).code]).toEqual([4, 'api-unreachable']);

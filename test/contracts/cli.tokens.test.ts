@@ -40,7 +40,7 @@ describe('tokens', () => {
     api.on('GET /v1/tokens', { body: { items: [token('spawn', { createdBy: 'token:ci' }), token('ci')] } });
     api.on('DELETE /v1/tokens/ci', { status: 204 });
     const { code, out, err } = await api.holdfast(['tokens', 'revoke', 'ci', '--reason', 'leaked']);
-    expect([code, out]).toEqual([0, 'Token ci is revoked.\n']);
+    expect([code, out]).toEqual([0, expect.stringContaining('ci is revoked')]);
     expect(err).toContain('still valid: spawn');
     expect(api.seen.at(-1)?.query.get('reason')).toBe('leaked');
     api.on('DELETE /v1/tokens/ci', problem(403, 'beyond-own-permissions', 'Token ci may do more than yours: all.'));

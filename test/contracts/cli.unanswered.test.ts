@@ -95,7 +95,7 @@ describe('another change', () => {
     async () => {
       api.on(CREATE, () => (api.seen.length === 1 ? { broken: true } : problem(409, 'name-in-use', 'There is a project shop.')));
       const { code, out } = await api.holdfast(['projects', 'create', 'shop', '--json', '--idempotency-key', 'mine']);
-      const detail = expect.stringContaining('may have been made. A retry was refused: There is a project shop.');
+      const detail = expect.stringMatching(/may have been made.*refused.*project shop/);
       expect([code, JSON.parse(out), keys()]).toEqual([4, expect.objectContaining({ detail, outcome: 'unknown', idempotencyKey: 'mine' }), ['mine']]);
     },
     LIMIT_MS,

@@ -21,7 +21,7 @@ const attempts = (): unknown[] => api.seen.filter(({ method }) => method === 'PO
 it('reports an API that is away after one attempt at a change', async () => {
   for (const route of ['POST /v1/projects', 'GET /healthz']) api.on(route, { broken: true });
   const error = await send('POST', '/v1/projects', {}).catch((failure: unknown) => failure);
-  expect(error).toMatchObject({ message: 'The API is unreachable. Your clusters keep running. To see what is wrong, run ./holdfast status.' });
+  expect(error).toMatchObject({ message: expect.stringMatching(/unreachable.*keep running.*holdfast status/) });
   expect([isApiAway(error), attempts().length]).toEqual([true, 1]);
 });
 

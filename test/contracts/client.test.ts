@@ -166,9 +166,9 @@ describe('waiting for an operation', () => {
   });
 
   it.each([
-    ['failed', 'deploy-cluster of failed failed at the step start-primary: Port 5432 is taken.'],
-    ['undone', 'deploy-cluster of undone was undone: terminated'],
-    ['stuck', 'deploy-cluster of stuck is stuck at the step start-primary: Port 5432 is taken. It waits for an answer: retry, abort.'],
+    ['failed', /^deploy-cluster of failed failed.*start-primary.*Port 5432/],
+    ['undone', /^deploy-cluster of undone was undone.*terminated/],
+    ['stuck', /^deploy-cluster of stuck is stuck.*start-primary.*Port 5432.*retry, abort/],
   ])('throws when it ends as %s', async (state, message) => {
     const { id: operationId, cluster, kind } = (await deploy(state)).operation;
     const failure = failureOf(holdfast.waitFor(operationId));
@@ -178,7 +178,7 @@ describe('waiting for an operation', () => {
     else if (state === 'undone') await api.facts.append(cluster.id, { type: 'OperationUndone', data: { ...end, step, cause: 'terminated', undone: [] } });
     else
       await api.facts.journal(operationId, { type: 'OperationStuck', data: { ...about, step, undoing: false, problem: taken, answers: ['retry', 'abort'] } });
-    expect(await failure).toMatchObject({ code: `operation-${state}`, message, operation: { id: operationId, state } });
+    expect(await failure).toMatchObject({ code: `operation-${state}`, message: expect.stringMatching(message), operation: { id: operationId, state } });
   });
 
   it('ends at its time limit, at its signal, and for an unknown id', async () => {

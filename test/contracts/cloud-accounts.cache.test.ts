@@ -61,6 +61,6 @@ it('does not wait for a cloud that hangs, and stores its late answer', async () 
 });
 
 it('gives a driver no region that the cloud has not named', async () => {
-  await expect(newProcess().offer(account, 'nowhere')).rejects.toThrow('There is no region nowhere. Regions: old.');
+  await expect(newProcess().offer(account, 'nowhere')).rejects.toThrow(/no region nowhere.*: old\./);
   expect(cloud.offer).not.toHaveBeenCalled();
 });

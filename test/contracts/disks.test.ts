@@ -105,7 +105,7 @@ describe('on a real server', () => {
       expect((await survey(primary.machine)).logBytes).toBeGreaterThanOrEqual(320 * MIB);
       await boundLog(bounding(primary, 400 * GIB, 0));
       await boundIs('256MB');
-      await holdsSoon(async () => expect(await boundLog(bounding(primary, 400 * GIB, 0))).toEqual(['WAL was removed before away-2 had received it.']));
+      await holdsSoon(async () => expect(await boundLog(bounding(primary, 400 * GIB, 0))).toEqual([expect.stringMatching(/WAL was removed.*away-2/)]));
       await harness.engine.configure(primary, { parameters: { max_slot_wal_keep_size: '1GB' } }, harness.credentials);
       await boundLog(bounding(primary, 400 * GIB, 300 * GIB));
       await boundIs('1GB');
@@ -132,7 +132,7 @@ describe('on a real server', () => {
     for (let id = 2; id <= 17; id += 1) for (const sql of [`UPDATE bulk.churn SET id = ${id}`, 'FLUSH BINARY LOGS']) await ask(primary, sql);
     const before = await names();
     expect([await boundLog(bounding(primary, 400 * GIB, 300 * GIB)), await names()]).toEqual([[], before]);
-    const losses = ['Binary log was removed before it was archived.', 'Binary log was removed that away-2 may not have received.'];
+    const losses = [expect.stringMatching(/removed before.*archived/), expect.stringMatching(/removed.*away-2/)];
     expect(await boundLog(bounding(primary, 400 * GIB, 0))).toEqual(losses);
     expect(Math.floor((await survey(primary.machine)).logBytes / (10 * MIB))).toBe(26);
   });

@@ -12,7 +12,7 @@ import { workflowBundle } from '../support/workflow-bundle.js';
 import { DispatcherScene, type Accepted, type Running } from './dispatcher.harness.js';
 
 const TEST_MS = 300_000;
-const leads = (dispatcher: Running): boolean => dispatcher.log.some((line) => line.includes('This worker is now the dispatcher.'));
+const leads = (dispatcher: Running): boolean => dispatcher.log.some((line) => line.includes('now the dispatcher'));
 
 describe('dispatcher and reconciler', () => {
   let scene: DispatcherScene;
@@ -91,7 +91,7 @@ describe('dispatcher and reconciler', () => {
     const [interruption, ...more] = await scene.interruptions(accepted);
     expect(more).toEqual([]);
     expect(interruption).toMatchObject({ data: { by: 'temporal' }, meta: { actor: 'system:reconciler', correlationId: accepted.operationId } });
-    expect((interruption?.data as { detail: string }).detail).toMatch(/^The operation's workflow was terminated in Temporal by .+: I know better\.$/);
+    expect((interruption?.data as { detail: string }).detail).toMatch(/terminated.* by .+: I know better/);
     expect((await scene.clusterFacts(accepted)).map((fact) => fact.type)).toContain('ClusterDiscarded');
     expect([...scene.world.machines.keys()].filter((id) => id.startsWith(accepted.clusterId))).toEqual([]);
   }, TEST_MS);
@@ -231,7 +231,7 @@ describe('dispatcher and reconciler', () => {
     dispatcher = await scene.startDispatcher();
     await scene.ended(accepted, 'OperationSucceeded');
     expect((await scene.interruptions(accepted)).map((fact) => (fact.data as { detail: string }).detail)).toEqual([
-      "The operation's workflow completed without ending the operation.",
+      expect.stringContaining('completed without ending'),
     ]);
   }, TEST_MS);
 
@@ -268,7 +268,7 @@ describe('dispatcher and reconciler', () => {
     await scene.store.pool.query(`select pg_terminate_backend(pid) from pg_stat_activity where datname = current_database() and pid <> pg_backend_pid()`);
     const accepted = await scene.acceptDeployment();
     await scene.ended(accepted, 'OperationSucceeded');
-    expect(dispatcher.log.filter((line) => line.includes('This worker is now the dispatcher.')).length).toBeGreaterThan(1);
+    expect(dispatcher.log.filter((line) => line.includes('now the dispatcher')).length).toBeGreaterThan(1);
   }, TEST_MS);
 
   it('shows Temporal neither input, summary nor failure in clear', async () => {

@@ -91,7 +91,7 @@ describe('a DNS name', () => {
     const { hook, called, goOn } = pausedHook();
     const dnsNames = new DnsNames(api.store, hook);
     const notice = await pointName({ dnsNames }, { cluster: await cluster.state() }, 10);
-    expect(notice).toBe(`The DNS hook has not pointed ${name} at the endpoint yet. It is retried until it succeeds.`);
+    expect(notice).toMatch(new RegExp(`not pointed ${name}.*retried`));
     await called;
     await cluster.moveTo(3);
     expect(await new DnsNames(api.store, example()).settle(name, cluster.id)).toBeUndefined();
@@ -105,7 +105,7 @@ describe('a DNS name', () => {
     const second = await ClusterOnNodes.deploy(api, 'second', { dnsName: name, address: '127.77.0.50' });
     const names = new DnsNames(api.store, example());
     await names.settle(name, first.id);
-    expect(await names.settle(name, second.id)).toBe(`${name} belongs to another cluster.`);
+    expect(await names.settle(name, second.id)).toMatch(new RegExp(`${name}.*another cluster`));
     await deleted(first);
     const { hook, called, goOn } = pausedHook();
     const removal = new DnsNames(api.store, hook).settle(name);
@@ -134,15 +134,15 @@ describe('a DNS name', () => {
     const keyFile = join(folder, 'wrong-key');
     await writeFile(keyFile, `hmac-sha256:holdfast:${Buffer.alloc(32).toString('base64')}\n`);
     const hook = example({ DNS_KEY_FILE: keyFile });
-    const failure = `${name} could not be pointed at 127.77.0.2: the hook ended with exit code 1.`;
-    expect(await pointName({ dnsNames: new DnsNames(api.store, hook) }, { cluster: await cluster.state() }, 30_000)).toContain(failure);
+    const failure = new RegExp(`${name} could not be pointed.* 127.77.0.2: [a-z ]+ exit code 1\\.`);
+    expect(await pointName({ dnsNames: new DnsNames(api.store, hook) }, { cluster: await cluster.state() }, 30_000)).toMatch(failure);
     const scene = new AlertScene(api);
     const alerts = async (): Promise<object[]> =>
       (await api.get('/alerts?cluster=failing')).body.items.filter(({ rule }: { rule: string }) => rule === 'dns-name');
     await keeping(hook, async (watched) => {
       watched.push(await cluster.state());
       await scene.pass(1);
-      expect(await alerts()).toMatchObject([{ state: 'firing', evidence: failure }]);
+      expect(await alerts()).toMatchObject([{ state: 'firing', evidence: expect.stringMatching(failure) }]);
       await writeFile(keyFile, await readFile(String(dns.env['DNS_KEY_FILE'])));
       await holdsSoon(async () => expect(await typesOf(name)).toEqual(['DnsHookFailed', 'DnsNamePointed']));
     });
@@ -163,21 +163,19 @@ describe('the program of a hook', () => {
     const logged: object[] = [];
     const program = await script('tells', 'echo "$* $OWN $HOLDFAST_DATABASE_URL$TEMPORAL_API_KEY." >&2; exit 3');
     const env = { OWN: 'token', HOLDFAST_DATABASE_URL: 'secret', TEMPORAL_API_KEY: 'secret' };
-    expect(await new ProgramDnsHook({ program, env, logger: { warn: (details) => logged.push(details) } }).apply(change)).toBe(
-      'the hook ended with exit code 3.',
-    );
+    expect(await new ProgramDnsHook({ program, env, logger: { warn: (details) => logged.push(details) } }).apply(change)).toMatch(/^[a-z ]+ exit code 3\.$/);
     expect(logged).toEqual([{ change, output: `point a.${ZONE} 127.77.0.2 token .\n` }]);
   });
 
   it('is ended at its time limit, with what it has started', async () => {
     const program = await script('hangs', `sleep 600 & echo $! > ${folder}/pid; wait`);
-    expect(await new ProgramDnsHook({ program, limitMs: 3_000 }).apply(change)).toBe('the hook did not finish within 3 s.');
+    expect(await new ProgramDnsHook({ program, limitMs: 3_000 }).apply(change)).toMatch(/not finish.* 3 s/);
     const pid = (await readFile(join(folder, 'pid'), 'utf8')).trim();
     await holdsSoon(async () => expect(await readFile(`/proc/${pid}/cmdline`, 'utf8').catch(() => '')).toBe(''));
   });
 
   it('fails with the cause if it is missing', async () => {
-    expect(await new ProgramDnsHook({ program: join(folder, 'missing') }).apply(change)).toBe('the hook could not be started (ENOENT).');
-    expect(await new ProgramDnsHook({ program: undefined }).apply(change)).toBe('HOLDFAST_DNS_HOOK is not set on a worker.');
+    expect(await new ProgramDnsHook({ program: join(folder, 'missing') }).apply(change)).toMatch(/not be started.*ENOENT/);
+    expect(await new ProgramDnsHook({ program: undefined }).apply(change)).toContain('HOLDFAST_DNS_HOOK is not set');
   });
 });

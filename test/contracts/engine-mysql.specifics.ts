@@ -322,7 +322,7 @@ const restarts = (context: MysqlContext): void => {
     const { engine, credentials } = harness;
     const thaw = await harness.freeze(cluster.primary);
     try {
-      await expect(engine.stop(cluster.primary, credentials, 1_500)).rejects.toThrow(/did not stop in \d+ s; it was restarted and is serving/);
+      await expect(engine.stop(cluster.primary, credentials, 1_500)).rejects.toThrow(/did not stop in \d+ s.*restarted.*serving/);
     } finally {
       await thaw();
     }

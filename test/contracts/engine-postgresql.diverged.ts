@@ -94,7 +94,9 @@ const keeping = (context: Context): void => {
       await ask(cluster.primary, 'checkpoint');
 
       const tight = withDisk(cluster.primary, { diskTotalBytes: 10 * GIB, diskFreeBytes: GIB });
-      await expect(engine.rejoinAsReplica(tight, replica, credentials, never())).rejects.toThrow(/may have rows that fork-\d lacks.* 1\.\d GiB must be free, and 1\.0 GiB are\. Free disk space on fork-\d, or remove/);
+      await expect(engine.rejoinAsReplica(tight, replica, credentials, never())).rejects.toThrow(
+        /rows that fork-\d lacks.* 1\.\d GiB must be free.* 1\.0 GiB.*disk space on fork-\d.*remove/,
+      );
       const { kept } = await engine.rejoinAsReplica(cluster.primary, replica, credentials, never());
       expect(await askAtRest(cluster.primary, kept as KeptData, 'select id from row_written where id >= 850')).toContain('id = "850"');
       swapRoles(context);

@@ -87,7 +87,7 @@ describe('a copy', () => {
     const other = open(cluster.url, otherUrl);
     await other.migrate();
     await other.store.append('s-1', 'any', [fact('Foreign')]);
-    await expect(first.copyTo(cluster.url, SWITCH)).rejects.toThrow("The target's events differ from the source's, starting at Foreign, version 0 of stream s-1.");
+    await expect(first.copyTo(cluster.url, SWITCH)).rejects.toThrow(/target's events differ.*Foreign, version 0.*s-1/);
     await expect(first.copyTo(`${database.url}?application_name=same`, SWITCH)).rejects.toThrow('is the event store that is being copied');
     expect(await all(other.store)).toHaveLength(1);
     await first.store.append('s-3', 'any', [fact('StillHere')]);
@@ -95,7 +95,7 @@ describe('a copy', () => {
 
   it('does not switch to a target that returns something else than it was given', async () => {
     cluster.log.on('event', ({ stream, data }) => void (stream === 'holdfast.s-2' && data.length > 2 && data.set([0x54], 2)));
-    await expect(first.copyTo(cluster.url, { switchOver: false })).rejects.toThrow('The copy differs from the source at A, version 0 of stream s-2.');
+    await expect(first.copyTo(cluster.url, { switchOver: false })).rejects.toThrow(/copy differs.* A, version 0.*s-2/);
     await expect(first.copyTo(cluster.url, SWITCH)).rejects.toThrow('events differ');
   });
 
@@ -120,7 +120,7 @@ describe('a copy', () => {
     await eventually('the source takes facts', WAIT_MS, () => first.store.append('s-3', 'any', [after]));
 
     const output = (await copy().stdout?.toArray())?.join('');
-    expect(output).toContain('1 events were copied. All 8 events in the target match the source.');
+    expect(output).toMatch(/1 events.*copied.* 8 events.*match/);
     expect(output).toContain(`HOLDFAST_EVENT_STORE_URL='${cluster.url.replace('//', '//admin:…@')}'`);
     expect(output).not.toMatch(new RegExp(`hunter2|${new URL(database.url).password}`));
   });

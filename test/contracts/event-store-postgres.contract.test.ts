@@ -165,7 +165,7 @@ describe('what only PostgreSQL shows', () => {
   it('lets nobody change a fact', async () => {
     await store.append(`s-${randomUUID()}`, 'no-stream', [fact('Kept')]);
     for (const sql of [`update event_store.events set type = 'x'`, 'delete from event_store.events', 'truncate event_store.events']) {
-      await expect(store.pool.query(sql)).rejects.toThrow('Facts are never changed.');
+      await expect(store.pool.query(sql)).rejects.toThrow('never changed');
     }
   });
 

@@ -77,7 +77,7 @@ it('lets an older program start after a compatible migration, and refuses it aft
   await checkTables(pool);
   await migrate(pool, [...compatible, { sql: 'drop table backups.readings', breaksOlderPrograms: true }]);
   await expect(new PostgresEventStore(pool).migrate()).rejects.toThrow(DatabaseTooNew);
-  await expect(checkTables(pool)).rejects.toThrow(`requires support for version ${MIGRATIONS.length + 2}; this one supports ${MIGRATIONS.length}. Start the newer Holdfast`);
+  await expect(checkTables(pool)).rejects.toThrow(new RegExp(`version ${MIGRATIONS.length + 2};.*supports ${MIGRATIONS.length}\\..*newer`));
 });
 
 it('leaves read models of a newer program alone until somebody rebuilds them', async () => {

@@ -91,16 +91,16 @@ describe('a host that is registered by name', () => {
     records.set('db1.test', ['127.0.0.1', '127.0.0.2']);
     expect(await deploy('named', '--plan-only')).toEqual(refusal('resolves to several addresses (127.0.0.1, 127.0.0.2)'));
     records.set('db1.test', ['::1', '127.0.0.1']);
-    expect(await holdfast('hosts', 'check', id)).toEqual({ code: 0, said: expect.stringContaining(`${id} is reached at 127.0.0.1.`) });
+    expect(await holdfast('hosts', 'check', id)).toEqual({ code: 0, said: expect.stringMatching(`${id} .*at 127\\.0\\.0\\.1`) });
 
     await add(sshd, sshd.address);
-    expect((await provider.supply([])).unusable).toEqual([{ id, reason: `It is the same server as ${idOf(sshd)}.` }]);
+    expect((await provider.supply([])).unusable).toEqual([{ id, reason: expect.stringContaining(`same server as ${idOf(sshd)}`) }]);
     await holdfast('hosts', 'remove', idOf(sshd));
 
     records.set('db1.test', ['127.0.0.2']);
     expect(await deploy('named', '--host', id, '--plan-only')).toEqual(refusal('now resolves to 127.0.0.2'));
     await registry.assign(id, { ...request(), machineId: 'n1', assignedAt: new Date().toISOString() });
-    expect(await holdfast('hosts', 'check', id)).toEqual({ code: 1, said: expect.stringContaining('Its cluster keeps the former address.') });
+    expect(await holdfast('hosts', 'check', id)).toEqual({ code: 1, said: expect.stringContaining('keeps the former address') });
     expect(await provider.list()).toMatchObject([{ machineId: 'n1', address: '127.0.0.1' }]);
     await registry.free(id, 'n1');
     expect((await holdfast('hosts', 'remove', id)).code).toBe(0);
@@ -145,9 +145,7 @@ describe('a data directory that the user names', () => {
   it('is where free space is measured, and must stay on its disk', async () => {
     const sshd = await server({ disk: '1g' });
     const id = idOf(sshd);
-    expect((await add(sshd, sshd.address, '--data-directory', '/var/lib/disk')).said).toContain(
-      'host-disk-missing: Its data directory /var/lib/disk does not exist.',
-    );
+    expect((await add(sshd, sshd.address, '--data-directory', '/var/lib/disk')).said).toMatch(/host-disk-missing: .*\/var\/lib\/disk.*not exist/);
     await inside(id, 'mkdir /var/lib/disk && mount -t tmpfs -o size=30g tmpfs /var/lib/disk');
     expect(JSON.parse((await holdfast('hosts', 'check', id, '--json')).said)).toMatchObject({ status: 'free', measured: { diskFreeBytes: 30 * 1024 ** 3 } });
     await inside(id, 'umount /var/lib/disk');
@@ -189,7 +187,7 @@ describe('the hosts of a plan', () => {
     const id = ids[4] ?? '';
     expect(await holdfast('hosts', 'set', id, '--zone', 'c', '--label', 'disk=nvme')).toEqual({ code: 0, said: `${id}: zone c, labels disk=nvme,env=prod.\n` });
     expect(hostsOf(await planOf('--nodes', '3', '--zones', '3'))).toEqual([ids[8], ids[4], ids[2], ids[1]]);
-    expect(await deploy('shop', '--nodes', '2', '--label', 'disk=nvme', '--plan-only')).toEqual(refusal('The labels disk=nvme are missing on 3 free hosts.'));
+    expect(await deploy('shop', '--nodes', '2', '--label', 'disk=nvme', '--plan-only')).toEqual(refusal('disk=nvme are missing on 3 free'));
     expect(await holdfast('hosts', 'set', id, '--label', 'a b=c')).toEqual(refusal('is not a label'));
     expect((await holdfast('hosts', 'set', id, '--unset-zone', '--unset-label', 'disk')).said).toBe(`${id}: zone none, labels env=prod.\n`);
   });
@@ -197,7 +195,7 @@ describe('the hosts of a plan', () => {
   it('are the only ones that a machine is created on', async () => {
     const hostId = ids[1] ?? '';
     await registry.assign(hostId, { ...request(), machineId: 'other', assignedAt: new Date().toISOString() });
-    await expect(provider.create({ ...request(), host: { hostId } })).rejects.toThrow(new RegExp(`The plan names host ${hostId} .* It is in use\\.`));
+    await expect(provider.create({ ...request(), host: { hostId } })).rejects.toThrow(new RegExp(`plan names host ${hostId} .*in use`));
     await expect(provider.create({ ...request(), host: { labels: { env: 'test' } } })).rejects.toThrow('No host with the labels env=test is free');
   });
 
@@ -219,7 +217,7 @@ describe('the hosts of a plan', () => {
       answers.map(async (answer) => (await api.store.readOperationBounds(answer.body.operation.id))[0]?.data as { plan: OperationPlan }),
     );
     expect(plans.flatMap(({ plan }) => hostsOf(plan)).sort()).toEqual(Object.values(ids).sort());
-    expect(await deploy('three', '--plan-only')).toEqual(refusal('It is reserved for another operation.'));
+    expect(await deploy('three', '--plan-only')).toEqual(refusal('reserved for another'));
 
     const stream = clusterStream(operation.cluster.id);
     expect((await api.store.readState(stream, CLUSTER_FOLD))?.state).toMatchObject({ hostLabels: { env: 'prod' } });

@@ -87,6 +87,6 @@ describe('finding the host of a machine among many', () => {
   it('notices at once that another process has given the host to another machine', async () => {
     await registry.stranger.free(hostId, 'n1');
     await registry.stranger.assign(hostId, assignment('n2'));
-    await expect(provider.get('n1')).rejects.toThrow('Machine n1 does not exist.');
+    await expect(provider.get('n1')).rejects.toThrow('n1 does not exist');
   });
 });

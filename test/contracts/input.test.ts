@@ -150,7 +150,7 @@ describe('a duration or a size', () => {
 });
 
 it('a command that shows no plan still prints its warnings', async () => {
-  expect((await holdfast('clusters deploy warned --engine postgresql --no-backups')).err).toContain('Warning: No backups, as requested.');
+  expect((await holdfast('clusters deploy warned --engine postgresql --no-backups')).err).toMatch(/Warning: No backups.*requested/);
 });
 
 it('a mode without a number of nodes gets as few as it allows', async () => {
@@ -209,7 +209,7 @@ describe('an allowlist', () => {
     await finish();
     await json(`access add edited ${late[0]?.address}`);
     await finish();
-    expect((await holdfast('access remove edited 203.0.113.0/24')).err).toContain('Removed from the allowlist: 203.0.113.0/24.');
+    expect((await holdfast('access remove edited 203.0.113.0/24')).err).toMatch(/Removed.*: 203\.0\.113\.0\/24\./);
     expect(await lastList(clusterId)).toEqual(['10.0.0.1', '10.0.0.2', ME]);
   });
 

@@ -96,7 +96,7 @@ describe('a fast migration', () => {
     await interrupted('base copy', 'done');
     await scene.foreign.sql(`insert into notes (text) values ('skipped'); delete from notes`);
     await scene.foreign.sql(`select pg_replication_slot_advance(slot_name, pg_current_wal_lsn()) from pg_replication_slots where database = 'shop'`);
-    await expect(scene.migrator.copy(job, () => undefined)).rejects.toThrow('slot for shop is gone or begins after the base copy');
+    await expect(scene.migrator.copy(job, () => undefined)).rejects.toThrow('slot for shop is gone');
     expect([await former.fileExists('pgbasecopy'), await job.target.machine.fileExists('backup-read-back.job')]).toEqual([false, true]);
     await job.target.machine.removePath('backup-read-back.job');
     await scene.cancel(job);

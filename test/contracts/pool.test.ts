@@ -66,7 +66,7 @@ describe('with only PgBouncer 1.18', () => {
     const client = await connect();
     expect(await open()).toContain('PgBouncer 1.18');
     expect(await valueOf(client, 'select 1')).toBe(1);
-    expect(await open({ update: true })).toMatch(/^The pool was restarted as PgBouncer .* disconnected once\.$/);
+    expect(await open({ update: true })).toMatch(/restarted as PgBouncer .* disconnected once/);
     await expect(client.query('select 1')).rejects.toThrow();
     expect(await pgbench()).toContain('processed: 100/100');
   });

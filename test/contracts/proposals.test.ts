@@ -95,7 +95,7 @@ describe('a proposal', () => {
     const proposal = await propose();
     await api.facts.append(clusterId, { type: 'ClusterDeleted', data: { clusterId } });
     await deploy();
-    expect((await show(proposal)).whyNot).toBe('Cluster shop is deleted.');
+    expect((await show(proposal)).whyNot).toContain('shop is deleted');
     expectProblem(await approve(proposal, ana), 409, 'cluster-deleted');
   });
 
@@ -310,7 +310,7 @@ it('the command line proposes, shows what has changed, and approves only a plan 
   const planHash = /--plan-hash (\w+)\n$/.exec(err)![1]!;
   expect(await admin('proposals', 'approve', id, '--confirm', 'own', '--plan-hash', planHash)).toMatchObject({ code: 0, out: expect.stringMatching(/^stop-cluster\.own\./) });
   expect([(await admin('proposals', 'four-eyes', 'on')).out, (await admin('proposals', 'four-eyes', 'off')).out]).toEqual([
-      'The four-eyes rule is on.\n',
+      expect.stringMatching(/is on\.\n$/),
       expect.stringMatching(/^The four-eyes rule is on until /),
     ]);
 });

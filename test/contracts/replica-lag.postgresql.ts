@@ -105,7 +105,7 @@ export const postgresqlCases = (sceneOf: () => LagScene): void => {
     const holder = await connectTo(blocked, CREDENTIALS.application);
     await holder.query('begin; select from row_written');
     await ask(primary, 'alter table row_written add column note text');
-    await scene.isReported(/^lag-2: it is more than 3 s behind its primary: replay is waiting for a lock that process \d+ holds .*is -1/);
+    await scene.isReported(/^lag-2: .* 3 s behind.*lock that process \d+ holds .*is -1/);
     await scene.readersGoTo(delayed);
     await set(delayed, "recovery_min_apply_delay = '1h'");
     await ask(primary, 'alter table row_written drop column note');

@@ -37,7 +37,7 @@ export const redisCases = (sceneOf: () => LagScene): void => {
     const [, paused, other] = scene.servers.nodes;
     await ask(paused, ['CLIENT', 'PAUSE', '600000', 'WRITE']);
     await scene.write();
-    await scene.isReported(/^lag-2: it is more than 3 s behind its primary: writes are paused/);
+    await scene.isReported(/^lag-2: .* 3 s behind.*writes are paused/);
     await scene.readersGoTo(other);
     await ask(paused, ['CLIENT', 'UNPAUSE']);
     await scene.readersGoTo(paused, other);

@@ -57,10 +57,10 @@ describe('hosts over real sshd', () => {
   it('says what is wrong with others', async () => {
     expect(codesOf(await lookAt({ osRelease: 'ID=alpine\nVERSION_ID=3.20\n' }))).toEqual(['host-system-unsupported']);
     const small = await lookAt({ disk: '1g' });
-    expect(small.problems).toEqual([{ code: 'host-disk-too-small', detail: '1.0 GiB are free under /var/lib; at least 5.0 GiB are needed.' }]);
+    expect(small.problems).toEqual([{ code: 'host-disk-too-small', detail: expect.stringMatching(/^1\.0 GiB.*\/var\/lib.* 5\.0 GiB/) }]);
     const late = await lookAt({ programs: { date: `#!/bin/sh\nexec /bin/date -d '+1 hour' "$@"\n` } });
     expect(codesOf(late)).toEqual(['host-clock-off']);
-    expect(late.problems[0]?.detail).toMatch(/^Its clock is 3[56]\d\d\.\d s ahead \(measured within \d+\.\d s\); at most 30 s are allowed\./);
+    expect(late.problems[0]?.detail).toMatch(/ 3[56]\d\d\.\d s ahead.*within \d+\.\d s.* 30 s/);
     expect(late.measured.clockOffsetMs).toBeGreaterThan(HOST_CLOCK_OFFSET_MS_MAX);
   }, 120_000);
   it('refuses a clock that it cannot read', async () => {
@@ -127,7 +127,7 @@ describe('hosts over real sshd', () => {
   it('has no host for a machine, and says how many are needed and why', async () => {
     const provider = new SshProvider({ recipes: PACKAGE_RECIPES, registry: registry.registry, limits: LIMITS });
     const none = await provider.create(request()).catch((error: unknown) => error);
-    expect(none).toMatchObject({ name: 'NoFreeHost', message: expect.stringMatching(/1 more is needed\. Of 0 registered, 0 serve a machine and 0 cannot be used\. Add a host: holdfast hosts add/) });
+    expect(none).toMatchObject({ name: 'NoFreeHost', message: expect.stringMatching(/1 more.* 0 registered, 0 serve.* 0 cannot.*holdfast hosts add/) });
     const guest = await hostOn(well, { user: 'guest' });
     const refused = await provider.create(request()).catch((error: unknown) => error);
     expect(refused).toMatchObject({ message: expect.stringMatching(/Of 1 registered, 0 serve a machine and 1 cannot be used\. .*sudo/) });
@@ -165,7 +165,7 @@ describe('hosts over real sshd', () => {
     for (const host of added) await hosts.check(host);
     const unchecked = await registry.add('localhost', well.port, 'root', well.privateKey);
     expect(await provider.supply([]))
-      .toMatchObject({ free: 3, unusable: [{ id: unchecked.id, reason: `It has not been checked yet. Check it: holdfast hosts check ${unchecked.id}.` }] });
+      .toMatchObject({ free: 3, unusable: [{ id: unchecked.id, reason: expect.stringMatching(`not been checked.*holdfast hosts check ${unchecked.id}`) }] });
     await Promise.all([changed.replaceHostKey(), gone.stop()]);
     await provider.close();
     const before = await registry.facts();

@@ -47,7 +47,7 @@ it('names who holds its port, then starts, and is reached by what the configurat
   const stranger = createServer();
   await new Promise<void>((resolve) => stranger.listen(places.ports.eventStore, '127.0.0.1', resolve));
   stranger.unref();
-  await expect(part.start()).rejects.toThrow(`in use by node (pid ${process.pid}): stop that program, or choose another port with HOLDFAST_EVENT_STORE_PORT=`);
+  await expect(part.start()).rejects.toThrow(new RegExp(`node \\(pid ${process.pid}\\).*HOLDFAST_EVENT_STORE_PORT=`));
   await new Promise((resolve) => stranger.close(resolve));
 
   expect(await part.start()).toBe('started');

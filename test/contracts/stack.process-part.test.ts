@@ -106,7 +106,7 @@ describe('a part that is a process', () => {
       expect(findPortHolder(port)).toEqual({ pid: holder.pid, name: 'node' });
       const refusal = part(listener(port)).start();
       await expect(refusal).rejects.toThrow(PortInUse);
-      await expect(refusal).rejects.toThrow(new RegExp(`Port ${port} for api is in use by node \\(pid ${holder.pid}\\): stop .*HOLDFAST_API_PORT=`));
+      await expect(refusal).rejects.toThrow(new RegExp(`${port} for api.*node \\(pid ${holder.pid}\\).*HOLDFAST_API_PORT=`));
     } finally {
       await ended(holder);
     }

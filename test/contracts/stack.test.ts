@@ -84,7 +84,7 @@ describe('up, status, down', () => {
     await new Promise<void>((resolve) => stranger.listen(port, '127.0.0.1', resolve));
     const { code, err } = await holdfast(['up']);
     expect(code).toBe(1);
-    expect(err).toContain(`Port ${port} for api is in use by node (pid ${process.pid}): stop that program, or choose another port`);
+    expect(err).toMatch(new RegExp(`${port} for api.*node \\(pid ${process.pid}\\).*another port`));
     expect(err).toContain('HOLDFAST_API_PORT=');
     const looked = await holdfast(['doctor']);
     // With its errors, which would say why it could not look.

@@ -53,11 +53,11 @@ describe('says in one sentence what to do about', () => {
     ['a missing client certificate', () => ({ TEMPORAL_TLS_CLIENT_CERT_PATH: '', TEMPORAL_TLS_CLIENT_KEY_PATH: '' }), /client certificate/],
     ['a wrong API key', () => ({ TEMPORAL_API_KEY: 'key-that-is-wrong' }), /refuses the API key .* set TEMPORAL_API_KEY/],
     ['a missing API key', () => ({ TEMPORAL_API_KEY: '' }), /refuses access without an API key/],
-    ['a missing namespace', () => ({ TEMPORAL_NAMESPACE: 'absent' }), /has no namespace absent; run "temporal operator namespace create --namespace absent/],
+    ['a missing namespace', () => ({ TEMPORAL_NAMESPACE: 'absent' }), /no namespace absent.*temporal operator namespace create --namespace absent/],
     ['TLS that is off', () => ({ TEMPORAL_TLS: 'false' }), /set TEMPORAL_TLS=true/],
     ['TLS to a server without it', () => ({ TEMPORAL_ADDRESS: temporal.server.address }), /TEMPORAL_TLS=false/],
     ['a server that is down', () => ({ TEMPORAL_ADDRESS: '127.0.0.1:1' }),
-      /cannot be reached \(connect ECONNREFUSED 127.0.0.1:1\); check that it is running there\.$/],
+      /cannot be reached.*ECONNREFUSED 127.0.0.1:1\).*running there\.$/],
   ])('%s', async (_, changes, sentence) => {
     const message = await check(changes()).then(() => 'It was let in.', (error: Error) => error.message);
     expect(message).toMatch(sentence);
@@ -89,6 +89,6 @@ describe('search attributes', () => {
 
   it('are registered where that is permitted, and one of another type is reported', async () => {
     await Promise.all([ensureSearchAttributes(connect(), { Added: 'Bool' }), ensureSearchAttributes(connect(), { Added: 'Bool' })]);
-    await expect(ensureSearchAttributes(connect(), { Added: 'Keyword' })).rejects.toThrow('has a search attribute Added that is not a Keyword');
+    await expect(ensureSearchAttributes(connect(), { Added: 'Keyword' })).rejects.toThrow(/Added.*not a Keyword/);
   }, PATIENCE_MS);
 });

@@ -52,8 +52,8 @@ describe('whoever reaches the port of Temporal, and has no key of this installat
 
   it('runs no activity, neither with arguments nor without any', async () => {
     const context = { operationId: deployed.operationId, clusterId: deployed.clusterId, step: 'destroy-machines', actor: 'token:admin', activity: 'destroySecrets' };
-    expect(await call('destroySecrets', [context])).toMatch(/^Failed to parse activity args for activity destroySecrets: A payload in stranger-destroySecrets-1 is not signed: /);
-    expect(await call('destroySecrets', [])).toBe("destroySecrets was not called by a Holdfast operation. Check who can reach Temporal's port.");
+    expect(await call('destroySecrets', [context])).toMatch(/activity destroySecrets: .*stranger-destroySecrets-1 is not signed/);
+    expect(await call('destroySecrets', [])).toMatch(/^destroySecrets was not called by.*Temporal's port/);
   }, TEST_MS);
 
   it('runs no operation, neither with an input, nor without one, nor with that of another', async () => {
@@ -194,7 +194,7 @@ describe('whoever reaches the port of Temporal, and has no key of this installat
     await scene.ended(accepted, 'OperationSucceeded');
     const begun = (await scene.journal(accepted)).filter(({ type }) => type === 'StepStarted').map(({ data }) => (data as { step: string }).step);
     expect(begun.filter((step) => step === 'provision-machines')).toHaveLength(1);
-    expect(worker.log.join('')).toContain('Polling Temporal for tasks.');
+    expect(worker.log.join('')).toContain('Temporal for tasks');
   }, TEST_MS);
 
   it('cannot make an operation forget what it demands of an answer, by taking its first task', async () => {

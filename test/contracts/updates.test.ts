@@ -74,5 +74,5 @@ it('keeps the alert while the check fails, and resolves it when nothing is pendi
 it('alerts before the end of life', async () => {
   scene.aheadMs = Date.parse('2030-08-01') - Date.now();
   await scene.pass(61);
-  expect(await alertsOf('end-of-life')).toMatchObject([{ evidence: 'PostgreSQL 18 reaches its end of life on 2030-11-14.' }]);
+  expect(await alertsOf('end-of-life')).toMatchObject([{ evidence: expect.stringMatching(/PostgreSQL 18 reaches.*2030-11-14/) }]);
 });

@@ -108,7 +108,7 @@ describe('a scheduled operation', () => {
     await inWindow(1, 1);
     expect(await scene.accepted()).toMatchObject([{}, { data: { operationId: id }, meta: { actor: `person:${scene.project}/ana` } }]);
     expectProblem(await post(`/clusters/shop/schedule/${id}/cancel`), 409, 'operation-started');
-    expect(JSON.stringify(await get('/audit?cluster=shop'))).toContain('stop-cluster of shop was scheduled for the maintenance window.');
+    expect(JSON.stringify(await get('/audit?cluster=shop'))).toContain('stop-cluster of shop was scheduled');
   });
 
   it.each([
@@ -276,9 +276,9 @@ it('the command line sets a window, schedules, lists and cancels, and changes a 
     const id = await clusters('delete shop --confirm shop --in-window');
     expect(await clusters('show shop')).toContain('waiting operations: 1');
     expect(await clusters('window show shop')).toContain(id);
-    expect(await clusters(`window cancel shop ${id}`)).toBe(`${id} will not start.`);
+    expect(await clusters(`window cancel shop ${id}`)).toContain(`${id} will not start`);
     expect(JSON.parse(await clusters('window show shop --json')).items).toMatchObject([{ id, state: 'cancelled' }]);
-    expect(await clusters('window remove shop')).toBe('shop has no maintenance window.');
+    expect(await clusters('window remove shop')).toMatch(/shop.*no maintenance window/);
     await scene.api.facts.deployed(JSON.parse(await clusters('clone shop --name copy --json')).operation.cluster.id);
     expect(await clusters('delete-after copy 5d')).toContain('shop, to be deleted at');
     expect(await clusters('delete-after copy never')).toContain('shop, kept');

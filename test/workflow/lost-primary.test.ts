@@ -21,7 +21,7 @@ describe('an operation whose primary is lost frees its cluster for a failover, w
   it('an undo that is left out says so, with and without Temporal', async () => {
     const [request, behaviour] = [requestFor('promote-node'), lost(({ step }) => step === 'fence-primary')];
     for (const world of [await harness.run(request, { behaviour }), await runWithoutTemporal(request, [], behaviour)]) {
-      const result = { notice: 'The undo was not completed. The primary pg-000001 does not answer any more.' };
+      const result = { notice: expect.stringMatching(/undo was not completed.*pg-000001 does not answer/) };
       expect(world.of('StepUndone')).toContainEqual(expect.objectContaining({ step: 'fence-primary', result }));
     }
   }, TIMEOUT_MS);

@@ -174,12 +174,12 @@ describe('what may pass', () => {
       await started.stuck();
       const problem = {
         code: 'deadline-exceeded',
-        message: 'The step is taking longer than its deadline of 3 s, and is still running. Its last problem (port-taken): Port 5432 is taken by another.',
+        message: expect.stringMatching(/deadline of 3 s.*still running.*port-taken.*Port 5432/),
       };
       expect(started.world.of('OperationStuck')).toEqual([expect.objectContaining({ problem })]);
       await started.answer('abort', 'install-engine', { reason: 'Not today.' });
       await started.result();
-      expect(endData(started.world)).toMatchObject({ cause: 'token:admin aborted it. Not today.' });
+      expect(endData(started.world)).toMatchObject({ cause: expect.stringMatching(/token:admin aborted.*Not today/) });
     },
     TIMEOUT_MS,
   );

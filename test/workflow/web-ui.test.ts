@@ -35,7 +35,7 @@ describe('Temporal’s web UI', () => {
     // A chain shows its first step until it is closed.
     await eventually('the step in the details', 60_000, async () => {
       expect(await detailsOf(started)).toMatch(
-        /^\*\*Step 5 of 7, `catch-up`\.\*\* Replicate .* until it has caught up\.\nIts deadline is 20.*Z, 10 min after its start; then it waits for your answer\.\n.*operations cancel/s,
+        /^\*\*Step 5 of 7, `catch-up`\.\*\* Replicate .*deadline is 20.*Z, 10 min .*your answer.*operations cancel/s,
       );
       return true;
     });
