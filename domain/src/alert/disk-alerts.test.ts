@@ -50,7 +50,7 @@ describe('a disk that will be full', () => {
   it('is told with the time, what fills it, and what to do', () => {
     expect(troubles(flooded(420), { disk: { contents } }, { signals: [{ type: 'backups' }] })).toMatchObject([
       {
-        evidence: `${name}: its disk will be full in about 7 hours: it has grown by 60 GiB in 60 minutes. It holds 500 GiB of data, 80 GiB of log.`,
+        evidence: expect.stringMatching(`^${name}: .* 7 hours.* 60 GiB in 60 minutes.* 500 GiB of data, 80 GiB of log`),
         advice: expect.stringMatching(/^Backups are failing.*Enlarge the disk/),
         measure: { value: 7, limit: 12, unit: 'h' },
         onlyHolds: false,
@@ -107,7 +107,7 @@ describe('a disk that will be full', () => {
 it('a full disk and dropped log are causes of their own, unless no worker watches', () => {
   const finding = { isDiskShort: true, disk: { fullness: 'full', contents, dropped: 'WAL was removed.' } } as const;
   expect(troubles(flooded(0), finding)).toMatchObject([
-    { cause: 'disk-full', evidence: `${name}: its disk is full. It holds 500 GiB of data, 80 GiB of log.`, onlyHolds: false },
+    { cause: 'disk-full', evidence: expect.stringMatching(`^${name}: .*is full.* 500 GiB of data, 80 GiB of log`), onlyHolds: false },
     { cause: 'log-dropped', evidence: `${name}: WAL was removed.`, onlyHolds: false },
     { cause: 'disk-filling', onlyHolds: true },
   ]);

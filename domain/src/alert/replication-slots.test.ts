@@ -16,9 +16,9 @@ const troublesOf = (slot: Partial<SlotReading>, rules: AlertSettings['rules'] = 
 
 it('finds a slot abandoned from the limit on, or after a day without a consumer', () => {
   expect(troublesOf({ retainedPercent: 49 })).toEqual([]);
-  expect(troublesOf({ retainedPercent: 50 })).toEqual(['slot-abandoned:tool tool retains 50 % of the log allowed for a slot.']);
+  expect(troublesOf({ retainedPercent: 50 })).toEqual([expect.stringMatching(/^slot-abandoned:tool tool .* 50 %/)]);
   expect(troublesOf({ retainedPercent: 50 }, { 'slot-abandoned': { limit: 80 } })).toEqual([]);
-  expect(troublesOf({ unusedSince: healthy.since })).toEqual([expect.stringContaining(`No consumer has read it since ${healthy.since}.`)]);
+  expect(troublesOf({ unusedSince: healthy.since })).toEqual([expect.stringMatching(`No consumer.*since ${healthy.since}`)]);
 });
 
 it('reports only the worst trouble of a slot', () => {

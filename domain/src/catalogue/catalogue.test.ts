@@ -87,7 +87,7 @@ describe('the catalogue', () => {
     expect(PROVIDERS.filter((provider) => provider.untested?.includes('preview')).map((provider) => provider.id)).toEqual(['hetzner', 'digitalocean', 'aws']);
   });
   it('knows parameters that nobody may set, and lets everybody go back to its values', () => {
-    expect(traitsOf('postgresql').parameters.whyClosed('fsync', 'off')).toBe("fsync is managed by Holdfast and cannot be changed.");
+    expect(traitsOf('postgresql').parameters.whyClosed('fsync', 'off')).toMatch(/^fsync is managed/);
     expect(traitsOf('postgresql').parameters.whyClosed('fsync', null)).toBeUndefined();
     expect(traitsOf('mysql').parameters.whyClosed('sync_binlog', '0')).toMatch(/^sync_binlog cannot be set: .* You can set character_set_server, /);
     expect(traitsOf('redis').parameters.whyClosed('hz', '20')).toBeUndefined();

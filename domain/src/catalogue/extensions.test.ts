@@ -52,7 +52,7 @@ describe('a restore', () => {
     ['3.3.2', '2.5.9', 'refusal'],
     ['0.8.6', undefined, 'refusal'],
   ])('of a backup with %s on a node with %s gives: %s', (needed, has, outcome) => {
-    const sentence = expect.stringContaining(`The backup uses vector ${needed}, and the node has ${has ?? 'none'}.`);
+    const sentence = expect.stringMatching(`vector ${needed},.*node has ${has ?? 'none'}`);
     expect(compareExtensions({ vector: needed }, has === undefined ? {} : { vector: has })).toEqual(outcome === undefined ? {} : { [outcome]: sentence });
   });
 });

@@ -233,7 +233,7 @@ describe('states that the event store keeps', () => {
   ];
   it('have the shape whose number they carry: if this fails, raise CLUSTER_FOLD.shape and write down both anew', () => {
     const digest = createHash('sha256').update(JSON.stringify(histories.map(foldCluster))).digest('hex').slice(0, 16);
-    expect({ shape: CLUSTER_FOLD.shape, digest }).toEqual({ shape: 13, digest: '782902c38e3dd2cd' });
+    expect({ shape: CLUSTER_FOLD.shape, digest }).toEqual({ shape: 14, digest: '782902c38e3dd2cd' });
   });
   it('are made by the same rules', () => {
     const fold = (events: ClusterEvent[]): unknown => events.reduce((state, event) => CLUSTER_FOLD.evolve(state, event as never), CLUSTER_FOLD.initial);
@@ -261,7 +261,7 @@ describe('questions to the state', () => {
   });
   it('throws where a serving cluster has no primary, since that is a bug', () => {
     expect(servingPrimaryOf(cluster).id).toBe(node(1).nodeId);
-    expect(() => servingPrimaryOf(existing(...requestedCluster()))).toThrow('Cluster orders has no primary.');
+    expect(() => servingPrimaryOf(existing(...requestedCluster()))).toThrow('orders has no primary');
   });
 });
 

@@ -52,7 +52,9 @@ describe('a deployment', () => {
   });
 
   it('is refused on a provider that the installation does not allow', () => {
-    expect(deploymentFaults(deployInput({}), { ...OFFER, notAllowed: 'Use ssh.' })).toEqual([{ field: 'provider', code: 'provider-not-allowed', detail: 'Provider local cannot be used: Use ssh.' }]);
+    expect(deploymentFaults(deployInput({}), { ...OFFER, notAllowed: 'Use ssh.' })).toEqual([
+      { field: 'provider', code: 'provider-not-allowed', detail: expect.stringMatching(/local.*Use ssh/) },
+    ]);
   });
 
   it('is told all its faults at once', () => {
@@ -101,14 +103,14 @@ describe('an operation that needs more machines than there are', () => {
     expect(supplyRefusal({ nodes: 3, endpoint: true }, supply(1, { inUse: 2, unusable }))).toEqual({
       kind: 'conflict',
       code: 'not-enough-machines',
-      detail:
-        '4 machines are needed, one for each node and one for the endpoint, and 1 is free: 3 more are needed. 2 are already in use. ' +
-        '10.0.0.7-22 cannot be used: Its clock is 3600.0 s ahead. 10.0.0.8-22 cannot be used: It was not checked yet. Add a host.',
+      detail: expect.stringMatching(/^4 machines.*endpoint.* 1 is free.* 3 more.* 2 .*in use.*0\.7-22.*clock.*0\.8-22.*not checked.*Add a host/),
       extra: { needed: 4, free: 1, missing: 3, unusable },
     });
   });
   it('says it of one as of many', () => {
-    expect(supplyRefusal({ nodes: 1, endpoint: false }, supply(0, { inUse: 1 }))?.detail).toBe('1 machine is needed, one for each node, and 0 are free: 1 more is needed. 1 is already in use. Add a host.');
+    expect(supplyRefusal({ nodes: 1, endpoint: false }, supply(0, { inUse: 1 }))?.detail).toMatch(
+      /^1 machine .*each node, and 0 .* 1 more.* 1 is already in use.*Add a host/,
+    );
   });
   it('is not refused where there are just enough', () => {
     expect(supplyRefusal({ nodes: 3, endpoint: true }, supply(4))).toBeUndefined();

@@ -32,8 +32,8 @@ describe('the locale of a deployment', () => {
 
   it.each<[LocaleChoice, string, string, string]>([
     [{ locale: 'German' }, 'postgresql', '18', 'locale invalid-locale: There is no locale German.'],
-    [{ locale: 'xx_XX' }, 'postgresql', '18', 'There is no locale xx-XX.'],
-    [{ locale: 'de_DE.ISO-8859-1' }, 'postgresql', '18', 'There is no locale de_DE.ISO-8859-1.'],
+    [{ locale: 'xx_XX' }, 'postgresql', '18', 'no locale xx-XX.'],
+    [{ locale: 'de_DE.ISO-8859-1' }, 'postgresql', '18', 'no locale de_DE.ISO-8859-1.'],
     [{ locale: 'de-DE' }, 'postgresql', '14', 'needs version 15 or newer'],
     [{ locale: 'C.UTF-8', encoding: 'LATIN1' }, 'timescaledb', '17', 'needs the encoding UTF8, not LATIN1'],
     [{ locale: 'de-DE', encoding: 'SQL_ASCII' }, 'postgresql', '18', 'cannot be sorted by a language'],

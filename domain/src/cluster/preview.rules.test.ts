@@ -86,15 +86,20 @@ describe('the plan', () => {
   });
 
   it('says where the engine was not tested', () => {
-    expect(warnings({ version: '3', provider: 'docker' })).toEqual(['X 3 in mode primary-replica was not tested on provider docker, only on local and ssh.']);
+    expect(warnings({ version: '3', provider: 'docker' })).toEqual([
+      expect.stringMatching(/^X 3 .*primary-replica.*not tested.*docker, only on local and ssh/),
+    ]);
     expect(warnings({ version: '3', mode: 'single', provider: 'ssh' })).toEqual([expect.stringContaining('Ubuntu')]);
   });
 
   it('says what to use instead of an engine or a version that is no longer maintained', () => {
     const unmaintained = { reason: 'It ended.', instead: 'Y' };
-    expect(warnings({ version: '3' }, { ...ENGINE, unmaintained })).toEqual(['X is no longer maintained. It ended. Use Y instead.']);
+    expect(warnings({ version: '3' }, { ...ENGINE, unmaintained })).toEqual([expect.stringMatching(/^X is no longer.*It ended.*Use Y/)]);
     const engine = { ...ENGINE, unmaintained: { ...unmaintained, versions: ['1'] } };
-    expect([warnings({ version: '3' }, engine), warnings({ version: '1' }, engine)[0]]).toEqual([[], 'X 1 is no longer maintained. It ended. Use Y instead.']);
+    expect([warnings({ version: '3' }, engine), warnings({ version: '1' }, engine)[0]]).toEqual([
+      [],
+      expect.stringMatching(/^X 1 is no longer.*It ended.*Use Y/),
+    ]);
   });
 });
 

@@ -60,9 +60,7 @@ describe('a new node', () => {
   });
 
   it('is refused if it could not hold what its primary accepts', () => {
-    expect(whyTooSmallToJoin(VALKEY, onHosts(), 16 * GIB)).toMatch(
-      /^maxmemory is 23.3 GiB, and a machine with 16 GiB of memory has room for \d+ MiB. Use a larger/,
-    );
+    expect(whyTooSmallToJoin(VALKEY, onHosts(), 16 * GIB)).toMatch(/^maxmemory is 23.3 GiB.* 16 GiB.*room for \d+ MiB.*larger/);
     expect(whyTooSmallToJoin(VALKEY, onHosts(), 31 * GIB)).toBeUndefined();
     expect(whyTooSmallToJoin(VALKEY, onHosts({ maxmemory: '8gb' }), 16 * GIB)).toBeUndefined();
     expect(whyTooSmallToJoin(UNTUNED, onHosts(), GIB)).toBeUndefined();

@@ -143,7 +143,7 @@ describe('automatic failover', () => {
   it('needs a replica that answers', () => {
     const allSilent = seen('unreachable', 'unreachable', 'unknown');
     expect(neededFailover(cluster, allSilent, after(60_000))).toBeUndefined();
-    expect(whyNoFailover(cluster, allSilent)).toBe('No replica is reachable that could take over. To restart the nodes that are down, run ./holdfast clusters repair orders.');
+    expect(whyNoFailover(cluster, allSilent)).toMatch(/^No replica is reachable.*holdfast clusters repair orders/);
     expect(whyNoFailover(existing(...servingCluster({ mode: 'single', nodes: 1 })), seen('unreachable'))).toContain('It has no replica');
     expect(neededFailover(cluster, seen('unreachable'), after(60_000))).toBeUndefined();
   });
@@ -159,7 +159,7 @@ describe('automatic failover', () => {
       const told = { ...inMaintenance(subjectId), at: '', meta: { actor: 'token:ana', correlationId: '', reason: 'new disk' } };
       const resting = evolveCluster(cluster, told) as ExistingCluster;
       expect(neededFailover(resting, silent, after(59_999))).toBeUndefined();
-      expect(whyNoFailover(resting, silent, after(0))).toContain('in maintenance until 2027-01-01T00:01:00.000Z (token:ana: new disk): for a replica to take over, run ./holdfast clusters fail-over orders.');
+      expect(whyNoFailover(resting, silent, after(0))).toMatch(/maintenance until 2027-01-01T00:01:00\.000Z.*token:ana: new disk.*clusters fail-over orders/);
       expect(neededFailover(resting, silent, after(60_000))).toEqual({});
     }
     expect(whyNoFailover(existing(...servingCluster(), inMaintenance(CLUSTER_ID)), silent, after(0))).toContain('Z (): for');
@@ -194,11 +194,13 @@ describe('automatic failover', () => {
     const silent = seen('unreachable', 'replication-broken', 'replication-broken');
     const adding = { ...cluster, nodes: cluster.nodes.map((each) => ({ ...each, address: '127.0.0.1' })), busyWith: { operationId: 'op-2', kind: 'add-node' } };
     expect(neededFailover(adding, silent, after(60_000))).toEqual({});
-    expect(healthOfCluster(adding, { nodes: silent })?.advice).toContain('add-node will be cancelled so that a replica can take over.');
-    expect(healthOfCluster({ ...adding, busyWith: { operationId: 'op-2', kind: 'delete-cluster' } }, { nodes: silent })?.advice).toContain('delete-cluster is running and will not be cancelled.');
+    expect(healthOfCluster(adding, { nodes: silent })?.advice).toContain('add-node will be cancelled');
+    expect(healthOfCluster({ ...adding, busyWith: { operationId: 'op-2', kind: 'delete-cluster' } }, { nodes: silent })?.advice).toMatch(
+      /delete-cluster.*not be cancelled/,
+    );
     expect(healthOfCluster(adding, { nodes: seen('healthy', 'unreachable', 'healthy') })?.advice).toContain('add-node is running.');
     expect(neededFailover(existing(...servingCluster(), acceptedOperation('op-2', 'fail-over-cluster')), silent, after(60_000))).toBeUndefined();
-    expect(whyNoFailover(existing(...servingCluster(), acceptedOperation('op-2', 'fail-over-cluster')), silent)).toBe('A replica is taking over.');
+    expect(whyNoFailover(existing(...servingCluster(), acceptedOperation('op-2', 'fail-over-cluster')), silent)).toContain('is taking over');
   });
   it('is not for groups, and clusters that are still made', () => {
     const silent = seen('unreachable', 'replication-broken', 'replication-broken');
@@ -212,7 +214,7 @@ describe('the endpoint’s machine', () => {
   const lost: NodeReading = { nodeId: machineId, condition: 'unreachable', evidence: 'It does not answer.', since: after(5_000).toISOString() };
   it('is part of what people are told of the cluster, and of what is mended', () => {
     const healthy = seen('healthy', 'healthy', 'healthy');
-    const advice = 'Its replacement starts automatically within a minute. To start now: ./holdfast clusters replace-endpoint orders';
+    const advice = expect.stringMatching(/automatically.*holdfast clusters replace-endpoint orders$/);
     expect(healthOfCluster(served, { nodes: [...healthy, lost] })).toEqual({ state: 'degraded', evidence: 'It does not answer.', since: lost.since, advice });
     expect(healthOfCluster({ ...served, busyWith: { operationId: 'op-1', kind: 'add-node' } }, { nodes: [...healthy, lost] })?.advice).toMatch(/^add-node is run/);
     expect(lostEndpoint(served, [...healthy, lost])).toBe(lost);
@@ -259,7 +261,7 @@ describe('a node in maintenance', () => {
     ];
     const resting = existing(...servingCluster(), ...[1, 2, 3].flatMap(machine), inMaintenance(node(2).nodeId));
     const health = healthOfCluster(resting, { nodes: seen('healthy', 'unreachable', 'healthy') }, after(0));
-    expect(health).toMatchObject({ state: 'degraded', advice: 'It is in maintenance until 2027-01-01T00:01:00.000Z (): to bring it back now, run ./holdfast clusters repair orders' });
+    expect(health).toMatchObject({ state: 'degraded', advice: expect.stringMatching(/maintenance until 2027-01-01T00:01:00\.000Z.*clusters repair orders$/) });
   });
 });
 

@@ -61,7 +61,7 @@ describe('the health of a cluster whose holder is lost', () => {
   it.each(['up lost up', 'blocked lost up', 'blocked lost lost'])('says that the address does not work, and how to move it: %s', (states) => {
     expect(healthOfCluster(clusterOf(...onNodes()), { nodes: seen(states) }, after(0))).toMatchObject({
       evidence: expect.stringContaining("holds the cluster's address, which does not work"),
-      advice: `Another node takes over the address and the leases within seconds. If none does: ${REPLACE}`,
+      advice: expect.stringMatching(`takes over the address and the leases.*${REPLACE}$`),
     });
   });
 

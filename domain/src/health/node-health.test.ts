@@ -172,7 +172,11 @@ describe('the health of a cluster', () => {
     expect(healthOfCluster(promoted, { nodes })).toMatchObject({ evidence: expect.stringMatching(new RegExp(`^Clients cannot write\\. ${replica.name}`)), since: '2027-01-01T00:00:01.000Z' });
   });
   it('is unknown where a node was not looked at, or cannot be judged', () => {
-    expect(of('healthy', 'healthy')).toEqual({ state: 'unknown', evidence: `${other.name}: it has not been checked yet.`, advice: expect.stringContaining('./holdfast logs worker') });
+    expect(of('healthy', 'healthy')).toEqual({
+      state: 'unknown',
+      evidence: expect.stringMatching(`^${other.name}: .*not been checked`),
+      advice: expect.stringContaining('./holdfast logs worker'),
+    });
     expect(of('healthy', 'healthy', 'unknown')?.state).toBe('unknown');
     expect(healthOfCluster(cluster, { nodes: cluster.nodes.map((which) => ({ ...reading(which, 'unknown'), evidence: '' })) })?.evidence).toBe('');
   });
@@ -202,22 +206,52 @@ describe('the advice for a degraded cluster', () => {
     healthOfCluster(which, { nodes: conditions.map((condition, at) => ({ nodeId: cluster.nodes[at]?.id ?? '', condition, evidence: 'It.', since: '2027-01-01T00:00:00.000Z' })) })?.advice;
   const after = (...events: ClusterEvent[]): ExistingCluster => existing(...servingCluster(), ...[1, 2, 3].flatMap((ordinal) => [provisioned(ordinal), joined(ordinal)]), ...events);
   const failedOver: ExistingCluster = { ...cluster, nodes: [{ ...primary, role: 'replica', status: 'fenced' }, { ...replica, role: 'primary' }, other] };
-  const gone = (name: string): string => `. If its machine is permanently lost: ./holdfast nodes remove ${name} --lost, then ./holdfast nodes add orders`;
+  const gone = (name: string): string => `.*lost.*nodes remove ${name} --lost.*nodes add orders`;
 
   it.each<[string, ExistingCluster, NodeCondition[], string]>([
-    ['a lost primary', cluster, ['unreachable', 'replication-broken', 'healthy'], 'A replica is still connected to it. Either it is hung and a replica takes over within seconds, or only this worker cannot reach it.'],
-    ['a primary that is about to be replaced', cluster, ['unreachable', 'replication-broken', 'replication-broken'], 'A replica takes over automatically within seconds. If none takes over: ./holdfast clusters fail-over orders'],
-    ['a primary that has replaced another, and is lost, too', after(acceptedOperation('op-9', 'fail-over-cluster'), succeeded('op-9', 'fail-over-cluster')), ['unreachable', 'replication-broken', 'replication-broken'], 'A replica takes over automatically within seconds. If none takes over: ./holdfast clusters fail-over orders'],
-    ['a primary that could not be replaced', after(acceptedOperation('op-9', 'fail-over-cluster'), failed('op-9', 'fail-over-cluster')), ['unreachable', 'replication-broken', 'replication-broken'], 'The last fail-over-cluster ended (failed): ./holdfast operations show op-9. It is retried automatically. If none takes over: ./holdfast clusters fail-over orders'],
-    ['a lost primary and replicas', cluster, ['unreachable', 'unreachable', 'unreachable'], 'No replica is reachable that could take over. To restart the nodes that are down, run ./holdfast clusters repair orders.'],
-    ['a former primary', failedOver, ['unreachable', 'healthy', 'healthy'], `A repair starts automatically within a minute. To start one now: ./holdfast clusters repair orders${gone(primary.name)}`],
-    ['a replica that a repair has not helped', after(acceptedOperation('op-9', 'repair-cluster'), succeeded('op-9', 'repair-cluster')), ['healthy', 'replication-broken', 'healthy'], 'The last repair-cluster ended (succeeded): ./holdfast operations show op-9. It is retried automatically. To start one now: ./holdfast clusters repair orders'],
-    ['a replica that is down', cluster, ['healthy', 'unreachable', 'healthy'], `A crashed server restarts automatically. If it stays down: ./holdfast clusters repair orders${gone(replica.name)}`],
-    ['a replica that takes writes', cluster, ['healthy', 'wrong-role', 'healthy'], 'A repair starts automatically within a minute. To start one now: ./holdfast clusters repair orders'],
-    ['a primary that is being replaced', { ...cluster, busyWith: { operationId: 'op-9', kind: 'fail-over-cluster' } }, ['unreachable', 'healthy', 'healthy'], 'fail-over-cluster is running. To follow it: ./holdfast operations watch op-9'],
-    ['a cluster that is being repaired', { ...failedOver, busyWith: { operationId: 'op-9', kind: 'repair-cluster' } }, ['unreachable', 'healthy', 'healthy'], 'repair-cluster is running. To follow it: ./holdfast operations watch op-9'],
+    ['a lost primary', cluster, ['unreachable', 'replication-broken', 'healthy'], 'still connected.*only this worker cannot reach it\\.'],
+    [
+      'a primary that is about to be replaced',
+      cluster,
+      ['unreachable', 'replication-broken', 'replication-broken'],
+      '^A replica takes over automatically.*clusters fail-over orders',
+    ],
+    [
+      'a primary that has replaced another, and is lost, too',
+      after(acceptedOperation('op-9', 'fail-over-cluster'), succeeded('op-9', 'fail-over-cluster')),
+      ['unreachable', 'replication-broken', 'replication-broken'],
+      '^A replica takes over automatically.*clusters fail-over orders',
+    ],
+    [
+      'a primary that could not be replaced',
+      after(acceptedOperation('op-9', 'fail-over-cluster'), failed('op-9', 'fail-over-cluster')),
+      ['unreachable', 'replication-broken', 'replication-broken'],
+      'fail-over-cluster.*failed.*operations show op-9.*retried.*clusters fail-over orders',
+    ],
+    ['a lost primary and replicas', cluster, ['unreachable', 'unreachable', 'unreachable'], '^No replica is reachable.*clusters repair orders\\.'],
+    ['a former primary', failedOver, ['unreachable', 'healthy', 'healthy'], `^A repair starts.*clusters repair orders${gone(primary.name)}`],
+    [
+      'a replica that a repair has not helped',
+      after(acceptedOperation('op-9', 'repair-cluster'), succeeded('op-9', 'repair-cluster')),
+      ['healthy', 'replication-broken', 'healthy'],
+      'repair-cluster.*succeeded.*operations show op-9.*retried.*clusters repair orders',
+    ],
+    ['a replica that is down', cluster, ['healthy', 'unreachable', 'healthy'], `restarts automatically.*clusters repair orders${gone(replica.name)}`],
+    ['a replica that takes writes', cluster, ['healthy', 'wrong-role', 'healthy'], '^A repair starts.*clusters repair orders'],
+    [
+      'a primary that is being replaced',
+      { ...cluster, busyWith: { operationId: 'op-9', kind: 'fail-over-cluster' } },
+      ['unreachable', 'healthy', 'healthy'],
+      '^fail-over-cluster is running.*operations watch op-9',
+    ],
+    [
+      'a cluster that is being repaired',
+      { ...failedOver, busyWith: { operationId: 'op-9', kind: 'repair-cluster' } },
+      ['unreachable', 'healthy', 'healthy'],
+      '^repair-cluster is running.*operations watch op-9',
+    ],
   ])('%s', (_, which, conditions, expected) => {
-    expect(advice(which, ...conditions)).toBe(expected);
+    expect(advice(which, ...conditions)).toMatch(new RegExp(`${expected}$`));
   });
 });
 

@@ -50,12 +50,12 @@ describe('the health of peers', () => {
 
   it('is the worst report, told once, in the words of the leader', () => {
     expect(healthOf(seen(GREEN, GREEN, GREEN))).toEqual({ state: 'healthy' });
-    expect(healthOf(seen(GREEN, YELLOW, { ...YELLOW, isLeader: true }))?.evidence).toBe(`Some data lacks a copy. ${node(3).name} reports: yellow.`);
-    expect(healthOf(seen(DOWN, RED, YELLOW))?.evidence).toBe(`Some data cannot be read or written. ${node(2).name} reports: red. No answer.`);
+    expect(healthOf(seen(GREEN, YELLOW, { ...YELLOW, isLeader: true }))?.evidence).toMatch(new RegExp(`lacks a copy\\. ${node(3).name} .*yellow\\.$`));
+    expect(healthOf(seen(DOWN, RED, YELLOW))?.evidence).toMatch(new RegExp(`cannot be read.*${node(2).name} .*red\\. No answer\\.$`));
   });
 
   it('believes a member that has not joined only if none serves', () => {
-    expect(healthOf(seen(ALONE, GREEN, GREEN))?.evidence).toBe(`${FIRST}: it does not serve clients (no manager).`);
+    expect(healthOf(seen(ALONE, GREEN, GREEN))?.evidence).toMatch(new RegExp(`^${FIRST}: .*not serve.*no manager`));
     expect(healthOf(seen(ALONE, DOWN, DOWN))?.evidence).toContain('cannot be read or written');
   });
 

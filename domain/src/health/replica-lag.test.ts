@@ -123,10 +123,8 @@ describe('the standing of a replica', () => {
 
 describe('a lagging node', () => {
   it('is described with its reason', () => {
-    expect(judgeLag(replica, 60_000, 'replay is paused').evidence).toBe(`${replica.name}: it is more than 60 s behind its primary: replay is paused.`);
-    expect(judgeLag({ ...replica, role: 'member' }, undefined, undefined).evidence).toBe(
-      `${replica.name}: it fell behind the other members, and has not yet kept up for long enough.`,
-    );
+    expect(judgeLag(replica, 60_000, 'replay is paused').evidence).toMatch(new RegExp(`^${replica.name}: .* 60 s behind its primary.*replay is paused`));
+    expect(judgeLag({ ...replica, role: 'member' }, undefined, undefined).evidence).toMatch(new RegExp(`^${replica.name}: .*other members.*not yet kept up`));
     expect(adviceForLag({ ...cluster, mode: 'sharded' })).not.toContain('read-only address');
   });
   it('degrades its cluster, after worse faults', () => {

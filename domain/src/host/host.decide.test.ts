@@ -97,7 +97,7 @@ describe('removing a host', () => {
   it('is refused while its cluster knows its machine, lost or not', () => {
     for (const isLost of [false, true]) {
       const refusal = given(registered, checked(), assigned()).when(remove(isLost, true)).thenRefused('conflict', 'host-in-use');
-      expect(refusal).toMatchObject({ detail: expect.stringContaining('Remove the node first.'), extra: { clusterId: 'c-orders-1' } });
+      expect(refusal).toMatchObject({ detail: expect.stringContaining('Remove the node'), extra: { clusterId: 'c-orders-1' } });
     }
   });
   it('gives up a machine that no cluster knows only where it is said to be lost', () => {

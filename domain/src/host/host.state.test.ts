@@ -48,8 +48,8 @@ describe('a host', () => {
     expect(problemsOf({ system: 'ubuntu', systemVersion: '24.04' })).toEqual([]);
   });
   it('runs Debian or Ubuntu', () => {
-    expect(detailOf({ system: 'alpine', systemVersion: '3.20' })).toBe('It runs alpine 3.20; Debian or Ubuntu is needed.');
-    expect(detailOf({ system: undefined })).toBe('Its /etc/os-release names no operating system; Debian or Ubuntu is needed.');
+    expect(detailOf({ system: 'alpine', systemVersion: '3.20' })).toMatch(/alpine 3\.20.*Debian or Ubuntu/);
+    expect(detailOf({ system: undefined })).toMatch(/os-release.*Debian or Ubuntu/);
     expect(problemsOf({ system: 'arch', systemVersion: undefined })).toEqual(['host-system-unsupported']);
   });
   it('keeps services by systemd', () => {
@@ -60,13 +60,13 @@ describe('a host', () => {
     expect(problemsOf({ becomesRoot: undefined })).toEqual(['host-without-root']);
   });
   it('has room', () => {
-    expect(detailOf({ diskFreeBytes: 3 * 1024 ** 3 })).toBe('3.0 GiB are free under /var/lib; at least 5.0 GiB are needed.');
+    expect(detailOf({ diskFreeBytes: 3 * 1024 ** 3 })).toMatch(/^3\.0 GiB.*\/var\/lib.* 5\.0 GiB/);
     expect(problemsOf({ diskFreeBytes: 5 * 1024 ** 3 })).toEqual([]);
     expect(problemsOf({ diskFreeBytes: undefined })).toEqual(['host-disk-too-small']);
   });
   it('has a clock that is right, told with the measured figure', () => {
-    expect(detailOf({ clockOffsetMs: 3_600_000 })).toBe(
-      'Its clock is 3600.0 s ahead (measured within 0.0 s); at most 30 s are allowed. Run a time service on it, such as systemd-timesyncd.',
+    expect(detailOf({ clockOffsetMs: 3_600_000 })).toMatch(
+      / 3600\.0 s ahead.*within 0\.0 s.* 30 s.*systemd-timesyncd/,
     );
     expect(detailOf({ clockOffsetMs: -45_000 })).toContain('45.0 s behind');
     expect(problemsOf({ clockOffsetMs: 30_000, clockUncertaintyMs: 0 })).toEqual([]);

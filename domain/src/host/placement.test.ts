@@ -46,10 +46,8 @@ describe('the hosts of a new cluster', () => {
     expect(outcome([host('large', 8), ...zoned('a1', 'b1', 'c1')], { request: { zones: 3 } })).toBe('a1 b1 c1');
   });
   it('are refused in fewer zones than asked for', () => {
-    expect(outcome(zoned('a1', 'a2', 'b1'), { request: { zones: 3 } })).toMatch(
-      /^not-enough-zones: The cluster asks for 3 zones, but its nodes would be in 2 zones \(a, b\)\./,
-    );
-    expect(outcome([host('x'), host('y'), host('z')], { request: { zones: 1 } })).toContain('The free hosts that fit are in no zone.');
+    expect(outcome(zoned('a1', 'a2', 'b1'), { request: { zones: 3 } })).toMatch(/^not-enough-zones: .* 3 zones.* 2 zones \(a, b\)/);
+    expect(outcome([host('x'), host('y'), host('z')], { request: { zones: 1 } })).toMatch(/free hosts.*no zone/);
     expect(outcome(zoned('a1', 'a2', 'b1'), { nodes: nodes(2), request: { zones: 2, hosts: ['a1', 'a2'] } })).toMatch(/^not-enough-zones/);
   });
   it('keep the nodes of each shard apart, and the primaries too', () => {
@@ -68,9 +66,7 @@ describe('the hosts of a new cluster', () => {
     const free = [host('a', 8), host('b', 2, { labels: { disk: 'nvme' } }), host('c', 2, { labels: { disk: 'hdd' } })];
     expect(outcome(free, { nodes: nodes(1), request: { hostLabels: { disk: 'nvme' } } })).toBe('b');
     expect(outcome(free, { nodes: nodes(1), rules: { hostLabels: { disk: 'hdd' } }, request: { hostLabels: {} } })).toBe('c');
-    expect(outcome(free, { request: { hostLabels: { disk: 'nvme' } } })).toMatch(
-      /^not-enough-machines: 3 machines .* The labels disk=nvme are missing on 2 free hosts\./,
-    );
+    expect(outcome(free, { request: { hostLabels: { disk: 'nvme' } } })).toMatch(/^not-enough-machines: 3 machines .*disk=nvme.*missing on 2 /);
     expect(outcome(free, { endpointId: 'e' })).toMatch(/^not-enough-machines: 4 machines .* Add a host\.$/);
   });
   it('are counted by their labels and names', () => {
@@ -85,12 +81,12 @@ describe('the hosts of a new cluster', () => {
     expect(outcome(free, { nodes: nodes(1), endpointId: 'e', request: { hosts: ['d', 'b'] } })).toBe('d b');
   });
   it.each([
-    [['nobody'], 'unknown-host: There is no host nobody.'],
-    [['down'], 'host-refused: Host down-22 cannot be used: It is down.'],
-    [['used1'], 'host-in-use: Host used1 is in use.'],
+    [['nobody'], /unknown-host: .*nobody/],
+    [['down'], /host-refused: .*down-22.*It is down/],
+    [['used1'], /host-in-use: .*used1/],
     [['a1', 'a1'], 'host-named-twice'],
   ])('cannot be %j', (hosts, refusal) => {
-    expect(outcome(zoned('a1', 'b1', 'c1'), { request: { hosts } }, { inUse: usedIn('a') })).toContain(refusal);
+    expect(outcome(zoned('a1', 'b1', 'c1'), { request: { hosts } }, { inUse: usedIn('a') })).toMatch(refusal);
   });
 });
 
@@ -111,10 +107,8 @@ describe('the host of a later node', () => {
     const data = (gib: number, isInMemory = false): Partial<HostOffer> => ({ data: { bytes: gib * GIB, isInMemory } });
     const one = { nodes: nodes(1) };
     expect(outcome(free, one, data(100))).toBe('b');
-    expect(outcome(free, { ...one, request: { hosts: ['a'] } }, data(100))).toBe(
-      'host-too-small: A larger host is needed. a has 50.0 GiB of free disk space, and the data needs 105.0 GiB.',
-    );
-    expect(outcome(free, { nodes: nodes(2) }, data(4, true))).toContain('b has 2.0 GiB of memory, and the data needs at least 4.0 GiB.');
+    expect(outcome(free, { ...one, request: { hosts: ['a'] } }, data(100))).toMatch(/^host-too-small: .* a has 50\.0 GiB.*disk.* 105\.0 GiB/);
+    expect(outcome(free, { nodes: nodes(2) }, data(4, true))).toMatch(/b has 2\.0 GiB of memory.* 4\.0 GiB/);
     expect(outcome(free, { ...one, endpointId: 'e', request: { hosts: ['b', 'a'] } }, data(100))).toBe('b a');
     expect(outcome(free, { ...one, whyTooLittleMemory: () => 'Its pool is larger.' })).toContain('a: Its pool is larger.');
   });

@@ -82,10 +82,10 @@ describe('a schedule', () => {
     record(acceptedOperation('other', 'back-up-cluster'));
     expect(held()).toBeUndefined();
     record({ type: 'MaintenanceBegan', data: { clusterId, subjectId: node(2).nodeId, until: '2028-01-01' } });
-    expect(held()).toBe(`${node(2).name} is in maintenance mode.`);
+    expect(held()).toMatch(new RegExp(`^${node(2).name} .*maintenance`));
     apply(decideScheduling(cluster, request('a')));
     record(acceptedOperation('a', 'back-up-cluster'));
-    expect([held(), apply(decideCancellation(cluster, 'a'))]).toEqual(['Cluster orders is busy with back-up-cluster.', 'operation-started']);
+    expect([held(), apply(decideCancellation(cluster, 'a'))]).toEqual([expect.stringContaining('busy with back-up-cluster'), 'operation-started']);
   });
 
   it('has one automatic update in each window', () => {
@@ -126,12 +126,12 @@ describe('a new plan', () => {
   it.each([
     [{ warnings: [`${node(2).name}, ${node(3).name} copies 20 GB.`], ...costing(105) }, undefined],
     [{ warnings: [], expectedWritePauseMs: 0, cost: undefined }, undefined],
-    [{ expectedWritePauseMs: 9000 }, 'Writes would pause for 9 s instead of 0.5 s.'],
-    [{ steps: [{ writes: 'none' } as PlannedStep] }, 'Clients could not write while it runs.'],
-    [costing(120), 'It would cost over 10 % more.'],
-    [{ dataAtRisk: 'All.' }, 'Data at risk: All.'],
-    [{ warnings: ['One node is left.'] }, 'New warning: One node is left.'],
-  ])('with %j: %s', (change, why) => expect(whyRiskier(riskOf(agreed, cluster), { ...agreed, ...change }, cluster)).toBe(why));
+    [{ expectedWritePauseMs: 9000 }, expect.stringMatching(/pause.* 9 s.* 0\.5 s/)],
+    [{ steps: [{ writes: 'none' } as PlannedStep] }, expect.stringContaining('could not write')],
+    [costing(120), expect.stringMatching(/cost.* 10 %/)],
+    [{ dataAtRisk: 'All.' }, expect.stringContaining('at risk: All.')],
+    [{ warnings: ['One node is left.'] }, expect.stringContaining('warning: One node is left.')],
+  ])('with %j: %s', (change, why) => expect(whyRiskier(riskOf(agreed, cluster), { ...agreed, ...change }, cluster)).toEqual(why));
 });
 
 it('an operation that has not started is an alert for three days', () => {

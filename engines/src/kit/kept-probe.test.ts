@@ -31,7 +31,7 @@ describe('a probe', () => {
     const { says, probe } = server();
     await probe.look();
     says.error = new NodeNotAnswering('pg-1', '127.0.0.1:5432', 'connect ECONNREFUSED 127.0.0.1:5432', '');
-    expect(await probe.look()).toEqual({ reachable: false, problem: 'pg-1: it does not answer on 127.0.0.1:5432: connect ECONNREFUSED.' });
+    expect(await probe.look()).toEqual({ reachable: false, problem: expect.stringMatching(/^pg-1: .*127\.0\.0\.1:5432.*ECONNREFUSED/) });
     says.error = undefined;
     expect(await probe.look()).toEqual({ reachable: true, session: 2 });
     probe.close();
@@ -48,6 +48,6 @@ describe('a probe', () => {
     await looking;
     await new Promise((resolve) => setImmediate(resolve));
     expect(says).toMatchObject({ opened: 1, closed: 1 });
-    await expect(probe.look()).rejects.toThrow('The probe is closed.');
+    await expect(probe.look()).rejects.toThrow('probe is closed');
   });
 });

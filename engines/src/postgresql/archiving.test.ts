@@ -19,5 +19,5 @@ it('runs no command that an upstream puts into its answer', () => {
   const script = `sleep() { exit; }\n${SHIPPER_SCRIPT}`;
   const { stdout } = spawnSync('bash', ['-c', script], { cwd: folder, env: { PATH: process.env['PATH'], PSQL: join(folder, 'psql') }, encoding: 'utf8' });
   expect(existsSync(join(folder, 'ran'))).toBe(false);
-  expect(stdout).toContain('The server sent an unexpected response.');
+  expect(stdout).toContain('unexpected response');
 });

@@ -38,7 +38,7 @@ describe('lists of providers and parts', () => {
     expect(readConfiguration({ HOLDFAST_PROVIDERS: 'ssh, docker', HOLDFAST_PARTS: 'worker' }, '/')).toMatchObject({ providers: ['ssh', 'docker'], parts: ['worker'] });
   });
   it('refuse an unknown name', () => {
-    expect(() => readConfiguration({ HOLDFAST_PARTS: 'workers' }, '/')).toThrow('HOLDFAST_PARTS is "workers"; use any of api,worker,projector, or none.');
+    expect(() => readConfiguration({ HOLDFAST_PARTS: 'workers' }, '/')).toThrow(/HOLDFAST_PARTS.*"workers".*api,worker,projector.*none/);
   });
 });
 

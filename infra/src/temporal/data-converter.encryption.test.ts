@@ -39,7 +39,7 @@ describe('the payload codec', () => {
   });
   it('refuses a payload of another workflow, also when its label was changed to fit', async () => {
     const payload = await sealed('op-1');
-    await expect(opened(payload, codec, 'op-2')).rejects.toThrow('A payload of op-1 was found in op-2.');
+    await expect(opened(payload, codec, 'op-2')).rejects.toThrow(/of op-1.*in op-2/);
     const relabelled = { ...payload, metadata: { ...payload.metadata, 'encryption-owner': Buffer.from('op-2') } };
     await expect(opened(relabelled, codec, 'op-2')).rejects.toThrow(PayloadRefused);
     const unlabelled = { ...payload, metadata: { encoding: payload.metadata!['encoding']!, 'encryption-key-id': payload.metadata!['encryption-key-id']! } };

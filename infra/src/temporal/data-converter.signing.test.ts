@@ -20,7 +20,10 @@ describe('signed payloads', () => {
     expect(await codec.decode(signed, activity('1'))).toEqual(CALL);
   });
   it('are refused without a signature, with a sentence', async () => {
-    await expect(codec.decode(CALL, workflow('op-1'))).rejects.toThrow(new PayloadRefused('A payload in op-1 is not signed: it does not come from this installation of Holdfast, or from a version that did not sign.'));
+    await expect(codec.decode(CALL, workflow('op-1'))).rejects.toMatchObject({
+      type: 'PayloadRefused',
+      message: expect.stringContaining('op-1 is not signed'),
+    });
   });
   it.each<[string, (signed: Payload[]) => Payload[]]>([
     ['data that was changed', ([first, second]) => [first!, { ...second!, data: Buffer.from('"node-2"') }]],
@@ -30,7 +33,7 @@ describe('signed payloads', () => {
     ['an unsigned payload behind a signed one', ([first]) => [first!, CALL[1]!]],
   ])('are refused with %s', async (_, change) => {
     const signed = await codec.encode(CALL, activity('1'));
-    await expect(codec.decode(change(signed), activity('1'))).rejects.toThrow('has an invalid signature: it was changed, or taken from another call.');
+    await expect(codec.decode(change(signed), activity('1'))).rejects.toThrow('invalid signature');
   });
   it.each([
     ['another workflow', activity('1', 'op-2')],

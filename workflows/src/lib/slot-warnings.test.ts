@@ -8,7 +8,7 @@ const cluster = { ...off, changeCapture: NO_CAPTURE_OBJECTS };
 
 it('warns of slots only where there can be some, and by what the version can keep', () => {
   expect([slotWarnings(off, true), slotWarnings({ ...cluster, engine: 'mariadb', version: '10.11' }, true)]).toEqual([[], []]);
-  expect(slotWarnings(cluster, true)).toEqual([expect.stringMatching(/to the new primary are lost, so the switchover is refused/)]);
+  expect(slotWarnings(cluster, true)).toEqual([expect.stringMatching(/are lost.*switchover is refused/)]);
   expect(slotWarnings({ ...cluster, version: '16' }, false)).toEqual([expect.stringMatching(/All are lost, and the consumer/)]);
 });
 

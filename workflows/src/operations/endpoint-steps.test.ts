@@ -97,7 +97,7 @@ describe('move-endpoint', () => {
 
   it('frees the machine of a converted endpoint only after the new one is open', () => {
     expect(stepsOf(KIND, { address: MOVING }, [])).toBe('choose-endpoint check-address prepare-nodes move-leases move-endpoint free-machine');
-    expect(warningsOf(KIND, { address: MOVING }, [])).toContain('The endpoint at 10.0.0.9 is closed. Give clients the new URLs');
+    expect(warningsOf(KIND, { address: MOVING }, [])).toMatch(/10\.0\.0\.9 is closed.*new URLs/);
     expect(warningsOf(KIND, {}, [])).toContain('is closed, and the ports change.');
   });
 

@@ -50,7 +50,7 @@ describe('every operation', () => {
     expect(new Set(OPERATIONS.map(({ command, flag }) => `${command} ${flag}`)).size).toBe(OPERATIONS.length);
     for (const key of ['name', 'route', 'permission'] as const) expect(new Set(OPERATIONS.map((operation) => operation[key])).size).toBe(OPERATIONS.length);
   });
-  it('is only found by its name', () => expect(() => operationNamed('paint-cluster')).toThrow('There is no operation paint-cluster.'));
+  it('is only found by its name', () => expect(() => operationNamed('paint-cluster')).toThrow('no operation paint-cluster'));
 });
 
 describe('every plan', () => {

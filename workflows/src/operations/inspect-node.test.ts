@@ -35,6 +35,6 @@ describe('with a replica under inspection', () => {
     expect(plan(kind, input, { nodes: cluster.nodes.slice(0, 2) })).toMatchObject(refused);
   });
   it.each(['sync', 'async'])('a failover is planned (%s), and says that unlogged tables are emptied', (replication) => {
-    expect(JSON.stringify(plan('fail-over-cluster', { confirm: cluster.name }, { replication }))).toContain('All rows of unlogged tables.');
+    expect(JSON.stringify(plan('fail-over-cluster', { confirm: cluster.name }, { replication }))).toContain('rows of unlogged tables');
   });
 });

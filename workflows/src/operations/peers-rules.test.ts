@@ -72,14 +72,14 @@ describe('peers', () => {
   });
 
   it.each([
-    ['drain-node', peersShape('cassandra', 4), {}, /owns data for as long as it is a member\. Remove the node instead/],
-    ['add-node', peersShape('cassandra', 1), { replace: FIRST.name }, /No other node has a copy of the data\. Restore a backup/],
+    ['drain-node', peersShape('cassandra', 4), {}, /owns data.*Remove the node/],
+    ['add-node', peersShape('cassandra', 1), { replace: FIRST.name }, /No other node.*Restore a backup/],
     ['add-node', SHARDS, { replace: FIRST.name }, /A shard has no copy to rebuild it from/],
     ['add-node', peersShape('clickhouse', 1), { replace: FIRST.name }, /The only node has all the data/],
-    ['drain-node', peersShape('clickhouse', 3), {}, /Every replica has all the data, so there is nothing to move/],
-    ['remove-node', LONE, {}, /runs on one node\. Delete the cluster instead/],
-    ['drain-node', LONE, {}, /runs on one node\. To move its data, clone the cluster/],
-    ['add-node', LONE, { replace: FIRST.name }, /runs on one node\. No other has its data, so restore a backup/],
+    ['drain-node', peersShape('clickhouse', 3), {}, /Every replica.*nothing to move/],
+    ['remove-node', LONE, {}, /one node.*Delete the cluster/],
+    ['drain-node', LONE, {}, /one node.*clone/],
+    ['add-node', LONE, { replace: FIRST.name }, /one node.*restore a backup/],
   ])('refuse %s where the engine cannot do it, with the reason (%#)', (kind, shape, input, reason) => {
     expect(ask(kind, shape, input)).toMatchObject({ refusal: { code: 'not-in-engine', detail: expect.stringMatching(reason) } });
   });

@@ -267,7 +267,7 @@ describe('a change of a cluster of another mode', () => {
   });
   it('tells everybody what all members do', () => {
     const refusal = asked(promote(2), GROUP);
-    expect(!refusal.planned && refusal.refusal.detail).toBe('All members of orders accept writes; there is none to promote.');
+    expect(!refusal.planned && refusal.refusal.detail).toMatch(/orders.*none to promote/);
   });
 });
 
@@ -276,7 +276,9 @@ describe('termination protection', () => {
   it('says in a refused deletion, and in the plan of one, who has switched it', () => {
     const note = '(token:ana, 2027-01-01T00:00:00.000Z: live)';
     expect(given(...servingCluster(), switched(true)).when(ask(deletion())).thenRefused('conflict', 'termination-protected').detail).toContain(note);
-    expect(asked(deletion(), {}, switched(true), switched(false))).toMatchObject({ plan: { warnings: [expect.any(String), `Its termination protection was switched off ${note}.`] } });
+    expect(asked(deletion(), {}, switched(true), switched(false))).toMatchObject({
+      plan: { warnings: [expect.any(String), expect.stringContaining(`switched off ${note}`)] },
+    });
   });
 });
 

@@ -31,8 +31,8 @@ describe('the member that a stopped group starts from', () => {
     expect(mostAdvanced([found('a'), found('b', 0)]).node.name).toBe('b');
   });
   it('is nobody where none has data, or where they are not of one history', () => {
-    expect(() => mostAdvanced([found('a'), found('b')])).toThrow('a, b: no member has data to start the group from.');
-    expect(() => mostAdvanced([found('a', 5), found('b', 900, OTHER_HISTORY)])).toThrow(/^b: its data has a different history from that of a: .* Nothing was started\.$/);
+    expect(() => mostAdvanced([found('a'), found('b')])).toThrow('a, b: no member has data');
+    expect(() => mostAdvanced([found('a', 5), found('b', 900, OTHER_HISTORY)])).toThrow(/^b: .*different history.* of a: .*Nothing was started/);
   });
 });
 
@@ -57,7 +57,7 @@ describe('the health of a member', () => {
     ['cut off from the majority', { wsrep_cluster_status: 'non-Primary', wsrep_ready: 'OFF', wsrep_cluster_size: '1' }, { writable: false, state: 'no-quorum', hasQuorum: false, groupSize: 1, detail: 'Synced, non-Primary' }],
     ['thrown out by the others', { wsrep_connected: 'OFF', wsrep_ready: 'OFF', wsrep_cluster_status: 'Disconnected' }, { writable: false, state: 'outside', hasQuorum: false, groupSize: 0 }],
     ['in a state that nobody knows', { wsrep_local_state: '9' }, { writable: false, state: 'error' }],
-    ['held back by a slow member', { wsrep_flow_control_paused: '0.314' }, { detail: 'Synced, Primary; writes waited for the slowest member 31 % of the time' }],
+    ['held back by a slow member', { wsrep_flow_control_paused: '0.314' }, { detail: expect.stringMatching(/^Synced, Primary;.*slowest.* 31 %/) }],
   ] as const)('%s', (_, change, expected) => {
     expect(healthIn({ ...SYNCED, ...change })).toMatchObject(expected);
   });

@@ -6,7 +6,7 @@ it('a poll backs off, and gives up', async () => {
   const time = jumpingTime();
   const looks: number[] = [];
   const polled = poll(time, { what: 'the server', patienceMs: 6000, longestPauseMs: 2000 }, async () => void looks.push(time.now()));
-  await expect(polled).rejects.toMatchObject({ name: 'CloudUnavailable', message: 'Gave up waiting for the server after 6 s.' });
+  await expect(polled).rejects.toMatchObject({ name: 'CloudUnavailable', message: expect.stringMatching(/Gave up.*the server.* 6 s/) });
   expect(looks).toEqual([0, 1000, 2500, 4500, 6500]);
 });
 

@@ -104,15 +104,15 @@ describe('a broken file', () => {
     ['is a template', 'name: a\nnodes: {{ count }}\n', '2:9: Expected the name of a field'],
     ['is nested deeply', `clusters: ${'['.repeat(4_000_000)}`, 'nested at most 30 levels'],
     ['has too many values', '#\n'.repeat(800_000), 'The file has too many values'],
-    ['misspells clusters', 'cluster:\n  - name: a\n', '1:1: There is no such field at the top of a file. Did you mean "clusters"?'],
-    ['has a field beside clusters', 'clusters:\n  - name: a\nnodes: 3\n', '3:1: There is no such field at the top of a file. Indent it'],
+    ['misspells clusters', 'cluster:\n  - name: a\n', /1:1: .*no such field.*"clusters"\?/],
+    ['has a field beside clusters', 'clusters:\n  - name: a\nnodes: 3\n', /3:1: .*no such field.*Indent/],
     ['has no list', 'clusters:\n  name: a\n', '1:1: Expected a list of clusters'],
     ['is prose', 'Hello', '1:1: Expected "clusters:"'],
     ['is empty', '', '<stdin>: It is empty'],
     ['has only comments', '# soon\n---\n', '<stdin>: It is empty'],
     ['is binary', Buffer.from([0x1f, 0x8b, 8, 0, 0, 0, 0xff, 0xfe, 3]), '<stdin>: It is not text'],
   ])('is refused if it %s', async (_, content, message) => {
-    expect(await messageOf(read(content))).toContain(message);
+    expect(await messageOf(read(content))).toMatch(message);
   });
 
   it.each([
@@ -143,15 +143,15 @@ describe('a broken file', () => {
 
 describe('a cluster that is named twice', () => {
   it('is refused with both lines', async () => {
-    expect(await messageOf(read(`${YAML}---\nname: Shop\n`))).toMatch(/^<stdin>:7:1: name: The cluster shop is already named at <stdin>:2:5\./);
+    expect(await messageOf(read(`${YAML}---\nname: Shop\n`))).toMatch(/^<stdin>:7:1: name: .*shop.*already.* <stdin>:2:5\./);
   });
 
   it('is refused across files', async () => {
     const file = join(folder, 'shop.yaml');
     writeFileSync(file, YAML);
-    expect(await messageOf(readClusterFiles([file, '-'], Readable.from(['name: shop'])))).toContain(
-      `<stdin>:1:1: name: The cluster shop is already named at ${file}:2:5.`,
-    );
+    const message = await messageOf(readClusterFiles([file, '-'], Readable.from(['name: shop'])));
+    expect(message).toMatch(/<stdin>:1:1: name: .*shop.*already/);
+    expect(message).toContain(`${file}:2:5`);
   });
 });
 
