@@ -117,11 +117,11 @@ describe('every activity', () => {
     const others = [...Object.keys(MIGRATION_TIMEOUTS), ...resizing, 'updateAddresses', 'reserveAddress', 'releaseAddress', 'checkSpread', ...journal];
     // test/machines/updates.ssh.test.ts repeats these with the real apt.
     others.push('finishUpdates', 'downloadUpdates', 'readUpdates', 'installUpdates', 'restartUpdated');
-    // test/e2e/major-upgrade-faults.e2e.test.ts kills these.
+    // The journeys kill these.
     others.push(...Object.keys(UPGRADE_TIMEOUTS));
-    // activities.peers.test.ts has these, and test/e2e/peers.e2e.test.ts kills them.
+    // activities.peers.test.ts has these, and the journeys kill them.
     others.push(...Object.keys(PEERS_TIMEOUTS));
-    // test/e2e/rehearsal.e2e.test.ts kills these.
+    // The journeys kill these.
     others.push(...Object.keys(REHEARSAL_TIMEOUTS));
     expect([...new Set(ACTIVITIES.map(([name]) => name)), ...others].sort()).toEqual(Object.keys(activitiesOf()).sort());
   });

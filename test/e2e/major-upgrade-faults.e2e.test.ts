@@ -5,14 +5,13 @@ import { clientUrl } from '../support/client-url.js';
 import { holdsSoon } from '../support/holds-soon.js';
 import { loseMachine } from '../support/lose-machine.js';
 import { SOON_MS, UPGRADE_LIMIT_MS, UpgradeScene } from '../support/major-upgrade-scene.js';
-import { clusterIsAsFactsSay } from '../support/mode-truth.js';
 import { queryOnce } from '../support/pooled-clients.js';
 import { signalAll } from '../support/signal-all.js';
 import { TestStack } from '../support/test-stack.js';
 import { leftovers, onNode, stepStarted } from '../support/truth.js';
 import { stopWriters } from '../support/write-through-endpoint.js';
 
-/** `serving`, `standby`: that primary is lost. `copy-kills`, `switch-kills`: the worker is killed. Several are separated by spaces. */
+/** `serving`, `standby`: that primary is lost. Several are separated by spaces. */
 const CHOSEN = (process.env['HOLDFAST_TEST_UPGRADE_FAULTS'] ?? 'serving').split(' ');
 jest.setTimeout(2 * UPGRADE_LIMIT_MS);
 
@@ -59,18 +58,6 @@ const expectOrdinary = async (): Promise<void> => {
     client.query("select from pg_replication_slots where slot_type = 'logical'"),
   );
   expect(rows).toEqual([]);
-};
-
-const killInSteps = async (verb: 'upgrade' | 'roll-back' | 'finish', isChosen: (step: string, steps: string[]) => boolean = () => true): Promise<void> => {
-  const id = await scene.begin(verb);
-  const steps = (await stack.api.get(`/operations/${id}`)).body['steps']?.map((step) => String(step['name'])) ?? [];
-  expect(steps).not.toEqual([]);
-  for (const step of steps.filter((name) => isChosen(name, steps))) {
-    await stepStarted(stack, id, step, SOON_MS).catch((error: unknown) => scene.succeeded(id).then(() => Promise.reject(error as Error)));
-    await stack.kill('worker');
-    await stack.startPart('worker');
-  }
-  await scene.succeeded(id);
 };
 
 beforeAll(async () => {
@@ -152,26 +139,5 @@ if (CHOSEN.includes('standby')) {
       expect(await scene.cluster()).toMatchObject({ version: '18', nodesEverReserved: 4 });
       expect(await scene.ask('roll-back')).toMatchObject({ code: 'upgrade-not-following' });
     });
-  });
-}
-
-if (CHOSEN.includes('copy-kills')) {
-  it('an upgrade succeeds although the worker is killed in each step before the switch', async () => {
-    await deploy();
-    await scene.losesNothing(() => killInSteps('upgrade', (step, steps) => steps.indexOf(step) < steps.indexOf('prepare-switch')));
-  });
-}
-
-if (CHOSEN.includes('switch-kills')) {
-  it('a roll-back, a switch and a finish succeed although the worker is killed in each step', async () => {
-    await deploy();
-    await scene.losesNothing(async () => {
-      await scene.run('upgrade');
-      await killInSteps('roll-back');
-      await killInSteps('upgrade');
-      await killInSteps('finish');
-    });
-    await expectOrdinary();
-    await clusterIsAsFactsSay(stack, scene.name);
   });
 }

@@ -1,6 +1,6 @@
-// HOLDFAST_TEST_IN_PLACE: `offline`, `kills`, `shards` or `timescaledb`; several may be given, with commas.
+// HOLDFAST_TEST_IN_PLACE: `offline`, `shards` or `timescaledb`; several may be given, with commas.
 import { afterAll, beforeAll, expect, it, jest } from '@jest/globals';
-import { servingPrimaryOf, type OperationPlan } from '@holdfast/domain';
+import { servingPrimaryOf } from '@holdfast/domain';
 import { LocalProvider } from '@holdfast/infra/providers/local';
 import { provenBackups, run } from '../support/backups.js';
 import { holdsSoon } from '../support/holds-soon.js';
@@ -88,23 +88,6 @@ if (CHOSEN.includes('timescaledb')) {
     await expectUpgraded('series');
     await sql('insert into reading values (21)');
     expect(await sql('select count(distinct tableoid)::int as chunks from reading')).toEqual([{ chunks: 3 }]);
-  });
-}
-
-if (CHOSEN.includes('kills')) {
-  it('succeeds although the worker is killed as each step begins', async () => {
-    await deploy('relinked');
-    await underWriter('relinked', async () => {
-      const id = await upgrade('relinked');
-      const [accepted] = await stack.store.readOperationBounds(id);
-      for (const { name } of (accepted?.data as { plan: OperationPlan }).plan.steps) {
-        await stepStarted(stack, id, name, LIMIT_MS);
-        await stack.kill('worker');
-        await stack.startPart('worker');
-      }
-      await stack.succeeded(id);
-    });
-    await expectUpgraded('relinked');
   });
 }
 

@@ -1,9 +1,8 @@
-// Faults during a migration of PostgreSQL. HOLDFAST_TEST_MIGRATION_FAULTS chooses them: `network` (the default), `disks` or `kills`. The tests of each build on each other.
+// Faults during a migration of PostgreSQL. HOLDFAST_TEST_MIGRATION_FAULTS chooses them: `network` (the default) or `disks`. The tests of each build on each other.
 import { execFileSync, spawnSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, rmSync, statSync, truncateSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, afterEach, beforeAll, describe, expect, it, jest } from '@jest/globals';
 import { LOGINS, nodeIdFor, operationStream, secretReference, writerOf, type Side } from '@holdfast/domain';
 import { clusterIdFor } from '../../services/api/src/clusters/cluster-locator.js';
@@ -15,7 +14,7 @@ import { MigrationScene } from '../support/migration-scene.js';
 import type { Shopper } from '../support/shopper.js';
 import { startRelay, type TcpRelay } from '../support/tcp-relay.js';
 import { TestStack } from '../support/test-stack.js';
-import { readCluster, stepStarted } from '../support/truth.js';
+import { readCluster } from '../support/truth.js';
 
 const FAULTS = process.env['HOLDFAST_TEST_MIGRATION_FAULTS'] ?? 'network';
 const NAME = `faulty-${FAULTS}`;
@@ -279,58 +278,9 @@ const fullDisks = (): void => {
 
 const NEXT_WAL_FILE = 'update stock set count = count + 1 where id = 1; select pg_switch_wal()';
 
-/** In these steps the kill waits until their work has changed the source. */
-const HAS_CHANGED: Readonly<Record<string, () => Promise<boolean>>> = {
-  copy: async () => (await foreign.sql('select from pg_replication_slots')).length > 0,
-  'hand-over': async () => !(await admitsClients()),
-};
-
-/** Kills the worker in one step after the other. The last one, which only reads, is left out. */
-const killedInEachStep = async (verb: string, input: object = {}): Promise<void> => {
-  const planned = await stack.api.post(`/clusters/${NAME}/plans`, { operation: `${verb}-migration`, input });
-  const steps = planned.body['plan']?.['steps'] as unknown as { name: string }[];
-  const operationId = await scene.request(verb, input);
-  for (const { name } of steps.filter((step) => step.name !== 'report')) {
-    await stepStarted(stack, operationId, name, SOON_MS);
-    while ((await HAS_CHANGED[name]?.()) === false && (await stepOf(operationId)) === name) await delay(2);
-    await stack.kill('worker');
-    await stack.startPart('worker');
-  }
-  await stack.succeeded(operationId);
-};
-
-const kills = (): void => {
-  it('start', async () => {
-    start = { ...(await scene.validate()), forward: true };
-    await killedInEachStep('start', start);
-    expect(await foreign.sql('select from pg_replication_slots')).toHaveLength(1);
-    await scene.run('compare');
-  });
-
-  it('cancel', async () => {
-    await killedInEachStep('cancel');
-    await isCancelled();
-    await scene.run('start', start);
-    shopper = await scene.shop(1);
-    await scene.run('compare');
-  });
-
-  it.each([['cut-over', 'target'], ['roll-back', 'source']] as const)('%s', async (verb, side) => {
-    await killedInEachStep(verb);
-    await isServedBy(side);
-  });
-
-  it('finish', async () => {
-    for (const verb of ['cut-over', 'compare']) await scene.run(verb);
-    await killedInEachStep('finish');
-    await isFinished();
-  });
-};
-
 const GROUPS: Readonly<Record<string, readonly [title: string, tests: () => void]>> = {
   network: ['the network to the source is cut in', network],
   disks: ['a disk is full:', fullDisks],
-  kills: ['the worker is killed in each step of', kills],
 };
 const group = GROUPS[FAULTS];
 if (group === undefined) throw new Error(`HOLDFAST_TEST_MIGRATION_FAULTS must be one of ${Object.keys(GROUPS).join(', ')}.`);

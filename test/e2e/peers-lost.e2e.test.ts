@@ -1,5 +1,4 @@
 // A cluster of peers grows from one node, loses two and is cloned. HOLDFAST_TEST_ENGINES names the engine; one that keeps no copies is only cloned.
-// With `-killed` after it, which is too long for a suite, the worker is killed in each step of the removal and the clone.
 import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect } from '@jest/globals';
 import type { ClusterNode } from '@holdfast/domain';
@@ -13,13 +12,12 @@ import { modeOf, subjectOf } from '../peers/subjects.js';
 import { Writes } from '../peers/writes.js';
 import { run } from '../support/backups.js';
 import { holdsSoon } from '../support/holds-soon.js';
-import { killWorkerInSteps } from '../support/kill-in-steps.js';
 import { loseMachine } from '../support/lose-machine.js';
 import { TestStack } from '../support/test-stack.js';
 import { leftovers, readCluster } from '../support/truth.js';
 
 const CHOSEN = process.env['HOLDFAST_TEST_ENGINES'] ?? 'kafka';
-const subject = await subjectOf(CHOSEN.replace('-killed', ''));
+const subject = await subjectOf(CHOSEN);
 const { keepsCopies, hasVoters } = modeOf(subject);
 const [NAME, CLONE] = [`lost-${subject.engine}`, `clone-${subject.engine}`];
 const PATH = `/clusters/${NAME}`;
@@ -48,8 +46,6 @@ describe(`a cluster of ${subject.engine}`, () => {
   };
   const operate = async (method: string, path: string, body: object = {}): Promise<void> =>
     expect(await outcomeOf(await stack.api.accepted(method, path, body))).toEqual({ state: 'succeeded' });
-  const operateOrKill: typeof operate = async (method, path, body) =>
-    CHOSEN.endsWith('-killed') ? killWorkerInSteps(stack, await stack.api.accepted(method, path, body)) : operate(method, path, body);
   const expectWhole = async (...ordinals: number[]): Promise<void> => {
     await holdsSoon(async () => expect((await shown()).health).toMatchObject({ state: 'healthy' }), NOTICED_MS);
     expect((await readCluster(stack, NAME)).nodes.map(({ ordinal }) => ordinal)).toEqual(ordinals);
@@ -124,7 +120,7 @@ describe(`a cluster of ${subject.engine}`, () => {
       expect(await outcomeOf(await stack.api.accepted(...removal))).toMatchObject({ problem: { code: 'machine-answers' } });
       await loseMachine(stack, lost, 'local');
       await holdsSoon(async () => expect((await shown()).health).toMatchObject({ state: 'degraded' }), NOTICED_MS);
-      await operateOrKill(...removal);
+      await operate(...removal);
       await expectWhole(3, 4, 5);
     });
   }
@@ -155,7 +151,7 @@ describe(`a cluster of ${subject.engine}`, () => {
     await run(stack, `backups configure ${NAME} local`);
     const newest = new Writes('newest');
     await fill(newest, 1);
-    await operateOrKill('POST', `${PATH}/clones`, { name: CLONE, nodes: 1, noBackups: true });
+    await operate('POST', `${PATH}/clones`, { name: CLONE, nodes: 1, noBackups: true });
     expect((await targetOf(stack, subject, CLONE)).password).not.toBe((await targetOf(stack, subject, NAME)).password);
     await connected(async (client) => {
       for (const table of [writes, newest]) expect(await table.missing(client)).toEqual(subject.restoresRecords ? [] : table.acknowledged);

@@ -1,6 +1,5 @@
-// The life of a cluster of peers. HOLDFAST_TEST_ENGINES names the engine.
-// With `-killed` after it, the worker is killed in each step. Clusters of several nodes leave what follows a removal to `-killed-upkeep`.
-// `-killed-rest` has the operations that neither has time for, and is too long for a suite.
+// What the journeys of peers do not check: errors that clients see, refusals, a cancellation, alerts and leaked secrets.
+// HOLDFAST_TEST_ENGINES names the engine.
 import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect } from '@jest/globals';
 import type { ClusterNode, PeerChange } from '@holdfast/domain';
@@ -13,19 +12,15 @@ import { copiesOf, modeOf, nodesOf, subjectOf } from '../peers/subjects.js';
 import { Writes } from '../peers/writes.js';
 import { provenBackups, run } from '../support/backups.js';
 import { holdsSoon } from '../support/holds-soon.js';
-import { killWorkerInSteps } from '../support/kill-in-steps.js';
 import { loseMachine } from '../support/lose-machine.js';
 import { SecretSearch } from '../support/secret-search.js';
 import { TestStack } from '../support/test-stack.js';
 import { leftovers, readCluster } from '../support/truth.js';
 
 const CHOSEN = process.env['HOLDFAST_TEST_ENGINES'] ?? 'influxdb';
-const KILLS = CHOSEN.includes('-killed');
-const IS_UPKEEP = CHOSEN.endsWith('-upkeep');
-const IS_REST = CHOSEN.endsWith('-rest');
-const subject = await subjectOf(CHOSEN.replace(/-killed.*/, ''));
+const subject = await subjectOf(CHOSEN);
 const { keepsCopies, refusals } = modeOf(subject);
-const NAME = `peers-${subject.engine}${KILLS ? '-k' : ''}${IS_UPKEEP ? 'u' : ''}`;
+const NAME = `peers-${subject.engine}`;
 const PATH = `/clusters/${NAME}`;
 const NOTICED_MS = 120_000;
 const can = (change: PeerChange): boolean => subject.mode !== 'single' && refusals?.[change] === undefined;
@@ -48,9 +43,8 @@ describe(`a cluster of ${CHOSEN}`, () => {
     }
   };
   const ended = (id: string) => viewUntil(id, () => false);
-  const operate = async (method: string, path: string, body: object = {}, kills = KILLS): Promise<void> => {
+  const operate = async (method: string, path: string, body: object = {}): Promise<void> => {
     const id = await stack.api.accepted(method, path, body);
-    if (kills && !((IS_UPKEEP || IS_REST) && path === '/clusters')) await killWorkerInSteps(stack, id);
     const { state, problem } = await ended(id);
     expect({ state, problem }).toEqual({ state: 'succeeded' });
   };
@@ -67,8 +61,6 @@ describe(`a cluster of ${CHOSEN}`, () => {
   beforeAll(async () => {
     stack = await TestStack.start();
     search = await SecretSearch.start(stack);
-    // These variants run the same programs, and have no time to spare.
-    if (KILLS) search.stop();
   }, STEP_MS);
   afterAll(() => stack.stop().finally(() => search.stop()), STEP_MS);
 
@@ -87,7 +79,7 @@ describe(`a cluster of ${CHOSEN}`, () => {
       expect([409, 422]).toContain((await stack.api.post(`${PATH}${path}`, { ...(path.endsWith('promote') && { confirm: name }) })).status);
   });
 
-  if (keepsCopies && !KILLS) {
+  if (keepsCopies) {
     change('keeps a node whose removal would cost a copy or the quorum', async () => {
       const { name } = await oldest();
       const { status, body } = await stack.api.request('DELETE', `${PATH}/nodes/${name}`, { confirm: name });
@@ -96,7 +88,7 @@ describe(`a cluster of ${CHOSEN}`, () => {
     });
   }
 
-  if (can('add') && !IS_UPKEEP && !IS_REST) {
+  if (can('add')) {
     change('gets a node while a client writes', async () => {
       await unnoticed(() => operate('POST', `${PATH}/nodes`));
       await expectWhole(nodesOf(subject) + 1);
@@ -113,31 +105,24 @@ describe(`a cluster of ${CHOSEN}`, () => {
     });
   }
 
-  if (!KILLS || IS_REST) {
-    const kills = IS_REST || subject.mode === 'single';
-    change(`takes a parameter, a new password and new certificates${kills ? ', with the worker killed in each step' : ''}`, async () => {
-      const before = await targetOf(stack, subject, NAME);
-      await operate('POST', `${PATH}/configure`, { set: { [subject.parameter.name]: subject.parameter.value } }, kills);
-      await operate('POST', `${PATH}/rotate-credentials`, { graceMs: 0 }, kills);
-      await rotationEnded(stack, NAME);
-      if (subject.encrypts) await operate('POST', `${PATH}/renew-certificates`, {}, kills);
-      await expect(subject.connect(before).then((client) => client.read(writes.name).finally(() => client.close()))).rejects.toThrow();
-      await expectWhole();
-    });
-  }
+  change('takes a parameter, a new password and new certificates', async () => {
+    const before = await targetOf(stack, subject, NAME);
+    await operate('POST', `${PATH}/configure`, { set: { [subject.parameter.name]: subject.parameter.value } });
+    await operate('POST', `${PATH}/rotate-credentials`, { graceMs: 0 });
+    await rotationEnded(stack, NAME);
+    if (subject.encrypts) await operate('POST', `${PATH}/renew-certificates`, {});
+    await expect(subject.connect(before).then((client) => client.read(writes.name).finally(() => client.close()))).rejects.toThrow();
+    await expectWhole();
+  });
 
-  if (KILLS && can('add') && !IS_UPKEEP && !IS_REST) return;
+  change('restarts its nodes in turn', async () => {
+    const before = await processes();
+    await (keepsCopies ? unnoticed(() => operate('POST', `${PATH}/reboot`)) : operate('POST', `${PATH}/reboot`, { allowDowntime: true }));
+    expect((await processes()).filter((pid) => before.includes(pid))).toEqual([]);
+    await expectWhole();
+  });
 
-  if (!IS_REST) {
-    change('restarts its nodes in turn', async () => {
-      const before = await processes();
-      await (keepsCopies ? unnoticed(() => operate('POST', `${PATH}/reboot`)) : operate('POST', `${PATH}/reboot`, { allowDowntime: true }));
-      expect((await processes()).filter((pid) => before.includes(pid))).toEqual([]);
-      await expectWhole();
-    });
-  }
-
-  if (keepsCopies && !KILLS) {
+  if (keepsCopies) {
     change('is whole after a rolling restart that is cancelled while a server is down', async () => {
       const { nodes } = await readCluster(stack, NAME);
       const counts = () => Promise.all(nodes.map(async ({ id }) => (await leftovers(stack, id)).processes.length));
@@ -149,7 +134,7 @@ describe(`a cluster of ${CHOSEN}`, () => {
     });
   }
 
-  if (can('replace') && !IS_REST) {
+  if (can('replace')) {
     change('reports a lost node, and replaces it', async () => {
       const lost = await oldest();
       await loseMachine(stack, lost, 'local');
@@ -160,7 +145,7 @@ describe(`a cluster of ${CHOSEN}`, () => {
     });
   }
 
-  if (!can('replace') && !KILLS) {
+  if (!can('replace')) {
     change('raises an alert for a silent node that cannot be replaced, and is whole when it returns', async () => {
       const silent = await oldest();
       const alert = { rule: 'node-down', nodeIds: [silent.id], advice: expect.stringContaining('Restore a backup') };
@@ -168,30 +153,6 @@ describe(`a cluster of ${CHOSEN}`, () => {
       expect(await alerts()).not.toContainEqual(expect.objectContaining(alert));
       const thaw = await freezeMachine(stack, silent);
       await holdsSoon(async () => expect(await alerts()).toContainEqual(expect.objectContaining(alert)), NOTICED_MS).finally(thaw);
-      await expectWhole();
-    });
-  }
-
-  if (KILLS && keepsCopies && !IS_REST) return;
-
-  // These runbooks are the same for every engine, so those that start quickly stand for all.
-  if (!keepsCopies && (!KILLS || IS_REST)) {
-    change('is stopped, started and repaired', async () => {
-      await operate('POST', `${PATH}/stop`, { confirm: NAME });
-      expect((await leftovers(stack, (await oldest()).id)).processes).toEqual([]);
-      await operate('POST', `${PATH}/start`);
-      await operate('POST', `${PATH}/repair`, { rebalance: true });
-      await expectWhole();
-    });
-
-    change('resets its parameter, and is resized', async () => {
-      await operate('POST', `${PATH}/configure`, { unset: [subject.parameter.name], restart: true });
-      await operate('POST', `${PATH}/resize`, { plan: 'LARGE-4C-8G', allowDowntime: true });
-      expect((await readCluster(stack, NAME)).nodes.filter(({ plan }) => plan !== 'LARGE-4C-8G')).toEqual([]);
-    });
-
-    change('is updated', async () => {
-      await operate('POST', `${PATH}/update`, { allowDowntime: true });
       await expectWhole();
     });
   }
@@ -211,7 +172,7 @@ describe(`a cluster of ${CHOSEN}`, () => {
 
   check('has left no secret in an event, a history, the arguments of a process or a file that others can read', async () => {
     search.stop();
-    if (!KILLS) expect([...search.commandLines].join()).toContain((await oldest()).id);
+    expect([...search.commandLines].join()).toContain((await oldest()).id);
     // A folder's login is stored as an empty object.
     const secrets = (await search.everySecret()).filter(([name, value]) => !name.includes('identity') && value !== '{}');
     expect((await search.find(secrets)).filter((place) => !place.includes('in private file') || place.includes('/services/'))).toEqual([]);

@@ -1,12 +1,12 @@
-// HOLDFAST_TEST_ENGINES: engines with commas, such as `postgresql`, `mariadb-group` or `valkey-sharded`. `postgresql-killed` also kills the worker.
+// HOLDFAST_TEST_ENGINES: engines with commas, such as `postgresql`, `mariadb-group` or `valkey-sharded`.
 import { afterAll, beforeAll, describe, expect, it, jest } from '@jest/globals';
 import { clusterStream, operationStream } from '@holdfast/domain';
 import { provenBackups, run } from '../support/backups.js';
 import { clientUrl } from '../support/client-url.js';
-import { SOON_MS, UPGRADE_LIMIT_MS, UPGRADE_VERSIONS, UpgradeScene } from '../support/major-upgrade-scene.js';
+import { UPGRADE_LIMIT_MS, UPGRADE_VERSIONS, UpgradeScene } from '../support/major-upgrade-scene.js';
 import { queryOnce } from '../support/pooled-clients.js';
 import { TestStack } from '../support/test-stack.js';
-import { leftovers, readCluster, readClusterById, stepStarted } from '../support/truth.js';
+import { leftovers, readCluster, readClusterById } from '../support/truth.js';
 
 jest.setTimeout(UPGRADE_LIMIT_MS);
 
@@ -14,8 +14,6 @@ const SHAPES: Readonly<Record<string, object>> = {
   group: { mode: 'multi-primary', nodes: 3 },
   sharded: { mode: 'sharded', nodes: 3, shards: 3, replicasPerShard: 0 },
 };
-/** The others are those of a restore and of an upgrade. */
-const OWN_STEPS = ['read-statements', 'plan-statements', 'check', 'open-after-switch', 'compare-statements', 'publish-pause', 'destroy-machines'];
 let stack: TestStack;
 
 beforeAll(async () => {
@@ -38,12 +36,6 @@ describe.each((process.env['HOLDFAST_TEST_ENGINES'] ?? 'postgresql').split(','))
     expect(body).toHaveProperty('operation');
     const [id, copyId] = [String(body['operation']['id']), String(body['operation']['cluster']['id'])];
     expect((await readCluster(stack, name)).busyWith).toBeUndefined();
-    const planned = JSON.stringify((await stack.store.readOperationBounds(id))[0]);
-    for (const step of OWN_STEPS.filter((each) => mode === 'killed' && planned.includes(`"${each}"`))) {
-      await stepStarted(stack, id, step, SOON_MS);
-      await stack.kill('worker');
-      await stack.startPart('worker');
-    }
     await new UpgradeScene(stack, name, version).ended(id);
     expect(await leftovers(stack, copyId)).toEqual({ processes: [], directories: [] });
     expect((await readClusterById(stack, copyId)).status).toBe('deleted');

@@ -1,17 +1,15 @@
 // HOLDFAST_TEST_RESIZE chooses among PARTS.
-import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, it, jest } from '@jest/globals';
-import { clusterStream, operationStream, servingPrimaryOf } from '@holdfast/domain';
+import { clusterStream, servingPrimaryOf } from '@holdfast/domain';
 import { eventually } from '../support/api-client.js';
 import { run } from '../support/backups.js';
 import { clientUrl } from '../support/client-url.js';
-import { killWorkerInSteps } from '../support/kill-in-steps.js';
 import { clusterIsAsFactsSay, writeTo } from '../support/mode-truth.js';
 import { underPooledClients } from '../support/pooled-clients.js';
 import { onServer } from '../support/servers/mysql-asker.js';
 import { onRedisServer } from '../support/servers/redis-asker.js';
 import { TestStack } from '../support/test-stack.js';
-import { leftovers, onNode, readCluster, stepStarted, targetOf } from '../support/truth.js';
+import { onNode, readCluster, stepStarted, targetOf } from '../support/truth.js';
 
 const [SMALL, LARGER, MIB, PATIENCE_MS] = ['SMALL-1C-1G', 'SMALL-1C-2G', 1024 ** 2, 400_000];
 let stack: TestStack;
@@ -112,39 +110,6 @@ const group = async (): Promise<void> => {
   });
 };
 
-/** Kills the worker in each step that it finds running, once. A switchover that is late because of that is undone, and the resize is run again. */
-const kills = async (): Promise<void> => {
-  const [name, killed] = ['resized-killed', new Set<string>()];
-  await stack.deploy(name, { nodes: 2 });
-  await underWrites(name, async () => {
-    for (let runs = 0; runs < 3 && (await readCluster(stack, name)).plan !== LARGER; runs += 1) {
-      const id = await begin(name, { plan: LARGER });
-      while ((await stack.store.readOperationBounds(id)).length < 2) {
-        const last = (await stack.store.readStream(operationStream(id))).at(-1);
-        const step = last?.type === 'StepStarted' ? (last.data as { step: string }).step : undefined;
-        if (step === undefined || killed.has(step)) await delay(20);
-        else {
-          killed.add(step);
-          await stack.kill('worker');
-          await stack.startPart('worker');
-        }
-      }
-    }
-  });
-  expect([...killed]).toEqual(expect.arrayContaining(['resize-node-1', 'resize-node-2']));
-  expect([await buffers(name), await promotions(name)]).toEqual([['512MB', '512MB'], 1]);
-  await clusterIsAsFactsSay(stack, name);
-};
-
-const replacingKills = async (): Promise<void> => {
-  const name = 'replaced-killed';
-  await stack.deploy(name, { engine: 'valkey', version: '9', mode: 'single', nodes: 1 });
-  const old = servingPrimaryOf(await readCluster(stack, name));
-  await underWrites(name, async () => killWorkerInSteps(stack, await begin(name, { plan: LARGER, newNodes: true })));
-  expect([await limits(name), await promotions(name), await leftovers(stack, old.id)]).toEqual([[1536], 1, { processes: [], directories: [] }]);
-  await clusterIsAsFactsSay(stack, name);
-};
-
-const PARTS: Record<string, () => Promise<void>> = { postgresql, valkey, shards, group, kills, 'replacing-kills': replacingKills };
+const PARTS: Record<string, () => Promise<void>> = { postgresql, valkey, shards, group };
 
 it.each(process.env['HOLDFAST_TEST_RESIZE']?.split(' ') ?? Object.keys(PARTS))('resizes a cluster: %s', (part) => PARTS[part]!());

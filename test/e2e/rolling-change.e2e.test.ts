@@ -19,7 +19,6 @@ const PATIENCE_MS = 600_000;
 const MODES: Readonly<Record<string, object>> = {
   group: { mode: 'multi-primary' },
   sharded: { mode: 'sharded', nodes: 6, shards: 3, replicasPerShard: 1 },
-  killed: { nodes: 2 },
 };
 
 /** Asks a primary whether its writes need a replica. */
@@ -64,9 +63,8 @@ describe.each((process.env['HOLDFAST_TEST_ENGINES'] ?? 'postgresql').split(' '))
     }
     await eventually('the API shows it', 30_000, async () => (await stack.api.get(`/clusters/${name}`)).body['replication'] === to || undefined);
   };
-  const reboot = async (meanwhile?: (id: string) => Promise<void>): Promise<void> => {
+  const reboot = async (): Promise<void> => {
     const id = await begin('/reboot');
-    await meanwhile?.(id);
     await stack.succeeded(id);
     const all = await nodes();
     expect([await countOf(id, 'NodeRebooted'), await countOf(id, 'NodePromoted')]).toEqual([
@@ -90,7 +88,7 @@ describe.each((process.env['HOLDFAST_TEST_ENGINES'] ?? 'postgresql').split(' '))
     }),
   );
 
-  testIf(mode !== 'killed' && name !== 'postgresql', 'reboots every node with one switchover for each primary', () => withoutLoss(() => reboot()));
+  testIf(name !== 'postgresql', 'reboots every node with one switchover for each primary', () => withoutLoss(() => reboot()));
 
   testIf(name === 'postgresql', 'reboots every node with one switchover, and no error for pooled clients', async () => {
     expect((await stack.cli('clusters', 'enable-pool', name, '--yes', '--wait')).exitCode).toBe(0);
@@ -120,34 +118,25 @@ describe.each((process.env['HOLDFAST_TEST_ENGINES'] ?? 'postgresql').split(' '))
     }),
   );
 
-  testIf(mode === 'killed', 'reboots every node although the worker is killed in each kind of step', () =>
-    withoutLoss(() =>
-      reboot(async (id) => {
-        for (const step of ['check-node-2', 'stop-node-2', 'reboot-node-2', 'start-node-2', 'rejoin-old-primary', 'stop-node-1', 'start-node-1']) {
-          await stepStarted(stack, id, step, 120_000);
-          await stack.kill('worker');
-          await stack.startPart('worker');
-        }
+  it(
+    'stops at a node that does not come back, and keeps serving',
+    () =>
+      withoutLoss(async () => {
+        const all = await nodes();
+        // PostgreSQL loses its last node, past the point of no return. The others lose their first.
+        const lost = mode === 'group' ? all[1]! : all.find(({ role }) => role.endsWith(name === 'postgresql' ? 'primary' : 'replica'))!;
+        const id = await begin('/reboot');
+        await stepStarted(stack, id, stepOf('reboot', lost), 120_000);
+        // Otherwise the node could be back before it is destroyed.
+        await stack.kill('worker');
+        await provider().destroy(lost.id);
+        await stack.startPart('worker');
+        expect(await stack.ended(id, 120_000)).toBe('failed');
+        const problem = await eventually('the problem shows', 30_000, async () => (await stack.api.get(`/operations/${id}`)).body['problem']);
+        expect(problem).toMatchObject({ code: 'node-not-back', message: expect.stringContaining(`${lost.name} did not come back`) });
+        if (name !== 'postgresql') expect(await countOf(id, 'NodeRebooted')).toBeLessThan(2);
+        if (mode === '') await setReplication('async');
       }),
-    ),
-  );
-
-  testIf(mode !== 'killed', 'stops at a node that does not come back, and keeps serving', () =>
-    withoutLoss(async () => {
-      const all = await nodes();
-      // PostgreSQL loses its last node, past the point of no return. The others lose their first.
-      const lost = mode === 'group' ? all[1]! : all.find(({ role }) => role.endsWith(name === 'postgresql' ? 'primary' : 'replica'))!;
-      const id = await begin('/reboot');
-      await stepStarted(stack, id, stepOf('reboot', lost), 120_000);
-      // Otherwise the node could be back before it is destroyed.
-      await stack.kill('worker');
-      await provider().destroy(lost.id);
-      await stack.startPart('worker');
-      expect(await stack.ended(id, 120_000)).toBe('failed');
-      const problem = await eventually('the problem shows', 30_000, async () => (await stack.api.get(`/operations/${id}`)).body['problem']);
-      expect(problem).toMatchObject({ code: 'node-not-back', message: expect.stringContaining(`${lost.name} did not come back`) });
-      if (name !== 'postgresql') expect(await countOf(id, 'NodeRebooted')).toBeLessThan(2);
-      if (mode === '') await setReplication('async');
-    }),
+    PATIENCE_MS,
   );
 });
