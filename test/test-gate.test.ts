@@ -69,6 +69,12 @@ it('the gate has every journey of the table', () => {
   expect(journeys.sort()).toEqual(JOURNEYS.map(({ name }) => `journey/${name}`).sort());
 });
 
+it('a variant of a journey runs its row with another server, outside the gate', () => {
+  const variant = fileSuites({ HOLDFAST_KEYDB: 'a server' }).find(({ name }: { name: string }) => name === 'journey/valkey keydb-6');
+  expect(variant).toMatchObject({ tier: 'further', env: { HOLDFAST_TEST_JOURNEY: 'valkey', HOLDFAST_TEST_SERVER: 'keydb-6' } });
+  expect(gateFaults({ suites: [suite('journey/valkey'), variant], files: [], gate: { one: ['journey/valkey'] }, leftOut: [] })).toEqual([]);
+});
+
 it('the support matrix says works only for what the gate runs, and keeps previews', () => {
   const modesOf = (title: string, journeys: object[] = []) =>
     new RegExp(`^\\| ${title} \\| (.*) \\|$`, 'm').exec(supportMatrix(ENGINES, domain, journeys))?.[1]?.split(' | ') ?? [];

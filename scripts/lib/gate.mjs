@@ -68,7 +68,7 @@ export const gateFaults = ({ suites, files, gate, leftOut }) => {
     'not-listed': [
       ...files.filter((file) => file.endsWith('.test.ts') && !UNIT_TESTS.some((pattern) => pattern.test(file)) && !listedFiles.has(file)),
       // All journeys share one file.
-      ...suites.filter(({ part, name }) => part === 'journey' && ![...names, ...leftOut].includes(name)).map(({ name }) => name),
+      ...suites.filter((suite) => suite.part === 'journey' && ![...names, ...leftOut].includes(withoutVariant(suite))).map(({ name }) => name),
     ],
     'over-budget': [...Object.keys(gate).flatMap((part) => over(part, suitesOf(part), PART_MINUTES_MAX)), ...over('the gate', chosen, GATE_MINUTES_MAX)],
   };

@@ -17,6 +17,7 @@ export const TIERS = ['first', 'usual', 'further', 'last'];
 const UNSET = Symbol('unset');
 
 const CLOUD_SCENES = { setting: 'HOLDFAST_TEST_CLOUD_SCENE', usual: ['operations', 'losses', 'refusals'] };
+const OWN_SERVER = { setting: 'HOLDFAST_TEST_SERVER', usual: [UNSET] };
 const PEERS = { setting: 'HOLDFAST_TEST_ENGINES', usual: ['influxdb'], further: ['kafka', 'opensearch', 'cassandra', 'clickhouse'] };
 
 /** Files that run once for each value of a setting. Without the setting, as when jest is run by hand, a file chooses by itself. */
@@ -31,7 +32,7 @@ const CHOICES = {
   'clouds/hetzner.cluster': CLOUD_SCENES,
   'clouds/digitalocean.cluster': CLOUD_SCENES,
   'clouds/aws.cluster': CLOUD_SCENES,
-  'clouds/hetzner.cluster-upkeep': { setting: 'HOLDFAST_TEST_UPKEEP', usual: ['migration', 'servers', 'restore', 'machines'] },
+  'clouds/hetzner.cluster-upkeep': { setting: 'HOLDFAST_TEST_UPKEEP', usual: ['migration', 'restore', 'machines'] },
   'clouds/digitalocean.cluster-engines': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['redis-sharded', 'mariadb', 'mariadb-group'] },
   'clouds/server.containers': { setting: 'HOLDFAST_TEST_SYSTEM', usual: [UNSET], further: ['debian-13'] },
   'machines/soak.ssh': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['postgresql'], further: ['mariadb', 'valkey'] },
@@ -81,14 +82,13 @@ const CHOICES = {
   'contract/replica-lag': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['postgresql', 'valkey', 'mariadb'], further: ['galera', 'group-replication', 'mysql'] },
   'contract/postgresql-extensions': { setting: 'HOLDFAST_TEST_BACKUPS', usual: ['postgresql-15', 'postgresql-18'], further: ['postgresql-17'] },
   'contract/change-capture-postgresql': { setting: 'HOLDFAST_TEST_BACKUPS', usual: ['postgresql-18'], further: ['postgresql-17', 'postgresql-14'] },
-  'e2e/change-capture-postgresql': { setting: 'HOLDFAST_TEST_POSTGRESQL', usual: ['18'], further: ['17'] },
   'contract/postgresql-defaults': { setting: 'HOLDFAST_TEST_BACKUPS', usual: ['postgresql-18'], further: ['postgresql-14', 'timescaledb-17'] },
   'contract/live-upgrade-mysql': { setting: 'HOLDFAST_TEST_UPGRADE', usual: ['mariadb-10.11-11.8'], further: ['mysql-8.0-8.4', 'mysql-8.4-9.7'] },
   'contract/live-upgrade-redis': { setting: 'HOLDFAST_TEST_UPGRADE', usual: ['valkey-8-9'], further: ['redis-7-8'] },
   'contract/migration-mysql': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['mariadb'], further: ['mysql'] },
   'contract/major-upgrade-postgresql': { setting: 'HOLDFAST_TEST_UPGRADE', usual: ['14-18'], further: ['15-15', '18-18'] },
   'contract/statement-planner': { setting: 'HOLDFAST_TEST_PLANNER', usual: ['postgresql-14', 'mariadb-10.11'], further: ['mysql-8.4'] },
-  'e2e/rehearsal': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['postgresql'], further: ['valkey', 'valkey-sharded', 'mariadb'] },
+  'e2e/rehearsal': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['postgresql'], further: ['valkey-sharded', 'mariadb'] },
   'contract/migration-postgresql': { setting: 'HOLDFAST_TEST_MIGRATION', usual: ['14-postgresql-18'], further: ['16-timescaledb-17'] },
   'contract/repositories': { setting: 'HOLDFAST_TEST_REPOSITORY', usual: ['local', 's3'], further: ['borg-ssh', 'local-ssh', 'borg', 's3-garage'] },
   'contract/power-cut': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['postgresql'], further: ['mysql'] },
@@ -103,40 +103,38 @@ const CHOICES = {
   'e2e/resize-cluster': { setting: 'HOLDFAST_TEST_RESIZE', usual: ['postgresql'], further: ['valkey shards', 'group'] },
   'e2e/filling-disk-engines': { setting: 'HOLDFAST_TEST_ENGINES', further: ['mariadb valkey', 'mysql'] },
   'e2e/backup-faults': { setting: 'HOLDFAST_TEST_BACKUP_FAULTS', usual: ['mixed'], further: ['outage'] },
-  'e2e/every-engine': { setting: 'HOLDFAST_TEST_ENGINES', first: ['postgresql'], usual: ['valkey', 'mysql', 'mariadb'], further: ['redis', 'timescaledb', 'postgresql 17', 'postgresql 16', 'postgresql 15', 'postgresql 14'] },
-  'e2e/major-upgrade': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['postgresql'], further: ['valkey', 'redis', 'mariadb', 'mysql'] },
+  'e2e/every-engine': { setting: 'HOLDFAST_TEST_ENGINES', first: ['postgresql'], further: ['postgresql 14'] },
+  'e2e/major-upgrade': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['postgresql'], further: ['redis', 'mariadb'] },
   'e2e/major-upgrade-faults': { setting: 'HOLDFAST_TEST_UPGRADE_FAULTS', usual: ['serving'], further: ['standby'] },
   'e2e/migration': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['postgresql'], further: ['mariadb', 'valkey', 'mysql'] },
   'e2e/migration-faults': { setting: 'HOLDFAST_TEST_MIGRATION_FAULTS', usual: ['network'], further: ['disks'] },
   'e2e/multi-primary-cluster': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['mariadb'], further: ['mysql'] },
   'e2e/inspect-backup': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['postgresql'], further: ['mariadb'] },
-  'e2e/automatic-failover': { setting: 'HOLDFAST_TEST_ENGINES', further: ['mysql 8.4', 'mysql 8.0', 'mariadb 11.8', 'timescaledb', 'valkey'] },
   'e2e/failover-report': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['postgresql', 'mariadb'], further: ['mysql', 'mariadb 11.8'] },
   'e2e/resync-cluster': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['postgresql'], further: ['valkey', 'mariadb', 'mysql', 'redis'] },
-  'e2e/undelete-cluster': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['postgresql', 'valkey', 'mariadb'], further: ['valkey-sharded', 'mysql', 'mariadb-group', 'mysql-group', 'timescaledb', 'redis'] },
   'e2e/groups-and-shards': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['valkey', 'mariadb'], further: ['mysql'] },
   'e2e/restore-in-place': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['postgresql'], further: ['valkey', 'mariadb', 'mariadb-group'] },
-  'e2e/rolling-change': {
-    setting: 'HOLDFAST_TEST_ENGINES',
-    usual: ['postgresql', 'valkey-sharded', 'mariadb-group'],
-    further: ['mariadb', 'mysql', 'valkey'],
-  },
+  'e2e/rolling-change': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['postgresql', 'valkey-sharded', 'mariadb-group'] },
   'e2e/five-members': { setting: 'HOLDFAST_TEST_ENGINES', further: ['mariadb', 'mysql'] },
   'e2e/rotate-credentials': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['postgresql'], further: ['valkey-sharded', 'mariadb-group'] },
   'e2e/upgrade': { setting: 'HOLDFAST_TEST_UPGRADE_FROM', usual: ['0c016c71', 'b7a1cc57', '738a419b'] },
   'e2e/unknown-machines': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['postgresql'], further: ['mariadb', 'mysql', 'valkey'] },
   'e2e/sharded-cluster': { setting: 'HOLDFAST_TEST_SHARDS', usual: ['valkey-9'], further: ['valkey-8', 'redis-8', 'redis-7'] },
+  'journey/postgresql': { ...OWN_SERVER, further: ['postgresql-16', 'timescaledb-17'] },
+  'journey/mysql': { ...OWN_SERVER, further: ['mysql-8.4', 'mariadb-11.8'] },
+  'journey/valkey': { ...OWN_SERVER, further: ['redis-8'] },
+  'journey/influxdb': OWN_SERVER,
+  'journey/shards': { ...OWN_SERVER, further: ['valkey-9'] },
 };
 
 /** Variants for servers that are built outside the project. They exist only while the variable names one. */
 const BY_HAND = {
-  HOLDFAST_KEYDB: { 'contract/engine-redis': 'keydb-6', 'contract/backups-redis': 'keydb-6', 'e2e/every-engine': 'keydb', 'e2e/undelete-cluster': 'keydb',
-    'e2e/automatic-failover': 'keydb' },
+  HOLDFAST_KEYDB: { 'contract/engine-redis': 'keydb-6', 'contract/backups-redis': 'keydb-6', 'e2e/every-engine': 'keydb', 'journey/valkey': 'keydb-6' },
   HOLDFAST_INFLUXDB: { 'contract/peers-influxdb': 'influxdb-2' },
   HOLDFAST_COLUMNSTORE: { 'contract/peers-columnstore': UNSET, 'e2e/peers': 'columnstore', 'machines/peers.ssh': 'columnstore',
-    'clouds/hetzner.peers': 'columnstore' },
+    'clouds/hetzner.peers': 'columnstore', 'journey/influxdb': 'columnstore-10.11' },
   HOLDFAST_HYDRA: { 'contract/engine-postgresql.variants': 'hydra-16', 'contract/backups-postgresql': 'hydra-16', 'e2e/every-engine': 'hydra',
-    'e2e/automatic-failover': 'hydra' },
+    'journey/postgresql': 'hydra-16' },
   HOLDFAST_TIMESCALEDB: { 'contract/engine-postgresql.variants': 'timescaledb-17-tsl', 'contract/major-upgrade-timescaledb': 'built',
     'e2e/major-upgrade-in-place': 'timescaledb' },
 };
@@ -189,8 +187,15 @@ export const fileSuites = (env = process.env) => [
       chosen(name, env).map((changes) => suite(name, { files: names.map((file) => `${folder}/${file}`), ...share, ...changes })),
     );
   }),
-  ...Object.entries(JOURNEYS).map(([name, minutes]) =>
-    suite(`journey/${name}`, { files: ['test/journeys/cluster.journey.test.ts'], env: { HOLDFAST_TEST_JOURNEY: name }, expectedMs: minutes * 60_000 }),
+  ...Object.entries(JOURNEYS).flatMap(([name, minutes]) =>
+    chosen(`journey/${name}`, env).map((variant) =>
+      suite(`journey/${name}`, {
+        ...variant,
+        files: ['test/journeys/cluster.journey.test.ts'],
+        env: { ...variant.env, HOLDFAST_TEST_JOURNEY: name },
+        expectedMs: minutes * 60_000,
+      }),
+    ),
   ),
 ];
 

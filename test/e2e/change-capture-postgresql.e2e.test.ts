@@ -65,15 +65,6 @@ it('streams from a slot that pg_recvlogical has created, over TLS', async () => 
   await expectNothingMissed();
 });
 
-it('misses no change across a switchover, and one back', async () => {
-  const cluster = await readCluster(stack, NAME);
-  for (const { name } of [replicasOf(cluster)[0] as ClusterNode, servingPrimaryOf(cluster)]) {
-    await promote(name);
-    expect((await primaryNow()).name).toBe(name);
-    await expectNothingMissed();
-  }
-});
-
 it('misses no change across a failover, and has got none that the new primary lacks', async () => {
   const old = await primaryNow();
   await loseMachine(stack, old, 'local');

@@ -2,13 +2,11 @@ import { once } from 'node:events';
 import { createServer, Socket } from 'node:net';
 import type { TLSSocket } from 'node:tls';
 import { afterAll, beforeAll, describe, expect, it } from '@jest/globals';
-import { endpointMachineId, POOL_PORT, poolPasswordReference, replicasOf, secretReference, servingPrimaryOf, type Machine } from '@holdfast/domain';
+import { endpointMachineId, POOL_PORT, poolPasswordReference, replicasOf, secretReference, type Machine } from '@holdfast/domain';
 import { LocalProvider } from '@holdfast/infra/providers/local';
 import type pg from 'pg';
 import { eventually } from '../support/api-client.js';
 import { clientUrl } from '../support/client-url.js';
-import { leftovers } from '../support/leftovers.js';
-import { loseMachine } from '../support/lose-machine.js';
 import { connectTo, queryOnce, underPooledClients } from '../support/pooled-clients.js';
 import { TestStack } from '../support/test-stack.js';
 import { readCluster } from '../support/truth.js';
@@ -207,13 +205,5 @@ describe('the pooled address', () => {
     expect(JSON.stringify((await stack.api.get(`/operations/${await promote()}`)).body)).not.toContain('were still running');
     await expect(client.query('select 1')).rejects.toThrow();
     await write();
-  }, PATIENCE_MS);
-
-  it('follows a failover, and goes with the cluster', async () => {
-    const before = await cluster();
-    await loseMachine(stack, servingPrimaryOf(before), 'local');
-    await eventually('another node takes writes', 120_000, write);
-    await operate('', { confirm: NAME }, 'DELETE');
-    expect((await leftovers(stack, before.id)).processes).toEqual([]);
   }, PATIENCE_MS);
 });

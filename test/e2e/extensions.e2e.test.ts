@@ -1,7 +1,6 @@
 // Extensions through the command line, on Debian 12's PostgreSQL 15: its sources have PostGIS and pg_cron, and lack pgvector.
 import { afterAll, beforeAll, expect, it, jest } from '@jest/globals';
 import { servingPrimaryOf } from '@holdfast/domain';
-import { eventually } from '../support/api-client.js';
 import { run } from '../support/backups.js';
 import { clientUrl } from '../support/client-url.js';
 import { queryOnce } from '../support/pooled-clients.js';
@@ -15,19 +14,18 @@ jest.setTimeout(PATIENCE_MS);
 let stack: TestStack;
 
 const asOwner = async (sql: string): Promise<unknown> => queryOnce(clientUrl((await stack.api.get(`/clusters/${NAME}/credentials`)).body, 'readWrite'), sql);
-const statuses = async (name = NAME): Promise<Record<string, string>> => {
-  const { items } = JSON.parse((await stack.cli('clusters', 'extensions', 'list', name, '--json')).stdout) as {
+const statuses = async (): Promise<Record<string, string>> => {
+  const { items } = JSON.parse((await stack.cli('clusters', 'extensions', 'list', NAME, '--json')).stdout) as {
     items: { name: string; status: string; version?: string }[];
   };
   return Object.fromEntries(items.map((item) => [item.name, `${item.status} ${item.version ?? ''}`.trim()]));
 };
 /** What each server says to a query with one column `it`. */
-const onEach = async (sql: string, name = NAME): Promise<unknown[]> => {
-  const cluster = await readCluster(stack, name);
+const onEach = async (sql: string): Promise<unknown[]> => {
+  const cluster = await readCluster(stack, NAME);
   return Promise.all(cluster.nodes.map((node) => onNode(stack, cluster, node, async (client) => (await client.query<{ it: unknown }>(sql)).rows[0]?.it)));
 };
 const PRELOADED = `select current_setting('shared_preload_libraries') as it`;
-const PLACE = 'select public.st_astext(place) as it from public.places';
 
 beforeAll(async () => {
   stack = await TestStack.start();
@@ -71,18 +69,4 @@ it('adds them with one switchover, although the worker is killed half way', asyn
   expect(await statuses()).toMatchObject({ postgis: expect.stringMatching(/^added 3\./), pg_cron: expect.stringMatching(/^added 1\./) });
   await asOwner('create extension postgis; create extension pg_cron; create table places as select st_point(1, 2) as place');
   await run(stack, `clusters configure ${NAME} --set auto_explain.log_min_duration=1s --yes --wait`);
-});
-
-it('gives them to a node that joins', async () => {
-  await run(stack, `nodes add ${NAME} --yes --wait`);
-  expect(await onEach(PRELOADED)).toEqual(Array(3).fill('pg_stat_statements,auto_explain,pg_cron'));
-  expect(await onEach(PLACE)).toEqual(Array(3).fill('POINT(1 2)'));
-});
-
-it('gives them to a restored cluster', async () => {
-  // The first scheduled backup may still be running.
-  await stack.succeeded(await eventually('a backup is accepted', PATIENCE_MS, () => stack.api.accepted('POST', `/clusters/${NAME}/backups`, {})));
-  await run(stack, `backups restore ${NAME} --name restored --nodes 1 --no-backups --yes --wait`);
-  expect(await statuses('restored')).toEqual(await statuses());
-  expect(await onEach(PLACE, 'restored')).toEqual(['POINT(1 2)']);
 });

@@ -82,14 +82,6 @@ describe(`a live migration of ${ENGINE}`, () => {
     expect([await scene.foreign.leftovers(), (await scene.view())['phase']]).toEqual([[], 'configured']);
   }, LIMIT_MS);
 
-  it('that is cancelled after its copy leaves nothing on either side', async () => {
-    await scene.run('start', start);
-    await scene.run('cancel');
-    expect(await scene.foreign.leftovers()).toEqual([]);
-    await scene.configure();
-    start = await scene.validate();
-  }, LIMIT_MS);
-
   it('goes on when the worker is killed in the copy, and leads clients to the source', async () => {
     expect(await killedIn(await scene.request('start', { ...start, forward: true }), 'copy')).toBe('succeeded');
     shopper = await scene.shop(1);

@@ -1,8 +1,8 @@
 import { afterAll, beforeAll, describe, expect, it } from '@jest/globals';
 import { defaultVersionOf, workingModes, type ClusterNode } from '@holdfast/domain';
 import { deployableEngines } from '@holdfast/engines/specs';
-import { membersSayWhatFactsSay, namesOf, rowsOnEach } from '../support/group-truth.js';
-import { isMaintained, renewsCertificates } from '../support/is-maintained.js';
+import { membersSayWhatFactsSay, rowsOnEach } from '../support/group-truth.js';
+import { renewsCertificates } from '../support/is-maintained.js';
 import { loseMachine } from '../support/lose-machine.js';
 import { pidOf } from '../support/servers/group-asker.js';
 import { leftovers, readCluster, targetOf, writeThroughEndpoint } from '../support/truth.js';
@@ -43,18 +43,6 @@ describe.each(chosen)('a group of %s %s', (engine, version) => {
     expect(await writer.stop()).toMatchObject({ missingIds: [], brokenCount: 0 });
   }, 240_000);
 
-  it('gets a member more under a client that writes, which has every row', async () => {
-    const writer = await writeThroughEndpoint(stack, name);
-    await stack.succeeded(await stack.api.accepted('POST', `/clusters/${name}/nodes`, {}), 180_000);
-    const report = await writer.stop();
-    expect(report.missingIds).toEqual([]);
-    await membersSayWhatFactsSay(stack, name);
-    expect((await readCluster(stack, name)).nodes).toHaveLength(4);
-    // One that the client gave up on a busy machine may have been committed.
-    expect(await rowsOnEach(stack, name, TABLE)).toBeGreaterThanOrEqual(report.acknowledgedCount);
-    console.log(`${engine} ${version}: longest gap while a member joined ${report.longestGapMs} ms, ${report.acknowledgedCount} writes acknowledged, ${report.brokenCount} broken.`);
-  }, 240_000);
-
   it('takes writes on when the server is killed that clients wrote to, which comes back by itself', async () => {
     const writer = await writeThroughEndpoint(stack, name);
     const cluster = await readCluster(stack, name);
@@ -65,19 +53,6 @@ describe.each(chosen)('a group of %s %s', (engine, version) => {
     await membersSayWhatFactsSay(stack, name);
     expect(await rowsOnEach(stack, name, TABLE)).toBeGreaterThanOrEqual(report.acknowledgedCount);
     console.log(`${engine} ${version}: longest gap when the writer's member was killed ${report.longestGapMs} ms, ${report.acknowledgedCount} writes acknowledged, ${report.brokenCount} broken.`);
-  }, 240_000);
-
-  it('gives back the member that clients wrote to, and loses nothing', async () => {
-    const writer = await writeThroughEndpoint(stack, name);
-    const [first] = (await readCluster(stack, name)).nodes as [ClusterNode];
-    await stack.succeeded(await stack.api.accepted('DELETE', `/clusters/${name}/nodes/${first.name}`, { confirm: first.name }));
-    await writer.nextAcknowledged(60_000);
-    const report = await writer.stop();
-    expect(report.missingIds).toEqual([]);
-    expect(namesOf((await readCluster(stack, name)).nodes)).not.toContain(first.name);
-    await membersSayWhatFactsSay(stack, name);
-    expect(await leftovers(stack, first.id)).toEqual({ processes: [], directories: [] });
-    console.log(`${engine} ${version}: longest gap while the writer's member left ${report.longestGapMs} ms, ${report.acknowledgedCount} writes acknowledged, ${report.brokenCount} broken.`);
   }, 240_000);
 
   it('has a member replaced whose machine is gone for good, while clients write', async () => {
@@ -100,13 +75,4 @@ describe.each(chosen)('a group of %s %s', (engine, version) => {
     expect(await rowsOnEach(stack, name, TABLE)).toBeGreaterThanOrEqual(report.acknowledgedCount);
     console.log(`${engine} ${version}: longest gap while a member was lost and replaced ${report.longestGapMs} ms, ${report.acknowledgedCount} writes acknowledged, ${report.brokenCount} broken.`);
   }, 400_000);
-
-  it('is maintained, stopped and started, and loses nothing', () => isMaintained(stack, name), 400_000);
-
-  it('is deleted, and leaves no process and no file', async () => {
-    const { id } = await readCluster(stack, name);
-    await stack.succeeded(await stack.api.accepted('DELETE', `/clusters/${name}`, { confirm: name, noBackup: true }));
-    expect((await stack.api.get(`/clusters/${id}`)).body).toMatchObject({ status: 'deleted' });
-    expect(await leftovers(stack, id)).toEqual({ processes: [], directories: [] });
-  }, 240_000);
 });

@@ -3,9 +3,8 @@ import { afterAll, beforeAll, describe, expect, it } from '@jest/globals';
 import { replicasOf } from '@holdfast/domain';
 import { run } from '../support/backups.js';
 import { holdsSoon } from '../support/holds-soon.js';
-import { onRedisServer } from '../support/servers/redis-asker.js';
 import { TestStack } from '../support/test-stack.js';
-import { onNode, readCluster, serversSayWhatFactsSay, targetOf } from '../support/truth.js';
+import { onNode, readCluster, serversSayWhatFactsSay } from '../support/truth.js';
 
 const LIMIT_MS = 600_000;
 let stack: TestStack;
@@ -93,18 +92,3 @@ describe('PostgreSQL', () => {
     LIMIT_MS,
   );
 });
-
-it(
-  'gives a new shard the settings of its cluster',
-  async () => {
-    await stack.deploy('sharded', { engine: 'valkey', version: undefined, mode: 'sharded', nodes: 3, shards: 3, replicasPerShard: 0 });
-    await run(stack, 'clusters configure sharded --set maxmemory-policy=allkeys-lru --wait');
-    await run(stack, 'nodes add sharded --new-shard --wait');
-    const cluster = await readCluster(stack, 'sharded');
-    const policies = await Promise.all(
-      cluster.nodes.map(async (node) => onRedisServer(await targetOf(stack, cluster, node), (ask) => ask('CONFIG', 'GET', 'maxmemory-policy'))),
-    );
-    expect(policies.map((policy) => JSON.stringify(policy))).toEqual(Array(4).fill(expect.stringContaining('allkeys-lru')));
-  },
-  LIMIT_MS,
-);

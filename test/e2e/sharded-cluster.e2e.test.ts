@@ -6,7 +6,7 @@ import { isMaintained, renewsCertificates } from '../support/is-maintained.js';
 import { connectToShards, type ShardClient } from '../support/servers/shard-client.js';
 import { keysOnPrimaries, shardsAreWhole, slotsOfShards } from '../support/servers/shards-truth.js';
 import { lostBy, whileShardsAreWritten } from '../support/servers/shard-writer.js';
-import { leftovers, readCluster } from '../support/truth.js';
+import { readCluster } from '../support/truth.js';
 import { holdsSoon } from '../support/holds-soon.js';
 import { TestStack } from '../support/test-stack.js';
 
@@ -79,33 +79,6 @@ describe(`a sharded cluster of ${ENGINE}`, () => {
     await underWriter('renew', () => renewsCertificates(stack, NAME));
   }, 240_000);
 
-  it('gets one more replica of a shard', async () => {
-    const cluster = await underWriter('replica', () => stack.api.accepted('POST', NODES, { shard: 1 }));
-    expect(cluster.nodes.filter((node) => node.shard === 1)).toHaveLength(3);
-  }, 240_000);
-
-  it('lets that replica take its shard over, and the former primary go', async () => {
-    const before = await readCluster(stack, NAME);
-    const [former, replica] = [newestIn(before, 'shard-primary', 1), newestIn(before, 'shard-replica', 1)];
-    const promoted = await underWriter('promote', () => stack.api.accepted('POST', `${NODES}/${replica}/promote`, { confirm: replica }));
-    expect(newestIn(promoted, 'shard-primary', 1)).toBe(replica);
-    const after = await underWriter('leave', () => stack.api.accepted('DELETE', `${NODES}/${former}`, { confirm: former }));
-    expect(after.nodes.map((node) => node.name)).not.toContain(former);
-  }, 240_000);
-
-  it('gets one more shard, which takes its share while clients write', async () => {
-    const cluster = await underWriter('grow', () => stack.api.accepted('POST', NODES, { newShard: true }));
-    expect(await slotsOfShards(stack, cluster)).toEqual([4096, 4096, 4096, 4096]);
-    expect(cluster.nodes.filter((node) => node.shard === 4)).toHaveLength(2);
-  }, 240_000);
-
-  it('loses a shard, drained, with no trace of it', async () => {
-    const primary = newestIn(await readCluster(stack, NAME), 'shard-primary', 2);
-    const cluster = await underWriter('shrink', () => stack.api.accepted('DELETE', `${NODES}/${primary}`, { confirm: primary, wholeShard: true }));
-    expect((await slotsOfShards(stack, cluster)).sort()).toEqual([5461, 5461, 5462]);
-    expect(cluster.nodes.filter((node) => node.shard === 2)).toEqual([]);
-  }, 240_000);
-
   it('is maintained, stopped and started, and loses nothing', () => isMaintained(stack, NAME), 400_000);
 
   it('forces no shard onto a replica that has just started with old data, and loses nothing when the primary returns', async () => {
@@ -136,13 +109,4 @@ describe(`a sharded cluster of ${ENGINE}`, () => {
       for (const key of keys) expect(await client.read(key)).toBe(key);
     }, 150_000);
   }, 400_000);
-
-  it('is deleted, and leaves no process and no file', async () => {
-    const { nodes } = await readCluster(stack, NAME);
-    let deletion = '';
-    // The watcher may be recording an election.
-    await holdsSoon(async () => void (deletion = await stack.api.accepted('DELETE', `/clusters/${NAME}`, { confirm: NAME, noBackup: true })), 60_000);
-    await stack.succeeded(deletion);
-    for (const node of nodes) expect(await leftovers(stack, node.id)).toEqual({ processes: [], directories: [] });
-  }, 240_000);
 });

@@ -90,10 +90,4 @@ describe('a sharded cluster whose writes need a replica', () => {
     for (const text of await underWriter('grow', () => stack.api.accepted('POST', NODES, { newShard: true }))) expect(text).toContain('NOREPLICAS');
     expect(await rules()).toEqual(['1', '1', '1', '1', '1', '1', '1', '1']);
   }, 240_000);
-
-  it('is deleted, and leaves no process and no file', async () => {
-    const { id } = await readCluster(stack, NAME);
-    await stack.succeeded(await stack.api.accepted('DELETE', `/clusters/${NAME}`, { confirm: NAME, noBackup: true }));
-    expect(await leftovers(stack, id)).toEqual({ processes: [], directories: [] });
-  }, 240_000);
 });

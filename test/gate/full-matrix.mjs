@@ -28,8 +28,8 @@ export const FULL_MATRIX_ONLY = [
   ...of('clouds', 'digitalocean.vendor-client', 'hetzner.cluster-endpoint', 'hetzner.cluster-upkeep', 'hetzner.cluster', 'hetzner.orders'),
   ...of('clouds', 'hetzner.peers', 'hetzner.provider', 'hetzner.vendor-client', 'server.containers', 'several-accounts'),
 
-  ...of('e2e', 'add-node', 'alerts', 'apply-upgrade', 'apply', 'automatic-failover', 'background-process', 'backup-faults', 'backups', 'cdc'),
-  ...of('e2e', 'change-capture-postgresql', 'clone', 'data-bucket', 'databases', 'default-backups', 'disk-full', 'durability'),
+  ...of('e2e', 'add-node', 'alerts', 'apply-upgrade', 'apply', 'background-process', 'backup-faults', 'backups', 'cdc'),
+  ...of('e2e', 'change-capture-postgresql', 'clone', 'data-bucket', 'databases', 'default-backups', 'disk-full'),
   ...of('e2e', 'enable-pool', 'every-engine', 'extensions', 'failover-and-restore', 'failover-report', 'filling-disk-engines', 'filling-disk'),
   ...of('e2e', 'five-members', 'groups-and-shards', 'health', 'inspect-backup', 'kurrentdb', 'locale', 'losses', 'lost-meanwhile'),
   ...of('e2e', 'major-upgrade-faults', 'major-upgrade-in-place', 'major-upgrade', 'migration-fast', 'migration-faults', 'migration'),

@@ -11,12 +11,10 @@ import { giveHostsBack } from '../../services/cli/src/stack/machines.js';
 import { Stack } from '../../services/cli/src/stack/stack.js';
 import { REPOSITORY } from '../../services/cli/src/context.js';
 import { clientUrl } from '../support/client-url.js';
-import { isMaintained } from '../support/is-maintained.js';
 import { connectTo, queryOnce } from '../support/pooled-clients.js';
 import { startSshContainers, type SshContainers, type SshServerOptions } from '../support/ssh-containers.js';
 import { TestStack } from '../support/test-stack.js';
 import { onNode, readCluster, serversSayWhatFactsSay, stepStarted, stopWriters, writeThroughEndpoint } from '../support/truth.js';
-import { provesBackupInBucket } from './backup-in-bucket.js';
 
 const NAME = 'on-hosts';
 /** Packages are installed on each host. */
@@ -162,15 +160,6 @@ describe('clusters on servers over SSH', () => {
     await serversSayWhatFactsSay(stack, NAME);
     console.log(`PostgreSQL 15 over SSH: longest gap of a switchover ${report.longestGapMs} ms, ${report.acknowledgedCount} writes acknowledged.`);
   }, OPERATION_MS);
-
-  it('are maintained, with a server that restarts, stopped and started, and lose nothing', async () => {
-    await isMaintained(stack, NAME);
-    await queryOnce(await pooledUrl(), WRITE);
-  }, DEPLOY_MS);
-
-  it('are backed up to a bucket on another server, and prove the backup', async () => {
-    await provesBackupInBucket(stack, NAME, { address: stranger, pid: await containers.initOf(stranger) });
-  }, DEPLOY_MS);
 
   it('say that a server shows another key, and go on once somebody has agreed to it; the server of a removed node is as it was, and free', async () => {
     const node = replicasOf(await readCluster(stack, NAME))[0];

@@ -68,14 +68,3 @@ it('retunes them with one switchover, as its plan says', async () => {
   await serversSayWhatFactsSay(scene.stack, scene.name);
   expect((await scene.stack.api.get(`/clusters/${scene.name}/tuning`)).body).toMatchObject({ outdated: false });
 });
-
-it('keeps the settings, the endpoint and the leases through a reboot of all nodes', async () => {
-  const former = servingPrimaryOf(await readCluster(scene.stack, scene.name));
-  expect(await scene.stack.cli('clusters', 'reboot', scene.name, '--yes', '--wait')).toMatchObject({ exitCode: 0 });
-  const after = await readCluster(scene.stack, scene.name);
-  const { id } = servingPrimaryOf(after);
-  expect(id).not.toBe(former.id);
-  expect(after.endpoint).toMatchObject({ readWriteNodeId: id, leasedNodeId: id });
-  expect(await sharedBuffers()).toEqual(['688MB', '688MB']);
-  await serversSayWhatFactsSay(scene.stack, scene.name);
-});
