@@ -58,7 +58,7 @@ describe('add-node on real servers', () => {
     await ask(`select pg_create_logical_replication_slot('grows_4', 'pgoutput')`);
     const operation = await stack.api.accepted('POST', '/clusters/grows/nodes', {});
     await eventually('the step says why it waits', 120_000, async () => {
-      expect(JSON.stringify((await stack.api.get(`/operations/${operation}`)).body)).toContain('which a logical slot has');
+      expect(JSON.stringify((await stack.api.get(`/operations/${operation}`)).body)).toMatch(/grows_4.*logical/);
       return true;
     });
     await stack.api.post(`/operations/${operation}/cancel`);

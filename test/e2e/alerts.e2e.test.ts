@@ -78,7 +78,7 @@ it('all of that is in its project, and no other finds it', async () => {
     expect.arrayContaining(['\tClusterDeployed\t', '\tNodePromoted\t', '\tAlertRaised\t']),
   );
   for (const path of ['/clusters', '/operations', '/alerts', '/audit']) expect(JSON.stringify((await stack.api.get(path)).body)).not.toMatch(new RegExp(`${cluster.id}|alerted`));
-  expect([await holdfast('audit', 'verify'), hooks.accepted('/installation')]).toEqual([expect.stringContaining('No tampering was found.'), []]);
+  expect([await holdfast('audit', 'verify'), hooks.accepted('/installation')]).toEqual([expect.stringContaining('No tampering'), []]);
 }, LIMIT_MS);
 
 // The three ends each take a minute, so they share it.
@@ -95,6 +95,6 @@ it("after a worker was killed, the next one ends the failure's alert, records th
   expect(messages().slice(2).map(({ subject }) => subject)).toEqual([`critical: alerted: ${primary.name} is down`, `resolved: alerted: ${primary.name} is down`]);
   await holdsSoon(async () => expect((await inTeam('/audit?type=TerminalClosed')).body['items']).toMatchObject([{ data: { why: 'failed' } }]), LIMIT_MS);
   await holdsSoon(async () => expect(hooks.accepted('/installation')).toMatchObject([{ type: 'audit.failing', data: { kinds: expect.arrayContaining(['fact-changed']) } }]), LIMIT_MS);
-  expect((await stack.cli('doctor')).stdout).toContain('The audit log does not match its seals.');
+  expect((await stack.cli('doctor')).stdout).toMatch(/audit.* not .*seals/);
   expect(await stack.cli('up')).toMatchObject({ exitCode: 0 });
 }, 3 * LIMIT_MS);

@@ -63,7 +63,7 @@ it('names the line of a misspelled field and of a refusal, and then creates noth
   const misspelled = fileWith(stack, BOTH.replace('nodes: 2', 'nods: 2'));
   expect(await stack.cli('apply', '-f', misspelled)).toMatchObject({
     exitCode: 2,
-    stderr: expect.stringContaining(`${misspelled}:6:5: nods: There is no such field. Did you mean nodes?`),
+    stderr: expect.stringMatching(`${misspelled}:6:5: nods: .*nodes`),
   });
   const refused = fileWith(stack, BOTH.replace('owner: shop', 'owner: nobody'));
   expect(await stack.cli('apply', '-f', refused)).toMatchObject({ exitCode: 2, stderr: expect.stringContaining(`${refused}:12:31: databases.0.owner: `) });

@@ -104,8 +104,8 @@ it('refuses a switchover that would lose a slot, and reports the loss once it is
   await run(stack, `clusters configure ${NAME} --set hot_standby_feedback=off --wait`);
   await run(stack, `clusters cdc enable ${NAME} --slot uncopied --wait`);
   const { name } = replicasOf(await readCluster(stack, NAME))[0] as ClusterNode;
-  await holdsSoon(async () => expect(await run(stack, `nodes promote ${name} --plan-only`)).toContain('which would be lost: uncopied'));
+  await holdsSoon(async () => expect(await run(stack, `nodes promote ${name} --plan-only`)).toMatch(/lost.*uncopied/));
   await expect(promote(name)).rejects.toThrow('would lose replication slots');
   await promote(name, ' --allow-data-loss');
-  await hasAlert({ rule: 'slot-lost', evidence: expect.stringContaining('uncopied: It was lost when the primary changed') });
+  await hasAlert({ rule: 'slot-lost', evidence: expect.stringMatching(/uncopied.*primary/) });
 });

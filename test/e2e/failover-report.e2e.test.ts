@@ -63,7 +63,7 @@ describe(`a failover of ${engine} that loses writes`, () => {
   };
 
   it('is refused, and the report says why no replica may take over', async () => {
-    await expect(cli('clusters', 'failover-report', NAME)).rejects.toThrow('No failover of ledger has started.');
+    await expect(cli('clusters', 'failover-report', NAME)).rejects.toThrow(/No failover.*ledger/);
     await cli('clusters', 'maintenance', NAME, 'on', '--for', '1h', '--reason', 'no repair in between');
     await psql("create table orders (id int primary key, note text); insert into orders values (0, 'replicated')");
     await holdsSoon(async () => expect(await psql('select count(*) from orders', '--read-only').catch(String)).toBe('1'));

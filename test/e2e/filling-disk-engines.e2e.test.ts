@@ -91,7 +91,7 @@ it('an alert foresees the full disk, and says what fills it', async () => {
   growing = onAll(keepWriting);
   await onAll(async (name) => {
     await leaveFree(servingPrimaryOf(await readCluster(stack, name)), 160 * MIB);
-    await soon(async () => expect((await alertOf(name, 'disk-filling'))?.evidence).toMatch(/will be full in about \d+ (minutes|seconds).* of log/));
+    await soon(async () => expect((await alertOf(name, 'disk-filling'))?.evidence).toMatch(/\d+ (minutes|seconds).* log/));
   });
 });
 

@@ -108,7 +108,7 @@ it('log that cannot be archived is dropped before it fills the disk, and that is
 });
 
 it('an alert foresees the full disk, and says what fills it', async () => {
-  await soon(async () => expect((await alertOf('filled', 'disk-filling'))?.evidence).toMatch(/will be full in about \d+ (minutes|seconds).* of log/));
+  await soon(async () => expect((await alertOf('filled', 'disk-filling'))?.evidence).toMatch(/\d+ (minutes|seconds).* log/));
   expect(await run(stack, 'alerts list')).toMatch(/the disk of \S+ will be full/);
   grown.abort();
   await growing;

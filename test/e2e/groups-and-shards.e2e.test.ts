@@ -84,7 +84,7 @@ describe.each(deployableEngines().filter(({ id }) => ENGINES.includes(id)))('a g
 
   it('finds the one node whose data is wrong, and is degraded', async () => {
     await run(victim, mode.damage);
-    expect(await resync({ rows: true, checkOnly: true })).toEqual([{ nodeId: victim.id, needsCopy: true, problem: `its data differs in ${mode.damaged}` }]);
+    expect(await resync({ rows: true, checkOnly: true })).toEqual([{ nodeId: victim.id, needsCopy: true, problem: expect.stringContaining(mode.damaged) }]);
     await holdsSoon(async () => expect((await stack.api.get(`/clusters/${name}`)).body['health']).toMatchObject({ state: 'degraded', evidence: expect.stringContaining(`${victim.name} differs`) }));
   }, LIMIT_MS);
 

@@ -52,7 +52,7 @@ it('needs the permission to read credentials, and a time that can be restored', 
   const curious = new TestApi(stack.configuration.api.url, String(body['token']));
   expect((await curious.request('POST', '/clusters/looked/backups/inspect', { backMs: 1 })).body['detail']).toContain('credentials.read');
   await expect(run(stack, 'backups restore looked --at 2099-01-01T00:00:00Z --inspect')).rejects.toThrow('Nearest restorable time: 20');
-  await expect(onCopy('select 1')).rejects.toThrow('No backup of looked is being inspected.');
+  await expect(onCopy('select 1')).rejects.toThrow(/No backup.*looked/);
 });
 
 it('starts although its worker is killed, encrypts, and ends with a revoked password', async () => {

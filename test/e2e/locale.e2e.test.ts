@@ -23,7 +23,7 @@ const findingOfDoctor = async (): Promise<unknown> =>
 
 it('refuses an unknown locale, and deploys a cluster with a known one', async () => {
   const { body } = await stack.api.post('/clusters', { name: NAME, engine: 'postgresql', locale: 'German' });
-  expect(JSON.stringify(body)).toContain('There is no locale German.');
+  expect(JSON.stringify(body)).toMatch(/German.*de_DE/);
   await run(stack, `clusters deploy ${NAME} --engine postgresql --locale de_DE.UTF-8 --encoding utf-8 --wait`);
   expect(await run(stack, `clusters show ${NAME}`)).toMatch(/Locale +de-DE\nEncoding +UTF8\n/);
   expect(await psql('-c', ORDER)).toBe('apfel Zebra');

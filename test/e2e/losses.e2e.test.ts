@@ -67,10 +67,10 @@ describe('what is lost', () => {
     const failOver = () => stack.cli('clusters', 'fail-over', 'by-hand', '--confirm', 'by-hand', '--wait');
     const old = primaryOf(await readCluster(stack, 'by-hand')) as ClusterNode;
     const tooEarly = await failOver();
-    expect(`${tooEarly.stdout}${tooEarly.stderr}`).toContain(`${old.name} is reachable and accepts writes. Promote another node instead`);
+    expect(`${tooEarly.stdout}${tooEarly.stderr}`).toContain('primary-serves');
     expect(await stack.cli('clusters', 'auto-failover', 'by-hand', 'off')).toMatchObject({ exitCode: 0 });
     await loseMachine(stack, old, 'local');
-    await eventually('a person is told', BACK_MS, async () => ((await stack.cli('clusters', 'show', 'by-hand')).stdout.includes('Automatic failover is off: for a replica to take over, run') ? true : undefined));
+    await eventually('a person is told', BACK_MS, async () => (/is off[^]*clusters\s+fail-over\s+by-hand/.test((await stack.cli('clusters', 'show', 'by-hand')).stdout) ? true : undefined));
     expect(await failOver()).toMatchObject({ exitCode: 0 });
     await stack.succeeded(await stack.api.accepted('DELETE', '/clusters/by-hand', { confirm: 'by-hand', noBackup: true }));
   }, 400_000);

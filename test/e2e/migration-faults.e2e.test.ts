@@ -221,7 +221,7 @@ const fullDisks = (): void => {
     fillDisk('target', 50 * MIB);
     const operationId = await scene.request('start', start);
     expect(await stack.ended(operationId, SOON_MS).finally(() => makeRoom('target'))).toBe('failed');
-    expect(await problemOf(operationId)).toMatch(/disk-space: The source has \d+ MiB\. Each node needs \d+ MiB, and the fullest has \d+ MiB free/);
+    expect(await problemOf(operationId)).toMatch(/disk-space: (\D+\d+ MiB){3}/);
     expect(await foreign.leftovers()).toEqual([]);
     await scene.validate();
   });

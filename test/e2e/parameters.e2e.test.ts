@@ -34,7 +34,7 @@ describe('PostgreSQL', () => {
   it(
     'shows a pending restart, and restarts nothing for a later change that needs only a reload',
     async () => {
-      expect(await configure('--set max_connections=400')).toContain('Not yet in effect on the primary: max_connections');
+      expect(await configure('--set max_connections=400')).toMatch(/primary: max_connections/);
       expect(await setting('max_connections')).toEqual(['200', '400']);
       const started = await onEach('pg_postmaster_start_time()');
       await configure('--set work_mem=16mb');

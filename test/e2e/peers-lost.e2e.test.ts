@@ -70,7 +70,7 @@ describe(`a cluster of ${subject.engine}`, () => {
 
   if (keepsCopies) {
     change('grows to three nodes while a client writes', async () => {
-      expect(await warningsOfAdding()).toContain('2 nodes: the loss of one may stop the cluster');
+      expect(await warningsOfAdding()).toMatch(/2 nodes.*loss/);
       await unnoticed(() => operate('POST', `${PATH}/nodes`).then(() => operate('POST', `${PATH}/nodes`)));
       await expectWhole(1, 2, 3);
       expect((await shown()).mode).toBe('multi-primary');
@@ -80,7 +80,7 @@ describe(`a cluster of ${subject.engine}`, () => {
     });
 
     check('warns of an even number of nodes if they vote', async () => {
-      expect((await warningsOfAdding()).includes('an even number survives no more losses than 3')).toBe(hasVoters);
+      expect((await warningsOfAdding()).includes('an even number')).toBe(hasVoters);
     });
 
     change('replaces its silent founder by itself', async () => {

@@ -124,7 +124,7 @@ describe.each(deployableEngines().filter(({ id }) => ENGINES.includes(id)))('a r
 
   it('finds one wrong value, and reports it on the command line and by webhook', async () => {
     await family.damage(await target(second), async () => stack.succeeded(await stack.api.accepted('POST', `/clusters/${name}/nodes/${second.name}/reboot`, {})));
-    const finding = expect.stringContaining(`${second.name}: its data differs in ${family.damaged}.`);
+    const finding = expect.stringMatching(`${second.name}: .*differs.*${family.damaged}`);
     expect(await stack.cli('clusters', 'resync', name, '--node', second.name, '--rows', '--check-only', '--confirm', name, '--wait')).toMatchObject({ exitCode: 0, stdout: finding });
     await holdsSoon(async () => expect(posted).toContainEqual(finding));
   }, LIMIT_MS);

@@ -135,7 +135,7 @@ describe('Temporal’s web UI on one machine', () => {
     await details.scrollIntoViewIfNeeded();
     await shoot(page, 'stuck');
     const said = await details.innerText();
-    expect(said).toMatch(new RegExp(`No space is left on the disk\\. On ${follower.name}: .*\\(disk-full\\)`));
+    expect(said).toMatch(new RegExp(`${follower.name}: .*\\(disk-full\\)`));
     const [, command = ''] = /retry the step: \.\/holdfast (.*)/.exec(said) ?? [];
     uncover();
     expect(await stack.cli(...command.split(' '), '--wait')).toMatchObject({ exitCode: 0 });

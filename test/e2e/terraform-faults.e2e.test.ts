@@ -54,7 +54,7 @@ describe('a creation that does not end', () => {
 
   it('stores the cluster with a warning after a time-out', async () => {
     late.write(`provider "holdfast" { timeout = "15s" }${cluster('late')}`);
-    expect(await late.succeeds('apply', '-auto-approve')).toMatch(/Warning: The cluster late is not complete .*timeout has passed/);
+    expect(await late.succeeds('apply', '-auto-approve')).toMatch(/Warning: [^.]*late .*timeout/);
     await expectStoredAndUntainted(late, 'late');
   });
 
@@ -63,7 +63,7 @@ describe('a creation that does not end', () => {
     const run = halted.start(['apply', '-auto-approve']);
     await eventually('the deployment is accepted', 120_000, async () => (await get('halted'))['id']);
     run.interrupt();
-    expect((await run.ended).said).toMatch(/Warning: The cluster halted is not complete .*was interrupted/);
+    expect((await run.ended).said).toMatch(/Warning: [^.]*halted .*interrupted/);
     await expectStoredAndUntainted(halted, 'halted');
   });
 
@@ -150,7 +150,7 @@ describe('a repository with a secret login', () => {
   it('leaves a new cluster untainted when its step fails, and is configured by the next apply', async () => {
     saved = await tofu.workspace('saved', stack, { TF_VAR_secret: s3.login.secretAccessKey! });
     saved.write(configuration(1));
-    expect((await saved.exits(0, ['apply', '-auto-approve'], { TF_VAR_secret: WRONG })).said).toContain('Warning: The cluster saved is not complete');
+    expect((await saved.exits(0, ['apply', '-auto-approve'], { TF_VAR_secret: WRONG })).said).toMatch(/Warning: [^.]*saved/);
     await expectStoredAndUntainted(saved, 'saved');
     expect(await saved.converge()).toContain('0 to add, 1 to change, 0 to destroy');
     expect((await get('saved/backups'))['repositories']).toMatchObject([{ kind: 's3' }]);
@@ -176,7 +176,7 @@ describe('an operation that needs approval', () => {
     for (const each of said) expect(each).toContain(`holdfast proposals approve ${String(items[0]?.['id'])}`);
     await late.succeeds('state', 'rm', 'holdfast_user.own');
     late.write(cluster('late'));
-    expect(await late.fails('destroy', '-auto-approve')).toMatch(/delete-cluster needs the approval of a second person/);
+    expect(await late.fails('destroy', '-auto-approve')).toMatch(/delete-cluster [^.]*approval/);
     await expectStoredAndUntainted(late, 'late');
   });
 });

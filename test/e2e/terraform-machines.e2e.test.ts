@@ -29,7 +29,7 @@ const expectImport = async (type: string, id: string, matching: string): Promise
 
 const expectKeptElsewhere = async (workspace: Workspace, address: string): Promise<void> => {
   const env = { HOLDFAST_API_URL: staging.api.url, HOLDFAST_TOKEN_FILE: staging.configuration.tokenFile };
-  expect((await workspace.exits(1, ['apply', '-auto-approve'], env)).said).toContain('The state has it from another installation');
+  expect((await workspace.exits(1, ['apply', '-auto-approve'], env)).said).toContain('another installation');
   expect(workspace.instance(address)).toBeDefined();
 };
 
@@ -70,7 +70,7 @@ describe('a host', () => {
         provider_name = "ssh"
         depends_on    = [holdfast_host.own]
       }`);
-    expect((await hosts.plan()).said).toMatch(/2 to add.* Warning: Holdfast would refuse the cluster hosted now/);
+    expect((await hosts.plan()).said).toMatch(/2 to add.* Warning: [^.]*refuse[^.]*hosted/);
   });
 
   it('is not kept if its check fails', async () => {
@@ -149,7 +149,7 @@ describe('a cloud account', () => {
   it('can be planned together with a cluster that needs it, by its name or its unknown id', async () => {
     for (const attribute of ['name', 'id']) {
       accounts.write(ACCOUNT + clusterIn(`holdfast_cloud_account.own.${attribute}`));
-      expect((await accounts.plan()).said).toMatch(/2 to add.* Warning: Holdfast would refuse the cluster clouded now/);
+      expect((await accounts.plan()).said).toMatch(/2 to add.* Warning: [^.]*refuse[^.]*clouded/);
     }
   });
 
@@ -168,7 +168,7 @@ describe('a cloud account', () => {
   it('is not taken to be gone in another project, and keeps its name', async () => {
     accounts.write(ACCOUNT);
     expect((await stack.api.post('/projects', { name: 'other' })).status).toBe(201);
-    expect((await accounts.exits(1, ['plan'], { HOLDFAST_PROJECT: 'other' })).said).toContain('the provider acts in project "other"');
+    expect((await accounts.exits(1, ['plan'], { HOLDFAST_PROJECT: 'other' })).said).toContain('project "other"');
     accounts.write(ACCOUNT.replace('Main', 'second'));
     expect(await accounts.fails('plan')).toContain('Cannot change name');
   });

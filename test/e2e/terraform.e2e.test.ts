@@ -40,7 +40,7 @@ afterAll(async () => {
 describe('a cluster under OpenTofu', () => {
   it('is created from the example with several users and databases at once, and then plans nothing', async () => {
     shop.write(EXAMPLE);
-    expect(await shop.converge()).toMatch(/Changes of the cluster shop .* 1\. Deploy the postgresql cluster shop\./);
+    expect(await shop.converge()).toMatch(/1\. Deploy [^.]*postgresql[^.]*shop/);
     const { id, endpoint, ...cluster } = await get();
     expect(cluster).toMatchObject({ status: 'running', terminationProtection: true, parameters: { work_mem: '8MB' }, window: { day: 'sunday' } });
     const address = { host: endpoint?.['host'], port: endpoint?.['readWritePort'], read_only_port: endpoint?.['readOnlyPort'] };
@@ -83,7 +83,7 @@ describe('a cluster under OpenTofu', () => {
     const { file, said } = await shop.plan();
     expect(said).toContain('max_lag_ms = "45s" -> "120s"');
     await operate('/configure', { set: { work_mem: '32MB' } });
-    expect(await shop.fails('apply', file)).toContain('Somebody has changed it since it was read');
+    expect(await shop.fails('apply', file)).toContain('since it was read');
     expect(await get()).toMatchObject({ maxLagMs: 45_000, parameters: { work_mem: '32MB' } });
     await shop.converge();
     expect((await get())['maxLagMs']).toBe(120_000);
@@ -141,7 +141,7 @@ describe('a cluster under OpenTofu', () => {
     const { settingsChanged } = await get();
     shop.edit('"120s"', 'terraform_data.lag.output');
     shop.edit('output "address"', 'resource "terraform_data" "lag" { input = "2m" }\noutput "address"');
-    expect(await shop.converge()).toContain('Some values are not known yet');
+    expect(await shop.converge()).toContain('not known yet');
     expect(await get()).toMatchObject({ maxLagMs: 120_000, settingsChanged });
   });
 

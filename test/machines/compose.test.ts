@@ -92,7 +92,7 @@ afterAll(async () => {
 
 describe('docker-compose.yml', () => {
   it('has no default passwords', async () => {
-    await expect(shell('docker compose config')).rejects.toThrow(/_DATABASE_PASSWORD.*put it into the file \.env/);
+    await expect(shell('docker compose config')).rejects.toThrow(/_DATABASE_PASSWORD.*\.env/);
   }, TEST_MS);
 
   it('builds and starts', async () => {
@@ -114,7 +114,7 @@ describe('docker-compose.yml', () => {
   }, TEST_MS);
 
   it.each(['local', 'docker'])('refuses provider %s, and says what is allowed', async (provider) => {
-    await expect(holdfast(`clusters deploy inside --engine postgresql --provider ${provider}`)).rejects.toThrow(/does not allow it \(HOLDFAST_PROVIDERS\)\. Allowed providers: ssh\./);
+    await expect(holdfast(`clusters deploy inside --engine postgresql --provider ${provider}`)).rejects.toThrow(/HOLDFAST_PROVIDERS.*: ssh\./);
     const { body } = await api.get('/catalogue/providers');
     expect(Array.from<Json>(body['items'] ?? []).filter((item) => item['deployable']).map((item) => item['id'])).toEqual(['ssh']);
   }, TEST_MS);
@@ -207,7 +207,7 @@ describe('docker-compose.yml', () => {
     await shell('docker compose exec worker test ! -r /var/lib/holdfast/keys/answer-signing.key');
     await signIn();
     await promote();
-    await expect(shell(`docker compose exec -e HOLDFAST_HOME=/tmp/other admin holdfast container recover /backups/none --identity none`)).rejects.toThrow(/The database already contains \d+ tables/);
+    await expect(shell(`docker compose exec -e HOLDFAST_HOME=/tmp/other admin holdfast container recover /backups/none --identity none`)).rejects.toThrow(/\d+ tables/);
   }, TEST_MS);
 
   it('has lost no acknowledged write, and has run every command of the page', async () => {

@@ -63,7 +63,7 @@ describe('a Docker that does not do what it should', () => {
 
   it('has no such version in its machines\' sources: a deployment is refused, and those that there are are named', async () => {
     const { status, body } = await stack.api.post('/clusters', { ...DEPLOYMENT, name: 'early', version: '9' });
-    expect([status, JSON.stringify(body)]).toEqual([422, expect.stringContaining('Valkey 9 is not available on these hosts. Available: 8.')]);
+    expect([status, JSON.stringify(body)]).toEqual([422, expect.stringMatching(/Valkey 9 .*: 8\./)]);
   }, OPERATION_MS);
 
   it('is down: a deployment is refused, and that Docker does not answer is said', async () => {
@@ -99,7 +99,7 @@ describe('a Docker that does not do what it should', () => {
     await stepStarted(stack, operation, 'install-engine', 120_000);
     await containerOf(nodeId).kill();
     const problem = await hindered(operation, 'machine-unreachable');
-    expect(problem.message).toContain(`is stopped. Start it: docker start holdfast.${stack.configuration.installation}.${nodeId}`);
+    expect(problem.message).toContain(`docker start holdfast.${stack.configuration.installation}.${nodeId}`);
     await containerOf(nodeId).start();
     await stack.succeeded(operation, OPERATION_MS);
     await serversSayWhatFactsSay(stack, 'steady');

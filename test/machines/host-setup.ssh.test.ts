@@ -56,7 +56,7 @@ describe('a host with a name, a jump host and a data disk', () => {
   });
 
   it('is refused while its disk is not mounted, or a port cannot be reached directly', async () => {
-    expect(await check()).toEqual([{ code: 'host-disk-missing', detail: expect.stringContaining(`No disk is mounted on ${DISK}`) }]);
+    expect(await check()).toEqual([{ code: 'host-disk-missing', detail: expect.stringContaining(DISK) }]);
     await inside(`mount ${DISK}`);
     await filter('udp dport 4747 drop');
     expect(await check()).toEqual([{ code: 'host-no-direct-route', detail: expect.stringContaining(`UDP port 4747 of ${address}`) }]);

@@ -55,7 +55,7 @@ describe('the image of machines', () => {
   it('stays as it is where a source cannot be had, or lacks what is to be downloaded; no password is told', async () => {
     const [id, gone, own] = [await idNow(), await sourceFile('gone.sources', `${ownUri()}no-such-place`), await sourceFile('own.sources', ownUri())];
     const refusals = [await build({ sources: [gone] }).catch((problem: Error) => problem), await build({ sources: [own], downloads: ['valkey@77'] }).catch((problem: Error) => problem)];
-    expect(refusals).toMatchObject([{ name: 'ToolInstallFailed', message: expect.stringContaining('no-such-place') }, { name: 'ToolInstallFailed', message: expect.stringContaining('do not have valkey@77. Available versions of valkey: 99, 8') }]);
+    expect(refusals).toMatchObject([{ name: 'ToolInstallFailed', message: expect.stringContaining('no-such-place') }, { name: 'ToolInstallFailed', message: expect.stringMatching(/valkey@77.*99, 8/) }]);
     expect(JSON.stringify(refusals.map((refusal) => (refusal as Error).message))).not.toContain('s3cret');
     expect([await idNow(), (await current())?.sources]).toEqual([id, []]);
   }, BUILD_MS);

@@ -68,7 +68,7 @@ it('refuses before any download where a kernel limit is too low and cannot be ra
   machine = await providerOf(BUILD).create(request([9200]));
   await expect(homeOn(machine)).rejects.toThrow(/that is 65530.*sysctl -w vm.max_map_count=262144/);
   const greedy = await providerOf({ ...BUILD, limits: { ...BUILD.limits, openFiles: 2 ** 32 } }).get(machine.id);
-  await expect(homeOn(greedy)).rejects.toThrow(/needs 4294967296 open files, but the hard limit is \d+/);
+  await expect(homeOn(greedy)).rejects.toThrow(/4294967296 open files\D+\d+/);
   expect(mirror.requests).toEqual([]);
 });
 

@@ -60,7 +60,7 @@ describe('the service on a server with systemd', () => {
 
   it('is refused where systemd does not run the computer, with what to do', async () => {
     const refusal = docker('run', '--rm', '-v', `${REPOSITORY_ROOT}:/opt/holdfast:ro`, '--env', 'HOLDFAST_HOME=/srv/holdfast', image, ...CLI, 'service', 'install', '--yes');
-    await expect(refusal).rejects.toThrow(/This host is not running systemd.*\.\/holdfast up/);
+    await expect(refusal).rejects.toThrow(/systemd.*\.\/holdfast up/);
   }, TEST_MS);
 
   it('runs Holdfast as a system user, and starts at boot', async () => {

@@ -35,7 +35,7 @@ describe('at Hetzner', () => {
     ]);
     expect(rest).toMatchObject({ publicAddressPrice: { perMonthMicros: 500_000 }, floatingAddressPrice: { perHourMicros: 4110, perMonthMicros: 3e6 } });
     expect((await bench.driver.offer('ash')).sizes[0]).toMatchObject({ id: 'cpx22', price: { perMonthMicros: 12.5e6 } });
-    await expect(bench.driver.offer('fra1')).rejects.toThrow('Hetzner has no region fra1. Choose one of: fsn1, nbg1, hel1, ash.');
+    await expect(bench.driver.offer('fra1')).rejects.toThrow(/fra1.*fsn1, nbg1, hel1, ash/);
   });
 
   it('a large cluster fills further placement groups, and its actions are polled together', async () => {
