@@ -85,6 +85,17 @@ it('the support matrix says works only for what the gate runs, and keeps preview
   expect(modesOf('MariaDB 11.8', [{ name: 'galera', engine: 'mariadb', versions: ['11.8'], mode: 'multi-primary' }])[2]).toBe('**preview**');
 });
 
+it.each([
+  ['ssh', 'pointInTimeRecovery', true],
+  ['shards', 'sharding', true],
+  ['galera', 'pointInTimeRecovery', false],
+  ['valkey', 'pool', false],
+  ['clickhouse', 'encryption:sharded', false],
+] as const)('the support matrix credits the journey %s with %s: %s', (name, feature, isCredited) => {
+  const row = new RegExp(`journey/${name}.*in the gate`).exec(supportMatrix(ENGINES, domain, JOURNEYS));
+  expect(row?.[0].includes(domain.FEATURE_TITLES[feature])).toBe(isCredited);
+});
+
 it('an interrupted run has failed', () => {
   expect(withInterruption([result()], [])).toMatchObject([{ failed: 0 }]);
   expect(withInterruption([result({ stopped: true })], [])).toMatchObject([{ failed: 0 }, { failed: 1 }]);

@@ -54,7 +54,7 @@ const CHANGES = [
   ['live upgrade of TimescaleDB', '–', 'logical replication does not carry the new chunks of hypertables'],
   ['rehearsal on `local`: PostgreSQL', ...shownBy('journey/postgresql')],
   ['rehearsal on `local`: sharded Valkey', ...shownBy('e2e/rehearsal valkey-sharded')],
-  ['other rehearsals', '**preview**', '`contract/statement-planner`'],
+  ['other rehearsals', '**preview**', '`contract/statement-planner`, `journey/mysql`, `journey/valkey`, `journey/galera`, `journey/shards`'],
 ];
 
 const CELLS = { works: 'works', preview: '**preview**', 'not-built': 'not built', 'not-in-engine': '–' };
@@ -64,21 +64,31 @@ const nameOf = ({ engine, version }) => `${engine.title} ${version}`;
 
 /** @typedef {import('@holdfast/domain').Evidence} Evidence */
 
+/** What the chapters of a mode run, where the engine has it. None tries a client outside the allowlist. */
+const IN_CHAPTERS = {
+  single: [],
+  'primary-replica': ['async', 'sync', 'onlineAdd', 'pointInTimeRecovery', 'pool', 'extensions', 'changeCapture'],
+  'multi-primary': ['onlineAdd'],
+  sharded: ['async', 'sync', 'onlineAdd', 'sharding'],
+};
+
 /**
- * What a journey shows by its row alone, on the version that it deploys.
- * @type {(journey: import('../../test/journeys/table.js').Journey) => Evidence}
+ * What a journey shows on the version that it deploys. Only the catalogue's own evidence ends a preview.
+ * @type {(journey: import('../../test/journeys/table.js').Journey, support: Record<string, string>) => Evidence}
  */
-const evidenceOfJourney = ({ name, versions, provider, mode, replication, extensions }) => ({
+const evidenceOfJourney = ({ name, versions, provider, mode }, support) => ({
   version: versions[0],
   suite: `journey/${name}`,
   provider,
-  shows: [mode, replication, mode !== 'single' && 'onlineAdd', extensions && 'extensions'].filter(Boolean),
+  shows: [mode, `encryption:${mode}`, ...IN_CHAPTERS[mode]].filter((feature) => support[feature] === 'works'),
 });
 
-/** @type {(engine: import('@holdfast/domain').CatalogueEngine, version: string, journeys: object[]) => Evidence[]} */
-const evidenceOf = ({ id, tested = [] }, version, journeys) => {
+/** @type {(engine: import('@holdfast/domain').CatalogueEngine, version: string, journeys: object[], domain: object) => Evidence[]} */
+const evidenceOf = (engine, version, journeys, { featuresOf }) => {
+  const { id, tested = [] } = engine;
+  const support = Object.fromEntries(featuresOf(engine, version));
   const standIn = tested.find((each) => each.version === version)?.standIn;
-  const own = journeys.filter(({ engine }) => engine === id).map((journey) => ({ ...evidenceOfJourney(journey), standIn }));
+  const own = journeys.filter((journey) => journey.engine === id).map((journey) => ({ ...evidenceOfJourney(journey, support), standIn }));
   return [...tested, ...own].filter((each) => each.version === version);
 };
 
@@ -120,7 +130,7 @@ const evidenceRows = (versions, { FEATURE_TITLES, providerOf }) => {
 export const supportMatrix = (engines, domain, journeys) => {
   const versions = engines
     .filter(({ notDeployable }) => notDeployable === undefined)
-    .flatMap((engine) => engine.versions.map((version) => ({ engine, version, evidence: evidenceOf(engine, version, journeys) })));
+    .flatMap((engine) => engine.versions.map((version) => ({ engine, version, evidence: evidenceOf(engine, version, journeys, domain) })));
   const isMode = (feature) => domain.CLUSTER_MODES.includes(feature);
   const isEncryption = (feature) => feature.startsWith('encryption:');
   const limits = [...engines, ...domain.PROVIDERS].flatMap(({ title, notDeployable, untested }) => {
