@@ -11,6 +11,7 @@ import type { Life } from './life.js';
 import { PATIENCE_MS } from './operator.js';
 
 const SLOT = 'consumer';
+const SILENCE_MS = 10_000;
 /** In earlier versions a slot does not survive a switchover, so Holdfast would refuse most operations. */
 const FAILOVER_SLOTS_SINCE = 17;
 
@@ -68,7 +69,7 @@ export class Capture {
     const { binDirectory } = await findSoftware(journey.engine, version, stack.configuration.tools);
     const tool = join(binDirectory, journey.engine === 'mariadb' ? 'mariadb-binlog' : 'mysqlbinlog');
     const [{ user, password }, { address, binaryLog }] = [await operator.get('/credentials?login=cdc'), await operator.get('/cdc')];
-    const consumer = new BinlogConsumer(tool, { ...address, user, password }, binaryLog.position);
+    const consumer = new BinlogConsumer(tool, { ...address, user, password }, binaryLog.position, SILENCE_MS);
     return { received: () => new Set(consumer.ids), log: () => String(consumer.endings.at(-1)), stop: () => consumer.stop() };
   }
 }

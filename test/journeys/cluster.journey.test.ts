@@ -1,19 +1,22 @@
 // One cluster lives through every operation that it offers. See docs/contributing/journeys.md.
 // HOLDFAST_TEST_JOURNEY names a row of table.ts, and HOLDFAST_TEST_CHAPTERS some of its chapters, with commas between.
 // HOLDFAST_TEST_KILLS replaces the chapters in which the worker is killed: `all`, some names, or nothing.
+// HOLDFAST_TEST_SERVER replaces the row's engine and versions: timescaledb-17, or postgresql-17-18 with upgrades.
 import { afterAll, beforeAll, it } from '@jest/globals';
 import { chaptersOf } from './chapters/index.js';
 import { expectedIn, surprises } from './expected-failures.js';
 import { JourneyRun } from './journey-run.js';
-import { JOURNEYS } from './table.js';
+import { JOURNEYS, withServer } from './table.js';
 
 /** Every wait within a chapter has a shorter limit of its own. */
 const CHAPTER_MS = 40 * 60_000;
 
 const name = process.env['HOLDFAST_TEST_JOURNEY'] ?? 'postgresql';
-const journey = JOURNEYS.find((each) => each.name === name);
-if (journey === undefined) throw new Error(`There is no journey ${name}. There are: ${JOURNEYS.map((each) => each.name).join(', ')}.`);
+const row = JOURNEYS.find((each) => each.name === name);
+if (row === undefined) throw new Error(`There is no journey ${name}. There are: ${JOURNEYS.map((each) => each.name).join(', ')}.`);
 const kills = process.env['HOLDFAST_TEST_KILLS'];
+const server = process.env['HOLDFAST_TEST_SERVER'];
+const journey = server === undefined ? row : withServer(row, server);
 const run = new JourneyRun(kills === undefined ? journey : { ...journey, kills: kills === 'all' ? kills : kills.split(',') });
 
 beforeAll(() => run.start());
@@ -26,7 +29,7 @@ for (const chapter of chapters) {
   const expected = expectedIn(name, chapter.name, running);
   const known = expected.length === 0 ? '' : ` (expected failures: ${expected.map(({ id }) => id).join(', ')})`;
   const test = async () => {
-    const wrong = surprises(await run.findingsOf(chapter), expected);
+    const wrong = surprises(await run.findingsOf(chapter, expected), expected);
     if (wrong.length === 0) return;
     // Jest reports only at the end. By this line the runner counts the failure even if the journey is interrupted.
     process.stderr.write(`FAIL ${chapter.name}\n`);

@@ -8,6 +8,8 @@ export interface ExpectedFailure {
   readonly chapters: readonly string[];
   /** It shows only if this earlier chapter runs too. */
   readonly after?: string;
+  /** The inventory's `mend` undoes it, so the cluster can go on to the next chapter. */
+  readonly isMended?: true;
   readonly findings: RegExp;
 }
 
@@ -37,8 +39,14 @@ export const EXPECTED_FAILURES: readonly ExpectedFailure[] = [
   { id: 'password-outdated', journeys: SQL, chapters: ['restore-in-place'], findings: /^restore-in-place: login\/shown-clerk: accepted -> refused$/ },
   { id: 'slot-lost', journeys: ['postgresql'], chapters: [...FROM_BACKUP, 'restore-in-place'], findings: /^\S+: slot\/consumer: .* -> \(absent\)$/ },
   { id: 'publication-left', journeys: POSTGRESQL, chapters: COPIES, findings: /^\S+: capture is off, but its publication stays$/ },
-  { id: 'event-stops', journeys: ['group-replication'], chapters: ['grow'], findings: /^at the end: job\/app\/inv_yearly\/enabled-on-nodes: 1 -> 0$/ },
-  { id: 'shard-lacks-users', journeys: ['shards'], chapters: ['reshard'], findings: /: (account|right|login)\/inv_\S+: .* -> nodes differ/ },
+  {
+    id: 'event-stops',
+    journeys: ['group-replication'],
+    chapters: ['grow'],
+    isMended: true,
+    findings: /^at the end: job\/app\/inv_yearly\/enabled-on-nodes: 1 -> 0$/,
+  },
+  { id: 'shard-lacks-users', journeys: ['shards'], chapters: ['reshard'], isMended: true, findings: /: (account|right|login)\/inv_\S+: .* -> nodes differ/ },
   {
     id: 'rights-of-old-version',
     journeys: ['shards'],
@@ -69,7 +77,8 @@ export const EXPECTED_FAILURES: readonly ExpectedFailure[] = [
   {
     id: 'topic-settings-erased',
     journeys: ['kafka'],
-    chapters: ['grow', 'drain', 'lose-node'],
+    chapters: ['parameters', 'grow', 'drain', 'lose-node', 'reboot', 'stop', 'resize'],
+    isMended: true,
     findings: /: topic\/inv_(throttled|single)\/setting\/.* -> \(absent\)$/,
   },
   {

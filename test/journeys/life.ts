@@ -2,8 +2,10 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { expect } from '@jest/globals';
 import { hasPeers, type ClusterNode, type ExistingCluster } from '@holdfast/domain';
 import type { Json } from '../support/api-client.js';
+import { clientUrl } from '../support/client-url.js';
 import { holdsSoon } from '../support/holds-soon.js';
 import { clusterIsAsFactsSay } from '../support/mode-truth.js';
+import { askerOf } from '../support/servers/index.js';
 import type { TestStack } from '../support/test-stack.js';
 import { readCluster } from '../support/truth.js';
 import { Application } from './application.js';
@@ -30,6 +32,8 @@ export class Life {
   readonly writers: Application[];
   readonly capture = new Capture(this);
   inventory: Inventory = {};
+  /** The keys of objects that a chapter has dropped itself. */
+  readonly dropped: RegExp[] = [];
 
   constructor(
     readonly journey: Journey,
@@ -54,6 +58,13 @@ export class Life {
   async replica(): Promise<ClusterNode> {
     const [{ nodes }, { shard }] = [await this.cluster(), await this.primary()];
     return nodes.find((node) => node.role.endsWith('replica') && node.shard === shard) ?? nodes.at(-1)!;
+  }
+
+  /** The application's rows on one server, read with the URL and the authority that Holdfast shows. */
+  async rowsAt(host: string): Promise<number[]> {
+    const url = Object.assign(new URL(clientUrl(await this.operator.get('/credentials'))), { host });
+    const rows = await askerOf(this.journey.engine).connect(url.href, this.application.table);
+    return (await rows.idsFrom(1).finally(() => rows.close())).map(Number);
   }
 
   /** Gives clients the password that Holdfast shows now. */

@@ -2,7 +2,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { operationNamed } from '@holdfast/workflows/operations';
 import type { Answer, Json } from '../support/api-client.js';
 import type { TestStack } from '../support/test-stack.js';
-import type { WorkerKills } from './worker-kills.js';
+import type { WorkerKills } from './kills/worker-kills.js';
 
 export const NAME = 'shop';
 export const PATIENCE_MS = 180_000;

@@ -13,7 +13,7 @@ export interface Journey {
   readonly repository: 'local' | 's3' | 'borg';
   /** The first is installed with the deployment, and the others are added later. */
   readonly extensions?: readonly string[];
-  /** The chapters in which the worker is killed. Journeys of one topology share them, since a kill costs over ten seconds. */
+  /** The chapters in which the worker is killed. Journeys of one topology share them, since a kill costs several seconds. */
   readonly kills: readonly string[] | 'all';
 }
 
@@ -102,3 +102,9 @@ export const JOURNEYS: readonly Journey[] = [
 ];
 
 export const killsIn = ({ kills }: Journey, chapter: string): boolean => kills === 'all' || kills.includes(chapter);
+
+export const withServer = (journey: Journey, server: string): Journey => {
+  const [engine, ...versions] = server.split(/-(?=\d)/);
+  if (versions.length === 0) throw new Error(`The server ${server} has no version. Write it like valkey-9.`);
+  return { ...journey, engine, versions };
+};

@@ -28,6 +28,8 @@ export class BinlogConsumer {
     private readonly tool: string,
     private readonly source: BinlogSource,
     public position: string,
+    /** After so long without an event it connects again. The tool does not notice that a floating address has moved. */
+    private readonly timeoutMs?: number,
   ) {
     this.done = this.follow();
   }
@@ -56,7 +58,9 @@ export class BinlogConsumer {
     const closed = once(child, 'close');
     let [errors, gtid, ids] = ['', '', [] as number[]];
     child.stderr.on('data', (chunk) => (errors += String(chunk)));
+    const silence = this.timeoutMs === undefined ? undefined : setTimeout(() => child.kill('SIGKILL'), this.timeoutMs);
     for await (const line of createInterface(child.stdout)) {
+      silence?.refresh();
       const begun = /(?:\sGTID |GTID_NEXT= ')([\da-f]+-[\da-f:-]+)/.exec(line)?.[1];
       if (begun !== undefined) [gtid, ids] = [begun, []];
       if (line.startsWith('###   @1=')) ids.push(Number(line.split('=')[1]));
@@ -64,6 +68,7 @@ export class BinlogConsumer {
       this.ids.push(...ids.splice(0));
       this.position = advance(this.position, gtid);
     }
+    clearTimeout(silence);
     await closed;
     return errors;
   }

@@ -3,9 +3,7 @@ import { expect } from '@jest/globals';
 import { hasPeers } from '@holdfast/domain';
 import { subjectOf } from '../../peers/subjects.js';
 import type { Json } from '../../support/api-client.js';
-import { clientUrl } from '../../support/client-url.js';
 import { holdsSoon } from '../../support/holds-soon.js';
-import { askerOf } from '../../support/servers/index.js';
 import { archivesLog, capturesChanges, hasEndpoint, hasOnePrimary, isSql, type Chapter } from '../chapter.js';
 import type { NamedChange } from '../differences.js';
 import type { Life } from '../life.js';
@@ -51,7 +49,7 @@ export const BACKUPS: readonly Chapter[] = [
         await holdsSoon(async () => expect((await operator.get('/backups')).restorable.some(({ to }) => to > point.at)).toBe(true), PATIENCE_MS);
         await operator.run('inspect-backup', point);
         const { host, port } = (await operator.get('/backups')).inspection;
-        const rows = await rowsInInspection(life, `${host}:${port}`);
+        const rows = await life.rowsAt(`${host}:${port}`);
         expect([rows.includes(before), rows.includes(after)]).toEqual([true, false]);
         await operator.run('end-backup-inspection');
       }
@@ -106,12 +104,6 @@ export const backUp = async ({ operator }: Life): Promise<string> => {
 };
 
 export const restoresRows = async (journey: Journey): Promise<boolean> => !hasPeers(journey) || (await subjectOf(journey.engine)).restoresRecords;
-
-export const rowsInInspection = async ({ operator, journey, application }: Life, host: string): Promise<number[]> => {
-  const url = Object.assign(new URL(clientUrl(await operator.get('/credentials'))), { host });
-  const rows = await askerOf(journey.engine).connect(url.href, application.table);
-  return (await rows.idsFrom(1).finally(() => rows.close())).map(Number);
-};
 
 /** Later than all commits so far, and earlier than those that follow. MariaDB dates commits in whole seconds. */
 const timeBetweenWrites = async (): Promise<string> => {

@@ -6,7 +6,6 @@ import { holdsSoon } from '../../support/holds-soon.js';
 import { allows, hasOnePrimary, hasReplicas, isOnServers, isPostgresql, isSql, type Chapter } from '../chapter.js';
 import type { Life } from '../life.js';
 import { NAME, OperationFailed, PATIENCE_MS } from '../operator.js';
-import { rowsInInspection } from './backups.js';
 
 export const LOSSES: readonly Chapter[] = [
   {
@@ -25,7 +24,7 @@ export const LOSSES: readonly Chapter[] = [
       if (!isPostgresql(life.journey)) return;
       await life.operator.run('inspect-node', {}, { node: old.name });
       const { inspectionPort } = (await life.cluster()).nodes.find(({ id }) => id === old.id)!;
-      expect(await rowsInInspection(life, `${old.address}:${inspectionPort}`)).toContain(written);
+      expect(await life.rowsAt(`${old.address}:${inspectionPort}`)).toContain(written);
       await life.operator.run('end-inspection', {}, { node: old.name });
     },
   },
@@ -69,7 +68,7 @@ const heals = async (life: Life, expectation: (cluster: ExistingCluster) => void
 /** Holdfast replaces no node that had a partition's only replica. */
 const dropTopicWithOneReplica = async (life: Life): Promise<void> => {
   await connectedTo(life.stack, await subjectOf('kafka'), NAME, (client) => client.drop('inv_single'));
-  life.inventory = Object.fromEntries(Object.entries(life.inventory).filter(([key]) => !key.includes('inv_single')));
+  life.dropped.push(/inv_single/);
 };
 
 /** Holdfast cannot clean a host that is off, and asks the operator. */

@@ -1,10 +1,13 @@
 import { expect } from '@jest/globals';
 import { acknowledges } from '../../support/acknowledges.js';
 import { startForeignMysql } from '../../support/foreign-mysql.js';
+import { startForeignRedis } from '../../support/foreign-redis.js';
+import type { ForeignServer } from '../../support/foreign-server.js';
 import { MigrationScene, startSource } from '../../support/migration-scene.js';
-import { hasOnePrimary, isOnServers, isSql, type Chapter } from '../chapter.js';
+import { hasOnePrimary, isOnServers, isPostgresql, isSql, type Chapter } from '../chapter.js';
 import type { Life } from '../life.js';
 import { NAME } from '../operator.js';
+import type { Journey } from '../table.js';
 
 export const MIGRATION: readonly Chapter[] = [
   {
@@ -14,8 +17,7 @@ export const MIGRATION: readonly Chapter[] = [
     isIn: (journey) => hasOnePrimary(journey) && !isOnServers(journey),
     needs: 'empty-cluster',
     run: async (life) => {
-      const { engine, versions } = life.journey;
-      const source = await (engine === 'mysql' ? startForeignMysql({ engine, version: versions[0] }) : startSource(engine));
+      const source = await sourceFor(life.journey);
       await migrate(life, new MigrationScene(life.stack, NAME, source)).finally(() => source.destroy());
       // It has tables for which switchovers and live upgrades are rightly refused.
       if (isSql(life.journey)) await life.operator.run('drop-database', { database: 'shop' });
@@ -23,6 +25,12 @@ export const MIGRATION: readonly Chapter[] = [
     },
   },
 ];
+
+const sourceFor = (journey: Journey): Promise<ForeignServer> => {
+  const [engine, version] = [journey.engine, journey.versions[0]];
+  if (isPostgresql(journey)) return startSource('postgresql');
+  return engine === 'mysql' || engine === 'mariadb' ? startForeignMysql({ engine, version }) : startForeignRedis({ engine, version });
+};
 
 const migrate = async ({ operator }: Life, scene: MigrationScene): Promise<void> => {
   const start = async (input: object = {}) => {

@@ -1,5 +1,6 @@
 import { expect } from '@jest/globals';
 import { hasPeers, holderOf, replicasOf } from '@holdfast/domain';
+import { slotsOfShards } from '../../support/servers/shards-truth.js';
 import { allows, hasReplicas, hasShards, isOnServers, type Chapter } from '../chapter.js';
 import { NAME } from '../operator.js';
 
@@ -24,9 +25,11 @@ export const NODES: readonly Chapter[] = [
     isIn: hasShards,
     run: async (life) => {
       const between = await life.compareCopy(NAME, await life.operator.run('add-node', { newShard: true }), [/^cluster\/(nodes|shards)$/, /slots/]);
-      expect(between['cluster/shards']).toBe('4');
+      const slots = async () => (await slotsOfShards(life.stack, await life.cluster())).sort();
+      expect([between['cluster/shards'], await slots()]).toEqual(['4', [4096, 4096, 4096, 4096]]);
       await life.expectWhole();
       await life.operator.run('remove-node', { wholeShard: true }, { node: (await life.primary()).name });
+      expect(await slots()).toEqual([5461, 5461, 5462]);
     },
   },
   {

@@ -2,7 +2,7 @@ import { expect } from '@jest/globals';
 import { hasPeers } from '@holdfast/domain';
 import { rotationEnded } from '../../peers/rotation-ended.js';
 import { subjectOf } from '../../peers/subjects.js';
-import { capturesChanges, hasReplicas, isPostgresql, isSql, type Chapter } from '../chapter.js';
+import { capturesChanges, hasReplicas, isOnServers, isPostgresql, isSql, keepsCopies, type Chapter } from '../chapter.js';
 import type { NamedChange } from '../differences.js';
 import type { Life } from '../life.js';
 import { NAME } from '../operator.js';
@@ -35,6 +35,8 @@ export const SETTINGS: readonly Chapter[] = [
       const [{ name, value }, how] = isPostgresql(life.journey)
         ? [{ name: 'max_connections', value: '234' }, { switchover: true }]
         : [await parameterOf(life.journey), hasPeers(life.journey) && { restart: true }];
+      // The peers that restart quickly stand for all.
+      if (!keepsCopies(life.journey)) await life.operator.run('configure-cluster', { unset: [name], ...how });
       const changed = String(Number(value) + 1);
       const operation = await life.operator.run('configure-cluster', { set: { [name]: changed }, ...how });
       await life.compare(operation, [new RegExp(`${name}$|^cluster/parameters$`), new RegExp(name)]);
@@ -90,6 +92,8 @@ export const SETTINGS: readonly Chapter[] = [
       const before = await issued();
       await life.operator.run('renew-certificates');
       expect(Math.min(...(await issued()))).toBeGreaterThan(Math.max(...before));
+      if (!isOnServers(life.journey)) return;
+      for (const { address, port } of (await life.cluster()).nodes) expect(await life.rowsAt(`${address}:${port}`)).not.toEqual([]);
     },
   },
   {

@@ -1,5 +1,7 @@
 import { expect } from '@jest/globals';
+import { hasPeers } from '@holdfast/domain';
 import { holdsSoon } from '../../support/holds-soon.js';
+import { leftovers } from '../../support/leftovers.js';
 import { downtimeOf, isOnServers, type Chapter } from '../chapter.js';
 import { OperationFailed, PATIENCE_MS } from '../operator.js';
 import { windowIn } from './beginning.js';
@@ -17,11 +19,13 @@ export const UPKEEP: readonly Chapter[] = [
   {
     name: 'stop',
     operations: ['stop-cluster', 'start-cluster', 'repair-cluster'],
-    run: async ({ operator }) => {
+    run: async (life) => {
+      const { operator, journey, stack } = life;
       await operator.run('stop-cluster');
+      for (const { id } of (await life.cluster()).nodes) expect((await leftovers(stack, id)).processes).toEqual([]);
       expect((await operator.request('repair-cluster', {}, {})).body).toMatchObject({ code: 'cluster-stopped' });
       await operator.run('start-cluster');
-      await operator.run('repair-cluster');
+      await operator.run('repair-cluster', hasPeers(journey) ? { rebalance: true } : {});
     },
   },
   {

@@ -15,6 +15,10 @@ import org.apache.kafka.common.resource.*;
 
 /** Reads `REQUEST PROPERTIES VERB ARGUMENTS...`, and prints `REQUEST ok ENTRIES`, encoded like a URL's query, or `REQUEST failed ERROR`. */
 public class KafkaInventory {
+  static final Map<String, Map<String, String>> SETTINGS = Map.of(
+      "inv_throttled", Map.of("follower.replication.throttled.replicas", "*"),
+      "inv_single", Map.of("min.insync.replicas", "1"));
+
   final StringJoiner entries = new StringJoiner("&");
   final Admin admin;
 
@@ -45,6 +49,7 @@ public class KafkaInventory {
     switch (verb) {
       case "log-in" -> admin.describeCluster().clusterId().get();
       case "create-topics" -> createTopics();
+      case "configure-topics" -> configureTopics();
       case "create-group" -> createGroup();
       case "create-user" -> createUser(values.get(0), values.get(1));
       case "read-broker" -> readBroker(values.get(0), Integer.parseInt(values.get(1)));
@@ -62,8 +67,18 @@ public class KafkaInventory {
   void createTopics() throws Exception {
     admin.createTopics(List.of(
         new NewTopic("inv_orders", Optional.of(3), Optional.empty()).configs(Map.of("cleanup.policy", "compact", "max.message.bytes", "500000")),
-        new NewTopic("inv_throttled", Optional.of(4), Optional.empty()).configs(Map.of("follower.replication.throttled.replicas", "*")),
-        new NewTopic("inv_single", 4, (short) 1).configs(Map.of("min.insync.replicas", "1")))).all().get();
+        new NewTopic("inv_throttled", Optional.of(4), Optional.empty()).configs(SETTINGS.get("inv_throttled")),
+        new NewTopic("inv_single", 4, (short) 1).configs(SETTINGS.get("inv_single")))).all().get();
+  }
+
+  void configureTopics() throws Exception {
+    for (var name : admin.listTopics().names().get()) {
+      var topic = new ConfigResource(ConfigResource.Type.TOPIC, name);
+      for (var setting : SETTINGS.getOrDefault(name, Map.of()).entrySet()) {
+        var change = new AlterConfigOp(new ConfigEntry(setting.getKey(), setting.getValue()), AlterConfigOp.OpType.SET);
+        admin.incrementalAlterConfigs(Map.of(topic, List.of(change))).all().get();
+      }
+    }
   }
 
   void createGroup() throws Exception {

@@ -57,4 +57,9 @@ const read = async (servers: Servers, logins: readonly Login[]): Promise<Entry[]
   ];
 };
 
-export const KAFKA: EngineInventory = { furnish, read };
+const mend = async (servers: Servers): Promise<void> => {
+  const ask = await askerOf(servers);
+  await ask(servers.writer, servers.superuser, 'configure-topics');
+};
+
+export const KAFKA: EngineInventory = { furnish, read, mend };

@@ -72,4 +72,10 @@ const read = async (servers: Servers, logins: readonly Login[]): Promise<Entry[]
   )),
 ];
 
-export const MYSQL: EngineInventory = { furnish, read };
+const mend = async (servers: Servers): Promise<void> => {
+  await connected(servers.writer, servers.superuser, async (query) => {
+    for (const [name, state] of Object.entries({ inv_yearly: 'ENABLE', inv_paused: 'DISABLE' })) await query(`ALTER DEFINER = app EVENT app.${name} ${state}`);
+  });
+};
+
+export const MYSQL: EngineInventory = { furnish, read, mend };

@@ -29,17 +29,25 @@ const connected = async <T>({ host, port, isEncrypted }: Server, { user, passwor
 
 const hasFunctions = ({ cluster }: Servers): boolean => cluster.engine !== 'keydb';
 
-const furnish = async (servers: Servers): Promise<Login[]> => {
-  const [reader, application] = [newLogin('inv_reader'), await servers.credentials('application')];
-  for (const server of servers.all) {
-    if (hasFunctions(servers) && takesWrites(server)) await connected(server, application, (ask) => ask('FUNCTION', 'LOAD', LIBRARY));
-    // Only a node's terminal, which is the superuser, can create users.
-    await connected(server, servers.superuser, async (ask) => {
+const reader = newLogin('inv_reader');
+
+/** Only a node's terminal, which is the superuser, can create users. */
+const createUsers = async ({ all, superuser }: Servers): Promise<void> => {
+  for (const server of all) {
+    await connected(server, superuser, async (ask) => {
       await ask('ACL', 'SETUSER', reader.user, 'on', `>${reader.password}`, '~inv:*', 'resetchannels', '&news:*', '+get', '+subscribe');
       await ask('ACL', 'SETUSER', 'inv_disabled', 'off', '~*', '+ping');
       await ask('ACL', 'SAVE');
     });
   }
+};
+
+const furnish = async (servers: Servers): Promise<Login[]> => {
+  const application = await servers.credentials('application');
+  for (const server of servers.all) {
+    if (hasFunctions(servers) && takesWrites(server)) await connected(server, application, (ask) => ask('FUNCTION', 'LOAD', LIBRARY));
+  }
+  await createUsers(servers);
   return [reader];
 };
 
@@ -73,4 +81,4 @@ const read = (servers: Servers, logins: readonly Login[]): Promise<Entry[]> =>
     ]),
   );
 
-export const REDIS: EngineInventory = { furnish, read };
+export const REDIS: EngineInventory = { furnish, read, mend: createUsers };

@@ -1,8 +1,13 @@
 import { once } from 'node:events';
+import { mkdtempSync, rmSync } from 'node:fs';
 import { createServer, type Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import type { TestStack } from '../support/test-stack.js';
+import { connectTemporal } from '@holdfast/infra/temporal';
+import { workflowIdOf } from '@holdfast/workflows/contracts';
+import type { TestStack } from '../../support/test-stack.js';
+import { expireActivities } from './expire-activities.js';
+import { bundleWorker } from './worker-bundle.js';
 
 interface Call {
   readonly operationId: string;
@@ -18,7 +23,7 @@ export class WorkerKills {
   /** The operation in which each distinct step was interrupted. */
   readonly killed = new Map<string, string>();
   private readonly begun = new Set<string>();
-  private readonly path = join(tmpdir(), `kills-${process.pid}.sock`);
+  private readonly folder = mkdtempSync(join(tmpdir(), 'kills-'));
   private readonly server = createServer({ allowHalfOpen: true }, (socket) => this.receive(socket));
   private readonly failures: unknown[] = [];
   private victim: TestStack | undefined;
@@ -26,26 +31,17 @@ export class WorkerKills {
 
   constructor(private readonly tell: (line: string) => void) {}
 
-  /** Restarts the worker so that it reports its activities. An installation drops the NODE_OPTIONS that it is started with. */
-  async attachTo(stack: TestStack): Promise<void> {
-    Object.assign(stack.env, {
-      HOLDFAST_TEST_KILL_SOCKET: this.path,
-      NODE_OPTIONS: `--import=${new URL('report-activities.mjs', import.meta.url).href}`,
-      NODE_COMPILE_CACHE: join(tmpdir(), 'compile-cache'),
-    });
-    await stack.stopPart('worker');
-    await stack.startPart('worker');
-  }
-
   async listen(): Promise<void> {
-    await once(this.server.listen(this.path), 'listening');
+    await once(this.server.listen(join(this.folder, 'socket')), 'listening');
   }
 
   close(): void {
     this.server.close();
+    rmSync(this.folder, { recursive: true });
   }
 
   async during(stack: TestStack, work: () => Promise<void>): Promise<void> {
+    await this.attachTo(stack);
     this.begun.clear();
     this.victim = stack;
     try {
@@ -60,6 +56,19 @@ export class WorkerKills {
 
   hasInterrupted(operationId: string): boolean {
     return [...this.killed.values()].includes(operationId);
+  }
+
+  /** Restarts the worker so that it reports its activities. An installation drops the NODE_OPTIONS that it is started with. */
+  private async attachTo(stack: TestStack): Promise<void> {
+    if (stack.env['HOLDFAST_TEST_KILL_FOLDER'] !== undefined) return;
+    await bundleWorker(this.folder);
+    Object.assign(stack.env, {
+      HOLDFAST_TEST_KILL_FOLDER: this.folder,
+      NODE_OPTIONS: `--import=${new URL('load-bundle.mjs', import.meta.url).href}`,
+      NODE_COMPILE_CACHE: join(this.folder, 'compile-cache'),
+    });
+    await stack.stopPart('worker');
+    await stack.startPart('worker');
   }
 
   private receive(socket: Socket): void {
@@ -81,10 +90,17 @@ export class WorkerKills {
     if (this.killed.has(distinct)) return;
     this.killed.set(distinct, operationId);
     this.tell(`    kill in ${distinct}`);
-    this.restart = this.restart
-      .then(() => stack.kill('worker'))
-      .then(() => stack.startPart('worker'))
-      .catch((problem: unknown) => this.failures.push(problem));
+    this.restart = this.restart.then(() => this.kill(stack, operationId)).catch((problem: unknown) => this.failures.push(problem));
     await this.restart;
+  }
+
+  private async kill(stack: TestStack, operationId: string): Promise<void> {
+    await stack.kill('worker');
+    // After a journey's first kill, Temporal's timeouts run their full length.
+    if (this.killed.size > 1) {
+      const client = connectTemporal(stack.configuration.temporal);
+      await expireActivities(client, workflowIdOf(operationId)).finally(() => client.connection.close());
+    }
+    await stack.startPart('worker');
   }
 }
