@@ -17,6 +17,7 @@ import { acceptedLogins, unknownPassword, type ClusterAccess } from './lib/clust
 import { partOf } from './lib/engine-drivers.js';
 import { Refused, toApplicationFailure } from './lib/failures.js';
 import { whilePrimaryLives } from './lib/lost-node.js';
+import { ensureOperationPassword } from './lib/operation-password.js';
 
 /** Manages the login, publications and slots of change data capture. */
 export class CaptureActivities implements CaptureCalls {
@@ -33,9 +34,9 @@ export class CaptureActivities implements CaptureCalls {
   enableCapture(context: StepContext, wanted: CaptureObjects): Promise<{ reference: string; notice?: string }> {
     const { secrets } = this.clusters;
     return onPrimary(this.clusters, context, async (driver, job, { logins }) => {
-      const login = logins?.cdc ?? { user: LOGINS.cdc.user, reference: rotationReference(context.clusterId, context.operationId) };
+      const login = logins?.cdc ?? { user: LOGINS.cdc.user, reference: await ensureOperationPassword(this.clusters, context) };
       // Also replaces a password that was lost, as after a recovery of the control plane.
-      await secrets.ensure(login.reference);
+      if (logins?.cdc !== undefined) await secrets.ensure(login.reference);
       return { reference: login.reference, ...(await driver.enable(job, await acceptedLogins(secrets, login, unknownPassword), wanted)) };
     });
   }

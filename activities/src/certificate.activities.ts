@@ -2,6 +2,7 @@ import { MachineUnreachable, type NodeCertificate } from '@holdfast/domain';
 import type { EngineActivities, StepContext } from '@holdfast/workflows/contracts';
 import type { Certifier } from './lib/certifier.js';
 import { memberOf } from './lib/cluster-access.js';
+import { reconnecting } from './lib/poll.js';
 
 /** Certificates of nodes, signed by the authority of their cluster. */
 export class CertificateActivities implements Pick<EngineActivities, 'certifyNode'> {
@@ -11,7 +12,8 @@ export class CertificateActivities implements Pick<EngineActivities, 'certifyNod
     const { clusters } = this.certifier;
     const open = await clusters.open(context);
     try {
-      return await this.certifier.certify(open, nodeId, { refuseClear, credentials: await clusters.credentials(context) });
+      const credentials = await clusters.credentials(context);
+      return await reconnecting(() => this.certifier.certify(open, nodeId, { refuseClear, credentials }));
     } catch (error) {
       // An unreachable machine must not block renewal on the others. First certificates must reach all nodes, since they verify each other afterwards.
       if (error instanceof MachineUnreachable && memberOf(open.cluster, nodeId).certificate !== undefined) return null;

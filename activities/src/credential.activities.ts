@@ -9,6 +9,7 @@ import { accessFor, type Ports } from './lib/backup-jobs.js';
 import { acceptedLogins, claimedNode, hasServed, unknownPassword, type ClusterAccess, type OpenCluster } from './lib/cluster-access.js';
 import { partOf, replicated } from './lib/engine-drivers.js';
 import { ConditionNotMet, problemOf, Refused } from './lib/failures.js';
+import { ensureOperationPassword } from './lib/operation-password.js';
 import { disconnectPool } from './lib/pool.js';
 
 /** Time allowed for a replica to apply a password. Short, since a failover may be waiting for the cluster's lock. */
@@ -48,7 +49,7 @@ export class CredentialActivities implements CredentialCalls {
 
   async addPassword(context: StepContext, { login, user }: Rotation): Promise<void> {
     const account = await openAccount(this.clusters, context, login);
-    const reference = await newSecret(this.clusters, context);
+    const reference = await ensureOperationPassword(this.clusters, context);
     const problems = await enforce(account, await acceptedLogins(this.clusters.secrets, { user, reference, former: account.current }));
     if (problems.length > 0) throw new ConditionNotMet('password-not-added', `Not every server accepts the new password; the current one stays valid. ${problems.join(' ')} ${remedyFor(account.open)}`, undefined, true);
   }
@@ -64,7 +65,7 @@ export class CredentialActivities implements CredentialCalls {
   async publishPassword(context: StepContext, { login, user, graceMs }: Rotation): Promise<{ formerValidUntil: string }> {
     const { ledger } = this.clusters;
     const before = loginOf(await ledger.held(context), login);
-    const reference = await newSecret(this.clusters, context);
+    const reference = await ensureOperationPassword(this.clusters, context);
     const formerValidUntil = (before.reference === reference ? before.formerValidUntil : undefined) ?? new Date(this.ports.clock.now().getTime() + graceMs).toISOString();
     const former = graceMs === 0 ? {} : { former: { user: before.user, reference: before.reference } };
     await ledger.record(context, [{ type: 'CredentialsRotated', data: { clusterId: context.clusterId, login, user, reference, formerValidUntil, ...former } }]);
@@ -114,13 +115,6 @@ const openAccount = async (clusters: ClusterAccess, context: StepContext, login:
   const nodes = open.cluster.nodes.filter(hasServed);
   const writers = nodes.filter(({ role }) => role !== 'replica' || !partOf(open, 'passwords').areReplicated);
   return { open, credentials: await clusters.credentials(context), name: LOGINS[login].user, current: { user, reference }, nodes, writers };
-};
-
-/** Returns the reference of this operation's password, which the first call generates. */
-const newSecret = async ({ secrets }: ClusterAccess, { clusterId, operationId }: StepContext): Promise<string> => {
-  const reference = rotationReference(clusterId, operationId);
-  await secrets.ensure(reference);
-  return reference;
 };
 
 /** Makes these the account's only logins on as many servers as possible. Returns the problems; none means that every server has them, so no failover loses them. */

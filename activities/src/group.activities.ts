@@ -1,5 +1,6 @@
-import type { MemberHealth } from '@holdfast/domain';
+import type { MemberHealth, Told } from '@holdfast/domain';
 import type { GroupActivities, StepContext } from '@holdfast/workflows/contracts';
+import { Context } from '@temporalio/activity';
 import { engineNode, engineNodes, hasServed, isGone, memberOf, nodesInReach, type ClusterAccess } from './lib/cluster-access.js';
 import { ConditionNotMet } from './lib/failures.js';
 import { updateFormerRules } from './lib/firewall.js';
@@ -22,13 +23,21 @@ export class GroupActivitiesOnDriver implements GroupActivities {
     return driver.noticeOfFirstStart?.();
   }
 
-  async joinGroup(context: StepContext, nodeId: string, memberIds: readonly string[]): Promise<void> {
+  async joinGroup(context: StepContext, nodeId: string, memberIds: readonly string[], how?: 'unless-group-is-down'): Promise<Told> {
     const { driver, open, credentials } = await groupOf(this.clusters, context);
     const node = await engineNode(open, nodeId);
     await updateFormerRules(open, context, [nodeId, ...memberIds]);
-    await joinAmong({ driver, open, credentials }, node, memberIds);
+    try {
+      await joinAmong({ driver, open, credentials }, node, memberIds);
+    } catch (error) {
+      if (how === undefined || !(await staysWithoutQuorum({ driver, open, credentials }, memberIds))) throw error;
+      await this.clusters.ledger.requestRepair(context, `${node.name} could not rejoin its group`);
+      const remedy = `A repair starts automatically; during maintenance, run ./holdfast clusters repair ${open.cluster.name}`;
+      return { notice: `${node.name} has not rejoined, since its group has lost its majority. ${remedy}` };
+    }
     await adoptParameters(open, node, credentials);
     await this.clusters.ledger.record(context, [{ type: 'MemberJoined', data: { clusterId: context.clusterId, nodeId } }]);
+    return undefined;
   }
 
   async rememberMembers(context: StepContext, nodeIds: readonly string[], memberIds: readonly string[]): Promise<void> {
@@ -138,6 +147,16 @@ const problemOf = (seen: Serving): string | undefined => {
 /** Six times the default failure detection period of Galera and Group Replication (5 s). */
 const VERIFY_LIMITS = { timeoutMs: 30_000, intervalMs: 250 };
 
+const staysWithoutQuorum = async (group: OpenGroup, memberIds: readonly string[]): Promise<boolean> => {
+  const deadline = performance.now() + VERIFY_LIMITS.timeoutMs;
+  while (performance.now() < deadline) {
+    const seen = await Promise.all(memberIds.map((id) => lookAtMember(group, id)));
+    if (seen.some(({ health }) => health.reachable && health.hasQuorum)) return false;
+    await Context.current().sleep(VERIFY_LIMITS.intervalMs);
+  }
+  return true;
+};
+
 /**
  * The worker cannot tell a dead machine from a network partition, so it asks the group. If a serving majority no longer lists the member,
  * the member cannot have acknowledged any write that the majority lacks.
@@ -156,7 +175,10 @@ const complaintOf = (lost: SeenMember, staying: readonly SeenMember[]): Conditio
   const complaint = (code: string, text: string, node: string): ConditionNotMet => new ConditionNotMet(code, text, node, false);
   const serving = staying.filter(({ health }) => health.reachable && health.writable);
   const total = staying.length + 1;
-  if (serving.length * 2 <= total) {
+  // A group that was started again without its lost members is a majority of its own.
+  const isListed = (name: string): boolean => serving.some(({ health }) => health.reachable && health.members.includes(name));
+  const isWhole = serving.length > 0 && staying.every((member) => serving.includes(member) || (!member.health.reachable && !isListed(member.name)));
+  if (serving.length * 2 <= total && !isWhole) {
     const said = staying
       .filter((member) => !serving.includes(member))
       .map(({ name, health }) => `${name} ${health.reachable ? `does not accept writes (${health.detail})` : 'is unreachable'}`);

@@ -11,6 +11,7 @@ import type { DataBuckets } from './lib/data-buckets.js';
 import { hostWishOf, hostWishOfNode } from './lib/host-wish.js';
 import { expectNotCutOff, isLost, unlessFailoverWaits } from './lib/lost-node.js';
 import { endSessionsThrough } from './lib/lost-proxy.js';
+import { recordedOrder, recordRouting } from './lib/routing.js';
 import { waitDeadline } from './lib/wait-deadline.js';
 
 /** The endpoint's machine only forwards: the smallest size. */
@@ -62,6 +63,10 @@ export class MachineActivitiesOnProviders
     const patienceMs = open.provider.supply === undefined && open.cluster.cloud === undefined ? RESTART_MS : HOST_RESTART_MS;
     const answering = await endpointInReach(open, await waitDeadline(this.clusters.ledger, context, patienceMs));
     if (answering === undefined) await expectNotCutOff(open);
+    if (answering === undefined && open.cluster.status === 'running') {
+      // If this operation ends before it has opened the new machine, the watcher starts another.
+      await recordRouting(this.clusters, context, open, recordedOrder(open), 'later', true);
+    }
     if (answering === undefined) await open.provider.destroy(endpointMachineId(open.cluster.id), { isLost: true });
     const notEnded = answering === undefined ? await endSessionsThrough(open, open.cluster.endpoint ?? {}) : undefined;
     await recordEndpoint(this.clusters, context, open, answering ?? (await createEndpoint(this.clusters, context, open)));

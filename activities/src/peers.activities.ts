@@ -1,4 +1,4 @@
-import { allTold, findNode, peersModeOf, type ExistingCluster, type PeerWait, type Told } from '@holdfast/domain';
+import { allTold, findNode, peersModeOf, StaleFencingToken, type ExistingCluster, type PeerNode, type PeerWait, type Told } from '@holdfast/domain';
 import { specOf } from '@holdfast/engines/specs';
 import type { PeersActivities, PeersScope, StepContext } from '@holdfast/workflows/contracts';
 import { memberOf, type ClusterAccess } from './lib/cluster-access.js';
@@ -141,7 +141,7 @@ export class PeersActivitiesOnDriver implements PeersActivities {
         if (mustServe) await expectNoObjection('unsafe-to-stop', node.name, () => driver.whyUnsafeToStop(node, peers));
         // The step may have been undone during the checks, and nothing would take the preparation back.
         await node.machine.assertFencingToken();
-        await driver.prepareStop?.(node, peers, wait);
+        await driver.prepareStop?.(node, peers, wait).finally(() => this.#repairIfOvertaken(context, node));
       }
       await driver.stop(node, peers.credentials, STOP_TIMEOUT_MS, 'while-flushing', wait.signal);
     });
@@ -157,6 +157,16 @@ export class PeersActivitiesOnDriver implements PeersActivities {
       await forAll(wanted, async (node) => (lost.includes(node) ? undefined : driver.start(reachablePeer(opened, node.id), peers, 'restart', wait)));
       return allTold(...lost.map(({ name }) => `${name} is unreachable and was left out. Once its machine is up, repair the cluster.`));
     });
+  }
+
+  /** The engine's protocol knows no fencing tokens, so a worker that was paused may prepare a stop after the restart. */
+  async #repairIfOvertaken(context: StepContext, { machine, name }: PeerNode): Promise<void> {
+    try {
+      await machine.assertFencingToken();
+    } catch (error) {
+      if (error instanceof StaleFencingToken) await this.clusters.ledger.requestRepair(context, `a late worker prepared the stop of ${name}`);
+      throw error;
+    }
   }
 
   /** The request accepts it, or its plan names an outage: see `outageOfPeer`. */

@@ -15,6 +15,7 @@ import { expectNoLostSwitch } from './lib/lost-switch.js';
 import { cancellationSignal, onEach, showProgress } from './lib/poll.js';
 import { isLostToAll, isOnlyFence, powerOffPrimary, powerOnPrimary } from './lib/power-off.js';
 import { announceReturn, setPrimaryPolicy } from './lib/replicas.js';
+import { releaseUnused } from './lib/reservations.js';
 import { adoptParameters, oneAtATime, starts } from './lib/restarts.js';
 import { ConditionNotMet } from './lib/failures.js';
 import { claimedNode, engineNode, isGone, memberOf, nodesInReach, type OpenCluster, type ClusterAccess } from './lib/cluster-access.js';
@@ -234,10 +235,11 @@ const startReplicas = async (open: OpenCluster, primaryId: string, replicaIds: r
   };
 };
 
-/** Purges log on nearly full disks. Keeps all log if any node is unreachable, since that node may need it later. */
+/** Releases log that no replica needs, and purges log on nearly full disks. Purges none if any node is unreachable, since that node may need it later. */
 const freeDisks = async (open: OpenCluster, credentials: EngineCredentials): Promise<void> => {
   const [{ cluster }, engine] = [open, replicated(open)];
-  if (engine.dropLog === undefined) return;
+  // An engine without `dropLog` retains log for each replica instead.
+  if (engine.dropLog === undefined) return releaseUnused(open, credentials);
   try {
     const nodes = await nodesInReach(open, cluster.nodes.map(({ id }) => id));
     if (nodes.length < cluster.nodes.length) return;

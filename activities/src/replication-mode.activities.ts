@@ -4,7 +4,7 @@ import { claimedNode, engineNodes, hasServed, type ClusterAccess, type OpenClust
 import { replicated, serverAs } from './lib/engine-drivers.js';
 import { problemOf } from './lib/failures.js';
 import { whilePrimaryLives } from './lib/lost-node.js';
-import { cancellationSignal, forAll } from './lib/poll.js';
+import { cancellationSignal, forAll, reconnecting } from './lib/poll.js';
 
 export class ReplicationModeActivitiesOnDriver implements ReplicationModeActivities {
   constructor(private readonly clusters: ClusterAccess) {}
@@ -29,7 +29,7 @@ export class ReplicationModeActivitiesOnDriver implements ReplicationModeActivit
     // The primary comes first, since its commits may be waiting for a lost replica.
     if (primary !== undefined) await whilePrimaryLives(open, primary.id, credentials, () => apply(primary));
     const missed = await forAll(others, async (node) => {
-      const problem = await problemOf(() => apply(node));
+      const problem = await problemOf(() => reconnecting(() => apply(node)));
       return problem === undefined ? [] : [`${node.name} keeps its former setting: ${problem}`];
     });
     const advice =

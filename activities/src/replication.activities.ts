@@ -7,6 +7,7 @@ import { ConditionNotMet, problemOf } from './lib/failures.js';
 import { updateFormerRules } from './lib/firewall.js';
 import { claimedNode, engineNode, engineNodes, memberOf, nodesInReach, type ClusterAccess } from './lib/cluster-access.js';
 import { announceReturn, releaseReplicas, setPrimaryPolicy } from './lib/replicas.js';
+import { repairIfUnused } from './lib/reservations.js';
 import { adoptParameters } from './lib/restarts.js';
 
 /** Six times the default reconnect interval of a PostgreSQL replica (5 s). */
@@ -30,7 +31,7 @@ export class ReplicationActivities implements Replication {
     await whilePrimaryLives(open, upstreamId, credentials, async () => {
       const upstream = await claimedNode(open, upstreamId);
       await forAll(replicaIds, (id) => replicated(open).reserveReplica(upstream, memberOf(open.cluster, id).name, credentials));
-    });
+    }).finally(() => repairIfUnused(this.clusters, context, upstreamId, replicaIds));
   }
 
   async releaseReplicas(context: StepContext, upstreamId: string, replicaIds: readonly string[]): Promise<void> {
@@ -44,7 +45,7 @@ export class ReplicationActivities implements Replication {
       const [node, upstream] = await Promise.all([engineNode(open, nodeId), engineNode(open, upstreamId)]);
       await updateFormerRules(open, context, [nodeId, upstreamId]);
       await replicated(open).cloneFrom(node, upstream, credentials, cancellationSignal(), showProgress());
-    });
+    }).finally(() => repairIfUnused(this.clusters, context, upstreamId, [nodeId]));
   }
 
   async startReplica(context: StepContext, nodeId: string, upstreamId: string): Promise<void> {
@@ -56,7 +57,7 @@ export class ReplicationActivities implements Replication {
       await replicated(open).followUpstream(node, upstream, credentials);
       await replicated(open).waitUntilCaughtUp(node, upstream, credentials, cancellationSignal());
       await adoptParameters(open, node, credentials);
-    });
+    }).finally(() => repairIfUnused(this.clusters, context, upstreamId, [nodeId]));
     await this.clusters.ledger.record(context, [{ type: 'ReplicaJoined', data: { clusterId: context.clusterId, nodeId, upstreamId } }]);
   }
 
@@ -125,7 +126,7 @@ export class ReplicationActivities implements Replication {
         await node.machine.assertFencingToken();
         await replicated(open).followUpstream(node, upstream, credentials);
       });
-    });
+    }).finally(() => repairIfUnused(this.clusters, context, upstreamId, replicaIds));
     const leftOut = replicaIds.map((id) => memberOf(open.cluster, id)).filter(({ name }) => !replicas.some((node) => node.name === name));
     if (leftOut.length === 0) return {};
     const notice = `Skipped because fenced or unreachable: ${leftOut.map(({ name }) => name).join(', ')}. A repair reattaches such a node; if it is gone for good, remove it with --lost.`;
@@ -145,7 +146,7 @@ export class ReplicationActivities implements Replication {
         const rejoined = await replicated(open).rejoinAsReplica(node, upstream, credentials, cancellationSignal(), showProgress());
         await adoptParameters(open, node, credentials);
         await this.clusters.ledger.record(context, [{ type: 'NodeRejoined', data: { clusterId: context.clusterId, nodeId, upstreamId, ...rejoined } }]);
-      });
+      }).finally(() => repairIfUnused(this.clusters, context, upstreamId, [nodeId]));
       return {};
     } catch (error) {
       // Retry if only the server is stopped or broken. Give up if the machine is unreachable.

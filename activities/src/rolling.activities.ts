@@ -161,7 +161,7 @@ const shardsAmong = (nodes: readonly ClusterNode[]): ShardOrder[] =>
 
 const start = async (others: Others, context: StepContext, open: OpenCluster, { id, name, role, status }: ClusterNode, limit?: PeersScope): Promise<void> => {
   const { cluster } = open;
-  const starts: Record<Topology, () => Promise<void>> = {
+  const starts: Record<Topology, () => Promise<unknown>> = {
     'primary-replica': async () => {
       const primaryId = servingPrimaryOf(cluster).id;
       if (status !== 'fenced') await others.startNode(context, id);

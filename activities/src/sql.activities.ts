@@ -10,10 +10,11 @@ import {
   type Told,
 } from '@holdfast/domain';
 import type { SqlCalls, StepContext } from '@holdfast/workflows/contracts';
-import { claimedNode, hasServed, type ClusterAccess } from './lib/cluster-access.js';
+import { claimedNode, findSecret, hasServed, type ClusterAccess } from './lib/cluster-access.js';
 import { partOf } from './lib/engine-drivers.js';
 import { ConditionNotMet, problemOf, Refused, toApplicationFailure } from './lib/failures.js';
 import { unlessLost, whilePrimaryLives } from './lib/lost-node.js';
+import { ensureOperationPassword } from './lib/operation-password.js';
 
 type Writer = SqlTarget & { readonly server: EngineNode };
 
@@ -33,7 +34,11 @@ export class SqlActivities implements SqlCalls {
     const { secrets } = this.clusters;
     let told: Told;
     try {
-      await onWriter(this.clusters, context, (driver, target) => driver.withdraw(target, change, () => secrets.ensure(newPassword(context))));
+      if (change.action === 'reset password' && (await this.#finishReset(context, change))) {
+        return { notice: `The reset had already begun, so it was completed: ${change.name} has a new password, which ./holdfast users password shows.` };
+      }
+      const password = async (): Promise<string> => secrets.get(await ensureOperationPassword(this.clusters, context));
+      await onWriter(this.clusters, context, (driver, target) => driver.withdraw(target, change, password));
     } catch (error) {
       // Waiting would keep a replica from taking over.
       if (toApplicationFailure(error).type !== 'primary-lost') throw error;
@@ -41,6 +46,21 @@ export class SqlActivities implements SqlCalls {
     }
     await secrets.destroy(newPassword(context));
     return told;
+  }
+
+  /** The former password cannot be brought back, so a new one that the server may have is made certain, and kept. Returns false if it has none. */
+  async #finishReset(context: StepContext, change: SqlChange): Promise<boolean> {
+    if ((await findSecret(this.clusters.secrets, newPassword(context))) === undefined) return false;
+    try {
+      await this.applySqlChange(context, change);
+    } catch (error) {
+      if (error instanceof Refused) return false;
+      throw error;
+    }
+    await this.publishUserPassword(context, change.name);
+    const data = { clusterId: context.clusterId, action: change.action, name: change.name };
+    await this.clusters.ledger.record(context, [{ type: 'SqlObjectChanged', data }]);
+    return true;
   }
 
   async publishUserPassword(context: StepContext, user: string): Promise<void> {
@@ -68,9 +88,9 @@ export class SqlActivities implements SqlCalls {
 const newPassword = ({ clusterId, operationId }: StepContext): string => rotationReference(clusterId, operationId);
 
 /** Refuses an attempt that was overtaken. The password may have been published and moved since, and it would set a new one that nobody is told. */
-const passwordToSet = async ({ ledger, secrets }: ClusterAccess, context: StepContext, { server }: Writer): Promise<string> => {
-  await ledger.held(context);
-  const password = await secrets.ensure(newPassword(context));
+const passwordToSet = async (clusters: ClusterAccess, context: StepContext, { server }: Writer): Promise<string> => {
+  await clusters.ledger.held(context);
+  const password = await clusters.secrets.get(await ensureOperationPassword(clusters, context));
   await server.machine.assertFencingToken();
   return password;
 };

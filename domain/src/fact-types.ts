@@ -49,7 +49,7 @@ const TYPES: Readonly<Record<FactType | CloudAccountEvent['type'] | DnsEvent['ty
   ...{ SqlObjectChanged: true, UserPasswordRevealed: true, QueryCancelRequested: true },
   ...{ MigrationConfigured: true, MigrationValidated: true, MigrationStarted: true, MigrationWithdrawn: true, MigrationReady: true },
   ...{ MigrationCompared: true, MigrationCutOver: true, MigrationRolledBack: true, MigrationDoubted: true, MigrationEnded: true },
-  ...{ MigrationLeftClosed: true, MigrationOpened: true },
+  ...{ MigrationLeftClosed: true, MigrationOpened: true, RepairRequested: true },
   ...{ UpgradeStarted: true, UpgradeCopied: true, UpgradeSwitched: true, UpgradeBroken: true, UpgradeSettled: true, UpgradeEnded: true },
   ...{ NodeVersionChanged: true, ClusterVersionChanged: true },
   ...{ DnsNamePointed: true, DnsNameRemoved: true, DnsHookFailed: true },

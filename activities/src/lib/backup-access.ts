@@ -47,7 +47,7 @@ import {
 import { traitsOf } from '@holdfast/engines/specs';
 import type { StepContext } from '@holdfast/workflows/contracts';
 import { Context } from '@temporalio/activity';
-import { engineNode, ensureCredentials, findAuthority, providerFor, type Drivers, type OpenCluster } from './cluster-access.js';
+import { engineNode, ensureCredentials, findAuthority, hasServed, providerFor, type Drivers, type OpenCluster } from './cluster-access.js';
 import { driverFor, partOf } from './engine-drivers.js';
 import { ConditionNotMet } from './failures.js';
 import { peersOf } from './peers-access.js';
@@ -69,6 +69,8 @@ export interface BackupPorts {
 /** The backups of one cluster, as activities and the worker's backup keeper work on them. */
 export class BackupAccess {
   private attempt: BackupReading['attempt'];
+  /** The nodes to which this attempt has sent commands. */
+  private readonly changedIds = new Set<string>();
 
   constructor(
     readonly ports: BackupPorts,
@@ -114,9 +116,13 @@ export class BackupAccess {
     await this.ports.backups.readings.write(this.clusterId, reading).catch(asUnavailable);
   }
 
-  async expectNewestAttempt(): Promise<void> {
+  private async isOvertaken(): Promise<boolean> {
     const { attempt = this.attempt } = await this.reading();
-    if (attempt?.run !== this.attempt?.run || attempt?.order !== this.attempt?.order) throw new ConditionNotMet('backup-superseded', 'Another attempt has taken over the work on these backups.', undefined, false);
+    return attempt?.run !== this.attempt?.run || attempt?.order !== this.attempt?.order;
+  }
+
+  async expectNewestAttempt(): Promise<void> {
+    if (await this.isOvertaken()) throw new ConditionNotMet('backup-superseded', 'Another attempt has taken over the work on these backups.', undefined, false);
   }
 
   /** Without a fencing token: backups run beside the holder of the cluster's lock, and must neither end its commands nor be ended by them. */
@@ -139,7 +145,38 @@ export class BackupAccess {
   }
 
   private guarded<Node extends EngineNode>(node: Node): Node {
-    return this.attempt ? { ...node, machine: checkingBeforeChanges(node.machine, () => this.expectNewestAttempt()) } : node;
+    if (this.attempt === undefined) return node;
+    const check = async (): Promise<void> => {
+      await this.expectNewestAttempt();
+      this.changedIds.add(node.machine.id);
+    };
+    return { ...node, machine: checkingBeforeChanges(node.machine, check) };
+  }
+
+  /** Leaves the work folders of these nodes to the backup keeper. */
+  async cleanUpLater(nodeIds: readonly string[]): Promise<void> {
+    if (nodeIds.length === 0) return;
+    const { uncleanedIds = [] } = await this.reading();
+    await this.ports.backups.readings.write(this.clusterId, { uncleanedIds: [...new Set([...uncleanedIds, ...nodeIds])] }).catch(asUnavailable);
+  }
+
+  /** The last command of an attempt that was overtaken may have arrived after its successor's cleanup. */
+  async cleanUpLaterIfOvertaken(): Promise<void> {
+    if (this.changedIds.size > 0 && (await this.isOvertaken())) await this.cleanUpLater([...this.changedIds]);
+  }
+
+  /** Removes a work folder that `cleanUpLater` has named. Throws ConditionNotMet once an operation runs, which may use the folder. */
+  async cleanUpWhileIdle(cluster: ExistingCluster, nodeId: string): Promise<void> {
+    const expectIdle = async (): Promise<void> => {
+      const { busyWith, backupWork } = (await this.ports.store.readState(clusterStream(this.clusterId), CLUSTER_FOLD))?.state as ExistingCluster;
+      if ((busyWith ?? backupWork) !== undefined) throw new ConditionNotMet('cluster-in-motion', 'An operation has begun.', undefined, false);
+    };
+    if (cluster.nodes.some((node) => node.id === nodeId && hasServed(node))) {
+      const node = await this.node(cluster, nodeId);
+      await this.driver(cluster).cleanUp({ ...node, machine: checkingBeforeChanges(node.machine, expectIdle) });
+    }
+    const { uncleanedIds = [] } = await this.reading();
+    await this.ports.backups.readings.write(this.clusterId, { uncleanedIds: uncleanedIds.filter((id) => id !== nodeId) });
   }
 
   credentials(cluster: ExistingCluster): Promise<EngineCredentials> {

@@ -78,8 +78,14 @@ export const progressOf = (
   };
 };
 
-export const cleanUpNodes = (access: BackupAccess, cluster: ExistingCluster): Promise<unknown> =>
-  onNodesInReach(access, cluster, (node) => access.driver(cluster).cleanUp(node));
+export const cleanUpNodes = async (access: BackupAccess, cluster: ExistingCluster): Promise<void> => {
+  const left = new Set(cluster.nodes.filter(hasServed).map(({ id }) => id));
+  await onNodesInReach(access, cluster, async (node) => {
+    await access.driver(cluster).cleanUp(node);
+    left.delete(node.machine.id);
+  });
+  await access.cleanUpLater([...left]);
+};
 
 export const onNodesInReach = (access: BackupAccess, cluster: ExistingCluster, work: (node: EngineNode) => Promise<unknown>): Promise<unknown> =>
   forAll(cluster.nodes.filter(hasServed), ({ id }) => tolerating(async () => work(await access.node(cluster, id))));

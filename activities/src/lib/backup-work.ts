@@ -42,6 +42,7 @@ export class BackupWork {
     try {
       return await attempt(work);
     } catch (error) {
+      await access.cleanUpLaterIfOvertaken();
       const failure = toApplicationFailure(error);
       if (Context.current().cancellationSignal.aborted || failure.type === 'event-store-unavailable' || failure.type === 'backup-superseded') throw error;
       if (failure.nonRetryable !== true && (await work.mayGoOn(failure, performance.now() - began))) throw error;

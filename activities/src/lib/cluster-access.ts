@@ -217,7 +217,7 @@ const rotatedOf = async (secrets: Secrets, logins: ClientLogins): Promise<Pick<E
   return rotated === undefined ? {} : { rotated };
 };
 
-const findSecret = async (secrets: Secrets, reference: string): Promise<string | undefined> => {
+export const findSecret = async (secrets: Secrets, reference: string): Promise<string | undefined> => {
   try {
     return await secrets.get(reference);
   } catch (error) {

@@ -1,4 +1,4 @@
-import { createHash } from 'node:crypto';
+import { createHash, randomUUID } from 'node:crypto';
 import {
   aboutAside, ABSENT_CLUSTER, CLUSTER_FOLD, clusterStream, decideRecord, evolveCluster, exchangeNodes, operationStream, VersionConflict, type Cluster, type ClusterEvent,
   CLUSTER_STREAM_PREFIX, usesAddress, type EventStore, type ExistingCluster, type NewFact, type OperationAcceptedData, type RecordedFact,
@@ -34,6 +34,19 @@ export class ClusterLedger {
       throw new Refused({ code: 'lock-not-held', detail: `Operation ${context.operationId} does not hold the lock of cluster ${cluster.name}.` });
     }
     return context.aside ? exchangeNodes(cluster) : cluster;
+  }
+
+  /** The cluster as it is now, whoever holds its lock. For finding out whether a call that has no fencing token came too late. */
+  async current({ clusterId }: StepContext): Promise<Cluster> {
+    return (await this.store.readState(clusterStream(clusterId), CLUSTER_FOLD))?.state ?? ABSENT_CLUSTER;
+  }
+
+  /** Lets the watcher start a repair once the cluster is free. Needs no lock. @param cause completes "since …" */
+  async requestRepair(context: StepContext, cause: string): Promise<void> {
+    const [{ clusterId }, cluster] = [context, await this.current(context)];
+    if (cluster.status !== 'running' || cluster.isRepairRequested === true) return;
+    const fact = factOf(context, { type: 'RepairRequested', data: { clusterId, cause } }, 0);
+    await this.store.append(clusterStream(clusterId), 'any', [{ ...fact, id: randomUUID() }]);
   }
 
   /** The operation's request and plan. */

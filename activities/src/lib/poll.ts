@@ -54,3 +54,18 @@ export const onEach = (nodes: readonly EngineNode[], work: (node: EngineNode) =>
       throw toApplicationFailure(error, node.machine.id);
     }
   });
+
+const BROKEN_CONNECTION: readonly unknown[] = ['machine-unreachable', 'node-not-answering'];
+/** A failure that takes longer is a timeout, and a second one would only keep the cluster locked. */
+const BREAK_MS_MAX = 2_000;
+
+/** Repeats the work once if its connection breaks. For work that passes over an unreachable node, and so gets no retry from its step. */
+export const reconnecting = async <R>(work: () => Promise<R>): Promise<R> => {
+  const began = performance.now();
+  try {
+    return await work();
+  } catch (error) {
+    if (!BROKEN_CONNECTION.includes(toApplicationFailure(error).type) || performance.now() - began > BREAK_MS_MAX) throw error;
+    return work();
+  }
+};

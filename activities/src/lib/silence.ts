@@ -1,6 +1,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { allNodesOf, MachineUnreachable } from '@holdfast/domain';
 import type { OpenCluster } from './cluster-access.js';
+import { reconnecting } from './poll.js';
 
 const LOOK_EVERY_MS = 250;
 
@@ -37,7 +38,8 @@ export const ifAnswers = async (open: OpenCluster, machineId: string, work: () =
 /** Returns the first of these whose machine answers. That machine refuses earlier attempts from then on. */
 export const firstAnswering = async <N extends { readonly id: string }>(open: OpenCluster, candidates: readonly N[]): Promise<N | undefined> => {
   for (const candidate of candidates) {
-    if (await ifAnswers(open, candidate.id, async () => (await open.provider.get(candidate.id, open.fencing)).assertFencingToken())) return candidate;
+    const claim = async (): Promise<void> => (await open.provider.get(candidate.id, open.fencing)).assertFencingToken();
+    if (await ifAnswers(open, candidate.id, () => reconnecting(claim))) return candidate;
   }
   return undefined;
 };

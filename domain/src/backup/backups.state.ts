@@ -317,6 +317,8 @@ export interface BackupReading {
   readonly lockedUntil?: Readonly<Record<string, string>>;
   /** The attempt that may use the nodes' work folders. `order` grows within a run. */
   readonly attempt?: { readonly run: string; readonly order: number };
+  /** The nodes whose work folders the backup keeper has to remove. */
+  readonly uncleanedIds?: readonly string[];
   readonly progress?: { readonly operationId: string; readonly step: string; readonly doneBytes: number; readonly totalBytes?: number; readonly elapsedMs: number };
   /** What a step of a cluster of peers waits for. */
   readonly awaited?: { readonly operationId: string; readonly step: string; readonly text: string };

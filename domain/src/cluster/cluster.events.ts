@@ -86,6 +86,8 @@ export type ClusterLifeEvent =
   | { type: 'AllowlistChanged'; data: { clusterId: string; allowlist: readonly string[] } }
   /** The allowlist is applied on every machine except the `missing` nodes, which were unreachable. */
   | { type: 'AllowlistEnforced'; data: { clusterId: string; missing: readonly string[] } }
+  /** A step has left something on the servers that only a repair takes back. It needs no lock, since a worker that was overtaken records it too. */
+  | { type: 'RepairRequested'; data: { clusterId: string; cause: string } }
   /** Also when the pool gets a new certificate. */
   | { type: 'PoolOpened'; data: { clusterId: string } & ClusterPool }
   | { type: 'PoolClosed'; data: { clusterId: string } }

@@ -6,13 +6,13 @@ import { evolveSchedule, isScheduleEvent, withExpiry, withNothingWaiting, withSt
 import { evolveUpgrade, isUpgradeEvent, upgradeAfterPromotion } from '../upgrade/upgrade.state.js';
 import { evolveVersion, isVersionEvent } from '../upgrade/version.state.js';
 import { evolveResize, isResizeEvent } from '../resize/resize.state.js';
-import { joinCaptureObjects, NO_CAPTURE_OBJECTS, withoutChangeCapture } from './change-capture.js';
+import { withoutChangeCapture } from './change-capture.js';
 import { withinAside, type ClusterEvent, type ClusterLifeEvent, type ClusterNodeEvent, type OperationBoundaryEvent } from './cluster.events.js';
 import { exchangeNodes, withVersionOfSet, type ChangeNote, type ClusterNode, type ClusterSettings, type ClusterShape } from './cluster.shape.js';
 import { evolveEndpoint, withoutFormerHolder, withoutLeaseToken } from './endpoint.state.js';
-import { loginOf, LOGINS } from './logins.js';
 import { hasPeers, modeOfPeers, modeWithOnePrimary, topologyOf } from './topology.js';
 import { withTuning } from './tuning.js';
+import { evolveLogins } from './logins.state.js';
 
 export type OperationOutcome = 'running' | 'succeeded' | 'failed' | 'cancelled' | 'undone';
 
@@ -35,6 +35,8 @@ export interface ExistingCluster extends ClusterShape {
   readonly allowlist?: readonly string[];
   /** Ids of nodes that were unreachable when the allowlist changed, and still have the old rules. */
   readonly withFormerRules?: readonly string[];
+  /** From `RepairRequested` until the next repair begins. */
+  readonly isRepairRequested?: true;
   /** The newest operation when automatic failover was switched on again: failovers up to it no longer count. */
   readonly autoFailoverSince?: string;
   readonly schedule?: ClusterSchedule;
@@ -87,7 +89,7 @@ export const foldCluster = (events: Iterable<ClusterEvent>): Cluster => {
 /** How the event store keeps the state of a cluster's stream. A test fails when `shape` must be raised. */
 export const CLUSTER_FOLD: StateFold<Cluster> = {
   name: 'cluster',
-  shape: 13,
+  shape: 14,
   initial: ABSENT_CLUSTER,
   evolve: (cluster, fact) => evolveCluster(cluster, fact as unknown as ClusterEvent),
 };
@@ -156,6 +158,8 @@ const evolveLife = (cluster: ExistingCluster, event: Told<ClusterLifeEvent>): Ex
       const { withFormerRules: _, ...enforced } = cluster;
       return event.data.missing.length === 0 ? enforced : { ...enforced, withFormerRules: event.data.missing };
     }
+    case 'RepairRequested':
+      return { ...cluster, isRepairRequested: true };
     case 'PoolOpened': {
       const { clusterId: _, ...pool } = event.data;
       return 'port' in pool ? { ...cluster, pool } : cluster; // Earlier releases recorded empty ones.
@@ -171,40 +175,6 @@ const evolveLife = (cluster: ExistingCluster, event: Told<ClusterLifeEvent>): Ex
     }
     default:
       return evolveLogins(cluster, event);
-  }
-};
-
-const evolveLogins = (cluster: ExistingCluster, event: ClusterLifeEvent): ExistingCluster => {
-  switch (event.type) {
-    case 'CredentialsRotated': {
-      const { clusterId: _, login, ...rotated } = event.data;
-      return { ...cluster, logins: { ...cluster.logins, [login]: rotated } };
-    }
-    case 'CredentialsRetired': {
-      const { user, reference } = loginOf(cluster, event.data.login);
-      return { ...cluster, logins: { ...cluster.logins, [event.data.login]: { user, reference } } };
-    }
-    default:
-      return evolveCapture(cluster, event);
-  }
-};
-
-const evolveCapture = (cluster: ExistingCluster, event: ClusterLifeEvent): ExistingCluster => {
-  const { changeCapture, logins } = cluster;
-  switch (event.type) {
-    case 'ChangeCaptureEnabled': {
-      const cdc = logins?.cdc ?? { user: LOGINS.cdc.user, reference: event.data.reference };
-      return { ...cluster, logins: { ...logins, cdc }, changeCapture: joinCaptureObjects(changeCapture ?? NO_CAPTURE_OBJECTS, event.data) };
-    }
-    case 'ChangeCaptureDisabled':
-      return withoutChangeCapture(cluster);
-    case 'CaptureSlotDropped':
-      return {
-        ...cluster,
-        ...(changeCapture && { changeCapture: { ...changeCapture, slots: changeCapture.slots.filter(({ name }) => name !== event.data.slot) } }),
-      };
-    default:
-      return cluster;
   }
 };
 
@@ -234,7 +204,8 @@ const evolveBoundary = (cluster: ExistingCluster, event: OperationBoundaryEvent)
     const { operationId, kind, requestHash, planHash } = event.data;
     const record: OperationRecord = { id: operationId, kind, requestHash, planHash, outcome: 'running' };
     const before = Object.entries(cluster.operations).slice(1 - OPERATIONS_MAX);
-    return { ...cluster, busyWith: { operationId, kind }, operations: { ...Object.fromEntries(before), [operationId]: record } };
+    const { isRepairRequested: _, ...repaired } = cluster;
+    return { ...(kind === REPAIR ? repaired : cluster), busyWith: { operationId, kind }, operations: { ...Object.fromEntries(before), [operationId]: record } };
   }
   const { operationId } = event.data;
   const ended = cluster.operations[operationId];

@@ -14,7 +14,8 @@ export const evolveEndpoint = <C extends ClusterShape>(cluster: C, event: Endpoi
     }
     case 'EndpointProvisioned': {
       const { clusterId: _, workerHost, ...made } = event.data;
-      return { ...cluster, ...(workerHost !== undefined && { workerHost }), endpoint: { ...made, readOnlyNodeIds: [] } };
+      const pending = endpoint?.isPending && { isPending: true };
+      return { ...cluster, ...(workerHost !== undefined && { workerHost }), endpoint: { ...made, ...pending, readOnlyNodeIds: [] } };
     }
     case 'EndpointClosed':
       return without as C;

@@ -21,6 +21,14 @@ it('a cluster whose endpoint has missed a routing is degraded', () => {
 });
 
 describe('a repair', () => {
+  it('that a step has requested waits for a healthy primary, outlasts other operations, and begins once', () => {
+    const requested: ClusterEvent[] = [...servingCluster(), { type: 'RepairRequested', data: { clusterId: CLUSTER_ID, cause: 'a worker was late' } }];
+    const isDue = (primary: NodeCondition, ...later: ClusterEvent[]): boolean =>
+      needsRepair(existing(...requested, ...later), seen(primary, 'healthy', 'healthy'), after(0));
+    expect([isDue('healthy'), isDue('unreachable')]).toEqual([true, false]);
+    expect(['add-node', 'repair-cluster'].map((kind) => isDue('healthy', acceptedOperation('op', kind)))).toEqual([true, false]);
+  });
+
   it('begins when a node is back that does not know who may connect', () => {
     const missed = existing(...servingCluster(), { type: 'AllowlistEnforced', data: { clusterId: CLUSTER_ID, missing: [node(3).nodeId] } });
     expect(needsRepair(missed, seen('healthy', 'healthy', 'unreachable'), after(0))).toBe(false);

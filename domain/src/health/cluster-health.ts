@@ -194,10 +194,15 @@ export const needsRepair = (spec: EngineSpec, cluster: ExistingCluster, found: r
   const readings = ignoringLag(found);
   const isFaulty: IsFaulty = ({ condition, since }, lastedMs) =>
     condition !== 'healthy' && condition !== 'unknown' && now.getTime() - Date.parse(since) >= lastedMs;
-  if (hasWorkLeft(cluster, readings)) return true;
+  if (hasWorkLeft(cluster, readings) || isRequestedRepairDue(cluster, readings)) return true;
   const rules: Record<Topology, RepairRule> = { 'primary-replica': replicationNeedsRepair, group: isGroupDown, slots: () => false, peers: isPeerLeftDown };
   return rules[topologyOf(cluster).name](cluster, readings, isFaulty, spec);
 };
+
+/** Only while a node accepts writes: otherwise the repair could be in the way of a failover. */
+const isRequestedRepairDue = ({ isRepairRequested, nodes }: ExistingCluster, readings: readonly NodeReading[]): boolean =>
+  isRepairRequested === true &&
+  nodes.some(({ id, role }) => role !== 'replica' && readings.some(({ nodeId, condition }) => nodeId === id && condition === 'healthy'));
 
 type IsFaulty = (reading: NodeReading, lastedMs: number) => boolean;
 type RepairRule = (cluster: ExistingCluster, readings: readonly NodeReading[], isFaulty: IsFaulty, spec: EngineSpec) => boolean;

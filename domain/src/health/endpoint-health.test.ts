@@ -87,6 +87,17 @@ describe('after a loss', () => {
     ]);
   });
 
+  it('a former holder that was set aside is closed without a reading', () => {
+    const moved = clusterOf(...onNodes(), heldBy(3), routed(3));
+    const withAside = (at: number): typeof moved => ({ ...moved, aside: { mode: moved.mode, nodes: moved.nodes.slice(at, at + 1) } });
+    expect([1, 2].map((at) => needsEndpointTidied(withAside(at), seen('up')))).toEqual([true, false]);
+  });
+
+  it('a new machine inherits a pending routing', () => {
+    const data = { clusterId: CLUSTER_ID, machineId: 'new', address: '192.0.2.9', readWritePort: 5432, readOnlyPort: 5433 };
+    expect(clusterOf(...onNodes(), heldBy(3), { type: 'EndpointProvisioned', data }).endpoint).toMatchObject({ machineId: 'new', isPending: true });
+  });
+
   it('the primary gets leases again when a replica is back', () => {
     const unleased = clusterOf(...onNodes(1, 2), routed());
     expect(['up lost lost', 'up lost up'].map((states) => needsEndpointTidied(unleased, seen(states)))).toEqual([false, true]);

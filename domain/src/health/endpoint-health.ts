@@ -45,6 +45,8 @@ export const needsEndpointTidied = (cluster: ExistingCluster, readings: readonly
   // Beside a primary that does not serve, the operation would only be in the way of a failover.
   if (primaryId !== undefined && !isHealthy(primaryId)) return false;
   if (endpoint.formerHolderIds?.some((id) => readingOf(readings, id) !== undefined && silentAmong(readings, id) === undefined) === true) return true;
+  // Nodes that are set aside have no readings, so only an attempt shows whether they are back.
+  if (cluster.aside?.nodes.some(({ id }) => endpoint.formerHolderIds?.includes(id)) === true) return true;
   return (
     primaryId !== undefined &&
     hasManagedFailover(cluster) &&

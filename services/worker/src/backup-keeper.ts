@@ -131,6 +131,7 @@ export class BackupKeeper {
       ...state.repositories.map((repository) => check(subjectOf(repository), () => this.lookAtRepository(cluster, state, repository, restorableUntil))),
       ...state.repositories.map((repository) => check(`Locks in ${repository.location.url}`, () => this.releaseRemoved(cluster, repository))),
       check('Removing backups', () => this.purge()),
+      this.cleanUpNodes(cluster),
     ]);
     // Also after a failed look, which an intruder can cause.
     for (const repository of (await this.access.read()).repositories) await check(subjectOf(repository), () => this.protect(cluster, state, repository));
@@ -165,6 +166,15 @@ export class BackupKeeper {
     if (!isDefaultPending(cluster, await this.access.read()) || makesCluster(cluster.busyWith?.kind ?? '')) return false;
     this.hasTriedDefault = true;
     return (await setUpPendingDefault(specOf(cluster.engine), this.ports, cluster, { meta: this.access.meta, newId: randomUUID })).wasScheduled === true;
+  }
+
+  /** A failure is no problem of the backups, so it is only logged. */
+  private async cleanUpNodes(cluster: ExistingCluster): Promise<void> {
+    if (cluster.status === 'deleted' || (cluster.busyWith ?? cluster.backupWork) !== undefined) return;
+    for (const nodeId of (await this.access.reading()).uncleanedIds ?? []) {
+      const warn = (err: unknown): void => this.logger.warn({ err, clusterId: cluster.id, nodeId }, 'The work folder of a backup was not removed; retrying.');
+      await this.access.cleanUpWhileIdle(cluster, nodeId).catch(warn);
+    }
   }
 
   private async releaseRemoved(cluster: ExistingCluster, repository: Repository): Promise<void> {

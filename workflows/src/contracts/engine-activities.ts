@@ -205,8 +205,8 @@ export interface CredentialCalls {
 export interface GroupActivities {
   /** Bootstraps the group and generates any missing passwords. Fact MemberJoined. */
   bootstrapGroup(context: StepContext, nodeId: string, memberIds: readonly string[]): Promise<{ notice: string } | undefined>;
-  /** The node gets the group's state and takes writes. Fact MemberJoined. */
-  joinGroup(context: StepContext, nodeId: string, memberIds: readonly string[]): Promise<void>;
+  /** The node gets the group's state and takes writes. Fact MemberJoined. With `how`, a group that has no majority is left to a repair. */
+  joinGroup(context: StepContext, nodeId: string, memberIds: readonly string[], how?: 'unless-group-is-down'): Promise<{ notice?: string } | undefined>;
   /** Updates the member list on each running node of `nodeIds`, without a restart. */
   rememberMembers(context: StepContext, nodeIds: readonly string[], memberIds: readonly string[]): Promise<void>;
   /** The node leaves the group cleanly and stops. Does nothing if its machine is gone. */
@@ -217,7 +217,7 @@ export interface GroupActivities {
   preflightLeave(context: StepContext, stayingIds: readonly string[]): Promise<void>;
   /**
    * Checks that a member is lost. Throws `member-serves` if it is in the group, `member-still-in-group` if another member still
-   * lists it, and `quorum-lost` unless the serving members are a majority of all members, including the lost one.
+   * lists it, and `quorum-lost` unless the serving members are a majority of all members, or all others are unreachable and evicted too.
    */
   preflightLost(context: StepContext, lostId: string, stayingIds: readonly string[]): Promise<void>;
   /** As `preflightLost`, and throws `machine-answers`. Returns the members whose machines answer. */

@@ -1,11 +1,26 @@
 import { loginOf, servingPrimaryOf, topologyOf, type ClusterShape, type Refusal } from '@holdfast/domain';
-import { operation } from '../lib/operation.js';
+import { operation, type ForwardStep, type RunbookGiven } from '../lib/operation.js';
 import { conflict } from '../lib/plan-operation.js';
 
 export const unlessCapturing = (cluster: ClusterShape): Refusal | undefined =>
   cluster.changeCapture !== undefined && topologyOf(cluster).hasOnePrimary
     ? undefined
     : conflict('cdc-off', `Change data capture of ${cluster.name} is off. To turn it on, run ./holdfast clusters cdc enable ${cluster.name}.`);
+
+/**
+ * Lists a removal and the step that records it. The removal cannot be cancelled, since the facts would keep what is gone. It makes way for a
+ * failover all the same: the operation then fails, and can be repeated.
+ */
+export const removeAndPublish = (forwardStep: RunbookGiven['forwardStep'], name: string, removal: ForwardStep<void>, publish: ForwardStep<void>): void => {
+  const removed = forwardStep<{ isRemoved: true } | undefined>(name, {
+    ...removal,
+    do: (tools) => removal.do(tools).then(() => ({ isRemoved: true })),
+    skippable: 'by-watcher',
+    givesUp: 'operation',
+  });
+  const failsWith = { code: 'removal-unconfirmed', message: `The step ${name} did not finish, so nothing was recorded. Run the operation again.` };
+  forwardStep('publish', { ...publish, do: async (tools) => (removed.result === undefined ? { failsWith } : publish.do(tools)) });
+};
 
 /** The fact comes last, so that a run that fails leaves capture recorded as on, and can be repeated. */
 export const disableCdc = operation({
@@ -18,16 +33,15 @@ export const disableCdc = operation({
   confirm: true,
   input: {},
   refuse: ({ cluster }) => unlessCapturing(cluster),
-  runbook: ({ cluster, step, forwardStep }) => {
+  runbook: ({ cluster, forwardStep }) => {
     const { user, reference, former } = loginOf(cluster, 'cdc');
-    step('disable-capture', {
+    const removal: ForwardStep<void> = {
       title: `Remove the login ${user}, end its sessions, and drop any CDC publications and slots.`,
       nodes: cluster.nodes,
       deadline: '2m',
       do: ({ engine }) => engine.disableCapture(),
-      noUndo: 'Removed objects cannot be restored. Disable or enable capture again.',
-    });
-    forwardStep('publish', {
+    };
+    removeAndPublish(forwardStep, 'disable-capture', removal, {
       title: 'Record that change data capture is off, and destroy its password.',
       deadline: '1m',
       do: async ({ engine, record }) => {
@@ -37,7 +51,6 @@ export const disableCdc = operation({
     });
     return {
       nodesTouched: [servingPrimaryOf(cluster)],
-      whenLate: 'undo',
       dataAtRisk: 'Changes that consumers have not read yet. The data in the cluster stays.',
       warnings: ['Capture tools are disconnected and refused.'],
       undo: 'Enable change data capture. The login gets a new password, and consumers may need a new snapshot.',

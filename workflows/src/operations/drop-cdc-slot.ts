@@ -1,7 +1,7 @@
 import { servingPrimaryOf } from '@holdfast/domain';
-import { operation } from '../lib/operation.js';
+import { operation, type ForwardStep } from '../lib/operation.js';
 import { ONLY_READS } from './common-steps.js';
-import { unlessCapturing } from './disable-cdc.js';
+import { removeAndPublish, unlessCapturing } from './disable-cdc.js';
 
 /** The slot need not be one that Holdfast has created, so only the server can tell whether it exists. */
 export const dropCdcSlot = operation({
@@ -26,14 +26,17 @@ export const dropCdcSlot = operation({
       do: ({ engine }) => engine.preflightSlotDrop(slot, force),
       noUndo: ONLY_READS,
     });
-    step('drop-slot', {
+    const removal: ForwardStep<void> = {
       title: `Drop the slot ${slot}.`,
       nodes: [primary],
       deadline: '2m',
       do: ({ engine }) => engine.dropCaptureSlot(slot),
-      noUndo: 'A new slot cannot begin at an earlier position.',
+    };
+    removeAndPublish(forwardStep, 'drop-slot', removal, {
+      title: 'Record that the slot is dropped.',
+      deadline: '1m',
+      do: ({ record }) => record({ type: 'CaptureSlotDropped', slot }),
     });
-    forwardStep('publish', { title: 'Record that the slot is dropped.', deadline: '1m', do: ({ record }) => record({ type: 'CaptureSlotDropped', slot }) });
     return {
       nodesTouched: [primary],
       whenLate: 'undo',

@@ -124,10 +124,14 @@ const restart = (given: Given, waits: boolean, moved: Switchover | undefined): v
     nodes: [node],
     deadline: '1h',
     ...writes,
-    do: async ({ engine, group }): Promise<{ runs: boolean } | undefined> => {
+    do: async ({ engine, group }): Promise<{ runs: boolean; notice?: string } | undefined> => {
       if (isLeftRunning()) return undefined;
       if (restarted.result?.notice !== undefined) return { runs: false };
-      await (isMember ? group.joinGroup(node.id, cluster.nodes.map(({ id }) => id)) : engine.startNode(node.id, 'unless-fenced'));
+      if (isMember) {
+        const leftOut = await group.joinGroup(node.id, cluster.nodes.map(({ id }) => id), 'unless-group-is-down');
+        return { runs: leftOut === undefined, ...leftOut };
+      }
+      await engine.startNode(node.id, 'unless-fenced');
       return { runs: true };
     },
     skippable: true,

@@ -180,7 +180,10 @@ const removeMember = (given: RunbookGiven): RunbookSummary => {
     nodes: [node],
     deadline: '5m',
     do: ({ group }) => group.leaveGroup(node.id),
-    undo: { title: `Rejoin ${node.name} to the group.`, do: ({ group }) => group.joinGroup(node.id, cluster.nodes.map(({ id }) => id)) },
+    undo: {
+      title: `Rejoin ${node.name} to the group.`,
+      do: ({ group }) => group.joinGroup(node.id, cluster.nodes.map(({ id }) => id), 'unless-group-is-down'),
+    },
   });
 
   // Point of no return: its data is given up.

@@ -36,3 +36,22 @@ describe('the first certificates of a cluster, with the plan of an earlier relea
     expect((await certifying('postgresql', '18')).slice(0, 3)).toEqual(['certify 1', 'certify 2', 'certify 3']);
   });
 });
+
+it.each([
+  [0, undefined],
+  [1, { failsWith: expect.objectContaining({ code: 'plaintext-still-accepted' }) }],
+])('requiring TLS with %d unreachable nodes records the others, and fails if it has missed one', async (unreachable, result) => {
+  const steps = new Map<string, ForwardStep<unknown>>();
+  const list = steps.set.bind(steps);
+  const cluster = existing(...servingCluster({ nodes: 3 }));
+  renewCertificates.runbook({ cluster, input: { refuseClear: true }, step: list, forwardStep: list } as never);
+  const recorded: unknown[] = [];
+  const tools = {
+    each: (items: unknown[], work: (item: unknown) => Promise<unknown>) => Promise.all(items.map(work)),
+    engine: { certifyNode: async (id: string) => (cluster.nodes.findIndex((node) => node.id === id) < unreachable ? undefined : { onlyEncrypted: true }) },
+    record: async (...facts: unknown[]) => recorded.push(...facts),
+    patched: () => true,
+  };
+  expect(await steps.get('refuse-clear')!.do(tools as unknown as StepTools)).toEqual(result);
+  expect(recorded).toHaveLength(3 - unreachable);
+});

@@ -1,7 +1,7 @@
-import { hasPeers, allEncrypt, capabilitiesOf, primaryOf, replicasOf, topologyOf, type ClusterNode } from '@holdfast/domain';
+import { hasPeers, allEncrypt, capabilitiesOf, primaryOf, replicasOf, topologyOf, type ClusterNode, type ClusterShape } from '@holdfast/domain';
 import { findEngine, traitsOf } from '@holdfast/engines/specs';
-import { operation, type InputOf } from '../lib/operation.js';
-import { conflict } from '../lib/plan-operation.js';
+import { operation, type InputOf, type StepTools } from '../lib/operation.js';
+import { conflict, namesOf } from '../lib/plan-operation.js';
 import { certifiedFacts, poolFacts, type Certified } from './endpoint-steps.js';
 import { rollNodesForward, type NodeWork } from './rolling-change.js';
 import { oneAtATime } from './rolling-steps.js';
@@ -102,8 +102,7 @@ export const renewCertificates = operation<typeof INPUT, InputOf<typeof INPUT>>(
         title: 'Refuse plaintext connections.',
         nodes,
         deadline: '2m',
-        do: async ({ engine, each, record }) =>
-          record(...certifiedFacts(await each(nodes, async ({ id }) => ({ nodeId: id, certificate: await engine.certifyNode(id, true) })))),
+        do: (tools) => refuseClear(tools, cluster),
         skippable: true,
       });
     }
@@ -124,6 +123,16 @@ export const renewCertificates = operation<typeof INPUT, InputOf<typeof INPUT>>(
     };
   },
 });
+
+/** Fails the operation if a node was unreachable, since nothing would make it refuse plaintext later. */
+const refuseClear = async ({ engine, each, record, patched }: StepTools, { name, nodes }: ClusterShape): Promise<object | undefined> => {
+  const certified = await each(nodes, async ({ id }) => ({ nodeId: id, certificate: await engine.certifyNode(id, true) }));
+  await record(...certifiedFacts(certified));
+  const missed = nodes.filter(({ certificate }, at) => certificate?.onlyEncrypted !== true && certified[at]?.certificate == null);
+  if (missed.length === 0 || !patched('plaintext-left-fails')) return undefined;
+  const remedy = `Once every node is reachable and has a certificate, run ./holdfast clusters renew-certificates ${name} --refuse-clear`;
+  return { failsWith: { code: 'plaintext-still-accepted', message: `Plaintext connections are still accepted on ${namesOf(missed).join(', ')}. ${remedy}` } };
+};
 
 /** Records the certificate at once, since a server starts with TLS only if it has one on record. */
 const certifyStopped: NodeWork<void> = async ({ engine, record }, { id }) =>

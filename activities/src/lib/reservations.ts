@@ -1,0 +1,44 @@
+// Log that a server retains for a node that does not replicate from it.
+import { allNodesOf, numberedNodeName, type EngineCredentials, type ExistingCluster } from '@holdfast/domain';
+import { traitsOf } from '@holdfast/engines/specs';
+import type { StepContext } from '@holdfast/workflows/contracts';
+import { Context } from '@temporalio/activity';
+import { answeringOf } from './answering.js';
+import type { ClusterAccess, OpenCluster } from './cluster-access.js';
+import { replicated } from './engine-drivers.js';
+import { problemOf } from './failures.js';
+import { forAll } from './poll.js';
+
+/** Releases what undos and late workers have left: on every server for removed nodes, and on replicas for any node. A failure is only logged. */
+export const releaseUnused = async (open: OpenCluster, credentials: EngineCredentials): Promise<void> => {
+  const [{ cluster }, engine] = [open, replicated(open)];
+  const active = cluster.nodes.filter(({ status }) => status === 'active');
+  await forAll(active, async ({ id, role }) => {
+    const others = role === 'replica' ? cluster.nodes.filter((other) => other.id !== id) : [];
+    const names = [...formerNames(cluster), ...others.map(({ name }) => name)];
+    const problem = await problemOf(async () => {
+      const [found] = await answeringOf(open, [id], credentials);
+      if (found?.health.role !== role) return;
+      for (const name of names) {
+        await found.node.machine.assertFencingToken();
+        await engine.releaseReplica(found.node, name, credentials);
+      }
+    });
+    if (problem !== undefined) Context.current().log.warn('Log that no replica needs could not be released.', { nodeId: id, problem });
+  });
+};
+
+/** Requests a repair if these reservations have become useless. They carry no fencing token, so a paused worker can make them after their undo. */
+export const repairIfUnused = async ({ ledger }: ClusterAccess, context: StepContext, upstreamId: string, replicaIds: readonly string[]): Promise<void> => {
+  const cluster = await ledger.current(context);
+  if (cluster.status !== 'running') return;
+  const roleOf = (nodeId: string): string | undefined => allNodesOf(cluster).find(({ id }) => id === nodeId)?.role;
+  const isLeftOnReplica = roleOf(upstreamId) === 'replica' && cluster.busyWith?.operationId !== context.operationId;
+  if (!isLeftOnReplica && replicaIds.every((id) => roleOf(id) !== undefined)) return;
+  await ledger.requestRepair(context, 'a late worker reserved log that no replica needs');
+};
+
+const formerNames = (cluster: ExistingCluster): string[] =>
+  Array.from({ length: cluster.nodesEverReserved }, (_, at) => at + 1)
+    .filter((ordinal) => allNodesOf(cluster).every((node) => node.ordinal !== ordinal))
+    .map((ordinal) => numberedNodeName(cluster, ordinal, traitsOf(cluster.engine).nodeNameLengthMax));
