@@ -9,7 +9,7 @@ import { deploy, type MakeEngineHarness } from './engine.harness.js';
  * What every driver of an engine with one writable primary does, on real servers. A second engine runs it with a harness of
  * its own.
  */
-export const replicatedEngineContract = (name: string, make: MakeEngineHarness): void => {
+export const replicatedEngineContract = (name: string, make: MakeEngineHarness, { hasSockets = true } = {}): void => {
   describe(`${name} as a replicated engine`, () => {
     const context = {} as Context;
     beforeAll(async () => {
@@ -25,7 +25,7 @@ export const replicatedEngineContract = (name: string, make: MakeEngineHarness):
     switchover(context);
     commits(context);
     configuring(context);
-    encryption(context);
+    if (hasSockets) encryption(context);
     rejoining(context);
     removal(context);
   });

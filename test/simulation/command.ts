@@ -4,8 +4,7 @@ import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import type { Played } from './case.js';
 import { realNowMs } from './kernel/platform.js';
-import { isUnexpected } from './known-failures.js';
-import type { CaseResult } from './launch.js';
+import { hasFailed, type CaseResult } from './launch.js';
 import { planted } from './planted.js';
 import { SCENES } from './scenes/index.js';
 import { sequence } from './sequence.js';
@@ -73,10 +72,10 @@ async function* casesOf(options: Options): AsyncGenerator<Played> {
 const summaryOf = (results: readonly CaseResult[], minutes: number): string => {
   const sum = (of: (result: CaseResult) => number | boolean): number => results.reduce((total, result) => total + Number(of(result)), 0);
   const [operations, hours] = [sum((result) => result.operations), sum(({ virtualMs }) => virtualMs) / 3_600_000];
-  const [passed, failed] = [sum(({ failure }) => failure === undefined), sum(isUnexpected)];
+  const [passed, failed] = [sum(({ failure }) => failure === undefined), sum(hasFailed)];
   return [
     `${operations} operations and ${hours.toFixed(1)} simulated hours in ${(minutes * 60).toFixed(0)} s: ${Math.round(operations / minutes)} operations a minute.`,
-    `${sum(({ ending }) => ending === 'stuck')} cases ended stuck on a destroyed machine, and ${results.length - passed - failed} in a known failure.`,
+    `${sum(({ ending }) => ending === 'stuck')} cases ended stuck on a destroyed machine.`,
     ...(failed > 0 ? ['To see a case again: ./holdfast test simulate --trace --case NAME'] : []),
     `${passed} passed, ${failed} failed`,
   ].join('\n');
@@ -93,11 +92,11 @@ const run = async (options: Options): Promise<void> => {
     }
     if (options.json) continue;
     if (options.trace) console.log(`${trace.join('\n')}\n${result.name} ${result.failure ?? result.ending}`);
-    else if (isUnexpected(result)) console.log(`${result.name} ${result.failure}`);
+    else if (hasFailed(result)) console.log(`${result.name} ${result.failure}`);
   }
   if (results.length === 0) console.error('No case has such a name.');
   else console.log(options.json ? JSON.stringify(results) : summaryOf(results, (realNowMs() - begunAt) / 60_000));
-  process.exitCode = Number(results.length === 0 || results.some(isUnexpected));
+  process.exitCode = Number(results.length === 0 || results.some(hasFailed));
 };
 
 const options = readOptions();

@@ -1,5 +1,4 @@
 import { beforeAll, expect, it } from '@jest/globals';
-import { KNOWN_FAILURES } from './known-failures.js';
 import { simulate, type CaseResult } from './launch.js';
 
 /** What was wrong in the product, and a case that failed before the fix. */
@@ -9,27 +8,36 @@ const FIXED: readonly (readonly [fault: string, example: string])[] = [
   ['A rolling reboot or update failed at its restart while Temporal was away', 'reboot-cluster/shards/stop-node-2/temporal-away@1'],
   [
     'A renewal recorded an empty certificate for a silent node, which stopped the watcher',
-    'renew-certificates/sync/certify-servers/fails-once/server.certify@1',
+    'renew-certificates/sync/certify-servers/server-destroyed/machine.assertFencingToken@1',
   ],
   ['A renewal recorded a pool without a port', 'renew-certificates/sync-pooled/certify-pool/fails-once/pool.open@1'],
   ['An overtaken worker set a password that nobody was told', 'reset-user-password/replicas/reset-password/worker-pauses/sql.apply@2'],
   ['A reboot started a former primary that had not become a replica', 'reboot-node/sync-primary/rejoin-old-primary/server-lost@1'],
   ['The undo of an offline upgrade left the replicas stopped', 'upgrade-cluster/replicas-offline/convert-data/cancel@2'],
+  ['A group that had lost half of its members could not remove them', 'remove-node/group-lost/preflight/server-destroyed@3'],
+  ['One broken connection left a node of a shard synchronous', 'set-replication/shards/release-writes/fails-once@3'],
+  ['A cancellation that lost its primary left the successor closed for good', 'cancel-migration/replicas/check-source/server-destroyed@1'],
+  ['A cancellation kept a slot in the events that was already dropped', 'drop-cdc-slot/replicas/drop-slot/cancel@1'],
+  ['No repair released the log retained for a node that was gone', 'resize-cluster/pair-replacing/clone-data-4/server-lost@1'],
+  ['The work folder of a backup stayed if its removal failed', 'back-up-cluster/replicas/take-backup/fails-for-good/machine.removePath@1'],
+  ['A reboot kept the repair from a group that had lost its majority', 'reboot-node/group/leave-endpoint/server-lost@1'],
+  ['Nothing took back the stop that a paused worker prepared late', 'reboot-node/peers/stop-turn-1/worker-pauses/server.prepareStop@1'],
+  ['The watcher did not open an endpoint whose replacement was undone', 'replace-endpoint/sync/replace-machine/workflow-terminated@1'],
+  ['The work folder of a backup stayed if a paused worker wrote late', 'back-up-cluster/replicas/take-backup/worker-pauses/machine.writeFile@1'],
+  ['A late worker reserved log for a node that was gone', 'resize-cluster/pair-replacing/repoint-replicas/worker-runs-twice/server.followUpstream@1'],
+  ['One broken connection failed the move of an endpoint', 'move-endpoint/group/move-endpoint/fails-once@1'],
+  ['A cancelled reset left a password that nobody was told', 'reset-user-password/group/reset-password/cancel@1'],
+  ['A former holder that a restore had set aside kept its proxy', 'restore-in-place/replicas-floating/move-endpoint/fails-once/movingAddress.release@1'],
+  ['Requiring TLS succeeded although a node still accepted plaintext', 'renew-certificates/sync-plaintext/refuse-clear/fails-once/server.certify@1'],
 ];
 
 let results: Map<string, CaseResult>;
 
 beforeAll(async () => {
-  const names = [...FIXED.map(([, example]) => example), ...KNOWN_FAILURES.map(({ example }) => example)];
+  const names = FIXED.map(([, example]) => example);
   results = new Map((await simulate(...names.flatMap((name) => ['--case', name]))).map((result) => [result.name, result]));
 }, 600_000);
 
 it.each(FIXED)('is fixed: %s', (_, example) => {
   expect(results.get(example)).not.toHaveProperty('failure');
 });
-
-for (const { fault, example, explains } of KNOWN_FAILURES) {
-  it(`still fails as listed: ${fault}`, () => {
-    expect(`${example} ${results.get(example)?.failure}`).toMatch(explains);
-  });
-}

@@ -7,6 +7,8 @@ it('finds each planted violation by its invariant, and none where nothing is pla
     nothing: 'at-rest',
     'lease-not-enforced': 'two-writers',
     'commits-not-confirmed': 'write-lost',
+    'replicated-rows-dropped': 'write-lost',
+    'rows-dropped-while-stopped': 'write-lost',
     'machine-kept': 'left-behind',
     'secret-kept': 'left-behind',
     'journal-hangs': 'never-ends',

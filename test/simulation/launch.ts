@@ -16,6 +16,8 @@ export interface CaseResult {
   readonly digest: string;
 }
 
+export const hasFailed = ({ failure }: CaseResult): boolean => failure !== undefined;
+
 const pathOf = (file: string): string => fileURLToPath(new URL(file, import.meta.url));
 
 /** Simulations get a process of their own, since they replace its clock. */

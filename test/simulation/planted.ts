@@ -6,6 +6,7 @@ import { plantedInEngines } from './engines/planted.js';
 import { Faults } from './faults.js';
 import { Operator } from './operator.js';
 import { SHOP, type Simulation } from './simulation.js';
+import { TRUNCATED } from './world/data.js';
 import type { Server } from './world/server.js';
 
 const primary = (simulation: Simulation): Server => simulation.server(primaryOf(simulation.cluster())!);
@@ -21,6 +22,11 @@ const cutOffPrimary = async (simulation: Simulation): Promise<void> => {
   host.isCutOff = false;
 };
 
+const dropRows = ({ world }: Simulation): void => {
+  const change = { id: world.nextId(), key: TRUNCATED };
+  for (const { server } of world.hosts.values()) server?.commit(change);
+};
+
 const PLANTS: Readonly<Record<string, (simulation: Simulation) => unknown>> = {
   nothing: cutOffPrimary,
   'lease-not-enforced': (simulation) => {
@@ -32,6 +38,14 @@ const PLANTS: Readonly<Record<string, (simulation: Simulation) => unknown>> = {
     simulation.client.write(simulation.cluster());
     return cutOffPrimary(simulation);
   },
+  'replicated-rows-dropped': async (simulation) => {
+    await simulation.run('set-replication', { to: 'async' });
+    simulation.client.forget(simulation.cluster().id, () => true);
+    await simulation.pass(3_000);
+    primary(simulation).host.struckAt = Date.now();
+    primary(simulation).commit({ id: simulation.world.nextId(), key: TRUNCATED });
+  },
+  'rows-dropped-while-stopped': (simulation) => simulation.run('stop-cluster').then(() => dropRows(simulation)),
   'machine-kept': (simulation) => {
     simulation.wiring.drivers.providers['docker']!.quarantine = async () => undefined;
     skip(simulation, 'provider.destroy');

@@ -29,7 +29,7 @@ const playRound = async (simulation: Simulation): Promise<string> => {
   const withdrawals = kinds.slice(0, random.between(0, 2)).map((fault) => faults.arm(fault, () => random.chance(0.06)));
   const ending = await new Operator(simulation, faults).settle();
   for (const withdraw of withdrawals) withdraw();
-  if (ending === 'at-rest') requireNoLostWrite(simulation);
+  requireNoLostWrite(simulation, ending);
   return ending;
 };
 

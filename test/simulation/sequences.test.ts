@@ -1,6 +1,5 @@
 import { beforeAll, expect, it } from '@jest/globals';
-import { isUnexpected } from './known-failures.js';
-import { simulate, type CaseResult } from './launch.js';
+import { hasFailed, simulate, type CaseResult } from './launch.js';
 
 const COUNT = 24;
 let results: CaseResult[];
@@ -10,7 +9,7 @@ beforeAll(async () => {
 }, 900_000);
 
 it('keeps every invariant through random operations and faults', () => {
-  expect(results.filter(isUnexpected)).toEqual([]);
+  expect(results.filter(hasFailed)).toEqual([]);
 });
 
 it('plays most sequences to the deletion of their cluster', () => {

@@ -1,13 +1,12 @@
 import { expect, it } from '@jest/globals';
-import { isUnexpected } from './known-failures.js';
-import { simulate } from './launch.js';
+import { hasFailed, simulate } from './launch.js';
 
-/** Plays the scenes whose variants match, and strikes each of their steps with so many kinds of fault. */
-export const sweepSuite = (variants: string, faultsPerStep: number): void => {
-  it('keeps every invariant with faults in each step of each operation', async () => {
-    const results = await simulate('--once', '--faults', String(faultsPerStep), '--sweep', `/${variants}`);
-    expect(results.filter(isUnexpected)).toEqual([]);
-    // A case that ends stuck never comes to rest, so most invariants are not checked.
+/** Plays the scenes of the operations that match, and strikes each distinct step with every kind of fault. */
+export const sweepSuite = (operations: string): void => {
+  it('keeps every invariant with each fault in each step of each operation', async () => {
+    const results = await simulate('--once', '--sweep', operations);
+    expect(results.filter(hasFailed)).toEqual([]);
+    // A case that ends stuck never comes to rest, so only its writers and rows are checked.
     expect(results.filter(({ ending }) => ending === 'stuck').length).toBeLessThan(results.length / 50);
     expect(results.map(({ ending }) => ending)).toEqual(expect.arrayContaining(['succeeded', 'failed', 'cancelled', 'undone']));
   }, 1_800_000);

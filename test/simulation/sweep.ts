@@ -115,7 +115,10 @@ const begin = async (simulation: Simulation, { operation, cluster, prepare, isBy
 };
 
 const finish = async (simulation: Simulation, scene: Scene, id: string, faults: Faults): Promise<string> => {
-  if ((await new Operator(simulation, faults).settle()) === 'stuck') return 'stuck';
+  if ((await new Operator(simulation, faults).settle()) === 'stuck') {
+    requireNoLostWrite(simulation, 'stuck');
+    return 'stuck';
+  }
   const outcome = simulation.outcomeOf(id)!;
   await scene.check?.(simulation, outcome);
   requireNoLostWrite(simulation);

@@ -1,4 +1,4 @@
-import { allNodesOf, secretPrefix, writerOf, type ExistingCluster } from '@holdfast/domain';
+import { allNodesOf, DELETION, secretPrefix, writerOf, type ExistingCluster } from '@holdfast/domain';
 import type { Simulation } from '../simulation.js';
 import { disagreements } from './agreement.js';
 import { Violation, type Invariant } from './violation.js';
@@ -26,9 +26,13 @@ export const findingsAtRest = async (simulation: Simulation): Promise<Finding[]>
   return findings;
 };
 
-export const requireNoLostWrite = ({ clusters, client }: Simulation): void => {
+/** @param ending if an operation is stuck, a row need not be where clients read, but on some server that still exists */
+export const requireNoLostWrite = ({ clusters, client, world }: Simulation, ending: 'at-rest' | 'stuck' = 'at-rest'): void => {
   for (const cluster of clusters.values()) {
-    const lost = cluster.status === 'running' ? client.lost(cluster) : [];
+    // A deletion gives the rows up.
+    if (!['running', 'stopped'].includes(cluster.status) || cluster.busyWith?.kind === DELETION) continue;
+    const elsewhere = new Set(ending === 'stuck' ? world.serversOf(cluster.id).flatMap(({ data }) => data?.rows() ?? []) : []);
+    const lost = client.lost(cluster).filter((row) => !elsewhere.has(row));
     if (lost.length > 0) throw new Violation('write-lost', `${cluster.name} lacks ${lost.length} acknowledged rows, the first being ${lost[0]}`);
   }
 };

@@ -14,6 +14,8 @@ export class Client {
   /** Ids of the clusters that must stay empty for a migration. The client only asks whether they would take a write. */
   readonly idle = new Set<string>();
   private readonly rows = new Map<string, Map<number, SoleCopy | undefined>>();
+  /** By the server that acknowledged them: the asynchronous writes that some replica may still lack, oldest first. */
+  private readonly inFlight = new Map<Server, { readonly row: number; readonly position: number }[]>();
 
   constructor(private readonly simulation: Simulation) {}
 
@@ -45,7 +47,7 @@ export class Client {
     for (const row of rows) this.of(clusterId).set(row, undefined);
   }
 
-  /** An asynchronous write may be missing only if a fault has since struck the machine that acknowledged it. */
+  /** An asynchronous write may be missing only if it had not reached every replica, and a fault has since struck the machine that acknowledged it. */
   lost(cluster: ExistingCluster): number[] {
     const found = new Set(this.simulation.modelOf(cluster).read(cluster));
     return [...this.of(cluster.id)].filter(([row, sole]) => !found.has(row) && (sole === undefined || sole.on.struckAt < sole.at)).map(([row]) => row);
@@ -58,7 +60,21 @@ export class Client {
     if (server === undefined) return false;
     const isPromised = confirmsCommits(cluster) || ['group', 'peers'].includes(topologyOf(cluster).name);
     this.of(cluster.id).set(row, isPromised ? undefined : { on: server.host, at: Date.now() });
+    if (!isPromised) this.followReplication(cluster, server, row);
     return true;
+  }
+
+  /** Adds a row to those in flight, and ends the excuse of those that every replica has. */
+  private followReplication({ id, nodes }: ExistingCluster, server: Server, newest: number): void {
+    const shard = nodes.find(({ name }) => name === server.name)?.shard;
+    const copies = nodes.filter((node) => node.shard === shard).map((node) => this.simulation.world.hosts.get(node.id)?.server?.data);
+    const writes = this.inFlight.get(server) ?? [];
+    this.inFlight.set(server, writes);
+    writes.push({ row: newest, position: server.data!.log.length - 1 });
+    const last = writes.findLastIndex(({ row, position }) => copies.every((data) => data?.log[position]?.id === row));
+    for (const { row, position } of writes.splice(0, last + 1)) {
+      if (server.data!.log[position]?.id === row && this.of(id).has(row)) this.of(id).set(row, undefined);
+    }
   }
 
   private of(clusterId: string): Map<number, SoleCopy | undefined> {

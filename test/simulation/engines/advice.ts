@@ -13,6 +13,12 @@ export const advisedRequests = ({ store, world }: Simulation, cluster: ExistingC
   const wasTold = (text: string): boolean => store.all.some(({ type, data }) => type !== 'OperationAccepted' && JSON.stringify(data).includes(text));
   if (status !== 'running' || gone?.role === 'primary') return undefined;
   if (finding.includes('replication is async') && wasTold('--to async')) return [['set-replication', { to: 'async' }]];
+  // A removal that has failed may have taken effect.
+  const removal = Object.values(cluster.operations).findLast(({ kind }) => kind === 'disable-cdc' || kind === 'drop-cdc-slot');
+  if (finding.includes('of capture') && removal?.outcome === 'failed') {
+    const { slot } = (store.boundsOf(removal.id)[0]!.data as { input: Fields }).input;
+    return [[removal.kind, slot === undefined ? {} : { slot }]];
+  }
   if (gone === undefined && fenced !== undefined && (topology === 'group' || topology === 'slots')) {
     return [
       ['resync-cluster', { node: fenced.name }],
@@ -25,6 +31,7 @@ export const advisedRequests = ({ store, world }: Simulation, cluster: ExistingC
   if (writerOf(cluster) !== undefined) return [[writerOf(cluster) === 'source' ? 'cancel-migration' : 'finish-migration', {}]];
   // The client still expects its rows.
   if (gone.role === 'shard-primary' && wasTold('data-at-risk')) return [['fail-over-cluster', { shard: gone.shard, primaryIsOff: true, allowDataLoss: true }]];
+  if (gone.role === 'shard-replica' && wasTold('host-too-small')) return [['add-node', { replace: gone.name, plan: 'MEDIUM-2C-4G' }]];
   if (upgrade !== undefined) return [['finish-upgrade', {}]];
   if (topology === 'group' && !world.serversOf(id).some(({ takesWrites }) => takesWrites)) return [['repair-cluster', { withoutSilent: true }]];
   return undefined;

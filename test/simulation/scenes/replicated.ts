@@ -91,6 +91,16 @@ const grown: Prepare = ({ world }) => {
   return { restart: true };
 };
 
+/** As in a cluster that got its first certificates after its deployment. */
+const acceptingPlaintext: Prepare = async (simulation) => {
+  const certified = simulation.store.all.filter(({ type }) => type === 'NodeCertified');
+  for (const { id, stream, type, schemaVersion, meta, data } of certified) {
+    await simulation.store.append(stream, 'any', [{ id: `${id}-plaintext`, type, schemaVersion, meta, data: { ...(data as object), onlyEncrypted: false } }]);
+  }
+  assert.ok(simulation.cluster().nodes.every(({ certificate }) => certificate?.onlyEncrypted === false));
+  return { refuseClear: true };
+};
+
 const newCopy: Prepare = (simulation) => ({ ...replica(simulation), copy: true });
 const withKeptData = after('resync-cluster', newCopy, replica);
 const lastNode: Prepare = (simulation) => ({ to: simulation.cluster().nodes.at(-1)!.name });
@@ -128,6 +138,7 @@ export const REPLICATED_SCENES: readonly Scene[] = [
   ...scenes('restrict-access', ['sync', 'floating'], { allow: ['192.0.2.0/24'] }, ({ allowlist }) => allowlist?.length === 1),
   ...scenes('renew-certificates', ['sync']),
   ...scenes('renew-certificates', ['sync-pooled'], after('enable-pool')),
+  ...scenes('renew-certificates', ['sync-plaintext'], acceptingPlaintext, ({ nodes }) => nodes.every(({ certificate }) => certificate?.onlyEncrypted)),
   ...scenes('stop-cluster', ['sync', 'floating']),
   ...scenes('start-cluster', ['sync', 'floating'], after('stop-cluster'), ({ status }) => status === 'running'),
   ...scenes('delete-cluster', ['sync', 'floating'], { noBackup: true }, ({ status }) => status === 'deleted'),

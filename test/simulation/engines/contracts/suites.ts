@@ -3,13 +3,8 @@
 // - the endpoint of a group: it tests HAProxy's health checks;
 // - the resumed copy of a migration: it holds a TCP connection half way;
 // - the process list, log, metrics and disk of peers: simulated servers have none.
-import { afterAll, beforeAll, describe } from '@jest/globals';
-import { rejoining, switchover } from '../../../contracts/engine.contract-changing.js';
-import { configuring } from '../../../contracts/engine.contract-configuring.js';
-import { TEST_TIMEOUT_MS, type Context } from '../../../contracts/engine.contract-context.js';
-import { commits, copying, deployment, removal } from '../../../contracts/engine.contract-serving.js';
 import { successors } from '../../../contracts/engine.contract-successors.js';
-import { deploy } from '../../../contracts/engine.harness.js';
+import { replicatedEngineContract } from '../../../contracts/engine.contract.js';
 import { migrationContract } from '../../../contracts/migration.contract.js';
 import { multiPrimaryEngineContract } from '../../../contracts/multi-primary-engine.contract.js';
 import { lostShardPrimaries } from '../../../contracts/sharded-engine.contract-lost-primary.js';
@@ -22,15 +17,7 @@ import { shardsHarness } from './shards.js';
 
 const NAME = 'the model';
 
-describe(`${NAME} as a replicated engine`, () => {
-  const context = {} as Context;
-  beforeAll(async () => {
-    context.harness = await replicatedHarness();
-    context.cluster = await deploy(context.harness, 'first', 2);
-  }, TEST_TIMEOUT_MS);
-  afterAll(() => context.harness.destroy());
-  for (const tests of [deployment, copying, switchover, commits, configuring, rejoining, removal]) tests(context);
-});
+replicatedEngineContract(NAME, replicatedHarness, { hasSockets: false });
 successors(NAME, replicatedHarness);
 migrationContract(NAME, migrationHarness, { hasSockets: false });
 multiPrimaryEngineContract(NAME, groupHarness, undefined, { hasSockets: false });

@@ -1,3 +1,0 @@
-import { sweepSuite } from './sweep-suite.js';
-
-sweepSuite('(?!replicas|group|shards|peers).*', 2);
