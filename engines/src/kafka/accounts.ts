@@ -4,12 +4,17 @@ import { alternateUser, type AcceptedLogins, type ClientPasswords, type EngineCr
 import { accountsOf } from '../kit/accounts.js';
 import { WrongNodeState } from '../kit/node-errors.js';
 import { REAUTHENTICATE_MINUTES } from './configuration.js';
-import { ALTER_USERS, CODES, CREATE_ACLS, DESCRIBE_USERS, type Acl } from './wire/requests.js';
+import { ALTER_USERS, CREATE_ACLS, DESCRIBE_USERS, type Acl } from './wire/requests.js';
 import { acceptsLogin, saltedPassword } from './wire/scram.js';
 import { withSession, type Session } from './wire/session.js';
 
 const SHA_512 = 2;
 const ITERATIONS = 4096;
+/**
+ * Marks a retired user, whose password nobody knows. Deleting it is not safe: a broker that reads the metadata log from its start
+ * drops all users if the first that it meets is a deleted one (Kafka's ScramDelta.apply).
+ */
+const RETIRED_ITERATIONS = 4099;
 const RESOURCES = { topic: 2, group: 3, cluster: 4, transaction: 5 };
 const OPERATIONS = { all: 2, write: 4, delete: 6, alter: 7, describe: 8, describeConfigs: 10, alterConfigs: 11 };
 const [DENY, ALLOW, LITERAL] = [2, 3, 3];
@@ -36,17 +41,20 @@ const aclsOf = (kind: LoginWithOwnPassword, user: string): Acl[] => {
   ];
 };
 
-export const usersOf = async (session: Session): Promise<string[]> => (await session.ask(DESCRIBE_USERS, { users: null })).users.map(({ name }) => name);
+export const usersOf = async (session: Session): Promise<string[]> => {
+  const { users } = await session.ask(DESCRIBE_USERS, { users: null });
+  return users.filter(({ hashes }) => hashes.some(({ iterations }) => iterations !== RETIRED_ITERATIONS)).map(({ name }) => name);
+};
 
 const retiredNames = (account: string, logins: AcceptedLogins): string[] => namesOf(account).filter((name) => !logins.some(({ user }) => user === name));
 
 const setLogins = async (session: Session, account: string, logins: AcceptedLogins): Promise<void> => {
-  const hashes = logins.map(async ({ user, password }) => {
+  const retired = retiredNames(account, logins).map((user) => ({ user, password: randomBytes(32).toString('hex'), iterations: RETIRED_ITERATIONS }));
+  const hashes = [...logins.map((login) => ({ ...login, iterations: ITERATIONS })), ...retired].map(async ({ user, password, iterations }) => {
     const salt = randomBytes(24);
-    return { name: user, mechanism: SHA_512, iterations: ITERATIONS, salt, salted: await saltedPassword(password, salt, ITERATIONS) };
+    return { name: user, mechanism: SHA_512, iterations, salt, salted: await saltedPassword(password, salt, iterations) };
   });
-  const remove = retiredNames(account, logins).map((name) => ({ name, mechanism: SHA_512 }));
-  await session.ask(ALTER_USERS, { remove, set: await Promise.all(hashes) }, CODES.notFound);
+  await session.ask(ALTER_USERS, { remove: [], set: await Promise.all(hashes) });
 };
 
 /** Creates what is missing. Returns the accounts whose stored password does not work. */

@@ -32,7 +32,6 @@ export const CODES = {
   preferredLeaderAway: 80,
   electionNotNeeded: 84,
   noReassignment: 85,
-  notFound: 91,
   brokerNotRegistered: 102,
   duplicateVoter: 126,
   voterNotFound: 127,
