@@ -11,6 +11,7 @@ import { mostAdvanced } from './most-advanced.js';
 import { messageOf, type Session, withSession, withSessionAt } from './session.js';
 import { adoptSettings, waitUntilLinked } from './replica.js';
 import type { Server } from './server.js';
+import { adoptUsers } from './users.js';
 
 /** Gossip reaches every node within a second or two. */
 const MEET_TIMEOUT_MS = 60_000;
@@ -43,6 +44,8 @@ export const formCluster = async (shards: readonly Shard[], forming: Forming): P
   for (const [at, primary] of primaries.entries()) await takeSlots(primary, at, shares[at] ?? [], forming);
   for (const node of nodes.slice(1)) await meet(first, node, forming);
   await waitUntilAll(nodes, forming, 'has not discovered all nodes', (session) => knowsAll(session, nodes));
+  // A restored primary has the users of its backup.
+  await Promise.all(shards.flatMap(({ primary, replicas }) => replicas.map((replica) => adoptUsers(replica, primary, forming.credentials))));
   for (const { primary, replicas } of shards) for (const replica of replicas) await copy(replica, primary, forming);
   for (const replica of shards.flatMap(({ replicas }) => replicas)) await waitUntilLinked({ ...forming, node: replica });
   await waitUntilWhole(nodes, forming);
