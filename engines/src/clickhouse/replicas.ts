@@ -71,12 +71,12 @@ const whyCopyIsLast = async (node: PeerNode, peers: Peers): Promise<string | und
 
 /** A Replicated database fetches its tables itself. */
 export const copyReplica = async (source: Sql, target: Sql, wait: PeerWait): Promise<void> => {
-  const databases = await source.run<Record<'name' | 'uuid' | 'engine' | 'engine_full', string>>(
-    `SELECT name, uuid, engine, engine_full FROM system.databases WHERE engine IN ('Atomic', 'Replicated') AND name NOT IN ${OWN_DATABASES}`,
+  const databases = await source.run<Record<'name' | 'uuid' | 'engine' | 'engine_full' | 'comment', string>>(
+    `SELECT name, uuid, engine, engine_full, comment FROM system.databases WHERE engine IN ('Atomic', 'Replicated') AND name NOT IN ${OWN_DATABASES}`,
   );
   await target.end(QUERY_ID);
-  for (const { name, uuid, engine, engine_full: full } of databases) {
-    await target.run(`CREATE DATABASE IF NOT EXISTS ${identifier(name)} UUID ${literal(uuid)} ENGINE = ${full}`);
+  for (const { name, uuid, engine, engine_full: full, comment } of databases) {
+    await target.run(`CREATE DATABASE IF NOT EXISTS ${identifier(name)} UUID ${literal(uuid)} ENGINE = ${full} COMMENT ${literal(comment)}`);
     if (engine === 'Replicated') await target.runLong(QUERY_ID, `SYSTEM SYNC DATABASE REPLICA ${identifier(name)}`, wait.signal);
   }
   await copyTables(source, target);

@@ -2,7 +2,7 @@
 import type { EngineNode } from '@holdfast/domain';
 import { OWN_DATABASES } from '../layout.js';
 import { TOOL_MS } from '../server.js';
-import { identifier, qualified, sqlOn, type TableName } from '../sql.js';
+import { identifier, literal, qualified, sqlOn, type TableName } from '../sql.js';
 import { consumersAmong, feedersAmong, isInner, storesRows, tablesOn, type Table } from '../tables.js';
 import { PIECE, placeOf, readContents, runAll, takeFolder, writeContents, type Caller } from './folder.js';
 
@@ -21,7 +21,8 @@ export interface Schema {
   readonly feeders: readonly TableName[];
   /** Those of `feeders` that take messages from a queue. Older backups do not tell them apart. */
   readonly consumers?: readonly TableName[];
-  readonly databases: readonly { readonly name: string; readonly engine: string }[];
+  /** Older backups have no comments here. */
+  readonly databases: readonly { readonly name: string; readonly engine: string; readonly comment?: string }[];
   /** Creates the replicated tables as plain ones, for a server without Keeper. */
   readonly unreplicated: readonly string[];
   /** Left out of a sandbox: tables that reach other servers, whose messages it must not consume, and views that run as a user. */
@@ -44,7 +45,9 @@ const isExternal = (table: Table): boolean =>
 
 export const saveSchema = async (node: EngineNode, caller: Caller): Promise<void> => {
   const tables = (await tablesOn(sqlOn(node, caller))).filter((table) => !isInner(table));
-  const all = await sqlOn(node, caller).run<Schema['databases'][number]>(`SELECT name, engine FROM system.databases WHERE name NOT IN ${OWN_DATABASES}`);
+  const all = await sqlOn(node, caller).run<Schema['databases'][number]>(
+    `SELECT name, engine, comment FROM system.databases WHERE name NOT IN ${OWN_DATABASES}`,
+  );
   const databases = all.filter(({ name }) => name !== 'default' || tables.some(({ database }) => database === name));
   const elements = databases.map(({ name }) => `DATABASE ${identifier(name)}`).join(', ');
   const access = (await sqlOn(node, caller).column(ACCESS_TABLES)).map((table) => `TABLE system.${table}`).join(', ');
@@ -77,9 +80,10 @@ export const schemaStatements = async (
   const foreign = databases.filter((database) => into === 'sandbox' && !own.includes(database)).map(({ name }) => identifier(name));
   const leftOut = [...(into === 'sandbox' ? external : []), ...(withFeeders ? [] : feeders), ...(withFeeders === 'except-consumers' ? consumers : [])];
   const all = `ALL${except('DATABASES', foreign)}${except('TABLES', leftOut.map(qualified))}`;
+  const created = own.map(({ name, comment = '' }) => `CREATE DATABASE IF NOT EXISTS ${identifier(name)} ENGINE = Atomic COMMENT ${literal(comment)}`);
   return [
     ...(into === 'sandbox' || !hasAccess ? [] : [`RESTORE ALL FROM ${placeOf(node, 'access')}`]),
-    ...(into === 'replica' ? [] : [...own.map(({ name }) => `CREATE DATABASE IF NOT EXISTS ${identifier(name)}`), ...unreplicated]),
+    ...(into === 'replica' ? [] : [...created, ...unreplicated]),
     ...(databases.length === 0 ? [] : [`RESTORE ${all} FROM ${placeOf(node, 'tables')} SETTINGS structure_only = 1, ${INTO_EXISTING}`]),
   ];
 };
