@@ -1,4 +1,5 @@
 // The users of clients. They live in an index, so only the API changes them.
+import { setTimeout as sleep } from 'node:timers/promises';
 import {
   alternateUser,
   LOGINS,
@@ -14,7 +15,10 @@ import { RequestRefused, unlessStatus, withLogin, type Api } from './api.js';
 import { hashOf, ROLES } from './security-files.js';
 
 const USERS = '/_plugins/_security/api/internalusers';
+const CACHE = '/_plugins/_security/api/cache';
 const ATTEMPTS_MAX = 8;
+/** Far longer than a node takes to check a password. */
+const LOGIN_MS = 2_000;
 
 interface User {
   readonly opendistro_security_roles?: readonly string[];
@@ -80,6 +84,9 @@ export const OPENSEARCH_PASSWORDS: ClientPasswords = {
       const role = account === LOGINS.administrator.user ? ROLES.administrator : ROLES.application;
       for (const { user, password } of logins) await putUser(api, user, role, users[user] ?? users[account] ?? users[alternateUser(account)], password);
       for (const name of othersThan(logins, account, users)) await api('DELETE', pathOf(name)).catch(unlessStatus(404));
+      // A login that a node was checking during the change enters its cache afterwards, and would be accepted for an hour.
+      await sleep(LOGIN_MS);
+      await api('DELETE', CACHE);
     }),
   async compare(node, account, logins, { superuser }) {
     const [users, accepted] = await Promise.all([withLogin(node, superuser, usersOn), Promise.all(logins.map((login) => accepts(node, login)))]);
@@ -88,6 +95,6 @@ export const OPENSEARCH_PASSWORDS: ClientPasswords = {
   },
   /** Every request carries its password, so the cache of checked logins is all there is of a session. */
   async endSessions(node, _account, { superuser }) {
-    await withLogin(node, superuser, (api) => api('DELETE', '/_plugins/_security/api/cache'));
+    await withLogin(node, superuser, (api) => api('DELETE', CACHE));
   },
 };
