@@ -1,5 +1,5 @@
 import { execFileSync, spawn, spawnSync } from 'node:child_process';
-import { closeSync, existsSync, mkdirSync, mkdtempSync, openSync, readFileSync, rmSync } from 'node:fs';
+import { closeSync, existsSync, mkdirSync, mkdtempSync, openSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -42,6 +42,7 @@ const startOwn = async (dataDisk?: string): Promise<TestDocker> => {
   }
   const socketPath = join(folder, 'docker.sock');
   const argv = ['--data-root', join(folder, 'data'), '--exec-root', join(folder, 'exec'), '--host', `unix://${socketPath}`, '--pidfile', join(folder, 'pid'), '--bridge', 'none'];
+  argv.push(...fairShare());
   let ended: Promise<unknown> = Promise.resolve();
   let pid = 0;
   const startOnce = async (): Promise<boolean> => {
@@ -89,6 +90,18 @@ const startOwn = async (dataDisk?: string): Promise<TestDocker> => {
       rmSync(folder, { recursive: true, force: true, maxRetries: 5 });
     },
   };
+};
+
+/**
+ * With cgroup v1, all containers together weigh as much as one process outside, so a suite beside them starves them.
+ * Makes a heavier group, and returns the options that put containers into it.
+ */
+const fairShare = (): string[] => {
+  const [controller, group] = ['/sys/fs/cgroup/cpu', '/holdfast-tests'];
+  if (!existsSync(join(controller, 'cpu.shares'))) return [];
+  mkdirSync(join(controller, group), { recursive: true });
+  writeFileSync(join(controller, group, 'cpu.shares'), '8192');
+  return ['--cgroup-parent', group];
 };
 
 const answers = async (socketPath: string): Promise<boolean> => {
