@@ -1,3 +1,4 @@
+import { setTimeout as delay } from 'node:timers/promises';
 import {
   LOGINS,
   missingCaptureObjects,
@@ -13,11 +14,14 @@ import {
 } from '@holdfast/domain';
 import type { CaptureCalls, StepContext } from '@holdfast/workflows/contracts';
 import { captureJob } from './lib/capture-job.js';
-import { acceptedLogins, unknownPassword, type ClusterAccess } from './lib/cluster-access.js';
+import { acceptedLogins, claimedNode, unknownPassword, type ClusterAccess } from './lib/cluster-access.js';
 import { partOf } from './lib/engine-drivers.js';
-import { Refused, toApplicationFailure } from './lib/failures.js';
+import { problemOf, Refused, toApplicationFailure } from './lib/failures.js';
 import { whilePrimaryLives } from './lib/lost-node.js';
 import { ensureOperationPassword } from './lib/operation-password.js';
+
+/** A failover may be waiting for the lock. */
+const UNDO_READ_MS = 5_000;
 
 /** Manages the login, publications and slots of change data capture. */
 export class CaptureActivities implements CaptureCalls {
@@ -83,6 +87,20 @@ export class CaptureActivities implements CaptureCalls {
       const { slots } = await statusOf(driver, job);
       await driver.drop(job, { publications: [], slots: slots.filter((slot) => slot.name === name) });
     });
+  }
+
+  async recordDroppedSlots(context: StepContext, names: readonly string[]): Promise<{ notice: string }> {
+    const [open, { superuser }] = [await this.clusters.open(context), await this.clusters.credentials(context)];
+    let gone: readonly string[] = [];
+    const reading = problemOf(async () => {
+      const { slots } = await partOf(open, 'changeCapture').read(await claimedNode(open, servingPrimaryOf(open.cluster).id), superuser);
+      gone = names.filter((name) => slots.every((slot) => slot.name !== name));
+    });
+    const problem = await Promise.race([reading, delay(UNDO_READ_MS, 'The primary does not answer.', { ref: false })]);
+    const advice = 'The removal may have taken effect. If ./holdfast clusters cdc show still lists what was to be removed, run the operation again.';
+    if (problem !== undefined) return { notice: `${advice} The slots could not be checked: ${problem}` };
+    for (const slot of gone) await this.clusters.ledger.record(context, [{ type: 'CaptureSlotDropped', data: { clusterId: context.clusterId, slot } }]);
+    return { notice: gone.length === 0 ? advice : `Slots that are already gone: ${gone.join(', ')}. ${advice}` };
   }
 }
 

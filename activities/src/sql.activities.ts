@@ -34,8 +34,8 @@ export class SqlActivities implements SqlCalls {
     const { secrets } = this.clusters;
     let told: Told;
     try {
-      if (change.action === 'reset password' && (await this.#finishReset(context, change))) {
-        return { notice: `The reset had already begun, so it was completed: ${change.name} has a new password, which ./holdfast users password shows.` };
+      if (change.action === 'reset password' && (await this.#keepIfSet(context, change))) {
+        return { notice: `The reset had already taken effect: ${change.name} has a new password, which ./holdfast users password shows.` };
       }
       const password = async (): Promise<string> => secrets.get(await ensureOperationPassword(this.clusters, context));
       await onWriter(this.clusters, context, (driver, target) => driver.withdraw(target, change, password));
@@ -48,18 +48,13 @@ export class SqlActivities implements SqlCalls {
     return told;
   }
 
-  /** The former password cannot be brought back, so a new one that the server may have is made certain, and kept. Returns false if it has none. */
-  async #finishReset(context: StepContext, change: SqlChange): Promise<boolean> {
-    if ((await findSecret(this.clusters.secrets, newPassword(context))) === undefined) return false;
-    try {
-      await this.applySqlChange(context, change);
-    } catch (error) {
-      if (error instanceof Refused) return false;
-      throw error;
-    }
-    await this.publishUserPassword(context, change.name);
-    const data = { clusterId: context.clusterId, action: change.action, name: change.name };
-    await this.clusters.ledger.record(context, [{ type: 'SqlObjectChanged', data }]);
+  /** The former password cannot be brought back, so the new one is kept if the server has it. Changes nothing on the server. */
+  async #keepIfSet(context: StepContext, { action, name }: SqlChange): Promise<boolean> {
+    const password = await findSecret(this.clusters.secrets, newPassword(context));
+    if (password === undefined || !(await onWriter(this.clusters, context, (driver, target) => driver.hasPassword(target, name, password)))) return false;
+    // First, since a retry finds no password once it is published.
+    await this.clusters.ledger.record(context, [{ type: 'SqlObjectChanged', data: { clusterId: context.clusterId, action, name } }]);
+    await this.publishUserPassword(context, name);
     return true;
   }
 
@@ -96,7 +91,7 @@ const passwordToSet = async (clusters: ClusterAccess, context: StepContext, { se
 };
 
 /** Works on the primary. In a group, it works on the first member that succeeds. */
-const onWriter = async (clusters: ClusterAccess, context: StepContext, work: (driver: SqlAdministration, target: Writer) => Promise<void>): Promise<void> => {
+const onWriter = async <R>(clusters: ClusterAccess, context: StepContext, work: (driver: SqlAdministration, target: Writer) => Promise<R>): Promise<R> => {
   const open = await clusters.open(context);
   const [driver, credentials] = [partOf(open, 'sql'), await clusters.credentials(context)];
   let failure: unknown = new ConditionNotMet('no-primary', `Cluster ${open.cluster.name} has no node that accepts writes.`, undefined, true);

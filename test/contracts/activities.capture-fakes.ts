@@ -51,4 +51,5 @@ export const CAPTURE_ACTIVITIES = [
   ['disableCapture', capturing, ((a, c) => a.disableCapture(c)) satisfies Call, []],
   ['preflightSlotDrop', capturing, ((a, c) => a.preflightSlotDrop(c, 'idle', false)) satisfies Call, []],
   ['dropCaptureSlot', capturing, ((a, c) => a.dropCaptureSlot(c, 'idle')) satisfies Call, []],
+  ['recordDroppedSlots', capturing, ((a, c) => a.recordDroppedSlots(c, ['idle'])) satisfies Call, []],
 ] as const;

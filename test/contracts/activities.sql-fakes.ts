@@ -18,6 +18,7 @@ export const fakeSql = (): SqlAdministration => {
       if ((users.get(name) ?? given) !== given) throw new Error('A repeated call has another password.');
       users.set(name, given);
     },
+    hasPassword: async (_, name, password) => users.get(name) === password,
     withdraw: async (_, { name }) => void users.delete(name),
   };
 };

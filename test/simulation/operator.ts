@@ -83,7 +83,10 @@ export class Operator {
 
   private async mend({ cluster, text }: Finding): Promise<void> {
     const isRepairOwed = cluster?.nodes.some(({ id }) => this.simulation.world.hosts.get(id)?.server?.hasCrashed) === true;
+    // A known limit: the undo of `cdc disable` cannot see whether the login is gone, and tells the user to run it again.
+    const isRepeatOwed = cluster !== undefined && text.includes('login of capture') && advisedRequests(this.simulation, cluster, text) !== undefined;
     const isDamaged =
+      isRepeatOwed ||
       isRepairOwed ||
       cluster?.nodes.some(({ id }) => !this.simulation.world.hosts.has(id)) === true ||
       DAMAGING_FAULTS.some((fault) => this.faults.struck.includes(fault));

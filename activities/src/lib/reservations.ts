@@ -1,6 +1,6 @@
 // Log that a server retains for a node that does not replicate from it.
-import { allNodesOf, numberedNodeName, type EngineCredentials, type ExistingCluster } from '@holdfast/domain';
-import { traitsOf } from '@holdfast/engines/specs';
+import { allNodesOf, nodeIdFor, nodeNameFor, numberedNodeName, type EngineCredentials, type ExistingCluster } from '@holdfast/domain';
+import { nodePrefixOf, traitsOf } from '@holdfast/engines/specs';
 import type { StepContext } from '@holdfast/workflows/contracts';
 import { Context } from '@temporalio/activity';
 import { answeringOf } from './answering.js';
@@ -9,10 +9,10 @@ import { replicated } from './engine-drivers.js';
 import { problemOf } from './failures.js';
 import { forAll } from './poll.js';
 
-/** Releases what undos and late workers have left: on every server for removed nodes, and on replicas for any node. A failure is only logged. */
-export const releaseUnused = async (open: OpenCluster, credentials: EngineCredentials): Promise<void> => {
+/** Releases what undos and late workers have left: on these servers for removed nodes, and on replicas for any node. A failure is only logged. */
+export const releaseUnused = async (open: OpenCluster, nodeIds: readonly string[], credentials: EngineCredentials): Promise<void> => {
   const [{ cluster }, engine] = [open, replicated(open)];
-  const active = cluster.nodes.filter(({ status }) => status === 'active');
+  const active = cluster.nodes.filter(({ id, status }) => status === 'active' && nodeIds.includes(id));
   await forAll(active, async ({ id, role }) => {
     const others = role === 'replica' ? cluster.nodes.filter((other) => other.id !== id) : [];
     const names = [...formerNames(cluster), ...others.map(({ name }) => name)];
@@ -38,7 +38,12 @@ export const repairIfUnused = async ({ ledger }: ClusterAccess, context: StepCon
   await ledger.requestRepair(context, 'a late worker reserved log that no replica needs');
 };
 
+/** In both forms, since the state does not tell which one a removed node had. A digest may collide with that of a present node. */
 const formerNames = (cluster: ExistingCluster): string[] =>
   Array.from({ length: cluster.nodesEverReserved }, (_, at) => at + 1)
     .filter((ordinal) => allNodesOf(cluster).every((node) => node.ordinal !== ordinal))
-    .map((ordinal) => numberedNodeName(cluster, ordinal, traitsOf(cluster.engine).nodeNameLengthMax));
+    .flatMap((ordinal) => [
+      numberedNodeName(cluster, ordinal, traitsOf(cluster.engine).nodeNameLengthMax),
+      nodeNameFor(nodePrefixOf(cluster.engine), nodeIdFor(cluster.id, ordinal)),
+    ])
+    .filter((name) => allNodesOf(cluster).every((node) => node.name !== name));

@@ -97,6 +97,8 @@ export interface SqlAdministration {
    * @param password returns the new password, the same at every call. The server gets only its hash.
    */
   apply(target: SqlTarget, change: SqlChange, password: () => Promise<string>): Promise<void>;
+  /** False also if the user does not exist. Changes nothing. */
+  hasPassword(target: SqlTarget, user: string, password: string): Promise<boolean>;
   /** Undoes a creation, also half of one. Keeps a database that has tables and a user with another password, since somebody else has made or used them. */
   withdraw(target: SqlTarget, change: SqlChange, password: () => Promise<string>): Promise<void>;
 }

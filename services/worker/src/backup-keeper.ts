@@ -77,6 +77,8 @@ export class BackupKeeper {
   /** The purge that is under way. Never rejects. */
   private purging: Promise<void> | undefined;
   private purgeProblem: string | undefined;
+  /** Nodes whose work folders are being removed. */
+  private readonly cleaning = new Set<string>();
   /** By repository. */
   private readonly archives = new Map<string, ArchiveWatch>();
   private readonly borgCapacity = new BorgCapacity();
@@ -131,7 +133,7 @@ export class BackupKeeper {
       ...state.repositories.map((repository) => check(subjectOf(repository), () => this.lookAtRepository(cluster, state, repository, restorableUntil))),
       ...state.repositories.map((repository) => check(`Locks in ${repository.location.url}`, () => this.releaseRemoved(cluster, repository))),
       check('Removing backups', () => this.purge()),
-      this.cleanUpNodes(cluster),
+      this.beginCleanUps(cluster),
     ]);
     // Also after a failed look, which an intruder can cause.
     for (const repository of (await this.access.read()).repositories) await check(subjectOf(repository), () => this.protect(cluster, state, repository));
@@ -168,12 +170,14 @@ export class BackupKeeper {
     return (await setUpPendingDefault(specOf(cluster.engine), this.ports, cluster, { meta: this.access.meta, newId: randomUUID })).wasScheduled === true;
   }
 
-  /** A failure is no problem of the backups, so it is only logged. */
-  private async cleanUpNodes(cluster: ExistingCluster): Promise<void> {
+  /** Does not wait: a node that hangs must not delay object locks and reports. A failure is no problem of the backups, so it is only logged. */
+  private async beginCleanUps(cluster: ExistingCluster): Promise<void> {
     if (cluster.status === 'deleted' || (cluster.busyWith ?? cluster.backupWork) !== undefined) return;
     for (const nodeId of (await this.access.reading()).uncleanedIds ?? []) {
       const warn = (err: unknown): void => this.logger.warn({ err, clusterId: cluster.id, nodeId }, 'The work folder of a backup was not removed; retrying.');
-      await this.access.cleanUpWhileIdle(cluster, nodeId).catch(warn);
+      if (this.cleaning.has(nodeId)) continue;
+      this.cleaning.add(nodeId);
+      void this.access.cleanUpWhileIdle(cluster, nodeId).catch(warn).finally(() => this.cleaning.delete(nodeId));
     }
   }
 

@@ -13,9 +13,9 @@ export const advisedRequests = ({ store, world }: Simulation, cluster: ExistingC
   const wasTold = (text: string): boolean => store.all.some(({ type, data }) => type !== 'OperationAccepted' && JSON.stringify(data).includes(text));
   if (status !== 'running' || gone?.role === 'primary') return undefined;
   if (finding.includes('replication is async') && wasTold('--to async')) return [['set-replication', { to: 'async' }]];
-  // A removal that has failed may have taken effect.
+  // A removal that was interrupted may have taken effect.
   const removal = Object.values(cluster.operations).findLast(({ kind }) => kind === 'disable-cdc' || kind === 'drop-cdc-slot');
-  if (finding.includes('of capture') && removal?.outcome === 'failed') {
+  if (finding.includes('of capture') && removal !== undefined && wasTold('The removal may have taken effect')) {
     const { slot } = (store.boundsOf(removal.id)[0]!.data as { input: Fields }).input;
     return [[removal.kind, slot === undefined ? {} : { slot }]];
   }

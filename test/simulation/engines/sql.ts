@@ -30,6 +30,7 @@ export const sqlAdministration = (world: World): SqlAdministration => {
     statements: async () => ({ items: [] }),
     cancel: async () => false,
     endSessions: async (server) => void world.connect(server),
+    hasPassword: async ({ server }, user, password) => dataAt(world, server).get(USER + user) === password,
 
     async check({ server }, change) {
       const exists = dataAt(world, server).get(keyOf(change)) !== undefined;

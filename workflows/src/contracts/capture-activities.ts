@@ -14,4 +14,6 @@ export interface CaptureCalls {
   /** Throws `unknown-slot`, or `slot-active` if a consumer is connected and `force` is false. */
   preflightSlotDrop(context: StepContext, name: string, force: boolean): Promise<void>;
   dropCaptureSlot(context: StepContext, name: string): Promise<void>;
+  /** After an interrupted removal: fact CaptureSlotDropped for each of these slots that is gone. Passes over a primary that does not answer. */
+  recordDroppedSlots(context: StepContext, names: readonly string[]): Promise<{ readonly notice: string }>;
 }

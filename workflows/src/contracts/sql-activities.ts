@@ -7,7 +7,7 @@ export interface SqlCalls {
   checkSqlChange(context: StepContext, change: SqlChange): Promise<void>;
   /** A new password is this operation's own secret until `publishUserPassword`. */
   applySqlChange(context: StepContext, change: SqlChange): Promise<void>;
-  /** Undoes a creation, and destroys the new password. Skips a primary that is lost. */
+  /** Undoes a creation, and destroys the new password, unless a reset has already set it. Skips a primary that is lost. */
   withdrawSqlChange(context: StepContext, change: SqlChange): Promise<{ readonly notice: string } | undefined>;
   /** Makes this operation's password the one that is shown for the user. */
   publishUserPassword(context: StepContext, user: string): Promise<void>;

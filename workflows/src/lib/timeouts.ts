@@ -75,6 +75,7 @@ export const ENGINE_TIMEOUTS: TimeoutsOf<EngineActivities> = {
   revokePasswords: '5m',
   destroyPasswords: '1m',
   ...{ preflightCapture: '1m', enableCapture: '5m', withdrawCapture: '2m', disableCapture: '2m', preflightSlotDrop: '1m', dropCaptureSlot: '2m' },
+  recordDroppedSlots: '1m',
   ...{ checkSqlChange: '1m', applySqlChange: '30m', withdrawSqlChange: '2m', publishUserPassword: '1m', endUserSessions: '1m' },
   restoreParameters: '5m',
   prepareRestart: '15m',

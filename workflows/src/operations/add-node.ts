@@ -7,7 +7,9 @@ import { operation, type InputOf, type RunbookGiven, type RunbookSummary } from 
 import { billedInQuarantine } from './cloud-steps.js';
 import { conflict, invalid, namesOf, notFound } from '../lib/plan-operation.js';
 import { SIZE_FIELDS } from './cloud-fields.js';
-import { evenGroupWarnings, GOES_WITH_THE_MACHINE, makeNodes, newNodes, newShards, ONLY_READS, shardsOf, shareOfShard } from './common-steps.js';
+import {
+  evenGroupWarnings, GOES_WITH_THE_MACHINE, makeNodes, newNodes, newShards, ONLY_READS, shardsOf, shareOfShard, SPLIT_GROUP_WARNING,
+} from './common-steps.js';
 import { certifyForEndpoint, clientsListNodes, FINISH_MOVE } from './endpoint-steps.js';
 import { refuseWhileMixed, versionToReplace } from './add-node.mixed-versions.js';
 import { ALLOW_DATA_LOSS, refusePeerRequest } from './peers-rules.js';
@@ -273,7 +275,7 @@ const addMember = (given: RunbookGiven, plan: string, lost?: ClusterNode): Runbo
     makes: [added],
     writePauseMs: traitsOf(cluster.engine).groupChangePauseMs ?? 0,
     dataAtRisk: 'Nothing: existing members are only read.',
-    warnings: [...evenGroupWarnings(cluster.nodes.length + 1), ...listWarnings(cluster, added)],
+    warnings: [...evenGroupWarnings(cluster.nodes.length + 1), ...listWarnings(cluster, added), ...(lost ? [SPLIT_GROUP_WARNING] : [])],
     undo: `Remove ${added.name}.`,
   };
 };

@@ -37,7 +37,7 @@ export const cancelMigration = operation({
         noUndo: 'The source was already supposed to accept writes.',
       });
     }
-    let erased: StepResult<{ isErased?: true } | undefined> | undefined;
+    let erased: StepResult<{ notice?: string } | undefined> | undefined;
     if (wasStarted) {
       if (!allowDataLoss) step('check-source', { title: 'Check that the source has rows in every table that has rows in the copy.', nodes, deadline: '1m', do: ({ migration }) => migration.requireSourceData(), noUndo: ONLY_READS });
       forwardStep('stop-replicating', { title: 'Stop replication.', nodes, deadline: '5m', do: ({ migration }) => migration.cleanUpSide('target'), skippable: true });
@@ -48,9 +48,9 @@ export const cancelMigration = operation({
         deadline: '1h',
         do: async (tools) => {
           // The steps before may have waited for long, or were skipped because the source is lost.
-          if (!allowDataLoss) await tools.migration.requireSourceData();
-          await removeCopy(cluster, tools);
-          return { isErased: true as const };
+          if (!allowDataLoss) await tools.migration.requireSourceData('unless-primary-is-lost');
+          await removeCopy(cluster, tools, 'unless-primary-is-lost');
+          return undefined;
         },
         skippable: true,
       });
@@ -59,7 +59,8 @@ export const cancelMigration = operation({
       title: 'Record the cancellation, destroy the stored source password, and route the read-write address to the primary.',
       deadline: '1m',
       do: async ({ migration, endpoint, record, patched }) => {
-        if (erased !== undefined && erased.result?.isErased !== true && patched('kept-copy-stays-cancellable')) {
+        // Only a step that lost its primary has a result. An operator who skips it means to keep the copy.
+        if (erased?.result?.notice !== undefined && patched('kept-copy-stays-cancellable')) {
           // Only a cancellation opens the cluster, so another must remain possible. A withdrawn migration holds up no failover or repair.
           await record({ type: 'MigrationWithdrawn' });
           await endpoint.routeEndpoint();

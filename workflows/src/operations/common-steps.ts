@@ -303,3 +303,7 @@ const SLOT_COUNT = 16_384;
 
 /** Formats a shard's share, as in `4096 of 16384 slots`: the known count, else an even share. */
 export const shareOfShard = (shards: number, slots?: number): string => `${slots ?? `about ${Math.floor(SLOT_COUNT / shards)}`} of ${SLOT_COUNT} slots`;
+
+/** The check for a lost member accepts a minority that serves, and cannot tell whether the unreachable members serve too. */
+export const SPLIT_GROUP_WARNING =
+  'If half of the members or more are unreachable, make sure that they are powered off. They may be serving as a second group, whose writes would be lost.';

@@ -1,5 +1,5 @@
 import { loginOf, servingPrimaryOf, topologyOf, type ClusterShape, type Refusal } from '@holdfast/domain';
-import { operation, type ForwardStep, type RunbookGiven } from '../lib/operation.js';
+import { operation, type ForwardStep, type RunbookGiven, type StepResult, type StepTools } from '../lib/operation.js';
 import { conflict } from '../lib/plan-operation.js';
 
 export const unlessCapturing = (cluster: ClusterShape): Refusal | undefined =>
@@ -7,19 +7,20 @@ export const unlessCapturing = (cluster: ClusterShape): Refusal | undefined =>
     ? undefined
     : conflict('cdc-off', `Change data capture of ${cluster.name} is off. To turn it on, run ./holdfast clusters cdc enable ${cluster.name}.`);
 
-/**
- * Lists a removal and the step that records it. The removal cannot be cancelled, since the facts would keep what is gone. It makes way for a
- * failover all the same: the operation then fails, and can be repeated.
- */
-export const removeAndPublish = (forwardStep: RunbookGiven['forwardStep'], name: string, removal: ForwardStep<void>, publish: ForwardStep<void>): void => {
-  const removed = forwardStep<{ isRemoved: true } | undefined>(name, {
-    ...removal,
-    do: (tools) => removal.do(tools).then(() => ({ isRemoved: true })),
-    skippable: 'by-watcher',
-    givesUp: 'operation',
-  });
-  const failsWith = { code: 'removal-unconfirmed', message: `The step ${name} did not finish, so nothing was recorded. Run the operation again.` };
-  forwardStep('publish', { ...publish, do: async (tools) => (removed.result === undefined ? { failsWith } : publish.do(tools)) });
+type Removal = ForwardStep<void> & { readonly name: string; readonly slots: readonly string[] };
+
+/** Lists a removal and the step that records it. Nothing can be brought back, so the undo records what is gone. */
+export const removeAndPublish = ({ plan, step, forwardStep }: RunbookGiven, { name, slots, ...removal }: Removal, publish: ForwardStep<void>): void => {
+  const recordRemoved = async (tools: StepTools): Promise<unknown> => {
+    if (!removed.hasEnded) return tools.engine.recordDroppedSlots(slots);
+    await publish.do(tools);
+    return { notice: `The step ${name} had already finished, so the removal stands and is recorded.` };
+  };
+  const undo = { title: 'Record what is already gone. It cannot be restored.', do: recordRemoved, skippable: true } as const;
+  // Earlier releases planned no undo, and their histories have none.
+  const planned = plan?.steps.find((each) => each.name === name)?.undo;
+  const removed: StepResult<void> = step(name, planned !== undefined && 'none' in planned ? { ...removal, noUndo: planned.none } : { ...removal, undo });
+  forwardStep('publish', publish);
 };
 
 /** The fact comes last, so that a run that fails leaves capture recorded as on, and can be repeated. */
@@ -33,7 +34,8 @@ export const disableCdc = operation({
   confirm: true,
   input: {},
   refuse: ({ cluster }) => unlessCapturing(cluster),
-  runbook: ({ cluster, forwardStep }) => {
+  runbook: (given) => {
+    const { cluster } = given;
     const { user, reference, former } = loginOf(cluster, 'cdc');
     const removal: ForwardStep<void> = {
       title: `Remove the login ${user}, end its sessions, and drop any CDC publications and slots.`,
@@ -41,7 +43,8 @@ export const disableCdc = operation({
       deadline: '2m',
       do: ({ engine }) => engine.disableCapture(),
     };
-    removeAndPublish(forwardStep, 'disable-capture', removal, {
+    const slots = (cluster.changeCapture?.slots ?? []).map(({ name }) => name);
+    removeAndPublish(given, { name: 'disable-capture', slots, ...removal }, {
       title: 'Record that change data capture is off, and destroy its password.',
       deadline: '1m',
       do: async ({ engine, record }) => {
@@ -51,6 +54,7 @@ export const disableCdc = operation({
     });
     return {
       nodesTouched: [servingPrimaryOf(cluster)],
+      whenLate: 'undo',
       dataAtRisk: 'Changes that consumers have not read yet. The data in the cluster stays.',
       warnings: ['Capture tools are disconnected and refused.'],
       undo: 'Enable change data capture. The login gets a new password, and consumers may need a new snapshot.',

@@ -17,7 +17,8 @@ export const dropCdcSlot = operation({
     force: { type: 'flag', description: 'Drop the slot even if a consumer is connected. The consumer is disconnected.' },
   },
   refuse: ({ cluster }) => unlessCapturing(cluster),
-  runbook: ({ cluster, input: { slot, force = false }, step, forwardStep }) => {
+  runbook: (given) => {
+    const { cluster, input: { slot, force = false }, step } = given;
     const primary = servingPrimaryOf(cluster);
     step('preflight', {
       title: `Check that the slot ${slot} exists${force ? '' : ' and has no consumer'}.`,
@@ -32,7 +33,7 @@ export const dropCdcSlot = operation({
       deadline: '2m',
       do: ({ engine }) => engine.dropCaptureSlot(slot),
     };
-    removeAndPublish(forwardStep, 'drop-slot', removal, {
+    removeAndPublish(given, { name: 'drop-slot', slots: [slot], ...removal }, {
       title: 'Record that the slot is dropped.',
       deadline: '1m',
       do: ({ record }) => record({ type: 'CaptureSlotDropped', slot }),

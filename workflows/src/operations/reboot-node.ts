@@ -1,6 +1,6 @@
-import { hasPeers, topologyOf, type ClusterNode, type ClusterShape } from '@holdfast/domain';
+import { hasPeers, topologyOf, type ClusterNode, type ClusterShape, type StepProblem } from '@holdfast/domain';
 import { traitsOf } from '@holdfast/engines/specs';
-import { operation, type RunbookGiven } from '../lib/operation.js';
+import { operation, type RunbookGiven, type StepResult } from '../lib/operation.js';
 import { conflict } from '../lib/plan-operation.js';
 import { ONLY_READS } from './common-steps.js';
 import { moveRoleAway, successorOf } from './drain-node.js';
@@ -12,6 +12,8 @@ import { rollPeers } from './rolling-peers.js';
 import { RESTART_MS } from './rolling-summary.js';
 
 type Given = RunbookGiven<RollingInput>;
+/** A `problem` fails the operation only in its last step, so that the node is not left out of the endpoint. */
+type Started = { readonly runs: boolean; readonly problem?: StepProblem; readonly failsWith?: StepProblem } | undefined;
 
 /**
  * Reboots a node's machine. The server is shut down cleanly first and catches up afterwards. The cluster serves meanwhile: a replica
@@ -47,10 +49,20 @@ export const rebootNode = operation({
     const moved = moveRoleAway(given);
     if (moved === undefined) prepare(given, pause !== undefined);
     else moveEndpointAway(given, node, 'forward', moved.isUnverified);
-    restart(given, pause !== undefined, moved);
-    if (hasClients(cluster, node) || hasEndpointRole(cluster, node)) {
+    const isRouted = hasClients(cluster, node) || hasEndpointRole(cluster, node);
+    const started = restart(given, pause !== undefined, moved, !isRouted);
+    if (isRouted) {
       const title = hasClients(cluster, node) ? `Route clients to ${node.name} again.` : 'Make the primary require leases again.';
-      forwardStep('open-endpoint', { title, nodes: [node], deadline: '2m', do: ({ endpoint }) => endpoint.routeEndpoint() });
+      forwardStep('open-endpoint', {
+        title,
+        nodes: [node],
+        deadline: '2m',
+        do: async ({ endpoint }) => {
+          const told = await endpoint.routeEndpoint();
+          const failsWith = started.result?.problem;
+          return failsWith === undefined ? told : { ...told, failsWith };
+        },
+      });
     }
     return withMove(cluster, node, {
       nodesTouched: [node],
@@ -89,7 +101,7 @@ const prepare = (given: Given, waits: boolean): void => {
 };
 
 /** Point of no return: a server that is stopped is only brought back by starting it. */
-const restart = (given: Given, waits: boolean, moved: Switchover | undefined): void => {
+const restart = (given: Given, waits: boolean, moved: Switchover | undefined, isLast: boolean): StepResult<Started> => {
   const { cluster, node, forwardStep } = given;
   const isMember = node.role === 'member';
   const writes = waits ? ({ writes: 'paused' } as const) : {};
@@ -124,19 +136,21 @@ const restart = (given: Given, waits: boolean, moved: Switchover | undefined): v
     nodes: [node],
     deadline: '1h',
     ...writes,
-    do: async ({ engine, group }): Promise<{ runs: boolean; notice?: string } | undefined> => {
+    do: async ({ engine, group }): Promise<Started> => {
       if (isLeftRunning()) return undefined;
       if (restarted.result?.notice !== undefined) return { runs: false };
       if (isMember) {
         const leftOut = await group.joinGroup(node.id, cluster.nodes.map(({ id }) => id), 'unless-group-is-down');
-        return { runs: leftOut === undefined, ...leftOut };
+        if (leftOut?.notice === undefined) return { runs: true };
+        const problem = { code: 'quorum-lost', message: leftOut.notice };
+        return isLast ? { runs: false, failsWith: problem } : { runs: false, problem };
       }
       await engine.startNode(node.id, 'unless-fenced');
       return { runs: true };
     },
     skippable: true,
   });
-  if (isMember) return;
+  if (isMember) return started;
   const leader = leaderAfter(given);
   const replicaIds = leader === node ? [] : [node.id];
   forwardStep('check-server', {
@@ -157,6 +171,7 @@ const restart = (given: Given, waits: boolean, moved: Switchover | undefined): v
     },
     skippable: true,
   });
+  return started;
 };
 
 /** The primary of the cluster, or of the node's shard, once the node is back. */

@@ -5,7 +5,7 @@ import {
 import { traitsOf } from '@holdfast/engines/specs';
 import { operation, type Given, type RunbookGiven, type RunbookSummary } from '../lib/operation.js';
 import { conflict, invalid, namesOf } from '../lib/plan-operation.js';
-import { destroyNodes, evenGroupWarnings, ONLY_READS, shardsOf, shareOfShard } from './common-steps.js';
+import { destroyNodes, evenGroupWarnings, ONLY_READS, shardsOf, shareOfShard, SPLIT_GROUP_WARNING } from './common-steps.js';
 import { clientsListNodes, leaving, moveEndpointAway, withMove } from './endpoint-steps.js';
 import { ALLOW_DATA_LOSS, refuseUnusedConsent, refusePeerRemoval } from './peers-rules.js';
 import { removePeer } from './peers-steps.js';
@@ -232,6 +232,7 @@ const removeLostMember = (given: RunbookGiven): RunbookSummary => {
     warnings: [
       `${node.name} is treated as lost. Make sure that its machine stays powered off: if it comes back, it is no longer a member, and the others reject it only as long as they recognize its address.`,
       ...(rest.length < MEMBERS_MIN ? [`${rest.length} members are left: losing one more stops the group. Add a node now.`] : evenGroupWarnings(rest.length)),
+      SPLIT_GROUP_WARNING,
     ],
     undo: 'Add a node: it gets a new name and a fresh copy.',
   };

@@ -19,7 +19,7 @@ export const resetUserPassword = operation({
     const summary = changeSteps(given, change, {
       check: `Check that the user ${name} exists.`,
       apply: `Give ${name} a new password.`,
-      undo: 'If the server may have the new password already, complete the reset, so that the password can be shown.',
+      undo: 'Discard the new password. If the server has taken it already, keep it, so that it can be shown.',
     });
     publishPassword(given, change);
     return {

@@ -67,6 +67,7 @@ export const mysqlSqlAdministration = (dialect: Dialect): SqlAdministration => (
           }
       }
     }),
+  hasPassword: (target, user, password) => changing(dialect, target, (session) => hasPassword(session, target, user, password)),
   withdraw: (target, { action, name }, password) =>
     changing(dialect, target, async (session) => {
       if (action === 'create user' && (await hasPassword(session, target, name, await password()))) await session.query(`DROP USER ${accountOf(name)}`);
@@ -76,11 +77,11 @@ export const mysqlSqlAdministration = (dialect: Dialect): SqlAdministration => (
     }),
 });
 
-const changing = async (dialect: Dialect, { server, credentials }: SqlTarget, work: (session: Session) => Promise<void>): Promise<void> => {
+const changing = async <R>(dialect: Dialect, { server, credentials }: SqlTarget, work: (session: Session) => Promise<R>): Promise<R> => {
   try {
-    await withSession(dialect, server, credentials.superuser, async (session) => {
+    return await withSession(dialect, server, credentials.superuser, async (session) => {
       await session.query(`SET SESSION lock_wait_timeout = ${LOCK_WAIT_SECONDS}`);
-      await work(session);
+      return work(session);
     });
   } catch (error) {
     throw FINAL_ERRORS.test(errorCode(error)) ? SQL_REFUSALS.byServer(server.name, messageOf(error)) : error;

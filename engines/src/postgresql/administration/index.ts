@@ -91,6 +91,8 @@ export const POSTGRESQL_ADMINISTRATION: SqlAdministration = {
       }
     }),
 
+  hasPassword: (target, user, password) => changing(target, async (session) => verifierMatches((await roleOf(session, user))?.verifier ?? null, password)),
+
   withdraw: (target, { action, name }, password) =>
     changing(target, async (session) => {
       if (action === 'create user' && verifierMatches((await roleOf(session, name))?.verifier ?? null, await password())) {
@@ -103,13 +105,13 @@ export const POSTGRESQL_ADMINISTRATION: SqlAdministration = {
 };
 
 /** Work waits for that of an earlier attempt, which the server goes on with after its worker was killed. */
-const changing = async ({ server, credentials }: SqlTarget, work: (session: Session) => Promise<void>): Promise<void> => {
-  const inTurn = async (session: Session): Promise<void> => {
+const changing = async <R>({ server, credentials }: SqlTarget, work: (session: Session) => Promise<R>): Promise<R> => {
+  const inTurn = async (session: Session): Promise<R> => {
     await session.query(`select pg_advisory_lock(hashtext('holdfast databases and users'))`);
-    await work(session);
+    return work(session);
   };
   try {
-    await withSession(server, credentials.superuser, inTurn, { queryTimeoutMs: CHANGE_MS });
+    return await withSession(server, credentials.superuser, inTurn, { queryTimeoutMs: CHANGE_MS });
   } catch (error) {
     throw FINAL_ERRORS.test(errorCode(error)) ? SQL_REFUSALS.byServer(server.name, messageOf(error)) : error;
   }
