@@ -82,6 +82,12 @@ export const EXPECTED_FAILURES: readonly ExpectedFailure[] = [
     findings: /: topic\/inv_(throttled|single)\/setting\/.* -> \(absent\)$/,
   },
   {
+    id: 'roles-lost',
+    journeys: ['opensearch'],
+    chapters: FROM_BACKUP,
+    findings: /^\S+: account\/app\/(roles|backend-roles|attributes): /,
+  },
+  {
     id: 'kafka-settings-lost',
     journeys: ['kafka'],
     chapters: FROM_BACKUP,

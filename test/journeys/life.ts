@@ -10,6 +10,7 @@ import type { TestStack } from '../support/test-stack.js';
 import { readCluster } from '../support/truth.js';
 import { Application } from './application.js';
 import { Capture } from './capture.js';
+import { isSql } from './chapter.js';
 import { differences, namedBy, type NamedChange } from './differences.js';
 import { NODES_DIFFER, readInventory, type Inventory, type Login } from './inventory/index.js';
 import { canonical } from './inventory/inventory.js';
@@ -18,6 +19,7 @@ import type { Site } from './site.js';
 import type { Journey } from './table.js';
 
 const CATCH_UP_MS = 15_000;
+const WORKER_START_MS = 60_000;
 
 /** What chapters work with: the cluster, its clients, and its last inventory. */
 export class Life {
@@ -118,12 +120,19 @@ export class Life {
       const { status, body } = await this.stack.api.get(`/clusters/${name}${path}`);
       if (status === 200) shown.push({ label: `shown-${label}`, user: body.user, password: body.password });
     }
-    const { document } = await this.operator.get('/document', name);
-    const settings = Object.entries(document).filter(([key]) => key !== 'name');
+    const settings = Object.entries(await this.readDocument(name)).filter(([key]) => key !== 'name');
     return {
       ...(await this.readServers(name, [...this.logins, ...shown])),
       ...Object.fromEntries(settings.map(([key, value]) => [`cluster/${key}`, canonical(value)])),
     };
+  }
+
+  /** The users in it come through the worker, which may have just been killed. */
+  private async readDocument(name: string): Promise<Json> {
+    for (const deadline = performance.now() + WORKER_START_MS; ; await delay(1_000)) {
+      const { document } = await this.operator.get('/document', name);
+      if (!isSql(this.journey) || document.users !== undefined || performance.now() > deadline) return document;
+    }
   }
 
   /** Gives replicas time to catch up. If the nodes still disagree, the inventory says so. */

@@ -78,7 +78,7 @@ const ssh: Start = async ({ engine }, cleanup) => {
   const { stack, containers, addresses } = hosts;
   const addressesInUse = async (lost: readonly string[]) => {
     const running = addresses.filter((address) => !lost.includes(address));
-    const units = await Promise.all(running.map((address) => containers.inside(address, 'systemctl', 'list-units', '--no-legend', 'holdfast-*')));
+    const units = await Promise.all(running.map((address) => containers.inside(address, 'systemctl', 'list-units', '--no-legend', 'holdfast-*.service')));
     return running.filter((_, index) => units[index] !== '');
   };
   return {

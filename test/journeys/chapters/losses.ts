@@ -20,6 +20,8 @@ export const LOSSES: readonly Chapter[] = [
       await heals(life, ({ nodes }) => expect(nodes.find(({ id }) => id === old.id)?.role).not.toBe(old.role));
       await boot();
       await life.operator.run('repair-cluster');
+      // A host may still be booting during that repair.
+      await life.settle();
       // MySQL and MariaDB preserve data only if the crash happened to leave a transaction that no replica has.
       if (!isPostgresql(life.journey)) return;
       await life.operator.run('inspect-node', {}, { node: old.name });
@@ -79,7 +81,7 @@ const removeLost = async ({ operator, stack, journey }: Life, { name }: ClusterN
       const { body } = await stack.api.get(`/operations/${id}`);
       if (body.endedAt !== undefined) return;
       expect(body.steps).toContainEqual(expect.objectContaining({ name: 'destroy-machine', startedAt: expect.any(String) }));
-      expect((await stack.api.post(`/operations/${id}/skip`)).status).toBeLessThan(300);
+      expect((await stack.api.post(`/operations/${id}/skip`, { step: 'destroy-machine' })).status).toBeLessThan(300);
     }, PATIENCE_MS);
   }
   const operation = await operator.ended(id);

@@ -42,19 +42,24 @@ export const readEach = async <Node>(nodes: readonly Node[], read: (node: Node) 
   });
 };
 
-/** Tries each login. An error that is no refusal, such as a time-out, is thrown. */
-export const tryLogins = (logins: readonly Login[], logIn: (login: Login) => Promise<unknown>, isRefusal: (error: unknown) => boolean): Promise<Entry[]> =>
-  Promise.all(
-    logins.map(async (login): Promise<Entry> => {
-      try {
-        await logIn(login);
-        return [`login/${login.label}`, 'accepted'];
-      } catch (error) {
-        if (!isRefusal(error)) throw error;
-        return [`login/${login.label}`, 'refused'];
-      }
-    }),
-  );
+/** Tries the logins one at a time, since hashing them all at once can stall a server. An error that is no refusal, such as a time-out, is thrown. */
+export const tryLogins = async (
+  logins: readonly Login[],
+  logIn: (login: Login) => Promise<unknown>,
+  isRefusal: (error: unknown) => boolean,
+): Promise<Entry[]> => {
+  const entries: Entry[] = [];
+  for (const login of logins) {
+    try {
+      await logIn(login);
+      entries.push([`login/${login.label}`, 'accepted']);
+    } catch (error) {
+      if (!isRefusal(error)) throw error;
+      entries.push([`login/${login.label}`, 'refused']);
+    }
+  }
+  return entries;
+};
 
 /** JSON with the keys of every object sorted. */
 export const canonical = (value: unknown): string =>

@@ -7,7 +7,7 @@ type Fields = Readonly<Record<string, unknown>>;
 type ByName<T = Fields> = Readonly<Record<string, T>>;
 type Get = <Answer = ByName>(path: string) => Promise<Answer>;
 
-const MANAGED_SETTINGS = /^cluster\.routing\.allocation\.(enable|exclude\._name)$/;
+const MANAGED_SETTINGS = /^cluster\.(routing\.allocation\.(enable|exclude\._name)|metadata\.holdfast_\w+)$/;
 const INDEX_IDENTITY = /^index\.(uuid|history\.uuid|creation_date|provided_name|version\..*)$/;
 
 const connected = async <T>({ host, port, isEncrypted }: Server, { user, password }: Account, work: (client: Client) => Promise<T>): Promise<T> => {
