@@ -141,7 +141,11 @@ export class PeersActivitiesOnDriver implements PeersActivities {
         if (mustServe) await expectNoObjection('unsafe-to-stop', node.name, () => driver.whyUnsafeToStop(node, peers));
         // The step may have been undone during the checks, and nothing would take the preparation back.
         await node.machine.assertFencingToken();
-        await driver.prepareStop?.(node, peers, wait).finally(() => this.#repairIfOvertaken(context, node));
+        try {
+          await driver.prepareStop?.(node, peers, wait);
+        } finally {
+          if (driver.prepareStop !== undefined) await this.#repairIfOvertaken(context, node);
+        }
       }
       await driver.stop(node, peers.credentials, STOP_TIMEOUT_MS, 'while-flushing', wait.signal);
     });

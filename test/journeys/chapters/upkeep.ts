@@ -22,7 +22,8 @@ export const UPKEEP: readonly Chapter[] = [
     run: async (life) => {
       const { operator, journey, stack } = life;
       await operator.run('stop-cluster');
-      for (const { id } of (await life.cluster()).nodes) expect((await leftovers(stack, id)).processes).toEqual([]);
+      // On other clusters, the services that ship logs and remove preserved data keep running.
+      if (hasPeers(journey)) for (const { id } of (await life.cluster()).nodes) expect((await leftovers(stack, id)).processes).toEqual([]);
       expect((await operator.request('repair-cluster', {}, {})).body).toMatchObject({ code: 'cluster-stopped' });
       await operator.run('start-cluster');
       await operator.run('repair-cluster', hasPeers(journey) ? { rebalance: true } : {});

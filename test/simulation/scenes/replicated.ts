@@ -95,7 +95,7 @@ const grown: Prepare = ({ world }) => {
 const acceptingPlaintext: Prepare = async (simulation) => {
   const certified = simulation.store.all.filter(({ type }) => type === 'NodeCertified');
   for (const { id, stream, type, schemaVersion, meta, data } of certified) {
-    await simulation.store.append(stream, 'any', [{ id: `${id}-plaintext`, type, schemaVersion, meta, data: { ...(data as object), onlyEncrypted: false } }]);
+    await simulation.store.append(stream, 'any', [{ id: `${id}-plaintext`, type, schemaVersion, meta, data: { ...data, onlyEncrypted: false } }]);
   }
   assert.ok(simulation.cluster().nodes.every(({ certificate }) => certificate?.onlyEncrypted === false));
   return { refuseClear: true };

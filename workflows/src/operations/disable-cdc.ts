@@ -44,14 +44,18 @@ export const disableCdc = operation({
       do: ({ engine }) => engine.disableCapture(),
     };
     const slots = (cluster.changeCapture?.slots ?? []).map(({ name }) => name);
-    removeAndPublish(given, { name: 'disable-capture', slots, ...removal }, {
-      title: 'Record that change data capture is off, and destroy its password.',
-      deadline: '1m',
-      do: async ({ engine, record }) => {
-        await record({ type: 'ChangeCaptureDisabled' });
-        await engine.destroyPasswords(former === undefined ? [reference] : [reference, former.reference]);
+    removeAndPublish(
+      given,
+      { name: 'disable-capture', slots, ...removal },
+      {
+        title: 'Record that change data capture is off, and destroy its password.',
+        deadline: '1m',
+        do: async ({ engine, record }) => {
+          await record({ type: 'ChangeCaptureDisabled' });
+          await engine.destroyPasswords(former === undefined ? [reference] : [reference, former.reference]);
+        },
       },
-    });
+    );
     return {
       nodesTouched: [servingPrimaryOf(cluster)],
       whenLate: 'undo',

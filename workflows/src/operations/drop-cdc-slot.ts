@@ -18,7 +18,11 @@ export const dropCdcSlot = operation({
   },
   refuse: ({ cluster }) => unlessCapturing(cluster),
   runbook: (given) => {
-    const { cluster, input: { slot, force = false }, step } = given;
+    const {
+      cluster,
+      input: { slot, force = false },
+      step,
+    } = given;
     const primary = servingPrimaryOf(cluster);
     step('preflight', {
       title: `Check that the slot ${slot} exists${force ? '' : ' and has no consumer'}.`,
@@ -33,11 +37,15 @@ export const dropCdcSlot = operation({
       deadline: '2m',
       do: ({ engine }) => engine.dropCaptureSlot(slot),
     };
-    removeAndPublish(given, { name: 'drop-slot', slots: [slot], ...removal }, {
-      title: 'Record that the slot is dropped.',
-      deadline: '1m',
-      do: ({ record }) => record({ type: 'CaptureSlotDropped', slot }),
-    });
+    removeAndPublish(
+      given,
+      { name: 'drop-slot', slots: [slot], ...removal },
+      {
+        title: 'Record that the slot is dropped.',
+        deadline: '1m',
+        do: ({ record }) => record({ type: 'CaptureSlotDropped', slot }),
+      },
+    );
     return {
       nodesTouched: [primary],
       whenLate: 'undo',
