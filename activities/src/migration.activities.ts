@@ -9,7 +9,7 @@ import { Context } from '@temporalio/activity';
 import { engineNode, ensureCredentials, findAuthority, hasServed, providerFor, type ClusterAccess, type OpenCluster } from './lib/cluster-access.js';
 import { driverFor } from './lib/engine-drivers.js';
 import { ConditionNotMet, presentable, problemOf, Refused } from './lib/failures.js';
-import { unlessPrimaryLost, whilePrimaryLives } from './lib/lost-node.js';
+import { whilePrimaryLives } from './lib/lost-node.js';
 import { cancellationSignal } from './lib/poll.js';
 import { disconnectPool } from './lib/pool.js';
 import { withClusterName } from './lib/named-fixes.js';
@@ -194,8 +194,7 @@ export class MigrationActivitiesOnDriver implements MigrationActivities {
     await onSide(this.clusters, this.ports, context, side, ({ migrator, job }) => migrator.cleanUp(job, side));
   }
 
-  async requireSourceData(context: StepContext, how?: 'unless-primary-is-lost'): Promise<void> {
-    if (how !== undefined) return unlessPrimaryLost(this.clusters, context, () => this.requireSourceData(context));
+  async requireSourceData(context: StepContext): Promise<void> {
     const { migrator, job, migration, name } = await openMigration(this.clusters, this.ports, context);
     const copied = await migrator.filledTables(job, 'target');
     if (copied.length === 0) return;
@@ -210,8 +209,7 @@ export class MigrationActivitiesOnDriver implements MigrationActivities {
     throw new Refused({ code: 'only-copy', detail: `${lost.length} tables of the copy are empty or missing on the source: ${short(listed(lost).join(', '))}. ${advice}` });
   }
 
-  async eraseCopy(context: StepContext, how?: 'unless-primary-is-lost'): Promise<void> {
-    if (how !== undefined) return unlessPrimaryLost(this.clusters, context, () => this.eraseCopy(context));
+  async eraseCopy(context: StepContext): Promise<void> {
     const { migrator, job, migration } = await openMigration(this.clusters, this.ports, context);
     if (writerOf({ migration }) !== 'source' && migration.phase !== 'configured') {
       throw new Refused({ code: 'not-a-copy', detail: 'The data was not removed, because it is not a copy of a source that accepts writes.' });

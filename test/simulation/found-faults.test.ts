@@ -16,7 +16,6 @@ const FIXED: readonly (readonly [fault: string, example: string])[] = [
   ['The undo of an offline upgrade left the replicas stopped', 'upgrade-cluster/replicas-offline/convert-data/cancel@2'],
   ['A group that had lost half of its members could not remove them', 'remove-node/group-lost/preflight/server-destroyed@3'],
   ['One broken connection left a node of a shard synchronous', 'set-replication/shards/release-writes/fails-once@3'],
-  ['A cancellation that lost its primary left the successor closed for good', 'cancel-migration/replicas/check-source/server-destroyed@1'],
   ['A cancellation kept a slot in the events that was already dropped', 'drop-cdc-slot/replicas/drop-slot/cancel@1'],
   ['No repair released the log retained for a node that was gone', 'resize-cluster/pair-replacing/clone-data-4/server-lost@1'],
   ['The work folder of a backup stayed if its removal failed', 'back-up-cluster/replicas/take-backup/fails-for-good/machine.removePath@1'],

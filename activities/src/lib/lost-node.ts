@@ -1,9 +1,8 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import {
-  asideServedUntil, DELETION, MachineUnreachable, peerAddressOf, primaryOf, servingPrimaryOf,
+  asideServedUntil, DELETION, MachineUnreachable, peerAddressOf, primaryOf,
   type Backend, type EngineCredentials, type EngineNode, type ReplicatedEngine,
 } from '@holdfast/domain';
-import type { StepContext } from '@holdfast/workflows/contracts';
 import { Context } from '@temporalio/activity';
 import { endpointIdOf, endpointMachine, isGone, memberOf, nodesInReach, type ClusterAccess, type OpenCluster } from './cluster-access.js';
 import { replicated } from './engine-drivers.js';
@@ -169,12 +168,6 @@ export const whilePrimaryLives = async <R>(open: OpenCluster, primaryId: string,
     if (!mayBeReplaced || !(await isLost(open, primaryId, credentials))) throw error;
     throw new ConditionNotMet('primary-lost', `The primary ${name} has become unreachable, so the step cannot run. A replica can take over.`, name, true);
   }
-};
-
-/** As `whilePrimaryLives`, for work that opens the cluster itself. */
-export const unlessPrimaryLost = async (clusters: ClusterAccess, context: StepContext, work: () => Promise<void>): Promise<void> => {
-  const open = await clusters.open(context);
-  await whilePrimaryLives(open, servingPrimaryOf(open.cluster).id, await clusters.credentials(context), work);
 };
 
 /**

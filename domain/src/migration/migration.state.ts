@@ -104,7 +104,7 @@ export type MigrationEvent =
   | { type: 'MigrationConfigured'; data: { clusterId: string } & Pick<Migration, 'configuredBy' | 'source' | 'wanted'> }
   | { type: 'MigrationValidated'; data: { clusterId: string } & Validation }
   | { type: 'MigrationStarted'; data: { clusterId: string; accepted: readonly string[] } }
-  /** The start was undone, or a cancellation could not remove the copy. */
+  /** The start was undone. */
   | { type: 'MigrationWithdrawn'; data: { clusterId: string } }
   /** The cluster replicates from the source, or, offline, waits for the cut-over. */
   | { type: 'MigrationReady'; data: { clusterId: string; forwardsTo?: string } }

@@ -308,8 +308,8 @@ export interface MigrationActivities {
   switchWrites(context: StepContext, to: Side, facts: readonly ClusterEvent[]): Promise<{ readonly notice: string } | undefined>;
   cleanUpSide(context: StepContext, side: Side): Promise<void>;
   /** Throws if the copy has rows, and the source does not answer or has none in those tables. */
-  requireSourceData(context: StepContext, how?: 'unless-primary-is-lost'): Promise<void>;
-  eraseCopy(context: StepContext, how?: 'unless-primary-is-lost'): Promise<void>;
+  requireSourceData(context: StepContext): Promise<void>;
+  eraseCopy(context: StepContext): Promise<void>;
   /** Records the end, and destroys the migration's secrets. */
   endMigration(context: StepContext, phase: 'finished' | 'cancelled'): Promise<{ readonly notice: string } | undefined>;
 }

@@ -1,5 +1,5 @@
 import { allTold, servingPrimaryOf, type ClusterShape } from '@holdfast/domain';
-import { operation, type StepResult } from '../lib/operation.js';
+import { operation } from '../lib/operation.js';
 import { conflict } from '../lib/plan-operation.js';
 import { ONLY_READS } from './common-steps.js';
 import { LEFT_ON_SOURCE, migrationOf, removeCopy, SOURCE_IS_GONE, sourceOf, unlessIn } from './migration-steps.js';
@@ -37,20 +37,18 @@ export const cancelMigration = operation({
         noUndo: 'The source was already supposed to accept writes.',
       });
     }
-    let erased: StepResult<{ notice?: string } | undefined> | undefined;
     if (wasStarted) {
       if (!allowDataLoss) step('check-source', { title: 'Check that the source has rows in every table that has rows in the copy.', nodes, deadline: '1m', do: ({ migration }) => migration.requireSourceData(), noUndo: ONLY_READS });
       forwardStep('stop-replicating', { title: 'Stop replication.', nodes, deadline: '5m', do: ({ migration }) => migration.cleanUpSide('target'), skippable: true });
       if (sourceIsGone !== true) forwardStep('clean-source', { title: 'Remove everything that the migration created on the source.', nodes, deadline: '2m', do: ({ migration }) => migration.cleanUpSide('source'), skippable: true });
-      erased = forwardStep('erase-copy', {
+      forwardStep('erase-copy', {
         title: `Remove the copy from ${cluster.name}.`,
         nodes,
         deadline: '1h',
         do: async (tools) => {
           // The steps before may have waited for long, or were skipped because the source is lost.
-          if (!allowDataLoss) await tools.migration.requireSourceData('unless-primary-is-lost');
-          await removeCopy(cluster, tools, 'unless-primary-is-lost');
-          return undefined;
+          if (!allowDataLoss) await tools.migration.requireSourceData();
+          await removeCopy(cluster, tools);
         },
         skippable: true,
       });
@@ -58,15 +56,7 @@ export const cancelMigration = operation({
     forwardStep('record-end', {
       title: 'Record the cancellation, destroy the stored source password, and route the read-write address to the primary.',
       deadline: '1m',
-      do: async ({ migration, endpoint, record, patched }) => {
-        // Only a step that lost its primary has a result. An operator who skips it means to keep the copy.
-        if (erased?.result?.notice !== undefined && patched('kept-copy-stays-cancellable')) {
-          // Only a cancellation opens the cluster, so another must remain possible. A withdrawn migration holds up no failover or repair.
-          await record({ type: 'MigrationWithdrawn' });
-          await endpoint.routeEndpoint();
-          const message = `${cluster.name} keeps the copy, and refuses writes. Once it has a primary, run ./holdfast migrations cancel ${cluster.name} again.`;
-          return { failsWith: { code: 'copy-kept', message } };
-        }
+      do: async ({ migration, endpoint }) => {
         const ended = await migration.endMigration('cancelled');
         return allTold(ended, await endpoint.routeEndpoint());
       },

@@ -16,7 +16,6 @@ const toolsOn = (done: string[]): StepTools =>
     engine: { destroyPasswords: async () => undefined, recordDroppedSlots: async () => void done.push('recordDroppedSlots') },
     endpoint: { routeEndpoint: async () => undefined },
     group: { joinGroup: async () => ({ notice: 'The group is down.' }) },
-    migration: { endMigration: async () => void done.push('MigrationEnded') },
   }) as unknown as StepTools;
 
 describe.each([
@@ -43,15 +42,13 @@ describe.each([
   });
 });
 
-it.each([
-  ['was completed or skipped', undefined, 'MigrationEnded'],
-  ['lost the primary', { notice: 'The primary is lost.' }, 'MigrationWithdrawn'],
-])('cancels a migration whose erase-copy %s', async (_, result, fact) => {
+it('never lets a lost primary skip the erase-copy of a cancellation', async () => {
   const migration = { phase: 'replicating', accepted: [], source: { host: 'source', port: 5432 }, wanted: {} };
-  const { steps } = readRunbook(cancelMigration, { cluster: { ...cluster, migration }, input: {} } as unknown as Given, new Map([['erase-copy', result]]));
-  const done: string[] = [];
-  await steps.at(-1)!.do(toolsOn(done));
-  expect(done).toEqual([fact]);
+  const { steps } = readRunbook(cancelMigration, { cluster: { ...cluster, migration }, input: {} } as unknown as Given, new Map());
+  const options: unknown[][] = [];
+  const note = async (...given: unknown[]): Promise<void> => void options.push(given);
+  await steps.at(-2)!.do({ migration: { requireSourceData: note, eraseCopy: note } } as unknown as StepTools);
+  expect(options).toEqual([[], []]);
 });
 
 it('fails a reboot whose group is down, after it has routed the endpoint', async () => {

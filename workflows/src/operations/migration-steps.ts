@@ -20,8 +20,8 @@ export const sourceOf = (cluster: ClusterShape): string => `${migrationOf(cluste
 export const isFast = (cluster: ClusterShape): boolean => migrationOf(cluster).validation?.method === 'fast';
 
 /** After a fast migration the nodes have new data directories, which lack the pool's account. */
-export const removeCopy = async (cluster: ClusterShape, { migration, backups }: StepTools, how?: 'unless-primary-is-lost'): Promise<void> => {
-  await (how === undefined ? migration.eraseCopy() : migration.eraseCopy(how));
+export const removeCopy = async (cluster: ClusterShape, { migration, backups }: StepTools): Promise<void> => {
+  await migration.eraseCopy();
   if (isFast(cluster)) await backups.adoptSettings();
 };
 
