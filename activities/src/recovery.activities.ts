@@ -177,7 +177,7 @@ export class RecoveryActivities implements Recovery {
       await updateFormerRules(open, context, [node, ...replicas].map(({ machine }) => machine.id));
       await engine.reopenPrimary(node, replicas, credentials, { signal: cancellationSignal(), withoutSilent });
     }
-    if (replicasOf(open.cluster).length === 0) await freeDisks(open, [nodeId], credentials);
+    if (replicasOf(open.cluster).length === 0) await freeDisks(this.clusters, open, [nodeId], credentials);
     // A switchover that could not be undone left the primary fenced.
     if (memberOf(open.cluster, nodeId).status === 'fenced') await this.clusters.ledger.record(context, [{ type: 'NodeUnfenced', data: { clusterId: context.clusterId, nodeId } }]);
     return {};
@@ -218,7 +218,7 @@ export class RecoveryActivities implements Recovery {
       if (rejoined.way === 'as-is' && member.status === 'active' && member.differs !== 'writes') return;
       await this.clusters.ledger.record(context, [{ type: 'NodeRejoined', data: { clusterId: context.clusterId, nodeId: member.id, upstreamId: primaryId, ...rejoined } }]);
     }));
-    await freeDisks(open, [primaryId, ...replicaIds], credentials);
+    await freeDisks(this.clusters, open, [primaryId, ...replicaIds], credentials);
     return { leftOut: replicaIds.map((id) => memberOf(open.cluster, id).name).filter((name) => !inReach.some((node) => node.name === name)) };
   }
 }
@@ -236,10 +236,10 @@ const startReplicas = async (open: OpenCluster, primaryId: string, replicaIds: r
 };
 
 /** Releases log that no replica needs, and purges log on nearly full disks. Purges none if any node is unreachable, since that node may need it later. */
-const freeDisks = async (open: OpenCluster, repairedIds: readonly string[], credentials: EngineCredentials): Promise<void> => {
+const freeDisks = async (clusters: ClusterAccess, open: OpenCluster, repairedIds: readonly string[], credentials: EngineCredentials): Promise<void> => {
   const [{ cluster }, engine] = [open, replicated(open)];
   // An engine without `dropLog` retains log for each replica instead.
-  if (engine.dropLog === undefined) return releaseUnused(open, repairedIds, credentials);
+  if (engine.dropLog === undefined) return releaseUnused(clusters, open, repairedIds, credentials);
   try {
     const nodes = await nodesInReach(open, cluster.nodes.map(({ id }) => id));
     if (nodes.length < cluster.nodes.length) return;

@@ -26,6 +26,22 @@ export const positions = (context: Context): void => {
 
 export const slots = (context: Context): void => {
   it(
+    'sweeps only idle physical slots that are named and confirmed',
+    async () => {
+      const { harness, cluster, replica } = context;
+      const { engine, credentials } = harness;
+      const all = (): Promise<string[]> => ask(cluster.primary, 'select slot_name from pg_replication_slots order by 1');
+      await engine.waitUntilCaughtUp(replica, cluster.primary, credentials, never());
+      for (const name of ['shop-7', 'shop-8', 'shop-9']) await engine.reserveReplica(cluster.primary, name, credentials);
+      const before = await all();
+      await engine.releaseIdle!(cluster.primary, [replica.name, 'shop-6', 'shop-7', 'shop-8'], credentials, async (name) => name !== 'shop-8');
+      expect(await all()).toEqual(before.filter((slot) => slot !== 'shop_7'));
+      for (const name of ['shop-8', 'shop-9']) await engine.releaseReplica(cluster.primary, name, credentials);
+    },
+    TEST_TIMEOUT_MS,
+  );
+
+  it(
     'says of a replica whose replay has paused that it does not follow, and lets it go on',
     async () => {
       const { harness, cluster, replica } = context;

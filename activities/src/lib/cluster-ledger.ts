@@ -49,6 +49,12 @@ export class ClusterLedger {
     await this.store.append(clusterStream(clusterId), 'any', [{ ...fact, id: randomUUID() }]);
   }
 
+  /** Of every node that the cluster has ever had. Reads its whole stream. */
+  async nodeNames(clusterId: string): Promise<string[]> {
+    const events = (await this.store.readStream(clusterStream(clusterId))) as unknown as ClusterEvent[];
+    return events.flatMap(({ type, data }) => (type === 'NodeReserved' ? data.name : []));
+  }
+
   /** The operation's request and plan. */
   async accepted({ operationId }: StepContext): Promise<OperationAcceptedData | undefined> {
     return (await this.store.readOperationBounds(operationId))[0]?.data as OperationAcceptedData | undefined;

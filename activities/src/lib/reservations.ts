@@ -7,11 +7,18 @@ import { answeringOf } from './answering.js';
 import type { ClusterAccess, OpenCluster } from './cluster-access.js';
 import { replicated } from './engine-drivers.js';
 import { problemOf } from './failures.js';
-import { forAll } from './poll.js';
+import { cancellationSignal, forAll } from './poll.js';
 
 /** Releases what undos and late workers have left: on these servers for removed nodes, and on replicas for any node. A failure is only logged. */
-export const releaseUnused = async (open: OpenCluster, nodeIds: readonly string[], credentials: EngineCredentials): Promise<void> => {
+export const releaseUnused = async (
+  { ledger }: ClusterAccess,
+  open: OpenCluster,
+  nodeIds: readonly string[],
+  credentials: EngineCredentials,
+): Promise<void> => {
   const [{ cluster }, engine] = [open, replicated(open)];
+  if (engine.releaseIdle === undefined) return;
+  let recorded: Promise<string[]> | undefined;
   const active = cluster.nodes.filter(({ id, status }) => status === 'active' && nodeIds.includes(id));
   await forAll(active, async ({ id, role }) => {
     const others = role === 'replica' ? cluster.nodes.filter((other) => other.id !== id) : [];
@@ -19,10 +26,13 @@ export const releaseUnused = async (open: OpenCluster, nodeIds: readonly string[
     const problem = await problemOf(async () => {
       const [found] = await answeringOf(open, [id], credentials);
       if (found?.health.role !== role) return;
-      for (const name of names) {
+      await engine.releaseIdle?.(found.node, names, credentials, async (name) => {
+        cancellationSignal().throwIfAborted();
+        // A user's own slot may have a name that a node could have had.
+        const isOwn = (await (recorded ??= ledger.nodeNames(cluster.id))).includes(name);
         await found.node.machine.assertFencingToken();
-        await engine.releaseReplica(found.node, name, credentials);
-      }
+        return isOwn;
+      });
     });
     if (problem !== undefined) Context.current().log.warn('Log that no replica needs could not be released.', { nodeId: id, problem });
   });

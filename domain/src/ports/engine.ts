@@ -271,6 +271,8 @@ export interface ReplicatedEngine extends ServerDriver<OwnHealth> {
   startAsPrimary(node: EngineNode, credentials: EngineCredentials): Promise<{ readonly notice: string } | void>;
   /** Makes the upstream retain the log that the replica needs (PostgreSQL: a physical replication slot). */
   reserveReplica(upstream: EngineNode, replicaName: string, credentials: EngineCredentials): Promise<void>;
+  /** Lists the reservations once, and releases those of these names that are not in use and that `mayRelease` confirms. Only where they retain log. */
+  releaseIdle?(upstream: EngineNode, names: readonly string[], credentials: EngineCredentials, mayRelease: (name: string) => Promise<boolean>): Promise<void>;
   /** Undoes `reserveReplica`. */
   releaseReplica(upstream: EngineNode, replicaName: string, credentials: EngineCredentials): Promise<void>;
   /**

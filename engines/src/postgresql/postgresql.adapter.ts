@@ -17,7 +17,7 @@ import { cloneFrom, COPY_STALL_TIMEOUT_MS } from './copy.js';
 import { Editions } from './editions.js';
 import { postgresqlExtensions } from './extensions/index.js';
 import { ensureOverlay } from './extensions/overlay.js';
-import { health, probe, releaseReplica, reserveReplica, tablesLostBySwitchover } from './streaming.js';
+import { health, probe, releaseIdle, releaseReplica, reserveReplica, tablesLostBySwitchover } from './streaming.js';
 import { postgresqlInPlace } from './in-place/index.js';
 import { serveReadOnly } from './inspection.js';
 import { FLAVOURS, LAYOUT, type PostgresqlFlavour } from './layout.js';
@@ -92,6 +92,10 @@ export class PostgresqlEngine implements ReplicatedEngine {
 
   reserveReplica(upstream: EngineNode, replicaName: string, credentials: EngineCredentials): Promise<void> {
     return reserveReplica(upstream, replicaName, credentials);
+  }
+
+  releaseIdle(...given: Parameters<typeof releaseIdle>): Promise<void> {
+    return releaseIdle(...given);
   }
 
   releaseReplica(upstream: EngineNode, replicaName: string, credentials: EngineCredentials): Promise<void> {

@@ -1,6 +1,6 @@
 import {
   PROBE_TIMEOUT_MS, type EngineCredentials, type EngineNode, type LocalTable, type NodeHealth, type NodeProbe, type OwnHealth,
-  type ReplicaView, type ServerAddress, type EngineMonitor, type ServerActivity,
+  type ReplicatedEngine, type ReplicaView, type ServerAddress, type EngineMonitor, type ServerActivity,
 } from '@holdfast/domain';
 import { KeptProbe, PROBE_CONNECT_MS, unreachable } from '../kit/kept-probe.js';
 import { NodeNotAnswering, WrongNodeState } from '../kit/node-errors.js';
@@ -123,6 +123,19 @@ export const releaseReplica = async (upstream: EngineNode, replicaName: string, 
     await dropSlot(upstream, session, slotNameOf(replicaName));
   });
 };
+
+const IDLE_SLOTS = `pg_replication_slots where slot_type = 'physical' and not active`;
+
+/** Disconnects nobody: a slot that has become active since it was listed stays. */
+export const releaseIdle: NonNullable<ReplicatedEngine['releaseIdle']> = (upstream, names, credentials, mayRelease) =>
+  withSession(upstream, credentials.superuser, async (session) => {
+    for (const { slot } of await session.query<{ slot: string }>(`select slot_name as slot from ${IDLE_SLOTS}`)) {
+      const name = names.find((each) => slotNameOf(each) === slot);
+      if (name === undefined || !(await mayRelease(name))) continue;
+      if (synchronizesSlots(upstream)) await stopAwaiting(session, slot);
+      await session.query(`select pg_drop_replication_slot(slot_name) from ${IDLE_SLOTS} and slot_name = $1`, [slot]);
+    }
+  });
 
 export const dropSlot = async (upstream: EngineNode, session: Session, slot: string): Promise<void> => {
   await waitFor(

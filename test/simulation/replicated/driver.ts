@@ -44,6 +44,11 @@ export const replicatedDriver = (world: World, engine: string): ReplicatedEngine
   },
   reserveReplica: async (upstream, name) => void world.connect(upstream).reservations.add(name),
   releaseReplica: async (upstream, name) => void world.connect(upstream).reservations.delete(name),
+  releaseIdle: async (upstream, names, _, mayRelease) => {
+    const server = world.connect(upstream);
+    const idle = names.filter((name) => server.reservations.has(name) && followersOf(world, server).every((follower) => follower.name !== name));
+    for (const name of idle) if (await mayRelease(name)) server.reservations.delete(name);
+  },
   setSyncPolicy: async (node, policy) => {
     if (policy.required > policy.among.length) throw new NotASyncPolicy(policy);
     world.manage(node).sync = policy;
