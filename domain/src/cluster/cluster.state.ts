@@ -35,8 +35,10 @@ export interface ExistingCluster extends ClusterShape {
   readonly allowlist?: readonly string[];
   /** Ids of nodes that were unreachable when the allowlist changed, and still have the old rules. */
   readonly withFormerRules?: readonly string[];
-  /** From `RepairRequested` until the next repair begins. */
+  /** From `RepairRequested` until a whole repair begins, and again if that is cancelled or undone. */
   readonly isRepairRequested?: true;
+  /** The repair that has taken the last request. */
+  readonly requestedRepairId?: string;
   /** The newest operation when automatic failover was switched on again: failovers up to it no longer count. */
   readonly autoFailoverSince?: string;
   readonly schedule?: ClusterSchedule;
@@ -69,8 +71,10 @@ export const evolveCluster = (cluster: Cluster, event: Told<ClusterEvent>): Clus
       swaps: [...(cluster.swaps ?? []), { at: noteOf(event).at, replacedIds: event.data.replacedIds }],
     };
   }
-  if (event.type === 'OperationAccepted') return evolveBoundary(withStarted(cluster, event.data.operationId, noteOf(event).at), event);
-  if (isBoundary(event)) return evolveBoundary(cluster, event);
+  if (event.type === 'OperationAccepted') {
+    return evolveBoundary(withStarted(evolveRepairRequest(cluster, event), event.data.operationId, noteOf(event).at), event);
+  }
+  if (isBoundary(event)) return evolveBoundary(evolveRepairRequest(cluster, event), event);
   if (isScheduleEvent(event)) return evolveSchedule(cluster, event, noteOf(event));
   if (isMigrationEvent(event)) return evolveMigrated(cluster, event, noteOf(event).at);
   if (isUpgradeEvent(event)) return evolveUpgrade(cluster, event, noteOf(event).at);
@@ -89,7 +93,7 @@ export const foldCluster = (events: Iterable<ClusterEvent>): Cluster => {
 /** How the event store keeps the state of a cluster's stream. A test fails when `shape` must be raised. */
 export const CLUSTER_FOLD: StateFold<Cluster> = {
   name: 'cluster',
-  shape: 14,
+  shape: 15,
   initial: ABSENT_CLUSTER,
   evolve: (cluster, fact) => evolveCluster(cluster, fact as unknown as ClusterEvent),
 };
@@ -195,6 +199,17 @@ const OPERATIONS_MAX = 20;
 /** Whether the operation takes the lock of the backups instead of the cluster's. */
 export const isBackupWork = (kind: string): boolean => [BACKUP, 'verify-backup', 'delete-backup', 'inspect-backup', 'end-backup-inspection'].includes(kind);
 
+/** A repair that fails has used up the request, or the watcher would repeat it without end. */
+const evolveRepairRequest = (cluster: ExistingCluster, { type, data }: OperationBoundaryEvent): ExistingCluster => {
+  const { isRepairRequested, ...taken } = cluster;
+  if (type === 'OperationAccepted' && data.kind === REPAIR && isRepairRequested === true) {
+    const { leaveOut = [], addressesOnly } = data.input as { leaveOut?: readonly string[]; addressesOnly?: true };
+    return leaveOut.length > 0 || addressesOnly === true ? cluster : { ...taken, requestedRepairId: data.operationId };
+  }
+  const isInterrupted = type === 'OperationCancelled' || type === 'OperationUndone';
+  return isInterrupted && data.operationId === cluster.requestedRepairId ? { ...cluster, isRepairRequested: true } : cluster;
+};
+
 const evolveBoundary = (cluster: ExistingCluster, event: OperationBoundaryEvent): ExistingCluster => {
   if (isBackupWork(event.data.kind)) {
     const { backupWork: _, ...free } = cluster;
@@ -204,8 +219,7 @@ const evolveBoundary = (cluster: ExistingCluster, event: OperationBoundaryEvent)
     const { operationId, kind, requestHash, planHash } = event.data;
     const record: OperationRecord = { id: operationId, kind, requestHash, planHash, outcome: 'running' };
     const before = Object.entries(cluster.operations).slice(1 - OPERATIONS_MAX);
-    const { isRepairRequested: _, ...repaired } = cluster;
-    return { ...(kind === REPAIR ? repaired : cluster), busyWith: { operationId, kind }, operations: { ...Object.fromEntries(before), [operationId]: record } };
+    return { ...cluster, busyWith: { operationId, kind }, operations: { ...Object.fromEntries(before), [operationId]: record } };
   }
   const { operationId } = event.data;
   const ended = cluster.operations[operationId];

@@ -29,6 +29,32 @@ describe('a repair', () => {
     expect(['add-node', 'repair-cluster'].map((kind) => isDue('healthy', acceptedOperation('op', kind)))).toEqual([true, false]);
   });
 
+  describe('that a step has requested', () => {
+    const request: ClusterEvent = { type: 'RepairRequested', data: { clusterId: CLUSTER_ID, cause: 'a worker was late' } };
+    const fact = (type: string, input = {}): ClusterEvent => ({ type, data: { ...acceptedOperation('op', 'repair-cluster').data, input } }) as ClusterEvent;
+    const due = (...events: ClusterEvent[]): unknown => neededRepair(existing(...servingCluster(), ...events), seen('healthy', 'healthy', 'healthy'), after(0));
+
+    it.each([
+      [{ leaveOut: [node(2).name] }, 'OperationSucceeded', {}],
+      [{ addressesOnly: true }, 'OperationSucceeded', {}],
+      [{}, 'OperationCancelled', {}],
+      [{}, 'OperationUndone', {}],
+      [{}, 'OperationFailed', undefined],
+      [{ leaveOut: [], withoutSilent: true }, 'OperationSucceeded', undefined],
+    ])('is, after a repair with %j and %s, due as %j', (input, end, expected) => {
+      expect(due(request, fact('OperationAccepted', input), fact(end))).toEqual(expected);
+    });
+
+    it('outlasts a repair that had begun before, and does not come from a cancellation alone', () => {
+      expect(due(request, fact('OperationAccepted'), request, fact('OperationSucceeded'))).toEqual({});
+      expect(due(fact('OperationAccepted'), fact('OperationCancelled'))).toBeUndefined();
+    });
+
+    it('waits while it would leave out a node', () => {
+      expect(due(request, inMaintenance(node(2).nodeId))).toBeUndefined();
+    });
+  });
+
   it('begins when a node is back that does not know who may connect', () => {
     const missed = existing(...servingCluster(), { type: 'AllowlistEnforced', data: { clusterId: CLUSTER_ID, missing: [node(3).nodeId] } });
     expect(needsRepair(missed, seen('healthy', 'healthy', 'unreachable'), after(0))).toBe(false);

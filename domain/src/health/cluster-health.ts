@@ -199,9 +199,9 @@ export const needsRepair = (spec: EngineSpec, cluster: ExistingCluster, found: r
   return rules[topologyOf(cluster).name](cluster, readings, isFaulty, spec);
 };
 
-/** Only while a node accepts writes: otherwise the repair could be in the way of a failover. */
+/** Only while no node is left out, or the request would stay, and while one accepts writes, or the repair could be in the way of a failover. */
 const isRequestedRepairDue = ({ isRepairRequested, nodes }: ExistingCluster, readings: readonly NodeReading[]): boolean =>
-  isRepairRequested === true &&
+  isRepairRequested === true && nodes.every(({ id }) => readings.some(({ nodeId }) => nodeId === id)) &&
   nodes.some(({ id, role }) => role !== 'replica' && readings.some(({ nodeId, condition }) => nodeId === id && condition === 'healthy'));
 
 type IsFaulty = (reading: NodeReading, lastedMs: number) => boolean;
