@@ -1,4 +1,4 @@
-import type { MemberHealth, Told } from '@holdfast/domain';
+import type { EngineNode, MemberHealth, Told } from '@holdfast/domain';
 import type { GroupActivities, StepContext } from '@holdfast/workflows/contracts';
 import { Context } from '@temporalio/activity';
 import { engineNode, engineNodes, hasServed, isGone, memberOf, nodesInReach, type ClusterAccess } from './lib/cluster-access.js';
@@ -30,7 +30,7 @@ export class GroupActivitiesOnDriver implements GroupActivities {
     try {
       await joinAmong({ driver, open, credentials }, node, memberIds);
     } catch (error) {
-      if (how === undefined || !(await staysWithoutQuorum({ driver, open, credentials }, memberIds))) throw error;
+      if (how === undefined || !(await staysWithoutQuorum({ driver, open, credentials }, node, memberIds))) throw error;
       await this.clusters.ledger.requestRepair(context, `${node.name} could not rejoin its group`);
       const remedy = `A repair starts automatically; during maintenance, run ./holdfast clusters repair ${open.cluster.name}`;
       return { notice: `${node.name} has not rejoined, since its group has lost its majority. ${remedy}` };
@@ -147,14 +147,15 @@ const problemOf = (seen: Serving): string | undefined => {
 /** Six times the default failure detection period of Galera and Group Replication (5 s). */
 const VERIFY_LIMITS = { timeoutMs: 30_000, intervalMs: 250 };
 
-const staysWithoutQuorum = async (group: OpenGroup, memberIds: readonly string[]): Promise<boolean> => {
+/** Another member must say so: silence may be the fault of this worker's network, and the joining node is outside the group anyway. */
+const staysWithoutQuorum = async (group: OpenGroup, joining: EngineNode, memberIds: readonly string[]): Promise<boolean> => {
   const deadline = performance.now() + VERIFY_LIMITS.timeoutMs;
-  while (performance.now() < deadline) {
+  for (;;) {
     const seen = await Promise.all(memberIds.map((id) => lookAtMember(group, id)));
     if (seen.some(({ health }) => health.reachable && health.hasQuorum)) return false;
+    if (performance.now() >= deadline) return seen.some(({ name, health }) => health.reachable && name !== joining.name);
     await Context.current().sleep(VERIFY_LIMITS.intervalMs);
   }
-  return true;
 };
 
 /**

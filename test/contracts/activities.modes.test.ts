@@ -46,6 +46,18 @@ describe('a group', () => {
     await group.run((a, c, id) => a.startGroup(c, [id(1), id(2), id(3)]));
     expect(group.world.calls[0]).toBe(`copy from others than ${THIRD.name}`);
   });
+  it('counts as down only if another member says so', async () => {
+    const joinWithout = async (...silent: { name: string }[]): Promise<unknown> => {
+      const group = await scene();
+      for (const { name } of silent) group.world.server(name).state = 'stopped';
+      group.world.engineError = new Error('The join has failed.');
+      const end = await group.run((a, c, id) => a.joinGroup(c, id(3), [id(1), id(2), id(3)], 'unless-group-is-down')).catch((error: unknown) => error);
+      return [end, await group.recorded()];
+    };
+    const ends = await Promise.all([joinWithout(FIRST, SECOND, THIRD), joinWithout(FIRST, SECOND), joinWithout(SECOND, THIRD)]);
+    const retried = [{ nonRetryable: false }, []];
+    expect(ends).toMatchObject([retried, retried, [{ notice: expect.any(String) }, ['RepairRequested']]]);
+  }, WATCHED_MS);
   it('starts only who served', async () => {
     const group = new Scene(store, keys);
     await group.installedAs('multi-primary');
