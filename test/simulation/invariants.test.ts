@@ -13,6 +13,7 @@ it('finds each planted violation by its invariant, and none where nothing is pla
     'secret-kept': 'left-behind',
     'journal-hangs': 'never-ends',
     'routing-ignored': 'events-disagree',
+    'password-not-revoked': 'events-disagree',
     'primary-read-only': 'not-serving',
     'group-not-restored': 'write-lost',
     'shards-not-restored': 'write-lost',

@@ -1,10 +1,11 @@
 // Each case breaks the world or the control plane on purpose, to show that an invariant notices.
-import { primaryOf, replicasOf, secretReference } from '@holdfast/domain';
+import { LOGINS, primaryOf, replicasOf, secretReference } from '@holdfast/domain';
 import { playCase, type Played } from './case.js';
 import { requireNoLostWrite } from './checks/at-rest.js';
 import { plantedInEngines } from './engines/planted.js';
 import { Faults } from './faults.js';
 import { Operator } from './operator.js';
+import { loginsOn } from './replicated/common.js';
 import { SHOP, type Simulation } from './simulation.js';
 import { TRUNCATED } from './world/data.js';
 import type { Server } from './world/server.js';
@@ -62,6 +63,12 @@ const PLANTS: Readonly<Record<string, (simulation: Simulation) => unknown>> = {
   'routing-ignored': (simulation) => {
     skip(simulation, 'endpoint.route');
     return simulation.run('add-node');
+  },
+  'password-not-revoked': async (simulation) => {
+    await simulation.run('rotate-credentials');
+    await simulation.run('retire-credentials');
+    const [server, { user }] = [primary(simulation), LOGINS.application];
+    server.logins.set(user, [{ user, password: 'revoked' }, loginsOn(server, user)![0]]);
   },
   'primary-read-only': (simulation) => primary(simulation).closedBy.add('a test'),
 };

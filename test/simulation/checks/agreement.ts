@@ -29,6 +29,7 @@ function* ofNode({ world, secrets }: Simulation, cluster: ExistingCluster, node:
     const [login, accepted] = [cluster.logins?.[kind], loginsOn(server, LOGINS[kind].user)];
     if (login === undefined || accepted === undefined) continue;
     if (!accepted.some(({ password }) => password === secrets.values.get(login.reference)?.current)) yield `refuses the password of the ${kind}`;
+    else if (login.formerValidUntil === undefined && accepted.length > 1) yield `accepts a revoked password of the ${kind}`;
   }
 }
 
