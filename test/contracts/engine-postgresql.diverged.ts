@@ -43,12 +43,19 @@ const askAtRest = async ({ machine, engineVersion }: EngineNode, kept: KeptData,
   return (await machine.run({ argv: [...argv], stdin: `${sql}\n`, timeoutMs: PATIENCE_MS })).stdout;
 };
 
+const failingToKeep = (node: EngineNode): EngineNode => {
+  const failing: Machine['run'] = (command) =>
+    /^mv .*\/kept\//.test(command.argv.join(' ')) ? Promise.reject(new Error('interrupted')) : node.machine.run(command);
+  return { ...node, machine: Object.create(node.machine, { run: { value: failing } }) };
+};
+
 const keeping = (context: Context): void => {
   it(
-    'leaves its data in a folder on which a server can be started, and says where',
+    'leaves its data in a folder on which a server can be started, and says where, although its first attempt was interrupted',
     async () => {
       const { harness, cluster, replica } = context;
       await part(context, 700);
+      await expect(harness.engine.rejoinAsReplica(failingToKeep(cluster.primary), replica, harness.credentials, never())).rejects.toThrow('interrupted');
       const { way, kept } = await harness.engine.rejoinAsReplica(cluster.primary, replica, harness.credentials, never());
       expect({ way, contents: kept?.contents }).toEqual({ way: harness.wayAfterDivergence, contents: 'data' });
       expect(Date.parse(kept?.keptUntil ?? '')).toBeGreaterThan(Date.now() + 6 * 24 * 60 * 60_000);

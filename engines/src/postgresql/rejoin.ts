@@ -323,10 +323,11 @@ class Memory {
     return { way, ...(kept === undefined ? {} : { kept }) };
   }
 
-  /** If data is kept more than once, the result names the first copy: later ones were already changed by the rewind. */
+  /** If data is kept more than once, the result names the first finished copy: later ones were already changed by the rewind. */
   async keep(contents: KeptData['contents']): Promise<KeptData> {
-    const kept = await planToKeep(this.rejoin.node.machine, contents);
-    if (this.current.kept === undefined) await this.write({ kept });
+    const [{ machine }, first] = [this.rejoin.node, this.current.kept];
+    const kept = await planToKeep(machine, contents);
+    if (first === undefined || !(await machine.fileExists(first.contents === 'data' ? `${first.path}/${LAYOUT.data}` : first.path))) await this.write({ kept });
     return kept;
   }
 
