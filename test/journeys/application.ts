@@ -12,7 +12,7 @@ import { hasShards } from './chapter.js';
 import { NAME, PATIENCE_MS } from './operator.js';
 import type { Journey } from './table.js';
 
-const PAUSE_MS = 100;
+const PAUSE_MS = 200;
 const RECONNECT_MS = 1_000;
 /** Some clients wait for ever for a server that is gone. */
 const ANSWER_MS = 60_000;

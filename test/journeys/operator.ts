@@ -11,6 +11,8 @@ const STEP_MS = 420_000;
 /** The same for a step that keeps failing. */
 const FAILING_MS = 120_000;
 const POLL_MS = 400;
+/** A plan may promise to undo a step that is late. A handover that has ended the replication cannot prove again that all writes have arrived. */
+const UNDONE_AFTER_KILL = ['deadline-exceeded', 'hand-over-failed'];
 
 /** Whom a request is about. */
 export interface Subject {
@@ -37,6 +39,7 @@ export class Operator {
 
   /** @param path below the cluster's */
   async send(method: string, path: string, body?: object, cluster = NAME): Promise<Json> {
+    this.kills.startBackground();
     const answer = await this.stack.api.request(method, `/clusters/${cluster}${path}`, body);
     if (answer.status >= 300) throw new Error(`${method} ${path} of ${cluster}: ${answer.status} ${JSON.stringify(answer.body)}`);
     return answer.body;
@@ -50,9 +53,8 @@ export class Operator {
   async run(kind: string, input: object = {}, subject: Subject = {}): Promise<Json> {
     const operation = await this.ended(await this.begin(kind, input, subject));
     if (operation.state === 'succeeded') return operation;
-    // A plan may promise to undo a step that is late, which it can be when its worker was killed.
-    const isLate = operation.problem?.code === 'deadline-exceeded' && this.kills.hasInterrupted(operation.id);
-    if (isLate) return this.run(kind, input, subject);
+    const isUndoneByKill = UNDONE_AFTER_KILL.includes(operation.problem?.code) && this.kills.hasInterrupted(operation.id);
+    if (isUndoneByKill) return this.run(kind, input, subject);
     throw new OperationFailed(operation);
   }
 

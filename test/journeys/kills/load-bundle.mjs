@@ -1,8 +1,7 @@
-// Preloaded into a journey's worker: replaces each of its two programs with the bundle of worker-bundle.ts.
+// Preloaded into a journey's worker: replaces its two programs and its workflow thread with the bundles of worker-bundle.ts.
 import { readFileSync } from 'node:fs';
 import { flushCompileCache, registerHooks } from 'node:module';
 import { basename, join } from 'node:path';
-import { isMainThread } from 'node:worker_threads';
 
 const STARTED_MS = 5_000;
 const program = process.argv[1] ?? '';
@@ -12,9 +11,10 @@ process.setSourceMapsEnabled(false);
 // Node writes the cache at a process's exit, which a killed one never reaches.
 setTimeout(flushCompileCache, STARTED_MS).unref();
 
-if (isMainThread && /\/worker\/dist\/(background-)?main\.js$/.test(program)) {
+if (/\/(worker\/dist\/(background-)?main|workflow-worker-thread)\.js$/.test(program)) {
   const hooks = registerHooks({
-    load: () => {
+    load: (url, context, next) => {
+      if (basename(url) !== basename(program)) return next(url, context);
       hooks.deregister();
       return { format: 'module', source: readFileSync(join(process.env.HOLDFAST_TEST_KILL_FOLDER, basename(program))), shortCircuit: true };
     },

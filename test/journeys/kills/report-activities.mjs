@@ -1,12 +1,13 @@
 // Part of a journey's worker. Each activity reports to worker-kills.ts when its work is done, or well under way, and waits for the answer.
 // So the worker can be killed after a side effect and before Temporal hears of it, however short the step is.
 import { once } from 'node:events';
+import { existsSync } from 'node:fs';
 import { connect } from 'node:net';
 import { setTimeout as delay } from 'node:timers/promises';
 import { BackgroundProcess } from '../../../services/worker/dist/background-process.js';
 
 const UNDER_WAY_MS = 1_500;
-const BACKGROUND_AFTER_MS = 15_000;
+const BACKGROUND_AFTER_MS = 45_000;
 /** They are called with a step's context, but are no part of its work. */
 const BOOKKEEPING = /Journal$|^(placeCluster|raiseFencingToken|lastWatched|endOperation|verifyAnswer)$/;
 
@@ -32,8 +33,9 @@ BackgroundProcess.prototype.forwarding = function (activities) {
   return Object.fromEntries(all.map(([name, work]) => [name, BOOKKEEPING.test(name) ? work : reporting(name, work)]));
 };
 
-// Most workers are killed again within seconds. Their second process starts only if an activity needs it.
+// Most workers are killed again within seconds. Their second process starts only if an activity or the journey needs it.
 BackgroundProcess.prototype.run = async function (signal) {
-  while (performance.now() < BACKGROUND_AFTER_MS && this.waiting.length === 0 && !signal.aborted) await delay(100);
+  const isNeeded = () => this.waiting.length > 0 || existsSync(`${process.env.HOLDFAST_TEST_KILL_FOLDER}/background-needed`);
+  while (performance.now() < BACKGROUND_AFTER_MS && !isNeeded() && !signal.aborted) await delay(100);
   return run.call(this, signal);
 };

@@ -2,7 +2,7 @@
 import { readFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
-import { build, type Plugin } from 'esbuild';
+import { build, stop, type Plugin } from 'esbuild';
 import { REPOSITORY_ROOT } from '../../support/repository-root.js';
 
 /** They have native code, are optional, or are also loaded by their path. */
@@ -25,16 +25,22 @@ const inPlace: Plugin = {
 
 /** Writes the compiled worker, with report-activities.mjs, into the folder. */
 export const bundleWorker = async (folder: string): Promise<void> => {
+  await bundle(folder, ['services/worker/dist/main.js'], ['report-activities.mjs', 'no-source-map.mjs']);
+  await bundle(folder, ['services/worker/dist/background-main.js', 'node_modules/@temporalio/worker/lib/workflow/workflow-worker-thread.js']);
+  await stop();
+};
+
+const bundle = async (folder: string, programs: string[], additions: string[] = []): Promise<void> => {
   await build({
-    entryPoints: ['main.js', 'background-main.js'].map((file) => join(REPOSITORY_ROOT, 'services/worker/dist', file)),
-    inject: [fileURLToPath(new URL('report-activities.mjs', import.meta.url))],
+    entryPoints: programs.map((file) => join(REPOSITORY_ROOT, file)),
+    inject: additions.map((file) => fileURLToPath(new URL(file, import.meta.url))),
     banner: { js: "import { createRequire as requireAt } from 'node:module'; const require = requireAt(import.meta.url);" },
     outdir: folder,
+    entryNames: '[name]',
     bundle: true,
     platform: 'node',
     format: 'esm',
     conditions: [],
-    keepNames: true,
     minifyWhitespace: true,
     external: EXTERNAL,
     plugins: [inPlace],

@@ -1,5 +1,5 @@
 import { once } from 'node:events';
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer, type Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -26,6 +26,7 @@ export class WorkerKills {
   private readonly folder = mkdtempSync(join(tmpdir(), 'kills-'));
   private readonly server = createServer({ allowHalfOpen: true }, (socket) => this.receive(socket));
   private readonly failures: unknown[] = [];
+  private bundling: Promise<void> | undefined;
   private victim: TestStack | undefined;
   private restart: Promise<unknown> = Promise.resolve();
 
@@ -54,6 +55,11 @@ export class WorkerKills {
     if (this.begun.size === 0) throw new Error('The worker reported no activity, so it could not be killed. See report-activities.mjs.');
   }
 
+  /** A restarted worker delays its background process until this call. */
+  startBackground(): void {
+    writeFileSync(join(this.folder, 'background-needed'), '');
+  }
+
   hasInterrupted(operationId: string): boolean {
     return [...this.killed.values()].includes(operationId);
   }
@@ -61,7 +67,7 @@ export class WorkerKills {
   /** Restarts the worker so that it reports its activities. An installation drops the NODE_OPTIONS that it is started with. */
   private async attachTo(stack: TestStack): Promise<void> {
     if (stack.env['HOLDFAST_TEST_KILL_FOLDER'] !== undefined) return;
-    await bundleWorker(this.folder);
+    await (this.bundling ??= bundleWorker(this.folder));
     Object.assign(stack.env, {
       HOLDFAST_TEST_KILL_FOLDER: this.folder,
       NODE_OPTIONS: `--import=${new URL('load-bundle.mjs', import.meta.url).href}`,
@@ -96,6 +102,7 @@ export class WorkerKills {
 
   private async kill(stack: TestStack, operationId: string): Promise<void> {
     await stack.kill('worker');
+    rmSync(join(this.folder, 'background-needed'), { force: true });
     // After a journey's first kill, Temporal's timeouts run their full length.
     if (this.killed.size > 1) {
       const client = connectTemporal(stack.configuration.temporal);
