@@ -7,6 +7,7 @@ import { findSoftware } from '@holdfast/engines/programs';
 import { subjectOf } from '../peers/subjects.js';
 import { holdsSoon } from '../support/holds-soon.js';
 import { REPOSITORY_ROOT } from '../support/repository-root.js';
+import { SecretSearch } from '../support/secret-search.js';
 import type { Chapter } from './chapter.js';
 import { deploy, putInUse } from './chapters/beginning.js';
 import { differences } from './differences.js';
@@ -19,6 +20,7 @@ import { killsIn, type Journey } from './table.js';
 import { WorkerKills } from './kills/worker-kills.js';
 
 const LASTING = 'at the end';
+const PROCESS_LIST_MS = 2_000;
 
 const tell = (line: string): void => void process.stderr.write(`${new Date().toISOString().slice(11, 19)} ${line}\n`);
 
@@ -92,7 +94,9 @@ export class JourneyRun {
     const site = await startSite(this.journey, (stop) => this.stops.push(stop));
     // Else they are installed within the request that configures the repository, which can outlast its time limit.
     for (const tool of ['age', this.journey.repository === 'borg' ? 'borg' : 'rclone']) await findSoftware(tool, 'any', site.stack.configuration.tools);
-    const life = new Life(this.journey, site, new Operator(site.stack, this.kills, tell));
+    const secrets = await SecretSearch.start(site.stack, PROCESS_LIST_MS);
+    this.stops.push(async () => secrets.stop());
+    const life = new Life(this.journey, site, new Operator(site.stack, this.kills, tell), secrets);
     this.stops.push(() => Promise.all([life.capture, ...life.writers].map((client) => client.stop())));
     return life;
   }

@@ -5,6 +5,7 @@ import type { Json } from '../support/api-client.js';
 import { clientUrl } from '../support/client-url.js';
 import { holdsSoon } from '../support/holds-soon.js';
 import { clusterIsAsFactsSay } from '../support/mode-truth.js';
+import type { SecretSearch } from '../support/secret-search.js';
 import { askerOf } from '../support/servers/index.js';
 import type { TestStack } from '../support/test-stack.js';
 import { readCluster } from '../support/truth.js';
@@ -36,11 +37,14 @@ export class Life {
   inventory: Inventory = {};
   /** The keys of objects that a chapter has dropped itself. */
   readonly dropped: RegExp[] = [];
+  /** What the chapters `inspect` and `restore` go back to, between two writes. */
+  restorePoint: { readonly before: number; readonly point: { at?: string; backup?: string }; readonly after: number } | undefined;
 
   constructor(
     readonly journey: Journey,
     readonly site: Site,
     readonly operator: Operator,
+    readonly secrets: SecretSearch,
   ) {
     this.stack = site.stack;
     this.application = new Application(this.stack, journey, 'written');

@@ -21,6 +21,10 @@ const REPLICATED = { mode: 'primary-replica', replication: 'sync', provider: 'lo
 const GROUP = { mode: 'multi-primary', provider: 'local', endpoint: 'machine' } as const;
 const PEERS = { mode: 'multi-primary', provider: 'local', endpoint: 'none', repository: 'local' } as const;
 
+// The chapters of each list have most steps in common. Spread over journeys, these would be killed twice.
+const RESTARTS = ['parameters', 'drain', 'reboot', 'resize', 'update'];
+const COPIES = ['clone', 'restore', 'restore-in-place', 'rehearse', 'undelete'];
+
 export const JOURNEYS: readonly Journey[] = [
   {
     ...REPLICATED,
@@ -29,7 +33,7 @@ export const JOURNEYS: readonly Journey[] = [
     versions: ['17', '18'],
     repository: 's3',
     extensions: ['vector', 'auto_explain'],
-    kills: ['pool', 'extensions', 'capture', 'parameters', 'failover', 'restore', 'upgrade-in-place'],
+    kills: [...RESTARTS, 'switchover', 'extensions', 'pool', 'capture', 'failover', 'stop', 'inspect', 'upgrade-in-place'],
   },
   {
     ...REPLICATED,
@@ -46,7 +50,7 @@ export const JOURNEYS: readonly Journey[] = [
     versions: ['8', '9'],
     replication: 'async',
     repository: 'borg',
-    kills: ['drain', 'reboot', 'replication', 'stop', 'resize', 'update', 'clone', 'restore-in-place', 'rehearse', 'upgrade', 'undelete'],
+    kills: [...COPIES, 'upgrade', 'replication', 'backup'],
   },
   {
     ...REPLICATED,
@@ -57,7 +61,7 @@ export const JOURNEYS: readonly Journey[] = [
     endpoint: 'floating-address',
     repository: 's3',
     extensions: ['auto_explain', 'pg_cron'],
-    kills: ['switchover', 'move-endpoint', 'lose-endpoint', 'retune', 'access', 'backup'],
+    kills: ['move-endpoint', 'lose-endpoint', 'retune', 'access'],
   },
   {
     ...REPLICATED,
@@ -75,7 +79,7 @@ export const JOURNEYS: readonly Journey[] = [
     engine: 'mariadb',
     versions: ['10.11', '11.8'],
     repository: 's3',
-    kills: ['deploy', 'grow', 'resync', 'resize', 'update', 'restore', 'clone', 'restore-in-place', 'rehearse', 'upgrade-in-place', 'undelete', 'delete'],
+    kills: [...RESTARTS, ...COPIES, 'deploy', 'grow', 'lose-node', 'upgrade-in-place', 'delete'],
   },
   {
     ...GROUP,
@@ -83,7 +87,7 @@ export const JOURNEYS: readonly Journey[] = [
     engine: 'mysql',
     versions: ['9.7'],
     repository: 'local',
-    kills: ['users', 'parameters', 'credentials', 'access', 'drain', 'reboot', 'stop', 'lose-node', 'backup'],
+    kills: ['users', 'credentials', 'access', 'resync', 'stop', 'backup'],
   },
   { name: 'shards', engine: 'redis', versions: ['7', '8'], mode: 'sharded', provider: 'local', endpoint: 'none', repository: 'local', kills: 'all' },
   {

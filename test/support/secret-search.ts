@@ -19,16 +19,22 @@ export type Named = readonly [name: string, value: string];
 /** Searches all that an installation writes or shows: tables (facts among them), workflow histories, arguments of processes, logs and other files. */
 export class SecretSearch {
   readonly commandLines = new Set<string>();
-  private readonly sampling = setInterval(() => {
+  private readonly sampling: NodeJS.Timeout;
+  private readonly sample = (): void => {
     for (const pid of readdirSync('/proc').filter((entry) => /^\d+$/.test(entry))) this.commandLines.add(unlessGone(() => readFileSync(`/proc/${pid}/cmdline`, 'utf8')) ?? '');
-  }, SAMPLE_INTERVAL_MS);
+  };
 
-  private constructor(private readonly stack: TestStack) {}
+  private constructor(
+    private readonly stack: TestStack,
+    sampleIntervalMs: number,
+  ) {
+    this.sampling = setInterval(this.sample, sampleIntervalMs);
+  }
 
   /** Call it before the first cluster is deployed. */
-  static async start(stack: TestStack): Promise<SecretSearch> {
+  static async start(stack: TestStack, sampleIntervalMs = SAMPLE_INTERVAL_MS): Promise<SecretSearch> {
     await stack.store.pool.query(KEEP_EVERY_SECRET);
-    return new SecretSearch(stack);
+    return new SecretSearch(stack, sampleIntervalMs);
   }
 
   stop(): void {
@@ -41,6 +47,8 @@ export class SecretSearch {
     const { rows } = await this.stack.store.pool.query<SealedSecret & { reference: string }>('select distinct reference, key_id as "keyId", version, wrapped_key as "wrappedKey", ciphertext from secrets.ever');
     const ofClusters = rows.flatMap((row): Named[] => {
       const [name, value] = [row.reference.replace(/.*\//, ''), open(loadOrCreateKeyFile(keys.secrets), row.reference, row)];
+      // A local repository's login.
+      if (value === '{}') return [];
       // Characters 48 to 90 of a P-256 key in PEM are its private part, and a line has 64.
       if (name === 'authority') return [[name, value.split('\n')[2]?.slice(0, 26) ?? '']];
       return name === 'replication' ? [[name, value], [name, toolPassword({ replication: { password: value } } as EngineCredentials)]] : [[name, value]];
@@ -49,22 +57,22 @@ export class SecretSearch {
   }
 
   /** Returns `NAME in PLACE` for each find, as text, in hexadecimal or in base64. */
-  async find(secrets: readonly Named[]): Promise<string[]> {
+  async find(secrets: readonly Named[], folder = this.stack.configuration.home): Promise<string[]> {
     const wanted = secrets.map(([name, value]) => ({ name, forms: formsOf(value) }));
     const found = new Set<string>();
-    for await (const [place, content] of this.places()) {
+    for await (const [place, content] of this.places(folder)) {
       for (const { name, forms } of wanted) if (forms.some((form) => content.includes(form))) found.add(`${name} in ${place}`);
     }
     return [...found].sort();
   }
 
-  private async *places(): AsyncGenerator<readonly [string, string | Buffer]> {
+  private async *places(folder: string): AsyncGenerator<readonly [string, string | Buffer]> {
     const { store, configuration } = this.stack;
     yield ['processes', [...this.commandLines].join('\n')];
     const tables = await store.pool.query<{ name: string }>(`select format('%I.%I', schemaname, relname) as name from pg_stat_user_tables`);
     for (const { name } of tables.rows) yield [`table ${name}`, JSON.stringify((await store.pool.query(`select whole::text from ${name} whole`)).rows)];
     yield ['histories', await this.histories()];
-    for (const path of filesIn(configuration.home)) {
+    for (const path of filesIn(folder)) {
       const file = unlessGone(() => [`${isPrivate(path, configuration.home) ? 'private' : 'readable'} file ${relative(configuration.home, path)}`, readFileSync(path)] as const);
       if (file !== undefined) yield file;
     }

@@ -29,6 +29,8 @@ export const BACKUPS: readonly Chapter[] = [
     name: 'backup',
     operations: ['back-up-cluster', 'verify-backup', 'delete-backup'],
     run: async (life) => {
+      // The archive needs a minute to reach this point.
+      if (archivesLog(life.journey)) life.restorePoint = await markRestorePoint(life);
       const listed = async () => (await life.operator.get('/backups')).items;
       const backup = await backUp(life);
       await life.operator.run('verify-backup', { backup });
@@ -38,32 +40,34 @@ export const BACKUPS: readonly Chapter[] = [
     },
   },
   {
-    name: 'restore',
-    operations: ['restore-backup', 'inspect-backup', 'end-backup-inspection'],
-    run: async (life) => {
-      const { operator, application, journey } = life;
-      const before = await application.nextWrite();
-      const point = archivesLog(journey) ? { at: await timeBetweenWrites() } : { backup: await backUp(life) };
-      const after = await application.nextWrite();
-      if (point.at !== undefined) {
-        await holdsSoon(async () => expect((await operator.get('/backups')).restorable.some(({ to }) => to > point.at)).toBe(true), PATIENCE_MS);
-        await operator.run('inspect-backup', point);
-        const { host, port } = (await operator.get('/backups')).inspection;
-        const rows = await life.rowsAt(`${host}:${port}`);
-        expect([rows.includes(before), rows.includes(after)]).toEqual([true, false]);
-        await operator.run('end-backup-inspection');
-      }
-      const restored = await operator.run('restore-backup', { ...copyOf(journey), ...point });
-      expect(await application.rows(COPY)).not.toContain(after);
-      await examineCopy(life, restored, before);
-    },
-  },
-  {
     name: 'clone',
     operations: ['clone-cluster'],
     run: async (life) => {
       const before = await life.application.nextWrite();
       await examineCopy(life, await life.operator.run('clone-cluster', copyOf(life.journey)), before);
+    },
+  },
+  {
+    name: 'inspect',
+    operations: ['inspect-backup', 'end-backup-inspection'],
+    isIn: archivesLog,
+    run: async (life) => {
+      const { before, point, after } = await restorablePoint(life);
+      await life.operator.run('inspect-backup', point);
+      const { host, port } = (await life.operator.get('/backups')).inspection;
+      const rows = await life.rowsAt(`${host}:${port}`);
+      expect([rows.includes(before), rows.includes(after)]).toEqual([true, false]);
+      await life.operator.run('end-backup-inspection');
+    },
+  },
+  {
+    name: 'restore',
+    operations: ['restore-backup'],
+    run: async (life) => {
+      const { before, point, after } = await restorablePoint(life);
+      const restored = await life.operator.run('restore-backup', { ...copyOf(life.journey), ...point });
+      expect(await life.application.rows(COPY)).not.toContain(after);
+      await examineCopy(life, restored, before);
     },
   },
   {
@@ -105,6 +109,18 @@ export const backUp = async ({ operator }: Life): Promise<string> => {
 
 export const restoresRows = async (journey: Journey): Promise<boolean> => !hasPeers(journey) || (await subjectOf(journey.engine)).restoresRecords;
 
+const markRestorePoint = async (life: Life) => ({
+  before: await life.application.nextWrite(),
+  point: archivesLog(life.journey) ? { at: await timeBetweenWrites() } : { backup: await backUp(life) },
+  after: await life.application.nextWrite(),
+});
+
+const restorablePoint = async (life: Life) => {
+  const { at } = (life.restorePoint ??= await markRestorePoint(life)).point;
+  if (at !== undefined) await holdsSoon(async () => expect((await life.operator.get('/backups')).restorable.some(({ to }) => to > at)).toBe(true), PATIENCE_MS);
+  return life.restorePoint;
+};
+
 /** Later than all commits so far, and earlier than those that follow. MariaDB dates commits in whole seconds. */
 const timeBetweenWrites = async (): Promise<string> => {
   const at = new Date(Date.now() + 1_000);
@@ -117,7 +133,8 @@ const copyOf = (journey: Journey): object => ({ name: COPY, ...(hasOnePrimary(jo
 const examineCopy = async (life: Life, operation: Json, lastWrite: number): Promise<void> => {
   const copy = await life.compareCopy(COPY, operation, ...IN_A_COPY);
   if (await restoresRows(life.journey)) expect(await life.application.missing(COPY, lastWrite)).toEqual([]);
-  if (copy['login/application'] !== 'refused') life.findings.push(`${operation.kind}: the source's application can log in to the copy`);
+  for (const { label } of life.logins.filter((login) => ['application', 'administrator'].includes(login.label)))
+    if (copy[`login/${label}`] !== 'refused') life.findings.push(`${operation.kind}: the source's ${label} can log in to the copy`);
   const plan = JSON.stringify(operation.plan);
   if (copy['login/clerk'] === 'accepted' && /own [\w ]*passwords/.test(plan) && !/keep their/.test(plan))
     life.findings.push(`${operation.kind}: the plan promises own passwords, but that of clerk is the source's`);

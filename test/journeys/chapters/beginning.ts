@@ -37,10 +37,10 @@ export const putInUse = async (life: Life): Promise<void> => {
   }
   life.logins = await furnish(stack, NAME);
   await life.adoptLogin('application', '/credentials');
+  await life.adoptLogin('administrator', '/credentials?login=administrator');
   if (isSql(journey)) {
     await operator.run('create-user', { user: 'clerk' });
     await operator.run('create-database', { database: 'ledger', owner: 'clerk' });
-    await life.adoptLogin('administrator', '/credentials?login=administrator');
     await life.adoptLogin('clerk', '/users/password?user=clerk');
   }
   for (const writer of life.writers) await writer.createTable().then(() => writer.start());

@@ -1,3 +1,4 @@
+import { join } from 'node:path';
 import { expect } from '@jest/globals';
 import { hasPeers } from '@holdfast/domain';
 import { leftovers } from '../../support/leftovers.js';
@@ -26,7 +27,16 @@ export const END: readonly Chapter[] = [
       if (isPostgresql(journey)) await life.compare(await operator.run('enable-pool', poolOf(journey)), [/^cluster\/pool$/, /pool/]);
     },
   },
-  { name: 'delete', operations: ['delete-cluster'], needs: 'cluster-to-delete', run: (life) => deleteCluster(life, { noBackup: true }) },
+  {
+    name: 'delete',
+    operations: ['delete-cluster'],
+    needs: 'cluster-to-delete',
+    run: async (life) => {
+      await deleteCluster(life, { noBackup: true });
+      const { secrets, stack } = life;
+      expect(await secrets.find(await secrets.everySecret(), join(stack.configuration.home, 'log'))).toEqual([]);
+    },
+  },
 ];
 
 const deleteCluster = async (life: Life, input: object = {}): Promise<void> => {
