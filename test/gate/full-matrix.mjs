@@ -11,10 +11,10 @@ export const FULL_MATRIX_ONLY = [
   ...of('contract', 'backups-postgresql-other-version', 'backups-resumed', 'busy-servers', 'database-failover', 'disks', 'engine-postgresql.variants'),
   ...of('contract', 'engine-timescaledb', 'event-store-copy', 'event-store-unreachable', 'file-system-growth', 'local-updates'),
   ...of('contract', 'major-upgrade-timescaledb', 'migration-mysql-contents', 'migration-postgresql-cron', 'migration-postgresql-differences'),
-  ...of('contract', 'migration-postgresql-fast', 'node-samples', 'object-lock', 'passwords', 'peers-columnstore', 'pg-upgrade-column-versions'),
+  ...of('contract', 'migration-postgresql-fast', 'node-samples', 'object-lock', 'peers-columnstore', 'pg-upgrade-column-versions'),
   ...of('contract', 'pg-upgrade', 'pinned-software', 'postgresql-any-data', 'postgresql-defaults', 'power-cut', 'private-network', 'redis-applications'),
   ...of('contract', 'redis-migrated-writes', 'replica-lag', 'repositories-batches', 'repositories-hosted-borg', 'repositories-hostile'),
-  ...of('contract', 'repositories-logins', 'repositories-rclone', 'shared-work', 'statement-planner', 'switchover', 'temporal-port', 'terminal-clients'),
+  ...of('contract', 'repositories-logins', 'repositories-rclone', 'shared-work', 'statement-planner', 'switchover', 'terminal-clients'),
   ...of('contract', 'toolchain', 'updates'),
 
   ...of('machines', 'backups.ssh', 'cluster.docker', 'cluster.ssh', 'control-plane.ssh', 'debian-image.docker', 'declared.ssh', 'dns-name.ssh'),

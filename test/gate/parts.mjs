@@ -5,6 +5,7 @@ export const of = (project, ...names) => names.map((name) => `${project}/${name}
 
 /**
  * The suites of each part, by their exact names. `simulation` stands for all files of test/simulation.
+ * Two journeys of heavy servers starve each other on two cores, so no part has two.
  * @type {Record<string, string[]>}
  */
 export const GATE = {
@@ -15,11 +16,7 @@ export const GATE = {
     ...of('contract', 'activities', 'dispatcher', 'watcher', 'takeover', 'temporal-access', 'alerts', 'notifications', 'windows', 'backup-keeper'),
     ...of('contract', 'event-store', 'event-store-postgres', 'event-store-kurrentdb', 'projections', 'secrets', 'audit'),
   ],
-  installation: [
-    ...of('machines', 'compose', 'systemd-hosts'),
-    ...of('e2e', 'package', 'recover', 'upgrade 738a419b', 'upgrade b7a1cc57', 'upgrade 0c016c71'),
-    'contract/stack',
-  ],
+  installation: ['machines/compose', ...of('e2e', 'package', 'recover', 'upgrade 738a419b', 'upgrade b7a1cc57', 'upgrade 0c016c71'), 'contract/stack'],
   postgresql: [
     'journey/postgresql',
     ...of('contract', 'engine-postgresql 18', 'backups-postgresql postgresql-18', 'migration-postgresql 14-postgresql-18', 'pool', 'endpoint'),
@@ -33,12 +30,13 @@ export const GATE = {
     ...of('contract', 'engine-mysql.mysql', 'engine-mysql.mariadb', 'backups-mysql mysql', 'backups-mysql mariadb', 'migration-mysql mariadb'),
     ...of('contract', 'cdc-mysql mariadb', 'parameters-mysql mariadb', 'live-upgrade-mysql mariadb-10.11-11.8', 'major-upgrade-in-place mariadb-10.11-11.8'),
   ],
-  groups: [...of('journey', 'galera', 'group-replication'), ...of('contract', 'engine-groups mariadb', 'engine-groups mysql')],
+  galera: ['journey/galera', 'contract/engine-groups mariadb'],
+  'group-replication': ['journey/group-replication', 'contract/engine-groups mysql'],
   ssh: [
     'journey/ssh',
     ...of('machines', 'machine.ssh', 'provider.ssh', 'firewall.ssh'),
     ...of('contract', 'machine', 'provider', 'ssh-hosts', 'ssh-transport', 'host-placement', 'host-registry', 'endpoint-on-nodes', 'dns-hook'),
-    ...of('contract', 'maker-sources', 'node-access', 'machine-reaper'),
+    ...of('contract', 'maker-sources', 'node-access', 'machine-reaper', 'temporal-port', 'passwords'),
   ],
   valkey: [
     ...of('journey', 'valkey', 'shards'),
@@ -50,14 +48,18 @@ export const GATE = {
     ...of('clouds', 'aws.driver', 'digitalocean.driver', 'hetzner.driver', 'hetzner.document'),
     ...of('machines', 'machine.docker', 'provider.docker'),
   ],
-  'kafka-opensearch': [...of('journey', 'kafka', 'opensearch'), ...of('contract', 'peers-kafka', 'peers-opensearch')],
+  kafka: ['journey/kafka', 'contract/peers-kafka'],
+  opensearch: ['journey/opensearch', 'contract/peers-opensearch'],
+  cassandra: ['journey/cassandra', 'contract/peers-cassandra'],
   'other-peers': [
-    ...of('journey', 'cassandra', 'clickhouse', 'influxdb'),
-    ...of('contract', 'peers-cassandra', 'peers-clickhouse', 'peers-clickhouse-replicas', 'peers-clickhouse-s3', 'peers-influxdb'),
+    ...of('journey', 'clickhouse', 'influxdb'),
+    ...of('contract', 'peers-clickhouse', 'peers-clickhouse-replicas', 'peers-clickhouse-s3', 'peers-influxdb'),
   ],
   interfaces: [
     ...of('contract', 'api', 'api.accept', 'api.any-input', 'api.projects', 'cli', 'client', 'input', 'proposals', 'terraform-provider'),
     ...of('e2e', 'terraform', 'mcp'),
+    // Not beside Compose, since suites with Docker run one at a time.
+    'machines/systemd-hosts',
     ...of('browser', 'screens', 'clusters', 'people', 'input', 'databases', 'device-login', 'endpoint', 'export', 'extensions-and-capture', 'migration'),
   ],
 };
