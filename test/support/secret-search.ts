@@ -13,6 +13,8 @@ const KEEP_EVERY_SECRET = `
   create function secrets.keep() returns trigger language plpgsql as 'begin insert into secrets.ever select new.*; return new; end';
   create trigger keep after insert or update on secrets.secrets for each row execute function secrets.keep()`;
 const SAMPLE_INTERVAL_MS = 100;
+/** Shorter values match anywhere. They are empty ones, such as a local repository's login. */
+const SEARCHABLE_LENGTH_MIN = 6;
 
 export type Named = readonly [name: string, value: string];
 
@@ -47,8 +49,7 @@ export class SecretSearch {
     const { rows } = await this.stack.store.pool.query<SealedSecret & { reference: string }>('select distinct reference, key_id as "keyId", version, wrapped_key as "wrappedKey", ciphertext from secrets.ever');
     const ofClusters = rows.flatMap((row): Named[] => {
       const [name, value] = [row.reference.replace(/.*\//, ''), open(loadOrCreateKeyFile(keys.secrets), row.reference, row)];
-      // A local repository's login.
-      if (value === '{}') return [];
+      if (value.length < SEARCHABLE_LENGTH_MIN) return [];
       // Characters 48 to 90 of a P-256 key in PEM are its private part, and a line has 64.
       if (name === 'authority') return [[name, value.split('\n')[2]?.slice(0, 26) ?? '']];
       return name === 'replication' ? [[name, value], [name, toolPassword({ replication: { password: value } } as EngineCredentials)]] : [[name, value]];
