@@ -1,7 +1,7 @@
 import { inspect } from 'node:util';
 import { isEnd } from '../../services/worker/src/dispatch-table.js';
 import { Violation } from './checks/violation.js';
-import { platform } from './kernel/platform.js';
+import { platform, releaseSignals } from './kernel/platform.js';
 import { START_MS } from './kernel/scheduler.js';
 import type { CaseResult } from './launch.js';
 import { Simulation } from './simulation.js';
@@ -21,5 +21,6 @@ export const playCase = async (name: string, seed: string, play: (simulation: Si
     end = { failure: error instanceof Violation ? `${error.invariant}: ${error.message}` : `error: ${String(error)}` };
     if (!(error instanceof Violation)) trace.note(inspect(error));
   }
+  releaseSignals();
   return { name, ...end, operations: store.all.filter(isEnd).length, virtualMs: Date.now() - START_MS, digest: trace.digest(), trace: trace.lines };
 };

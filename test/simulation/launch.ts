@@ -18,11 +18,14 @@ export interface CaseResult {
 
 export const hasFailed = ({ failure }: CaseResult): boolean => failure !== undefined;
 
+/** A case needs about 100 MB. With this limit, a sweep fails if ended cases stay in memory, instead of slowing down. */
+const HEAP = ['--max-semi-space-size=64', '--max-old-space-size=512'];
+
 const pathOf = (file: string): string => fileURLToPath(new URL(file, import.meta.url));
 
 /** Simulations get a process of their own, since they replace its clock. */
 export const launch = (args: readonly string[], stdio: StdioOptions): ChildProcess => {
-  const node = ['--conditions=holdfast-source', '--max-semi-space-size=64', ...(args.includes('--trace') ? ['--enable-source-maps'] : [])];
+  const node = ['--conditions=holdfast-source', ...HEAP, ...(args.includes('--trace') ? ['--enable-source-maps'] : [])];
   const preloaded = ['kernel/loader.mjs', 'kernel/platform.ts'].flatMap((file) => ['--import', pathOf(file)]);
   return spawn(process.execPath, [...node, ...preloaded, pathOf('command.ts'), ...args], { stdio });
 };

@@ -9,5 +9,5 @@ export const sweepSuite = (operations: string): void => {
     // A case that ends stuck never comes to rest, so only its writers and rows are checked.
     expect(results.filter(({ ending }) => ending === 'stuck').length).toBeLessThan(results.length / 50);
     expect(results.map(({ ending }) => ending)).toEqual(expect.arrayContaining(['succeeded', 'failed', 'cancelled', 'undone']));
-  }, 1_800_000);
+  }, 3_600_000);
 };

@@ -2,7 +2,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import crypto from 'node:crypto';
 import dgram from 'node:dgram';
-import { EventEmitter } from 'node:events';
+import { EventEmitter, getEventListeners } from 'node:events';
 import { syncBuiltinESMExports } from 'node:module';
 import net from 'node:net';
 import timers from 'node:timers';
@@ -18,6 +18,14 @@ export const platform = {
 };
 
 export const realNowMs = performance.now.bind(performance);
+
+const combinedSignals: AbortSignal[] = [];
+
+/** Lets an ended simulation be collected. Node.js keeps every combined signal that has a listener, and with it all work that was abandoned. */
+export const releaseSignals = (): void => {
+  for (const signal of combinedSignals.splice(0))
+    for (const listener of getEventListeners(signal, 'abort')) signal.removeEventListener('abort', listener as () => void);
+};
 
 type Callback = (...args: unknown[]) => void;
 
@@ -96,6 +104,12 @@ AbortSignal.timeout = (ms) => {
   const controller = new AbortController();
   after(ms, () => controller.abort(new DOMException('The operation timed out.', 'TimeoutError')));
   return controller.signal;
+};
+const anySignal = AbortSignal.any.bind(AbortSignal);
+AbortSignal.any = (signals) => {
+  const signal = anySignal(signals);
+  combinedSignals.push(signal);
+  return signal;
 };
 net.Socket.prototype.connect = () => {
   throw new TypeError('A simulation opens no connection.');
