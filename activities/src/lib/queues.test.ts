@@ -1,4 +1,4 @@
-import { expect, it } from '@jest/globals';
+import { expect, it, jest } from '@jest/globals';
 import { Queues } from './queues.js';
 
 it('runs the work of a key in order, also after a failure, and that of other keys beside it', async () => {
@@ -17,4 +17,17 @@ it('does not wait longer than its patience for work that hangs', async () => {
   const queues = new Queues(10);
   void queues.run('a', () => new Promise(() => undefined));
   expect(await queues.run('a', async () => 'done')).toBe('done');
+});
+
+it('keeps the order of work that together takes longer than its patience', async () => {
+  jest.useFakeTimers();
+  const [queues, log] = [new Queues(100), [] as string[]];
+  const work = async (name: string) => {
+    log.push(`begin ${name}`);
+    await new Promise((resolve) => setTimeout(resolve, 60));
+    log.push(`end ${name}`);
+  };
+  for (const name of ['1', '2', '3']) void queues.run('a', () => work(name));
+  await jest.advanceTimersByTimeAsync(180).finally(() => jest.useRealTimers());
+  expect(log).toEqual(['begin 1', 'end 1', 'begin 2', 'end 2', 'begin 3', 'end 3']);
 });

@@ -1,18 +1,24 @@
+interface Turn {
+  readonly begun: Promise<void>;
+  readonly running: Promise<unknown>;
+}
+
 /** Runs the work of each key in order, within this process. A failure does not affect the work after it. */
 export class Queues {
-  private readonly last = new Map<string, Promise<unknown>>();
+  private readonly last = new Map<string, Turn>();
 
-  /** @param patienceMs work that has waited this long begins beside the work before it */
+  /** @param patienceMs once work has run this long, the next begins beside it */
   constructor(private readonly patienceMs?: number) {}
 
   async run<T>(key: string, work: () => Promise<T>): Promise<T> {
     const before = this.last.get(key);
-    const running = before === undefined ? work() : this.turnAfter(before).then(work);
-    this.last.set(key, running);
+    const begun = before === undefined ? Promise.resolve() : before.begun.then(() => this.turnAfter(before.running));
+    const turn = { begun, running: before === undefined ? work() : begun.then(work) };
+    this.last.set(key, turn);
     try {
-      return await running;
+      return await turn.running;
     } finally {
-      if (this.last.get(key) === running) this.last.delete(key);
+      if (this.last.get(key) === turn) this.last.delete(key);
     }
   }
 
