@@ -52,6 +52,7 @@ export { findDriver } from './lib/engine-drivers.js';
 export * from './lib/inner-calls.js';
 export { presentable, toApplicationFailure } from './lib/failures.js';
 export { runningVersionOf } from './lib/running-version.js';
+export { guardDeletedClusters } from './lib/secrets-of-clusters.js';
 export * from './lib/archive-index.js';
 export * from './lib/forwarding.js';
 export * from './lib/backup-access.js';

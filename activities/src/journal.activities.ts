@@ -145,6 +145,8 @@ export class ClusterActivitiesOnLedger implements ClusterActivities {
 
   async recordFacts(context: StepContext, events: readonly ClusterEvent[]): Promise<void> {
     await this.ledger.record(context, events);
+    // A paused worker may have created one since the step that destroyed them.
+    if (events.some(({ type }) => type === 'ClusterDeleted')) await this.secrets.destroy(secretPrefix(context.clusterId));
     // The certificate authority is created before the step whose undo destroys the secrets, so it may still exist.
     if (!events.some(({ type }) => type === 'ClusterDiscarded')) return;
     for (const prefixOf of [secretPrefix, dataBucketReference]) await this.secrets.destroy(prefixOf(context.clusterId));

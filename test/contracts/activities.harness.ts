@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto';
 import { X509Issuer } from '@holdfast/infra/certificates';
-import { activityInterceptors, createActivities, type ActivityPorts, type AllActivities } from '@holdfast/activities';
+import { activityInterceptors, createActivities, guardDeletedClusters, type ActivityPorts, type AllActivities } from '@holdfast/activities';
 import {
   backupsStream, clusterStream, LOGINS, operationStream, secretReference, type ClusterEvent, type EngineBackups, type EngineDrivers, type EventStore,
   type LoginKind, type MigrationReadings, type ModeDriver, type NodeReading, type RecordedFact, type Topology,
@@ -28,6 +28,8 @@ export class Scene {
   readonly clusterId = `c-${randomUUID().slice(0, 8)}`;
   operationId = `op-${randomUUID()}`;
   readonly world = new FakeWorld();
+  /** Without the worker's guard. */
+  readonly secrets = fakeSecrets(this.world);
   readonly backups = new FakeBackups(this.world, () => this.ports.clock.now());
   readonly ports: ActivityPorts;
   /** Of the activities' clock. */
@@ -54,7 +56,7 @@ export class Scene {
     ];
     this.ports = {
       store: this.flaky.store,
-      secrets: fakeSecrets(this.world),
+      secrets: guardDeletedClusters(this.secrets, real),
       backups: this.backups.ports,
       migrations: {} as MigrationReadings,
       whyNotSource: async () => undefined,

@@ -67,14 +67,7 @@ export class ClusterAccess {
 
   async credentials(context: StepContext, options?: CredentialsOptions): Promise<EngineCredentials> {
     const { logins } = this.opened.get(context) ?? (await this.ledger.held(context));
-    try {
-      return await ensureCredentials(this.secrets, context.clusterId, () => this.ledger.held(context), { ...options, logins });
-    } catch (error) {
-      // A worker that was paused until the cluster was deleted has just generated this password again.
-      const isDeleted = error instanceof Refused && (await this.ledger.current(context)).status === 'deleted';
-      if (isDeleted) await this.secrets.destroy(checkPasswordReference(context.clusterId));
-      throw error;
-    }
+    return ensureCredentials(this.secrets, context.clusterId, () => this.ledger.held(context), { ...options, logins });
   }
 }
 
@@ -198,15 +191,14 @@ export const ensureCredentials = async (secrets: Secrets, clusterId: string, rea
     if (password === undefined) throw secretMissing(await readCluster(), referenceOf(login));
     return password;
   };
-  const others = [passwordOf('superuser'), passwordOf('replication'), findPassword('application'), findPassword('administrator')] as const;
-  // A new health check password is safe to generate: it locks no client out.
-  const check = secrets.ensure(checkPasswordReference(clusterId));
-  const [superuser, replication, application = unknownPassword(), known, checkPassword] = await Promise.all([...others, check]).catch(
-    async (error: unknown) => {
-      await check;
-      throw error;
-    },
-  );
+  const [superuser, replication, application = unknownPassword(), known, checkPassword] = await Promise.all([
+    passwordOf('superuser'),
+    passwordOf('replication'),
+    findPassword('application'),
+    findPassword('administrator'),
+    // A new health check password is safe to generate: it locks no client out.
+    secrets.ensure(checkPasswordReference(clusterId)),
+  ]);
   const lost = logins.administrator && unknownPassword();
   const administrator = known ?? lost ?? (makesAdministrator ? await secrets.ensure(secretReference(clusterId, 'administrator')) : undefined);
   return {

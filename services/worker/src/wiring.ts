@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
 import { join } from 'node:path';
-import { createActivities, DnsNames, type ActivityPorts, type AllActivities, type Drivers } from '@holdfast/activities';
+import { createActivities, DnsNames, guardDeletedClusters, type ActivityPorts, type AllActivities, type Drivers } from '@holdfast/activities';
 import { PROVIDERS, type CloudCatalogue, type EventStore, type Provider, type ReaderGate } from '@holdfast/domain';
 import { ENGINE_DRIVERS } from '@holdfast/engines/drivers';
 import { PACKAGE_RECIPES } from '@holdfast/engines/packages';
@@ -84,7 +84,7 @@ export const wire = (configuration: Configuration, logger?: Pick<Logger, 'warn'>
   const repositories = createBackupRepositories({ toolsDirectory: configuration.tools, workDirectory: join(configuration.home, 'repositories'), home: configuration.home, defaultFolder: configuration.backupsDirectory });
   const backups = { repositories, readings: new PostgresBackupReadings(pool), defaultFolder: configuration.backupsDirectory };
   const ports = {
-    store, secrets, backups, migrations: new PostgresMigrationReadings(pool),
+    store, secrets: guardDeletedClusters(secrets, store), backups, migrations: new PostgresMigrationReadings(pool),
     whyNotSource: sourceRule(configuration.migrationNetworks, ownServices(configuration)), certificates: new X509Issuer(),
     clock: { now: () => new Date() }, signatures: new AnswerVerifier(keys.answerVerifying), drivers, watches: new NodeReadings(pool),
     updateReports: new UpdateReports(pool),

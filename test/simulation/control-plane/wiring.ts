@@ -1,4 +1,4 @@
-import type { ActivityPorts } from '@holdfast/activities';
+import { guardDeletedClusters, type ActivityPorts } from '@holdfast/activities';
 import type { ModeDriver } from '@holdfast/domain';
 import { ENGINE_DRIVERS } from '@holdfast/engines/drivers';
 import { commonParts } from '../replicated/common.js';
@@ -15,6 +15,7 @@ export const wire = (simulation: Simulation): ActivityPorts => {
   const { ports, world, engines } = simulation;
   const { defaultFolder, readings, repositories } = engines.ports.backups;
   const drivers = Object.entries(ENGINE_DRIVERS).map(([engine, real]) => [engine, real.flatMap((driver) => modelOf(simulation, engine, driver))] as const);
+  const store = ports.wrap('store', simulation.store);
   return {
     migrations: ports.wrap('readings', engines.ports.migrations),
     backups: {
@@ -22,8 +23,8 @@ export const wire = (simulation: Simulation): ActivityPorts => {
       readings: ports.wrap('readings', readings),
       repositories: { generateKey: () => repositories.generateKey(), open: (access) => ports.wrap('repository', repositories.open(access)) },
     },
-    store: ports.wrap('store', simulation.store),
-    secrets: ports.wrap('secrets', simulation.secrets),
+    store,
+    secrets: guardDeletedClusters(ports.wrap('secrets', simulation.secrets), store),
     watches: ports.wrap('readings', simulation.readings),
     certificates: PLAIN_ISSUER,
     clock: { now: () => new Date() },
