@@ -48,8 +48,18 @@ export const usersOf = async (session: Session): Promise<string[]> => {
 
 const retiredNames = (account: string, logins: AcceptedLogins): string[] => namesOf(account).filter((name) => !logins.some(({ user }) => user === name));
 
-const setLogins = async (session: Session, account: string, logins: AcceptedLogins): Promise<void> => {
-  const retired = retiredNames(account, logins).map((user) => ({ user, password: randomBytes(32).toString('hex'), iterations: RETIRED_ITERATIONS }));
+const setLogins = (session: Session, account: string, logins: AcceptedLogins): Promise<void> => setUsers(session, logins, retiredNames(account, logins));
+
+/** Earlier releases deleted the user that a rotation retired. It must exist again before a new broker reads the metadata log. */
+export const restoreRetiredUsers = async (session: Session, credentials: EngineCredentials): Promise<void> => {
+  const { users } = await session.ask(DESCRIBE_USERS, { users: null });
+  const retired = accountsOf(credentials).flatMap(({ name, logins }) => retiredNames(name, logins));
+  const missing = retired.filter((user) => !users.some(({ name }) => name === user));
+  if (missing.length > 0) await setUsers(session, [], missing);
+};
+
+const setUsers = async (session: Session, logins: readonly AcceptedLogins[number][], retiredUsers: readonly string[]): Promise<void> => {
+  const retired = retiredUsers.map((user) => ({ user, password: randomBytes(32).toString('hex'), iterations: RETIRED_ITERATIONS }));
   const hashes = [...logins.map((login) => ({ ...login, iterations: ITERATIONS })), ...retired].map(async ({ user, password, iterations }) => {
     const salt = randomBytes(24);
     return { name: user, mechanism: SHA_512, iterations, salt, salted: await saltedPassword(password, salt, iterations) };

@@ -7,7 +7,7 @@ import * as membership from './membership.js';
 import { configure, KAFKA_TUNING } from './parameters.js';
 import { MONITOR, probe } from './probe.js';
 import { whyUnableToForget, whyUnsafeToAdd, whyUnsafeToRemove, whyUnsafeToStop } from './safety.js';
-import { certify, javaCommand, start, stop } from './server.js';
+import { certify, javaCommand, stop } from './server.js';
 import { terminal } from './terminal.js';
 
 /** It has no `prepareStop`, because a broker that is asked to stop hands its partitions over by itself. */
@@ -15,7 +15,7 @@ const server: PeersDriver = {
   install: async (node) => void (await javaCommand(node, 'flags')),
   certify,
   configure,
-  start,
+  start: membership.startMember,
   stop,
   probe,
   ...membership,

@@ -1,12 +1,12 @@
-import type { PeerAddress, PeerNode, Peers, PeerWait } from '@holdfast/domain';
-import { ensureAccounts } from './accounts.js';
+import type { PeerAddress, PeerNode, Peers, PeerStart, PeerWait } from '@holdfast/domain';
+import { ensureAccounts, restoreRetiredUsers } from './accounts.js';
 import { withCluster, type Cluster } from './cluster.js';
 import { membershipSettings, updateServerFile } from './configuration.js';
 import { openBrokers, setCordon, takesPartitions } from './cordon.js';
 import { everyMember, idsOf, SERVICE, votersFor, without } from './layout.js';
 import { abandonMoves, movePartitions } from './moves.js';
 import { applyDynamic } from './parameters.js';
-import { halt } from './server.js';
+import { halt, isFormatted, start } from './server.js';
 import { brokersOf, catchUp, inWords, movesOf, partitionsOf, quorumOf, unfenced } from './view.js';
 import { settleVoters } from './voters.js';
 import { CODES, DESCRIBE_CLUSTER, ELECT_LEADERS, FIND_COORDINATORS, UNREGISTER_BROKER, UNREGISTER_CONTROLLER } from './wire/requests.js';
@@ -32,6 +32,13 @@ export const createAccounts = (peers: Peers, wait: PeerWait): Promise<void> =>
       await catchUp(await cluster.all());
     });
   });
+
+export const startMember = async (node: PeerNode, peers: Peers, why: PeerStart, wait: PeerWait): Promise<void> => {
+  // Once it is formatted it may have a vote, which the others need before they can answer.
+  const isNew = why !== 'bootstrap' && why !== 'restart' && !(await isFormatted(node));
+  if (isNew) await withCluster(without(peers, node), (others) => others.until(wait, (session) => restoreRetiredUsers(session, peers.credentials)));
+  await start(node, peers, why, wait);
+};
 
 export const admit = (node: PeerNode, peers: Peers, wait: PeerWait): Promise<void> =>
   withCluster(peers, async (cluster) => {

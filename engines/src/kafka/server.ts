@@ -65,10 +65,12 @@ export const formatCommand = async (node: PeerNode, peers: Peers, settings: stri
   return [...(await javaCommand(node, 'toolFlags')), '-Xmx128m', 'kafka.tools.StorageTool', 'format', '-t', clusterIdOf(peers), '-c', settings, ...quorum];
 };
 
+export const isFormatted = ({ machine }: PeerNode): Promise<boolean> => machine.fileExists(`${LAYOUT.data}/meta.properties`);
+
 const formatOnce = async (node: PeerNode, peers: Peers, why: PeerStart, { signal }: PeerWait): Promise<void> => {
   const { machine } = node;
   if (await machine.fileExists(LAYOUT.unfinished)) await machine.removePath(LAYOUT.data);
-  if (await machine.fileExists(`${LAYOUT.data}/meta.properties`)) return;
+  if (await isFormatted(node)) return;
   if (why === 'restart') throw new WrongNodeState(node.name, `${pathOn(node, LAYOUT.data)} has lost Kafka's files. Mount its disk again, or replace the node.`);
   await machine.writeFile(LAYOUT.unfinished, '');
   await machine.run({ argv: await formatCommand(node, peers, LAYOUT.settings, why === 'bootstrap'), timeoutMs: TOOL_MS, signal });

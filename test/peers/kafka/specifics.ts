@@ -28,6 +28,10 @@ const holders = async (scene: PeersScene, name?: string): Promise<number[]> =>
   sorted((await partitions(scene)).filter(({ topic }) => topic === (name ?? topic)).flatMap(({ replicas }) => replicas));
 const topicSettings = async (scene: PeersScene, topic: string): Promise<unknown> =>
   (await asHoldfast(scene, (session) => kafka.readSettings(session, kafka.TOPIC, [topic], { source: kafka.SOURCES.topic }))).get(topic);
+const usersOn = (scene: PeersScene, node: PeerNode): Promise<string[]> =>
+  kafka.withSession(node, scene.credentials.superuser, async (session) =>
+    (await session.ask(kafka.DESCRIBE_USERS, { users: null })).users.map(({ name }) => name),
+  );
 const configure = (scene: PeersScene, parameters: ServerParameters): Promise<unknown> =>
   scene.driver.configure(scene.member(), { parameters }, scene.credentials);
 
@@ -54,6 +58,11 @@ const accounts = ({ scene, writes, check }: PeersContext): void => {
     expect(await passwords.compare(node, 'app', [logins[1]], credentials)).toEqual({ hasAll: true, hasOthers: true });
     await passwords.set(node, 'app', [logins[1]], credentials);
     await holdsSoon(async () => expect(await passwords.compare(node, 'app', [logins[1]], credentials)).toEqual({ hasAll: true, hasOthers: false }));
+  });
+
+  check('loses the retired user, as in a rotation by an earlier release', async () => {
+    await asHoldfast(scene, (session) => session.ask(kafka.ALTER_USERS, { remove: [{ name: 'app_alt', mechanism: 2 }], set: [] }));
+    await holdsSoon(async () => expect(await usersOn(scene, scene.member())).not.toContain('app_alt'));
   });
 
   check('renews the certificate again, on all three listeners and without a restart', async () => {
@@ -128,6 +137,10 @@ export const afterAdding = (context: PeersContext): void => {
     formerPeers = scene.peers;
     expect(await voters(scene)).toEqual([1, 2, 3]);
     for (const topic of ['kept', '__consumer_offsets', '__transaction_state', '__share_group_state']) expect(await holders(scene, topic)).toEqual([1, 2, 3, 4]);
+  });
+
+  check('has created the retired user again, so that the new node has all users', async () => {
+    expect(await usersOn(scene, scene.member(-1))).toEqual(expect.arrayContaining(['admin', 'app', 'app_alt']));
   });
 
   change('refuses a stop that would cost min.insync.replicas while a node without a vote is down', () =>
