@@ -70,6 +70,10 @@ describe('./holdfast', () => {
     expect(await start(['clusters', 'deploy', 'two words'], {}, link)).toMatchObject({ code: 0, stdout: 'cli clusters deploy two words\n' });
   });
 
+  it('finds the command after --yes', async () => {
+    expect(await start(['--yes', 'test', 'unit'])).toMatchObject({ code: 0, stdout: 'tests unit\n' });
+  });
+
   it('builds once when two are started together', async () => {
     const both = await Promise.all([start(['one']), start(['two'])]);
     expect(both.map(({ code, stdout }) => [code, stdout])).toEqual([
