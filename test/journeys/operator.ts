@@ -11,14 +11,16 @@ const STEP_MS = 420_000;
 /** The same for a step that keeps failing. */
 const FAILING_MS = 120_000;
 const POLL_MS = 400;
-/** A plan may promise to undo a step that is late. A handover that has ended the replication cannot prove again that all writes have arrived. */
-const UNDONE_AFTER_KILL = ['deadline-exceeded', 'hand-over-failed'];
 
 /** Whom a request is about. */
 export interface Subject {
   readonly cluster?: string;
   readonly node?: string;
 }
+
+/** A plan may promise to undo a step that is late. A migration's handover that has ended the replication cannot prove again that all writes have arrived. */
+const mayBeUndoneByKill = ({ kind, problem }: Json): boolean =>
+  problem?.code === 'deadline-exceeded' || (problem?.code === 'hand-over-failed' && String(kind).endsWith('-migration'));
 
 export class OperationFailed extends Error {
   constructor(readonly operation: Json) {
@@ -53,8 +55,7 @@ export class Operator {
   async run(kind: string, input: object = {}, subject: Subject = {}): Promise<Json> {
     const operation = await this.ended(await this.begin(kind, input, subject));
     if (operation.state === 'succeeded') return operation;
-    const isUndoneByKill = UNDONE_AFTER_KILL.includes(operation.problem?.code) && this.kills.hasInterrupted(operation.id);
-    if (isUndoneByKill) return this.run(kind, input, subject);
+    if (mayBeUndoneByKill(operation) && this.kills.hasInterrupted(operation.id)) return this.run(kind, input, subject);
     throw new OperationFailed(operation);
   }
 
