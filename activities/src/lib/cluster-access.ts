@@ -16,6 +16,8 @@ import { ConditionNotMet, presentable, Refused } from './failures.js';
 import { recordedServers } from './recorded-servers.js';
 import type { WatchRecord } from './watch-record.js';
 
+export { hasServed } from '@holdfast/domain';
+
 /** A cluster as an activity works on it: its facts, its drivers, its nodes. */
 export interface OpenCluster {
   readonly cluster: ExistingCluster;
@@ -121,9 +123,6 @@ export const claimedNode = async (open: OpenCluster, nodeId: string): Promise<En
   await node.machine.assertFencingToken();
   return node;
 };
-
-/** Reports whether the node's server has ever served, and so can be stopped or started. */
-export const hasServed = ({ status }: ClusterNode): boolean => status === 'active' || status === 'fenced';
 
 export const engineNodes = (open: OpenCluster, nodeIds: readonly string[]): Promise<EngineNode[]> => Promise.all(nodeIds.map((id) => engineNode(open, id)));
 

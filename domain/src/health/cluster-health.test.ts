@@ -1,6 +1,6 @@
 import type { ClusterEvent } from '../cluster/cluster.events.js';
 import { evolveCluster, type ExistingCluster } from '../cluster/cluster.state.js';
-import { acceptedOperation, CLUSTER_ID, existing, node, servingCluster } from '../cluster/cluster.test-support.js';
+import { acceptedOperation, CLUSTER_ID, existing, node, reserved, servingCluster } from '../cluster/cluster.test-support.js';
 import { failoverTrigger, neededReplacement, replicasBehind } from './cluster-health.js';
 import { lostEndpoint } from './endpoint-health.js';
 import { healthOfCluster, neededFailover, neededRepair, needsRepair, whyNoFailover } from '../rules-with-specs.test-support.js';
@@ -48,6 +48,10 @@ describe('a repair', () => {
     it('outlasts a repair that had begun before, and does not come from a cancellation alone', () => {
       expect(due(request, fact('OperationAccepted'), request, fact('OperationSucceeded'))).toEqual({});
       expect(due(fact('OperationAccepted'), fact('OperationCancelled'))).toBeUndefined();
+    });
+
+    it('does not wait for a node that has never served, which nobody watches', () => {
+      expect(due(request, reserved(4))).toEqual({});
     });
 
     it('waits while it would leave out a node', () => {

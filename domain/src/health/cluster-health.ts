@@ -11,7 +11,7 @@ import { ADVICE_FOR_FULL_DISK, adviceForDisk, hasFullDisk, isStoppedByDisk, wait
 import { hasWorkLeft, lostEndpoint } from './endpoint-health.js';
 import { adviceForEndpoint, canMoveEndpoint, endpointLosses } from './endpoint-loss.js';
 import type { FailoverTrigger } from './node-reading.js';
-import { healthOfNode, watchedNodes, type ClusterReadings, type NodeCondition, type NodeHealthNow, type NodeReading } from './node-health.js';
+import { hasServed, healthOfNode, watchedNodes, type ClusterReadings, type NodeCondition, type NodeHealthNow, type NodeReading } from './node-health.js';
 import { adviceForPeerData, peerDataFault, peerWarnings } from './peer-health.js';
 import { adviceForPeer, isPeerLeftDown } from './peer-remedies.js';
 import { adviceForLag, ignoringLag } from './replica-lag.js';
@@ -201,7 +201,7 @@ export const needsRepair = (spec: EngineSpec, cluster: ExistingCluster, found: r
 
 /** Only while no node is left out, or the request would stay, and while one accepts writes, or the repair could be in the way of a failover. */
 const isRequestedRepairDue = ({ isRepairRequested, nodes }: ExistingCluster, readings: readonly NodeReading[]): boolean =>
-  isRepairRequested === true && nodes.every(({ id }) => readings.some(({ nodeId }) => nodeId === id)) &&
+  isRepairRequested === true && nodes.filter(hasServed).every(({ id }) => readings.some(({ nodeId }) => nodeId === id)) &&
   nodes.some(({ id, role }) => role !== 'replica' && readings.some(({ nodeId, condition }) => nodeId === id && condition === 'healthy'));
 
 type IsFaulty = (reading: NodeReading, lastedMs: number) => boolean;

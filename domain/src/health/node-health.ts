@@ -80,8 +80,11 @@ export const judgeShardNode = ({ name, role }: ClusterNode, seen: ShardNodeHealt
   return seen.role === 'empty' ? { condition: 'not-serving', evidence: `${name}: it belongs to no shard.` } : HEALTHY;
 };
 
+/** Reports whether the node's server has ever served, and so can be stopped or started. */
+export const hasServed = ({ status }: ClusterNode): boolean => status === 'active' || status === 'fenced';
+
 /** Excludes nodes that are still being created. */
-const oughtToServe = ({ status, address }: ClusterNode): boolean => (status === 'active' || status === 'fenced') && address !== undefined;
+const oughtToServe = (node: ClusterNode): boolean => hasServed(node) && node.address !== undefined;
 
 export const watchedNodes = (cluster: ExistingCluster): readonly ClusterNode[] => (cluster.status === 'stopped' ? [] : cluster.nodes.filter(oughtToServe));
 

@@ -40,8 +40,8 @@ export class Remedy {
     }
     const known = this.reasons.size;
     for (const { nodeId, condition } of readings) if (condition !== 'healthy') this.reasons.add(`${nodeId} ${condition}`);
-    // A new fault resets the backoff of a persistent one.
-    if (known > 0 && this.reasons.size > known) {
+    // A new fault resets the backoff of a persistent one, or of a request that no repair has fulfilled yet.
+    if ((known > 0 || cluster.isRepairRequested === true) && this.reasons.size > known) {
       this.lastAt = -Infinity;
       this.pauseMs = this.pause.min;
     }
