@@ -29,6 +29,7 @@ const FIXED: readonly (readonly [fault: string, example: string])[] = [
   ['A former holder that a restore had set aside kept its proxy', 'restore-in-place/replicas-floating/move-endpoint/fails-once/movingAddress.release@1'],
   ['Requiring TLS succeeded although a node still accepted plaintext', 'renew-certificates/sync-plaintext/refuse-clear/fails-once/server.certify@1'],
   ['A paused worker recreated a password of a deleted cluster', 'rehearse-upgrade/shards/check-data/worker-pauses@1'],
+  ['An interrupted backup left its work on a node that was set aside meanwhile', 'revert-restore/replicas/swap-nodes/worker-dies@1'],
 ];
 
 let results: Map<string, CaseResult>;

@@ -8,6 +8,7 @@ import {
   clusterStream,
   isObjectName,
   EventStoreUnavailable,
+  exchangeNodes,
   expiredBackups,
   objectLocksOf,
   findBackup,
@@ -171,9 +172,10 @@ export class BackupAccess {
       const { busyWith, backupWork } = (await this.ports.store.readState(clusterStream(this.clusterId), CLUSTER_FOLD))?.state as ExistingCluster;
       if ((busyWith ?? backupWork) !== undefined) throw new ConditionNotMet('cluster-in-motion', 'An operation has begun.', undefined, false);
     };
-    if (cluster.nodes.some((node) => node.id === nodeId && hasServed(node))) {
-      const node = await this.node(cluster, nodeId);
-      await this.driver(cluster).cleanUp({ ...node, machine: checkingBeforeChanges(node.machine, expectIdle) });
+    const set = [cluster, exchangeNodes(cluster)].find(({ nodes }) => nodes.some((node) => node.id === nodeId && hasServed(node)));
+    if (set !== undefined) {
+      const node = await this.node(set, nodeId);
+      await this.driver(set).cleanUp({ ...node, machine: checkingBeforeChanges(node.machine, expectIdle) });
     }
     const { uncleanedIds = [] } = await this.reading();
     await this.ports.backups.readings.write(this.clusterId, { uncleanedIds: uncleanedIds.filter((id) => id !== nodeId) });

@@ -1,4 +1,5 @@
 import {
+  allNodesOf,
   chainOf,
   findBackup,
   repositoryOf,
@@ -79,7 +80,8 @@ export const progressOf = (
 };
 
 export const cleanUpNodes = async (access: BackupAccess, cluster: ExistingCluster): Promise<void> => {
-  const left = new Set(cluster.nodes.filter(hasServed).map(({ id }) => id));
+  // An earlier attempt may have worked on a node that is aside now. A restore may be using those, so they are left for later.
+  const left = new Set(allNodesOf(cluster).filter(hasServed).map(({ id }) => id));
   await onNodesInReach(access, cluster, async (node) => {
     await access.driver(cluster).cleanUp(node);
     left.delete(node.machine.id);
