@@ -13,6 +13,7 @@ import { Stack } from '../../services/cli/src/stack/stack.js';
 import { isolatedEnvironment } from '../../services/cli/src/stack/stack-places.js';
 import { findSupervisors } from '../../services/cli/src/stack/supervisor.js';
 import { eventually } from '../support/api-client.js';
+import { holdsSoon } from '../support/holds-soon.js';
 
 jest.setTimeout(180_000);
 const WAIT_MS = 100_000;
@@ -175,9 +176,12 @@ describe('up, status, down', () => {
   });
 
   it('the doctor finds everything well', async () => {
-    const { code, out } = await holdfast(['doctor', '--json']);
-    expect(JSON.parse(out)).toMatchObject({ healthy: true });
-    expect(code).toBe(0);
+    // `up` does not wait for the worker's background process, which was killed above and starts with a low priority.
+    await holdsSoon(async () => {
+      const { code, out } = await holdfast(['doctor', '--json']);
+      const { healthy, findings } = JSON.parse(out);
+      expect({ code, healthy, bad: findings.filter(({ verdict }) => verdict === 'bad') }).toEqual({ code: 0, healthy: true, bad: [] });
+    }, WAIT_MS);
   });
 
   it('logs are shown, and a part that does not exist is refused', async () => {

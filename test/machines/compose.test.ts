@@ -105,6 +105,7 @@ describe('docker-compose.yml', () => {
   }, BUILD_MS);
 
   it('gives workers no root, no socket, no signing key and no token, and shows no password in the process list', async () => {
+    await until("the sealer has written the audit's key", () => shell('docker compose exec worker ls /var/lib/holdfast/keys/audit-signing.pub'));
     const files = '/var/lib/holdfast/keys/* /var/lib/holdfast-private/* /var/run/docker.sock';
     const found = await shell(`docker compose exec worker sh -c 'id -u; for file in ${files}; do if [ -r $file ]; then basename $file; fi; done'`);
     expect(found.split('\n')).toEqual(['1000', 'answer-signing.pub', 'audit-signing.pub', 'codec.key', 'secrets.key']);

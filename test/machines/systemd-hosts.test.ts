@@ -101,6 +101,7 @@ describe('Holdfast on two hosts with systemd', () => {
     await on(second, page.take('Further hosts'));
     expect(await runningOn(second)).toEqual(['worker']);
     expect(await on(second, "ps -o user= -p $(pgrep -d , -f 'dist/mai[n].js')")).toBe('holdfast');
+    await eventually("the sealer has written the audit's key", WAIT_MS, () => on(second, 'ls /var/lib/holdfast/default/keys/audit-signing.pub'));
     expect((await on(second, 'cd /var/lib/holdfast/default; ls keys; test ! -e admin-token')).split('\n')).toEqual(['answer-signing.pub', 'audit-signing.pub', 'codec.key', 'secrets.key']);
   }, TEST_MS);
 
