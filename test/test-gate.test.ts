@@ -50,9 +50,9 @@ describe('the check of the list', () => {
     expect([faults([]), faults(['docker'])]).toMatchObject([[], [{ code: 'over-budget' }]]);
   });
   it('limits the whole, although each part fits', () => {
-    const many = Array.from({ length: 10 }, (_, at) => suite(`s${at}`, 49));
+    const many = Array.from({ length: 18 }, (_, at) => suite(`s${at}`, 49));
     const gate = Object.fromEntries(many.map(({ name }) => [name, [name]]));
-    expect(gateFaults({ suites: many, files: [], gate, leftOut: [] })).toEqual([{ code: 'over-budget', subject: expect.stringContaining('245') }]);
+    expect(gateFaults({ suites: many, files: [], gate, leftOut: [] })).toEqual([{ code: 'over-budget', subject: expect.stringContaining('441') }]);
   });
 });
 

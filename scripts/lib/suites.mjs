@@ -159,8 +159,8 @@ const FOLDERS = {
 export const PARTS = ['check', 'unit', ...Object.keys(FOLDERS), 'journey'];
 /** The rows of test/journeys/table.ts, with the minutes that each is expected to take until test/durations.json has it. */
 const JOURNEYS = {
-  ...{ postgresql: 30, mysql: 15, galera: 15, 'group-replication': 15, valkey: 10, shards: 10 },
-  ...{ influxdb: 6, kafka: 15, opensearch: 15, clickhouse: 15, cassandra: 15, ssh: 15, cloud: 15 },
+  ...{ postgresql: 40, mysql: 40, galera: 45, 'group-replication': 35, valkey: 35, shards: 45 },
+  ...{ influxdb: 15, kafka: 30, opensearch: 35, clickhouse: 35, cassandra: 45, ssh: 45, cloud: 45 },
 };
 /** Likewise for all files of the simulation together. */
 const SIMULATION_MS = 10 * 60_000;

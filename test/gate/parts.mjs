@@ -5,7 +5,7 @@ export const of = (project, ...names) => names.map((name) => `${project}/${name}
 
 /**
  * The suites of each part, by their exact names. `simulation` stands for all files of test/simulation.
- * Two journeys of heavy servers starve each other on two cores, so no part has two.
+ * A journey takes most of a part's time, so no part has two long ones. Suites with Docker run one at a time, so such a journey has no other beside it.
  * @type {Record<string, string[]>}
  */
 export const GATE = {
@@ -16,7 +16,8 @@ export const GATE = {
     ...of('contract', 'activities', 'dispatcher', 'watcher', 'takeover', 'temporal-access', 'alerts', 'notifications', 'windows', 'backup-keeper'),
     ...of('contract', 'event-store', 'event-store-postgres', 'event-store-kurrentdb', 'projections', 'secrets', 'audit'),
   ],
-  installation: ['machines/compose', ...of('e2e', 'package', 'recover', 'upgrade 738a419b', 'upgrade b7a1cc57', 'upgrade 0c016c71'), 'contract/stack'],
+  installation: ['machines/compose', 'e2e/package', 'contract/stack'],
+  upgrades: of('e2e', 'upgrade 738a419b', 'upgrade b7a1cc57', 'upgrade 0c016c71', 'recover'),
   postgresql: [
     'journey/postgresql',
     ...of('contract', 'engine-postgresql 18', 'backups-postgresql postgresql-18', 'migration-postgresql 14-postgresql-18', 'pool', 'endpoint'),
@@ -34,20 +35,17 @@ export const GATE = {
   'group-replication': ['journey/group-replication', 'contract/engine-groups mysql'],
   ssh: [
     'journey/ssh',
-    ...of('machines', 'machine.ssh', 'provider.ssh', 'firewall.ssh'),
     ...of('contract', 'machine', 'provider', 'ssh-hosts', 'ssh-transport', 'host-placement', 'host-registry', 'endpoint-on-nodes', 'dns-hook'),
     ...of('contract', 'maker-sources', 'node-access', 'machine-reaper', 'temporal-port', 'passwords'),
   ],
   valkey: [
-    ...of('journey', 'valkey', 'shards'),
-    ...of('contract', 'engine-redis valkey-9', 'engine-redis.sharded valkey-9', 'backups-redis valkey-9', 'migration-redis redis-7 valkey-9'),
+    'journey/valkey',
+    ...of('contract', 'engine-redis valkey-9', 'backups-redis valkey-9', 'migration-redis redis-7 valkey-9'),
     ...of('contract', 'live-upgrade-redis valkey-8-9', 'major-upgrade-in-place valkey-8-9'),
   ],
-  'clouds-docker': [
-    ...['journey/cloud', 'contract/cloud-accounts'],
-    ...of('clouds', 'aws.driver', 'digitalocean.driver', 'hetzner.driver', 'hetzner.document'),
-    ...of('machines', 'machine.docker', 'provider.docker'),
-  ],
+  shards: ['journey/shards', 'contract/engine-redis.sharded valkey-9'],
+  clouds: ['journey/cloud', 'contract/cloud-accounts', ...of('clouds', 'aws.driver', 'digitalocean.driver', 'hetzner.driver', 'hetzner.document')],
+  machines: of('machines', 'machine.ssh', 'provider.ssh', 'firewall.ssh', 'machine.docker', 'provider.docker'),
   kafka: ['journey/kafka', 'contract/peers-kafka'],
   opensearch: ['journey/opensearch', 'contract/peers-opensearch'],
   cassandra: ['journey/cassandra', 'contract/peers-cassandra'],
