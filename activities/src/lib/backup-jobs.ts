@@ -81,7 +81,11 @@ export const progressOf = (
 
 export const cleanUpNodes = async (access: BackupAccess, cluster: ExistingCluster): Promise<void> => {
   // An earlier attempt may have worked on a node that is aside now. A restore may be using those, so they are left for later.
-  const left = new Set(allNodesOf(cluster).filter(hasServed).map(({ id }) => id));
+  const left = new Set(
+    allNodesOf(cluster)
+      .filter(hasServed)
+      .map(({ id }) => id),
+  );
   await onNodesInReach(access, cluster, async (node) => {
     await access.driver(cluster).cleanUp(node);
     left.delete(node.machine.id);
