@@ -266,8 +266,10 @@ const lookUp = (name: string): RunAs | undefined => {
 };
 
 const create = (name: string): RunAs => {
+  const useradd = ['useradd', '--system', '--user-group', '--no-create-home', '--shell', '/usr/sbin/nologin', name];
   try {
-    execFileSync('useradd', ['--system', '--user-group', '--no-create-home', '--shell', '/usr/sbin/nologin', name], { timeout: TIMEOUT_MS, stdio: 'pipe' });
+    // useradd looks for the name before it takes its own lock. Of two at once, the second would replace the user with one of another ID.
+    execFileSync('flock', ['/run/holdfast-account.lock', ...useradd], { timeout: TIMEOUT_MS, stdio: 'pipe' });
   } catch (error) {
     const made = lookUp(name); // Somebody else may have been faster.
     if (made === undefined) throw error;

@@ -182,7 +182,9 @@ const END = 'END_OF_HOLDFAST_SCRIPT';
 export const preparation = (): string => `set -eu
 umask 022
 if ! id -u ${ACCOUNT} > /dev/null 2>&1; then
-  useradd --system --user-group --home-dir ${DATA_DIRECTORY} --no-create-home --shell /usr/sbin/nologin ${ACCOUNT} || id -u ${ACCOUNT} > /dev/null
+  # Of two useradd at once, the second would replace the account with one of another ID.
+  flock -w 60 /run/holdfast-account.lock \\
+    useradd --system --user-group --home-dir ${DATA_DIRECTORY} --no-create-home --shell /usr/sbin/nologin ${ACCOUNT} || id -u ${ACCOUNT} > /dev/null
 fi
 mkdir -p ${SCRIPTS_DIRECTORY} ${ROOT_DIRECTORY} ${WANTED_DIRECTORY}
 [ -d ${DATA_DIRECTORY} ] || mkdir -m 700 ${DATA_DIRECTORY}
