@@ -1,4 +1,5 @@
 import type { EngineNode, KeptData, Machine } from '@holdfast/domain';
+import { LAYOUT } from '../../engines/src/postgresql/layout.js';
 import { holdsSoon } from '../support/holds-soon.js';
 import { ask, type Context, TEST_TIMEOUT_MS, withDisk } from './engine-postgresql.context.js';
 import { deploy, type MakeEngineHarness, never, PATIENCE_MS, readRows, writeRows } from './engine.harness.js';
@@ -43,9 +44,9 @@ const askAtRest = async ({ machine, engineVersion }: EngineNode, kept: KeptData,
   return (await machine.run({ argv: [...argv], stdin: `${sql}\n`, timeoutMs: PATIENCE_MS })).stdout;
 };
 
-const failingToKeep = (node: EngineNode): EngineNode => {
+const failingAt = (pattern: RegExp, node: EngineNode): EngineNode => {
   const failing: Machine['run'] = (command) =>
-    /^mv .*\/kept\//.test(command.argv.join(' ')) ? Promise.reject(new Error('interrupted')) : node.machine.run(command);
+    pattern.test(command.argv.join(' ')) ? Promise.reject(new Error('interrupted')) : node.machine.run(command);
   return { ...node, machine: Object.create(node.machine, { run: { value: failing } }) };
 };
 
@@ -55,13 +56,31 @@ const keeping = (context: Context): void => {
     async () => {
       const { harness, cluster, replica } = context;
       await part(context, 700);
-      await expect(harness.engine.rejoinAsReplica(failingToKeep(cluster.primary), replica, harness.credentials, never())).rejects.toThrow('interrupted');
+      const failing = failingAt(/^mv .*\/kept\//, cluster.primary);
+      await expect(harness.engine.rejoinAsReplica(failing, replica, harness.credentials, never())).rejects.toThrow('interrupted');
       const { way, kept } = await harness.engine.rejoinAsReplica(cluster.primary, replica, harness.credentials, never());
       expect({ way, contents: kept?.contents }).toEqual({ way: harness.wayAfterDivergence, contents: 'data' });
       expect(Date.parse(kept?.keptUntil ?? '')).toBeGreaterThan(Date.now() + 6 * 24 * 60 * 60_000);
       expect(await askAtRest(cluster.primary, kept as KeptData, 'select id from row_written where id >= 700')).toContain('id = "700"');
       expect(await harness.engine.rejoinAsReplica(cluster.primary, replica, harness.credentials, never())).toEqual({ way, kept });
       expect(await readRows(harness, cluster.primary)).not.toContain(700);
+      swapRoles(context);
+    },
+    TEST_TIMEOUT_MS,
+  );
+
+  it(
+    'does not pass off rewound data as its own, if that was removed before the rejoin fell back to a copy',
+    async () => {
+      const { harness, cluster, replica } = context;
+      const { machine } = cluster.primary;
+      await part(context, 750);
+      const failing = failingAt(/^mkdir .*pg_replslot/, cluster.primary);
+      await expect(harness.engine.rejoinAsReplica(failing, replica, harness.credentials, never())).rejects.toThrow('interrupted');
+      const { kept: own } = JSON.parse(await machine.readFile(LAYOUT.rejoined)) as { kept: KeptData };
+      await machine.removePath(own.path);
+      await machine.writeFile(LAYOUT.condemned, '');
+      expect(await harness.engine.rejoinAsReplica(cluster.primary, replica, harness.credentials, never())).toEqual({ way: 'clone', kept: own });
       swapRoles(context);
     },
     TEST_TIMEOUT_MS,

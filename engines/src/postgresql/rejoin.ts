@@ -235,6 +235,7 @@ const rewind = async (rejoin: Rejoin, relation: LogRelation, memory: Memory): Pr
     if (!(error instanceof CommandFailed) || error.exitCode === 'cancelled') throw error;
     return false;
   }
+  await memory.write({ isRewound: true });
   await renameDirectory(node, LAYOUT.rewinding, LAYOUT.data);
   return true;
 };
@@ -293,6 +294,8 @@ interface Remembered extends Partial<Rejoined> {
   readonly upstream: string;
   readonly timeline: number;
   readonly finished: boolean;
+  /** The data directory no longer has the writes that the upstream lacks. */
+  readonly isRewound?: true;
 }
 
 /** Records the progress of a rejoin in a file on the node, so that a repeated call returns the same result. */
@@ -327,6 +330,7 @@ class Memory {
   async keep(contents: KeptData['contents']): Promise<KeptData> {
     const [{ machine }, first] = [this.rejoin.node, this.current.kept];
     const kept = await planToKeep(machine, contents);
+    if (this.current.isRewound) return kept;
     if (first === undefined || !(await machine.fileExists(first.contents === 'data' ? `${first.path}/${LAYOUT.data}` : first.path))) await this.write({ kept });
     return kept;
   }
