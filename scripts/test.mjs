@@ -6,11 +6,10 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
 import { parseArgs } from 'node:util';
 import { GATE } from '../test/gate/parts.mjs';
-import { COMMITTED } from './lib/durations.mjs';
 import { openGateRecord } from './lib/gate-record.mjs';
 import { gateReport, verdictOf } from './lib/gate-report.mjs';
 import { ciSuites, gateSuites, longestFirst, partInTurn } from './lib/gate.mjs';
-import { openRecord } from './lib/record.mjs';
+import { GATE_RESULTS, openRecord, testedTree } from './lib/record.mjs';
 import { collectResults, withInterruption } from './lib/results.mjs';
 import { nodeProgram, root, runLimited } from './lib/run-limited.mjs';
 import { runSource } from './lib/run-source.mjs';
@@ -19,7 +18,7 @@ import { predictMs, runSuites } from './lib/run-suites.mjs';
 import { fileSuites, listCellSuites, PARTS, TIERS } from './lib/suites.mjs';
 import { clock, countsOf, lineOf, plural, summaryOf, sumOf } from './lib/summary.mjs';
 import { drawnFixes, undoFixes } from './lib/undo.mjs';
-import { hasCommit, headOf, treeId, turnOf } from './lib/working-tree.mjs';
+import { hasCommit, headOf, turnOf } from './lib/working-tree.mjs';
 
 const HELP = `./holdfast test [NAME …] [options]
   Without a name: check, unit tests, recorded workflows, and the life of a PostgreSQL cluster with a failover, a backup and a restore.
@@ -33,6 +32,7 @@ const HELP = `./holdfast test [NAME …] [options]
 ./holdfast test gate [PART …] [--again] [--record] [--list] [--report]
   The fixed list that shows that a commit works. Suites that have passed or failed with the same files are not run again, except with --again.
   PART                 ${Object.keys(GATE).join(', ')}
+  --record             also writes the results to ${GATE_RESULTS}; commit it, and another machine resumes from there
   --report             prints the report, and runs nothing
 ./holdfast test ci [PART …] [--list]
   What ./holdfast test runs, the simulation, and the part of the gate whose turn it is, with --repeat-failed.
@@ -205,13 +205,16 @@ const runGate = async (args) => {
   }
 
   const head = headOf();
-  const { tree, resultOf, keep, forget } = openGateRecord(join(logs, 'gate.json'), () => treeId([COMMITTED]));
+  const { tree, resultOf, keep, forget, share } = openGateRecord(join(logs, 'gate.json'), testedTree, join(root, GATE_RESULTS));
   if (!options.report) {
     checkPrerequisites(wanted);
     if (options.again) wanted.forEach(forget);
     await execute(wanted.filter((suite) => resultOf(suite) === undefined), { remember: record.remember, onResult: keep });
   }
-  if (options.record) record.commitDurations();
+  if (options.record) {
+    record.commitDurations();
+    share();
+  }
   const report = gateReport({ ...head, tree, suites, resultOf });
   writeFileSync(join(logs, 'gate-report.txt'), `${report}\n`);
   say(`\nTook ${clock(since())}. This report is also in tmp/test/gate-report.txt.\n\n${report}`);

@@ -108,10 +108,18 @@ it.each([
   ['ran without git', {}, undefined, undefined],
 ])('a suite that %s has not passed the gate', (name, changes, before, after) => {
   const trees = [before, after];
-  const record = openGateRecord(join(folder, name), () => trees.shift());
+  const record = openGateRecord(join(folder, name), () => trees.shift(), join(folder, 'shared'));
   record.keep(result(changes));
   expect(verdictOf([suite('e2e/a')], record.resultOf)).toBe('incomplete');
-  expect(openGateRecord(join(folder, name), () => before).resultOf(suite('e2e/a'))).toBeUndefined();
+  expect(openGateRecord(join(folder, name), () => before, join(folder, 'shared')).resultOf(suite('e2e/a'))).toBeUndefined();
+});
+
+it('a pass on this machine does not hide a failure on another', () => {
+  const [here, there] = ['here', 'there'].map((name) => openGateRecord(join(folder, name), () => 'tree', join(folder, 'both')));
+  here.keep(result());
+  there.keep(result({ failed: 1 }));
+  there.share();
+  expect(verdictOf([suite('e2e/a')], here.resultOf)).toBe('failed');
 });
 
 describe('the command, with real jest in a small repository,', () => {
@@ -164,6 +172,16 @@ describe('the command, with real jest in a small repository,', () => {
     }
     writeFileSync(join(cwd, 'new'), '');
     expect(run('gate --report')).toMatchObject({ status: 1, last: '0 passed, 0 failed', stdout: expect.stringContaining('(dirty)') });
+  });
+
+  it('resumes on another machine from what was recorded, which has no output', () => {
+    const { cwd, run } = newRepository();
+    run('gate one --record', { FAILS_ONCE: 'mysql' });
+    expect(readFileSync(join(cwd, 'test/gate/results.generated.json'), 'utf8')).not.toMatch('two-writers');
+    rmSync(join(cwd, 'tmp/test'), { recursive: true });
+    expect(run('gate')).toMatchObject({ runs: 'mysql valkey', last: '3 passed, 1 failed', stdout: expect.stringMatching(/journey\/mysql: deploy/) });
+    writeFileSync(join(cwd, 'new'), '');
+    expect(run('gate --report').last).toBe('0 passed, 0 failed');
   });
 
   it('never turns a failure of the gate into a pass', () => {

@@ -3,19 +3,35 @@ import { renameSync, writeFileSync } from 'node:fs';
 import { readJson } from './durations.mjs';
 
 /** @typedef {import('./run-suite.mjs').Result} Result */
+/** @typedef {{ result?: Result, earlierFailures?: number }} Entry */
+
+/** @type {(entry: Entry) => number} */
+const failuresOf = ({ result, earlierFailures = 0 }) => earlierFailures + (result?.failed > 0 ? 1 : 0);
+
+/**
+ * A suite's notes quote its output, which can have paths and passwords.
+ * @type {(entry: Entry) => Entry}
+ */
+const withoutOutput = ({ result, earlierFailures }) => {
+  const notes = result?.failed > 0 ? [`${result.failedTitles?.join('; ') || 'the suite'}\nSee its log on the machine that ran it.`] : [];
+  return { result: result && { ...result, notes }, earlierFailures };
+};
 
 /**
  * @param {string} file
  * @param {() => string | undefined} currentTree returns the id of the files as they are now
- * @returns {{ tree?: string, resultOf: (suite: object) => Result | undefined, keep: (result: Result) => void, forget: (suite: object) => void }}
+ * @param {string} sharedFile has the results of other machines; `share` adds this one's
+ * @returns {{ tree?: string, resultOf: (suite: object) => Result | undefined, keep: (result: Result) => void, forget: (suite: object) => void,
+ *   share: () => void }}
  */
-export const openGateRecord = (file, currentTree) => {
+export const openGateRecord = (file, currentTree, sharedFile) => {
   const tree = currentTree();
   /** Results that belong to no known tree. They are reported, but not stored. */
   const unstored = new Map();
   const read = () => {
-    const stored = readJson(file);
-    return tree !== undefined && stored.tree === tree ? stored.suites : {};
+    const [own, shared] = [file, sharedFile].map(readJson).map((stored) => (tree !== undefined && stored.tree === tree ? stored.suites : {}));
+    const adopted = Object.entries(shared).filter(([name, entry]) => own[name] === undefined || failuresOf(entry) > failuresOf(own[name]));
+    return { ...own, ...Object.fromEntries(adopted) };
   };
   const write = (name, entry) => {
     writeFileSync(`${file}.${process.pid}`, JSON.stringify({ tree, suites: { ...read(), [name]: entry } }));
@@ -33,8 +49,12 @@ export const openGateRecord = (file, currentTree) => {
       else unstored.set(suite.name, { ...result, suite, isOfOtherFiles: true });
     },
     forget: ({ name }) => {
-      const { result, earlierFailures = 0 } = read()[name] ?? {};
-      if (result !== undefined) write(name, { earlierFailures: earlierFailures + (result.failed > 0 ? 1 : 0) });
+      const entry = read()[name];
+      if (entry?.result !== undefined) write(name, { earlierFailures: failuresOf(entry) });
+    },
+    share: () => {
+      const entries = Object.entries(read()).map(([name, entry]) => [name, withoutOutput(entry)]);
+      if (entries.length > 0) writeFileSync(sharedFile, `${JSON.stringify({ tree, suites: Object.fromEntries(entries) }, undefined, 2)}\n`);
     },
   };
 };

@@ -5,12 +5,20 @@ import { COMMITTED, readJson as read, withDuration } from './durations.mjs';
 import { root } from './run-limited.mjs';
 import { treeId } from './working-tree.mjs';
 
+/** Lets another machine resume the gate. */
+export const GATE_RESULTS = 'test/gate/results.generated.json';
+
+/**
+ * Returns the id of the files under test. What `--record` writes is not among them.
+ * @type {() => string | undefined}
+ */
+export const testedTree = () => treeId([COMMITTED, GATE_RESULTS]);
+
 const write = (file, value) => writeFileSync(file, `${JSON.stringify(value, undefined, 2)}\n`);
 
 /** @param {string} folder for the files of this machine, which git ignores */
 export const openRecord = (folder) => {
-  // Recording durations does not count as a change of the files.
-  const tree = treeId([COMMITTED]);
+  const tree = testedTree();
   const [measuredFile, passedFile, committedFile] = [join(folder, 'durations.json'), join(folder, 'passed.json'), join(root, COMMITTED)];
   const before = read(passedFile);
   const passed = tree !== undefined && before.tree === tree ? before.suites : {};
@@ -25,7 +33,7 @@ export const openRecord = (folder) => {
       write(measuredFile, measured);
       passed[suite.name] = { passed: count, skipped };
       // A file may have changed while the suite ran.
-      if (tree !== undefined && treeId([COMMITTED]) === tree) write(passedFile, { tree, suites: passed });
+      if (tree !== undefined && testedTree() === tree) write(passedFile, { tree, suites: passed });
     },
     /** For other machines. */
     commitDurations: () => write(committedFile, Object.fromEntries(Object.entries({ ...committed, ...measured }).sort(([one], [other]) => (one < other ? -1 : 1)))),
