@@ -24,8 +24,10 @@ done
 sed -i '/^holdfast:/d' /etc/passwd /etc/shadow /etc/group /etc/gshadow
 mkdir /run/bin
 printf '#!/bin/sh\\n%s "$@" && echo created >> /run/created\\n' "$(command -v useradd)" > /run/bin/useradd
+# As if the other program had made each folder a moment earlier.
+printf '#!/bin/sh\\n/bin/mkdir "$@"; /bin/mkdir "$@"\\n' > /run/bin/mkdir
 PATH=/run/bin:$PATH
-chmod +x /run/bin/useradd
+chmod +x /run/bin/*
 python3 -c "$@"
 cat /run/created`;
 

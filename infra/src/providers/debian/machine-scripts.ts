@@ -187,7 +187,7 @@ if ! id -u ${ACCOUNT} > /dev/null 2>&1; then
     useradd --system --user-group --home-dir ${DATA_DIRECTORY} --no-create-home --shell /usr/sbin/nologin ${ACCOUNT} || id -u ${ACCOUNT} > /dev/null
 fi
 mkdir -p ${SCRIPTS_DIRECTORY} ${ROOT_DIRECTORY} ${WANTED_DIRECTORY}
-[ -d ${DATA_DIRECTORY} ] || mkdir -m 700 ${DATA_DIRECTORY}
+mkdir -p -m 700 ${DATA_DIRECTORY}
 [ "$(stat -c %U ${DATA_DIRECTORY})" = ${ACCOUNT} ] || chown ${ACCOUNT}:${ACCOUNT} ${DATA_DIRECTORY}
 ${Object.entries(SCRIPTS).map(([name, text]) => installing(`${SCRIPTS_DIRECTORY}/${name}`, text)).join('')}`;
 

@@ -34,7 +34,7 @@ export const MOUNT_DATA = `set -eu
 umask 022
 mountpoint -q "$2" || { echo "No disk is mounted on $2. Mount it." >&2; exit 1; }
 printf '%s\\n' "$1" "$2" > ${RECORD}
-[ -d "$1" ] || mkdir -m 700 "$1"
+[ -d "$1" ] || mkdir -m 700 "$1" || [ -d "$1" ]
 mkdir -p ${DATA_DIRECTORY}
 mountpoint -q ${DATA_DIRECTORY} || chmod 0 ${DATA_DIRECTORY}
 cat > ${UNITS}/${UNIT} << END
