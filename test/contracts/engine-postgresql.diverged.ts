@@ -69,12 +69,16 @@ const keeping = (context: Context): void => {
     TEST_TIMEOUT_MS,
   );
 
-  it(
-    'does not pass off rewound data as its own, if that was removed before the rejoin fell back to a copy',
-    async () => {
+  it.each([
+    ['rewound', 750],
+    ['copied', 770],
+  ])(
+    'does not pass off %s data as its own, if that was removed before the rejoin fell back to a copy',
+    async (how, lost) => {
       const { harness, cluster, replica } = context;
       const { machine } = cluster.primary;
-      await part(context, 750);
+      await part(context, lost);
+      if (how === 'copied') await machine.writeFile(LAYOUT.condemned, '');
       const failing = failingAt(/^mkdir .*pg_replslot/, cluster.primary);
       await expect(harness.engine.rejoinAsReplica(failing, replica, harness.credentials, never())).rejects.toThrow('interrupted');
       const { kept: own } = JSON.parse(await machine.readFile(LAYOUT.rejoined)) as { kept: KeptData };

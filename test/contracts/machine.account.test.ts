@@ -37,6 +37,6 @@ describe('two programs that need the account at once', () => {
     ['a server', ['sh', '-c', preparation()]],
   ])('create it once on %s', (_, program) => {
     const argv = ['--mount', '--pid', '--kill-child', '--mount-proc', 'sh', '-ec', ON_A_NEW_SERVER, 'sh', RACE, ...program];
-    expect(execFileSync('unshare', argv, { cwd: REPOSITORY_ROOT, encoding: 'utf8', stdio: 'pipe', timeout: 60_000 })).toBe('created\n');
+    expect(execFileSync('unshare', argv, { cwd: REPOSITORY_ROOT, encoding: 'utf8', stdio: 'pipe', timeout: 60_000, killSignal: 'SIGKILL' })).toBe('created\n');
   });
 });

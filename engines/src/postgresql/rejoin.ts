@@ -153,6 +153,7 @@ const attempt = async (rejoin: Rejoin, way: Rejoined['way'], relation: LogRelati
   if (way === 'rewind' && !(await rewind(rejoin, relation, memory))) return false;
   if (way === 'clone') {
     await clearForCopy(rejoin, relation, memory);
+    await memory.write({ isReplaced: true });
     await node.machine.removePath(LAYOUT.condemned);
     await cloneFrom(rejoin);
   }
@@ -235,7 +236,7 @@ const rewind = async (rejoin: Rejoin, relation: LogRelation, memory: Memory): Pr
     if (!(error instanceof CommandFailed) || error.exitCode === 'cancelled') throw error;
     return false;
   }
-  await memory.write({ isRewound: true });
+  await memory.write({ isReplaced: true });
   await renameDirectory(node, LAYOUT.rewinding, LAYOUT.data);
   return true;
 };
@@ -295,7 +296,7 @@ interface Remembered extends Partial<Rejoined> {
   readonly timeline: number;
   readonly finished: boolean;
   /** The data directory no longer has the writes that the upstream lacks. */
-  readonly isRewound?: true;
+  readonly isReplaced?: true;
 }
 
 /** Records the progress of a rejoin in a file on the node, so that a repeated call returns the same result. */
@@ -330,7 +331,7 @@ class Memory {
   async keep(contents: KeptData['contents']): Promise<KeptData> {
     const [{ machine }, first] = [this.rejoin.node, this.current.kept];
     const kept = await planToKeep(machine, contents);
-    if (this.current.isRewound) return kept;
+    if (this.current.isReplaced) return kept;
     if (first === undefined || !(await machine.fileExists(first.contents === 'data' ? `${first.path}/${LAYOUT.data}` : first.path))) await this.write({ kept });
     return kept;
   }
