@@ -9,7 +9,7 @@ import { GATE } from '../test/gate/parts.mjs';
 import { openGateRecord } from './lib/gate-record.mjs';
 import { gateReport, verdictOf } from './lib/gate-report.mjs';
 import { ciSuites, gateSuites, longestFirst, partInTurn } from './lib/gate.mjs';
-import { GATE_RESULTS, openRecord, testedTree } from './lib/record.mjs';
+import { GATE_RESULTS, openRecord, RECORDED, testedTree } from './lib/record.mjs';
 import { collectResults, withInterruption } from './lib/results.mjs';
 import { nodeProgram, root, runLimited } from './lib/run-limited.mjs';
 import { runSource } from './lib/run-source.mjs';
@@ -204,7 +204,7 @@ const runGate = async (args) => {
     return say(`In one run: about ${clock(predictMs(wanted, LANES))}`);
   }
 
-  const head = headOf();
+  const head = headOf(root, RECORDED);
   const { tree, resultOf, keep, forget, share } = openGateRecord(join(logs, 'gate.json'), testedTree, join(root, GATE_RESULTS));
   if (!options.report) {
     checkPrerequisites(wanted);

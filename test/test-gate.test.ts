@@ -122,6 +122,15 @@ it('a pass on this machine does not hide a failure on another', () => {
   expect(verdictOf([suite('e2e/a')], here.resultOf)).toBe('failed');
 });
 
+it('an interrupted rerun does not erase a shared pass', () => {
+  const [here, there] = ['reruns', 'resumes'].map((name) => openGateRecord(join(folder, name), () => 'tree', join(folder, 'passes')));
+  here.keep(result());
+  here.share();
+  here.forget(suite('e2e/a'));
+  here.share();
+  expect(verdictOf([suite('e2e/a')], there.resultOf)).toBe('passed');
+});
+
 describe('the command, with real jest in a small repository,', () => {
   const JOURNEY = `
     const { HOLDFAST_TEST_JOURNEY: name = 'mysql', HOLDFAST_TEST_CHAPTERS: chapters, FAILS_ONCE } = process.env;
@@ -179,7 +188,11 @@ describe('the command, with real jest in a small repository,', () => {
     run('gate one --record', { FAILS_ONCE: 'mysql' });
     expect(readFileSync(join(cwd, 'test/gate/results.generated.json'), 'utf8')).not.toMatch('two-writers');
     rmSync(join(cwd, 'tmp/test'), { recursive: true });
-    expect(run('gate')).toMatchObject({ runs: 'mysql valkey', last: '3 passed, 1 failed', stdout: expect.stringMatching(/journey\/mysql: deploy/) });
+    expect(run('gate')).toMatchObject({
+      runs: 'mysql valkey',
+      last: '3 passed, 1 failed',
+      stdout: expect.stringMatching(/\(clean\)[^]*journey\/mysql: deploy/),
+    });
     writeFileSync(join(cwd, 'new'), '');
     expect(run('gate --report').last).toBe('0 passed, 0 failed');
   });

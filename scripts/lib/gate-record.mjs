@@ -28,8 +28,12 @@ export const openGateRecord = (file, currentTree, sharedFile) => {
   const tree = currentTree();
   /** Results that belong to no known tree. They are reported, but not stored. */
   const unstored = new Map();
+  const entriesIn = (path) => {
+    const stored = readJson(path);
+    return tree !== undefined && stored.tree === tree ? stored.suites : {};
+  };
   const read = () => {
-    const [own, shared] = [file, sharedFile].map(readJson).map((stored) => (tree !== undefined && stored.tree === tree ? stored.suites : {}));
+    const [own, shared] = [file, sharedFile].map(entriesIn);
     const adopted = Object.entries(shared).filter(([name, entry]) => own[name] === undefined || failuresOf(entry) > failuresOf(own[name]));
     return { ...own, ...Object.fromEntries(adopted) };
   };
@@ -53,7 +57,8 @@ export const openGateRecord = (file, currentTree, sharedFile) => {
       if (entry?.result !== undefined) write(name, { earlierFailures: failuresOf(entry) });
     },
     share: () => {
-      const entries = Object.entries(read()).map(([name, entry]) => [name, withoutOutput(entry)]);
+      const known = Object.entries(read()).filter(([, entry]) => entry.result !== undefined || failuresOf(entry) > 0);
+      const entries = [...Object.entries(entriesIn(sharedFile)), ...known].map(([name, entry]) => [name, withoutOutput(entry)]);
       if (entries.length > 0) writeFileSync(sharedFile, `${JSON.stringify({ tree, suites: Object.fromEntries(entries) }, undefined, 2)}\n`);
     },
   };

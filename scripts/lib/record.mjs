@@ -7,12 +7,14 @@ import { treeId } from './working-tree.mjs';
 
 /** Lets another machine resume the gate. */
 export const GATE_RESULTS = 'test/gate/results.generated.json';
+/** What `--record` writes. It does not count as a change of the files. */
+export const RECORDED = [COMMITTED, GATE_RESULTS];
 
 /**
- * Returns the id of the files under test. What `--record` writes is not among them.
+ * Returns the id of the files under test.
  * @type {() => string | undefined}
  */
-export const testedTree = () => treeId([COMMITTED, GATE_RESULTS]);
+export const testedTree = () => treeId(RECORDED);
 
 const write = (file, value) => writeFileSync(file, `${JSON.stringify(value, undefined, 2)}\n`);
 

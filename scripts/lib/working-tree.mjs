@@ -48,5 +48,8 @@ export const turnOf = (folder = root) =>
     ? Number.parseInt(git(folder, ['rev-parse', 'HEAD']).slice(0, 6), 16)
     : Number(git(folder, ['rev-list', '--count', 'HEAD']) ?? 0);
 
-/** @type {(folder?: string) => { commit?: string, isDirty: boolean }} */
-export const headOf = (folder = root) => ({ commit: git(folder, ['rev-parse', 'HEAD']), isDirty: git(folder, ['status', '--porcelain']) !== '' });
+/** @type {(folder?: string, except?: string[]) => { commit?: string, isDirty: boolean }} */
+export const headOf = (folder = root, except = []) => ({
+  commit: git(folder, ['rev-parse', 'HEAD']),
+  isDirty: git(folder, ['status', '--porcelain', '--', '.', ...except.map((path) => `:!${path}`)]) !== '',
+});
