@@ -7,7 +7,7 @@ import { predictMs } from './run-suites.mjs';
 const MINUTE = 60_000;
 const PART_MINUTES_MAX = 50;
 /** The goal is 240, and is not met. This keeps the gate from growing meanwhile: lower it as the gate gets shorter. */
-const GATE_MINUTES_MAX = 440;
+const GATE_MINUTES_MAX = 345;
 const BUDGET_LANES = 2;
 /** The suite `unit` has no list of files: jest finds these. */
 const UNIT_TESTS = [
