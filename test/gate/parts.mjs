@@ -6,6 +6,7 @@ export const of = (project, ...names) => names.map((name) => `${project}/${name}
 /**
  * The suites of each part, by their exact names. `simulation` stands for all files of test/simulation.
  * A journey takes most of a part's time, so no part has two long ones. Suites with Docker run one at a time, so such a journey has no other beside it.
+ * Parts start in this order, which keeps the engines on the JVM apart.
  * @type {Record<string, string[]>}
  */
 export const GATE = {
@@ -31,6 +32,7 @@ export const GATE = {
     ...of('contract', 'engine-mysql.mysql', 'engine-mysql.mariadb', 'backups-mysql mysql', 'backups-mysql mariadb', 'migration-mysql mariadb'),
     ...of('contract', 'cdc-mysql mariadb', 'parameters-mysql mariadb', 'live-upgrade-mysql mariadb-10.11-11.8', 'major-upgrade-in-place mariadb-10.11-11.8'),
   ],
+  opensearch: ['journey/opensearch', 'contract/peers-opensearch'],
   galera: ['journey/galera', 'contract/engine-groups mariadb'],
   'group-replication': ['journey/group-replication', 'contract/engine-groups mysql'],
   ssh: [
@@ -38,6 +40,7 @@ export const GATE = {
     ...of('contract', 'machine', 'provider', 'ssh-hosts', 'ssh-transport', 'host-placement', 'host-registry', 'endpoint-on-nodes', 'dns-hook'),
     ...of('contract', 'maker-sources', 'node-access', 'machine-reaper', 'temporal-port', 'passwords'),
   ],
+  kafka: ['journey/kafka', 'contract/peers-kafka'],
   valkey: [
     'journey/valkey',
     ...of('contract', 'engine-redis valkey-9', 'backups-redis valkey-9', 'migration-redis redis-7 valkey-9'),
@@ -45,9 +48,7 @@ export const GATE = {
   ],
   shards: ['journey/shards', 'contract/engine-redis.sharded valkey-9'],
   clouds: ['journey/cloud', 'contract/cloud-accounts', ...of('clouds', 'aws.driver', 'digitalocean.driver', 'hetzner.driver', 'hetzner.document')],
-  machines: of('machines', 'machine.ssh', 'provider.ssh', 'firewall.ssh', 'machine.docker', 'provider.docker'),
-  kafka: ['journey/kafka', 'contract/peers-kafka'],
-  opensearch: ['journey/opensearch', 'contract/peers-opensearch'],
+  machines: of('machines', 'preparation', 'machine.ssh', 'provider.ssh', 'firewall.ssh', 'machine.docker', 'provider.docker'),
   cassandra: ['journey/cassandra', 'contract/peers-cassandra'],
   'other-peers': [
     ...of('journey', 'clickhouse', 'influxdb'),

@@ -269,7 +269,9 @@ const create = (name: string): RunAs => {
   const useradd = ['useradd', '--system', '--user-group', '--no-create-home', '--shell', '/usr/sbin/nologin', name];
   try {
     // useradd looks for the name before it takes its own lock. Of two at once, the second would replace the user with one of another ID.
-    execFileSync('flock', ['/run/holdfast-account.lock', ...useradd], { timeout: TIMEOUT_MS, stdio: 'pipe' });
+    const lock = '/run/holdfast-account.lock';
+    closeSync(openSync(lock, 'a', 0o600));
+    execFileSync('flock', [lock, ...useradd], { timeout: TIMEOUT_MS, stdio: 'pipe' });
   } catch (error) {
     const made = lookUp(name); // Somebody else may have been faster.
     if (made === undefined) throw error;

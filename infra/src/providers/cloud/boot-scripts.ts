@@ -1,10 +1,11 @@
 // What is run as root on a new cloud machine. All scripts can be repeated, and take their input as arguments.
 import { LEASE_PORT } from '../debian/lease-script.js';
+import { rootLock } from '../debian/root-lock.js';
 
 const HOST_KEY = '/etc/ssh/holdfast_host_key';
 const SETTINGS = '/etc/holdfast-network';
 const KEEPER = '/usr/local/sbin/holdfast-network';
-const LOCKED = 'exec 9> /run/holdfast-boot.lock; flock 9';
+const LOCKED = rootLock('boot');
 
 /** Prints the fingerprint of a host key that never leaves the machine. cloud-init holds apt's lock until it ends; a vendor's script that fails in it does no harm. */
 export const MAKE_HOST_KEY: string = `set -eu

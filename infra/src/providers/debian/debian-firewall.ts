@@ -3,6 +3,7 @@ import { CommandFailed, type Firewall } from '@holdfast/domain';
 import { ROOT_DIRECTORY } from './transport.js';
 import type { DebianSoftware } from './debian-software.js';
 import { capture, type MachineRunner } from './machine-runner.js';
+import { rootLock } from './root-lock.js';
 
 const ASK_MS = 30_000;
 /** Ten thousand ranges take half a second; the machine may be busy. */
@@ -140,8 +141,7 @@ include "${CONTROLLERS}"
 const LOCKED = `set -eu
 umask 077
 command -v nft > /dev/null || exit ${NFT_MISSING}
-exec 9> /run/holdfast-access.lock
-flock -w 60 9
+${rootLock('access', 60)}
 is_loaded() { nft list chain ${TABLE} input > /dev/null 2>&1; }`;
 
 /**

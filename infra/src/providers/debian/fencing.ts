@@ -37,6 +37,7 @@ sub highest_token {
 sub record_token {
   my ($token) = @_;
   open(my $lock, '>>', '${TOKEN_PATH}.lock') or die "$!\\n";
+  chmod(0600, $lock) or die "$!\\n";
   flock($lock, Fcntl::LOCK_EX()) or die "$!\\n";
   return if highest_token() >= $token;
   open(my $file, '>', '${TOKEN_PATH}.new') or die "$!\\n";

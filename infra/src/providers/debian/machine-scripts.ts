@@ -3,6 +3,7 @@ import { ACCOUNT, DATA_DIRECTORY, ROOT_DIRECTORY, WANTED_DIRECTORY } from './tra
 import { ADDRESS_SCRIPT } from './address-script.js';
 import { LEASE_SCRIPT } from './lease-script.js';
 import { RUNNER_SCRIPT, SESSION_SCRIPT } from './runner-script.js';
+import { rootLock } from './root-lock.js';
 
 /** Exit codes of the exchange script. */
 export const EXCHANGE_EXIT_CODES = { missing: 44, refused: 45, timeout: 46, tooLong: 47 } as const;
@@ -152,8 +153,7 @@ remove() {
   fi
 }
 
-exec 9> /run/holdfast-services.lock
-flock -w 180 9
+${rootLock('services', 180)}
 "$verb" "$@"
 `;
 
@@ -183,6 +183,7 @@ export const preparation = (): string => `set -eu
 umask 022
 if ! id -u ${ACCOUNT} > /dev/null 2>&1; then
   # Of two useradd at once, the second would replace the account with one of another ID.
+  (umask 077; : >> /run/holdfast-account.lock)
   flock -w 60 /run/holdfast-account.lock \\
     useradd --system --user-group --home-dir ${DATA_DIRECTORY} --no-create-home --shell /usr/sbin/nologin ${ACCOUNT} || id -u ${ACCOUNT} > /dev/null
 fi

@@ -1,7 +1,9 @@
-// The system account is created once, also when two programs need it at the same moment. Needs root.
+// The account and the locks that Holdfast creates as root, in a mount namespace.
 import { execFileSync } from 'node:child_process';
 import { describe, expect, it } from '@jest/globals';
-import { preparation } from '../../infra/src/providers/debian/machine-scripts.js';
+import { USE_HOST_KEY } from '../../infra/src/providers/cloud/boot-scripts.js';
+import { FENCING_FUNCTIONS } from '../../infra/src/providers/debian/fencing.js';
+import { preparation, SERVICES_PATH } from '../../infra/src/providers/debian/machine-scripts.js';
 import { REPOSITORY_ROOT } from '../support/repository-root.js';
 
 /** Takes the lock of the password file, and releases it once both programs wait for that or for each other. */
@@ -16,7 +18,11 @@ sys.exit(max(each.wait() for each in programs))`;
 
 /** All changes stay in the mount namespace. */
 const ON_A_NEW_SERVER = `
-for folder in /run /var/lib /var/log; do mount -t tmpfs none $folder; done
+mount -t tmpfs none /run
+mkdir /run/repository
+mount --rbind . /run/repository
+cd /run/repository
+for folder in /var/lib /var/log; do mount -t tmpfs none $folder; done
 for folder in /etc /usr/local/lib; do
   mkdir -p /run/upper$folder /run/work$folder
   mount -t overlay -o lowerdir=$folder,upperdir=/run/upper$folder,workdir=/run/work$folder none $folder
@@ -27,16 +33,27 @@ printf '#!/bin/sh\\n%s "$@" && echo created >> /run/created\\n' "$(command -v us
 # As if the other program had made each folder a moment earlier.
 printf '#!/bin/sh\\n/bin/mkdir "$@"; /bin/mkdir "$@"\\n' > /run/bin/mkdir
 PATH=/run/bin:$PATH
-chmod +x /run/bin/*
-python3 -c "$@"
-cat /run/created`;
+chmod +x /run/bin/*`;
+
+const onNewServer = (script: string, ...args: string[]) => {
+  const argv = ['--mount', '--pid', '--kill-child', '--mount-proc', 'sh', '-ec', `${ON_A_NEW_SERVER}\n${script}`, 'sh', ...args];
+  return execFileSync('unshare', argv, { cwd: REPOSITORY_ROOT, encoding: 'utf8', stdio: 'pipe', timeout: 60_000, killSignal: 'SIGKILL' });
+};
 
 describe('two programs that need the account at once', () => {
   it.each([
     ["Holdfast's own host", [process.execPath, '--eval', "require('./infra/dist/toolchain/index.js').unprivilegedUser()"]],
     ['a server', ['sh', '-c', preparation()]],
   ])('create it once on %s', (_, program) => {
-    const argv = ['--mount', '--pid', '--kill-child', '--mount-proc', 'sh', '-ec', ON_A_NEW_SERVER, 'sh', RACE, ...program];
-    expect(execFileSync('unshare', argv, { cwd: REPOSITORY_ROOT, encoding: 'utf8', stdio: 'pipe', timeout: 60_000, killSignal: 'SIGKILL' })).toBe('created\n');
+    expect(onNewServer('python3 -c "$@"; cat /run/created; stat -c %a /run/holdfast-account.lock', RACE, ...program)).toBe('created\n600\n');
   });
+});
+
+it("no other user can open root's locks, and so block services or fencing", () => {
+  const script = `umask 022; sh -c "$1"; sh ${SERVICES_PATH} true a; perl -e "$2 record_token(1)"; sh -c "$3"
+    find /run/holdfast* /var/lib -name '*.lock' -printf '%m %f\\n' | sort`;
+  const untilLocked = USE_HOST_KEY.replace(/(flock .*)[^]*/, '$1');
+  expect(onNewServer(script, preparation(), FENCING_FUNCTIONS, untilLocked).trim().split('\n')).toEqual(
+    ['fencing-token', 'holdfast-account', 'holdfast-boot', 'holdfast-services'].map((name) => `600 ${name}.lock`),
+  );
 });
