@@ -8,7 +8,7 @@ import { parseArgs } from 'node:util';
 import { GATE } from '../test/gate/parts.mjs';
 import { openGateRecord } from './lib/gate-record.mjs';
 import { gateReport, verdictOf } from './lib/gate-report.mjs';
-import { ciSuites, gateSuites, longestFirst, partInTurn } from './lib/gate.mjs';
+import { ciSuites, GATE_LANES, gateSuites, longestFirst, partInTurn } from './lib/gate.mjs';
 import { GATE_RESULTS, openRecord, RECORDED, testedTree } from './lib/record.mjs';
 import { collectResults, withInterruption } from './lib/results.mjs';
 import { nodeProgram, root, runLimited } from './lib/run-limited.mjs';
@@ -44,7 +44,7 @@ const HELP = `./holdfast test [NAME …] [options]
   Random faults on servers over SSH, for as long as you like: see ./holdfast test soak --help`;
 
 const MINUTE = 60_000;
-const LANES = Number(process.env.HOLDFAST_TEST_LANES ?? 2);
+const LANES = Number(process.env.HOLDFAST_TEST_LANES ?? (process.argv[2] === 'gate' ? GATE_LANES : 2));
 const ALIVE_MS = 2 * MINUTE;
 const INSTALL_TRIES = 3;
 

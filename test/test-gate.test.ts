@@ -12,7 +12,7 @@ import { repository } from './tidy/repository-files.js';
 const load = (path: string) => import(join(repository, `${path}.mjs`));
 const { ciSuites, gateFaults, gateSuites, partInTurn } = await load('scripts/lib/gate');
 const { openGateRecord } = await load('scripts/lib/gate-record');
-const { verdictOf } = await load('scripts/lib/gate-report');
+const { elapsedMs, verdictOf } = await load('scripts/lib/gate-report');
 const { withInterruption } = await load('scripts/lib/results');
 const { fileSuites } = await load('scripts/lib/suites');
 const { supportMatrix } = await load('scripts/lib/support-matrix');
@@ -45,14 +45,14 @@ describe('the check of the list', () => {
     ['not-listed', 'journey/new', { suites: [...suites, suite('journey/new')] }],
   ])('finds %s: %s', (code, subject, changes) => expect(gateFaults({ ...good, ...changes })).toEqual([{ code, subject }]));
 
-  it('counts two lanes, but only one for Docker', () => {
+  it('counts several lanes, but only one for Docker', () => {
     const faults = (uses: string[]) => gateFaults({ suites: [suite('a', 30, uses), suite('b', 30, uses)], files: [], gate: { both: ['a', 'b'] }, leftOut: [] });
     expect([faults([]), faults(['docker'])]).toMatchObject([[], [{ code: 'over-budget' }]]);
   });
   it('limits the whole, although each part fits', () => {
     const many = Array.from({ length: 18 }, (_, at) => suite(`s${at}`, 49));
     const gate = Object.fromEntries(many.map(({ name }) => [name, [name]]));
-    expect(gateFaults({ suites: many, files: [], gate, leftOut: [] })).toEqual([{ code: 'over-budget', subject: expect.stringContaining('441') }]);
+    expect(gateFaults({ suites: many, files: [], gate, leftOut: [] })).toEqual([{ code: 'over-budget', subject: expect.stringContaining('294') }]);
   });
 });
 
@@ -94,6 +94,11 @@ it.each([
 ] as const)('the support matrix credits the journey %s with %s: %s', (name, feature, isCredited) => {
   const row = new RegExp(`journey/${name}.*in the gate`).exec(supportMatrix(ENGINES, domain, JOURNEYS));
   expect(row?.[0].includes(domain.FEATURE_TITLES[feature])).toBe(isCredited);
+});
+
+it('the elapsed time counts suites side by side once, and no pause', () => {
+  const results = Object.entries({ 100: 50, 110: 10, 140: 20, 900: 5 }).map(([start, durationMs]) => ({ startedMs: Number(start), durationMs }));
+  expect(elapsedMs(results.toReversed())).toBe(65);
 });
 
 it('an interrupted run has failed', () => {

@@ -35,6 +35,20 @@ export const verdictOf = (suites, resultOf) => {
 };
 
 /**
+ * Returns the time during which any suite ran, which leaves out the pauses of a resumed gate.
+ * @type {(results: Result[]) => number}
+ */
+export const elapsedMs = (results) => {
+  const spans = results.map(({ startedMs = 0, durationMs }) => [startedMs, startedMs + durationMs]).sort(([one], [other]) => one - other);
+  let [totalMs, countedUntil] = [0, 0];
+  for (const [start, end] of spans) {
+    totalMs += Math.max(0, end - Math.max(start, countedUntil));
+    countedUntil = Math.max(countedUntil, end);
+  }
+  return totalMs;
+};
+
+/**
  * Reports on the whole gate, also on parts that were run earlier or not at all. The last line is `N passed, N failed`.
  * @param {{ commit?: string, isDirty: boolean, tree?: string, suites: object[], resultOf: (suite: object) => Result | undefined }} gate
  * @returns {string}
@@ -58,7 +72,7 @@ export const gateReport = ({ commit = 'unknown', isDirty, tree = 'unknown', suit
     ...section('Not run:', notRun),
     ...section('Failed:', failureLines(results)),
     '',
-    `Gate: ${verdictOf(suites, resultOf)}. ${results.length} of ${suites.length} suites have run; their times add up to ${clock(sumOf(results).durationMs)}.`,
+    `Gate: ${verdictOf(suites, resultOf)}. ${results.length} of ${suites.length} suites have run, in ${clock(elapsedMs(results))}.`,
     countsOf(sumOf(results)),
   ].join('\n');
 };

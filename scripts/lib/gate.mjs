@@ -6,9 +6,9 @@ import { predictMs } from './run-suites.mjs';
 
 const MINUTE = 60_000;
 const PART_MINUTES_MAX = 50;
-/** The goal is 240, and is not met. This keeps the gate from growing meanwhile: lower it as the gate gets shorter. */
-const GATE_MINUTES_MAX = 345;
-const BUDGET_LANES = 2;
+const GATE_MINUTES_MAX = 240;
+/** Most of the gate's suites wait for servers about half the time, so it takes three to keep two cores busy. */
+export const GATE_LANES = 3;
 /** The suite `unit` has no list of files: jest finds these. */
 const UNIT_TESTS = [
   /^(?:domain|workflows|activities|infra|engines|client|services)\/(?:.*\/)?src\/(?!.*\.int\.test)/,
@@ -56,7 +56,7 @@ export const gateFaults = ({ suites, files, gate, leftOut }) => {
   const withoutVariant = ({ name }) => name.split(' ')[0];
   const listedFiles = new Set([...chosen, ...suites.filter((suite) => leftOut.includes(withoutVariant(suite)))].flatMap((suite) => suite.files));
   const over = (name, own, minutesMax) => {
-    const minutes = Math.ceil(predictMs(own, BUDGET_LANES) / MINUTE);
+    const minutes = Math.ceil(predictMs(own, GATE_LANES) / MINUTE);
     return minutes > minutesMax ? [`${name}: ${minutes} of ${minutesMax} minutes`] : [];
   };
   const suitesOf = (part) => chosen.filter(({ gatePart }) => gatePart === part);

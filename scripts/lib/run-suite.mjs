@@ -10,7 +10,7 @@ import { TOOLING_TESTS } from './suites.mjs';
  * @typedef {import('./suites.mjs').Suite & { testName?: string, isRepeat?: boolean }} Suite
  * @typedef {{ title: string, status: string, durationMs: number }} Chapter
  * @typedef {{ suite: Suite, passed: number, failed: number, skipped: number, durationMs: number, stopped: boolean, notes: string[],
- *   failedTitles?: string[], chapters?: Chapter[], earlierFailures?: number, isOfOtherFiles?: boolean }} Result
+ *   startedMs?: number, failedTitles?: string[], chapters?: Chapter[], earlierFailures?: number, isOfOtherFiles?: boolean }} Result
  */
 
 const MINUTE = 60_000;
@@ -48,6 +48,7 @@ export const runSuite = async (suite, { logs, env, stop }) => {
   const isCheck = suite.part === 'check';
   const limitMs = Math.max(LIMIT_MS_MIN, LIMIT_MS, suite.expectedMs * LIMIT_FACTOR);
   const folder = makeOwnFolder();
+  const startedMs = Date.now();
   const ended = await runLimited(isCheck ? [node, join(root, 'scripts/check.mjs'), '--report', jsonFile] : jestCommand(suite, jsonFile), {
     timeoutMs: limitMs,
     logFile: join(logs, `${fileName}.log`),
@@ -58,5 +59,5 @@ export const runSuite = async (suite, { logs, env, stop }) => {
   const counts = isCheck ? countCheck(jsonFile, ended) : countJest(jsonFile, { ...ended, limitMs });
   const notes = left.length > 0 && counts.failed === 0 && !ended.stopped ? [`It left behind, and the runner ended: ${left.join(', ')}.`] : [];
   const chapters = suite.part === 'journey' ? chaptersOf(jsonFile) : [];
-  return { suite, chapters, durationMs: ended.durationMs, stopped: ended.stopped, ...counts, notes: [...counts.notes, ...notes] };
+  return { suite, chapters, startedMs, durationMs: ended.durationMs, stopped: ended.stopped, ...counts, notes: [...counts.notes, ...notes] };
 };
