@@ -128,6 +128,8 @@ export class ConfigurationActivities
 
   async restartReplica(context: StepContext, nodeId: string, when?: 'after-primary'): Promise<void> {
     const open = await this.clusters.open(context);
+    // A former primary would start as a primary.
+    if (memberOf(open.cluster, nodeId).status === 'fenced') return;
     await unlessDown(open, nodeId, async () => {
       const [node, credentials] = [await claimedNode(open, nodeId), await this.clusters.credentials(context)];
       await replicated(open).start(node, credentials);

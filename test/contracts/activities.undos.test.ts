@@ -235,3 +235,12 @@ describe('an undone remove-node', () => {
     expect(scene.world.calls.filter((call) => call.startsWith(`confirming ${THIRD.name}`))).toEqual([false, true].map((confirms) => `confirming ${THIRD.name} ${confirms}`));
   }, TEST_MS);
 });
+
+it('a restart leaves a fenced replica stopped, since it may be a former primary', async () => {
+  const scene = await during('add-extensions');
+  await scene.write([{ type: 'NodeFenced', data: { clusterId: scene.clusterId, nodeId: scene.id(3) } }]);
+  const calls: string[] = [];
+  scene.world.gate = async (call) => void calls.push(call);
+  await scene.run((a, c, id) => a.startNode(c, id(3), 'unless-fenced').then(() => a.restartReplica(c, id(3))));
+  expect(calls).toEqual([]);
+});

@@ -195,7 +195,7 @@ export const stopNodes = (
   ...how: ['fail-if-lost'?]
 ): void => {
   const { nodes } = cluster;
-  const { startsTogether } = topologyOf(cluster);
+  const { startsTogether, hasShards } = topologyOf(cluster);
   // A cluster whose deployment did not finish may have no primary.
   const primaries = nodes.filter(({ role }) => role === 'primary' || role === 'shard-primary');
   const replicas = nodes.filter((node) => !primaries.includes(node));
@@ -226,7 +226,7 @@ export const stopNodes = (
         if (startsTogether) return group.startGroup(nodes.map(({ id }) => id));
         // A primary that is lost meanwhile can be replaced only once this operation has ended.
         await each(primaries, ({ id }) => engine.startNode(id, 'unless-lost'));
-        await each(replicas, ({ id }) => engine.startNode(id, 'unless-lost'));
+        await each(replicas, ({ id, status }) => engine.startNode(id, status === 'fenced' && !hasShards ? 'unless-fenced' : 'unless-lost'));
       },
     },
     // One unreachable node must not block the operation on all the others.

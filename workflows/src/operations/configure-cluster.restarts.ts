@@ -50,7 +50,7 @@ const listFormerSteps = ({ cluster, forwardStep }: Given, { concerns, isAnyPendi
       } else {
         for (const id of isAnyPending() ? replicaIds : []) {
           await engine.stopNode(id);
-          await engine.startNode(id);
+          await engine.startNode(id, 'unless-fenced');
           await engine.verifyReplication(primary.id, [id]);
         }
       }

@@ -129,7 +129,7 @@ const restartWarnings = (cluster: ClusterShape, input: Input): string[] => {
 const tuneReplica = async ({ engine }: StepTools, cluster: ClusterShape, replica: ClusterNode, primary: ClusterNode): Promise<void> => {
   const { restartNeeded } = await engine.applyTuning(replica.id);
   if (restartNeeded.length > 0) await (commitsWait(cluster) ? engine.stopNode(replica.id, 'writes-wait') : engine.stopNode(replica.id));
-  await engine.startNode(replica.id);
+  await engine.startNode(replica.id, 'unless-fenced');
   await engine.verifyReplication(primary.id, [replica.id]);
 };
 

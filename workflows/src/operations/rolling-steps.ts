@@ -28,7 +28,7 @@ export const checkNodes = ({ cluster, step }: Pick<RunbookGiven, 'cluster' | 'st
 export const oneAtATime = async <R>({ engine, patched }: StepTools, nodes: readonly ClusterNode[], work: (node: ClusterNode) => Promise<R>): Promise<R[]> => {
   const guarded = nodes.filter(({ role }) => role === 'replica' && patched('restarts-only-while-healthy'));
   // An earlier attempt may have ended between a stop and its start.
-  for (const { id } of guarded) await engine.startNode(id, 'unless-lost');
+  for (const { id, status } of guarded) await engine.startNode(id, status === 'fenced' ? 'unless-fenced' : 'unless-lost');
   const results: R[] = [];
   for (const node of nodes) {
     if (guarded.includes(node)) await engine.expectHealthy();
