@@ -11,7 +11,7 @@ import type { TestStack } from '../support/test-stack.js';
 import { readCluster } from '../support/truth.js';
 import { Application } from './application.js';
 import { Capture } from './capture.js';
-import { isSql } from './chapter.js';
+import { hasShards, isSql } from './chapter.js';
 import { differences, namedBy, type NamedChange } from './differences.js';
 import { NODES_DIFFER, readInventory, type Inventory, type Login } from './inventory/index.js';
 import { canonical } from './inventory/inventory.js';
@@ -101,7 +101,20 @@ export class Life {
       await writer.nextWrite();
       expect({ table: writer.table, lost: await writer.missing() }).toEqual({ table: writer.table, lost: [] });
     }
+    await this.expectOnEveryServer();
     await this.capture.expectComplete();
+  }
+
+  /** Where each server has a whole copy. */
+  private async expectOnEveryServer(): Promise<void> {
+    if (hasPeers(this.journey) || hasShards(this.journey)) return;
+    const acknowledged = [...this.application.acknowledged];
+    for (const { name, address, port } of (await this.cluster()).nodes) {
+      await holdsSoon(async () => {
+        const rows = new Set(await this.rowsAt(`${address}:${port}`));
+        expect({ name, lost: acknowledged.filter((id) => !rows.has(id)) }).toEqual({ name, lost: [] });
+      });
+    }
   }
 
   /** Takes a new inventory after an operation. Each difference is a finding, unless it is among the changes and the plan names it. */
