@@ -1,6 +1,6 @@
 // `./holdfast test`: the suites to run after every change. `./holdfast test --all`: everything. The last line is always
 // `N passed, N failed`. Whole output of each suite: tmp/test/. See test/README.md.
-import { mkdirSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
@@ -186,7 +186,8 @@ const checkParts = (names) => {
  */
 const checkPrerequisites = (suites) => {
   const needsSpecs = suites.find(({ name }) => /^clouds\/|^journey\/cloud$/.test(name));
-  if (needsSpecs !== undefined && !process.env.HOLDFAST_CLOUD_SPECS) refuse(`${needsSpecs.name} needs HOLDFAST_CLOUD_SPECS. See test/README.md.`);
+  const lacking = ['hetzner-cloud.json', 'digitalocean.json'].find((name) => !existsSync(join(process.env.HOLDFAST_CLOUD_SPECS ?? '/', name)));
+  if (needsSpecs !== undefined && lacking !== undefined) refuse(`${needsSpecs.name} needs ${lacking} in HOLDFAST_CLOUD_SPECS. See test/README.md.`);
   const needsRoot = suites.find(({ uses }) => uses.includes('docker'));
   if (needsRoot !== undefined && process.getuid() !== 0) refuse(`${needsRoot.name} starts containers, so it must run as root.`);
   if (!suites.every(canRun)) refuse('The gate cannot leave out a suite.');
@@ -201,7 +202,7 @@ const runGate = async (args) => {
   const wanted = suites.filter(({ gatePart }) => parts.includes(gatePart));
   if (options.list) {
     for (const part of parts) say(listOf(part, wanted.filter(({ gatePart }) => gatePart === part)));
-    return say(`In one run: about ${clock(predictMs(wanted, LANES))}`);
+    return say(`In one run: about ${Math.round(predictMs(wanted, LANES) / MINUTE)} minutes`);
   }
 
   const head = headOf(root, RECORDED);
@@ -249,6 +250,7 @@ const COMMANDS = new Map([['gate', runGate], ['ci', runCi], ['undo', runUndo]]);
 const words = process.argv.slice(2);
 if (PROGRAMS.has(words[0])) runSource(PROGRAMS.get(words[0]), words.slice(1));
 else if (words.includes('--help') || words.includes('-h')) say(HELP);
+else if (!Number.isInteger(LANES) || LANES < 1) refuse('HOLDFAST_TEST_LANES must be a whole number above 0.');
 else {
   mkdirSync(logs, { recursive: true });
   await (COMMANDS.get(words[0])?.(words.slice(1)) ?? runNamed(words)).catch((problem) => {

@@ -15,6 +15,7 @@ const { openGateRecord } = await load('scripts/lib/gate-record');
 const { elapsedMs, verdictOf } = await load('scripts/lib/gate-report');
 const { withInterruption } = await load('scripts/lib/results');
 const { fileSuites } = await load('scripts/lib/suites');
+const { failureLines } = await load('scripts/lib/summary');
 const { supportMatrix } = await load('scripts/lib/support-matrix');
 const { catchVerdict, drawnFixes } = await load('scripts/lib/undo');
 const { GATE } = await load('test/gate/parts');
@@ -99,6 +100,11 @@ it.each([
 it('the elapsed time counts suites side by side once, and no pause', () => {
   const results = Object.entries({ 100: 50, 110: 10, 140: 20, 900: 5 }).map(([start, durationMs]) => ({ startedMs: Number(start), durationMs }));
   expect(elapsedMs(results.toReversed())).toBe(65);
+});
+
+it('names the message of a suite that cannot be loaded, not the code that threw it', () => {
+  const note = `a.test.ts\n● Test suite failed to run\nNo chapter nope. ${'x'.repeat(400)}\n> 21 | throw new Error(why);\n     |   ^`;
+  expect(failureLines([result({ failed: 1, notes: [note] })])[0]).toContain('No chapter nope.');
 });
 
 it('an interrupted run has failed', () => {
@@ -239,6 +245,7 @@ describe('the command, with real jest in a small repository,', () => {
     for (const words of ['everything', 'gate three', 'ci three', 'gate --repeat-failed', 'gate --chapter deploy', 'unit --chapter deploy', 'undo 0000']) {
       expect({ words, ...run(words) }).toMatchObject({ words, status: 2, runs: '' });
     }
+    expect(run('gate', { HOLDFAST_TEST_LANES: '0' })).toMatchObject({ status: 2, runs: '' });
     expect(run('gate', { HOLDFAST_TEST_CHAPTERS: 'deploy' })).toMatchObject({ status: 2, runs: '' });
   });
 });

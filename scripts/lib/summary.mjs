@@ -6,6 +6,8 @@ const NOTES_SHOWN = 20;
 const CAUSE_LENGTH_MAX = 400;
 /** Lines of jest, the compiler and the linter that say what is wrong. */
 const TELLING = /error|●|^[-+] |^(?:Expected|Received)/i;
+/** Stack traces and quoted code. */
+const SOURCE = /^(?:at |(?:> )?\d+ \||\| \^)/;
 
 export const clock = (ms) => `${Math.floor(ms / MINUTE)}:${String(Math.floor((ms % MINUTE) / 1000)).padStart(2, '0')}`;
 export const plural = (count, what) => `${count} ${what}${count === 1 ? '' : 's'}`;
@@ -34,8 +36,8 @@ export const failureLines = (results) =>
 
 const inOneLine = (note) => {
   const [title, ...lines] = note.split('\n').map((line) => line.trim().replaceAll(/\s+/g, ' '));
-  const all = lines.filter((line) => line !== '' && !line.startsWith('at '));
-  const telling = all.filter((line) => TELLING.test(line));
+  const all = lines.filter((line) => line !== '' && !SOURCE.test(line));
+  const telling = all.filter((line, at) => TELLING.test(line) || all[at - 1]?.startsWith('●'));
   const cause = (all.join(' ').length > CAUSE_LENGTH_MAX && telling.length > 1 ? telling : all).join(' ').slice(0, CAUSE_LENGTH_MAX);
   return cause === '' ? title : `${title} — ${cause}`;
 };

@@ -17,7 +17,10 @@ if (row === undefined) throw new Error(`There is no journey ${name}. There are: 
 const kills = process.env['HOLDFAST_TEST_KILLS'];
 const server = process.env['HOLDFAST_TEST_SERVER'];
 const journey = server === undefined ? row : withServer(row, server);
-const run = new JourneyRun(kills === undefined ? journey : { ...journey, kills: kills === 'all' ? kills : kills.split(',') });
+const killed = kills === 'all' ? kills : kills?.split(',').filter((each) => each !== '');
+// Refuses unknown names.
+if (Array.isArray(killed)) chaptersOf(journey, killed);
+const run = new JourneyRun({ ...journey, kills: killed ?? journey.kills });
 
 beforeAll(() => run.start());
 afterAll(() => run.stop(), CHAPTER_MS);

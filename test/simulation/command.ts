@@ -8,7 +8,7 @@ import { hasFailed, type CaseResult } from './launch.js';
 import { planted } from './planted.js';
 import { SCENES } from './scenes/index.js';
 import { sequence } from './sequence.js';
-import { nameOf, sweep } from './sweep.js';
+import { nameOf, partsOf, sweep } from './sweep.js';
 
 const USAGE = `Usage: ./holdfast test simulate [OPTIONS]
   --seed N         the first random sequence (default: a random one), or the seed of a sweep (default: 1)
@@ -42,15 +42,22 @@ const OPTIONS = {
 } as const;
 type Options = ReturnType<typeof parseArgs<{ options: typeof OPTIONS }>>['values'];
 
+const refuse = (why: string): never => {
+  console.error(`${why}\n${USAGE}`);
+  return process.exit(2);
+};
+
 const readOptions = (): Options => {
   try {
     const { values } = parseArgs({ options: OPTIONS });
     for (const name of ['seed', 'count', 'faults'] as const) if (!/^\d{1,15}$/.test(values[name] ?? '1')) throw new Error(`--${name} takes a whole number.`);
     if (!(Number(values.minutes ?? 1) > 0)) throw new Error('--minutes takes a number above 0.');
+    const badSeed = values.case?.find((name) => !/^[^@]*(?:@\d{1,15})?$/.test(name));
+    if (badSeed !== undefined) throw new Error(`The seed of ${badSeed} must be a whole number.`);
+    for (const pattern of [values.sweep ?? '', ...(values.case ?? [])]) partsOf(pattern);
     return values;
   } catch (error) {
-    console.error(`${(error as Error).message}\n${USAGE}`);
-    return process.exit(2);
+    return refuse((error as Error).message);
   }
 };
 
@@ -60,10 +67,16 @@ async function* casesOf(options: Options): AsyncGenerator<Played> {
     return yield* sweep({ seed: options.seed ?? '1', pattern: options.sweep, once: options.once === true, faultsPerStep: Number(options.faults ?? Infinity) });
   for (const name of options.case ?? []) {
     const [pattern = '', seed = '1'] = name.split('@');
-    yield* pattern === 'sequence' ? [await sequence(Number(seed))] : sweep({ seed, pattern, once: false });
+    let isKnown = false;
+    for await (const played of pattern === 'sequence' ? [await sequence(Number(seed))] : sweep({ seed, pattern, once: false })) {
+      isKnown = true;
+      yield played;
+    }
+    if (!isKnown) refuse(`There is no case ${name}.`);
   }
   if (options.case !== undefined) return;
   const first = Number(options.seed ?? randomInt(1e9));
+  if (options.seed === undefined) console.error(`Seed: ${first}`);
   const count = Number(options.count ?? (options.minutes === undefined ? 1 : Infinity));
   const endsAt = realNowMs() + Number(options.minutes ?? Infinity) * 60_000;
   for (let seed = first; seed < first + count && realNowMs() < endsAt; seed += 1) yield await sequence(seed);

@@ -32,9 +32,12 @@ const LOOKS = ['machine.metrics', 'server.health', 'leases.grantedMsAgo'];
 
 export const nameOf = ({ operation, variant }: Scene): string => `${operation}/${variant}`;
 
+/** Throws if a part is no regular expression. */
+export const partsOf = (pattern: string): RegExp[] => pattern.split('/').map((part) => new RegExp(`^(${part || '.*'})$`));
+
 /** Plays each scene without a fault, and then once for each step of its plan and each kind of fault. */
 export async function* sweep({ seed, pattern, once, faultsPerStep = FAULTS.length }: SweepOptions): AsyncGenerator<Played> {
-  const parts = pattern.split('/').map((part) => new RegExp(`^(${part || '.*'})$`));
+  const parts = partsOf(pattern);
   const isWanted = (name: string): boolean => name.split('/').every((part, at) => parts[at]?.test(part) ?? true);
   const groups = new Map<string, Target[]>();
   for (const scene of SCENES.filter((each) => isWanted(nameOf(each)))) {
