@@ -45,7 +45,7 @@ describe('a cluster on a cloud', () => {
 
   it('is repaired at once when a former primary accepts writes again', () => {
     const fenced: ClusterEvent = { type: 'NodeFenced', data: { clusterId: CLUSTER_ID, nodeId: idOf(3) } };
-    expect(['hetzner', 'ssh'].map((provider) => needsRepair(spec, clusterOf([fenced], { provider }), seen('up up writable'), after(0)))).toEqual([true, false]);
+    expect(['hetzner', 'ssh'].map((provider) => needsRepair(spec, clusterOf([fenced], { provider }), seen('up up writable'), after(0)))).toEqual([true, true]);
   });
 
   it.each([

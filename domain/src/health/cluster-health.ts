@@ -212,7 +212,7 @@ const isGroupDown: RepairRule = ({ nodes }, readings, isFaulty) => {
   return members.length > 0 && members.every((reading) => isFaulty(reading, GROUP_DOWN_MS));
 };
 
-const replicationNeedsRepair: RepairRule = ({ nodes, provider, unconfirmed, hasSoleCopy }, readings, isFaulty, spec) => {
+const replicationNeedsRepair: RepairRule = ({ nodes, unconfirmed, hasSoleCopy }, readings, isFaulty, spec) => {
   const readingOf = ({ id }: ClusterNode): NodeReading | undefined => readings.find(({ nodeId }) => nodeId === id);
   const primary = nodes.find(({ role }) => role === 'primary');
   const seen = primary && readingOf(primary);
@@ -227,7 +227,7 @@ const replicationNeedsRepair: RepairRule = ({ nodes, provider, unconfirmed, hasS
     if (reading === undefined) return false;
     if ((unconfirmed ?? hasSoleCopy) === true && node.status === 'active' && reading.condition === 'healthy') return true;
     if (node.returning === true && reading.condition === 'healthy') return true;
-    if (isCloudProvider(provider) && node.status === 'fenced' && reading.condition === 'wrong-role') return true;
+    if (node.status === 'fenced' && reading.condition === 'wrong-role') return true;
     const isIdle = node.status === 'fenced' || reading.condition === 'replication-broken' || reading.condition === 'wrong-role';
     return isIdle && isFaulty(reading, FENCED_MS);
   });
