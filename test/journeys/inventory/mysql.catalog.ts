@@ -78,6 +78,10 @@ export const readDefinitions = async (query: Query): Promise<Entry[]> => {
     const [row = {}] = await query(`SHOW CREATE ${kind} ${escapeId(db, true)}.${escapeId(name, true)}`);
     const parts = Object.entries(row).flatMap(([column, value]) => (/^(Create |sql_mode)/.test(column) ? [normalized(value)] : []));
     entries.push([`definition/${db}/${kind}/${name}`, parts.join('; ')]);
+    // Nobody writes to the furnished tables.
+    if (kind === 'table' && /^inv|\/inv_/.test(`${db}/${name}`)) {
+      entries.push([`content/${db}/${name}`, canonical(await query(`SELECT * FROM ${escapeId(db, true)}.${escapeId(name, true)} ORDER BY 1`))]);
+    }
   }
   for (const { db, name, ...trigger } of await query(TRIGGERS)) entries.push([`definition/${db}/trigger/${name}`, canonical(trigger)]);
   for (const { db, name, ...event } of await query(EVENTS)) entries.push([`job/${db}/${name}/definition`, canonical(event)]);

@@ -40,6 +40,7 @@ export const administration = (engine: string, reader: Login, clerk: Login): str
   engine === 'mysql' ? `CREATE DATABASE ${SECOND_DATABASE}` : `CALL holdfast.create_database('${SECOND_DATABASE}')`,
   `ALTER DATABASE ${SECOND_DATABASE} CHARACTER SET latin1 COLLATE latin1_german2_ci`,
   `CREATE TABLE ${SECOND_DATABASE}.entries (id INT PRIMARY KEY, note VARCHAR(80))`,
+  `INSERT INTO ${SECOND_DATABASE}.entries VALUES (1, 'Zoë')`,
   ...[reader, clerk, newLogin('inv_locked')].map(({ user, password }) => `CALL holdfast.create_user('${user}', '${password}')`),
   `CALL holdfast.lock_user('inv_locked', TRUE)`,
   `GRANT SELECT ON ${SECOND_DATABASE}.* TO app`,

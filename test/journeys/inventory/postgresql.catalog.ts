@@ -158,7 +158,17 @@ const OTHER_OBJECTS: readonly string[] = [
   definitions('pg_user_mapping', `array(select item from unnest(umoptions) item where item !~ 'password=' order by 1)`),
 ];
 
+/** Of the furnished objects, which nobody writes to. A sequence may skip values in a crash, but must not start again. */
+const CONTENTS = [
+  `select concat_ws('/', 'content', current_database(), schemaname, tablename),
+     xpath('//r/text()', query_to_xml(format('select t::text as r from %I.%I t order by 1', schemaname, tablename), true, false, ''))::text
+   from pg_tables where schemaname in ('inv', 'books')`,
+  `select concat_ws('/', 'content', current_database(), schemaname, sequencename), 'used'
+   from pg_sequences where schemaname in ('inv', 'books') and last_value is not null`,
+];
+
 export const OF_DATABASE: readonly string[] = [
+  ...CONTENTS,
   ...RELATIONS,
   ...OTHER_OBJECTS,
   rights(`

@@ -51,6 +51,7 @@ export const APPLICATION_OBJECTS = `
   comment on column inv.orders.total is 'In euros';
   comment on function inv.touch() is 'Records the time of a change';
   insert into inv.customers (name) values ('Kim');
+  insert into inv.visits (day) values ('2020-05-01'), ('2022-05-01');
   insert into inv.orders (customer, total) values (1, 12.50)`;
 
 /** Before version 16 the administrator creates users through a function, and cannot alter them. */
@@ -85,6 +86,7 @@ export const administration = (reader: Login, clerk: Login, createsRoles: boolea
 export const SECOND_DATABASE_OBJECTS = `
   create schema books;
   create table books.entries (id bigserial primary key, note text);
+  insert into books.entries (note) values ('Opened');
   alter default privileges revoke execute on functions from public;
   alter role current_user set statement_timeout = '5min';
   alter role current_user in database ${SECOND_DATABASE} set search_path = books, "$user", public`;
