@@ -56,7 +56,8 @@ const makeWhole = async (): Promise<ExistingCluster> => {
   return until('the cluster is whole', async ({ nodes, busyWith, endpoint }) => {
     if (busyWith !== undefined) return false;
     const isWhole = nodes.every(({ id, status, role }) => status === 'active' && (role !== 'primary' || id === endpoint?.leasedNodeId));
-    if (!isWhole) await api.accepted('POST', `/clusters/${scene.name}/repair`, {});
+    // The watcher may be faster.
+    if (!isWhole) expect([202, 409]).toContain((await api.request('POST', `/clusters/${scene.name}/repair`, {})).status);
     return isWhole && (await api.get(`/clusters/${scene.name}`)).body['health']?.['state'] === 'healthy';
   });
 };
