@@ -56,7 +56,7 @@ const processesAt = (folder) =>
   readdirSync('/proc')
     .filter((entry) => /^\d+$/.test(entry) && Number(entry) !== process.pid)
     .map((pid) => ({ pid: Number(pid), name: read(() => readFileSync(`/proc/${pid}/comm`, 'utf8')).trim() }))
-    .filter(({ pid }) => [() => readFileSync(`/proc/${pid}/cmdline`, 'utf8'), () => readlinkSync(`/proc/${pid}/cwd`), () => homeOf(pid)]
+    .filter(({ pid }) => [() => readFileSync(`/proc/${pid}/cmdline`, 'utf8'), () => readlinkSync(`/proc/${pid}/cwd`), () => homeOf(pid), () => rootOf(pid)]
       .some((look) => read(look).includes(folder)) && lives({ pid }));
 
 /**
@@ -64,6 +64,12 @@ const processesAt = (folder) =>
  * @type {(pid: number) => string}
  */
 const homeOf = (pid) => readFileSync(`/proc/${pid}/environ`, 'utf8').split('\0').find((entry) => entry.startsWith('HOLDFAST_HOME=')) ?? '';
+
+/**
+ * The mount of a container's root names the folder of its Docker, which an interruption may kill before it has stopped the container.
+ * @type {(pid: number) => string}
+ */
+const rootOf = (pid) => readFileSync(`/proc/${pid}/mountinfo`, 'utf8').split('\n').find((line) => line.split(' ')[4] === '/') ?? '';
 
 /** Zombies do not count as alive. */
 const lives = ({ pid }) => /^\d+ \(.*\) [^ZX]/s.test(read(() => readFileSync(`/proc/${pid}/stat`, 'utf8')));
