@@ -1,5 +1,5 @@
 // HOLDFAST_TEST_BACKUPS chooses the server: postgresql-18 (the default), postgresql-15, timescaledb-17. The tests follow the life of one cluster, in order.
-import { readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { renameSync, rmSync, writeFileSync } from 'node:fs';
 import { afterAll, beforeAll, describe, expect, it, jest } from '@jest/globals';
 import { type BackupJob, type EngineCredentials, type EngineNode, type LogArchiving, POOL_LOOKUP, type RestoreJob, type ServerBackup } from '@holdfast/domain';
 import { PostgresqlEngine, type PostgresqlFlavour } from '@holdfast/engines/postgresql';
@@ -7,6 +7,7 @@ import { outcomeOf, verifyOrReadBack, whileCaughtUp } from '../../activities/src
 import { toApplicationFailure } from '../../activities/src/lib/failures.js';
 import { holdsSoon } from '../support/holds-soon.js';
 import { folderRepository, type TestRepository } from '../support/repositories.js';
+import { whileDamaged } from '../support/while-damaged.js';
 import { ask, TEST_TIMEOUT_MS, withDisk } from './engine-postgresql.context.js';
 import { connectTo, POSTGRESQL_CREDENTIALS as credentials, postgresqlHarness } from './engine-postgresql.harness.js';
 import { deploy, type EngineHarness, join, never, PATIENCE_MS, switchOver, writeRows } from './engine.harness.js';
@@ -45,6 +46,7 @@ const flush = (): Promise<void> => log.flush(primary, credentials, never());
 const archived = (): Promise<readonly string[]> => store.repository.list('log/');
 const segments = async (): Promise<string[]> => (await archived()).filter((name) => name.endsWith('.wal'));
 const until = async (backup: ServerBackup): Promise<number> => Date.parse(log.restorableUntil(backup, await archived()));
+const kept = (node: EngineNode): Promise<string[]> => ask(node, `select restart_lsn from pg_replication_slots where slot_name = 'holdfast_archive'`);
 const repositoryAway = (): void => renameSync(store.folder, `${store.folder}.away`);
 const repositoryBack = (): void => renameSync(`${store.folder}.away`, store.folder);
 
@@ -80,13 +82,6 @@ const failOver = async (): Promise<void> => {
   [primary, replica] = [replica, primary];
   await engine.start(primary, credentials);
   await engine.promote(primary, credentials);
-};
-
-const whileDamaged = async (name: string, work: () => Promise<void>): Promise<void> => {
-  const path = `${store.folder}/${name}`;
-  const content = readFileSync(path);
-  writeFileSync(path, content.subarray(0, -1));
-  await work().finally(() => writeFileSync(path, content));
 };
 
 /** Begins a backup of the primary that never ends by itself. */
@@ -171,7 +166,7 @@ describe(`backups of ${flavour} ${version}`, () => {
   it('verifies beside a running server, and refuses what cannot be restored', async () => {
     const job = { ...(await jobOn(replica)), chain: [full] } as const;
     expect(await backups.verify(job)).toMatch(/\d{4} rows were read from \d{3} tables and catalogs in 3 databases/);
-    await whileDamaged(full.objects[0]?.name ?? '', () => expect(backups.verify(job)).rejects.toMatchObject({ code: 'object-damaged' }));
+    await whileDamaged(store, full.objects[0]?.name ?? '', () => expect(backups.verify(job)).rejects.toMatchObject({ code: 'object-damaged' }));
     await expect(backups.verify({ ...job, node: withDisk(replica, { diskFreeBytes: 1 }) })).rejects.toMatchObject({ name: 'NoRoomForBackup' });
     await expect(backups.verify({ ...job, node: withDisk(replica, { memoryAvailableBytes: 1 }) })).rejects.toThrow('memory');
     await expect(backups.verify({ ...job, node: { ...replica, engineVersion: '13' } })).rejects.toThrow(`only be restored with ${version}`);
@@ -206,7 +201,7 @@ describe('safeguards', () => {
     expect(await verdictOn(await changed(`rm ${file}`))).toBe('damaged');
     const small = withDisk(primary, { memoryAvailableBytes: 1 });
     expect(await verdictOn(full, small)).toBeUndefined();
-    await whileDamaged(full.objects[0]?.name ?? '', async () => expect(await verdictOn(full, small)).toBe('damaged'));
+    await whileDamaged(store, full.objects[0]?.name ?? '', async () => expect(await verdictOn(full, small)).toBe('damaged'));
   });
 
   it('end a sandbox when the disk fills', async () => {
@@ -260,7 +255,7 @@ describe('point-in-time recovery', () => {
     expect(await restoredRows([full], first.at)).toEqual(first.rows);
     expect(await restoredRows([full], at)).toEqual(second.rows);
     expect(await log.findProblem(primary, credentials, await archived())).toBeUndefined();
-    await whileDamaged(needed.at(-1) ?? '', () => expect(restored([full], at)).rejects.toThrow('could not restore file'));
+    await whileDamaged(store, needed.at(-1) ?? '', () => expect(restored([full], at)).rejects.toThrow('could not restore file'));
   });
 
   it('brings back a database that was dropped right after the time', async () => {
@@ -315,7 +310,6 @@ describe('point-in-time recovery', () => {
     await engine.rejoinAsReplica(replica, primary, credentials, never());
     await write();
     await flush();
-    const kept = (node: EngineNode): Promise<string[]> => ask(node, `select restart_lsn from pg_replication_slots where slot_name = 'holdfast_archive'`);
     await holdsSoon(async () => expect(await kept(replica)).toEqual(await kept(primary)), PATIENCE_MS);
     repositoryAway();
     await write();
@@ -328,6 +322,27 @@ describe('point-in-time recovery', () => {
     // Nobody asks for a flush here.
     await holdsSoon(async () => expect(await until(full)).toBeGreaterThan(Date.parse(at)), 2 * PATIENCE_MS);
     expect(await restoredRows([full], at)).toEqual(rows);
+  });
+
+  it('leaves no gap when a new replica is promoted before it archives, and the former primary reboots', async () => {
+    await primary.machine.removeService('postgresql-archive');
+    // Only the former primary has this segment.
+    await write();
+    const unshipped = await kept(primary);
+    const added = await harness.createNode('added');
+    await join(harness, added, primary);
+    await switchOver(harness, primary, added, []);
+    [primary, replica] = [added, primary];
+    expect(await kept(replica)).toEqual(unshipped);
+    // The new slot begins after this one.
+    const { at, rows } = await write();
+    for (const statement of ['select pg_switch_wal()', 'checkpoint']) await ask(primary, statement);
+    for (const node of [primary, replica]) await log.start(node, credentials, (await jobOn(node)).repository);
+    await holdsSoon(async () => expect(await until(full)).toBeGreaterThan(Date.parse(at)), 2 * PATIENCE_MS);
+    expect(await restoredRows([full], at)).toEqual(rows);
+    await holdsSoon(async () => expect(await kept(replica)).toEqual(await kept(primary)), PATIENCE_MS);
+    await engine.halt(replica);
+    await engine.releaseReplica(primary, replica.name, credentials);
   });
 
   it('drops WAL before the disk fills, refuses times behind the gap, and goes on from a new backup', async () => {

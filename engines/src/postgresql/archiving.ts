@@ -14,7 +14,7 @@ import { errorCode, oneRow, OWN_APPLICATION_NAME, ownOptions, quoteIdentifier, t
 import { dropSlot } from './streaming.js';
 
 const SHIPPER = 'postgresql-archive';
-const SLOT = 'holdfast_archive';
+export const SLOT = 'holdfast_archive';
 /** Its name in some releases. */
 const FORMER_SLOT = '_holdfast_archive';
 const FOLDER = 'archiving';
@@ -29,7 +29,8 @@ const FLUSH_POLL_MS = 100;
  * max_slot_wal_keep_size protects the disk. A replica keeps what its primary has not shipped. For the names, see archived-log.ts.
  *
  * Files: `next` is the number of the first segment that is not shipped; `problem` says why the last round failed; `marked` holds the last mark's
- * time, segment and snapshot; `flush` asks for a mark at once, and is renamed to `flushed` after the attempt. `@{` stands for the shell's `${`.
+ * time, segment and snapshot; `flush` asks for a mark at once, and is renamed to `flushed` after the attempt. `leading` marks a primary, and becomes
+ * `demoted` until that has shipped its last segments. `@{` stands for the shell's `${`.
  */
 export const SHIPPER_SCRIPT = String.raw`# Written by Holdfast. Archives WAL: see docs/reference/engines/postgresql.md.
 cd ${FOLDER} || exit
@@ -37,6 +38,7 @@ wal=../${LAYOUT.data}/pg_wal size=${SEGMENT_BYTES}
 slot="from pg_replication_slots where slot_name = '${SLOT}'"
 former_slot="from pg_replication_slots where slot_name = '${FORMER_SLOT}'"
 slot_segment="select div(restart_lsn - '0/0', $size) $slot"
+current_timeline='left(pg_walfile_name(pg_current_wal_lsn()), 8)'
 
 # When clients hold all connections, one for replication is still free.
 sql() { timeout 60 "$PSQL" -XAtqw -F ' ' -c "$1" 2>/dev/null || timeout 60 "$PSQL" -XAtqw -F ' ' -c "$1" -d replication=database; }
@@ -57,9 +59,44 @@ advance() {
 
 # A replica's failures are logged, but must not count as problems once it is promoted.
 follow() {
-  [[ $(< ../${LAYOUT.upstreamConfig}) =~ host=\'\'([^\']+)\'\'\ port=\'\'([0-9]+) ]]
-  next=$(PGHOST=@{BASH_REMATCH[1]} PGPORT=@{BASH_REMATCH[2]} numbers "$slot_segment")
+  [[ ! -e leading ]] || mv leading demoted
+  rm -f problem marked
+  # A node that cannot reach the repository must not keep WAL for ever.
+  [[ ! -e demoted ]] || find demoted -mtime +0 -delete
+  [[ ! -e demoted ]] || ship_rest
+  [[ ! -e demoted ]] || return 0
+  next=$(ask_upstream "$slot_segment")
   [[ -z $next ]] || advance "$next"
+}
+
+ask_upstream() {
+  [[ $(< ../${LAYOUT.upstreamConfig}) =~ host=\'\'([^\']+)\'\'\ port=\'\'([0-9]+) ]] || return
+  PGHOST=@{BASH_REMATCH[1]} PGPORT=@{BASH_REMATCH[2]} numbers "$1"
+}
+
+# A former primary ships up to its successor's timeline: a successor has no segments from before it was copied.
+ship_rest() {
+  timeline=$(ask_upstream "select $current_timeline")
+  state=$(numbers "select system_identifier, div(pg_last_wal_replay_lsn() - '0/0', $size) from pg_control_system()")
+  read -r system replayed <<< "$state"
+  read_history
+  # Until then, a file may be a recycled one with other contents.
+  ((replayed >= starts[own] / size)) || return 0
+  find_next
+  ship_histories $((own - 1))
+  ship_before $((starts[own] / size))
+  rm demoted
+}
+
+# A new slot may begin after segments that are still there. A former primary may have shipped more than this node has received.
+find_next() {
+  next=$kept
+  if [[ -s next ]]; then
+    (($(< next) >= kept)) || next=$(< next)
+  elif [[ -s ../${LAYOUT.upstreamConfig} ]]; then
+    # It was promoted before it had learnt what is shipped.
+    while locate $((next - 1)); [[ -e $wal/$file ]]; do next=$((next - 1)); done
+  fi
 }
 
 # Fills timelines and starts, oldest first. The last one, at the index own, is this primary's.
@@ -80,17 +117,18 @@ ${MILLISECONDS}
 # Only the node that has written a file knows its time.
 time_of() { if ((at == own)); then milliseconds -r "$wal/$file"; else echo 0; fi; }
 
-# Of earlier timelines, only those that begin in the log that is still to be shipped.
+# Up to the given index. Of earlier timelines, only those that begin in the log that is still to be shipped.
 ship_histories() {
-  [[ -e announced && $(< announced) == "$timeline @{starts[own]}" ]] && return
-  for ((at = 1; at <= own; at++)); do
+  [[ -e announced && $(< announced) == "$timeline @{starts[own]} $1" ]] && return
+  for ((at = 1; at <= $1; at++)); do
     ((at == own || starts[at] / size >= next)) || continue
     printf -v file %08X.history "@{timelines[at]}"
+    ((at == own)) || [[ -e $wal/$file ]] || continue
     printf -v name %08X-%016X-%08X-%016X "@{timelines[at]}" "@{starts[at]}" "@{timelines[at - 1]}" "@{starts[at - 1]}"
     time=$(time_of)
     push "$name-$NODE-$time.history" "$wal/$file"
   done
-  save announced "$timeline @{starts[own]}"
+  save announced "$timeline @{starts[own]} $1"
 }
 
 # Sets at, file and name for a segment's number.
@@ -113,7 +151,7 @@ ship_before() {
       batch+=("$name-$time.wal" "$wal/$file")
     done
     if ((number == next)); then
-      echo "The server removed $file before it was archived: the archive has a gap."
+      echo "This server lacks $file. The archive has a gap unless another node ships it."
       next=$((next + 1))
       continue
     fi
@@ -156,16 +194,14 @@ round() {
     sql "select pg_drop_replication_slot(slot_name) $slot; select pg_create_physical_replication_slot('${SLOT}', true)" > /dev/null
     kept=$(numbers "$slot_segment")
   fi
-  if [[ $is_replica == t ]]; then rm -f leading problem marked; follow; return; fi
+  if [[ $is_replica == t ]]; then follow; return; fi
   : > leading
-  state=$(numbers "select system_identifier, left(pg_walfile_name(pg_current_wal_lsn()), 8), div(pg_current_wal_flush_lsn() - '0/0', $size),
+  state=$(numbers "select system_identifier, $current_timeline, div(pg_current_wal_flush_lsn() - '0/0', $size),
                       floor(extract(epoch from now()) * 1000), md5(pg_current_snapshot()::text) from pg_control_system()")
   read -r system timeline current now snapshot <<< "$state"
-  # A new slot may begin after segments that are still there. A former primary may have shipped more than this node has received.
-  next=$kept
-  if [[ -s next ]] && (($(< next) < kept)); then next=$(< next); fi
   read_history
-  ship_histories
+  find_next
+  ship_histories "$own"
   ship_before "$current"
   mark
 }

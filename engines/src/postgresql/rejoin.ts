@@ -5,7 +5,7 @@ import { readIfThere, removeStalePidFiles } from '@holdfast/infra/machine-files'
 import { NoRoomForFormerData, NotEnoughDisk, ServerDidNotStart, WrongNodeState } from '../kit/node-errors.js';
 import { runWhileWriting } from '@holdfast/infra/waiting';
 import { conninfoOf } from './configuration.js';
-import { removeShipper } from './archiving.js';
+import { removeShipper, SLOT as ARCHIVE_SLOT } from './archiving.js';
 import { removeUpgradeFiles } from './in-place/work-folder.js';
 import { cloneFrom, type Copy, copyBytesOf } from './copy.js';
 import { LAYOUT, majorOf, pathOn } from './layout.js';
@@ -157,7 +157,7 @@ const attempt = async (rejoin: Rejoin, way: Rejoined['way'], relation: LogRelati
     await node.machine.removePath(LAYOUT.condemned);
     await cloneFrom(rejoin);
   }
-  await forgetSlots(node);
+  await forgetSlots(node, way);
   try {
     await followUpstream(server, node, upstream, credentials);
   } catch (error) {
@@ -169,10 +169,11 @@ const attempt = async (rejoin: Rejoin, way: Rejoined['way'], relation: LogRelati
 };
 
 /** A former primary's unused slots would retain WAL forever. The server is stopped, so their files can simply be removed. */
-const forgetSlots = async (node: EngineNode): Promise<void> => {
-  const path = `${LAYOUT.data}/pg_replslot`;
-  await node.machine.removePath(path);
-  await node.machine.run({ argv: ['mkdir', '-m', '700', pathOn(node, path)], timeoutMs: TOOL_TIMEOUT_MS });
+const forgetSlots = async (node: EngineNode, way: Rejoined['way']): Promise<void> => {
+  // It may hold unarchived WAL that the upstream lacks.
+  const kept = way === 'as-is' ? ARCHIVE_SLOT : '';
+  const script = 'mkdir -p -m 700 "$1" && find "$1" -mindepth 1 -maxdepth 1 ! -name "$2" -exec rm -r {} +';
+  await node.machine.run({ argv: ['sh', '-c', script, 'sh', pathOn(node, `${LAYOUT.data}/pg_replslot`), kept], timeoutMs: TOOL_TIMEOUT_MS });
 };
 
 /**
