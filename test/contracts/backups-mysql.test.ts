@@ -270,6 +270,22 @@ const pointInTime = (): void => {
     expect(await rowsAt('new-4', log.restorableUntil(backup, await archived()))).toEqual([7, 8, 9, 10]);
   }, TEST_MS);
 
+  it('leaves no gap when a new replica is promoted, and the former primary reboots', async () => {
+    await first.machine.removeService('binlog-archiver');
+    // A copy has no binary log, so only the former primary can archive this.
+    await writeRows(harness, first, [20]);
+    const added = await scene.installed('source-3');
+    await join(harness, added, first);
+    await switchOver(harness, first, added, []);
+    [first, second] = [added, first];
+    await writeRows(harness, first, [21]);
+    const at = await moment();
+    for (const node of [first, second]) await archive(node);
+    await holdsSoon(async () => expect(log.restorableUntil(backup, await archived()) >= at).toBe(true), 60_000);
+    expect(await rowsAt('new-after-reboot', at)).toEqual([7, 8, 9, 10, 20, 21]);
+    await scene.remove(second);
+  }, TEST_MS);
+
   it('reports a stopped archiver, and ends the range at a gap', async () => {
     await log.stop(first, CREDENTIALS);
     expect(await log.findProblem(first, CREDENTIALS, [])).toMatch(/not running/);

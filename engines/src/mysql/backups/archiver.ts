@@ -24,6 +24,8 @@ const FILES = {
   pending: `${ARCHIVER}/pending`,
   /** Holds the time when this primary began to archive. */
   began: `${ARCHIVER}/began`,
+  /** A primary's timeline and promotions, until it has stored the end of its log. Outlasts a reboot, but not a new copy, whose log has another history. */
+  timeline: `${LAYOUT.data}/holdfast-timeline`,
   /** A file with this prefix requests a round, and is removed when the round has ended. */
   request: `${ARCHIVER}/flush-`,
 } as const;
@@ -150,6 +152,8 @@ try_round() {
 read_role() { role=; { read -r role < ${LAYOUT.role}; } 2> /dev/null; }
 : > ${ARCHIVER}/empty
 timeline= archived=
+[ ! -e ${FILES.timeline} ] || read -r timeline promotions < ${FILES.timeline}
+[ -z "$timeline" ] || milliseconds > ${FILES.began}
 while :; do
   requests=$(echo ${FILES.request}*)
   read_role
@@ -158,11 +162,15 @@ while :; do
     *'"role":"primary"'* | *'"role":"fenced"'*)
       promoted=$(echo "$role" | sed -n 's/.*"promotedAt":\\([0-9]*\\).*/\\1/p')
       promotions=$(echo "$role" | sed -n 's/.*"promotions":\\[\\([^]]*\\).*/\\1/p' | tr '",' '  ')
-      [ "$timeline" = "\${promoted:-0}" ] || { timeline=\${promoted:-0} archived=; milliseconds > ${FILES.began}; }
+      if [ "$timeline" != "\${promoted:-0}" ]; then
+        timeline=\${promoted:-0} archived=
+        milliseconds > ${FILES.began}
+        [ -e ${LAYOUT.unfinished} ] || echo "$timeline $promotions" > ${FILES.timeline}
+      fi
       try_round ;;
     *)
       # A former primary stores the end of its log: a successor that was copied lately does not have it.
-      if [ -z "$timeline" ] || try_round; then timeline=; rm -f ${FILES.pending} ${FILES.began}; fi ;;
+      if [ ! -s ${FILES.timeline} ] || try_round; then timeline=; rm -f ${FILES.pending} ${FILES.began} ${FILES.timeline}; fi ;;
   esac
   [ "$requests" = '${FILES.request}*' ] || rm -f $requests
   waited=0
@@ -208,7 +216,7 @@ export class BinlogArchiving implements LogArchiving {
 
   async stop({ machine }: EngineNode): Promise<void> {
     await machine.removeService(ARCHIVER);
-    await machine.removePath(ARCHIVER);
+    for (const path of [FILES.timeline, ARCHIVER]) await machine.removePath(path);
   }
 
   async flush(primary: EngineNode, _credentials: EngineCredentials, signal: AbortSignal): Promise<void> {
