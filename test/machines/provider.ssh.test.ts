@@ -2,6 +2,7 @@ import { afterAll, beforeAll, describe, expect, it } from '@jest/globals';
 import { MachineUnreachable, MARKER_PATH, type Machine } from '@holdfast/domain';
 import { PACKAGE_RECIPES } from '@holdfast/engines/packages';
 import { reap, type ReaperReport } from '@holdfast/infra/providers';
+import { WRITE_MARKER } from '../../infra/src/providers/ssh/host-marker.js';
 import { releasedBut } from '../support/standings.js';
 import { SshHosts, SshProvider } from '@holdfast/infra/providers/ssh';
 import { startRegistry, type TestRegistry } from '../support/host-registry.js';
@@ -137,6 +138,13 @@ describe('machines on servers over SSH', () => {
     await provider.destroy(wish.machineId);
     expect(await provider.list()).toEqual([]);
   }, 180_000);
+
+  it.each(['', '{"machineId":'])('leave nothing on a host if the connection breaks after %j of the marker', async (text) => {
+    const [address = ''] = addresses;
+    const before = await containers.stateOf(address);
+    expect(await containers.inside(address, 'sh', '-c', 'printf %s "$1" | sh -c "$2" 2> /dev/null; echo $?', 'sh', text, WRITE_MARKER)).toBe('1');
+    expect(await containers.stateOf(address)).toEqual(before);
+  }, 60_000);
 
   it('that a killed worker was taking are found by the reaper, kept for their time, and given back as they were', async () => {
     const before = new Map(await Promise.all(addresses.map(async (address) => [address, await containers.stateOf(address)] as const)));

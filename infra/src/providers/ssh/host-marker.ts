@@ -46,9 +46,8 @@ export const parseMarker = (text: string): HostMarker | undefined => {
   };
 };
 
-/** A connection that breaks ends the input early. */
-const READ_DRAFT = `cat > "$draft"
-[ -s "$draft" ] || { echo '${MARKER_PATH} was not written: its text has not arrived. Check the SSH connection to the host, and try again.' >&2; exit 1; }`;
+/** A connection that breaks ends the input early. This comes before any change, since nothing cleans a host that has no marker. */
+const READ_TEXT = `IFS= read -r text || { echo '${MARKER_PATH} was not written: its text has not arrived. Check the SSH connection to the host, and try again.' >&2; exit 1; }`;
 
 /**
  * All scripts run as `sh -c SCRIPT sh ARGUMENTS`; no input is interpolated. The marker is created with a hard link, which fails if it
@@ -57,6 +56,7 @@ const READ_DRAFT = `cat > "$draft"
 export const WRITE_MARKER = `set -eu
 umask 022
 [ ! -e ${MARKER_PATH} ] || exit 17
+${READ_TEXT}
 mkdir -p /var/lib/holdfast/before
 # Packages and accounts before the installation, so that the host can be restored.
 dpkg-query --show --showformat='\${Package}\\n' | sort -u > /var/lib/holdfast/before/packages
@@ -64,7 +64,7 @@ getent passwd | cut -d : -f 1 > /var/lib/holdfast/before/accounts
 getent group | cut -d : -f 1 > /var/lib/holdfast/before/groups
 draft=$(mktemp /var/lib/holdfast/.machine.XXXXXX)
 trap 'rm -f "$draft"' EXIT
-${READ_DRAFT}
+printf '%s\\n' "$text" > "$draft"
 chmod 644 "$draft"
 sync -d "$draft"
 ln "$draft" ${MARKER_PATH} 2> /dev/null || exit 17`;
@@ -74,9 +74,10 @@ export const MARKER_IS_THERE = 17;
 
 export const REPLACE_MARKER = `set -eu
 umask 022
+${READ_TEXT}
 draft=$(mktemp /var/lib/holdfast/.machine.XXXXXX)
 trap 'rm -f "$draft"' EXIT
-${READ_DRAFT}
+printf '%s\\n' "$text" > "$draft"
 chmod 644 "$draft"
 sync -d "$draft"
 mv "$draft" ${MARKER_PATH}`;
