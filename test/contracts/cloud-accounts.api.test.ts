@@ -149,9 +149,8 @@ describe.each(['hetzner', 'digitalocean', 'aws'] as const)('an account at %s', (
     const audit = await api.getSeen(`/audit?limit=500&minPosition=${await api.store.settledHead()}`);
     for (const words of [`main at ${provider} was added`, 'main were replaced', 'Deleting the server unknown-server'])
       expect(JSON.stringify(audit.body)).toContain(words);
-    const { rows } = await api.store.pool.query(
-      `select query_to_xml(format('select t::text from %I.%I t', schemaname, relname), false, true, '') from pg_stat_user_tables`,
-    );
+    const tables = await api.store.pool.query<{ name: string }>('select relid::regclass::text as name from pg_stat_user_tables');
+    const { rows } = await api.store.pool.query(tables.rows.map(({ name }) => `select t::text from ${name} t`).join(' union all '));
     const everything = JSON.stringify([rows, api.log, replies, api.started]);
     expect(JSON.stringify(rows)).toContain(`cloud-account/${accountId}`);
     const values = Object.values(given).flatMap((each) => Object.values(each));
