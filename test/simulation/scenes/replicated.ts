@@ -140,6 +140,7 @@ export const REPLICATED_SCENES: readonly Scene[] = [
   ...scenes('renew-certificates', ['sync-pooled'], after('enable-pool')),
   ...scenes('renew-certificates', ['sync-plaintext'], acceptingPlaintext, ({ nodes }) => nodes.every(({ certificate }) => certificate?.onlyEncrypted)),
   ...scenes('stop-cluster', ['sync', 'floating']),
+  ...scenes('stop-cluster', ['async-unrepaired'], after('fail-over-cluster', crashed('primary'), nothing)),
   ...scenes('start-cluster', ['sync', 'floating'], after('stop-cluster'), ({ status }) => status === 'running'),
   ...scenes('delete-cluster', ['sync', 'floating'], { noBackup: true }, ({ status }) => status === 'deleted'),
   ...scenes('reboot-cluster', ['sync', 'floating']),
