@@ -132,7 +132,9 @@ export class OperatorAnswers {
       return question?.taken === undefined ? question : undefined;
     }
     if (answer.step !== step) throw refusal('answer-too-late', `The answer is for step ${answer.step}; the operation is at ${step}.`);
-    if (question === undefined) throw refusal('answer-not-allowed', `Step ${step} is not stuck. ${this.operation.whyNotCancel() ?? 'It can only be cancelled.'}`);
+    if (question === undefined) {
+      throw refusal('answer-not-allowed', `Step ${step} is not stuck. ${this.operation.whyNotCancel() ?? 'It can only be cancelled.'}`);
+    }
     if (question.taken !== undefined) throw refusal('answer-too-late', `Step ${step} was already answered, with ${question.taken.verb}.`);
     if (!question.allowed.includes(answer.verb)) {
       throw refusal('answer-not-allowed', `${answer.verb} is not possible at ${step}. Possible: ${question.allowed.join(', ')}.`);
