@@ -79,7 +79,7 @@ const keeping = (context: Context): void => {
       const { machine } = cluster.primary;
       await part(context, lost);
       if (how === 'copied') await machine.writeFile(LAYOUT.condemned, '');
-      const failing = failingAt(/^mkdir .*pg_replslot/, cluster.primary);
+      const failing = failingAt(/pg_replslot/, cluster.primary);
       await expect(harness.engine.rejoinAsReplica(failing, replica, harness.credentials, never())).rejects.toThrow('interrupted');
       const { kept: own } = JSON.parse(await machine.readFile(LAYOUT.rejoined)) as { kept: KeptData };
       await machine.removePath(own.path);
