@@ -47,6 +47,14 @@ describe('two programs that need the account at once', () => {
   ])('create it once on %s', (_, program) => {
     expect(onNewServer('python3 -c "$@"; cat /run/created; stat -c %a /run/holdfast-account.lock', RACE, ...program)).toBe('created\n600\n');
   });
+
+  it('wait for its group, which useradd writes after the user', () => {
+    const script = `exec 8> /run/holdfast-account.lock; flock 8; useradd --system --no-user-group holdfast
+      (set +e; sh -c "$1"; echo $? > /run/ended) 8>&- &
+      until [ -e /run/ended ] || grep -qsx flock /proc/[0-9]*/comm; do sleep 0.02; done
+      groupadd --system holdfast; flock -u 8; wait; cat /run/ended`;
+    expect(onNewServer(script, preparation())).toBe('0\n');
+  });
 });
 
 it("no other user can open root's locks, and so block services or fencing", () => {

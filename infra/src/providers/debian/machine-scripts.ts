@@ -181,7 +181,7 @@ const END = 'END_OF_HOLDFAST_SCRIPT';
  */
 export const preparation = (): string => `set -eu
 umask 022
-if ! id -u ${ACCOUNT} > /dev/null 2>&1; then
+if ! { id -u ${ACCOUNT} && getent group ${ACCOUNT}; } > /dev/null 2>&1; then
   # Of two useradd at once, the second would replace the account with one of another ID.
   (umask 077; : >> /run/holdfast-account.lock)
   flock -w 60 /run/holdfast-account.lock \\
