@@ -138,6 +138,21 @@ describe('a scheduled operation', () => {
     expect([await items(), await scene.api.store.readOperationBounds(id)]).toMatchObject([[{ state: 'cancelled' }], []]);
   });
 
+  it.each([
+    ['OperationAccepted', 200],
+    ['ScheduledOperationStarted', 409],
+  ])('that makes a copy shows as started if a cancellation arrives just before %s', async (type, status) => {
+    const [id, { store }] = [await schedule('clones', { name: 'copy' }), scene.api];
+    const append = store.append.bind(store);
+    let cancellation: Promise<Reply> | undefined;
+    jest.spyOn(store, 'append').mockImplementation(async (stream, version, facts) => {
+      if (facts.at(-1)?.type === type) await (cancellation ??= post(`/clusters/shop/schedule/${id}/cancel`));
+      return append(stream, version, facts);
+    });
+    await inWindow();
+    expect([(await cancellation)?.status, await items()]).toMatchObject([status, [{ state: 'started' }]]);
+  });
+
   it('waits for a busy cluster, raises an alert when it has missed its window, and takes the next', async () => {
     await post('/clusters/shop/nodes');
     await schedule();

@@ -13,6 +13,7 @@ import {
   scheduleOf,
   waitingOf,
   WINDOW_LENGTH_MS,
+  withStarted,
   type Decision,
   type EventStore,
   type ExistingCluster,
@@ -136,10 +137,12 @@ class ScheduleController {
     @Param('operation') id: string,
     @Body({ schema: onlyReason.optional() }) body: OnlyReason | undefined,
   ): Promise<ScheduleView> {
-    return this.change(context, name, body ?? {}, (cluster) => {
+    return this.change(context, name, body ?? {}, async (cluster) => {
       const found = findScheduled(cluster, id);
       if (found !== undefined) requirePermissionsOf(context, found);
-      return decideCancellation(cluster, id);
+      // The start of a copy reaches its source's stream only afterwards.
+      const [accepted] = found === undefined ? [] : await this.store.readOperationBounds(id);
+      return decideCancellation(accepted === undefined ? cluster : withStarted(cluster, id, accepted.at), id);
     });
   }
 

@@ -12,6 +12,7 @@ import {
   pendingUpdatesOf,
   POSITION_START,
   PositionLost,
+  scheduleOf,
   VersionConflict,
   waitingOf,
   type ExistingCluster,
@@ -110,6 +111,10 @@ export class Scheduler {
 
   /** Starts at most one operation, and returns what is to be recorded. */
   private async step(cluster: ExistingCluster, now: Date, watched: Watched): Promise<ScheduleEvent[]> {
+    // A copy is accepted in a stream of its own, so a cancellation at that moment causes no conflict.
+    for (const entry of scheduleOf(cluster).operations.filter(({ state, kind }) => state === 'cancelled' && makesCluster(kind))) {
+      if (await this.hasStarted(entry)) return [{ type: 'ScheduledOperationStarted', data: aboutScheduled(cluster, entry) }];
+    }
     const waiting = waitingOf(cluster);
     const settled = (await Promise.all(waiting.map((entry) => this.settle(cluster, entry, now, watched)))).flat();
     if (settled.length > 0) return settled;
