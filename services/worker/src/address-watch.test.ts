@@ -1,6 +1,6 @@
 import { once } from 'node:events';
 import { createServer, type AddressInfo } from 'node:net';
-import { afterEach, describe, expect, it } from '@jest/globals';
+import { afterEach, describe, expect, it, jest } from '@jest/globals';
 import { CloudUnavailable, type ClusterEvent, type NodeReading } from '@holdfast/domain';
 import { acceptedOperation, CLUSTER_ID, existing, servingCluster } from '../../../domain/src/cluster/cluster.test-support.js';
 import { heldBy, idOf, onNodes } from '../../../domain/src/cluster/endpoint.test-support.js';
@@ -87,4 +87,12 @@ describe('the floating address of a cloud', () => {
     await new ClusterWatch(all as unknown as WatchParts, CLUSTER_ID, () => watched).run(AbortSignal.any([ending.signal, AbortSignal.timeout(20_000)]));
     expect(ending.signal.reason).toMatchObject({ nodeId: idOf(2), evidence: expect.stringContaining('The API is down.') });
   }, 30_000);
+});
+
+it('takes no failed check of a server for a lost address', async () => {
+  const [{ cluster, parts }, warn] = [await astray(), jest.fn()];
+  const local = { get: async () => ({ movingAddress: { isHeld: () => Promise.reject(new Error('Cannot fork.')) } }) };
+  const watch = new AddressWatch({ ...parts, providers: { local }, logger: { warn } } as unknown as AddressWatchParts);
+  await watch.update(cluster, []);
+  expect([watch.problemOf(cluster, cluster.endpoint.machineId), warn.mock.calls.length]).toEqual([undefined, 1]);
 });

@@ -23,6 +23,7 @@ const RETRY_MS = { min: 2_000, max: 60_000 } as const;
 /** After so many calls that succeeded in vain, the cause is probably not at the cloud. */
 const FUTILE = { calls: 10, retryMs: 600_000 } as const;
 const NOT_HELD = 'None of its interfaces has the address. Check whether another machine uses it.';
+const NOT_CHECKED = 'Cannot check whether the holder has the floating address. Holdfast will retry.';
 const NO_EFFECT = 'The cloud has not moved it yet, or the proxy is down or blocked.';
 
 export interface AddressWatchParts {
@@ -74,7 +75,10 @@ export class AddressWatch {
     const ask = async (): Promise<string | undefined> => {
       if (endpoint.isPending === true) return undefined;
       const isMissing = async (): Promise<boolean> => (await (await provider.get(endpoint.machineId)).movingAddress?.isHeld?.(endpoint.address)) === false;
-      const missing = await isMissing().catch((error: unknown) => (error instanceof MachineUnreachable ? false : Promise.reject(error as Error)));
+      const missing = await isMissing().catch((error: unknown) => {
+        if (!(error instanceof MachineUnreachable)) this.parts.logger.warn({ clusterId: cluster.id, err: error }, NOT_CHECKED);
+        return false;
+      });
       return missing ? NOT_HELD : undefined;
     };
     const why = await (provider.reserveAddress === undefined ? ask() : mend()).catch((error: unknown) => presentable(messageOf(error)));
