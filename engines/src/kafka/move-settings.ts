@@ -22,11 +22,14 @@ export interface MoveNote {
   readonly minimum?: { readonly lowered: string; readonly former: string | null };
 }
 
-export const isOwnQuota = ({ entity: [first] }: Quota): boolean => first?.name === MARKER.name || first?.name?.startsWith(NOTE) === true;
+const noteIn = ({ entity: [first] }: Quota): MoveNote | undefined =>
+  first?.name?.startsWith(`${NOTE}{"topic":`) ? (JSON.parse(first.name.slice(NOTE.length)) as MoveNote) : undefined;
+
+export const isOwnQuota = (quota: Quota): boolean => quota.entity[0]?.name === MARKER.name || noteIn(quota) !== undefined;
 
 export const notesOf = async (session: Session): Promise<MoveNote[]> => {
   const { quotas } = await session.ask(DESCRIBE_QUOTAS, { filters: [], isStrict: false });
-  return quotas.flatMap(({ entity: [first] }) => (first?.name?.startsWith(NOTE) ? [JSON.parse(first.name.slice(NOTE.length)) as MoveNote] : []));
+  return quotas.flatMap((quota) => noteIn(quota) ?? []);
 };
 
 export const isNoted = (move: RunningMove, notes: readonly MoveNote[]): boolean =>
