@@ -30,6 +30,7 @@ export const keepingEvents = (context: GroupContext): void => {
       await engine.joinGroup(last, members, credentials, never());
       expect(await Promise.all([first, second, last].map(enabledEvents))).toEqual([['daily'], [], []]);
 
+      await inOneSession(first, ['CREATE DATABASE frozen', creatingEvent('idle', 'DISABLE').replace('app.', 'frozen.'), 'ALTER DATABASE frozen READ ONLY = 1']);
       await engine.leaveGroup(first, credentials, LEAVE_MS);
       const rest = members.filter((node) => node !== first);
       await Promise.all(rest.map((node) => engine.rememberMembers(node, rest, credentials)));

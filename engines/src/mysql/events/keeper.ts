@@ -115,8 +115,14 @@ const areLevel = async (views: readonly View[], login: PasswordLogin): Promise<b
  * Leaves each event of a MySQL group enabled on one serving member, or disabled on all. Returns the servers' refusals.
  *
  * @param mayAdopt whether to take over the events of the absent member with this server id
+ * @param only returns just these refusals, since an event that could not be disabled runs on no member either
  */
-export const tendGroup = async (servers: readonly JobServer[], login: PasswordLogin, mayAdopt: (origin: string) => boolean): Promise<string[]> => {
+export const tendGroup = async (
+  servers: readonly JobServer[],
+  login: PasswordLogin,
+  mayAdopt: (origin: string) => boolean,
+  only?: 'ENABLE',
+): Promise<string[]> => {
   if (await hasNoEvents(MYSQL, servers, login)) return [];
   const serving = async (): Promise<View[]> => (await viewsOf(MYSQL, servers, login)).filter(({ isWritable }) => isWritable);
   const views = await serving();
@@ -127,7 +133,12 @@ export const tendGroup = async (servers: readonly JobServer[], login: PasswordLo
   const enabling = changes.find(({ verb }) => verb === 'ENABLE');
   const logged = enabling && (await loggedStates(await enabling.server.openMachine()));
   const asLogged = (change: Change): Change => (logged?.get(eventName(change.event).toLowerCase()) === false ? { ...change, verb: 'DISABLE' } : change);
-  return apply(MYSQL, changes.map(asLogged), login);
+  const refusals: string[] = [];
+  for (const change of changes.map(asLogged)) {
+    const refused = await apply(MYSQL, [change], login);
+    if ((only ?? change.verb) === change.verb) refusals.push(...refused);
+  }
+  return refusals;
 };
 
 /** The events of a member that an earlier release has removed stay off, since nobody knows whether they were enabled. */

@@ -270,7 +270,7 @@ export const rememberMembers = async ({ server, node, members, credentials }: Jo
 /** The first serving member takes over the events of those that were removed. */
 const adoptEvents = async ({ node, members, credentials }: Joining): Promise<void> => {
   const serving = (await lookAtAll(members, credentials)).filter(({ health }) => isFull(health)).map((member) => jobServerOf(member.node));
-  const refusals = serving[0]?.name === node.name ? await tendGroup(serving, credentials.superuser, () => true) : [];
+  const refusals = serving[0]?.name === node.name ? await tendGroup(serving, credentials.superuser, () => true, 'ENABLE') : [];
   if (refusals.length > 0) throw new Error(`The scheduled events of a removed member cannot be taken over. Remove the cause, or drop them. ${refusals.join(' ')}`);
 };
 
