@@ -133,6 +133,33 @@ describe('a migration', () => {
   );
 
   it(
+    'finds a key that only the copy has, however many others differ',
+    async () => {
+      const { migrator } = harness;
+      const foreign = await startForeignRedis({ engine: 'redis', version: '7' });
+      const setAll = (value: string) => foreign.run(['EVAL', `for n = 1, 7000 do redis.call('SET', n, '${value}') end`, '0']);
+      const offline = nextJob(job, { source: foreign.source, method: 'offline' });
+      const { machine } = job.target;
+      // As with millions of keys, a second is not enough to scan them all.
+      const exec: typeof machine.exec = (command) =>
+        machine.exec({ ...command, ...(typeof command.stdin === 'string' && { stdin: command.stdin.replace('time != $began', '1') }) });
+      const target = { ...job.target, machine: Object.assign(Object.create(machine) as typeof machine, { exec }) };
+      try {
+        await setAll('newer');
+        await migrator.copy(offline, quietly);
+        const [, keys] = (await ask(job.target, ['SCAN', '0', 'COUNT', '100000'])) as [string, string[]];
+        await setAll('older');
+        await foreign.run(['DEL', keys.at(-1)!]);
+        const { differences } = await migrator.compare({ ...offline, target }, 'source', quietly);
+        expect(differences[0]?.keys[0]).toEqual({ key: keys.at(-1), is: 'extra' });
+      } finally {
+        await cancel(migrator, offline).finally(() => foreign.destroy());
+      }
+    },
+    TEST_MS,
+  );
+
+  it(
     'preserves the copy, and goes on, when the source restarts from its append-only file',
     async () => {
       const { migrator, foreign } = harness;

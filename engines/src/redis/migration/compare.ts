@@ -94,6 +94,8 @@ const compareFunctions = async (job: MigrationJob, writer: Side): Promise<TableD
 const compareDatabase = async (database: Database, onRows: (rows: number) => void): Promise<{ rows: number; unread: number; changing: number; different: Map<string, Difference> }> => {
   const { job, writer } = database;
   const found = { rows: 0, unread: 0, changing: 0, different: new Map<string, Difference>() };
+  // However many keys differ, one that only the copy has must be found before that is erased.
+  const hasExtra = (): boolean => [...found.different.values()].includes('extra');
   for (const side of [writer, otherThan(writer)]) {
     // The second pass finds extra keys. With even numbers, there can only be one if another is missing.
     if (side !== writer && database.isEven && found.different.size === 0) break;
@@ -110,7 +112,7 @@ const compareDatabase = async (database: Database, onRows: (rows: number) => voi
       onRows(found.rows);
       // While clients use the source, it rests for at least half of the time.
       if (job.method === 'live' && cursor !== '0') await sleep(performance.now() - began, undefined, { signal: job.signal });
-    } while (cursor !== '0' && found.different.size < DIFFERENCES_MAX);
+    } while (cursor !== '0' && (found.different.size < DIFFERENCES_MAX || (side !== writer && !hasExtra())));
   }
   return found;
 };
