@@ -1,4 +1,5 @@
 // What servers of different versions do with each other's data, users and functions.
+import { jest } from '@jest/globals';
 import type { EngineNode, InPlaceJob, InPlaceUpgrader, Machine } from '@holdfast/domain';
 import { ENGINE_DRIVERS } from '@holdfast/engines/drivers';
 import { RedisEngine, RedisShardedEngine } from '@holdfast/engines/redis';
@@ -121,10 +122,17 @@ describe('an upgrade in place from Redis 7', () => {
       };
       Object.assign(machine, { unpackSoftware: () => machine.run({ argv: ['false'], timeoutMs: PATIENCE_MS }) });
       expect(await upgrader.prepare(job)).toEqual({ notice: expect.stringContaining('did not try') });
+      const unusable = ['install', '-D', '-m', '600', '/dev/null', 'upgrade-programs/usr/bin/redis-server'] as const;
+      Object.assign(machine, { unpackSoftware: () => machine.run({ argv: unusable, timeoutMs: PATIENCE_MS }) });
+      expect(await upgrader.prepare(job)).toEqual({ notice: expect.stringMatching(/did not try.*Permission denied/s) });
       Object.assign(machine, { unpackSoftware });
+      const ensureService = jest.spyOn(machine, 'ensureService');
       expect(await upgrader.prepare(job)).toBeUndefined();
       expect(await machine.fileExists('upgrade-programs')).toBe(false);
-      expect(await job.node.machine.serviceStatus('upgrade-trial')).toEqual({ state: 'absent' });
+      // A service would stay if the worker died.
+      expect(ensureService).not.toHaveBeenCalled();
+      const { stdout } = await machine.exec({ argv: ['sh', '-c', 'readlink /proc/*/cwd | grep -c "^$PWD/upgrade-trial"'], timeoutMs: PATIENCE_MS });
+      expect(stdout.trim()).toBe('0');
     },
     TEST_MS,
   );

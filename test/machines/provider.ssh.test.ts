@@ -2,6 +2,10 @@ import { afterAll, beforeAll, describe, expect, it } from '@jest/globals';
 import { MachineUnreachable, MARKER_PATH, type Machine } from '@holdfast/domain';
 import { PACKAGE_RECIPES } from '@holdfast/engines/packages';
 import { reap, type ReaperReport } from '@holdfast/infra/providers';
+import { RedisEngine } from '@holdfast/engines/redis';
+import { tryDefinitions } from '../../engines/src/redis/upgrade/trial.js';
+import { REDIS_CREDENTIALS } from '../contracts/engine-redis.harness.js';
+import { installWithCertificate } from '../contracts/node-identity.js';
 import { WRITE_MARKER } from '../../infra/src/providers/ssh/host-marker.js';
 import { releasedBut } from '../support/standings.js';
 import { SshHosts, SshProvider } from '@holdfast/infra/providers/ssh';
@@ -62,6 +66,18 @@ describe('machines on servers over SSH', () => {
     expect(await containers.stateOf(machine.address)).toEqual(before.get(machine.address));
     await provider.destroy(machine.id);
     await expect(machine.exec({ argv: ['true'], ...LIMIT })).rejects.toBeInstanceOf(MachineUnreachable);
+  }, 300_000);
+
+  it('run the trial of an upgrade beside their server, and end it', async () => {
+    const [engine, machine] = [new RedisEngine('redis'), await provider.create(request([6379]))];
+    const node = { machine, name: 'cache-1', port: 6379, engineVersion: '7', memoryBytes: 128 * 1024 ** 2 };
+    await installWithCertificate(engine, node);
+    await engine.startAsPrimary(node, REDIS_CREDENTIALS);
+    const trial = { of: node, on: node, credentials: REDIS_CREDENTIALS, signal: new AbortController().signal };
+    expect(await tryDefinitions({ ...trial, program: '/usr/bin/redis-server' })).toEqual([]);
+    await eventually('only the node runs', async () => (await containers.inside(machine.address, 'pgrep', '-c', 'redis-server')) === '1');
+    await expect(tryDefinitions({ ...trial, program: 'false' })).rejects.toThrow('does not start');
+    await provider.destroy(machine.id);
   }, 300_000);
 
   it('end a command whose connection is cut, with all that it has started', async () => {

@@ -51,5 +51,8 @@ const newProgram = async ({ node, to }: InPlaceJob, software: string, server: st
   if (machine.unpackSoftware === undefined) return `${(await machine.ensureSoftware(software, to)).binDirectory}/${server}`;
   await machine.unpackSoftware(software, to, UNPACKED);
   await machine.writeFile(`${UNPACKED}/${server}`, RUN_UNPACKED, { mode: 0o700 });
-  return pathOn(node, `${UNPACKED}/${server}`);
+  const program = pathOn(node, `${UNPACKED}/${server}`);
+  // On a disk that is mounted with noexec it cannot run, although it would once it is installed.
+  await machine.run({ argv: ['env', program, '--version'], timeoutMs: 60_000 });
+  return program;
 };

@@ -10,9 +10,10 @@ import { withSession } from '../session.js';
 import { commands } from '../settings.js';
 import { nameIn, wordsIn } from '../users.js';
 
-/** The name of its folder and its service. */
 const TRIAL = 'upgrade-trial';
 const TIMEOUT_MS = 60_000;
+/** The server then ends by itself, in case its worker has died. */
+const LIFE_SECONDS = 3_600;
 
 export const TRIAL_FIX = 'Change or remove them, and try again.';
 
@@ -31,9 +32,13 @@ type Definition = readonly [title: string, command: readonly string[]];
 /** Returns each definition that the new version rejects, with its error. */
 export const tryDefinitions = async (trial: Trial): Promise<string[]> => {
   const definitions = await definitionsOf(trial);
-  await endTrial(trial.on);
+  const [{ machine }, ending] = [trial.on, new AbortController()];
+  await machine.removePath(TRIAL);
+  await machine.run({ argv: ['mkdir', '-m', '700', pathOn(trial.on, TRIAL)], timeoutMs: TIMEOUT_MS });
+  const signal = AbortSignal.any([trial.signal, ending.signal]);
+  const serving = serve({ ...trial, signal });
   try {
-    await startServer(trial);
+    await Promise.race([serving, awaitServer({ ...trial, signal })]);
     const rejected: string[] = [];
     for (const [title, command] of definitions) {
       trial.signal.throwIfAborted();
@@ -42,13 +47,10 @@ export const tryDefinitions = async (trial: Trial): Promise<string[]> => {
     }
     return rejected;
   } finally {
-    await endTrial(trial.on);
+    ending.abort();
+    await Promise.allSettled([serving]);
+    await machine.removePath(TRIAL);
   }
-};
-
-const endTrial = async ({ machine }: EngineNode): Promise<void> => {
-  await machine.removeService(TRIAL);
-  await machine.removePath(TRIAL);
 };
 
 const definitionsOf = ({ of, credentials }: Trial): Promise<Definition[]> =>
@@ -68,16 +70,20 @@ const definitionsOf = ({ of, credentials }: Trial): Promise<Definition[]> =>
 const send = ({ machine }: EngineNode, command: readonly string[]): Promise<string> =>
   machine.exchange(`${TRIAL}/trial.sock`, commands([command, ['QUIT']]), TIMEOUT_MS);
 
-const startServer = async ({ on, program, signal }: Trial): Promise<void> => {
-  const { machine, name } = on;
-  await machine.run({ argv: ['mkdir', '-m', '700', pathOn(on, TRIAL)], timeoutMs: TIMEOUT_MS });
-  const options = ['--port', '0', '--dir', pathOn(on, TRIAL), '--unixsocket', 'trial.sock', '--save', ''];
-  await machine.ensureService({ name: TRIAL, argv: [program, ...options], stopSignal: 'SIGTERM' });
+/** Rejects when the server ends. It is no service, which would outlast an abandoned upgrade. */
+const serve = async ({ on, program, signal }: Trial): Promise<never> => {
+  const options = ['--port', '0', '--dir', pathOn(on, TRIAL), '--unixsocket', 'trial.sock', '--save', '', '--loglevel', 'warning'];
+  const argv = ['timeout', '--foreground', String(LIFE_SECONDS), program, ...options] as const;
+  const { stdout, stderr } = await on.machine.exec({ argv, timeoutMs: LIFE_SECONDS * 1000, signal });
+  throw new ServerDidNotStart(on.name, 'the new version does not start.', `${stdout}${stderr}`.trim().split('\n').slice(-LOG_TAIL_LINES));
+};
+
+const awaitServer = async ({ on, signal }: Trial): Promise<void> => {
   const look = (): Promise<string | undefined> =>
     send(on, ['PING']).catch((error: unknown) => {
       if (SOCKET_UNREACHABLE_CODES.includes(fieldOf(error, 'code'))) return undefined;
       throw error;
     });
-  const onTimeout = async (): Promise<Error> => new ServerDidNotStart(name, 'the new version does not start.', await machine.serviceLog(TRIAL, LOG_TAIL_LINES));
+  const onTimeout = (): Error => new ServerDidNotStart(on.name, 'the new version does not answer.');
   await waitFor(look, { timeoutMs: TIMEOUT_MS, intervalMs: 50, signal, onTimeout });
 };
