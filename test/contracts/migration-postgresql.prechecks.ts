@@ -106,6 +106,17 @@ export const precheckTests = (scene: Scene): void =>
       }
     });
 
+    it('allow hash partitions on an enum only while they are empty, and only offline', async () => {
+      const levelFor = async (method: MigrationMethod) => (await validate({}, method)).checks.find(({ id }) => id === 'hash-partitions')?.level;
+      await scene.foreign.sql(`create type tone as enum ('low'); create table tones (tone tone primary key) partition by hash (tone);
+        create table all_tones partition of tones for values with (modulus 1, remainder 0)`);
+      const levels = [await levelFor('live'), await levelFor('offline')];
+      await scene.foreign.sql(`insert into tones values ('low')`);
+      levels.push(await levelFor('offline'));
+      await scene.foreign.sql('drop table tones; drop type tone');
+      expect(levels).toEqual(['red', 'green', 'red']);
+    });
+
     it('name the objects, and leave out the excluded', async () => {
       await scene.foreign.sql('set role shop; create table "Log" (a int)');
       try {

@@ -98,9 +98,13 @@ const LACKING_LOCKS = `
 
 const REPLICATING = ['live', 'fast'] as const;
 
-export const objectChecks = (job: Job, method: MigrationMethod | undefined): ObjectCheck[] => [...blockingChecks(job), ...warningChecks(job, method)];
+export const objectChecks = (job: Job, method: MigrationMethod | undefined): ObjectCheck[] => [...blockingChecks(job, method), ...warningChecks(job, method)];
 
-const blockingChecks = (job: Job): ObjectCheck[] => [
+/** Of a partitioned table. */
+const MAY_HAVE_ROWS = `exists (select from pg_inherits join pg_class part on part.oid = inhrelid
+  where inhparent = c.oid and (part.relkind <> 'r' or pg_relation_size(part.oid) > 0))`;
+
+const blockingChecks = (job: Job, method: MigrationMethod | undefined): ObjectCheck[] => [
   {
     id: 'read-privileges', level: 'red', found: 'Tables, sequences and large objects that the user cannot read',
     sql: `${relations(`case when relkind in ('r', 'p', 'S') then not (has_schema_privilege(n.oid, 'usage') and has_table_privilege(c.oid, 'select')) else false end`)}
@@ -124,7 +128,8 @@ const blockingChecks = (job: Job): ObjectCheck[] => [
   },
   {
     id: 'hash-partitions', level: 'red', methods: ['live', 'offline'], found: 'Tables that are partitioned by the hash of an enum',
-    sql: relations(`${HASHES_ENUM} and not ${isExcluded(job)}`),
+    // The first row of an empty table would stop replication.
+    sql: relations(`${HASHES_ENUM} and not ${isExcluded(job)} and ${method === 'offline' ? MAY_HAVE_ROWS : 'true'}`),
     fix: 'Their rows would belong to other partitions in the cluster. Partition them by list, exclude them, or use the fast method.',
   },
   {
