@@ -212,6 +212,17 @@ describe('a monthly limit', () => {
     expect((await get('/costs')).items).toEqual([]);
   });
 
+  it('is not blocked by a machine in quarantine that has no price', async () => {
+    offer = offerWith({ publicAddressPrice: undefined });
+    const { clusterId, nodes } = await deploy(GROUP);
+    const data = { clusterId, orderId: 'kept', machineId: nodes[0]!.id };
+    await new HoldingsLedger(api.store).change(clusterId, () => ({ type: 'CloudMachineOrdered', data }) as never);
+    await api.facts.append(clusterId, { type: 'ClusterDeleted', data: { clusterId } });
+    offer = offerWith({});
+    await limit(30);
+    expectChange(await planNew(), 18);
+  });
+
   it('is set by owners, and audited', async () => {
     expectProblem(await limit(5, 'EUR', await join(api, project, 'adam', 'admin')), 403, 'forbidden');
     expectProblem(await limit(5, 'euro'), 404, 'unknown-currency');

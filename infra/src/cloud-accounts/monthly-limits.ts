@@ -68,9 +68,11 @@ const committedBy = async (store: EventStore, cluster: ExistingCluster): Promise
   return before === undefined ? [] : [commitmentOf(cluster, before, running?.plan.cost)];
 };
 
-/** Under another id, since a plan replaces its own cluster's commitment. */
-const keptBy = ({ id, name, inQuarantine }: BilledCluster): Commitment[] =>
-  inQuarantine.slice(0, 1).map((basis) => commitmentOf({ id: `${id} in quarantine`, name }, costOf(basis, inQuarantine)));
+/** Under another id, since a plan replaces its own cluster's commitment. A missing price must not block all orders for days. */
+const keptBy = ({ id, name, inQuarantine }: BilledCluster): Commitment[] => {
+  const priced = inQuarantine.filter(({ price }) => price !== undefined);
+  return priced.slice(0, 1).map((basis) => commitmentOf({ id: `${id} in quarantine`, name }, costOf(basis, priced)));
+};
 
 /** Returns why the plan would exceed its project's limit, and the version of the limits' stream, if a limit applies. */
 export const judgeCost = async (store: EventStore, project: string, planned: PlannedOperation): Promise<{ refusal?: Refusal; version?: number }> => {
