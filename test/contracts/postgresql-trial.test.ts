@@ -24,6 +24,9 @@ const SCHEMA = `
   create function is_known(int) returns bool language plpgsql as 'begin return exists (select from towns where id = $1); end';
   create table visits (town int check (is_known(town)));
   create function broken() returns int language plpgsql as 'begin return (select 1 from nowhere); end';
+  create function refuse() returns trigger language plpgsql as $$begin raise 'Visits are final.'; end$$;
+  create trigger final before update on visits for each row execute function refuse();
+  create constraint trigger late after delete on visits initially deferred for each row execute function refuse();
   create view broken_before as select broken()`;
 const filesOn = async (server: EngineNode) =>
   (await run(
@@ -75,7 +78,10 @@ it('names every object that works in the old version and fails in the new one', 
      create index plain on names (plain(name));
      create table doubled (id int, twice int generated always as (id * 2) stored);
      alter table doubled replica identity full;
-     create publication own for table doubled`,
+     create publication own for table doubled;
+     create table "Orders" (id int generated always as identity primary key, note text);
+     create function due() returns trigger language plpgsql as $$begin perform '1 day ago ago'::interval; return null; end$$;
+     create trigger due after insert or update or delete on "Orders" for each row execute function due()`,
     'odd',
   );
   const found = await inPlace.check(job);
@@ -84,8 +90,9 @@ it('names every object that works in the old version and fails in the new one', 
   expect(Object.fromEntries(found?.risks?.map(({ id, level, objects }) => [`${level} ${id}`, objects]) ?? [])).toEqual({
     'red definitions': named('odd: load VIEW "public.checkpoints": column'),
     'amber trial': named(
-      ...['create INDEX "public.plain": text search dictionary', 'compile public.reserved()', 'delete from public.doubled'],
+      ...['create INDEX "public.plain": text search dictionary', 'compile public.reserved()', 'update public.doubled', 'delete from public.doubled'],
       ...['analyze public.keyed', 'reindex public.keyed', 'reindex public.part', 'refresh public.keys'],
+      ...['update', 'delete', 'insert'].map((event) => `triggers of public."Orders" on ${event}: invalid input`),
     ),
     'amber search-path': named('odd: public.outer_key(integer) names inner_key'),
     'amber removed-names': named('public.checkpoints() names pg_stat_bgwriter.buffers_backend'),

@@ -1,7 +1,8 @@
 // What is tried on the definitions in a scratch server. Every failure becomes a row of holdfast_trial.failures.
 import { FUNCTIONS, RELATIONS } from '../migration/catalog.js';
 
-export type ProbeKind = 'load' | 'create' | 'reload' | 'apply' | 'compile' | 'insert into' | 'delete from' | 'analyze' | 'reindex' | 'refresh' | 'read';
+export type ProbeKind =
+  'load' | 'create' | 'reload' | 'apply' | 'compile' | 'insert into' | 'update' | 'delete from' | 'triggers of' | 'analyze' | 'reindex' | 'refresh' | 'read';
 
 const HELPERS = String.raw`
 create schema holdfast_trial;
@@ -45,7 +46,8 @@ create table holdfast_trial.rows as
   with columns as (select * from pg_attribute where attnum > 0 and not attisdropped and attrelid in (select c.oid from ${OWN} and relkind = 'r')),
     samples as materialized (select atttypid, holdfast_trial.sample(atttypid) as value from columns group by 1)
   select attrelid as relation, format('(select 0::oid as tableoid, %s) as sample', string_agg(format('%s as %I', value, attname), ',')) as source,
-    string_agg(quote_ident(attname), ',') filter (where attgenerated = '') as written
+    string_agg(quote_ident(attname), ',') filter (where attgenerated = '') as written,
+    min(quote_ident(attname)) filter (where attgenerated = '' and attidentity = '') as updated
   from columns join samples using (atttypid) group by 1;`;
 
 /** One by one, since a row that one constraint rejects would never reach the next. */
@@ -73,6 +75,19 @@ const onEach = (statement: string, kinds: string): string =>
 const INSERTS = `select relation::regclass::text, format('insert into %s (%s) overriding system value select %2$s from %s', relation::regclass, written, source)
   from holdfast_trial.rows where written is not null`;
 
+const UPDATES = `select relation::regclass::text, format('update only %s set %s = %2$s', relation::regclass, updated)
+  from holdfast_trial.rows where updated is not null`;
+
+/** Versions differ in who may enable a partition's copy of a trigger. A deferred one would fail outside its attempt. */
+const TRIGGERS = `pg_trigger where tgenabled <> 'D' and tgparentid = 0 and not tginitdeferred
+  and tgrelid in (select relation from holdfast_trial.rows) and tgfoid in (select p.oid from ${FUNCTIONS})`;
+
+/** Foreign keys stay off. */
+const ENABLE_TRIGGERS = String.raw`select format('alter table %s enable always trigger %I', tgrelid::regclass, tgname) from ${TRIGGERS} \gexec`;
+
+const firing = (event: string, statements: string): string =>
+  `select object || ' on ${event}', statement from (${statements}) as each(object, statement) where object::regclass in (select tgrelid from ${TRIGGERS})`;
+
 const VALIDATIONS = `select p.oid::regprocedure::text, format('select %s(%s)', (select lanvalidator::regproc from pg_language where oid = prolang), p.oid)
   from ${FUNCTIONS} and nspname <> 'holdfast_trial' and prokind in ('f', 'p')`;
 
@@ -97,12 +112,17 @@ export const PROBES = [
   probe('compile', VALIDATIONS),
   DROP_CHECKS,
   probe('insert into', INSERTS),
+  probe('update', UPDATES),
   probe('delete from', onEach('delete from only %s where false', 'r')),
   probe('analyze', onEach('analyze %s', 'r')),
   probe('reindex', onEach('reindex table %s', 'r')),
   probe('reindex', INDEXED, MAINTENANCE_PATH),
   probe('refresh', onEach('refresh materialized view %s', 'm')),
   probe('read', onEach('table %s limit 1', 'v')),
+  ENABLE_TRIGGERS,
+  probe('triggers of', firing('update', UPDATES)),
+  probe('triggers of', firing('delete', onEach('delete from only %s', 'r'))),
+  probe('triggers of', firing('insert', INSERTS)),
   String.raw`\o`,
   String.raw`select concat_ws(E'\t', kind, translate(object, E'\t\n', '  '), state, translate(left(reason, 200), E'\t\n', '  '))
     from holdfast_trial.failures order by number;`,
