@@ -71,7 +71,7 @@ export class InheritanceActivitiesOnDriver implements InheritanceActivities {
   }
 
   async stopDirectWrites(context: StepContext): Promise<Told> {
-    const problems = await admitClients(this.clusters, context, false);
+    const { problems } = await admitClients(this.clusters, context, false);
     return problems === '' ? undefined : { notice: `Stop the clients that connect to these nodes directly, or their writes are lost. ${problems}` };
   }
 
@@ -86,10 +86,11 @@ export class InheritanceActivitiesOnDriver implements InheritanceActivities {
       await partOf(open, 'backups').admitClients?.(await claimedNode(open, primary.id), await this.clusters.credentials(context), true);
       return undefined;
     }
-    const problems = await admitClients(this.clusters, context, true);
+    const { problems, missed } = await admitClients(this.clusters, context, true);
     if (problems === '') return undefined;
     // Waiting would keep a replica from taking over.
     if (last.outcome === 'running') await ledger.requestRepair(context, 'a server may still refuse clients after a restore was given up');
+    else await ledger.repairAgainFor(context, open.cluster, missed);
     return { notice: `These nodes may refuse clients until the cluster is repaired or they restart. ${problems}` };
   }
 }
@@ -99,8 +100,8 @@ const timeOfData = async (store: EventStore, { operationId }: StepContext, { clu
   return at ?? findBackup(await readBackups(store, clusterId), backupId)?.startedAt;
 };
 
-/** On every node that takes writes. Returns what went wrong. */
-const admitClients = async (clusters: ClusterAccess, context: StepContext, areAdmitted: boolean): Promise<string> => {
+/** On every node that takes writes. Returns what went wrong, and on which nodes. */
+const admitClients = async (clusters: ClusterAccess, context: StepContext, areAdmitted: boolean): Promise<{ problems: string; missed: string[] }> => {
   const open = await clusters.open(context);
   const credentials = await clusters.credentials(context);
   const writers = open.cluster.nodes.filter(({ role, status }) => role !== 'replica' && status === 'active');
@@ -108,7 +109,8 @@ const admitClients = async (clusters: ClusterAccess, context: StepContext, areAd
     const attempt = (): Promise<string | undefined> =>
       problemOf(async () => partOf(open, 'backups').admitClients?.(await claimedNode(open, id), credentials, areAdmitted));
     const problem = await Promise.race([attempt().then((first) => first && attempt()), delay(RESPONSE_MS, 'It does not respond.', { ref: false })]);
-    return problem === undefined ? [] : [`${name}: ${problem}`];
+    return problem === undefined ? [] : [{ name, text: `${name}: ${problem}` }];
   });
-  return problems.flat().join(' ');
+  const found = problems.flat();
+  return { problems: found.map(({ text }) => text).join(' '), missed: found.map(({ name }) => name) };
 };

@@ -46,7 +46,11 @@ export class PeersActivitiesOnDriver implements PeersActivities {
   }
 
   resumePeers(context: StepContext, scope: PeersScope = {}): Promise<void> {
-    const resume: Work<void> = async ({ driver, peers }, wait) => driver.resume?.(peers, wait);
+    const resume: Work<void> = async ({ open, driver, peers }, wait) => {
+      await driver.resume?.(peers, wait);
+      const missed = peers.unreachable.map(({ name }) => name);
+      await this.clusters.ledger.repairAgainFor(context, open.cluster, missed);
+    };
     // A repair that leaves members out must not cause another.
     return scope.leaveOut === undefined ? this.#changeMembers(context, scope, resume) : this.#change(context, scope, resume);
   }

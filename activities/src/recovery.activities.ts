@@ -231,7 +231,9 @@ export class RecoveryActivities implements Recovery {
     if (requestedRepairId === context.operationId && canChange) {
       await whilePrimaryLives(open, primaryId, credentials, () => adoptRecorded(open, primary, credentials));
     }
-    return { leftOut: replicaIds.map((id) => memberOf(open.cluster, id).name).filter((name) => !inReach.some((node) => node.name === name)) };
+    const leftOut = replicaIds.map((id) => memberOf(open.cluster, id).name).filter((name) => !inReach.some((node) => node.name === name));
+    await this.clusters.ledger.repairAgainFor(context, open.cluster, leftOut);
+    return { leftOut };
   }
 }
 

@@ -1,6 +1,7 @@
 // Stories of work that an operation has left half done, or could not do at its first attempt.
 import assert from 'node:assert/strict';
-import { MachineUnreachable, primaryOf } from '@holdfast/domain';
+import { randomUUID } from 'node:crypto';
+import { clusterStream, MachineUnreachable, primaryOf, REPAIR } from '@holdfast/domain';
 import { EXTENSIONS_FILE } from './engines/extensions.js';
 import { BACKED_UP, CLUSTERS, newestBackup } from './engines/scenes/building.js';
 import { SOURCE_LOGIN } from './engines/transfer/source.js';
@@ -8,7 +9,7 @@ import type { Fields } from './scenes/scene.js';
 import { SHOP, type Simulation } from './simulation.js';
 import type { Server } from './world/server.js';
 
-type Story = (simulation: Simulation, primary: Server) => Promise<unknown>;
+type Story = (simulation: Simulation, primary: Server, second: Server, third: Server) => Promise<unknown>;
 
 const SETTING = ['configure-cluster', { set: { work_mem: '16MB' } }, ({ parameters }: Server) => parameters['work_mem'] === '16MB'] as const;
 const EXTENSION = ['add-extensions', { extensions: ['pg_cron'] }, ({ host }: Server) => host.files.get(EXTENSIONS_FILE) === 'pg_cron'] as const;
@@ -51,6 +52,47 @@ const readmitsSlowly: Story = async (simulation, primary) => {
   await simulation.until(() => simulation.client.write(simulation.cluster()), 90_000);
 };
 
+const repairsOf = (simulation: Simulation): string[] =>
+  Object.values(simulation.cluster().operations).flatMap(({ kind, outcome }) => (kind === REPAIR ? outcome : []));
+
+const repairsAgain: Story = async (simulation, _first, _second, { host }) => {
+  host.isCutOff = true;
+  await simulation.pass(10_000);
+  const data = { clusterId: simulation.cluster().id, cause: 'a worker was late' };
+  const fact = { id: randomUUID(), type: 'RepairRequested', schemaVersion: 1, data, meta: { actor: 'test', correlationId: 'test' } };
+  await simulation.store.append(clusterStream(data.clusterId), 'any', [fact]);
+  await simulation.pass(200_000);
+  assert.deepEqual(repairsOf(simulation), ['succeeded']);
+  host.isCutOff = false;
+  await simulation.pass(200_000);
+  assert.deepEqual(repairsOf(simulation), ['succeeded', 'succeeded']);
+};
+
+const readmitsMember: Story = async (simulation, _first, _second, member) => {
+  for (const prepare of BACKED_UP) await prepare(simulation);
+  const id = await simulation.api.request('restore-in-place', newestBackup(simulation), SHOP);
+  simulation.ports.interceptors.add(async ({ name }, proceed) => {
+    const result = await proceed();
+    if (name !== 'backups.admitClients' || member.admitsClients || member.host.isCutOff || !simulation.open.has(id)) return result;
+    member.host.isCutOff = true;
+    return simulation.api.answer(id, 'cancel');
+  });
+  await simulation.until(() => repairsOf(simulation).includes('succeeded'));
+  member.host.isCutOff = false;
+  await simulation.until(() => member.admitsClients, 90_000);
+};
+
+const rebootIsCutShort: Story = async (simulation, primary, second) => {
+  const id = await simulation.api.request('reboot-node', { node: second.name }, SHOP);
+  simulation.ports.interceptors.add(async ({ step }, proceed) => {
+    if (step.operationId !== id || step.step !== 'stop-server') return proceed();
+    primary.hasCrashed = true;
+    throw new MachineUnreachable('The connection broke.');
+  });
+  await simulation.until(() => primaryOf(simulation.cluster())?.name !== primary.name, 60_000);
+  assert.equal(simulation.outcomeOf(id), 'failed');
+};
+
 const comparesAgain: Story = async (simulation) => {
   await simulation.engineChecks.application.moveToSource(simulation.cluster());
   await simulation.run('configure-migration', { ...SOURCE_LOGIN, method: 'live' });
@@ -70,5 +112,9 @@ export const UNFINISHED_WORK: Readonly<Record<string, readonly [cluster: Fields,
   'undone-extension-leaves-replica': [CLUSTERS.replicas, lostInUndo(EXTENSION, 'replica')],
   'undone-extension-leaves-primary': [CLUSTERS.replicas, lostInUndo(EXTENSION, 'primary')],
   'undone-restore-admits-clients': [CLUSTERS.replicas, readmitsSlowly],
+  'missed-replica-is-repaired': [CLUSTERS.replicas, repairsAgain],
+  'missed-peer-is-repaired': [CLUSTERS.peers, repairsAgain],
+  'missed-member-admits-clients': [CLUSTERS.group, readmitsMember],
+  'omitted-reboot-fails': [{ version: '17' }, rebootIsCutShort],
   'cancelled-migration-is-compared': [CLUSTERS.replicas, comparesAgain],
 };

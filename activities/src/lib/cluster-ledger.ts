@@ -42,11 +42,18 @@ export class ClusterLedger {
   }
 
   /** Lets the watcher start a repair once the cluster is free. Needs no lock. @param cause completes "since …" */
-  async requestRepair(context: StepContext, cause: string): Promise<void> {
+  async requestRepair(context: StepContext, cause: string, awaitedIds?: readonly string[]): Promise<void> {
     const [{ clusterId }, cluster] = [context, await this.current(context)];
-    if (cluster.status !== 'running' || cluster.isRepairRequested === true) return;
-    const fact = factOf(context, { type: 'RepairRequested', data: { clusterId, cause } }, 0);
+    if (cluster.status !== 'running' || (cluster.isRepairRequested === true && cluster.repairAwaitsIds === undefined)) return;
+    const fact = factOf(context, { type: 'RepairRequested', data: { clusterId, cause, ...(awaitedIds && { awaitedIds }) } }, 0);
     await this.store.append(clusterStream(clusterId), 'any', [{ ...fact, id: randomUUID() }]);
+  }
+
+  /** Repeats a requested repair when one of the serving nodes that it has missed is back. Does nothing in other operations. */
+  async repairAgainFor(context: StepContext, { requestedRepairId, nodes }: ExistingCluster, missedNames: readonly string[]): Promise<void> {
+    const ids = nodes.filter(({ name, status }) => status === 'active' && missedNames.includes(name)).map(({ id }) => id);
+    if (requestedRepairId !== context.operationId || ids.length === 0) return;
+    await this.requestRepair(context, `the last one did not reach ${missedNames.join(', ')}`, ids);
   }
 
   /** Of every node that the cluster has ever had. Reads its whole stream. */

@@ -89,7 +89,7 @@ export type ClusterLifeEvent =
   /** The allowlist is applied on every machine except the `missing` nodes, which were unreachable. */
   | { type: 'AllowlistEnforced'; data: { clusterId: string; missing: readonly string[] } }
   /** A step has left something on the servers that only a repair takes back. It needs no lock, since a worker that was overtaken records it too. */
-  | { type: 'RepairRequested'; data: { clusterId: string; cause: string } }
+  | { type: 'RepairRequested'; data: { clusterId: string; cause: string; awaitedIds?: readonly string[] } }
   /** Also when the pool gets a new certificate. */
   | { type: 'PoolOpened'; data: { clusterId: string } & ClusterPool }
   | { type: 'PoolClosed'; data: { clusterId: string } }

@@ -38,6 +38,8 @@ export interface ExistingCluster extends ClusterShape {
   readonly withFormerRules?: readonly string[];
   /** From `RepairRequested` until a whole repair begins, and again if that is cancelled or undone. */
   readonly isRepairRequested?: true;
+  /** The nodes that the last requested repair could not reach. The next one is due when one of them is back. */
+  readonly repairAwaitsIds?: readonly string[] | undefined;
   /** The repair that has taken the last request. */
   readonly requestedRepairId?: string;
   /** The newest operation when automatic failover was switched on again: failovers up to it no longer count. */
@@ -165,7 +167,7 @@ const evolveLife = (cluster: ExistingCluster, event: Told<ClusterLifeEvent>): Ex
       return event.data.missing.length === 0 ? enforced : { ...enforced, withFormerRules: event.data.missing };
     }
     case 'RepairRequested':
-      return { ...cluster, isRepairRequested: true };
+      return { ...cluster, isRepairRequested: true, repairAwaitsIds: event.data.awaitedIds };
     case 'PoolOpened': {
       const { clusterId: _, ...pool } = event.data;
       return 'port' in pool ? { ...cluster, pool } : cluster; // Earlier releases recorded empty ones.
@@ -203,13 +205,13 @@ export const isBackupWork = (kind: string): boolean => [BACKUP, 'verify-backup',
 
 /** A repair that fails has used up the request, or the watcher would repeat it without end. */
 const evolveRepairRequest = (cluster: ExistingCluster, { type, data }: OperationBoundaryEvent): ExistingCluster => {
-  const { isRepairRequested, ...taken } = cluster;
+  const { isRepairRequested, repairAwaitsIds: _, ...taken } = cluster;
   if (type === 'OperationAccepted' && data.kind === REPAIR && isRepairRequested === true) {
     const { leaveOut = [], addressesOnly } = data.input as { leaveOut?: readonly string[]; addressesOnly?: true };
     return leaveOut.length > 0 || addressesOnly === true ? cluster : { ...taken, requestedRepairId: data.operationId };
   }
   const isInterrupted = type === 'OperationCancelled' || type === 'OperationUndone';
-  return isInterrupted && data.operationId === cluster.requestedRepairId ? { ...cluster, isRepairRequested: true } : cluster;
+  return isInterrupted && data.operationId === cluster.requestedRepairId ? { ...taken, isRepairRequested: true } : cluster;
 };
 
 const evolveBoundary = (cluster: ExistingCluster, event: OperationBoundaryEvent): ExistingCluster => {

@@ -54,6 +54,13 @@ describe('a repair', () => {
       expect(due(request, reserved(4))).toEqual({});
     });
 
+    it('waits for one of the nodes that the last one has missed, unless it is requested for another reason', () => {
+      const awaiting = { ...request, data: { ...request.data, awaitedIds: [node(2).nodeId, node(3).nodeId] } };
+      const isDue = (third: NodeCondition, ...later: ClusterEvent[]): boolean =>
+        needsRepair(existing(...servingCluster(), awaiting, ...later), seen('healthy', 'unreachable', third), after(0));
+      expect([isDue('unreachable'), isDue('unknown'), isDue('healthy'), isDue('unreachable', request)]).toEqual([false, false, true, true]);
+    });
+
     it('waits while it would leave out a node', () => {
       expect(due(request, inMaintenance(node(2).nodeId))).toBeUndefined();
     });

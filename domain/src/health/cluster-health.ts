@@ -11,10 +11,11 @@ import { ADVICE_FOR_FULL_DISK, adviceForDisk, hasFullDisk, isStoppedByDisk, wait
 import { hasWorkLeft, lostEndpoint } from './endpoint-health.js';
 import { adviceForEndpoint, canMoveEndpoint, endpointLosses } from './endpoint-loss.js';
 import type { FailoverTrigger } from './node-reading.js';
-import { hasServed, healthOfNode, watchedNodes, type ClusterReadings, type NodeCondition, type NodeHealthNow, type NodeReading } from './node-health.js';
+import { healthOfNode, watchedNodes, type ClusterReadings, type NodeCondition, type NodeHealthNow, type NodeReading } from './node-health.js';
 import { adviceForPeerData, peerDataFault, peerWarnings, withoutPeerRisks } from './peer-health.js';
 import { adviceForPeer, isPeerLeftDown } from './peer-remedies.js';
 import { adviceForLag, ignoringLag } from './replica-lag.js';
+import { isRequestedRepairDue } from './requested-repair.js';
 import { hasManagedFailover, hasPeers, topologyOf, type Topology } from '../cluster/topology.js';
 
 export interface ClusterHealth {
@@ -198,11 +199,6 @@ export const needsRepair = (spec: EngineSpec, cluster: ExistingCluster, found: r
   const rules: Record<Topology, RepairRule> = { 'primary-replica': replicationNeedsRepair, group: isGroupDown, slots: () => false, peers: isPeerLeftDown };
   return rules[topologyOf(cluster).name](cluster, readings, isFaulty, spec);
 };
-
-/** Only while no node is left out, or the request would stay, and while one accepts writes, or the repair could be in the way of a failover. */
-const isRequestedRepairDue = ({ isRepairRequested, nodes }: ExistingCluster, readings: readonly NodeReading[]): boolean =>
-  isRepairRequested === true && nodes.filter(hasServed).every(({ id }) => readings.some(({ nodeId }) => nodeId === id)) &&
-  nodes.some(({ id, role }) => role !== 'replica' && readings.some(({ nodeId, condition }) => nodeId === id && condition === 'healthy'));
 
 type IsFaulty = (reading: NodeReading, lastedMs: number) => boolean;
 type RepairRule = (cluster: ExistingCluster, readings: readonly NodeReading[], isFaulty: IsFaulty, spec: EngineSpec) => boolean;

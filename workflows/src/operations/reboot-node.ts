@@ -1,6 +1,7 @@
 import { confirmsCommits, hasPeers, topologyOf, type ClusterNode, type ClusterShape, type StepProblem } from '@holdfast/domain';
 import { traitsOf } from '@holdfast/engines/specs';
-import { operation, type RunbookGiven, type StepResult, type StepTools } from '../lib/operation.js';
+import { PRIMARY_LOST } from '../contracts/activity-context.js';
+import { operation, type RunbookGiven, type StepTools } from '../lib/operation.js';
 import { conflict } from '../lib/plan-operation.js';
 import { ONLY_READS } from './common-steps.js';
 import { moveRoleAway, successorOf } from './drain-node.js';
@@ -50,7 +51,7 @@ export const rebootNode = operation({
     if (moved === undefined) prepare(given, pause !== undefined);
     else moveEndpointAway(given, node, 'forward', moved.isUnverified);
     const isRouted = hasClients(cluster, node) || hasEndpointRole(cluster, node);
-    const started = restart(given, pause !== undefined, moved, !isRouted);
+    const problem = restart(given, pause !== undefined, moved, !isRouted);
     if (isRouted) {
       const title = hasClients(cluster, node) ? `Route clients to ${node.name} again.` : 'Make the primary require leases again.';
       forwardStep('open-endpoint', {
@@ -59,7 +60,7 @@ export const rebootNode = operation({
         deadline: '2m',
         do: async ({ endpoint }) => {
           const told = await endpoint.routeEndpoint();
-          const failsWith = started.result?.problem;
+          const failsWith = problem();
           return failsWith === undefined ? told : { ...told, failsWith };
         },
       });
@@ -100,8 +101,8 @@ const prepare = (given: Given, waits: boolean): void => {
   });
 };
 
-/** Point of no return: a server that is stopped is only brought back by starting it. */
-const restart = (given: Given, waits: boolean, moved: Switchover | undefined, isLast: boolean): StepResult<Started> => {
+/** Point of no return: a server that is stopped is only brought back by starting it. Returns why the operation is to end as failed, if so. */
+const restart = (given: Given, waits: boolean, moved: Switchover | undefined, isLast: boolean): (() => StepProblem | undefined) => {
   const { cluster, node, forwardStep } = given;
   const isMember = node.role === 'member';
   const writes = waits ? ({ writes: 'paused' } as const) : {};
@@ -157,7 +158,9 @@ const restart = (given: Given, waits: boolean, moved: Switchover | undefined, is
     },
     skippable: true,
   });
-  if (isMember) return started;
+  const message = `${node.name} was not rebooted, since the primary was lost. When the cluster is healthy, run ./holdfast nodes reboot ${node.name}`;
+  const failure = (): StepProblem | undefined => (isCutShort() && !isLeftRunning() ? { code: PRIMARY_LOST, message } : started.result?.problem);
+  if (isMember) return failure;
   const leader = leaderAfter(given);
   const replicaIds = leader === node ? [] : [node.id];
   forwardStep('check-server', {
@@ -180,7 +183,7 @@ const restart = (given: Given, waits: boolean, moved: Switchover | undefined, is
     },
     skippable: true,
   });
-  return started;
+  return failure;
 };
 
 /** The primary of the cluster, or of the node's shard, once the node is back. */
