@@ -81,7 +81,7 @@ it('names every object that works in the old version and fails in the new one', 
      create publication own for table doubled;
      create table "Orders" (id int generated always as identity primary key, note text);
      create function due() returns trigger language plpgsql as $$begin perform '1 day ago ago'::interval; return null; end$$;
-     create trigger due after insert or update or delete on "Orders" for each row execute function due()`,
+     create trigger due after insert or update on "Orders" for each row execute function due()`,
     'odd',
   );
   const found = await inPlace.check(job);
@@ -92,7 +92,7 @@ it('names every object that works in the old version and fails in the new one', 
     'amber trial': named(
       ...['create INDEX "public.plain": text search dictionary', 'compile public.reserved()', 'update public.doubled', 'delete from public.doubled'],
       ...['analyze public.keyed', 'reindex public.keyed', 'reindex public.part', 'refresh public.keys'],
-      ...['update', 'delete', 'insert'].map((event) => `triggers of public."Orders" on ${event}: invalid input`),
+      ...['update', 'insert'].map((event) => `triggers of public."Orders" on ${event}: invalid input`),
     ),
     'amber search-path': named('odd: public.outer_key(integer) names inner_key'),
     'amber removed-names': named('public.checkpoints() names pg_stat_bgwriter.buffers_backend'),

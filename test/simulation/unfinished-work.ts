@@ -78,14 +78,15 @@ const readmitsMember: Story = async (simulation, _first, _second, member) => {
     return simulation.api.answer(id, 'cancel');
   });
   await simulation.until(() => repairsOf(simulation).includes('succeeded'));
+  await simulation.pass(10_000);
   member.host.isCutOff = false;
   await simulation.until(() => member.admitsClients, 90_000);
 };
 
 const rebootIsCutShort: Story = async (simulation, primary, second) => {
   const id = await simulation.api.request('reboot-node', { node: second.name }, SHOP);
-  simulation.ports.interceptors.add(async ({ step }, proceed) => {
-    if (step.operationId !== id || step.step !== 'stop-server') return proceed();
+  simulation.ports.interceptors.add(async ({ name, step }, proceed) => {
+    if (step.operationId !== id || step.step !== 'stop-server' || !name.startsWith('server.')) return proceed();
     primary.hasCrashed = true;
     throw new MachineUnreachable('The connection broke.');
   });

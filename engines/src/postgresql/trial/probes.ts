@@ -122,7 +122,8 @@ export const PROBES = [
   ENABLE_TRIGGERS,
   probe('triggers of', firing('update', UPDATES)),
   probe('triggers of', firing('delete', onEach('delete from only %s', 'r'))),
-  probe('triggers of', firing('insert', INSERTS)),
+  // The row is still there if its deletion has failed.
+  probe('triggers of', firing('insert', `select object, statement || ' on conflict do nothing' from (${INSERTS}) as inserts(object, statement)`)),
   String.raw`\o`,
   String.raw`select concat_ws(E'\t', kind, translate(object, E'\t\n', '  '), state, translate(left(reason, 200), E'\t\n', '  '))
     from holdfast_trial.failures order by number;`,
