@@ -125,6 +125,9 @@ describe('an upgrade in place from Redis 7', () => {
       const unusable = ['install', '-D', '-m', '600', '/dev/null', 'upgrade-programs/usr/bin/redis-server'] as const;
       Object.assign(machine, { unpackSoftware: () => machine.run({ argv: unusable, timeoutMs: PATIENCE_MS }) });
       expect(await upgrader.prepare(job)).toEqual({ notice: expect.stringMatching(/did not try.*Permission denied/s) });
+      const broken = ['install', '-D', '/bin/false', 'upgrade-programs/usr/bin/redis-server'] as const;
+      Object.assign(machine, { unpackSoftware: () => machine.run({ argv: broken, timeoutMs: PATIENCE_MS }) });
+      await expect(upgrader.prepare(job)).rejects.toThrow('does not start');
       Object.assign(machine, { unpackSoftware });
       const ensureService = jest.spyOn(machine, 'ensureService');
       expect(await upgrader.prepare(job)).toBeUndefined();

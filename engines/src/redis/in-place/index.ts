@@ -52,7 +52,7 @@ const newProgram = async ({ node, to }: InPlaceJob, software: string, server: st
   await machine.unpackSoftware(software, to, UNPACKED);
   await machine.writeFile(`${UNPACKED}/${server}`, RUN_UNPACKED, { mode: 0o700 });
   const program = pathOn(node, `${UNPACKED}/${server}`);
-  // On a disk that is mounted with noexec it cannot run, although it would once it is installed.
-  await machine.run({ argv: ['env', program, '--version'], timeoutMs: 60_000 });
+  // On a disk that is mounted with noexec it cannot run, although it would once it is installed. Any other failure is the trial's to report.
+  await machine.run({ argv: ['sh', '-c', '"$1" --version; [ $? != 126 ]', 'sh', program], timeoutMs: 60_000 });
   return program;
 };
