@@ -41,12 +41,12 @@ const findings = (among: typeof files, pattern: RegExp): string[] =>
 
 describe('an operation', () => {
   const names = OPERATIONS.map(({ name }) => name);
-  const runbooks = files.map(({ path }) => /^workflows\/src\/operations\/([a-z-]+)(?:\.[a-z-]+)?\.ts$/.exec(path)?.[1] ?? '');
+  const runbooks = files.map(({ path }) => /^workflows\/src\/operations\/(?!shared|comparison)[a-z]+\/([a-z-]+)\./.exec(path)?.[1] ?? '');
 
   const sections = pages.filter(({ path }) => /^docs\/reference\/operations\/[a-z-]+\.md$/.test(path)).flatMap(({ text }) => text.match(/(?<=^## )[a-z-]+$/gm) ?? []);
 
   it.each(names)('%s is a file, and a section of the reference', (name) => {
-    expect([isThere(`workflows/src/operations/${name}.ts`), sections.includes(name)]).toEqual([true, true]);
+    expect([runbooks.includes(name), sections.includes(name)]).toEqual([true, true]);
   });
   it.each(names)('%s is nothing more: no other layer knows its name', (name) => {
     const known = typescript.filter(({ path, text }) => production.some((file) => file.path === path) && !path.startsWith('workflows/src/') && new RegExp(`['"\`/]${name}['"\`]`).test(text));
@@ -56,13 +56,7 @@ describe('an operation', () => {
     expect(sections.filter((section) => !names.includes(section))).toEqual([]);
   });
   it('stands in the list of operations', () => {
-    const steps = ['index', 'common-steps', 'migration-steps', 'restart-steps', 'default-backups', 'refusals', 'every-operation', 'lives'];
-    steps.push('endpoint-choice', 'endpoint-steps', 'placement-fields', 'switchover-steps', 'sql-steps', 'cloud-fields', 'cloud-steps', 'replace-replica');
-    steps.push('upgrade-live', 'upgrade-switch', 'rehearsal-steps', 'upgrade-in-place', 'upgrade-offline');
-    steps.push('check-switchover', 'direct-writes', 'inheritance', 'standby-certificates');
-    steps.push('rolling-change', 'rolling-order', 'rolling-steps', 'rolling-summary');
-    steps.push('rolling-peers', 'rolling-work', 'peers-rules', 'peers-steps', 'bucket-fields', 'interrupted-steps');
-    expect([...new Set(runbooks)].filter((name) => name !== '' && !names.includes(name) && !steps.includes(name))).toEqual([]);
+    expect([...new Set(runbooks)].filter((name) => name !== '' && !names.includes(name))).toEqual([]);
   });
 });
 

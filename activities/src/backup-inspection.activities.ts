@@ -4,12 +4,12 @@ import {
 } from '@holdfast/domain';
 import { specOf } from '@holdfast/engines/specs';
 import type { BackupInspectionActivities, StepContext } from '@holdfast/workflows/contracts';
-import { chooseNodes, givingUp, tolerating } from './lib/backup-checks.js';
-import { closeInspection, inspectorOf } from './lib/backup-inspection.js';
-import { accessFor, cleanUpNodes, onNodesInReach, restoreJob, type Ports } from './lib/backup-jobs.js';
-import { BACKUPS, BackupWork } from './lib/backup-work.js';
-import type { ClusterAccess } from './lib/cluster-access.js';
-import { ConditionNotMet, presentable } from './lib/failures.js';
+import { chooseNodes, givingUp, tolerating } from './lib/backups/backup-checks.js';
+import { closeInspection, inspectorOf } from './lib/backups/backup-inspection.js';
+import { accessFor, cleanUpNodes, onNodesInReach, restoreJob, type Ports } from './lib/backups/backup-jobs.js';
+import { BACKUPS, BackupWork } from './lib/backups/backup-work.js';
+import type { ClusterAccess } from './lib/cluster/cluster-access.js';
+import { ConditionNotMet, presentable } from './lib/calls/failures.js';
 
 const FACTS_WITHIN_MS = 60 * 60_000;
 const REPEAT_WITHIN_MS = 30_000;

@@ -36,24 +36,24 @@ import {
 } from '@holdfast/domain';
 import { specOf } from '@holdfast/engines/specs';
 import type { BackupActivities, BackupInspectionActivities, BackupOrder, InheritanceActivities, StepContext } from '@holdfast/workflows/contracts';
-import { afterPromotion, attachEra, type BackupAccess } from './lib/backup-access.js';
+import { afterPromotion, attachEra, type BackupAccess } from './lib/backups/backup-access.js';
 import {
   ATTEMPTS_MAX, CATCH_UP_MS_MAX, chooseNodes, ensureManifestKey, expectSameSlots, findCompleted, givingUp, objectNamesOf,
   purge, removeOtherAttempts, settleAbandoned, slotsBasisOf, tolerating, verdictOn, verifyOrReadBack, whileCaughtUp, writeManifest,
-} from './lib/backup-checks.js';
-import { accessFor, backupIdOf, backupOf, cleanUpNodes, onNodesInReach, progressOf, restoreJob, type Ports } from './lib/backup-jobs.js';
-import { expectAllInReach, expectDataInReach, withPeers, withRestoreGives } from './lib/backup-peers.js';
-import { clientSecrets, copySecret, restoreClientSecrets } from './lib/backup-secrets.js';
-import { BACKUPS, BackupWork } from './lib/backup-work.js';
-import { engineNode, hasServed, type ClusterAccess } from './lib/cluster-access.js';
-import { driverFor, replicated } from './lib/engine-drivers.js';
-import { peersOf } from './lib/peers-access.js';
-import { cancellationSignal, forAll } from './lib/poll.js';
-import { nodesAheadForBackup, verifyWithOwnVersion } from './lib/other-version.js';
-import { takeWithVersion } from './lib/running-version.js';
-import { checkExtensions } from './lib/extensions.js';
-import { ConditionNotMet, Refused } from './lib/failures.js';
-import { admitPeerClients } from './lib/peer-clients.js';
+} from './lib/backups/backup-checks.js';
+import { accessFor, backupIdOf, backupOf, cleanUpNodes, onNodesInReach, progressOf, restoreJob, type Ports } from './lib/backups/backup-jobs.js';
+import { expectAllInReach, expectDataInReach, withPeers, withRestoreGives } from './lib/backups/backup-peers.js';
+import { clientSecrets, copySecret, restoreClientSecrets } from './lib/backups/backup-secrets.js';
+import { BACKUPS, BackupWork } from './lib/backups/backup-work.js';
+import { engineNode, hasServed, type ClusterAccess } from './lib/cluster/cluster-access.js';
+import { driverFor, replicated } from './lib/cluster/engine-drivers.js';
+import { peersOf } from './lib/peers/peers-access.js';
+import { cancellationSignal, forAll } from './lib/calls/poll.js';
+import { nodesAheadForBackup, verifyWithOwnVersion } from './lib/backups/other-version.js';
+import { takeWithVersion } from './lib/nodes/running-version.js';
+import { checkExtensions } from './lib/backups/extensions.js';
+import { ConditionNotMet, Refused } from './lib/calls/failures.js';
+import { admitPeerClients } from './lib/peers/peer-clients.js';
 
 const DAY_MS = 24 * 60 * 60_000;
 

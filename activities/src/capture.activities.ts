@@ -15,12 +15,12 @@ import {
 } from '@holdfast/domain';
 import type { CaptureCalls, StepContext } from '@holdfast/workflows/contracts';
 import { disableCdc } from '@holdfast/workflows/operations';
-import { captureJob } from './lib/capture-job.js';
-import { acceptedLogins, claimedNode, unknownPassword, type ClusterAccess } from './lib/cluster-access.js';
-import { partOf } from './lib/engine-drivers.js';
-import { problemOf, Refused, toApplicationFailure } from './lib/failures.js';
-import { whilePrimaryLives } from './lib/lost-node.js';
-import { ensureOperationPassword } from './lib/operation-password.js';
+import { captureJob } from './lib/cluster/capture-job.js';
+import { acceptedLogins, claimedNode, unknownPassword, type ClusterAccess } from './lib/cluster/cluster-access.js';
+import { partOf } from './lib/cluster/engine-drivers.js';
+import { problemOf, Refused, toApplicationFailure } from './lib/calls/failures.js';
+import { whilePrimaryLives } from './lib/failover/lost-node.js';
+import { ensureOperationPassword } from './lib/security/operation-password.js';
 
 /** A failover may be waiting for the lock. */
 const UNDO_READ_MS = 5_000;

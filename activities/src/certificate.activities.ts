@@ -1,8 +1,8 @@
 import { MachineUnreachable, type NodeCertificate } from '@holdfast/domain';
 import type { EngineActivities, StepContext } from '@holdfast/workflows/contracts';
-import type { Certifier } from './lib/certifier.js';
-import { memberOf } from './lib/cluster-access.js';
-import { reconnecting } from './lib/poll.js';
+import type { Certifier } from './lib/security/certifier.js';
+import { memberOf } from './lib/cluster/cluster-access.js';
+import { reconnecting } from './lib/calls/poll.js';
 
 /** Certificates of nodes, signed by the authority of their cluster. */
 export class CertificateActivities implements Pick<EngineActivities, 'certifyNode'> {

@@ -1,10 +1,10 @@
 import { shardPrimariesOf, timeOf, type RestoreSource } from '@holdfast/domain';
 import type { BackupActivities, StepContext } from '@holdfast/workflows/contracts';
-import { accessFor, type Ports } from './lib/backup-jobs.js';
-import { withRestoreGives } from './lib/backup-peers.js';
-import type { ClusterLedger } from './lib/cluster-ledger.js';
-import { Refused } from './lib/failures.js';
-import { capturePresent } from './lib/present-data.js';
+import { accessFor, type Ports } from './lib/backups/backup-jobs.js';
+import { withRestoreGives } from './lib/backups/backup-peers.js';
+import type { ClusterLedger } from './lib/cluster/cluster-ledger.js';
+import { Refused } from './lib/calls/failures.js';
+import { capturePresent } from './lib/backups/present-data.js';
 
 export class CloneActivities implements Pick<BackupActivities, 'captureSource'> {
   constructor(

@@ -1,12 +1,12 @@
 import { allTold, CloudRefused, CloudUnavailable, type Told } from '@holdfast/domain';
 import type { CloudActivities, StepContext } from '@holdfast/workflows/contracts';
 import { Context } from '@temporalio/activity';
-import type { Certifier } from './lib/certifier.js';
-import { updateAddresses } from './lib/changed-addresses.js';
-import { hasCloudAddress } from './lib/cloud-address.js';
-import { memberOf, type ClusterAccess } from './lib/cluster-access.js';
-import { ConditionNotMet } from './lib/failures.js';
-import { forAll } from './lib/poll.js';
+import type { Certifier } from './lib/security/certifier.js';
+import { updateAddresses } from './lib/machines/changed-addresses.js';
+import { hasCloudAddress } from './lib/endpoints/cloud-address.js';
+import { memberOf, type ClusterAccess } from './lib/cluster/cluster-access.js';
+import { ConditionNotMet } from './lib/calls/failures.js';
+import { forAll } from './lib/calls/poll.js';
 
 const LOCATE_MS = 10_000;
 

@@ -1,9 +1,9 @@
 import { endpointMachineId, MachineUnreachable } from '@holdfast/domain';
 import type { ConversionActivities, StepContext } from '@holdfast/workflows/contracts';
 import { Context } from '@temporalio/activity';
-import { memberOf, type ClusterAccess } from './lib/cluster-access.js';
-import { ConditionNotMet } from './lib/failures.js';
-import { endSessionsThrough } from './lib/lost-proxy.js';
+import { memberOf, type ClusterAccess } from './lib/cluster/cluster-access.js';
+import { ConditionNotMet } from './lib/calls/failures.js';
+import { endSessionsThrough } from './lib/endpoints/lost-proxy.js';
 
 const LOOK_EVERY_MS = 500;
 

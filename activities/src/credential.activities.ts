@@ -3,14 +3,14 @@ import {
 } from '@holdfast/domain';
 import type { CredentialCalls, Rotation, StepContext } from '@holdfast/workflows/contracts';
 import { Context } from '@temporalio/activity';
-import { tolerating } from './lib/backup-checks.js';
-import { closeInspection } from './lib/backup-inspection.js';
-import { accessFor, type Ports } from './lib/backup-jobs.js';
-import { acceptedLogins, claimedNode, hasServed, unknownPassword, type ClusterAccess, type OpenCluster } from './lib/cluster-access.js';
-import { partOf, replicated } from './lib/engine-drivers.js';
-import { ConditionNotMet, problemOf, Refused } from './lib/failures.js';
-import { ensureOperationPassword } from './lib/operation-password.js';
-import { disconnectPool } from './lib/pool.js';
+import { tolerating } from './lib/backups/backup-checks.js';
+import { closeInspection } from './lib/backups/backup-inspection.js';
+import { accessFor, type Ports } from './lib/backups/backup-jobs.js';
+import { acceptedLogins, claimedNode, hasServed, unknownPassword, type ClusterAccess, type OpenCluster } from './lib/cluster/cluster-access.js';
+import { partOf, replicated } from './lib/cluster/engine-drivers.js';
+import { ConditionNotMet, problemOf, Refused } from './lib/calls/failures.js';
+import { ensureOperationPassword } from './lib/security/operation-password.js';
+import { disconnectPool } from './lib/endpoints/pool.js';
 
 /** Time allowed for a replica to apply a password. Short, since a failover may be waiting for the cluster's lock. */
 const APPLIED_MS = 10_000;

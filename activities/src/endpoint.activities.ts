@@ -4,22 +4,22 @@ import {
   type StepContext,
 } from '@holdfast/workflows/contracts';
 import { Context } from '@temporalio/activity';
-import type { Certifier } from './lib/certifier.js';
-import { awaitAddress, hasCloudAddress, isRecovering, sendAddress } from './lib/cloud-address.js';
-import { endpointIdOf, endpointMachine, isGone, type ClusterAccess, type OpenCluster } from './lib/cluster-access.js';
-import { pointName } from './lib/dns-name.js';
-import { ConditionNotMet, problemOf } from './lib/failures.js';
-import { addressesAmong, findMachines } from './lib/firewall.js';
-import { assignHolder, onEveryMachine, openOnHolder, openProxy, prepareForRoles, releaseFormer } from './lib/holder.js';
-import { unlessHung } from './lib/hung-calls.js';
-import { isLeftToCloud, whileEndpointLives } from './lib/lost-node.js';
-import { endSessionsOfLostHolders } from './lib/lost-proxy.js';
-import { expectNoLostSwitch } from './lib/lost-switch.js';
-import { forAll } from './lib/poll.js';
-import { PAUSE_NOTICES, restorePool, startPoolAhead, withPool } from './lib/pool.js';
-import { backendOf, orderFor, recordedOrder, recordPending, recordRouting, routingOf, type RoutingOrder } from './lib/routing.js';
-import { firstAnswering, unlessSilent } from './lib/silence.js';
-import { waitDeadline } from './lib/wait-deadline.js';
+import type { Certifier } from './lib/security/certifier.js';
+import { awaitAddress, hasCloudAddress, isRecovering, sendAddress } from './lib/endpoints/cloud-address.js';
+import { endpointIdOf, endpointMachine, isGone, type ClusterAccess, type OpenCluster } from './lib/cluster/cluster-access.js';
+import { pointName } from './lib/endpoints/dns-name.js';
+import { ConditionNotMet, problemOf } from './lib/calls/failures.js';
+import { addressesAmong, findMachines } from './lib/security/firewall.js';
+import { assignHolder, onEveryMachine, openOnHolder, openProxy, prepareForRoles, releaseFormer } from './lib/endpoints/holder.js';
+import { unlessHung } from './lib/failover/hung-calls.js';
+import { isLeftToCloud, whileEndpointLives } from './lib/failover/lost-node.js';
+import { endSessionsOfLostHolders } from './lib/endpoints/lost-proxy.js';
+import { expectNoLostSwitch } from './lib/copies/lost-switch.js';
+import { forAll } from './lib/calls/poll.js';
+import { PAUSE_NOTICES, restorePool, startPoolAhead, withPool } from './lib/endpoints/pool.js';
+import { backendOf, orderFor, recordedOrder, recordPending, recordRouting, routingOf, type RoutingOrder } from './lib/endpoints/routing.js';
+import { firstAnswering, unlessSilent } from './lib/failover/silence.js';
+import { waitDeadline } from './lib/calls/wait-deadline.js';
 
 /** Each call sets the whole state of the two addresses, so each may be repeated. */
 export class EndpointActivitiesOnDriver implements Omit<EndpointActivities, keyof PoolActivities | keyof ConversionActivities> {

@@ -1,6 +1,6 @@
 import type { ExtensionActivities, StepContext } from '@holdfast/workflows/contracts';
-import { claimedNode, engineNode, type ClusterAccess } from './lib/cluster-access.js';
-import { partOf } from './lib/engine-drivers.js';
+import { claimedNode, engineNode, type ClusterAccess } from './lib/cluster/cluster-access.js';
+import { partOf } from './lib/cluster/engine-drivers.js';
 
 export class ExtensionActivitiesOnDriver implements ExtensionActivities {
   constructor(private readonly clusters: ClusterAccess) {}

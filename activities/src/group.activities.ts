@@ -1,15 +1,15 @@
 import type { EngineNode, MemberHealth, Told } from '@holdfast/domain';
 import type { GroupActivities, StepContext } from '@holdfast/workflows/contracts';
 import { Context } from '@temporalio/activity';
-import { engineNode, engineNodes, hasServed, isGone, memberOf, nodesInReach, type ClusterAccess } from './lib/cluster-access.js';
-import { ConditionNotMet } from './lib/failures.js';
-import { updateFormerRules } from './lib/firewall.js';
-import { groupOf, joinAmong, lookAtMember, rememberAmong, type OpenGroup, type SeenMember } from './lib/group-access.js';
-import { expectMachineSilent, expectRoutedByFacts } from './lib/lost-node.js';
-import { cancellationSignal, forAll, untilContent } from './lib/poll.js';
-import { adoptParameters } from './lib/restarts.js';
-import { expectNoSecondGroup, noteGivenUp, readmitReturned } from './lib/split-group.js';
-import type { WatchRecord } from './lib/watch-record.js';
+import { engineNode, engineNodes, hasServed, isGone, memberOf, nodesInReach, type ClusterAccess } from './lib/cluster/cluster-access.js';
+import { ConditionNotMet } from './lib/calls/failures.js';
+import { updateFormerRules } from './lib/security/firewall.js';
+import { groupOf, joinAmong, lookAtMember, rememberAmong, type OpenGroup, type SeenMember } from './lib/cluster/group-access.js';
+import { expectMachineSilent, expectRoutedByFacts } from './lib/failover/lost-node.js';
+import { cancellationSignal, forAll, untilContent } from './lib/calls/poll.js';
+import { adoptParameters } from './lib/nodes/restarts.js';
+import { expectNoSecondGroup, noteGivenUp, readmitReturned } from './lib/failover/split-group.js';
+import type { WatchRecord } from './lib/cluster/watch-record.js';
 
 /** A clean shutdown flushes memory to disk. No client waits for the member meanwhile. */
 const LEAVE_TIMEOUT_MS = 120_000;

@@ -1,13 +1,13 @@
 import { allTold, replicasOf, SUCCESSOR_GONE, type InPlaceJob, type InPlaceUpgrader, type Told } from '@holdfast/domain';
 import { PRIMARY_LOST, type InPlaceActivities, type StepContext, type VersionStep } from '@holdfast/workflows/contracts';
-import { claimedNode, isGone, memberOf, type ClusterAccess, type OpenCluster } from './lib/cluster-access.js';
-import { partOf, replicated } from './lib/engine-drivers.js';
-import { ConditionNotMet, presentable } from './lib/failures.js';
-import { isLost } from './lib/lost-node.js';
-import { failIfLost } from './lib/not-back.js';
-import { cancellationSignal } from './lib/poll.js';
-import { setPrimaryPolicy } from './lib/replicas.js';
-import { describeFailed, expectPassed, listed } from './lib/upgrade-findings.js';
+import { claimedNode, isGone, memberOf, type ClusterAccess, type OpenCluster } from './lib/cluster/cluster-access.js';
+import { partOf, replicated } from './lib/cluster/engine-drivers.js';
+import { ConditionNotMet, presentable } from './lib/calls/failures.js';
+import { isLost } from './lib/failover/lost-node.js';
+import { failIfLost } from './lib/nodes/not-back.js';
+import { cancellationSignal } from './lib/calls/poll.js';
+import { setPrimaryPolicy } from './lib/nodes/replicas.js';
+import { describeFailed, expectPassed, listed } from './lib/copies/upgrade-findings.js';
 
 type Call = [context: StepContext, nodeId: string, versions: VersionStep];
 

@@ -16,12 +16,12 @@ import {
 } from '@holdfast/domain';
 import type { DataOrigin, InheritanceActivities, PoolActivities, StepContext } from '@holdfast/workflows/contracts';
 import { Context } from '@temporalio/activity';
-import { ATTEMPTS_MAX } from './lib/backup-checks.js';
-import { claimedNode, type ClusterAccess } from './lib/cluster-access.js';
-import { partOf } from './lib/engine-drivers.js';
-import { ConditionNotMet, problemOf } from './lib/failures.js';
-import { forAll } from './lib/poll.js';
-import { adoptCapture, adoptPasswords } from './lib/restored-accounts.js';
+import { ATTEMPTS_MAX } from './lib/backups/backup-checks.js';
+import { claimedNode, type ClusterAccess } from './lib/cluster/cluster-access.js';
+import { partOf } from './lib/cluster/engine-drivers.js';
+import { ConditionNotMet, problemOf } from './lib/calls/failures.js';
+import { forAll } from './lib/calls/poll.js';
+import { adoptCapture, adoptPasswords } from './lib/backups/restored-accounts.js';
 
 /** Clients wait meanwhile, and the nodes may be broken. */
 const RESPONSE_MS = 5_000;

@@ -7,11 +7,11 @@ import {
   type StepContext,
 } from '@holdfast/workflows/contracts';
 import { ApplicationFailure } from '@temporalio/common';
-import { ClusterLedger, factId } from './lib/cluster-ledger.js';
-import { dataBucketReference } from './lib/data-buckets.js';
-import { Refused } from './lib/failures.js';
-import type { Drivers } from './lib/cluster-access.js';
-import type { WatchRecord } from './lib/watch-record.js';
+import { ClusterLedger, factId } from './lib/cluster/cluster-ledger.js';
+import { dataBucketReference } from './lib/peers/data-buckets.js';
+import { Refused } from './lib/calls/failures.js';
+import type { Drivers } from './lib/cluster/cluster-access.js';
+import type { WatchRecord } from './lib/cluster/watch-record.js';
 
 /** Verifies the API's signatures. */
 export interface SignatureCheck {

@@ -6,14 +6,14 @@ import {
 import type { CloudActivities, MachineActivities, ResizeActivities, StepContext, UpdateActivities } from '@holdfast/workflows/contracts';
 import { removeNode } from '@holdfast/workflows/operations';
 import { Context } from '@temporalio/activity';
-import { cloudWishOf, copiesOf } from './lib/cloud-wish.js';
-import { memberOf, sizeOf, type ClusterAccess, type OpenCluster } from './lib/cluster-access.js';
-import type { DataBuckets } from './lib/data-buckets.js';
-import { hostWishOf, hostWishOfNode } from './lib/host-wish.js';
-import { expectNotCutOff, isLost, unlessFailoverWaits } from './lib/lost-node.js';
-import { endSessionsThrough } from './lib/lost-proxy.js';
-import { recordedOrder, recordRouting } from './lib/routing.js';
-import { waitDeadline } from './lib/wait-deadline.js';
+import { cloudWishOf, copiesOf } from './lib/machines/cloud-wish.js';
+import { memberOf, sizeOf, type ClusterAccess, type OpenCluster } from './lib/cluster/cluster-access.js';
+import type { DataBuckets } from './lib/peers/data-buckets.js';
+import { hostWishOf, hostWishOfNode } from './lib/machines/host-wish.js';
+import { expectNotCutOff, isLost, unlessFailoverWaits } from './lib/failover/lost-node.js';
+import { endSessionsThrough } from './lib/endpoints/lost-proxy.js';
+import { recordedOrder, recordRouting } from './lib/endpoints/routing.js';
+import { waitDeadline } from './lib/calls/wait-deadline.js';
 
 /** The endpoint's machine only forwards: the smallest size. */
 const ENDPOINT_SIZE = DEFAULT_PLAN;

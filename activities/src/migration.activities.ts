@@ -7,16 +7,16 @@ import {
 import { PRIMARY_LOST, type EndpointActivities, type MigrationActivities, type StepContext } from '@holdfast/workflows/contracts';
 import { cancelMigration } from '@holdfast/workflows/operations';
 import { Context } from '@temporalio/activity';
-import { engineNode, ensureCredentials, findAuthority, hasServed, providerFor, type ClusterAccess, type OpenCluster } from './lib/cluster-access.js';
-import { driverFor } from './lib/engine-drivers.js';
-import { ConditionNotMet, presentable, problemOf, Refused } from './lib/failures.js';
-import { whilePrimaryLives } from './lib/lost-node.js';
-import { judgeComparison, summarize, type Ending } from './lib/migration-comparison.js';
-import { listed, short, withProgress, type ProgressPorts } from './lib/migration-reports.js';
-import { cancellationSignal } from './lib/poll.js';
-import { disconnectPool } from './lib/pool.js';
-import { withClusterName } from './lib/named-fixes.js';
-import { reversePortOf } from './lib/reverse-port.js';
+import { engineNode, ensureCredentials, findAuthority, hasServed, providerFor, type ClusterAccess, type OpenCluster } from './lib/cluster/cluster-access.js';
+import { driverFor } from './lib/cluster/engine-drivers.js';
+import { ConditionNotMet, presentable, problemOf, Refused } from './lib/calls/failures.js';
+import { whilePrimaryLives } from './lib/failover/lost-node.js';
+import { judgeComparison, summarize, type Ending } from './lib/copies/migration-comparison.js';
+import { listed, short, withProgress, type ProgressPorts } from './lib/copies/migration-reports.js';
+import { cancellationSignal } from './lib/calls/poll.js';
+import { disconnectPool } from './lib/endpoints/pool.js';
+import { withClusterName } from './lib/copies/named-fixes.js';
+import { reversePortOf } from './lib/copies/reverse-port.js';
 
 export interface MigrationPorts extends ProgressPorts {
   /** Says why this installation does not let a source be at this IP address and port. */

@@ -6,25 +6,25 @@ import {
 import { traitsOf } from '@holdfast/engines/specs';
 import type { BackupActivities, EngineActivities, StepContext } from '@holdfast/workflows/contracts';
 import { Context } from '@temporalio/activity';
-import { CATCH_UP_MS_MAX } from './lib/backup-checks.js';
-import { closeInspection } from './lib/backup-inspection.js';
-import { accessFor, type Ports } from './lib/backup-jobs.js';
-import { captureJob } from './lib/capture-job.js';
-import type { Certifier } from './lib/certifier.js';
+import { CATCH_UP_MS_MAX } from './lib/backups/backup-checks.js';
+import { closeInspection } from './lib/backups/backup-inspection.js';
+import { accessFor, type Ports } from './lib/backups/backup-jobs.js';
+import { captureJob } from './lib/cluster/capture-job.js';
+import type { Certifier } from './lib/security/certifier.js';
 import {
   acceptedLogins, claimedNode, endpointMachine, engineNode, hasServed, isGone, memberOf, nodesInReach, type ClusterAccess, type OpenCluster,
-} from './lib/cluster-access.js';
-import type { DataBuckets } from './lib/data-buckets.js';
-import { partOf, replicated } from './lib/engine-drivers.js';
-import { ConditionNotMet, problemOf, Refused, toApplicationFailure } from './lib/failures.js';
-import { admitOnlyPeers } from './lib/firewall.js';
-import { measureNewNode } from './lib/first-tuning.js';
-import { prepareForRoles } from './lib/holder.js';
-import { isLeftToCloud, isLost, startUnlessPrimaryLost } from './lib/lost-node.js';
-import { failIfLost, unlessDown } from './lib/not-back.js';
-import { cancellationSignal, forAll } from './lib/poll.js';
-import { adoptParameters, restartFollower, restartIfNeeded, STOP_TIMEOUT_MS } from './lib/restarts.js';
-import { awaitUnarchivedLog } from './lib/unarchived-log.js';
+} from './lib/cluster/cluster-access.js';
+import type { DataBuckets } from './lib/peers/data-buckets.js';
+import { partOf, replicated } from './lib/cluster/engine-drivers.js';
+import { ConditionNotMet, problemOf, Refused, toApplicationFailure } from './lib/calls/failures.js';
+import { admitOnlyPeers } from './lib/security/firewall.js';
+import { measureNewNode } from './lib/nodes/first-tuning.js';
+import { prepareForRoles } from './lib/endpoints/holder.js';
+import { isLeftToCloud, isLost, startUnlessPrimaryLost } from './lib/failover/lost-node.js';
+import { failIfLost, unlessDown } from './lib/nodes/not-back.js';
+import { cancellationSignal, forAll } from './lib/calls/poll.js';
+import { adoptParameters, restartFollower, restartIfNeeded, STOP_TIMEOUT_MS } from './lib/nodes/restarts.js';
+import { awaitUnarchivedLog } from './lib/backups/unarchived-log.js';
 
 /** Pause before a failed flush of the log is tried once more. */
 const FLUSH_AGAIN_MS = 5_000;

@@ -1,15 +1,15 @@
 import { allTold, findNode, peersModeOf, StaleFencingToken, type ExistingCluster, type PeerNode, type PeerWait, type Told } from '@holdfast/domain';
 import { specOf } from '@holdfast/engines/specs';
 import type { PeersActivities, PeersScope, StepContext } from '@holdfast/workflows/contracts';
-import { memberOf, type ClusterAccess } from './lib/cluster-access.js';
-import type { DataBuckets } from './lib/data-buckets.js';
-import { updateFormerRules } from './lib/firewall.js';
-import { failIfLost } from './lib/not-back.js';
-import { recordedPeer } from './lib/peers-access.js';
-import { staysLost, expectAllServe, expectLostToAll, expectNoObjection, lookAtPeer } from './lib/peers-checks.js';
-import { changePeers, findPeer, openPeers, reachablePeer, type ChangeScope, type OpenPeers, type ShowAwaited } from './lib/peers-work.js';
-import { cancellationSignal, forAll } from './lib/poll.js';
-import { adoptParameters, STOP_TIMEOUT_MS } from './lib/restarts.js';
+import { memberOf, type ClusterAccess } from './lib/cluster/cluster-access.js';
+import type { DataBuckets } from './lib/peers/data-buckets.js';
+import { updateFormerRules } from './lib/security/firewall.js';
+import { failIfLost } from './lib/nodes/not-back.js';
+import { recordedPeer } from './lib/peers/peers-access.js';
+import { staysLost, expectAllServe, expectLostToAll, expectNoObjection, lookAtPeer } from './lib/peers/peers-checks.js';
+import { changePeers, findPeer, openPeers, reachablePeer, type ChangeScope, type OpenPeers, type ShowAwaited } from './lib/peers/peers-work.js';
+import { cancellationSignal, forAll } from './lib/calls/poll.js';
+import { adoptParameters, STOP_TIMEOUT_MS } from './lib/nodes/restarts.js';
 
 type Work<R> = (opened: OpenPeers, wait: PeerWait) => Promise<R>;
 

@@ -1,12 +1,12 @@
 import { holderOf, MachineUnreachable, poolPasswordReference, servingPrimaryOf, type ClusterPool, type PoolMode } from '@holdfast/domain';
 import type { PoolActivities, StepContext } from '@holdfast/workflows/contracts';
-import type { Certifier } from './lib/certifier.js';
-import { claimedNode, endpointIdOf, endpointMachine, isGone, type ClusterAccess } from './lib/cluster-access.js';
-import { replicated } from './lib/engine-drivers.js';
-import { onEveryMachine } from './lib/holder.js';
-import { unlessHung } from './lib/hung-calls.js';
-import { isLost, whilePrimaryLives } from './lib/lost-node.js';
-import { startPool } from './lib/pool.js';
+import type { Certifier } from './lib/security/certifier.js';
+import { claimedNode, endpointIdOf, endpointMachine, isGone, type ClusterAccess } from './lib/cluster/cluster-access.js';
+import { replicated } from './lib/cluster/engine-drivers.js';
+import { onEveryMachine } from './lib/endpoints/holder.js';
+import { unlessHung } from './lib/failover/hung-calls.js';
+import { isLost, whilePrimaryLives } from './lib/failover/lost-node.js';
+import { startPool } from './lib/endpoints/pool.js';
 
 /** Manages the pooled address. Once recorded, the pool is opened and closed with the endpoint. */
 export class PoolActivitiesOnDriver implements PoolActivities {

@@ -19,13 +19,13 @@ import {
   type Told,
 } from '@holdfast/domain';
 import type { RehearsalActivities, StepContext } from '@holdfast/workflows/contracts';
-import { engineNode, ensureCredentials, findAuthority, type ClusterAccess } from './lib/cluster-access.js';
-import { factId } from './lib/cluster-ledger.js';
-import { partOf } from './lib/engine-drivers.js';
-import { problemOf } from './lib/failures.js';
-import { cancellationSignal } from './lib/poll.js';
-import { openUpgrade, upgradeJobOf, upgradeNodesOf } from './lib/upgrade-job.js';
-import { expectPassed, listed } from './lib/upgrade-findings.js';
+import { engineNode, ensureCredentials, findAuthority, type ClusterAccess } from './lib/cluster/cluster-access.js';
+import { factId } from './lib/cluster/cluster-ledger.js';
+import { partOf } from './lib/cluster/engine-drivers.js';
+import { problemOf } from './lib/calls/failures.js';
+import { cancellationSignal } from './lib/calls/poll.js';
+import { openUpgrade, upgradeJobOf, upgradeNodesOf } from './lib/copies/upgrade-job.js';
+import { expectPassed, listed } from './lib/copies/upgrade-findings.js';
 
 const STATEMENTS_MAX = 50;
 

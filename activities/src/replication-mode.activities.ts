@@ -1,10 +1,10 @@
 import { primaryOf, replicasOf, syncPolicyOf, topologyOf, type ClusterNode, type EngineCredentials, type Replication, type Told } from '@holdfast/domain';
 import type { ReplicationModeActivities, StepContext } from '@holdfast/workflows/contracts';
-import { claimedNode, engineNodes, hasServed, type ClusterAccess, type OpenCluster } from './lib/cluster-access.js';
-import { replicated, serverAs } from './lib/engine-drivers.js';
-import { problemOf } from './lib/failures.js';
-import { whilePrimaryLives } from './lib/lost-node.js';
-import { cancellationSignal, forAll, reconnecting } from './lib/poll.js';
+import { claimedNode, engineNodes, hasServed, type ClusterAccess, type OpenCluster } from './lib/cluster/cluster-access.js';
+import { replicated, serverAs } from './lib/cluster/engine-drivers.js';
+import { problemOf } from './lib/calls/failures.js';
+import { whilePrimaryLives } from './lib/failover/lost-node.js';
+import { cancellationSignal, forAll, reconnecting } from './lib/calls/poll.js';
 
 export class ReplicationModeActivitiesOnDriver implements ReplicationModeActivities {
   constructor(private readonly clusters: ClusterAccess) {}

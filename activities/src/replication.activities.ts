@@ -1,15 +1,15 @@
 import { syncPolicyOf, type NodeHealth, type Told } from '@holdfast/domain';
 import type { EngineActivities, StepContext } from '@holdfast/workflows/contracts';
-import { replicated } from './lib/engine-drivers.js';
-import { cancellationSignal, forAll, onEach, showProgress, untilContent } from './lib/poll.js';
-import { expectMachineSilent, isLost, whileEndpointLives, whilePrimaryLives } from './lib/lost-node.js';
-import { ConditionNotMet, problemOf } from './lib/failures.js';
-import { updateFormerRules } from './lib/firewall.js';
-import { claimedNode, engineNode, engineNodes, memberOf, nodesInReach, type ClusterAccess, type OpenCluster } from './lib/cluster-access.js';
-import { announceReturn, releaseReplicas, setPrimaryPolicy } from './lib/replicas.js';
-import { repairIfUnused } from './lib/reservations.js';
-import { adoptParameters } from './lib/restarts.js';
-import { orderFor, recordedOrder, recordRouting } from './lib/routing.js';
+import { replicated } from './lib/cluster/engine-drivers.js';
+import { cancellationSignal, forAll, onEach, showProgress, untilContent } from './lib/calls/poll.js';
+import { expectMachineSilent, isLost, whileEndpointLives, whilePrimaryLives } from './lib/failover/lost-node.js';
+import { ConditionNotMet, problemOf } from './lib/calls/failures.js';
+import { updateFormerRules } from './lib/security/firewall.js';
+import { claimedNode, engineNode, engineNodes, memberOf, nodesInReach, type ClusterAccess, type OpenCluster } from './lib/cluster/cluster-access.js';
+import { announceReturn, releaseReplicas, setPrimaryPolicy } from './lib/nodes/replicas.js';
+import { repairIfUnused } from './lib/nodes/reservations.js';
+import { adoptParameters } from './lib/nodes/restarts.js';
+import { orderFor, recordedOrder, recordRouting } from './lib/endpoints/routing.js';
 
 /** Six times the default reconnect interval of a PostgreSQL replica (5 s). */
 const VERIFY_LIMITS = { timeoutMs: 30_000, intervalMs: 250 };

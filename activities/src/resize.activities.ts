@@ -14,12 +14,12 @@ import {
 import { specOf } from '@holdfast/engines/specs';
 import type { ResizeActivities, StepContext } from '@holdfast/workflows/contracts';
 import { Context } from '@temporalio/activity';
-import type { Certifier } from './lib/certifier.js';
-import { updateAddresses } from './lib/changed-addresses.js';
-import { claimedNode, memberOf, nodesInReach, sizeOf, type ClusterAccess } from './lib/cluster-access.js';
-import { partOf } from './lib/engine-drivers.js';
-import { problemOf } from './lib/failures.js';
-import { cancellationSignal } from './lib/poll.js';
+import type { Certifier } from './lib/security/certifier.js';
+import { updateAddresses } from './lib/machines/changed-addresses.js';
+import { claimedNode, memberOf, nodesInReach, sizeOf, type ClusterAccess } from './lib/cluster/cluster-access.js';
+import { partOf } from './lib/cluster/engine-drivers.js';
+import { problemOf } from './lib/calls/failures.js';
+import { cancellationSignal } from './lib/calls/poll.js';
 
 const PRIMARY_INTERVAL_MS = 2_000;
 

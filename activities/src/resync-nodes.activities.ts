@@ -2,14 +2,14 @@ import {
   topologyOf, type ClusterNode, type Divergence, type EngineCredentials, type EngineNode, type ReplicaDifference, type RowComparison, type ShardedEngine,
 } from '@holdfast/domain';
 import type { EngineActivities, StepContext } from '@holdfast/workflows/contracts';
-import { claimedNode, engineNode, memberOf, nodesInReach, type ClusterAccess, type OpenCluster } from './lib/cluster-access.js';
-import { ConditionNotMet, presentable } from './lib/failures.js';
-import { updateFormerRules } from './lib/firewall.js';
-import { groupOf, joinAmong, rememberAmong, type OpenGroup } from './lib/group-access.js';
-import { listed } from './lib/listed.js';
-import { isEndpointLost, whileEndpointLives } from './lib/lost-node.js';
-import { cancellationSignal } from './lib/poll.js';
-import { adoptParameters } from './lib/restarts.js';
+import { claimedNode, engineNode, memberOf, nodesInReach, type ClusterAccess, type OpenCluster } from './lib/cluster/cluster-access.js';
+import { ConditionNotMet, presentable } from './lib/calls/failures.js';
+import { updateFormerRules } from './lib/security/firewall.js';
+import { groupOf, joinAmong, rememberAmong, type OpenGroup } from './lib/cluster/group-access.js';
+import { listed } from './lib/calls/listed.js';
+import { isEndpointLost, whileEndpointLives } from './lib/failover/lost-node.js';
+import { cancellationSignal } from './lib/calls/poll.js';
+import { adoptParameters } from './lib/nodes/restarts.js';
 
 const STOP_TIMEOUT_MS = 120_000;
 

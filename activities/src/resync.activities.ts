@@ -2,15 +2,15 @@ import {
   confirmsCommits, isSingleNode, replicasOf, syncPolicyOf, type Divergence, type EngineCredentials, type EngineNode, type ReplicaDifference,
 } from '@holdfast/domain';
 import type { EngineActivities, StepContext } from '@holdfast/workflows/contracts';
-import { answeringOf } from './lib/answering.js';
-import { claimedNode, engineNode, memberOf, nodesInReach, type ClusterAccess, type OpenCluster } from './lib/cluster-access.js';
-import { replicated } from './lib/engine-drivers.js';
-import { listed } from './lib/listed.js';
-import { startUnlessPrimaryLost, whilePrimaryLives } from './lib/lost-node.js';
-import { cancellationSignal, onEach } from './lib/poll.js';
-import { ConditionNotMet, presentable } from './lib/failures.js';
-import { releaseReplicas, setPrimaryPolicy } from './lib/replicas.js';
-import { starts } from './lib/restarts.js';
+import { answeringOf } from './lib/nodes/answering.js';
+import { claimedNode, engineNode, memberOf, nodesInReach, type ClusterAccess, type OpenCluster } from './lib/cluster/cluster-access.js';
+import { replicated } from './lib/cluster/engine-drivers.js';
+import { listed } from './lib/calls/listed.js';
+import { startUnlessPrimaryLost, whilePrimaryLives } from './lib/failover/lost-node.js';
+import { cancellationSignal, onEach } from './lib/calls/poll.js';
+import { ConditionNotMet, presentable } from './lib/calls/failures.js';
+import { releaseReplicas, setPrimaryPolicy } from './lib/nodes/replicas.js';
+import { starts } from './lib/nodes/restarts.js';
 /** Waiting longer for a lagging replica would delay a failover. After this time the undo keeps the new node instead. */
 const HAND_OVER_MS_MAX = 15_000;
 

@@ -25,15 +25,15 @@ import type {
 } from '@holdfast/workflows/contracts';
 import { Context } from '@temporalio/activity';
 import { ApplicationFailure } from '@temporalio/common';
-import { answeringOf } from './lib/answering.js';
-import { memberOf, type ClusterAccess, type OpenCluster } from './lib/cluster-access.js';
-import { replicated } from './lib/engine-drivers.js';
-import { ConditionNotMet, problemOf, toApplicationFailure } from './lib/failures.js';
-import { isLost } from './lib/lost-node.js';
-import { notBack, STOPS, unlessDown } from './lib/not-back.js';
-import { isIndispensable } from './lib/peers-checks.js';
-import { openPeers } from './lib/peers-work.js';
-import { cancellationSignal } from './lib/poll.js';
+import { answeringOf } from './lib/nodes/answering.js';
+import { memberOf, type ClusterAccess, type OpenCluster } from './lib/cluster/cluster-access.js';
+import { replicated } from './lib/cluster/engine-drivers.js';
+import { ConditionNotMet, problemOf, toApplicationFailure } from './lib/calls/failures.js';
+import { isLost } from './lib/failover/lost-node.js';
+import { notBack, STOPS, unlessDown } from './lib/nodes/not-back.js';
+import { isIndispensable } from './lib/peers/peers-checks.js';
+import { openPeers } from './lib/peers/peers-work.js';
+import { cancellationSignal } from './lib/calls/poll.js';
 
 type Others = EngineActivities & GroupActivities & PeersActivities & ShardActivities & MachineActivities & EndpointActivities;
 

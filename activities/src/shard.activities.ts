@@ -4,14 +4,14 @@ import {
 } from '@holdfast/domain';
 import type { FailoverAllowances, ShardActivities, ShardOrder, StepContext } from '@holdfast/workflows/contracts';
 import { Context } from '@temporalio/activity';
-import { serverAs } from './lib/engine-drivers.js';
-import { expectSilent } from './lib/leases.js';
-import { expectMachineSilent, expectNoRival } from './lib/lost-node.js';
-import { cancellationSignal, untilContent } from './lib/poll.js';
-import { ConditionNotMet } from './lib/failures.js';
-import { claimedNode, engineNode, engineNodes, isGone, memberOf, nodesInReach, type ClusterAccess, type OpenCluster } from './lib/cluster-access.js';
-import { adoptParameters } from './lib/restarts.js';
-import type { WatchRecord } from './lib/watch-record.js';
+import { serverAs } from './lib/cluster/engine-drivers.js';
+import { expectSilent } from './lib/failover/leases.js';
+import { expectMachineSilent, expectNoRival } from './lib/failover/lost-node.js';
+import { cancellationSignal, untilContent } from './lib/calls/poll.js';
+import { ConditionNotMet } from './lib/calls/failures.js';
+import { claimedNode, engineNode, engineNodes, isGone, memberOf, nodesInReach, type ClusterAccess, type OpenCluster } from './lib/cluster/cluster-access.js';
+import { adoptParameters } from './lib/nodes/restarts.js';
+import type { WatchRecord } from './lib/cluster/watch-record.js';
 
 /** Twice the default `cluster-node-timeout` of 15 s. Gossip spreads changes within seconds. */
 const VERIFY_LIMITS = { timeoutMs: 30_000, intervalMs: 250 };

@@ -10,11 +10,11 @@ import {
   type Told,
 } from '@holdfast/domain';
 import type { SqlCalls, StepContext } from '@holdfast/workflows/contracts';
-import { claimedNode, findSecret, hasServed, type ClusterAccess } from './lib/cluster-access.js';
-import { partOf } from './lib/engine-drivers.js';
-import { ConditionNotMet, problemOf, Refused, toApplicationFailure } from './lib/failures.js';
-import { unlessLost, whilePrimaryLives } from './lib/lost-node.js';
-import { ensureOperationPassword } from './lib/operation-password.js';
+import { claimedNode, findSecret, hasServed, type ClusterAccess } from './lib/cluster/cluster-access.js';
+import { partOf } from './lib/cluster/engine-drivers.js';
+import { ConditionNotMet, problemOf, Refused, toApplicationFailure } from './lib/calls/failures.js';
+import { unlessLost, whilePrimaryLives } from './lib/failover/lost-node.js';
+import { ensureOperationPassword } from './lib/security/operation-password.js';
 
 /** Creates and drops databases and users, and sets users' passwords. */
 export class SqlActivities implements SqlCalls {

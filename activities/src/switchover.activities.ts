@@ -5,16 +5,16 @@ import {
 import type { EngineActivities, PromotionCheck, StepContext } from '@holdfast/workflows/contracts';
 import { Context } from '@temporalio/activity';
 import { ApplicationFailure } from '@temporalio/common';
-import { interruptBackup } from './lib/backup-access.js';
-import { replicated } from './lib/engine-drivers.js';
-import { cancellationSignal, forAll, showProgress, untilContent } from './lib/poll.js';
-import { recordedServers } from './lib/recorded-servers.js';
-import { ConditionNotMet, toApplicationFailure } from './lib/failures.js';
-import { updateFormerRules } from './lib/firewall.js';
-import { isLost, whilePrimaryLives } from './lib/lost-node.js';
-import { claimedNode, engineNode, isGone, memberOf, nodesInReach, type OpenCluster, type ClusterAccess } from './lib/cluster-access.js';
-import { releaseReplicas } from './lib/replicas.js';
-import { starts } from './lib/restarts.js';
+import { interruptBackup } from './lib/backups/backup-access.js';
+import { replicated } from './lib/cluster/engine-drivers.js';
+import { cancellationSignal, forAll, showProgress, untilContent } from './lib/calls/poll.js';
+import { recordedServers } from './lib/cluster/recorded-servers.js';
+import { ConditionNotMet, toApplicationFailure } from './lib/calls/failures.js';
+import { updateFormerRules } from './lib/security/firewall.js';
+import { isLost, whilePrimaryLives } from './lib/failover/lost-node.js';
+import { claimedNode, engineNode, isGone, memberOf, nodesInReach, type OpenCluster, type ClusterAccess } from './lib/cluster/cluster-access.js';
+import { releaseReplicas } from './lib/nodes/replicas.js';
+import { starts } from './lib/nodes/restarts.js';
 
 /** Lag or a broken connection that clears within this time is ignored. */
 const PREFLIGHT_LIMITS = { timeoutMs: 3_000, intervalMs: 200 };

@@ -1,8 +1,8 @@
 import { primaryOf, topologyOf } from '@holdfast/domain';
 import type { StepContext, TuningActivities } from '@holdfast/workflows/contracts';
-import { claimedNode, type ClusterAccess } from './lib/cluster-access.js';
-import { partOf } from './lib/engine-drivers.js';
-import { whilePrimaryLives } from './lib/lost-node.js';
+import { claimedNode, type ClusterAccess } from './lib/cluster/cluster-access.js';
+import { partOf } from './lib/cluster/engine-drivers.js';
+import { whilePrimaryLives } from './lib/failover/lost-node.js';
 
 export class TuningActivitiesOnDriver implements TuningActivities {
   constructor(private readonly clusters: ClusterAccess) {}

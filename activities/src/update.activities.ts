@@ -13,12 +13,12 @@ import {
   type UpdateRecord,
 } from '@holdfast/domain';
 import type { StepContext, UpdateActivities, UpdateState } from '@holdfast/workflows/contracts';
-import { engineNode, nodesInReach, type ClusterAccess, type OpenCluster } from './lib/cluster-access.js';
-import { partOf } from './lib/engine-drivers.js';
-import { ConditionNotMet, presentable, problemOf, Refused } from './lib/failures.js';
-import { isEndpointLost, isLost, unlessLost, whilePrimaryLives } from './lib/lost-node.js';
-import { cancellationSignal } from './lib/poll.js';
-import { runningVersionOf } from './lib/running-version.js';
+import { engineNode, nodesInReach, type ClusterAccess, type OpenCluster } from './lib/cluster/cluster-access.js';
+import { partOf } from './lib/cluster/engine-drivers.js';
+import { ConditionNotMet, presentable, problemOf, Refused } from './lib/calls/failures.js';
+import { isEndpointLost, isLost, unlessLost, whilePrimaryLives } from './lib/failover/lost-node.js';
+import { cancellationSignal } from './lib/calls/poll.js';
+import { runningVersionOf } from './lib/nodes/running-version.js';
 
 export interface UpdatePorts {
   readonly clock: Clock;

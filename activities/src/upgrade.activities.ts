@@ -12,14 +12,14 @@ import {
 } from '@holdfast/domain';
 import { PRIMARY_LOST, type StepContext, type UpgradeActivities, type UpgradeSwitch } from '@holdfast/workflows/contracts';
 import { Context } from '@temporalio/activity';
-import { accessFor, progressOf, type Ports } from './lib/backup-jobs.js';
-import { isGone, type ClusterAccess } from './lib/cluster-access.js';
-import { ConditionNotMet, problemOf, Refused } from './lib/failures.js';
-import { waiveLease } from './lib/leases.js';
-import { isLost, unlessLost } from './lib/lost-node.js';
-import { expectNoLostSwitch } from './lib/lost-switch.js';
-import { expectPassed, listed } from './lib/upgrade-findings.js';
-import { openUpgrade, upgradeJobOf, upgradeNodesOf, type OpenUpgrade } from './lib/upgrade-job.js';
+import { accessFor, progressOf, type Ports } from './lib/backups/backup-jobs.js';
+import { isGone, type ClusterAccess } from './lib/cluster/cluster-access.js';
+import { ConditionNotMet, problemOf, Refused } from './lib/calls/failures.js';
+import { waiveLease } from './lib/failover/leases.js';
+import { isLost, unlessLost } from './lib/failover/lost-node.js';
+import { expectNoLostSwitch } from './lib/copies/lost-switch.js';
+import { expectPassed, listed } from './lib/copies/upgrade-findings.js';
+import { openUpgrade, upgradeJobOf, upgradeNodesOf, type OpenUpgrade } from './lib/copies/upgrade-job.js';
 
 /** Past this, a switch is given up and the serving nodes take writes again. */
 const DRAIN_MS = 5_000;

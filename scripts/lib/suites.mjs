@@ -147,7 +147,7 @@ export const TOOLING_TESTS = ['compatibility', 'import-rules', 'lint-rules', 'te
 const FOLDERS = {
   simulation: ['test/simulation', /^(.+)\.test\.ts$/],
   workflow: ['test/workflow', /^(.+)\.test\.ts$/],
-  contract: ['test/contracts', /^(engine-.+|api\.(?:accept|projects|any-input)|[^.]+)(?:\..*)?\.test\.ts$/],
+  contract: ['test/contracts', /^(?:.+\/)?(engine-.+|api\.(?:accept|projects|any-input)|[^.]+)(?:\..*)?\.test\.ts$/],
   machines: ['test/machines', /^(.+)\.test\.ts$/],
   // With its folders: hetzner/driver.test.ts is the suite clouds/hetzner.driver.
   clouds: ['test/clouds', /^(.+)\.test\.ts$/],
@@ -178,7 +178,7 @@ export const fileSuites = (env = process.env) => [
   suite('unit/tooling', { files: TOOLING_TESTS }),
   ...Object.entries(FOLDERS).flatMap(([part, [folder, pattern]]) => {
     const files = new Map();
-    for (const file of readdirSync(join(root, folder), { recursive: ['clouds', 'simulation'].includes(part) }).filter((each) => pattern.test(each)).sort()) {
+    for (const file of readdirSync(join(root, folder), { recursive: ['clouds', 'contract', 'simulation'].includes(part) }).filter((each) => pattern.test(each)).sort()) {
       const name = `${part}/${pattern.exec(file)[1].replaceAll('/', '.')}`;
       files.set(name, [...(files.get(name) ?? []), file]);
     }

@@ -1,11 +1,11 @@
 // What the benchmarks of backups share.
 import type { BackupJob, BackupRepository, EngineNode, Machine } from '@holdfast/domain';
 import { PostgresqlEngine } from '@holdfast/engines/postgresql';
-import { connectTo, POSTGRESQL_CREDENTIALS as credentials, postgresqlHarness } from '../contracts/engine-postgresql.harness.js';
-import { never, type EngineHarness } from '../contracts/engine.harness.js';
-import { request } from '../contracts/machine.harness.js';
-import { localHarness } from '../contracts/machine.local-harness.js';
-import { installWithCertificate } from '../contracts/node-identity.js';
+import { connectTo, POSTGRESQL_CREDENTIALS as credentials, postgresqlHarness } from '../contracts/engines/postgresql/engine-postgresql.harness.js';
+import { never, type EngineHarness } from '../contracts/engines/engine.harness.js';
+import { request } from '../contracts/machines/machine.harness.js';
+import { localHarness } from '../contracts/machines/machine.local-harness.js';
+import { installWithCertificate } from '../contracts/engines/node-identity.js';
 import { using } from './benchmark.js';
 
 export const engine = new PostgresqlEngine({ flavour: 'postgresql' });

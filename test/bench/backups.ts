@@ -1,8 +1,8 @@
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import type { BackupJob, BackupRepository, EngineNode, LogArchiving, ServerBackup } from '@holdfast/domain';
-import { POSTGRESQL_CREDENTIALS as credentials } from '../contracts/engine-postgresql.harness.js';
-import { deploy, join as attach, never, readRows, writeRows } from '../contracts/engine.harness.js';
+import { POSTGRESQL_CREDENTIALS as credentials } from '../contracts/engines/postgresql/engine-postgresql.harness.js';
+import { deploy, join as attach, never, readRows, writeRows } from '../contracts/engines/engine.harness.js';
 import { folderRepository } from '../support/repositories.js';
 import { startS3 } from '../support/s3-server.js';
 import { columnsOf, describeRound, engine, execute, jobOn, megabytesFrom, withNodes, type Nodes } from './backup-scene.js';

@@ -11,7 +11,7 @@ import { getCACertificates, setDefaultCACertificates } from 'node:tls';
 import { CreateBucketCommand, S3Client } from '@aws-sdk/client-s3';
 import type { Machine } from '@holdfast/domain';
 import { findProgram } from '@holdfast/infra/toolchain';
-import { toolsDirectory } from '../contracts/machine.local-harness.js';
+import { toolsDirectory } from '../contracts/machines/machine.local-harness.js';
 import { freePort } from '../support/free-ports.js';
 import { holdsSoon } from '../support/holds-soon.js';
 import { BUCKET, startS3 } from '../support/s3-server.js';

@@ -1,7 +1,7 @@
 // The background process of the benchmark `fleet`.
 import { PostgresEventStore } from '@holdfast/infra/event-store-postgres';
 import { pino } from 'pino';
-import { linkToWorker } from '../../services/worker/src/background-link.js';
+import { linkToWorker } from '../../services/worker/src/background/background-link.js';
 import { BACKGROUND_CONNECTIONS } from '../../services/worker/src/wiring.js';
 import { peakMemoryMb, startKeepers } from './fleet-keepers.js';
 

@@ -5,7 +5,7 @@ import type { BackupEvent, ListPage } from '@holdfast/domain';
 import { PostgresqlEngine } from '@holdfast/engines/postgresql';
 import type { PostgresEventStore } from '@holdfast/infra/event-store-postgres';
 import { PostgresBackupReadings } from '@holdfast/infra/read-models';
-import { keepBackups } from '../../services/worker/src/backup-keepers.js';
+import { keepBackups } from '../../services/worker/src/background/backups/backup-keepers.js';
 import { pageOf, POSTGRESQL, steadyArchive } from '../support/generated-archive.js';
 
 export const CLUSTERS = Number(process.env['HOLDFAST_BENCH_CLUSTERS'] ?? 1_000);

@@ -5,8 +5,8 @@ import { LOGINS, type EngineCredentials, type EngineRegistry } from '@holdfast/d
 import { PostgresqlEngine } from '@holdfast/engines/postgresql';
 import { PostgresEventStore } from '@holdfast/infra/event-store-postgres';
 import { pino } from 'pino';
-import { BackgroundProcess } from '../../services/worker/src/background-process.js';
-import { startWatcher } from '../contracts/watcher.scene.js';
+import { BackgroundProcess } from '../../services/worker/src/main/background-process.js';
+import { startWatcher } from '../contracts/failover/watcher.scene.js';
 import { eventually } from '../support/api-client.js';
 import type { Figure } from './figures.js';
 import { CLUSTERS, peakMemoryMb, ROLES, startKeepers, type KeeperProgress } from './fleet-keepers.js';

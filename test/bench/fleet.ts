@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { backupsStream } from '@holdfast/domain';
 import { PostgresEventStore } from '@holdfast/infra/event-store-postgres';
 import { WORKER_NODE_OPTIONS } from '@holdfast/infra/processes';
-import { WatchedScene } from '../contracts/watcher.scene.js';
+import { WatchedScene } from '../contracts/failover/watcher.scene.js';
 import { startEventStoreServer } from '../support/event-store-server.js';
 import { freePorts } from '../support/free-ports.js';
 import { using, type BenchContext, type Benchmark } from './benchmark.js';

@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs';
 import { randomUUID } from 'node:crypto';
 import { clusterStream, type ClusterEvent, type ClusterNodeEvent, type NewFact, type OperationPlan } from '@holdfast/domain';
 import { PostgresEventStore } from '@holdfast/infra/event-store-postgres';
-import { ClusterLedger } from '../../activities/src/lib/cluster-ledger.js';
+import { ClusterLedger } from '../../activities/src/lib/cluster/cluster-ledger.js';
 import { ensureAdminToken } from '../../services/cli/src/system/up.js';
 import { eventually } from '../support/api-client.js';
 import { BareStack } from './bare-stack.js';

@@ -2,7 +2,7 @@
 import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
 import type { EngineNode } from '@holdfast/domain';
-import { POSTGRESQL_CREDENTIALS as credentials } from '../contracts/engine-postgresql.harness.js';
+import { POSTGRESQL_CREDENTIALS as credentials } from '../contracts/engines/postgresql/engine-postgresql.harness.js';
 import { installMissing } from '../support/debian-packages.js';
 import { BUCKET } from '../support/s3-server.js';
 import type { TlsBucket } from './distant-bucket.js';

@@ -3,7 +3,7 @@ import { CLUSTER_FOLD, clusterStream, type OperationPlan, type PlannedStep } fro
 import { operationStart, type OperationWorkflowInput } from '@holdfast/workflows/contracts';
 import { readFileSync } from 'node:fs';
 import { pino } from 'pino';
-import { installRuntime, runTemporalWorker } from '../../services/worker/src/temporal-worker.js';
+import { installRuntime, runTemporalWorker } from '../../services/worker/src/main/operations/temporal-worker.js';
 import { wire, type Wiring } from '../../services/worker/src/wiring.js';
 import { loadOrCreateSigningKeys } from '@holdfast/infra/temporal';
 import { workflowBundle } from '../support/workflow-bundle.js';

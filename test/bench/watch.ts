@@ -4,7 +4,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { LOGINS, type EngineCredentials, type EngineRegistry } from '@holdfast/domain';
 import { PostgresqlEngine } from '@holdfast/engines/postgresql';
 import { PostgresEventStore } from '@holdfast/infra/event-store-postgres';
-import { startWatcher, WatchedScene } from '../contracts/watcher.scene.js';
+import { startWatcher, WatchedScene } from '../contracts/failover/watcher.scene.js';
 import { eventually } from '../support/api-client.js';
 import { startEventStoreServer } from '../support/event-store-server.js';
 import { freePorts } from '../support/free-ports.js';

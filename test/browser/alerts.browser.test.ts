@@ -1,7 +1,7 @@
 // The Alerts screen, and what other screens say about risks, on the real API, event store and evaluation. The readings of the watcher are written by the test.
 import { afterAll, afterEach, beforeAll, expect, it, jest } from '@jest/globals';
-import { AlertScene, receiveWebhooks } from '../contracts/alerts.scene.js';
-import { ApiHarness } from '../contracts/api.harness.js';
+import { AlertScene, receiveWebhooks } from '../contracts/monitoring/alerts.scene.js';
+import { ApiHarness } from '../contracts/api/api.harness.js';
 import { button as buttonOf, checkScreen, DashboardBrowser, LAUNCH_MS, listen } from './browser.js';
 
 jest.setTimeout(240_000);

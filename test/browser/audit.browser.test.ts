@@ -2,8 +2,8 @@
 import { readFileSync } from 'node:fs';
 import { afterAll, afterEach, beforeAll, describe, expect, it, jest } from '@jest/globals';
 import { PROPOSE_ONLY } from '@holdfast/domain';
-import { ApiHarness } from '../contracts/api.harness.js';
-import { bearer } from '../contracts/api.people-support.js';
+import { ApiHarness } from '../contracts/api/api.harness.js';
+import { bearer } from '../contracts/api/api.people-support.js';
 import { checkScreen, DashboardBrowser, LAUNCH_MS, listen } from './browser.js';
 
 jest.setTimeout(240_000);

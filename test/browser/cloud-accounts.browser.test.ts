@@ -1,6 +1,6 @@
 // The Cloud accounts screen on the real API and the test cloud.
 import { afterAll, afterEach, beforeAll, expect, it, jest } from '@jest/globals';
-import { AccountScene } from '../contracts/cloud-accounts.scene.js';
+import { AccountScene } from '../contracts/machines/cloud-accounts.scene.js';
 import { button, checkScreen, DashboardBrowser, LAUNCH_MS, listen } from './browser.js';
 
 jest.setTimeout(240_000);

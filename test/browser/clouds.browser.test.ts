@@ -3,8 +3,8 @@ import { afterAll, afterEach, beforeAll, describe, expect, it, jest } from '@jes
 import type { RegionOffer } from '@holdfast/domain';
 import type { Locator, Page } from 'playwright-core';
 import type { CloudName } from '../clouds/server/types.js';
-import type { ApiHarness } from '../contracts/api.harness.js';
-import { AccountScene } from '../contracts/cloud-accounts.scene.js';
+import type { ApiHarness } from '../contracts/api/api.harness.js';
+import { AccountScene } from '../contracts/machines/cloud-accounts.scene.js';
 import { button, checkScreen, confirm, DashboardBrowser, LAUNCH_MS, listen } from './browser.js';
 import { carryOut, recordBackup } from './clouds.scene.js';
 

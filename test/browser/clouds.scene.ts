@@ -1,7 +1,7 @@
 import { randomUUID } from 'node:crypto';
 import { backupsStream, type ClusterEvent } from '@holdfast/domain';
 import { givenOf, operationNamed, readRunbook } from '@holdfast/workflows/operations';
-import type { ApiHarness, Reply } from '../contracts/api.harness.js';
+import type { ApiHarness, Reply } from '../contracts/api/api.harness.js';
 
 /** In place of a worker: reserves the nodes of an accepted operation by its own step, and records that they serve. Returns the cluster's id. */
 export const carryOut = async (api: ApiHarness, operationId: string): Promise<string> => {

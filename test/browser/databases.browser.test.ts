@@ -1,6 +1,6 @@
 // The tab of databases, users and queries, on the real API. The worker that reads the servers is a fake; test/e2e/databases.e2e.test.ts has real ones.
 import { afterAll, afterEach, beforeAll, expect, it, jest } from '@jest/globals';
-import { ApiHarness, PASSWORD } from '../contracts/api.harness.js';
+import { ApiHarness, PASSWORD } from '../contracts/api/api.harness.js';
 import { button, checkScreen, confirm, DashboardBrowser, LAUNCH_MS, listen } from './browser.js';
 
 jest.setTimeout(180_000);

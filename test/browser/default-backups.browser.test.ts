@@ -1,8 +1,8 @@
 // What the dashboard says about backups by default, on the real API.
 import { afterAll, afterEach, beforeAll, expect, it, jest } from '@jest/globals';
-import { FakeBackups } from '../contracts/activities.backup-fakes.js';
-import { FakeWorld } from '../contracts/activities.fakes.js';
-import { ApiHarness } from '../contracts/api.harness.js';
+import { FakeBackups } from '../contracts/activities/activities.backup-fakes.js';
+import { FakeWorld } from '../contracts/activities/activities.fakes.js';
+import { ApiHarness } from '../contracts/api/api.harness.js';
 import { button, checkScreen, DashboardBrowser, LAUNCH_MS, listen } from './browser.js';
 
 jest.setTimeout(240_000);

@@ -1,7 +1,7 @@
 // `holdfast login`, approved in the dashboard.
 import { afterAll, beforeAll, expect, it, jest } from '@jest/globals';
-import { ApiHarness } from '../contracts/api.harness.js';
-import { bearer } from '../contracts/api.people-support.js';
+import { ApiHarness } from '../contracts/api/api.harness.js';
+import { bearer } from '../contracts/api/api.people-support.js';
 import { button, checkScreen, DashboardBrowser, LAUNCH_MS, listen } from './browser.js';
 
 jest.setTimeout(180_000);

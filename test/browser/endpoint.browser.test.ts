@@ -2,8 +2,8 @@
 import { randomUUID } from 'node:crypto';
 import { afterAll, afterEach, beforeAll, expect, it, jest } from '@jest/globals';
 import { hostStream } from '@holdfast/domain';
-import { ApiHarness } from '../contracts/api.harness.js';
-import { ClusterOnNodes } from '../contracts/endpoint-on-nodes.scene.js';
+import { ApiHarness } from '../contracts/api/api.harness.js';
+import { ClusterOnNodes } from '../contracts/endpoints/endpoint-on-nodes.scene.js';
 import { button, checkScreen, DashboardBrowser, LAUNCH_MS, listen } from './browser.js';
 
 jest.setTimeout(120_000);

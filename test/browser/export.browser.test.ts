@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { afterAll, afterEach, beforeAll, expect, it, jest } from '@jest/globals';
 import { parse } from 'yaml';
-import { ApiHarness } from '../contracts/api.harness.js';
+import { ApiHarness } from '../contracts/api/api.harness.js';
 import { button, DashboardBrowser, LAUNCH_MS, listen } from './browser.js';
 
 jest.setTimeout(180_000);

@@ -2,7 +2,7 @@
 import { afterAll, afterEach, beforeAll, expect, it, jest } from '@jest/globals';
 import type { CaptureStatus } from '@holdfast/domain';
 import type { Page } from 'playwright-core';
-import { ApiHarness, PASSWORD } from '../contracts/api.harness.js';
+import { ApiHarness, PASSWORD } from '../contracts/api/api.harness.js';
 import { holdsSoon } from '../support/holds-soon.js';
 import { button, checkScreen, confirm, DashboardBrowser, LAUNCH_MS, listen } from './browser.js';
 

@@ -4,7 +4,7 @@ import { afterAll, afterEach, beforeAll, expect, it, jest } from '@jest/globals'
 import { EventStoreHostRegistry } from '@holdfast/infra/hosts';
 import { SshHosts } from '@holdfast/infra/providers/ssh';
 import { PostgresSecrets } from '@holdfast/infra/secrets';
-import { ApiHarness } from '../contracts/api.harness.js';
+import { ApiHarness } from '../contracts/api/api.harness.js';
 import { startSshd, type Sshd } from '../support/sshd.js';
 import { button, checkScreen, DashboardBrowser, LAUNCH_MS, listen } from './browser.js';
 

@@ -2,10 +2,10 @@
 import { randomUUID } from 'node:crypto';
 import { clusterStream, readBackups, recordBackups, type TakenBackup } from '@holdfast/domain';
 import { afterAll, afterEach, beforeAll, expect, it, jest } from '@jest/globals';
-import { FakeBackups } from '../contracts/activities.backup-fakes.js';
-import { FakeWorld } from '../contracts/activities.fakes.js';
-import { AlertScene } from '../contracts/alerts.scene.js';
-import { ApiHarness } from '../contracts/api.harness.js';
+import { FakeBackups } from '../contracts/activities/activities.backup-fakes.js';
+import { FakeWorld } from '../contracts/activities/activities.fakes.js';
+import { AlertScene } from '../contracts/monitoring/alerts.scene.js';
+import { ApiHarness } from '../contracts/api/api.harness.js';
 import { button, checkScreen, confirm, DashboardBrowser, LAUNCH_MS, listen } from './browser.js';
 
 jest.setTimeout(120_000);

@@ -1,8 +1,8 @@
 // In place of a worker: the results of an upgrade and of a rehearsal.
 import { rehearsalReference, type ClusterEvent, type RehearsalFindings } from '@holdfast/domain';
 import { givenOf, operationNamed, readRunbook } from '@holdfast/workflows/operations';
-import type { ApiHarness, Reply } from '../contracts/api.harness.js';
-import type { AccountScene } from '../contracts/cloud-accounts.scene.js';
+import type { ApiHarness, Reply } from '../contracts/api/api.harness.js';
+import type { AccountScene } from '../contracts/machines/cloud-accounts.scene.js';
 
 /** The data of the last operation's OperationAccepted. */
 export const lastAccepted = async (api: ApiHarness): Promise<Reply['body']> => (await api.store.readOperationBounds(api.started.at(-1)!.operationId))[0]!.data;

@@ -3,7 +3,7 @@ import { afterAll, afterEach, beforeAll, expect, it, jest } from '@jest/globals'
 import { clusterStream, type ClusterEvent } from '@holdfast/domain';
 import { PostgresMigrationReadings } from '@holdfast/infra/read-models';
 import { SOURCE } from '../../domain/src/cluster/cluster.test-support.js';
-import { ApiHarness } from '../contracts/api.harness.js';
+import { ApiHarness } from '../contracts/api/api.harness.js';
 import { button, checkScreen, DashboardBrowser, LAUNCH_MS, listen } from './browser.js';
 
 jest.setTimeout(300_000);

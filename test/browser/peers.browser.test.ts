@@ -1,8 +1,8 @@
 // A cluster of peers on its pages and in the wizard, on the real API.
 import { afterAll, afterEach, beforeAll, expect, it, jest } from '@jest/globals';
 import { traitsOf } from '@holdfast/engines/specs';
-import type { ApiHarness } from '../contracts/api.harness.js';
-import { OFFLINE, openWithAllEngines, recordPeers } from '../contracts/api.peers.scene.js';
+import type { ApiHarness } from '../contracts/api/api.harness.js';
+import { OFFLINE, openWithAllEngines, recordPeers } from '../contracts/api/api.peers.scene.js';
 import { button, checkScreen, DashboardBrowser, LAUNCH_MS, listen } from './browser.js';
 
 jest.setTimeout(240_000);

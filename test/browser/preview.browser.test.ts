@@ -1,7 +1,7 @@
 // Previews and versions past their end of life in the wizard, on the real API.
 import { afterAll, afterEach, beforeAll, expect, it, jest } from '@jest/globals';
 import { specOf } from '@holdfast/engines/specs';
-import { ApiHarness } from '../contracts/api.harness.js';
+import { ApiHarness } from '../contracts/api/api.harness.js';
 import { button, checkScreen, DashboardBrowser, LAUNCH_MS, listen } from './browser.js';
 
 jest.setTimeout(120_000);

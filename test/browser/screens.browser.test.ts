@@ -6,8 +6,8 @@ import { afterAll, afterEach, beforeAll, describe, expect, it, jest } from '@jes
 import type { ClusterEvent } from '@holdfast/domain';
 import { NodeSamples } from '@holdfast/infra/read-models';
 import type { Page } from 'playwright-core';
-import { ApiHarness, expectProblem } from '../contracts/api.harness.js';
-import { join, tokenOf } from '../contracts/api.people-support.js';
+import { ApiHarness, expectProblem } from '../contracts/api/api.harness.js';
+import { join, tokenOf } from '../contracts/api/api.people-support.js';
 import { eventually } from '../support/api-client.js';
 import { holdsSoon } from '../support/holds-soon.js';
 import { button, checkScreen, DashboardBrowser, hasFocus, LAUNCH_MS, listen, PLAIN_HOST, tabTo } from './browser.js';

@@ -1,7 +1,7 @@
 import { createActivities } from '@holdfast/activities';
 import { Dispatching, installRuntime, runTemporalWorker, wire } from '@holdfast/worker';
 import { pino } from 'pino';
-import { readWorkflowBundle } from '../../services/worker/src/temporal-worker.js';
+import { readWorkflowBundle } from '../../services/worker/src/main/operations/temporal-worker.js';
 import type { TestStack } from '../support/test-stack.js';
 import type { Faults } from './faults.js';
 

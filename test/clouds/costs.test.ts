@@ -1,6 +1,6 @@
-// From a cloud's own answers to the price of a plan. test/contracts/api.costs.test.ts has the rules.
+// From a cloud's own answers to the price of a plan. test/contracts/api/api.costs.test.ts has the rules.
 import { afterEach, expect, it } from '@jest/globals';
-import { ApiHarness } from '../contracts/api.harness.js';
+import { ApiHarness } from '../contracts/api/api.harness.js';
 import { startTestCloud } from './server/index.js';
 import type { TestCloud } from './server/types.js';
 

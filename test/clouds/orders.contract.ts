@@ -1,7 +1,7 @@
 // What the provider orders and deletes under faults. The machines are records, and the clock is fast.
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it, jest } from '@jest/globals';
 import { CloudUnavailable, MachineExists, type Provider } from '@holdfast/domain';
-import { eventually } from '../contracts/machine.harness.js';
+import { eventually } from '../contracts/machines/machine.harness.js';
 import { DriverBench, type OpenDriver } from './driver-bench.js';
 import { intercepted, newClusterId, startScene, type ProviderScene } from './provider-scene.js';
 import type { CloudName } from './server/types.js';

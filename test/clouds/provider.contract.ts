@@ -5,7 +5,7 @@ import { connect } from 'node:net';
 import { afterAll, afterEach, beforeAll, describe, expect, it, jest } from '@jest/globals';
 import { CloudUnavailable, holdingsStream, MachineExists, MachineUnreachable, StaleFencingToken, type Machine } from '@holdfast/domain';
 import type { CloudProvider } from '@holdfast/infra/providers/cloud';
-import { eventually } from '../contracts/machine.harness.js';
+import { eventually } from '../contracts/machines/machine.harness.js';
 import type { OpenDriver } from './driver-bench.js';
 import { intercepted, newClusterId, PORT, startScene, type ProviderScene } from './provider-scene.js';
 import type { CloudName } from './server/types.js';

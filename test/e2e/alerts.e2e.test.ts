@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import { afterAll, beforeAll, expect, it } from '@jest/globals';
 import { servingPrimaryOf, type ClusterNode, type ExistingCluster } from '@holdfast/domain';
-import { receiveWebhooks } from '../contracts/alerts.scene.js';
+import { receiveWebhooks } from '../contracts/monitoring/alerts.scene.js';
 import { holdsSoon } from '../support/holds-soon.js';
 import { loseMachine } from '../support/lose-machine.js';
 import { TestStack } from '../support/test-stack.js';

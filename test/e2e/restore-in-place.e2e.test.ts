@@ -3,7 +3,7 @@ import { afterAll, beforeAll, describe, expect, it } from '@jest/globals';
 import { BackupAccess } from '@holdfast/activities';
 import { endpointMachineId, eraOf, servingPrimaryOf, type ClusterNode, type ExistingCluster } from '@holdfast/domain';
 import type { RowConnection } from '../../services/cli/src/demo/write-gap.js';
-import { BackupKeeper } from '../../services/worker/src/backup-keeper.js';
+import { BackupKeeper } from '../../services/worker/src/background/backups/backup-keeper.js';
 import { wire } from '../../services/worker/src/wiring.js';
 import { localProviderOf } from '../chaos/crashes.js';
 import { backupsOf, provenBackups, run } from '../support/backups.js';

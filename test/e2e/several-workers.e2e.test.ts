@@ -7,7 +7,7 @@ import { operationStream, primaryOf, replicasOf, type ClusterNode } from '@holdf
 import { readConfiguration } from '@holdfast/infra/configuration';
 import { connectTemporal, type TemporalClient } from '@holdfast/infra/temporal';
 import { workflowIdOf } from '@holdfast/workflows/contracts';
-import { buildIdOf } from '../../services/worker/src/versions.js';
+import { buildIdOf } from '../../services/worker/src/main/operations/versions.js';
 import { eventually } from '../support/api-client.js';
 import { loseMachine } from '../support/lose-machine.js';
 import { REPOSITORY_ROOT } from '../support/repository-root.js';

@@ -2,7 +2,7 @@ import { readdirSync } from 'node:fs';
 import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, it } from '@jest/globals';
 import type { RowConnection } from '../../services/cli/src/demo/write-gap.js';
-import { BackupKeeper } from '../../services/worker/src/backup-keeper.js';
+import { BackupKeeper } from '../../services/worker/src/background/backups/backup-keeper.js';
 import { wire } from '../../services/worker/src/wiring.js';
 import { backupsOf, provenBackups, run } from '../support/backups.js';
 import { clientUrl } from '../support/client-url.js';

@@ -1,7 +1,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { beforeAll, expect, it } from '@jest/globals';
 import { StaleFencingToken, type Machine } from '@holdfast/domain';
-import { eventually, LIMIT } from '../contracts/machine.harness.js';
+import { eventually, LIMIT } from '../contracts/machines/machine.harness.js';
 import { GREETER, type Scene } from './endpoint-on-nodes.scene.js';
 
 const PORT = 7001;

@@ -2,7 +2,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { afterEach, beforeAll, expect, it } from '@jest/globals';
 import { LEASE_QUIET_MS, LeaseHeld, LeaseNotGranted } from '@holdfast/domain';
 import { LeaseProbe } from '@holdfast/infra/providers/debian';
-import { eventually } from '../contracts/machine.harness.js';
+import { eventually } from '../contracts/machines/machine.harness.js';
 import { GREETER, type Node, type Scene } from './endpoint-on-nodes.scene.js';
 
 const PORT = 7000;

@@ -3,7 +3,7 @@ import { afterAll, beforeAll, expect, it } from '@jest/globals';
 import type { Machine, Routing } from '@holdfast/domain';
 import { HaproxyEndpoint } from '@holdfast/infra/endpoints/haproxy';
 import { PgbouncerPool } from '@holdfast/infra/endpoints/pgbouncer';
-import { eventually } from '../contracts/machine.harness.js';
+import { eventually } from '../contracts/machines/machine.harness.js';
 import { at, GREETER, type Scene } from './endpoint-on-nodes.scene.js';
 
 const PORTS = { readWrite: 5432, readOnly: 5433 };

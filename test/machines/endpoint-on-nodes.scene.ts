@@ -2,7 +2,7 @@ import { sameAddresses, type AddressProblem, type Machine, type MachineLeases, t
 import { PACKAGE_RECIPES } from '@holdfast/engines/packages';
 import { SshHosts, SshProvider } from '@holdfast/infra/providers/ssh';
 import { checkAddressOnHost } from '../../infra/src/providers/debian/debian-address.js';
-import { request } from '../contracts/machine.harness.js';
+import { request } from '../contracts/machines/machine.harness.js';
 import { startRegistry } from '../support/host-registry.js';
 import { startSshContainers, type SshContainers } from '../support/ssh-containers.js';
 

@@ -1,8 +1,8 @@
 import { afterAll } from '@jest/globals';
 import type { Machine } from '@holdfast/domain';
-import { postgresqlHarness } from '../contracts/engine-postgresql.harness.js';
-import { replicatedEngineContract } from '../contracts/engine.contract.js';
-import type { EngineHarness } from '../contracts/engine.harness.js';
+import { postgresqlHarness } from '../contracts/engines/postgresql/engine-postgresql.harness.js';
+import { replicatedEngineContract } from '../contracts/engines/engine.contract.js';
+import type { EngineHarness } from '../contracts/engines/engine.harness.js';
 import { dockerHarness } from './machine.docker-harness.js';
 
 const VERSION = '15';

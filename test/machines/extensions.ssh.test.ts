@@ -4,10 +4,10 @@ import type { EngineNode } from '@holdfast/domain';
 import { PACKAGE_RECIPES } from '@holdfast/engines/packages';
 import { PostgresqlEngine } from '@holdfast/engines/postgresql';
 import { SshHosts, SshProvider } from '@holdfast/infra/providers/ssh';
-import { POSTGRESQL_CREDENTIALS as credentials } from '../contracts/engine-postgresql.harness.js';
-import { request } from '../contracts/machine.harness.js';
-import { installWithCertificate } from '../contracts/node-identity.js';
-import { app, run } from '../contracts/postgresql-ordinary.scene.js';
+import { POSTGRESQL_CREDENTIALS as credentials } from '../contracts/engines/postgresql/engine-postgresql.harness.js';
+import { request } from '../contracts/machines/machine.harness.js';
+import { installWithCertificate } from '../contracts/engines/node-identity.js';
+import { app, run } from '../contracts/engines/postgresql/postgresql-ordinary.scene.js';
 import { startRegistry, type TestRegistry } from '../support/host-registry.js';
 import { startSshContainers, type SshContainers } from '../support/ssh-containers.js';
 

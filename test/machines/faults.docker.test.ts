@@ -7,7 +7,7 @@ import { PACKAGE_RECIPES } from '@holdfast/engines/packages';
 import { buildMachineImage, DockerProvider, MACHINE_IMAGE } from '@holdfast/infra/providers/docker';
 import Docker from 'dockerode';
 import { pino } from 'pino';
-import { MachineReaper } from '../../services/worker/src/dispatching.js';
+import { MachineReaper } from '../../services/worker/src/main/operations/dispatching.js';
 import { eventually } from '../support/api-client.js';
 import { testDocker, type TestDocker } from '../support/docker-daemon.js';
 import { toolsDirectory } from '../support/event-store-server.js';

@@ -1,7 +1,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, beforeAll, beforeEach, describe, expect, it, jest } from '@jest/globals';
 import type { Firewall, Machine, Provider } from '@holdfast/domain';
-import { eventually, LIMIT, request } from '../contracts/machine.harness.js';
+import { eventually, LIMIT, request } from '../contracts/machines/machine.harness.js';
 
 export interface FirewallHarness {
   readonly provider: Provider;

@@ -3,7 +3,7 @@ import { decideRegisterHost, StaleFencingToken, type HostCheck, type Machine } f
 import { PACKAGE_RECIPES } from '@holdfast/engines/packages';
 import { HostLedger } from '@holdfast/infra/hosts';
 import { SshHosts, SshProvider } from '@holdfast/infra/providers/ssh';
-import { request } from '../contracts/machine.harness.js';
+import { request } from '../contracts/machines/machine.harness.js';
 import { startRegistry, type TestRegistry } from '../support/host-registry.js';
 import { startSshContainers, type SshContainers } from '../support/ssh-containers.js';
 

@@ -1,10 +1,10 @@
 // What Holdfast needs of a host's operating system beyond the contract of machines.
 import { beforeAll, describe, expect, it } from '@jest/globals';
 import type { Machine } from '@holdfast/domain';
-import { postgresqlHarness } from '../contracts/engine-postgresql.harness.js';
-import { credentialsOf, deploy } from '../contracts/engine.harness.js';
-import { eventually, LIMIT } from '../contracts/machine.harness.js';
-import { pidFiles, servesItsRows, type LockedServer } from '../contracts/power-cut.contract.js';
+import { postgresqlHarness } from '../contracts/engines/postgresql/engine-postgresql.harness.js';
+import { credentialsOf, deploy } from '../contracts/engines/engine.harness.js';
+import { eventually, LIMIT } from '../contracts/machines/machine.harness.js';
+import { pidFiles, servesItsRows, type LockedServer } from '../contracts/engines/power-cut.contract.js';
 import type { SshHarness } from './machine.ssh-harness.js';
 
 export const literalArguments = (machine: () => Machine): void => {

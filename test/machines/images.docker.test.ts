@@ -9,7 +9,7 @@ import { afterAll, beforeAll, describe, expect, it } from '@jest/globals';
 import { PACKAGE_RECIPES } from '@holdfast/engines/packages';
 import { buildMachineImage, listMachineImages, MACHINE_IMAGE } from '@holdfast/infra/providers/docker';
 import { ADMIT_OUR_FOLDER, NO_LONGER_ADMIT } from '../../infra/src/providers/debian/debian-software.js';
-import { request } from '../contracts/machine.harness.js';
+import { request } from '../contracts/machines/machine.harness.js';
 import { toolsDirectory } from '../support/event-store-server.js';
 import { dockerHarness, type DockerHarness } from './machine.docker-harness.js';
 

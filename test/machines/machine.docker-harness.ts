@@ -7,8 +7,8 @@ import Docker from 'dockerode';
 import { startDockerRelay } from '../support/docker-relay.js';
 import { testDocker, type TestDocker } from '../support/docker-daemon.js';
 import { from, startWorkerProcess, type WorkerProcess } from '../support/worker-process.js';
-import { toolsDirectory } from '../contracts/machine.local-harness.js';
-import type { ProviderHarness } from '../contracts/machine.harness.js';
+import { toolsDirectory } from '../contracts/machines/machine.local-harness.js';
+import type { ProviderHarness } from '../contracts/machines/machine.harness.js';
 
 export type DockerHarness = ProviderHarness & { readonly provider: DockerProvider; readonly daemon: TestDocker; readonly docker: Docker; readonly installation: string };
 

@@ -7,7 +7,7 @@ import { startSshContainers, type SshContainers } from '../support/ssh-container
 import { systemImage, systemNamed } from '../support/system-images.js';
 import { startRelay, type TcpRelay } from '../support/tcp-relay.js';
 import { from, startWorkerProcess, type WorkerProcess } from '../support/worker-process.js';
-import type { ProviderHarness } from '../contracts/machine.harness.js';
+import type { ProviderHarness } from '../contracts/machines/machine.harness.js';
 
 export interface SshHarness extends ProviderHarness {
   readonly provider: SshProvider;

@@ -1,5 +1,5 @@
 // HOLDFAST_TEST_SYSTEM chooses the host's operating system: debian-12 (default), debian-13 or like-ubuntu.
-import { machineContract } from '../contracts/machine.contract.js';
+import { machineContract } from '../contracts/machines/machine.contract.js';
 import { chosenSystem } from '../support/system-images.js';
 import { givingBack, likeUbuntu, literalArguments, powerCuts } from './host-system.contract.js';
 import { sshHarness } from './machine.ssh-harness.js';

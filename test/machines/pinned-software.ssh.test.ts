@@ -7,7 +7,7 @@ import type { Machine, PackageUpdate, PinnedBuild } from '@holdfast/domain';
 import { PACKAGE_RECIPES } from '@holdfast/engines/packages';
 import { SshHosts, SshProvider } from '@holdfast/infra/providers/ssh';
 import { buildName, coordinatesIn, repositoryPath } from '@holdfast/infra/toolchain';
-import { request } from '../contracts/machine.harness.js';
+import { request } from '../contracts/machines/machine.harness.js';
 import { startArtifactMirror, type ArtifactMirror } from '../support/artifact-mirror.js';
 import { startRegistry, type TestRegistry } from '../support/host-registry.js';
 import { reportMapCount, type Inside } from '../support/reported-limits.js';

@@ -5,8 +5,8 @@ import { reap } from '@holdfast/infra/providers';
 import { releasedBut } from '../support/standings.js';
 import { DockerProvider, DockerUnavailable, ImageMissing, listMachineImages, MACHINE_IMAGE } from '@holdfast/infra/providers/docker';
 import { dockerHarness, type DockerHarness } from './machine.docker-harness.js';
-import { eventually, request, talker } from '../contracts/machine.harness.js';
-import { providerContract } from '../contracts/provider.contract.js';
+import { eventually, request, talker } from '../contracts/machines/machine.harness.js';
+import { providerContract } from '../contracts/machines/provider.contract.js';
 
 const LIMIT = { timeoutMs: 20_000 };
 

@@ -4,17 +4,17 @@ import { PACKAGE_RECIPES } from '@holdfast/engines/packages';
 import { reap, type ReaperReport } from '@holdfast/infra/providers';
 import { RedisEngine } from '@holdfast/engines/redis';
 import { tryDefinitions } from '../../engines/src/redis/upgrade/trial.js';
-import { REDIS_CREDENTIALS } from '../contracts/engine-redis.harness.js';
-import { installWithCertificate } from '../contracts/node-identity.js';
+import { REDIS_CREDENTIALS } from '../contracts/engines/redis/engine-redis.harness.js';
+import { installWithCertificate } from '../contracts/engines/node-identity.js';
 import { WRITE_MARKER } from '../../infra/src/providers/ssh/host-marker.js';
 import { releasedBut } from '../support/standings.js';
 import { SshHosts, SshProvider } from '@holdfast/infra/providers/ssh';
 import { startRegistry, type TestRegistry } from '../support/host-registry.js';
 import { startSshContainers, type SshContainers } from '../support/ssh-containers.js';
-import { eventually, killWhenReady, LIMIT, pidLives, request, talker } from '../contracts/machine.harness.js';
+import { eventually, killWhenReady, LIMIT, pidLives, request, talker } from '../contracts/machines/machine.harness.js';
 import { sshHarness, sshWorker } from './machine.ssh-harness.js';
 import { LOOK_AROUND, MOVE_IN } from './shared-host.js';
-import { providerContract } from '../contracts/provider.contract.js';
+import { providerContract } from '../contracts/machines/provider.contract.js';
 
 /** Each test of the contract leaves what it has made. */
 const HOSTS = 8;

@@ -5,7 +5,7 @@ import { reap, type ReaperOptions } from '@holdfast/infra/providers';
 import { releasedBut } from '../support/standings.js';
 import { MACHINE_IMAGE } from '@holdfast/infra/providers/docker';
 import type Docker from 'dockerode';
-import { request } from '../contracts/machine.harness.js';
+import { request } from '../contracts/machines/machine.harness.js';
 import { startDockerRelay, type DockerRelay } from '../support/docker-relay.js';
 import { atDocker, NOTHING } from './docker-truth.js';
 import { dockerHarness, dockerWorker, type DockerHarness } from './machine.docker-harness.js';

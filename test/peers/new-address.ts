@@ -3,8 +3,8 @@ import { connect, createServer } from 'node:net';
 import { pipeline } from 'node:stream';
 import { expect } from '@jest/globals';
 import type { Machine } from '@holdfast/domain';
-import { request } from '../contracts/machine.harness.js';
-import { identityFor } from '../contracts/node-identity.js';
+import { request } from '../contracts/machines/machine.harness.js';
+import { identityFor } from '../contracts/engines/node-identity.js';
 import { holdsSoon } from '../support/holds-soon.js';
 import type { PeersScene } from './peers.scene.js';
 

@@ -6,7 +6,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { connect } from 'node:tls';
 import { afterAll, describe, expect } from '@jest/globals';
 import type { AcceptedLogins, PeerChange, PeerNode, Peers, ServerBackup } from '@holdfast/domain';
-import { identityFor } from '../contracts/node-identity.js';
+import { identityFor } from '../contracts/engines/node-identity.js';
 import { holdsSoon } from '../support/holds-soon.js';
 import { processesNaming } from '../support/leftovers.js';
 import { folderRepository, type TestRepository } from '../support/repositories.js';

@@ -18,9 +18,9 @@ import {
 import { ENGINE_DRIVERS } from '@holdfast/engines/drivers';
 import { specOf } from '@holdfast/engines/specs';
 import { allEnded } from '@holdfast/infra/waiting';
-import { request } from '../contracts/machine.harness.js';
-import { localHarness, type LocalHarness } from '../contracts/machine.local-harness.js';
-import { installWithCertificate } from '../contracts/node-identity.js';
+import { request } from '../contracts/machines/machine.harness.js';
+import { localHarness, type LocalHarness } from '../contracts/machines/machine.local-harness.js';
+import { installWithCertificate } from '../contracts/engines/node-identity.js';
 import type { TestRepository } from '../support/repositories.js';
 import { trace } from './in-order.js';
 import type { PeersClient, PeersSubject, PeersTarget } from './peers-client.js';

@@ -1,5 +1,5 @@
 import { inspect } from 'node:util';
-import { isEnd } from '../../services/worker/src/dispatch-table.js';
+import { isEnd } from '../../services/worker/src/shared/dispatch-table.js';
 import { Violation } from './checks/violation.js';
 import { platform, releaseSignals } from './kernel/platform.js';
 import { START_MS } from './kernel/scheduler.js';

@@ -1,4 +1,4 @@
-import { eventStoreContract } from '../contracts/event-store.contract.js';
+import { eventStoreContract } from '../contracts/storage/event-store.contract.js';
 import { MemoryEventStore } from './control-plane/event-store.js';
 
 eventStoreContract('The simulated store', async () => {

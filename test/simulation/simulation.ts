@@ -13,7 +13,7 @@ import {
   type OperationJournal,
   type RecordedFact,
 } from '@holdfast/domain';
-import { isEnd } from '../../services/worker/src/dispatch-table.js';
+import { isEnd } from '../../services/worker/src/shared/dispatch-table.js';
 import { Client } from './checks/client.js';
 import { Violation } from './checks/violation.js';
 import { Api } from './control-plane/api.js';

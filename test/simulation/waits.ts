@@ -1,8 +1,8 @@
 // Stories of what a failover and other operations wait for.
 import assert from 'node:assert/strict';
 import { ALERTS_FOLD, alertsStream, CONTROL_PLANE, FAILOVER, primaryOf } from '@holdfast/domain';
-import { StallWatch } from '../../services/worker/src/stall-watch.js';
-import { OperationStarter } from '../../services/worker/src/workflow-run.js';
+import { StallWatch } from '../../services/worker/src/main/operations/stall-watch.js';
+import { OperationStarter } from '../../services/worker/src/main/operations/workflow-run.js';
 import { switchFailoverOff } from './outage.js';
 import { REPLICATED_CLUSTERS } from './scenes/replicated.js';
 import type { Fields } from './scenes/scene.js';

@@ -1,7 +1,7 @@
 import { cp } from 'node:fs/promises';
 import { join } from 'node:path';
 import { findProgram, installFolder, runProgram, runWithRetries } from '@holdfast/infra/toolchain';
-import { toolsDirectory } from '../contracts/machine.local-harness.js';
+import { toolsDirectory } from '../contracts/machines/machine.local-harness.js';
 
 /** The minor version in terraform-provider-holdfast/go.mod. */
 const GO_MINOR = 26;

@@ -1,7 +1,7 @@
 import { join } from 'node:path';
 import type { Machine } from '@holdfast/domain';
 import { installFolder, unpackWithoutNeeds } from '@holdfast/infra/toolchain';
-import { toolsDirectory } from '../contracts/machine.local-harness.js';
+import { toolsDirectory } from '../contracts/machines/machine.local-harness.js';
 
 /** The same machine, as if it could not download the pinned rclone. */
 export const withDebiansRclone = async (machine: Machine): Promise<Machine> => {

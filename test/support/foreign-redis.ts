@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { createClient } from '@redis/client';
 import type { ServerIdentity } from '@holdfast/domain';
 import { findSoftware } from '@holdfast/engines/programs';
-import { toolsDirectory } from '../contracts/machine.local-harness.js';
+import { toolsDirectory } from '../contracts/machines/machine.local-harness.js';
 import type { ForeignServer, Login, ShopClient } from './foreign-server.js';
 import { freePort } from './free-ports.js';
 import { holdsSoon } from './holds-soon.js';

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { BackupRepositories, BackupRepository, RepositoryAccess } from '@holdfast/domain';
 import { createBackupRepositories } from '@holdfast/infra/repositories';
-import { toolsDirectory } from '../contracts/machine.local-harness.js';
+import { toolsDirectory } from '../contracts/machines/machine.local-harness.js';
 
 export interface TestRepository {
   readonly repositories: BackupRepositories;

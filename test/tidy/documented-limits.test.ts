@@ -37,14 +37,14 @@ import { STREAMS_PER_TOKEN_MAX } from '../../services/api/src/facts/facts.module
 import { LIMIT_DEFAULT, LIMIT_MAX } from '../../services/api/src/http/requests.js';
 import { LINES_DEFAULT, LINES_MAX } from '../../services/api/src/nodes/nodes.module.js';
 import { LIFE_DAYS_MAX } from '../../services/api/src/tokens/tokens.module.js';
-import { MISSED_INTERVALS_MAX, PROBE_INTERVAL_MS, UNTOUCHED_MS_MAX } from '../../services/worker/src/direct-runs.js';
-import * as dnsKeeper from '../../services/worker/src/dns-keeper.js';
-import { TERMINAL_MS_MAX, TERMINALS_PER_NODE_MAX } from '../../services/worker/src/node-access.js';
-import { REPLACEMENTS_PER_DAY_MAX } from '../../services/worker/src/remedies.js';
-import * as updateWatch from '../../services/worker/src/update-watch.js';
+import { MISSED_INTERVALS_MAX, PROBE_INTERVAL_MS, UNTOUCHED_MS_MAX } from '../../services/worker/src/main/operations/direct-runs.js';
+import * as dnsKeeper from '../../services/worker/src/main/dns-keeper.js';
+import { TERMINAL_MS_MAX, TERMINALS_PER_NODE_MAX } from '../../services/worker/src/background/nodes/node-access.js';
+import { REPLACEMENTS_PER_DAY_MAX } from '../../services/worker/src/main/remedies/remedies.js';
+import * as updateWatch from '../../services/worker/src/background/nodes/update-watch.js';
 import * as worker from '../../services/worker/src/wiring.js';
-import * as drain from '../../workflows/src/operations/drain-node.js';
-import * as rotation from '../../workflows/src/operations/rotate-credentials.js';
+import * as drain from '../../workflows/src/operations/nodes/drain-node.js';
+import * as rotation from '../../workflows/src/operations/security/rotate-credentials.js';
 import { repository } from './repository-files.js';
 
 const HOUR_MS = 3_600_000;

@@ -4,16 +4,16 @@ import { repositoryFiles } from './repository-files.js';
 
 /** Source outside engines/ that may name an engine, each with its reason. */
 const EXCEPTIONS: Readonly<Record<string, string>> = {
-  'activities/src/lib/routing.ts': 'the wire protocols of health checks',
+  'activities/src/lib/endpoints/routing.ts': 'the wire protocols of health checks',
   'domain/src/ports/endpoint.ts': 'the wire protocols of health checks',
   'infra/src/endpoints/haproxy/configuration.ts': 'the wire protocols of health checks',
   'domain/src/cluster/topology.ts': 'events are folded without the catalogue',
   'domain/src/grammar/connection-url.ts': 'the schemes of URLs',
-  'workflows/src/operations/configure-migration.ts': 'the schemes of URLs',
+  'workflows/src/operations/migration/configure-migration.ts': 'the schemes of URLs',
   'services/dashboard/src/clusters/connect.tsx': 'snippets, by the scheme of the URL',
   'services/cli/src/database/mysql-dump.ts': 'corrects what mysqldump writes',
   'services/cli/src/demo/demo.ts': 'the engine of the demo',
-  'workflows/src/operations/deploy-cluster.ts': 'an example in the help',
+  'workflows/src/operations/clusters/deploy-cluster.ts': 'an example in the help',
   'services/cli/src/system/own-backup.ts': "Holdfast's own database",
   'infra/src/toolchain/': "the programs of Holdfast's own database",
 };

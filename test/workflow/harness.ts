@@ -18,7 +18,7 @@ import { ApplicationFailure, type DataConverter } from '@temporalio/common';
 import type { TestWorkflowEnvironment } from '@temporalio/testing';
 import { Worker, type WorkerOptions } from '@temporalio/worker';
 import { pino } from 'pino';
-import { runDirectly } from '../../services/worker/src/direct-runs.js';
+import { runDirectly } from '../../services/worker/src/main/operations/direct-runs.js';
 import { eventually } from '../support/api-client.js';
 import { startTemporal } from '../support/temporal-server.js';
 import { workflowBundle } from '../support/workflow-bundle.js';

@@ -5,9 +5,9 @@ import { SEARCH_ATTRIBUTES, taskQueueOf, type OperationWorkflowInput } from '@ho
 import { ApplicationFailure } from '@temporalio/common';
 import { tsToMs } from '@temporalio/common/lib/time.js';
 import { pino } from 'pino';
-import type { DispatchTable } from '../../services/worker/src/dispatch-table.js';
-import { Reconciler } from '../../services/worker/src/reconciler.js';
-import type { OperationStarter } from '../../services/worker/src/workflow-run.js';
+import type { DispatchTable } from '../../services/worker/src/shared/dispatch-table.js';
+import { Reconciler } from '../../services/worker/src/main/operations/reconciler.js';
+import type { OperationStarter } from '../../services/worker/src/main/operations/workflow-run.js';
 import { eventually } from '../support/api-client.js';
 import { failing, faltering, hanging, nthOf } from './fakes/behaviours.js';
 import { callsOf, endData, undone, type Call } from './fakes/fake-world.js';

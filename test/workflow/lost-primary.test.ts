@@ -1,7 +1,7 @@
 import { describe, expect, it } from '@jest/globals';
 import { Context } from '@temporalio/activity';
 import { idOf, onNodes } from '../../domain/src/cluster/endpoint.test-support.js';
-import { OperationStarter } from '../../services/worker/src/workflow-run.js';
+import { OperationStarter } from '../../services/worker/src/main/operations/workflow-run.js';
 import { eventually } from '../support/api-client.js';
 import { failing, faltering, hanging, nthOf } from './fakes/behaviours.js';
 import { begun, callsOf, endData, journalOf, undone, type Behaviour } from './fakes/fake-world.js';

@@ -12,9 +12,9 @@ import {
   StaleFencingToken,
   VersionConflict,
 } from '@holdfast/domain';
-import { deterministicUuid, factId, sameJson } from './cluster-ledger.js';
-import { ConditionNotMet, presentable, Refused, toApplicationFailure } from './failures.js';
-import { forAll } from './poll.js';
+import { deterministicUuid, factId, sameJson } from './cluster/cluster-ledger.js';
+import { ConditionNotMet, presentable, Refused, toApplicationFailure } from './calls/failures.js';
+import { forAll } from './calls/poll.js';
 
 describe('ids from names', () => {
   it('are version 5 of RFC 9562, by its own example', () => {

@@ -56,7 +56,7 @@ export interface StreamState<S> {
 /**
  * The source of truth: append-only streams of facts with one global order.
  *
- * Every adapter passes `test/contracts/event-store.contract.ts`.
+ * Every adapter passes `test/contracts/storage/event-store.contract.ts`.
  */
 export interface EventStore {
   /**

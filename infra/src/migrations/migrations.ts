@@ -135,7 +135,7 @@ export const MIGRATIONS: readonly Migration[] = [
       create schema if not exists notifications;
       create table if not exists notifications.checkpoints (channel text primary key, position text not null);`,
   },
-  // Which build each worker runs: see services/worker/src/versions.ts.
+  // Which build each worker runs: see services/worker/src/main/operations/versions.ts.
   {
     breaksOlderPrograms: false,
     sql: 'create table dispatcher.workers (worker text primary key, build_id text not null, until timestamptz not null)',
@@ -244,7 +244,7 @@ export const MIGRATIONS: readonly Migration[] = [
       create index links_of_stream on audit.links (stream, version);
       create table audit.checkpoints (number bigint primary key, checkpoint jsonb not null);`,
   },
-  // The terminals whose end is not recorded yet: see services/worker/src/node-access.ts.
+  // The terminals whose end is not recorded yet: see services/worker/src/background/nodes/node-access.ts.
   {
     breaksOlderPrograms: false,
     sql: 'create table node_health.terminals (id uuid primary key, cluster_id text not null, node_id text not null, actor text not null, until timestamptz not null)',
@@ -254,7 +254,7 @@ export const MIGRATIONS: readonly Migration[] = [
     breaksOlderPrograms: false,
     sql: 'alter table access.api_tokens add column last_used_at timestamptz',
   },
-  // When a channel last read the facts: see services/worker/src/notifications.ts.
+  // When a channel last read the facts: see services/worker/src/background/alerts/notifications.ts.
   {
     breaksOlderPrograms: false,
     sql: 'alter table notifications.checkpoints add column read_at timestamptz not null default now()',

@@ -10,17 +10,17 @@ import { NodeReadings } from '@holdfast/infra/read-models';
 import { checkPayloadKeys, checkTemporal, PayloadKeyMissing } from '@holdfast/infra/temporal';
 import { pino } from 'pino';
 import { Gauge, Histogram } from 'prom-client';
-import { BackgroundProcess } from './background-process.js';
-import { DirectRuns } from './direct-runs.js';
-import { Dispatching } from './dispatching.js';
-import { DnsKeeper } from './dns-keeper.js';
-import { keepConnectionsOpen } from './open-connections.js';
-import { OperationStarter } from './workflow-run.js';
-import { repeat } from './repeat.js';
-import { installRuntime, readWorkflowBundle, runTemporalWorker } from './temporal-worker.js';
-import { buildIdOf, WorkerVersions } from './versions.js';
+import { BackgroundProcess } from './main/background-process.js';
+import { DirectRuns } from './main/operations/direct-runs.js';
+import { Dispatching } from './main/operations/dispatching.js';
+import { DnsKeeper } from './main/dns-keeper.js';
+import { keepConnectionsOpen } from './main/open-connections.js';
+import { OperationStarter } from './main/operations/workflow-run.js';
+import { repeat } from './shared/repeat.js';
+import { installRuntime, readWorkflowBundle, runTemporalWorker } from './main/operations/temporal-worker.js';
+import { buildIdOf, WorkerVersions } from './main/operations/versions.js';
 import { wire } from './wiring.js';
-import { Watcher } from './watcher.js';
+import { Watcher } from './main/watcher/watcher.js';
 
 const SCHEMA_RETRY_MS = 1_000;
 

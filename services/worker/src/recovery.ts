@@ -14,8 +14,8 @@ import { readConfiguration } from '@holdfast/infra/configuration';
 import { digestOf } from '@holdfast/infra/digest';
 import { listAvailable, readEpoch, readStandings } from '@holdfast/infra/providers';
 import { fencingTokenOf } from '@holdfast/workflows/operations';
-import { probeNode } from './node-probe.js';
-import { readJournal } from './dispatch-table.js';
+import { probeNode } from './shared/node-probe.js';
+import { readJournal } from './shared/dispatch-table.js';
 import { wire, type Wiring } from './wiring.js';
 
 /** How far a machine's epoch may be ahead of the backup's. Epochs are few, so one machine must not be able to use them up. */

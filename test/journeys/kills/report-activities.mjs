@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { connect } from 'node:net';
 import { setTimeout as delay } from 'node:timers/promises';
-import { BackgroundProcess } from '../../../services/worker/dist/background-process.js';
+import { BackgroundProcess } from '../../../services/worker/dist/main/background-process.js';
 
 const UNDER_WAY_MS = 1_500;
 const BACKGROUND_AFTER_MS = 45_000;

@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Sql } from '@holdfast/engines/clickhouse';
 import { installFolder, unpackMissing, unpackWithoutNeeds, writeStarter } from '@holdfast/infra/toolchain';
-import { toolsDirectory } from '../../contracts/machine.local-harness.js';
+import { toolsDirectory } from '../../contracts/machines/machine.local-harness.js';
 import { installMissing } from '../../support/debian-packages.js';
 import { freePort } from '../../support/free-ports.js';
 import { holdsSoon } from '../../support/holds-soon.js';

@@ -2,7 +2,7 @@ import { createHash } from 'node:crypto';
 import { copyFile, chmod, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { installFolder, runWithRetries } from '@holdfast/infra/toolchain';
-import { toolsDirectory } from '../../contracts/machine.local-harness.js';
+import { toolsDirectory } from '../../contracts/machines/machine.local-harness.js';
 
 const VERSION = '26.7.3-stable.1';
 const SHA256 = 'c0d32b129e988f2b9a9a31c9141aecf5e1e2453f9a079efc4d36ab8e3f92b2ad';

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { PassThrough } from 'node:stream';
 import { setTimeout as delay } from 'node:timers/promises';
 import { expect } from '@jest/globals';
-import { localHarness, localHarnessIn } from '../../contracts/machine.local-harness.js';
+import { localHarness, localHarnessIn } from '../../contracts/machines/machine.local-harness.js';
 import { holdsSoon } from '../../support/holds-soon.js';
 import { expectWhole, type PeersContext } from '../peers.contract.js';
 import { PeersScene } from '../peers.scene.js';

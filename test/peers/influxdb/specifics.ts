@@ -8,7 +8,7 @@ import { InfluxDB } from 'influx';
 import type { AcceptedLogins, ServerParameters } from '@holdfast/domain';
 import { traitsOf } from '@holdfast/engines/specs';
 import { OPEN_SETTINGS } from '@holdfast/engines/influxdb';
-import { identityFor } from '../../contracts/node-identity.js';
+import { identityFor } from '../../contracts/engines/node-identity.js';
 import { holdsSoon } from '../../support/holds-soon.js';
 import { folderRepository } from '../../support/repositories.js';
 import { expectWhole, type PeersContext } from '../peers.contract.js';

@@ -5,7 +5,7 @@ import { connect } from 'node:tls';
 import { expect } from '@jest/globals';
 import type { AcceptedLogins, PeerNode, Peers, ServerParameters } from '@holdfast/domain';
 import * as kafka from '@holdfast/engines/kafka';
-import { identityFor } from '../../contracts/node-identity.js';
+import { identityFor } from '../../contracts/engines/node-identity.js';
 import { holdsSoon } from '../../support/holds-soon.js';
 import type { PeersTarget } from '../peers-client.js';
 import { expectWhole, type PeersContext } from '../peers.contract.js';

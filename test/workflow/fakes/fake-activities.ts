@@ -1,6 +1,6 @@
 import { aboutAside, type ClusterEvent, type OperationEvent } from '@holdfast/domain';
 import type { ChainJournalActivities, SignedAnswer, StepContext } from '@holdfast/workflows/contracts';
-import { chainActivities } from '../../../services/worker/src/chained-steps.js';
+import { chainActivities } from '../../../services/worker/src/main/operations/chained-steps.js';
 import { BACKUP_TIMEOUTS, CLUSTER_TIMEOUTS, ENDPOINT_TIMEOUTS, ENGINE_TIMEOUTS, GROUP_TIMEOUTS, MACHINE_TIMEOUTS, MIGRATION_TIMEOUTS, SHARD_TIMEOUTS } from '../../../workflows/src/lib/timeouts.js';
 import { PEERS_TIMEOUTS, REHEARSAL_TIMEOUTS, UPGRADE_TIMEOUTS } from '../../../workflows/src/lib/timeouts.js';
 import { journalOf, verifyFake, type FakeOperation } from './fake-world.js';

@@ -45,7 +45,7 @@ export interface EndpointMove {
   readonly orElsewhere?: true;
 }
 
-/** The two addresses of a cluster. Their routing is derived from the facts, only in `activities/src/lib/routing.ts`. */
+/** The two addresses of a cluster. Their routing is derived from the facts, only in `activities/src/lib/endpoints/routing.ts`. */
 export interface EndpointActivities extends PoolActivities, ConversionActivities {
   /** Installs the proxy. On nodes: prepares all that answer for both roles; `installEngine` prepares a new one. */
   installEndpoint(context: StepContext): Promise<void>;

@@ -2,10 +2,10 @@ import type { ClusterEvent } from '@holdfast/domain';
 import { CLUSTER_ID, existing, servingCluster } from '../../../domain/src/cluster/cluster.test-support.js';
 import type { Given, StepTools } from '../lib/operation.js';
 import { readRunbook } from '../lib/plan-operation.js';
-import { cancelMigration } from './cancel-migration.js';
-import { disableCdc } from './disable-cdc.js';
-import { dropCdcSlot } from './drop-cdc-slot.js';
-import { rebootNode } from './reboot-node.js';
+import { cancelMigration } from './migration/cancel-migration.js';
+import { disableCdc } from './databases/disable-cdc.js';
+import { dropCdcSlot } from './databases/drop-cdc-slot.js';
+import { rebootNode } from './nodes/reboot-node.js';
 
 const ENABLED: ClusterEvent = { type: 'ChangeCaptureEnabled', data: { clusterId: CLUSTER_ID, reference: 'capture', publications: [], slots: [] } };
 const cluster = existing(...servingCluster(), ENABLED);

@@ -1,6 +1,6 @@
 import { ABSENT_CLUSTER, decideOperation, foldCluster, NODES_MAX, type Cluster, type ClusterEvent, type ClusterShape, type DeployClusterInput, type OperationContext, type OperationRequest } from '@holdfast/domain';
 import { acceptedOperation, CLUSTER_ID, clusterFor, deployInput, existing, failed, given, node, requestedCluster, reserved, servingCluster } from '../../../domain/src/cluster/cluster.test-support.js';
-import type { AddNodeInput } from './add-node.js';
+import type { AddNodeInput } from './nodes/add-node.js';
 import { failOverCluster, planOperation } from './index.js';
 
 const GROUP = { mode: 'multi-primary', nodes: 4 } as const;

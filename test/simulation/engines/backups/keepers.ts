@@ -1,8 +1,8 @@
 import type { BackupPorts } from '@holdfast/activities';
 import type { Logger } from 'pino';
-import { BackupKeeper } from '../../../../services/worker/src/backup-keeper.js';
-import { KeptClusters } from '../../../../services/worker/src/kept-clusters.js';
-import { repeat } from '../../../../services/worker/src/repeat.js';
+import { BackupKeeper } from '../../../../services/worker/src/background/backups/backup-keeper.js';
+import { KeptClusters } from '../../../../services/worker/src/background/backups/kept-clusters.js';
+import { repeat } from '../../../../services/worker/src/shared/repeat.js';
 
 /** Runs the real keeper of each cluster. `isLeader` stands in for the advisory lock by which workers share them. */
 export const keepBackups = (ports: BackupPorts, isLeader: () => boolean, logger: Logger, signal: AbortSignal): Promise<void> => {

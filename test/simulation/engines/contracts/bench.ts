@@ -1,7 +1,7 @@
 import type { EngineNode, Provider, ServerAddress } from '@holdfast/domain';
 import { specOf } from '@holdfast/engines/specs';
-import { credentialsOf, type EngineHarness, type RowClient } from '../../../contracts/engine.harness.js';
-import { request } from '../../../contracts/machine.harness.js';
+import { credentialsOf, type EngineHarness, type RowClient } from '../../../contracts/engines/engine.harness.js';
+import { request } from '../../../contracts/machines/machine.harness.js';
 import { simulatedProvider } from '../../world/provider.js';
 import type { Server } from '../../world/server.js';
 import { World } from '../../world/world.js';

@@ -1,5 +1,5 @@
 import type { EngineNode, Machine } from '@holdfast/domain';
-import type { GroupHarness } from '../../../contracts/multi-primary-engine.harness.js';
+import type { GroupHarness } from '../../../contracts/engines/multi-primary-engine.harness.js';
 import type { Member } from '../group/member.js';
 import { groupModel } from '../group/model.js';
 import { Bench } from './bench.js';

@@ -1,5 +1,5 @@
-import { PATIENCE_MS, type EngineHarness } from '../../../contracts/engine.harness.js';
-import type { MigrationHarness } from '../../../contracts/migration.contract.js';
+import { PATIENCE_MS, type EngineHarness } from '../../../contracts/engines/engine.harness.js';
+import type { MigrationHarness } from '../../../contracts/migration/migration.contract.js';
 import type { Login, ShopClient } from '../../../support/foreign-server.js';
 import { commonParts } from '../../replicated/common.js';
 import { replicatedModel } from '../../replicated/model.js';

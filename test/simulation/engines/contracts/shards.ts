@@ -1,5 +1,5 @@
 import type { EngineNode } from '@holdfast/domain';
-import type { ShardedHarness } from '../../../contracts/sharded-engine.harness.js';
+import type { ShardedHarness } from '../../../contracts/engines/sharded-engine.harness.js';
 import { dataOf } from '../catalogue.js';
 import { shardsModel } from '../shards/model.js';
 import type { ShardNode } from '../shards/shard-node.js';

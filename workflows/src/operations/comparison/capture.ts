@@ -1,7 +1,7 @@
 // Change data capture. Publications and slots that a document does not list are left alone.
 import { LOGINS, missingCaptureObjects, NO_CAPTURE_OBJECTS, type CaptureObjects, type ExistingCluster } from '@holdfast/domain';
-import { disableCdc } from '../disable-cdc.js';
-import { enableCdc } from '../enable-cdc.js';
+import { disableCdc } from '../databases/disable-cdc.js';
+import { enableCdc } from '../databases/enable-cdc.js';
 import { withEvents, wrong, type Aspect, type Finding } from './findings.js';
 
 export const capture: Aspect = ({ cdc }, { cluster }) => {

@@ -1,7 +1,7 @@
 import { resizesOf, type ClusterEvent, type ClusterShape, type ResizeOrder, type ServerParameters, type SqlUser } from '@holdfast/domain';
-import { successorOf } from '../drain-node.js';
+import { successorOf } from '../nodes/drain-node.js';
 import { givenOf, operationNamed, readRunbook } from '../index.js';
-import { isPrimary } from '../rolling-order.js';
+import { isPrimary } from '../shared/rolling/rolling-order.js';
 import type { SqlObjects } from './findings.js';
 
 export interface Accepted {

@@ -11,7 +11,7 @@ import {
   type ExistingCluster,
 } from '@holdfast/domain';
 import { traitsOf } from '@holdfast/engines/specs';
-import { deployCluster } from '../deploy-cluster.js';
+import { deployCluster } from '../clusters/deploy-cluster.js';
 import type { ClusterDocument } from './document.js';
 import { defined, withCluster, withPlannedNodes, wrong } from './findings.js';
 import type { Aspect, ClusterState, DocumentRefusal, Finding, Outcome, Surroundings } from './findings.js';

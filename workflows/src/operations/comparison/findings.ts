@@ -14,7 +14,7 @@ import {
   type SqlUser,
 } from '@holdfast/domain';
 import type { Operation, RunbookSummary } from '../../lib/operation.js';
-import { isPrimary } from '../rolling-order.js';
+import { isPrimary } from '../shared/rolling/rolling-order.js';
 import type { ClusterDocument, Consent, SecretSource } from './document.js';
 
 export interface SqlObjects {

@@ -12,10 +12,10 @@ import {
 } from '@holdfast/domain';
 import type { ClusterNode, ExistingCluster, Fault } from '@holdfast/domain';
 import { specOf } from '@holdfast/engines/specs';
-import { addNode } from '../add-node.js';
-import { removeNode } from '../remove-node.js';
-import { isPrimary } from '../rolling-order.js';
-import { setReplication } from '../set-replication.js';
+import { addNode } from '../nodes/add-node.js';
+import { removeNode } from '../nodes/remove-node.js';
+import { isPrimary } from '../shared/rolling/rolling-order.js';
+import { setReplication } from '../configuration/set-replication.js';
 import type { ClusterDocument } from './document.js';
 import { withCluster, withPlannedNodes, type Aspect, type Finding, type Step, type Surroundings } from './findings.js';
 

@@ -3,10 +3,10 @@ import { extensionNames, extensionsOf, hasPeers, loweredLimits, parameterNameOf,
 import type { ExistingCluster, OperationRecord, ServerParameters } from '@holdfast/domain';
 import { readDuration, readSize, switchOf } from '@holdfast/domain/grammar';
 import { specOf, traitsOf } from '@holdfast/engines/specs';
-import { addExtensions } from '../add-extensions.js';
-import { configureCluster } from '../configure-cluster.js';
-import { successorOf } from '../drain-node.js';
-import { turnsOf } from '../rolling-order.js';
+import { addExtensions } from '../configuration/add-extensions.js';
+import { configureCluster } from '../configuration/configure-cluster.js';
+import { successorOf } from '../nodes/drain-node.js';
+import { turnsOf } from '../shared/rolling/rolling-order.js';
 import { withCluster, wrong, type Aspect, type Finding, type Step, type Surroundings } from './findings.js';
 
 /** As many as one request takes. */

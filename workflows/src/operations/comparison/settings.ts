@@ -1,9 +1,9 @@
 // The allowlist, the pool, the maintenance window and the settings.
 import { decideNoWindow, decideWindow, RETENTION, scheduleOf, type ExistingCluster, type MaintenanceWindow } from '@holdfast/domain';
 import { HOUR_MS, writeDuration } from '@holdfast/domain/grammar';
-import { disablePool } from '../disable-pool.js';
-import { enablePool } from '../enable-pool.js';
-import { restrictAccess } from '../restrict-access.js';
+import { disablePool } from '../endpoints/disable-pool.js';
+import { enablePool } from '../endpoints/enable-pool.js';
+import { restrictAccess } from '../security/restrict-access.js';
 import type { ClusterDocument } from './document.js';
 import { defined, isSameSet, refusedAt, withCluster, withEvents, wrong, type Aspect, type Step } from './findings.js';
 import { changeSetting } from './setting-step.js';

@@ -3,7 +3,7 @@ import { bytesInWords, dataAtRiskOfResize, findNode, findPlan, hasSeparateDisk, 
 import type { CloudMachine, ClusterNode, ExistingCluster, NodeResize } from '@holdfast/domain';
 import { readSize } from '@holdfast/domain/grammar';
 import { specOf } from '@holdfast/engines/specs';
-import { resizeCluster } from '../resize-cluster.js';
+import { resizeCluster } from '../clusters/resize-cluster.js';
 import type { ClusterDocument } from './document.js';
 import { defined, withCluster, wrong, type Aspect, type Finding, type Outcome, type Step } from './findings.js';
 

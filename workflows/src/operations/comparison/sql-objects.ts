@@ -1,10 +1,10 @@
 // Users and databases. What a document does not list is left alone, and only `absent: true` drops.
 import { LOGINS, SHOWN_ACCOUNTS } from '@holdfast/domain';
-import { createDatabase } from '../create-database.js';
-import { createUser } from '../create-user.js';
-import { dropDatabase } from '../drop-database.js';
-import { dropUser } from '../drop-user.js';
-import { sqlRefusal } from '../sql-steps.js';
+import { createDatabase } from '../databases/create-database.js';
+import { createUser } from '../databases/create-user.js';
+import { dropDatabase } from '../databases/drop-database.js';
+import { dropUser } from '../databases/drop-user.js';
+import { sqlRefusal } from '../shared/sql-steps.js';
 import type { ClusterDocument } from './document.js';
 import { defined, refusedAt, wrong, type Aspect, type ClusterState, type Finding, type SqlObjects, type Step } from './findings.js';
 import { changeSetting } from './setting-step.js';

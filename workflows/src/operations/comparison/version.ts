@@ -2,7 +2,7 @@
 import { nextUpgradeStep } from '@holdfast/domain';
 import { cleanVersion } from '@holdfast/domain/grammar';
 import { ENGINES, findEngine } from '@holdfast/engines/specs';
-import { choose, upgradeCluster } from '../upgrade-cluster.js';
+import { choose, upgradeCluster } from '../upgrades/upgrade-cluster.js';
 import type { ClusterDocument } from './document.js';
 import { withCluster, type Aspect, type Finding } from './findings.js';
 

@@ -1,0 +1,370 @@
+import { randomUUID } from 'node:crypto';
+import {
+  accessTo,
+  BACKUP,
+  backupSecretPrefix,
+  chainOf,
+  CLUSTER_FOLD,
+  clusterStream,
+  isObjectName,
+  EventStoreUnavailable,
+  exchangeNodes,
+  expiredBackups,
+  objectLocksOf,
+  findBackup,
+  hasManagedFailover,
+  hasPeers,
+  objectPrefix,
+  PROMOTIONS,
+  readBackups,
+  recordBackups,
+  repositoryOf,
+  retentionStep,
+  timeOf,
+  type AttachedRepository,
+  type Backup,
+  type BackupEvent,
+  type BackupReading,
+  type BackupReadings,
+  type BackupRepositories,
+  type BackupRepository,
+  type Clock,
+  type ClusterBackups,
+  type ClusterShape,
+  type EngineBackups,
+  type EngineCredentials,
+  type EngineNode,
+  type EventStore,
+  type ExistingCluster,
+  type FactMetadata,
+  type ListPage,
+  type LogArchiving,
+  type LogScope,
+  type Machine,
+  type Peers,
+  type Protection, type Repository,
+  type Secrets,
+} from '@holdfast/domain';
+import { traitsOf } from '@holdfast/engines/specs';
+import type { StepContext } from '@holdfast/workflows/contracts';
+import { Context } from '@temporalio/activity';
+import { engineNode, ensureCredentials, findAuthority, hasServed, providerFor, type Drivers, type OpenCluster } from '../cluster/cluster-access.js';
+import { driverFor, partOf } from '../cluster/engine-drivers.js';
+import { ConditionNotMet } from '../calls/failures.js';
+import { peersOf } from '../peers/peers-access.js';
+import { forAll } from '../calls/poll.js';
+
+export interface BackupPorts {
+  readonly store: EventStore;
+  readonly secrets: Secrets;
+  readonly clock: Clock;
+  readonly drivers: Drivers;
+  readonly backups: {
+    readonly repositories: BackupRepositories;
+    readonly readings: BackupReadings;
+    /** The repository of clusters of provider `local` that have no other. */
+    readonly defaultFolder: string;
+  };
+}
+
+/** The backups of one cluster, as activities and the worker's backup keeper work on them. */
+export class BackupAccess {
+  private attempt: BackupReading['attempt'];
+  /** The nodes to which this attempt has sent commands. */
+  private readonly changedIds = new Set<string>();
+
+  constructor(
+    readonly ports: BackupPorts,
+    readonly clusterId: string,
+    readonly meta: FactMetadata,
+  ) {}
+
+  read(): Promise<ClusterBackups> {
+    return readBackups(this.ports.store, this.clusterId);
+  }
+
+  record(decide: (state: ClusterBackups) => readonly BackupEvent[] | Promise<readonly BackupEvent[]>): Promise<ClusterBackups> {
+    return recordBackups(this.ports.store, { clusterId: this.clusterId, meta: this.meta, newId: randomUUID }, decide);
+  }
+
+  async open(repository: Repository): Promise<BackupRepository> {
+    return this.ports.backups.repositories.open(await accessTo(this.ports.secrets, this.clusterId, repository));
+  }
+
+  driver(cluster: ExistingCluster): EngineBackups {
+    return partOf({ cluster, engine: driverFor(this.ports.drivers.engines, cluster) }, 'backups');
+  }
+
+  /** Takes the nodes' work folders over for this attempt. From then on `node` gives machines that refuse changes once a later attempt has done the same. */
+  async beginAttempt({ operationId, run = '', fencingToken = 0 }: StepContext): Promise<void> {
+    const { readings } = this.ports.backups;
+    this.attempt = { run: `${operationId} ${run}`, order: fencingToken };
+    const { attempt: before } = await readings.read(this.clusterId);
+    if (before?.run !== this.attempt.run || before.order < fencingToken) await readings.write(this.clusterId, { attempt: this.attempt });
+    await this.expectNewestAttempt();
+    // The worker may have been paused since it has checked the lock.
+    const { busyWith, backupWork } = (await this.ports.store.readState(clusterStream(this.clusterId), CLUSTER_FOLD))?.state as ExistingCluster;
+    if (busyWith?.operationId !== operationId && backupWork?.operationId !== operationId) throw new ConditionNotMet('lock-not-held', `Operation ${operationId} has ended.`, undefined, true);
+  }
+
+  reading(): Promise<BackupReading> {
+    return this.ports.backups.readings.read(this.clusterId).catch(asUnavailable);
+  }
+
+  /** Writes to the readings, unless another attempt has taken over. */
+  async note(reading: BackupReading): Promise<void> {
+    if (this.attempt) await this.expectNewestAttempt();
+    await this.ports.backups.readings.write(this.clusterId, reading).catch(asUnavailable);
+  }
+
+  private async isOvertaken(): Promise<boolean> {
+    const { attempt = this.attempt } = await this.reading();
+    return attempt?.run !== this.attempt?.run || attempt?.order !== this.attempt?.order;
+  }
+
+  async expectNewestAttempt(): Promise<void> {
+    if (await this.isOvertaken()) throw new ConditionNotMet('backup-superseded', 'Another attempt has taken over the work on these backups.', undefined, false);
+  }
+
+  /** Without a fencing token: backups run beside the holder of the cluster's lock, and must neither end its commands nor be ended by them. */
+  async node(cluster: ExistingCluster, nodeId: string): Promise<EngineNode> {
+    return this.guarded(await engineNode(await this.unfenced(cluster), nodeId));
+  }
+
+  /** All members, with machines as `node` gives them. Undefined in the other topologies. */
+  async peers(cluster: ExistingCluster): Promise<Peers | undefined> {
+    if (!hasPeers(cluster)) return undefined;
+    const open: OpenCluster = { ...(await this.unfenced(cluster)), engine: driverFor(this.ports.drivers.engines, cluster), silentIds: async () => [] };
+    const peers = await peersOf(open, await this.credentials(cluster), this.ports.secrets);
+    return { ...peers, members: peers.members.map((member) => this.guarded(member)) };
+  }
+
+  private async unfenced(cluster: ExistingCluster): Promise<Omit<OpenCluster, 'engine' | 'silentIds'>> {
+    const { drivers, secrets } = this.ports;
+    const authority = (await findAuthority(secrets, cluster))?.certificate;
+    return { cluster, provider: providerFor(drivers, cluster.provider), fencing: {}, authority };
+  }
+
+  private guarded<Node extends EngineNode>(node: Node): Node {
+    if (this.attempt === undefined) return node;
+    const check = async (): Promise<void> => {
+      await this.expectNewestAttempt();
+      this.changedIds.add(node.machine.id);
+    };
+    return { ...node, machine: checkingBeforeChanges(node.machine, check) };
+  }
+
+  /** Leaves the work folders of these nodes to the backup keeper. */
+  async cleanUpLater(nodeIds: readonly string[]): Promise<void> {
+    if (nodeIds.length === 0) return;
+    const { uncleanedIds = [] } = await this.reading();
+    await this.ports.backups.readings.write(this.clusterId, { uncleanedIds: [...new Set([...uncleanedIds, ...nodeIds])] }).catch(asUnavailable);
+  }
+
+  /** The last command of an attempt that was overtaken may have arrived after its successor's cleanup. */
+  async cleanUpLaterIfOvertaken(): Promise<void> {
+    if (this.changedIds.size > 0 && (await this.isOvertaken())) await this.cleanUpLater([...this.changedIds]);
+  }
+
+  /** Removes a work folder that `cleanUpLater` has named. Throws ConditionNotMet once an operation runs, which may use the folder. */
+  async cleanUpWhileIdle(cluster: ExistingCluster, nodeId: string): Promise<void> {
+    const expectIdle = async (): Promise<void> => {
+      const { busyWith, backupWork } = (await this.ports.store.readState(clusterStream(this.clusterId), CLUSTER_FOLD))?.state as ExistingCluster;
+      if ((busyWith ?? backupWork) !== undefined) throw new ConditionNotMet('cluster-in-motion', 'An operation has begun.', undefined, false);
+    };
+    const set = [cluster, exchangeNodes(cluster)].find(({ nodes }) => nodes.some((node) => node.id === nodeId && hasServed(node)));
+    if (set !== undefined) {
+      const node = await this.node(set, nodeId);
+      await this.driver(set).cleanUp({ ...node, machine: checkingBeforeChanges(node.machine, expectIdle) });
+    }
+    const { uncleanedIds = [] } = await this.reading();
+    await this.ports.backups.readings.write(this.clusterId, { uncleanedIds: uncleanedIds.filter((id) => id !== nodeId) });
+  }
+
+  credentials(cluster: ExistingCluster): Promise<EngineCredentials> {
+    return ensureCredentials(this.ports.secrets, cluster.id, () => Promise.resolve(cluster), { logins: cluster.logins });
+  }
+
+  /** The backups that running restores read, with those that they build on. */
+  async claimed(state: ClusterBackups): Promise<Backup[]> {
+    const claimed: Backup[] = [];
+    for (const { backupId, targetId, operationId } of state.claims) {
+      const backup = findBackup(state, backupId);
+      const target = backup && (await this.ports.store.readState(clusterStream(targetId), CLUSTER_FOLD))?.state;
+      if (backup === undefined || target === undefined || target.status === 'absent') continue;
+      if (operationId === undefined ? target.status === 'deploying' : target.busyWith?.operationId === operationId) claimed.push(...chainOf(state, backup));
+    }
+    return claimed;
+  }
+
+  /** Records which backups are no longer kept. One that a restore has claimed stays until that ends; a claim that comes later is refused. */
+  async expire(): Promise<void> {
+    const now = this.ports.clock.now();
+    await this.record(async (state) => {
+      const step = retentionStep(state, now);
+      if (step === 'count') return [{ type: 'RetentionDayCounted', data: { countedAt: now.toISOString() } }];
+      const expired = step === 'purge' ? state.backups : expiredBackups(state);
+      if (expired.length === 0 || state.isImported === true) return [];
+      const claimed = await this.claimed(state);
+      return expired.filter((backup) => !claimed.includes(backup)).map(({ id, repositoryId }) => ({ type: 'BackupDeleted', data: { backupId: id, repositoryId, cause: 'expired' } }));
+    });
+  }
+
+  /** Locks what is kept, and recovers what an intruder has hidden. Reports whether the repository has object lock. Only a sweep locks the log. */
+  async protect(repository: Repository, log?: LogScope): Promise<boolean> {
+    const note = async ({ lockedUntil, uncovered: count }: Protection): Promise<void> => {
+      await this.noteLock(repository, lockedUntil);
+      if (count > 0) await this.record(({ attackedAt }) => (attackedAt === undefined ? [{ type: 'BackupObjectsRecovered', data: { repositoryId: repository.id, count } }] : []));
+    };
+    const lockOf = objectLocksOf(await this.read(), repository.id, this.ports.clock.now(), () => log !== undefined && 'settled' in log);
+    const protection = await (await this.open(repository)).protect(lockOf, note, log);
+    if (protection !== undefined) await note(protection);
+    return protection !== undefined;
+  }
+
+  /**
+   * Removes only what facts have given up: objects that no fact names may be newer than a restored event store. Throws RepositoryFailed.
+   * If locked objects are left for a later call, returns when the last lock ends.
+   */
+  async purge(): Promise<string | undefined> {
+    const state = await this.read();
+    if (state.isImported === true) return undefined;
+    const lockEnds: string[] = [];
+    const purge = async (repository: Repository, prefix: string, purged: BackupEvent): Promise<void> => {
+      const lockedUntil = await (await this.open(repository)).purge(prefix);
+      if (lockedUntil === undefined) await this.record(() => [purged]);
+      else lockEnds.push(lockedUntil);
+      await this.noteLock(repository, lockedUntil);
+    };
+    const isOver = retentionStep(state, this.ports.clock.now()) === 'purge' && state.backups.length === 0;
+    await forAll(state.repositories, async (repository) => {
+      const isUsed = [state.started, ...state.backups].some((backup) => backup?.repositoryId === repository.id);
+      if (isOver || (repository.isRetired === true && !isUsed)) return purge(repository, '', { type: 'RepositoryPurged', data: { repositoryId: repository.id } });
+      for (const { backupId } of state.toPurge.filter((place) => repositoryOf(state, place) === repository)) await purge(repository, objectPrefix(backupId), { type: 'BackupPurged', data: { backupId } });
+    });
+    if (!isOver || lockEnds.length > 0) return lockEnds.sort().at(-1);
+    await this.ports.secrets.destroy(backupSecretPrefix(this.clusterId));
+    await this.record(({ isDestroyed }) => (isDestroyed === true ? [] : [{ type: 'BackupKeysDestroyed', data: {} }]));
+    return undefined;
+  }
+
+  /** The repository cannot be forgotten before that time, even if it no longer answers. */
+  private async noteLock({ id }: Repository, until: string | undefined): Promise<void> {
+    if (until === undefined) return;
+    const { readings } = this.ports.backups;
+    const { lockedUntil } = await readings.read(this.clusterId);
+    if (until > (lockedUntil?.[id] ?? '')) await readings.write(this.clusterId, { lockedUntil: { ...lockedUntil, [id]: until } });
+  }
+}
+
+/** An outage of Holdfast's own database is no failure of a backup. */
+const asUnavailable = (cause: unknown): never => {
+  throw new EventStoreUnavailable(`Holdfast's database does not answer: ${(cause as Error).message}`, { cause });
+};
+
+const CHANGES: readonly PropertyKey[] = ['exec', 'run', 'writeFile', 'upload', 'removePath', 'ensureService', 'stopService', 'removeService'] satisfies (keyof Machine)[];
+
+const checkingBeforeChanges = (machine: Machine, check: () => Promise<void>): Machine =>
+  new Proxy(machine, {
+    get: (target, key): unknown => {
+      const member: unknown = Reflect.get(target, key);
+      if (typeof member !== 'function') return member;
+      return CHANGES.includes(key) ? (...args: unknown[]) => check().then((): unknown => member.apply(target, args)) : member.bind(target);
+    },
+  });
+
+/** Backups of MySQL and MariaDB take locks that keep a replica from applying log. Those of other engines, and sandboxes, take none. */
+const backupsTakeLocks = (cluster: ExistingCluster): boolean => hasManagedFailover(cluster) && traitsOf(cluster.engine).backupsTakeLocks;
+
+/** Ends a backup that could keep these replicas from taking over, or from following the successor. Failures are only logged; after `waitMs` the work goes on unawaited. */
+export const interruptBackup = async (open: OpenCluster, nodeIds: readonly string[], waitMs: number): Promise<void> => {
+  const { cluster } = open;
+  if (cluster.backupWork?.kind !== BACKUP || !backupsTakeLocks(cluster)) return;
+  const { log, sleep } = Context.current();
+  // Without a fencing token, so that the next step does not end these commands.
+  const ended = forAll(nodeIds, async (id) => partOf(open, 'backups').cleanUp(await engineNode({ ...open, fencing: {} }, id)));
+  await Promise.race([ended.catch((error: unknown) => void log.warn('A running backup could not be stopped.', { err: error })), sleep(waitMs)]);
+};
+
+/** Returns the cluster once no operation runs whose promotion a backup could hinder: an interrupted backup is tried again at once. */
+export const afterPromotion = async (read: () => Promise<Pick<OpenCluster, 'cluster'>>): Promise<ExistingCluster> => {
+  for (;;) {
+    const { cluster } = await read();
+    if (!backupsTakeLocks(cluster) || !PROMOTIONS.includes(cluster.busyWith?.kind ?? '')) return cluster;
+    await Context.current().sleep('1s');
+  }
+};
+
+/** Each era of a cluster (see `eraOf`) has its own folder in the archived log. Drivers see one of them at a time, always as `log/`. */
+const ERA_FOLDER = /^log\/era-(\d+)\//;
+const folderOf = (era: number): string => (era === 0 ? 'log/' : `log/era-${era}/`);
+/** Turns a name as drivers see it into the stored one. */
+export const inEra = (name: string, era: number): string => (era === 0 ? name : name.replace('log/', folderOf(era)));
+
+const programOf = (era: number): string => `#!/bin/bash
+# Written by Holdfast. Runs the repository's program with ${folderOf(era)} in place of log/.
+set -o pipefail
+command=("\${0%-era-*}" "$1" "${folderOf(era)}\${2#log/}" "\${@:3}")
+[ "$1" = list ] || exec "\${command[@]}"
+"\${command[@]}" | sed 's,^${folderOf(era)},log/,'
+`;
+
+/** As `attach`, with a program that reads and writes the log of this era. */
+export const attachEra = async (repository: BackupRepository, machine: Machine, era = 0, list?: ListPage): Promise<AttachedRepository> => {
+  const own = await repository.attach(machine);
+  const attached = list === undefined ? own : { program: own.program, listPage: list, put: own.put.bind(own), get: own.get.bind(own) };
+  if (era === 0) return attached;
+  const program = `${attached.program}-era-${era}`;
+  if (!(await machine.fileExists(program))) await machine.writeFile(program, programOf(era), { mode: 0o700 });
+  const listPage: AttachedRepository['listPage'] = async (prefix, { after, skip, limit }) => {
+    const stored = { after: after && inEra(after, era), skip: skip.map(({ from, to }) => ({ from: inEra(from, era), to: inEra(to, era) })), limit };
+    return (await attached.listPage(inEra(prefix, era), stored)).map((name) => name.replace(folderOf(era), 'log/'));
+  };
+  return { program, listPage, put: attached.put.bind(attached), get: attached.get.bind(attached) };
+};
+
+/** A listing of `log/`, divided by era. */
+export class ArchivedLog {
+  private readonly eras = new Map<number, string[]>();
+
+  constructor(
+    private readonly log: Pick<LogArchiving, 'restorableUntil' | 'obsolete'>,
+    listed: readonly string[],
+  ) {
+    for (const name of listed) {
+      const era = Number(ERA_FOLDER.exec(name)?.[1] ?? 0);
+      const names = this.eras.get(era) ?? [];
+      names.push(era === 0 ? name : name.replace(folderOf(era), 'log/'));
+      this.eras.set(era, names);
+    }
+  }
+
+  get eraNumbers(): number[] {
+    return [...this.eras.keys()];
+  }
+
+  namesOf(era = 0): readonly string[] {
+    return this.eras.get(era) ?? [];
+  }
+
+  /** Replaced nodes archive until they are stopped, but their data is the cluster's only up to the swap. */
+  restorableUntil(backup: Backup, { swaps = [] }: Pick<ClusterShape, 'swaps'>): string {
+    const [until, swap] = [this.log.restorableUntil(backup.parts[0], this.namesOf(backup.era)), swaps[backup.era ?? 0]];
+    return swap === undefined ? until : new Date(Math.max(Date.parse(timeOf(backup)), Math.min(Date.parse(until), Date.parse(swap.at)))).toISOString();
+  }
+
+  /** The names that are not obsolete, as they are stored. */
+  needed(backups: readonly Backup[]): string[] {
+    const obsolete = new Set(this.obsolete(backups));
+    return [...this.eras].flatMap(([era, names]) => names.map((name) => inEra(name, era))).filter((name) => !obsolete.has(name));
+  }
+
+  /** The objects that none of these backups needs, nor any later one. */
+  obsolete(backups: readonly Backup[]): string[] {
+    return [...this.eras].flatMap(([era, names]) => {
+      const [oldest, ...others] = backups.filter((backup) => (backup.era ?? 0) === era).map(({ parts }) => parts[0]);
+      const isOver = backups.length > 0 && backups.every((backup) => (backup.era ?? 0) > era);
+      return (oldest ? this.log.obsolete([oldest, ...others], names) : isOver ? names : []).map((name) => inEra(name, era)).filter(isObjectName);
+    });
+  }
+}

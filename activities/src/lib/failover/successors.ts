@@ -1,0 +1,303 @@
+// Which replica takes over in a failover, or why none may.
+import {
+  confirmsCommits,
+  hasFullDisk,
+  isStoppedByDisk,
+  primaryOf,
+  replicasBehind,
+  SYNC_REPLICAS_REQUIRED,
+  whyLossNeedsConsent,
+  type ClusterNode,
+  type EngineCredentials,
+  type EngineNode,
+  type FailoverCandidate,
+  type FailoverFindings,
+  type NodeHealth,
+  type NodeReading,
+} from '@holdfast/domain';
+import { specOf } from '@holdfast/engines/specs';
+import type { FailoverAllowances, StepContext } from '@holdfast/workflows/contracts';
+import { Context } from '@temporalio/activity';
+import { isAnswering, lookAt, type Answering } from '../nodes/answering.js';
+import { replicated } from '../cluster/engine-drivers.js';
+import { expectNoRival } from './lost-node.js';
+import { ConditionNotMet, presentable, problemOf } from '../calls/failures.js';
+import { isGone, memberOf, type OpenCluster, type ClusterAccess } from '../cluster/cluster-access.js';
+
+/** Time to wait for a slow replica, which may be the most advanced one. */
+const SLOW_ANSWER_MS = 15_000;
+const SLOW_ANSWER_INTERVAL_MS = 500;
+/** The holder of the address is promoted only if it is this much nearer to the end: apart from the primary, it survives the next failover. */
+const HOLDER_BYTES = 16 * 1024 ** 2;
+
+/** No replica may take over. */
+class NoSuccessor extends ConditionNotMet {
+  constructor(
+    { code, message, node, final }: ConditionNotMet,
+    readonly candidates: readonly FailoverCandidate[],
+  ) {
+    super(code, message, node, final);
+  }
+}
+
+/** A step that fails has no result, so its findings become a fact of their own. */
+export const recordingRefusal = async <T>({ ledger }: ClusterAccess, context: StepContext, known: FailoverFindings, check: () => Promise<T>): Promise<T> => {
+  try {
+    return await check();
+  } catch (error) {
+    if (error instanceof ConditionNotMet && error.final) {
+      const findings = { ...known, ...(error instanceof NoSuccessor && { candidates: error.candidates }) };
+      await ledger.record(context, [{ type: 'FailoverRefused', data: { clusterId: context.clusterId, code: error.code, findings } }]);
+    }
+    throw error;
+  }
+};
+
+interface Search {
+  /** The primary to replace. */
+  readonly primaryId: string;
+  readonly replicaIds: readonly string[];
+  readonly allowed: FailoverAllowances;
+  /** Whether one eligible replica is enough, or slow replicas must be waited for. */
+  readonly enough: 'one' | 'all';
+}
+
+interface Successors {
+  /** Replicas that may take over: active ones, or with consent returning ones if no active one answers. */
+  readonly fit: readonly Answering[];
+  /** Replicas that are returning or differ, and may have confirmed commits. */
+  readonly witnesses: readonly Answering[];
+  readonly candidates: readonly FailoverCandidate[];
+}
+
+/** Ids of fenced replicas that may have confirmed commits, or may take over with consent. A half copy has confirmed none, nor has a server that is still a primary. */
+const returningOf = async (open: OpenCluster, { dataLoss }: FailoverAllowances, credentials: EngineCredentials): Promise<string[]> => {
+  const ids = new Set(confirmsCommits(open.cluster) || dataLoss ? open.cluster.nodes.filter(({ returning }) => returning).map(({ id }) => id) : []);
+  for (const { node, health } of await lookAt(open, [...ids], credentials)) {
+    const exclude = async (): Promise<void> => {
+      if ((health.reachable && health.role === 'primary') || !(await replicated(open).hasCompleteData(node))) ids.delete(node.machine.id);
+    };
+    // A stopped node whose files cannot be read, as without its disk, stays: it may have confirmed commits.
+    const problem = await (health.reachable ? exclude() : problemOf(exclude));
+    if (problem !== undefined) Context.current().log.warn('The data of a returning replica cannot be read.', { nodeId: node.machine.id, problem });
+  }
+  return [...ids];
+};
+
+/** Throws if no replica is eligible, or if all eligible replicas may lack the last commits. */
+export const successorsOf = async (
+  open: OpenCluster,
+  readings: readonly NodeReading[],
+  { primaryId, replicaIds: activeIds, allowed, enough }: Search,
+  credentials: EngineCredentials,
+): Promise<Successors> => {
+  const behind = allowed.dataLoss ? [] : replicasBehind(open.cluster, readings).filter((id) => activeIds.includes(id));
+  const differs = ({ node }: Answering): boolean => memberOf(open.cluster, node.name).differs !== undefined;
+  const deadline = performance.now() + SLOW_ANSWER_MS;
+  for (;;) {
+    const replicaIds = [...activeIds, ...(await returningOf(open, allowed, credentials))];
+    const seen = await lookAt(open, replicaIds, credentials);
+    const answering = seen.filter(isAnswering);
+    const current = answering.filter(({ node, health }) => health.role === 'primary' || !behind.includes(node.machine.id));
+    const active = current.filter(({ node }) => activeIds.includes(node.machine.id));
+    const eligible = allowed.dataLoss && active.length === 0 ? current : active;
+    const fit = allowed.dataLoss && eligible.every(differs) ? eligible : eligible.filter((each) => !differs(each));
+    const witnesses = current.filter((each) => !fit.includes(each) && each.health.role === 'replica' && confirmsCommits(open.cluster));
+    const silentIds = replicaIds.filter((id) => !answering.some(({ node }) => node.machine.id === id));
+    const problem =
+      whyNoSuccessor(
+        open,
+        primaryId,
+        { answering: answering.length, fit: fit.length, silent: silentIds.map((id) => memberOf(open.cluster, id).name) },
+        allowed,
+      ) ??
+      strayPrimary(open, readings, fit, allowed) ??
+      unconfirmedLoss(open, readings, fit, allowed) ??
+      (allowed.dataLoss ? undefined : await forgottenCommits(open, current, credentials)) ??
+      lackOfRoom(readings, primaryId, fit);
+    const isDown = (id: string): boolean => seen.some(({ node, health }) => node.machine.id === id && !health.reachable && health.because === 'down');
+    const isOver =
+      (problem === undefined && enough === 'one') ||
+      performance.now() >= deadline ||
+      (await areGone(
+        open,
+        silentIds.filter((id) => !isDown(id)),
+      ));
+    const candidates = replicaIds.map((id) => candidateOf(memberOf(open.cluster, id), seen.find(({ node }) => node.machine.id === id)?.health, behind));
+    if (isOver && problem !== undefined) throw new NoSuccessor(problem, candidates);
+    if (isOver) return { fit, witnesses, candidates };
+    await Context.current().sleep(SLOW_ANSWER_INTERVAL_MS);
+  }
+};
+
+/** @param health undefined where the machine does not answer */
+const candidateOf = ({ id: nodeId, differs }: ClusterNode, health: NodeHealth | undefined, behind: readonly string[]): FailoverCandidate => {
+  if (health?.reachable !== true) return { nodeId, verdict: health === undefined ? 'machine-silent' : 'server-silent' };
+  const { role, position, logBytes } = health;
+  const verdict = differs !== undefined ? 'differs' : role === 'primary' ? 'already-primary' : behind.includes(nodeId) ? 'stopped-following' : 'answers';
+  return { nodeId, verdict, position: presentable(position), ...(logBytes === undefined ? {} : { logBytes }) };
+};
+
+export const chooseSuccessor = async (
+  open: OpenCluster,
+  readings: readonly NodeReading[],
+  search: Omit<Search, 'enough'>,
+  credentials: EngineCredentials,
+): Promise<{ successor: EngineNode; candidates: readonly FailoverCandidate[]; notice?: string }> => {
+  const { fit, witnesses, candidates } = await successorsOf(open, readings, { ...search, enough: 'all' }, credentials);
+  const differing = witnesses.filter(({ node }) => memberOf(open.cluster, node.name).differs !== undefined);
+  const successor = await mostAdvanced(open, readings, [...fit, ...witnesses.filter((each) => !differing.includes(each))], credentials);
+  if (candidates.some(({ verdict }) => verdict === 'already-primary')) return { successor, candidates };
+  const noRoom = lackOfRoom(
+    readings,
+    search.primaryId,
+    [...fit, ...witnesses].filter(({ node }) => node === successor),
+  );
+  if (noRoom !== undefined) throw new NoSuccessor(noRoom, candidates);
+  for (const { node } of search.allowed.dataLoss ? [] : differing) {
+    if (!(await replicated(open).hasMore(node, successor, credentials))) continue;
+    const sentence =
+      `The last commits may exist only on ${node.name}, whose data differs. ` +
+      `Bring the primary back, or let ${successor.name} take over without them (--allow-data-loss).`;
+    throw new NoSuccessor(new ConditionNotMet('data-at-risk', sentence, node.name, true), candidates);
+  }
+  const others = [...fit, ...(search.allowed.dataLoss ? [] : witnesses)].map(({ node }) => node).filter((node) => node !== successor);
+  const doubt = await expectNoRival(open, replicated(open), [successor, ...others], search.allowed.dataLoss, credentials).catch((error: unknown) => {
+    throw error instanceof ConditionNotMet ? new NoSuccessor(error, candidates) : error;
+  });
+  return {
+    successor,
+    ...doubt,
+    candidates: candidates.map((found) =>
+      found.verdict === 'answers' ? { ...found, verdict: found.nodeId === successor.machine.id ? 'most-advanced' : 'not-ahead' } : found,
+    ),
+  };
+};
+
+/**
+ * A replica that is already promoted is chosen, since clients may have written there. But one that was promoted while the primary still served,
+ * as by a paused worker, lacks the writes since.
+ */
+const strayPrimary = (
+  { cluster }: OpenCluster,
+  readings: readonly NodeReading[],
+  fit: readonly Answering[],
+  { dataLoss }: FailoverAllowances,
+): ConditionNotMet | undefined => {
+  const primary = primaryOf(cluster);
+  const lost = readingOf(readings, primary?.id ?? '');
+  if (dataLoss || primary?.status !== 'active' || lost?.condition !== 'unreachable') return undefined;
+  const isEarlier = (reading?: NodeReading): boolean => reading?.condition === 'wrong-role' && Date.parse(reading.since) < Date.parse(lost.since);
+  const name = fit.find(({ node, health }) => health.role === 'primary' && isEarlier(readingOf(readings, node.machine.id)))?.node.name;
+  if (name === undefined) return undefined;
+  const sentence =
+    `${name} was promoted before ${primary.name} was lost, and may lack the writes since. Bring ${primary.name} back, or fail over with --allow-data-loss. ` +
+    `For another replica to take over, first stop the server of ${name}.`;
+  return new ConditionNotMet('data-at-risk', sentence, name, true);
+};
+
+/** Users of a synchronous cluster expect no loss. If no replica was confirming commits, the watcher's loss limit also applies to manual failovers. */
+const unconfirmedLoss = (
+  { cluster }: OpenCluster,
+  readings: readonly NodeReading[],
+  fit: readonly Answering[],
+  { dataLoss }: FailoverAllowances,
+): ConditionNotMet | undefined => {
+  if (dataLoss || cluster.replication !== 'sync' || fit.some(({ health }) => health.role === 'primary')) return undefined;
+  const primary = primaryOf(cluster);
+  const writtenBytes = Number(readings.find(({ nodeId }) => nodeId === primary?.id)?.logBytes);
+  const bytesOf = ({ node, health }: Answering): number => Number(health.logBytes ?? readingOf(readings, node.machine.id)?.logBytes);
+  const why = whyLossNeedsConsent(specOf(cluster.engine), cluster, writtenBytes - Math.max(...fit.map(bytesOf)));
+  return why === undefined ? undefined : new ConditionNotMet('data-at-risk', why, primary?.name, true);
+};
+
+/** A replica that has lost log is no better than one that is unreachable. */
+const forgottenCommits = async (open: OpenCluster, replicas: readonly Answering[], credentials: EngineCredentials): Promise<ConditionNotMet | undefined> => {
+  if (!confirmsCommits(open.cluster) || replicas.some(({ health }) => health.role === 'primary')) return undefined;
+  for (const { node } of replicas) {
+    if ((await replicated(open).mayHaveLostLog?.(node, credentials)) !== true) continue;
+    const sentence =
+      `${node.name} has restarted since it last reached the primary, so it may have lost commits that only it had confirmed. ` +
+      'Bring the primary back, or accept the loss (--allow-data-loss).';
+    return new ConditionNotMet('data-at-risk', sentence, node.name, true);
+  }
+  return undefined;
+};
+
+const readingOf = (readings: readonly NodeReading[], id: string): NodeReading | undefined => readings.find(({ nodeId }) => nodeId === id);
+
+/** A promotion on a full disk crashes the server, and cannot be undone. Uses the watcher's readings, since clients must not wait for new ones. */
+const lackOfRoom = (readings: readonly NodeReading[], primaryId: string, successors: readonly Answering[]): ConditionNotMet | undefined => {
+  const primary = readingOf(readings, primaryId);
+  const isFull = ({ node, health }: Answering): boolean => health.role === 'replica' && hasFullDisk(readingOf(readings, node.machine.id));
+  if (primary === undefined || !isStoppedByDisk(primary) || !successors.every(isFull)) return undefined;
+  const names = successors.map(({ node }) => node.name);
+  return new ConditionNotMet(
+    'disk-full',
+    `The disk is full on ${names.join(' and ')} too, so a failover would not help. Free disk space first.`,
+    names[0],
+    true,
+  );
+};
+
+const areGone = async ({ provider }: OpenCluster, nodeIds: readonly string[]): Promise<boolean> => {
+  for (const id of nodeIds) if (!(await isGone(provider, id))) return false;
+  return true;
+};
+
+interface Found {
+  readonly answering: number;
+  readonly fit: number;
+  readonly silent: readonly string[];
+}
+
+const whyNoSuccessor = (
+  { cluster }: OpenCluster,
+  primaryId: string,
+  { answering, fit, silent }: Found,
+  { dataLoss }: FailoverAllowances,
+): ConditionNotMet | undefined => {
+  const { name } = memberOf(cluster, primaryId);
+  const nobody = silent.length === 0 ? 'No node is a replica with complete data' : `None of ${silent.join(', ')} is reachable`;
+  if (answering === 0) return new ConditionNotMet('no-replica-answers', `${nobody}: no replica can take over from ${name}.`, name, true);
+  if (fit === 0) {
+    const sentence =
+      `Every reachable replica stopped replicating before ${name} was lost, had not finished rejoining, or was found to differ by a resync. ` +
+      `Bring ${[name, ...silent].join(' or ')} back, or accept the loss (--allow-data-loss).`;
+    return new ConditionNotMet('data-at-risk', sentence, name, true);
+  }
+  // Each commit is on SYNC_REPLICAS_REQUIRED replicas. If fewer than that are unreachable, a reachable replica has it.
+  if (!confirmsCommits(cluster) || silent.length < SYNC_REPLICAS_REQUIRED || dataLoss) return undefined;
+  return new ConditionNotMet(
+    'data-at-risk',
+    `The last commits may exist only on ${silent.join(' or ')}, which is unreachable. Bring it back, or accept the loss (--allow-data-loss).`,
+    silent[0],
+    true,
+  );
+};
+
+/** Returns the replica that is already promoted, else the one with the most log. */
+const mostAdvanced = async (
+  open: OpenCluster,
+  readings: readonly NodeReading[],
+  answering: readonly Answering[],
+  credentials: EngineCredentials,
+): Promise<EngineNode> => {
+  const promoted = answering.find(({ health }) => health.role === 'primary');
+  if (promoted !== undefined) return promoted.node;
+  // Of replicas with the same log, the one with the least left to apply takes over soonest.
+  const costOf = ({ node, health }: Answering): number => health.replayLagBytes + (node.machine.id === open.cluster.endpoint?.machineId ? HOLDER_BYTES : 0);
+  // But room comes first. A disk that is only nearly full counts if the primary's has just run full.
+  const primary = readingOf(readings, primaryOf(open.cluster)?.id ?? '');
+  const tightnessOf = ({ node }: Answering): number => {
+    const reading = readingOf(readings, node.machine.id);
+    return Number(hasFullDisk(reading)) + Number(hasFullDisk(primary) && reading?.isDiskShort === true);
+  };
+  // Then size: the load of the primary may be too much for a host with clearly less memory.
+  const memoryOf = ({ node }: Answering): number => memberOf(open.cluster, node.name).tunedFor?.memoryBytes ?? 0;
+  const smallnessOf = (replica: Answering): number => Number(memoryOf(replica) < 0.9 * Math.max(...answering.map(memoryOf)));
+  const inOrder = answering.toSorted((a, b) => tightnessOf(a) - tightnessOf(b) || smallnessOf(a) - smallnessOf(b) || costOf(a) - costOf(b));
+  let [best] = inOrder.map(({ node }) => node) as [EngineNode];
+  for (const { node } of inOrder.slice(1)) if (await replicated(open).hasMore(node, best, credentials)) best = node;
+  return best;
+};

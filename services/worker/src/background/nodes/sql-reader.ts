@@ -1,0 +1,42 @@
+import { findDriver } from '@holdfast/activities';
+import { findNode, presentQuery, type ExistingCluster, type ServerAddress, type SqlAdministration, type SqlNodeCalls } from '@holdfast/domain';
+import type { CallHandlers } from '@holdfast/infra/relay';
+import { serverAndLogin } from '../../shared/node-probe.js';
+import type { SamplerParts } from './sampler.js';
+
+/** Reports use the connections that a server reserves for Holdfast, so each node gets one at a time. */
+const WAITING_PER_NODE_MAX = 8;
+
+type IfWatched = <Answer>(clusterId: string, work: (cluster: ExistingCluster) => Promise<Answer>) => Promise<Answer> | undefined;
+type Ask<Answer> = (driver: SqlAdministration, server: ServerAddress, login: Parameters<SqlAdministration['cancel']>[1]) => Promise<Answer>;
+
+/** Answers the API's calls about databases, users and queries. */
+export const sqlHandlers = ({ engines, secrets }: Pick<SamplerParts, 'engines' | 'secrets'>, ifWatched: IfWatched): Pick<CallHandlers, keyof SqlNodeCalls> => {
+  /** By queue: the calls that run or wait. */
+  const queues = new Map<string, Set<Promise<unknown>>>();
+  const ask = <Answer>({ clusterId, nodeId }: { clusterId: string; nodeId: string }, work: Ask<Answer>, queue = nodeId): Promise<Answer> | undefined =>
+    ifWatched(clusterId, async (cluster) => {
+      const [node, driver] = [findNode(cluster, nodeId), findDriver(engines, cluster)?.sql];
+      if (node === undefined || driver === undefined) throw new Error('This worker cannot read its databases, users and queries.');
+      const calls = queues.get(queue) ?? new Set();
+      if (calls.size >= WAITING_PER_NODE_MAX) throw new Error('Too many requests are waiting for it. Try again.');
+      const call = Promise.allSettled(calls).then(async () => work(driver, ...(await serverAndLogin(secrets, cluster, node))));
+      queues.set(queue, calls.add(call));
+      return call.finally(() => calls.delete(call) && calls.size === 0 && queues.delete(queue));
+    });
+  return {
+    listDatabases: (request) => ask(request, (driver, ...at) => driver.databases(...at, request.page)),
+    listUsers: (request) => ask(request, (driver, ...at) => driver.users(...at, request.page)),
+    listQueries: (request) => ask(request, async (driver, ...at) => presented(await driver.queries(...at, request.limit), request.withTexts)),
+    listStatements: (request) =>
+      ask(request, async (driver, ...at) => {
+        const top = await driver.statements(...at, request.order, request.limit);
+        return { ...top, items: presented(top.items, request.withTexts) };
+      }),
+    // Its own queue: a cancellation must not wait for reports on an overloaded server.
+    cancelQuery: (request) => ask(request, (driver, ...at) => driver.cancel(...at, request.queryId), `cancel ${request.nodeId}`),
+  };
+};
+
+const presented = <Row extends { readonly text?: string | undefined }>(rows: readonly Row[], withTexts: boolean): Row[] =>
+  rows.map((row) => ({ ...row, text: withTexts ? presentQuery(row.text ?? '') : undefined }));

@@ -1,0 +1,284 @@
+// The keeper and the activities of backups on the real event store, with fake servers and clocks that the tests move.
+import { generateKeyPairSync } from 'node:crypto';
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it, jest } from '@jest/globals';
+import { BackupAccess } from '@holdfast/activities';
+import { backupKeyReference, backupsStream, ControlPlaneSuperseded, RepositoryFailed, repositoryLoginReference, type Backup, type ClusterBackups, type Provider, type RepositoryKind } from '@holdfast/domain';
+import { PostgresEventStore } from '@holdfast/infra/event-store-postgres';
+import { AnswerSigner } from '@holdfast/infra/temporal';
+import { BackupKeeper } from '../../../services/worker/src/background/backups/backup-keeper.js';
+import { startEventStoreServer, type EventStoreServer } from '../../support/event-store-server.js';
+import { accessOf, backedUp, BUCKET, withBucket } from '../activities/activities.backup-stages.js';
+import { Scene, THIRD } from '../activities/activities.harness.js';
+import { clusterOf, end } from '../activities/activities.stages.js';
+
+const [LOOK_MS, MINUTE_MS, HOUR_MS, DAY_MS] = [30_000, 60_000, 3_600_000, 86_400_000];
+const { privateKey, publicKey } = generateKeyPairSync('ed25519');
+const realNow = performance.now.bind(performance);
+jest.setTimeout(120_000);
+
+let server: EventStoreServer, store: PostgresEventStore, scene: Scene, keeper: BackupKeeper;
+let passedMs: number, warnings: unknown[], looks: Promise<void>[];
+
+beforeAll(async () => {
+  server = await startEventStoreServer();
+  store = PostgresEventStore.connect(server.url);
+  await store.migrate();
+});
+afterAll(async () => {
+  await store.close();
+  await server.stop();
+});
+beforeEach(() => {
+  [passedMs, warnings, looks] = [0, [], []];
+  scene = new Scene(store, { signer: new AnswerSigner(privateKey), publicKey });
+  // An hour after a run of the schedule.
+  scene.aheadMs = Date.UTC(2027, 0, 1, 4) - Date.now();
+  keeper = new BackupKeeper(scene.ports, scene.clusterId, { warn: (details: unknown) => void warnings.push(details) });
+  const look = keeper.look.bind(keeper);
+  keeper.look = (cluster) => (looks[0] = look(cluster));
+  jest.spyOn(performance, 'now').mockImplementation(() => realNow() + passedMs);
+});
+afterEach(() => {
+  jest.restoreAllMocks();
+  expect(warnings).toEqual([]);
+});
+
+const state = (): Promise<ClusterBackups> => accessOf(scene).read();
+const ids = async (): Promise<string[]> => (await state()).backups.map(({ id }) => id);
+const problem = async (): Promise<string | undefined> => (await state()).problem?.text;
+const alerts = async (): Promise<string[]> => (await store.readStream(backupsStream(scene.clusterId))).map(({ type }) => type).filter((type) => type.startsWith('BackupProblem'));
+const endOperation = (kind = 'promote-node'): Promise<unknown> => scene.run((a, c) => a.endOperation(c, { type: 'OperationSucceeded', data: { ...end(c), kind } }));
+
+const tickAfter = (ms: number): Promise<void> => {
+  passedMs += ms;
+  scene.aheadMs += ms;
+  return keeper.tick(undefined);
+};
+
+/** Does what the workflow would do with an operation that the keeper has accepted. Returns the reason of a backup. */
+const runAccepted = async (): Promise<string[]> => {
+  const { backupWork } = await clusterOf(scene);
+  if (backupWork === undefined) return [];
+  scene.operationId = backupWork.operationId;
+  const accepted = (await scene.facts()).findLast(({ type }) => type === 'OperationAccepted');
+  const { backup, to } = (accepted?.data as { input: { backup?: string; to: RepositoryKind } }).input;
+  await scene.run(async (a, c) => {
+    if (backup !== undefined) return a.publishProof(c, backup, await a.verifyBackup(c, backup));
+    if (!scene.backups.isAway) return a.publishBackup(c, await a.takeBackup(c, { origin: 'scheduled', to }));
+    await expect(a.takeBackup(c, { origin: 'scheduled' })).rejects.toThrow('It is away.');
+    return a.cleanUpBackup(c);
+  });
+  await endOperation(backupWork.kind);
+  return backup === undefined ? [String(accepted?.meta.reason)] : [];
+};
+
+/** Lets the time pass, look by look. Returns the reasons of the backups that were begun. */
+const live = async (ms: number, { stepMs = LOOK_MS, logAdvances = true, operationsRun = true } = {}): Promise<string[]> => {
+  const reasons: string[] = [];
+  for (let left = ms; left > 0; left -= stepMs) {
+    if (logAdvances && !scene.backups.isAway) scene.backups.objects.set(`${BUCKET.id}/log/${new Date(Date.now() + scene.aheadMs + stepMs).toISOString().replaceAll(':', '_')}`, '');
+    await tickAfter(stepMs);
+    await Promise.all(looks);
+    if (operationsRun) reasons.push(...(await runAccepted()));
+  }
+  return reasons;
+};
+
+/** Holds up the next call of this name until it is released, with or without a failure. */
+const hold = (name: string): Promise<(failure?: Error) => void> =>
+  new Promise((reached) => {
+    scene.world.gate = async (call) => {
+      if (call !== name) return;
+      scene.world.gate = undefined;
+      await new Promise<void>((resolve, reject) => reached((failure) => (failure ? reject(failure) : resolve())));
+    };
+  });
+
+const DUE = expect.stringContaining('scheduled backup');
+const begin = async (): Promise<void> => {
+  await withBucket(scene);
+  await endOperation();
+  expect(await live(20 * MINUTE_MS, { stepMs: 5 * MINUTE_MS })).toEqual([DUE]);
+};
+
+describe('the keeper reports within two minutes', () => {
+  beforeEach(begin);
+
+  it('a repository that is away for 30 minutes, once; it keeps everything, and catches the missed run up', async () => {
+    const [first] = await ids();
+    await live(1, { stepMs: 22.5 * HOUR_MS });
+    scene.backups.isAway = true;
+    await live(2 * MINUTE_MS);
+    expect(await problem()).toContain('Repository s3 (s3://bucket): It is away.');
+    await live(5 * MINUTE_MS);
+    expect(await alerts()).toEqual(['BackupProblemFound']);
+    expect(await live(23 * MINUTE_MS)).toEqual([DUE, DUE]);
+    expect(await problem()).toContain('did not finish');
+    expect(await problem()).not.toContain('gap');
+    scene.backups.isAway = false;
+    expect(await live(20 * MINUTE_MS, { stepMs: MINUTE_MS })).toEqual([DUE]);
+    expect(await state()).toMatchObject({ backups: [{ id: first }, { proof: { outcome: 'proven' } }], toPurge: [] });
+    expect((await alerts()).at(-1)).toBe('BackupProblemSolved');
+  });
+
+  it('a repository that hangs', async () => {
+    const [release] = await Promise.all([hold('repository'), tickAfter(LOOK_MS)]);
+    for (let count = 0; count < 3; count += 1) await tickAfter(LOOK_MS);
+    expect(await problem()).toContain('is unreachable');
+    release();
+    await Promise.all(looks);
+    expect([await live(MINUTE_MS), await problem()]).toEqual([[], undefined]);
+  });
+
+  it('a stopped archiver, but not one that is back at the next look', async () => {
+    for (const text of ['it does not run', undefined]) {
+      scene.backups.archiverProblem = text;
+      await live(LOOK_MS);
+    }
+    expect(await alerts()).toEqual([]);
+    scene.backups.archiverProblem = 'it does not run';
+    await live(2 * MINUTE_MS, { logAdvances: false });
+    expect(await problem()).toContain('it does not run');
+    expect(await live(5 * MINUTE_MS, { logAdvances: false })).toEqual([]);
+  });
+
+  it('a gap in the log, and takes one backup after it', async () => {
+    await live(2 * MINUTE_MS, { logAdvances: false });
+    expect(await problem()).toContain('has a gap after');
+    expect([await live(LOOK_MS, { logAdvances: false }), await live(20 * MINUTE_MS, { stepMs: MINUTE_MS })]).toEqual([
+      [expect.stringContaining('log has a gap')],
+      [],
+    ]);
+    expect(await alerts()).toEqual(['BackupProblemFound', 'BackupProblemSolved']);
+  });
+
+  it('a bucket whose objects it can no longer lock', async () => {
+    for (const lockedUntil of ['2099-01-01T00:00:00.000Z', undefined]) {
+      scene.backups.lockedUntil = lockedUntil;
+      await live(2 * MINUTE_MS);
+    }
+    expect(await problem()).toContain('no longer locked');
+    expect(scene.backups.reading.lockedUntil).toEqual({ [BUCKET.id]: '2099-01-01T00:00:00.000Z' });
+  });
+
+  it('nodes that another control plane has taken over; it begins and removes nothing', async () => {
+    const [backupId = ''] = await ids();
+    await accessOf(scene).record(() => [{ type: 'BackupDeleted', data: { backupId, repositoryId: BUCKET.id, cause: 'expired' } }]);
+    const refusal = new ControlPlaneSuperseded(scene.id(1), 0, 0, 1);
+    jest.spyOn(scene.ports.drivers.providers['local'] as Provider, 'get').mockRejectedValue(refusal);
+    const before = scene.backups.snapshot();
+    expect(await live(2 * MINUTE_MS, { logAdvances: false })).toEqual([]);
+    expect(await problem()).toContain('taken over by a recovered control plane');
+    expect([scene.backups.snapshot(), warnings.splice(0)[0]]).toMatchObject([before, { err: refusal }]);
+  });
+});
+
+describe('over days, the keeper', () => {
+  beforeEach(begin);
+
+  it("follows each repository's own schedule, and backs up a replica", async () => {
+    scene.world.passwords.set(repositoryLoginReference(scene.clusterId, 'borg'), '{}');
+    await accessOf(scene).record(() => [{ type: 'RepositoryConfigured', data: { repository: { id: 'borg', location: { kind: 'borg', url: '/borg' }, schedule: { everyMs: 12 * HOUR_MS, offsetMs: 0 } } } }]);
+    await live(DAY_MS, { stepMs: HOUR_MS });
+    expect((await state()).backups.map(({ repositoryId, parts }) => [repositoryId, parts[0].details['node']])).toEqual(['bucket', 'borg', 'borg', 'borg', 'bucket'].map((id) => [id, THIRD.name]));
+    expect((await state()).backups.map(({ schedule }) => Number(schedule?.everyMs) / HOUR_MS)).toEqual([24, 12, 12, 12, 24]);
+  });
+
+  it('proves a backup again after a week', async () => {
+    const [backup] = (await state()).backups;
+    await accessOf(scene).record(() => [{ type: 'BackupScheduleChanged', data: { repository: { id: BUCKET.id, location: BUCKET.location } } }]);
+    await live(7 * DAY_MS - HOUR_MS, { stepMs: 7 * DAY_MS - HOUR_MS });
+    expect((await state()).backups).toEqual([backup]);
+    await live(2 * HOUR_MS, { stepMs: HOUR_MS });
+    expect(Date.parse(String((await state()).backups[0]?.proof?.at)) - Date.parse(String(backup?.proof?.at))).toBeGreaterThan(7 * DAY_MS);
+  });
+
+  it('reports a backup that is overdue because no operation runs', async () => {
+    await live(25 * HOUR_MS, { stepMs: 5 * HOUR_MS, operationsRun: false });
+    expect(await alerts()).toEqual([]);
+    await live(2 * HOUR_MS, { stepMs: HOUR_MS, operationsRun: false });
+    expect(await problem()).toContain('is overdue');
+    expect([await live(2 * MINUTE_MS), await problem()]).toEqual([[DUE], undefined]);
+  });
+
+  it.each([31, -31])('expires no more when the clock jumps by %i days than in one day, and goes on', async (days) => {
+    const [first] = await ids();
+    await live(10 * DAY_MS, { stepMs: 6 * HOUR_MS });
+    await live(2 * MINUTE_MS);
+    const before = await ids();
+    expect([...scene.backups.objects.keys()].filter((name) => name.includes(String(first)) || name.includes('log/2027-01-01'))).toEqual([]);
+    expect(before.length).toBeGreaterThanOrEqual(8);
+    scene.aheadMs += days * DAY_MS;
+    expect(await live(90_000)).toEqual([DUE]);
+    expect(await ids()).toEqual(expect.arrayContaining(before.slice(1)));
+    for (const { parts } of (await state()).backups) expect(scene.backups.objects.has(`${BUCKET.id}/${parts[0].objects[0]?.name}`)).toBe(true);
+  });
+});
+
+it('a purge waits for locked objects, says so, and keeps the key until they are gone', async () => {
+  await backedUp(scene);
+  scene.backups.lockedUntil = '2099-01-01T00:00:00.000Z';
+  expect(await scene.run((a, c) => a.retainBackups(c, 0).then(() => a.purgeBackups(c)))).toEqual({ notice: expect.stringContaining('until 2099') });
+  const left = (): unknown[] => [scene.backups.objects.size, scene.world.passwords.has(backupKeyReference(scene.clusterId))];
+  expect([left(), scene.backups.reading.lockedUntil]).toEqual([[1, true], { [BUCKET.id]: scene.backups.lockedUntil }]);
+  scene.backups.lockedUntil = undefined;
+  await keeper.look(await clusterOf(scene));
+  expect(left()).toEqual([0, false]);
+});
+
+it('a long purge runs once, and the sweeps of object lock go on beside it', async () => {
+  await withBucket(scene);
+  const purge = jest.spyOn(BackupAccess.prototype, 'purge').mockReturnValue(new Promise(() => undefined));
+  const protect = jest.spyOn(BackupAccess.prototype, 'protect');
+  for (let count = 0; count < 2; count += 1) await keeper.look(await clusterOf(scene));
+  expect(purge).toHaveBeenCalledTimes(1);
+  expect(protect.mock.calls.map(([, log]) => log)).toMatchObject([{ settled: [] }, { settled: [] }]);
+}, 30_000);
+
+describe('a worker that wakes up after its successor has begun', () => {
+  const verify = (fencingToken: number): Promise<unknown> => scene.run((a, c) => a.verifyBackup({ ...c, fencingToken }, 'b-1'));
+
+  it("leaves the successor's sandbox alone, and does not call the backup damaged", async () => {
+    await backedUp(scene);
+    const late = verify(1);
+    const wakeLate = await hold('verify');
+    const successor = verify(2);
+    const wakeSuccessor = await hold('verify');
+    scene.world.calls.length = 0;
+    wakeLate(new RepositoryFailed('object-damaged', 'Its files are gone.'));
+    await expect(late).rejects.toMatchObject({ type: 'backup-superseded' });
+    await expect(verify(1)).rejects.toMatchObject({ type: 'backup-superseded' });
+    expect([scene.world.calls, await scene.recorded()]).toEqual([[], []]);
+    wakeSuccessor();
+    expect([await successor, scene.world.calls]).toMatchObject([{ outcome: 'proven' }, ['remove work folder']]);
+  });
+});
+
+describe('a backup that is complete in the repository, and only begun in a restored event store,', () => {
+  const take = (): Promise<Backup> => scene.run((a, c) => a.takeBackup(c, { origin: 'manual' }));
+  let backup: Backup;
+  beforeEach(async () => {
+    await withBucket(scene);
+    backup = await take();
+  });
+
+  it('is not taken again when its operation goes on', async () => {
+    expect([await take(), scene.world.calls.filter((call) => call === 'take')]).toEqual([backup, ['take']]);
+  });
+
+  it('is recorded by the next backup when a recovery has ended its operation', async () => {
+    await scene.nextOperation('back-up-cluster');
+    await take();
+    expect(await state()).toMatchObject({ backups: [backup], toPurge: [] });
+  });
+
+  it.each(['a node has changed its manifest', 'an object is missing'])('is given up when %s', async (fault) => {
+    const { objects } = scene.backups;
+    const [data = '', manifest = ''] = objects.keys();
+    if (fault === 'an object is missing') objects.delete(data);
+    else objects.set(manifest, String(objects.get(manifest)).replace('manual', 'scheduled'));
+    await scene.nextOperation('back-up-cluster');
+    await take();
+    expect(await state()).toMatchObject({ backups: [], toPurge: [{ backupId: backup.id }] });
+  });
+});

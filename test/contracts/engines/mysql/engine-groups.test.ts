@@ -1,0 +1,11 @@
+import { byName } from '../../../support/by-name.js';
+import { describeGalera } from './engine-galera.harness.js';
+import { describeGroupReplication } from './engine-group-replication.harness.js';
+
+const GROUPS = [
+  { name: 'mariadb', describeGroup: describeGalera },
+  { name: 'mysql', describeGroup: describeGroupReplication },
+];
+
+// HOLDFAST_TEST_GROUPS names one; `./holdfast test --all` runs each by itself.
+for (const { describeGroup } of byName(GROUPS, process.env['HOLDFAST_TEST_GROUPS'] ?? 'mariadb,mysql')) describeGroup();

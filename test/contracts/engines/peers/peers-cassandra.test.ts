@@ -1,0 +1,22 @@
+import { advertised } from '../../../peers/cassandra/advertised.js';
+import { bans } from '../../../peers/cassandra/bans.js';
+import { belongings, inZones } from '../../../peers/cassandra/belongings.js';
+import { SUBJECT } from '../../../peers/cassandra/client.js';
+import { afterAdding, afterReplacing, growsAndLosesItsFounder, whileLost } from '../../../peers/cassandra/faults.js';
+import { restored, specifics } from '../../../peers/cassandra/specifics.js';
+import { peersContract } from '../../../peers/peers.contract.js';
+
+belongings();
+inZones();
+peersContract({
+  subject: SUBJECT,
+  advertised,
+  specifics: (context) => {
+    specifics(context);
+    bans(context);
+  },
+  afterAdding,
+  whileLost,
+  afterReplacing,
+  restored: (copy) => restored(copy).then(() => growsAndLosesItsFounder(copy)),
+});

@@ -1,0 +1,241 @@
+import {
+  chooseRestorePoint, eraOf, exchangeNodes, parameterRefusal, replicasOf, timeOf, topologyOf, type CloudChoice, type ClusterNode, type ClusterShape,
+  suspectWarnings, transferWarnings,
+} from '@holdfast/domain';
+import { specOf } from '@holdfast/engines/specs';
+import { NOBODY } from '../../contracts/activity-context.js';
+import type { DataOrigin } from '../../contracts/backup-activities.js';
+import { operation, type RunbookGiven, type RunbookSummary, type StepTools } from '../../lib/operation.js';
+import { conflict, namesOf } from '../../lib/plan-operation.js';
+import { SIZE_FIELDS } from '../shared/fields/cloud-fields.js';
+import { GOES_WITH_THE_MACHINE, makeNodes, newNodes, ONLY_READS } from '../shared/common-steps.js';
+import { joinReplicas } from '../clusters/deploy-cluster.js';
+import { stopDirectWrites } from '../shared/direct-writes.js';
+import { MOVE_PAUSE_MS } from '../shared/endpoint-steps.js';
+import { HOST_FIELDS } from '../shared/fields/placement-fields.js';
+import { RESTORE_POINT } from './restore-backup.js';
+import { refuseWhileInspected } from '../clusters/stop-cluster.js';
+
+const INPUT = { ...RESTORE_POINT, ...HOST_FIELDS, ...SIZE_FIELDS } as const;
+
+/** `version` is the backup's, if the cluster has another by now. */
+type Input = CloudChoice & {
+  readonly backup: string; readonly backupAt: string; readonly at?: string; readonly version?: string; readonly warnings?: readonly string[];
+};
+
+/**
+ * Builds a second set of nodes from a backup while the first serves, and swaps the two. Whatever fails before `swap-nodes` removes the new set and leaves the
+ * data as it was. The replaced nodes stay, stopped, for revert-restore and until accept-restore. See decision 0079.
+ */
+export const restoreInPlace = operation<typeof INPUT, Input>({
+  name: 'restore-in-place',
+  summary: 'Replaces a cluster’s data with a backup or a point in time. The previous data is preserved until you accept the restore.',
+  route: 'POST /v1/clusters/{cluster}/restore-in-place',
+  permission: 'restore.replace',
+  command: 'backups in-place <cluster>',
+  examples: ['shop --at 2026-11-21T12:00:01Z --plan-only', 'shop --backup b-6f2b8f8e7a11 --confirm shop --wait'],
+  confirm: true,
+  duringMigration: 'never',
+  input: INPUT,
+  makesNodes: true,
+  withBackups: ({ at: asked, ...input }, subject) => {
+    const point = chooseRestorePoint(specOf(subject.cluster.engine), subject, { ...input, ...(asked !== undefined && { at: asked }) });
+    if ('refusal' in point) return point;
+    const [{ cluster }, { version }] = [subject, point.backup.shape];
+    const completed = { ...input, ...point, backup: point.backup.id, backupAt: timeOf(point.backup), ...(version !== cluster.version && { version }) };
+    const warnings = [...suspectWarnings(subject, point.backup), ...transferWarnings(specOf(cluster.engine), 'restoreInPlace', cluster, point.backup)];
+    return { input: { ...completed, warnings }, refusal: parameterRefusal(specOf(cluster.engine), cluster, version) };
+  },
+  refuse: ({ cluster }) => {
+    const { name, mode, aside } = cluster;
+    if (!topologyOf(cluster).hasEndpoint)
+      return conflict(
+        'no-endpoint',
+        `Clients of the ${mode} cluster ${name} connect to its nodes, so its addresses cannot be kept. Restore it as a new cluster, with --name.`,
+      );
+    return aside === undefined ? refuseWhileInspected(cluster) : conflict('restore-not-accepted', `Cluster ${name} has a restore in place that is not accepted. ./holdfast backups accept ${name} destroys the data that is set aside; to keep that data instead, first run ./holdfast backups revert ${name}.`);
+  },
+  runbook: (given) => {
+    const { cluster, input: { backup: backupId, backupAt, at, cloudOrder, version = cluster.version }, step, forwardStep } = given;
+    const models = writersFirst(cluster);
+    const places = models.map(({ id, role, plan, cloud }) => ({ role, plan, ...(cloud && { cloud: cloudOrder?.successors?.[id] ?? cloud }) }));
+    const nodes = newNodes({ ...cluster, version }, places, cluster.plan);
+    const aside = onNodesAside({ step, forwardStep, cluster: { ...cluster, aside: { nodes, mode: cluster.mode, version } } });
+
+    const source = { clusterId: cluster.id, backupId, backupAt, ...(at !== undefined && { at }) };
+    makeNodes(aside, nodes, { endpoint: false, source });
+    startCopy(aside);
+    adoptSettings(aside);
+    const summary = swapNodes({ step, forwardStep, cluster: exchangeNodes(aside.cluster) }, source);
+    return {
+      ...summary,
+      nodesTouched: nodes,
+      makes: nodes,
+      setsAside: cluster.nodes,
+      warnings: [...summary.warnings, ...(given.input.warnings ?? transferWarnings(specOf(cluster.engine), 'restoreInPlace', cluster)),
+        topologyOf(cluster).startsTogether
+          ? 'While the copy is built, a group that goes down is not repaired until you cancel the restore.'
+          : 'While the copy is built, a lost primary cancels the restore, and a lost replica is not repaired.'],
+      dataAtRisk: `Clients lose everything that was written after ${at ?? backupAt}, also during this restore. It stays on ${namesOf(models).join(', ')} until the restore is accepted.`,
+    };
+  },
+});
+
+type Given = Pick<RunbookGiven, 'cluster' | 'step' | 'forwardStep'>;
+
+/** Lets steps that were written for a cluster's nodes act on its nodes aside. */
+export const onNodesAside = ({ cluster, step, forwardStep }: Given): Given => {
+  const turned = <R>(work: (tools: StepTools) => R) => (tools: StepTools): R => work({ ...tools, ...tools.aside });
+  return {
+    cluster: exchangeNodes(cluster),
+    step: (name, listed) => step(name, listed.undo ? { ...listed, do: turned(listed.do), undo: { ...listed.undo, do: turned(listed.undo.do) } } : { ...listed, do: turned(listed.do) }),
+    forwardStep: (name, listed) => forwardStep(name, { ...listed, do: turned(listed.do) }),
+  };
+};
+
+const writersFirst = (cluster: ClusterShape): ClusterNode[] => [...cluster.nodes.filter(({ role }) => role !== 'replica'), ...replicasOf(cluster)];
+
+/** One after the other: replicas get all that their primary has, and so does the last member of a group. */
+export const stopServers = async ({ engine }: Pick<StepTools, 'engine'>, cluster: ClusterShape): Promise<void> => {
+  for (const { id } of writersFirst(cluster)) await engine.stopNode(id, 'unless-lost');
+};
+
+/** Starts the node that has the restored data, and lets the others copy it. */
+const startCopy = (given: Given): void => {
+  const { cluster, step } = given;
+  const { nodes, parameters } = cluster;
+  const ids = nodes.map(({ id }) => id);
+  const [firstId = '', ...otherIds] = ids;
+  const isGroup = topologyOf(cluster).startsTogether;
+  step('start-copy', {
+    title: isGroup ? 'Bootstrap a new group on the restored data, and join the other members.' : 'Start a primary on the restored data. It gets no clients yet.',
+    nodes,
+    deadline: '1h',
+    do: async ({ engine, group }) => {
+      if (!isGroup) return engine.startPrimary(firstId);
+      const told = await group.bootstrapGroup(firstId, ids);
+      for (const id of otherIds) await group.joinGroup(id, ids);
+      return told;
+    },
+    noUndo: GOES_WITH_THE_MACHINE,
+  });
+  if (!isGroup) joinReplicas(given, nodes);
+  if (parameters !== undefined) {
+    const configured = step('set-parameters', {
+      title: 'Apply the cluster’s parameters.',
+      nodes,
+      deadline: '5m',
+      do: async ({ engine, each }) => ({ needsRestart: (await each(ids, (id) => engine.configureNode(id, { parameters }))).some(({ restartNeeded }) => restartNeeded.length > 0) }),
+      noUndo: GOES_WITH_THE_MACHINE,
+    });
+    step('restart-copy', {
+      title: 'Restart the new nodes if a parameter needs it.',
+      nodes,
+      deadline: '30m',
+      do: async ({ engine, group }) => {
+        if (!configured.result.needsRestart) return;
+        await stopServers({ engine }, cluster);
+        if (isGroup) await group.startGroup(ids);
+        else for (const id of ids) await engine.startNode(id);
+      },
+      noUndo: GOES_WITH_THE_MACHINE,
+    });
+  }
+  step('verify', {
+    title: 'Check every new server’s role and replication state.',
+    nodes,
+    deadline: '5m',
+    do: ({ engine, group }) => (isGroup ? group.verifyGroup(ids) : engine.verifyReplication(firstId, otherIds)),
+    noUndo: ONLY_READS,
+  });
+};
+
+export const adoptSettings = ({ step }: Given): void => {
+  step('adopt-settings', { title: 'Apply the cluster’s current passwords and parameters to these servers.', deadline: '5m', do: ({ backups }) => backups.adoptSettings(), noUndo: 'They have no clients.' });
+};
+
+const SWAP_PAUSE_MS = 2_000;
+
+const whereClientsGo = ({ name, endpointOnNodes }: ClusterShape): string => {
+  if (endpointOnNodes === undefined || endpointOnNodes.address !== undefined) return 'Clients reconnect to the same addresses';
+  if (endpointOnNodes.dnsName !== undefined) return `Clients reconnect once they resolve ${endpointOnNodes.dnsName} again`;
+  return `There is no floating address, so clients need the addresses of the other nodes (./holdfast clusters connect ${name})`;
+};
+
+/** Leads clients to the nodes aside, which must be running, and stops the others. It needs nothing of the nodes that it replaces: they may be broken. */
+export const swapNodes = (
+  { cluster, step, forwardStep }: Given,
+  origin: DataOrigin,
+): Pick<RunbookSummary, 'writePauseMs' | 'undo'> & { readonly warnings: readonly string[] } => {
+  const { name, nodes, pool } = cluster;
+  const replaced = namesOf(nodes).join(', ');
+  const isOnNodes = cluster.endpointOnNodes !== undefined;
+  const adopted = specOf(cluster.engine).traits.namedDatabases && step('adopt-accounts', {
+    title: 'Give users the passwords that Holdfast has set since, and remove what is left of change data capture.',
+    deadline: '15m',
+    do: ({ aside }) => aside.backups.adoptAccounts(origin),
+    noUndo: 'These servers have no clients.',
+  });
+  step('hold-writes', {
+    title: 'Close connections to both addresses, and hold new ones.',
+    deadline: '30s',
+    writes: 'paused',
+    do: async ({ endpoint }) => {
+      const told = pool && (await endpoint.holdPooledWrites());
+      // Unlike in a switchover, the servers go on running. A write after the swap's fact would be in no restorable time.
+      await endpoint.routeEndpoint({ writesTo: NOBODY, without: nodes.map(({ id }) => id), disconnect: true });
+      return told;
+    },
+    undo: { title: `Route clients to ${replaced} again.`, do: ({ endpoint }) => endpoint.routeEndpoint() },
+  });
+  stopDirectWrites({ cluster, step });
+
+  // Point of no return: this one fact tells the endpoint, the watcher and the backups which nodes are the cluster.
+  forwardStep('swap-nodes', {
+    title: isOnNodes ? `Put ${replaced} on standby.` : `Put ${replaced} on standby, and route both addresses to the other nodes.`,
+    deadline: '1m',
+    writes: 'paused',
+    do: async ({ record, endpoint }) => {
+      const refused = adopted && adopted.hasEnded ? adopted.result?.refused : undefined;
+      const checked = refused ? [{ type: 'UserPasswordsChecked' as const, refused }] : [];
+      await record({ type: 'NodesSwapped', era: eraOf(cluster) + 1, replacedIds: nodes.map(({ id }) => id) }, ...checked);
+      return isOnNodes ? undefined : endpoint.routeEndpoint();
+    },
+  });
+  if (isOnNodes) {
+    forwardStep('move-endpoint', {
+      title: 'Move the endpoint to one of the other nodes. Waiting connections drop once.',
+      deadline: '3m',
+      writes: 'paused',
+      do: ({ endpoint }) => endpoint.moveEndpoint({ awayFrom: nodes.map(({ id }) => id) }),
+    });
+  }
+  const capture = cluster.logins?.cdc;
+  if (capture !== undefined) {
+    forwardStep('destroy-capture-password', {
+      title: `Destroy the password of ${capture.user}.`,
+      deadline: '1m',
+      do: ({ engine }) => engine.destroyPasswords([capture.reference, ...(capture.former ? [capture.former.reference] : [])]),
+    });
+  }
+  forwardStep('end-archiving', { title: 'Archive the rest of the log of the replaced nodes, if it is archived.', nodes, deadline: '5m', do: ({ aside }) => aside.backups.endArchiving(), skippable: 'by-watcher' });
+  forwardStep('stop-replaced', {
+    title: `Stop ${replaced}. The data stays there.`,
+    nodes,
+    deadline: '10m',
+    do: ({ aside }) => aside.backups.stopReplaced(writersFirst(cluster).map(({ id }) => id)),
+    skippable: 'by-watcher',
+  });
+  // The swap goes on without an endpoint that is lost, which may be back by now.
+  forwardStep('confirm-routing', { title: 'Make sure that both addresses route to the nodes that are now active.', deadline: '1m', do: ({ endpoint }) => endpoint.routeEndpoint(), skippable: 'by-watcher' });
+  return {
+    writePauseMs: SWAP_PAUSE_MS + (isOnNodes ? MOVE_PAUSE_MS : 0),
+    warnings: [
+      `Connections are closed at the swap. ${whereClientsGo(cluster)}, with the passwords that Holdfast shows. The direct URL, which lists the nodes, changes.`,
+      ...((cluster.aside?.version ?? cluster.version) === cluster.version ? [] : [`The cluster runs version ${cluster.aside?.version} afterwards.`]),
+      ...(cluster.cloud === undefined ? [] : [`${replaced} are still billed in full, until ./holdfast backups accept ${name} destroys them.`]),
+      'A full backup follows. Times between the swap and the end of that backup cannot be restored.',
+    ],
+    undo: `./holdfast backups revert ${name}, until ./holdfast backups accept ${name} is run.`,
+  };
+};

@@ -1,0 +1,163 @@
+import { asideServedUntil, extensionFaults, extensionNames, extensionsOf, previewWarnings, replicasOf, servingPrimaryOf, topologyOf } from '@holdfast/domain';
+import type { ClusterNode, ClusterShape, ExtensionSpec } from '@holdfast/domain';
+import { specOf } from '@holdfast/engines/specs';
+import { operation, type InputOf, type RunbookGiven, type StepTools } from '../../lib/operation.js';
+import { conflict, invalid } from '../../lib/plan-operation.js';
+import { checkSwitchover } from '../shared/rolling/check-switchover.js';
+import { successorOf } from '../nodes/drain-node.js';
+import { plannedSuccessor, PROMOTION_INPUT, refuseInspected, switchOver } from '../nodes/promote-node.js';
+import { restartReplicas } from '../shared/rolling/restart-steps.js';
+import { checkNodes, oneAtATime, restartPrimary } from '../shared/rolling/rolling-steps.js';
+import { RESTART_MS } from '../shared/rolling/rolling-summary.js';
+
+const INPUT = {
+  extensions: { type: 'texts', required: true, option: '<extension...>', description: 'See `./holdfast clusters extensions list`.', example: 'postgis' },
+  restart: { type: 'flag', description: 'If an extension must be preloaded, restart the primary instead of switching over to a replica.' },
+  ...PROMOTION_INPUT,
+} as const;
+
+type Input = InputOf<typeof INPUT>;
+type Given = RunbookGiven<Input>;
+
+export const RESTARTED = {
+  writePauseMs: RESTART_MS.server,
+  dataAtRisk: 'Nothing: servers are shut down cleanly.',
+  warnings: ['The primary is restarted. Its clients must reconnect.'],
+};
+
+/**
+ * No node changes before every node has the packages. Preloaded extensions are recorded early, since each restart reads the record; that can be
+ * undone, as nobody can create them before the primary has loaded them. The others can be created at once, so they come after the point of no return.
+ */
+export const addExtensions = operation({
+  name: 'add-extensions',
+  summary: 'Installs extensions on every node, with a rolling restart if one must be preloaded.',
+  route: 'POST /v1/clusters/{cluster}/extensions',
+  permission: 'extension.add',
+  command: 'clusters extensions add <cluster>',
+  examples: ['shop pgvector postgis --wait', 'shop pg_cron --plan-only', 'shop auto_explain --restart'],
+  confirm: false,
+  duringMigration: 'never',
+  input: INPUT,
+  refuse: ({ cluster, input }) => {
+    if (input.extensions.length === 0) return invalid({ field: 'extensions', code: 'no-extension-named', detail: 'Name at least one extension.' });
+    const [fault, ...others] = extensionFaults(specOf(cluster.engine), input.extensions);
+    if (fault !== undefined) return invalid(fault, ...others);
+    if (!topologyOf(cluster).hasOnePrimary) return conflict('no-extensions', `Holdfast cannot add extensions in mode ${cluster.mode}.`);
+    if (asideServedUntil(cluster) !== undefined && withAdded(cluster, input.extensions).length > withAdded(cluster, []).length) {
+      const why = `The standby nodes of a restore in place would lack the extension if ${cluster.name} is reverted to them.`;
+      return conflict('restore-not-accepted', `${why} First run ./holdfast backups accept ${cluster.name}, which destroys them.`);
+    }
+    return newlyPreloaded(cluster, input).length === 0 ? undefined : refuseInspected(nextPrimary(cluster, input));
+  },
+  runbook: (given) => {
+    const { cluster, input, forwardStep } = given;
+    const asked = askedFor(cluster, input);
+    const preloaded = newlyPreloaded(cluster, input);
+    const successor = plannedSuccessor(given, preloaded.length === 0 ? undefined : nextPrimary(cluster, input));
+    checkNodes(given);
+    checkSwitchover(given, successor);
+    install(
+      given,
+      asked.map(({ name }) => name),
+    );
+    if (preloaded.length > 0) preload(given, preloaded);
+    const switched = successor && switchOver({ cluster, input, node: successor, step: given.step, forwardStep });
+    forwardStep('publish', {
+      title: 'Record the extensions, for nodes that join later and for restores.',
+      deadline: '1m',
+      do: ({ record }) => record({ type: 'ExtensionsChanged', extensions: withAdded(cluster, input.extensions) }),
+    });
+    if (successor !== undefined) reopen(given, 'Route reads to the former primary.');
+    const restarted = preloaded.length > 0 && successor === undefined ? RESTARTED : undefined;
+    if (restarted !== undefined) restartPrimary(given);
+    offer(given, successor ?? servingPrimaryOf(cluster), asked);
+    const restartsReplicas = preloaded.length > 0 && replicasOf(cluster).length > 0;
+    const commits = cluster.replication === 'sync' && replicasOf(cluster).length === 1 ? ', and commits pause briefly' : '';
+    return {
+      dataAtRisk: 'Nothing: no server is restarted.',
+      ...switched,
+      ...restarted,
+      nodesTouched: cluster.nodes,
+      whenLate: 'undo',
+      warnings: [
+        ...(restartsReplicas ? [`Replicas are restarted: their clients must reconnect${commits}.`] : []),
+        ...((switched ?? restarted)?.warnings ?? []),
+        ...previewWarnings(specOf(cluster.engine), cluster.version, ['extensions']),
+      ],
+      undo: 'Extensions stay installed. Drop an extension in the databases that use it, or reset its parameters.',
+    };
+  },
+});
+
+const askedFor = ({ engine }: ClusterShape, { extensions }: Input): ExtensionSpec[] =>
+  extensionsOf(specOf(engine)).filter(({ name }) => extensionNames(specOf(engine), extensions).includes(name));
+
+const newlyPreloaded = (cluster: ClusterShape, input: Input): string[] =>
+  askedFor(cluster, input).flatMap(({ name, isPreloaded }) => (isPreloaded && cluster.extensions?.includes(name) !== true ? [name] : []));
+
+const withAdded = ({ engine, extensions = [] }: ClusterShape, names: readonly string[]): string[] => extensionNames(specOf(engine), [...extensions, ...names]);
+
+const nextPrimary = (cluster: ClusterShape, { restart }: Input): ClusterNode | undefined =>
+  restart === true ? undefined : successorOf(cluster, servingPrimaryOf(cluster));
+
+const install = ({ cluster, step }: Given, names: readonly string[]): void => {
+  const { nodes } = cluster;
+  step('download-extensions', {
+    title: `Check that every node can install ${names.join(', ')}, and download the packages.`,
+    nodes,
+    deadline: '30m',
+    do: ({ engine, each }) => each(nodes, ({ id }) => engine.downloadExtensions(id, names)),
+    noUndo: 'Nothing is installed yet.',
+  });
+  step('install-extensions', {
+    title: 'Install the packages on every node.',
+    nodes,
+    deadline: '30m',
+    do: ({ engine, each }) => each(nodes, ({ id }) => engine.installExtensions(id, names)),
+    noUndo: 'No server uses the files yet.',
+  });
+};
+
+const preload = ({ cluster, step }: Given, names: readonly string[]): void => {
+  const [primary, replicas] = [servingPrimaryOf(cluster), replicasOf(cluster)];
+  const changeTo = async (tools: StepTools, extensions: readonly string[]): Promise<void> => {
+    await tools.record({ type: 'ExtensionsChanged', extensions });
+    await tools.each(cluster.nodes, ({ id }) => tools.engine.applyExtensions(id));
+  };
+  const restore = async (tools: StepTools): Promise<void> => {
+    await changeTo(tools, withAdded(cluster, []));
+    await restartReplicas(tools, primary, replicas);
+  };
+  step('preload-extensions', {
+    title: `Preload ${names.join(', ')} on every server${replicas.length === 0 ? '' : ', and restart the replicas one at a time'}.`,
+    nodes: cluster.nodes,
+    deadline: '30m',
+    do: async (tools) => {
+      await changeTo(tools, withAdded(cluster, names));
+      await oneAtATime(tools, replicas, (replica) => restartReplicas(tools, primary, [replica]));
+    },
+    // A node that is skipped drops the library at the next repair.
+    undo: { title: 'Restore the previous list of preloaded libraries.', do: restore, skippable: true },
+  });
+};
+
+const reopen = ({ forwardStep }: RunbookGiven, title: string): void => {
+  forwardStep('open-endpoint', { title, deadline: '2m', do: ({ endpoint }) => endpoint.routeEndpoint(), skippable: 'by-watcher' });
+};
+
+/** The primary comes last, so that every replica can read what users then create. */
+const offer = ({ cluster, forwardStep }: Given, primary: ClusterNode, asked: readonly ExtensionSpec[]): void => {
+  const others = cluster.nodes.filter(({ id }) => id !== primary.id);
+  forwardStep('offer-extensions', {
+    title: 'Make the extensions available to database owners.',
+    nodes: cluster.nodes,
+    deadline: '10m',
+    do: async ({ engine, each }) => {
+      const found = [...(await each(others, ({ id }) => engine.applyExtensions(id))), await engine.applyExtensions(primary.id)];
+      const usages = asked.map(({ name, usage }) => `To use ${name}: ${usage.replace('CLUSTER', cluster.name)}`);
+      return { notice: [...found.flatMap(({ notice }) => notice ?? []), ...usages].join('. ') };
+    },
+    skippable: 'by-watcher',
+  });
+};

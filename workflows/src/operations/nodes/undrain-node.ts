@@ -1,0 +1,32 @@
+import { hasPeers, topologyOf } from '@holdfast/domain';
+import { operation } from '../../lib/operation.js';
+import { conflict } from '../../lib/plan-operation.js';
+import { undrainPeer } from '../shared/peers-steps.js';
+
+/** Returns a drained node to service. The endpoint checks the node every second, and routes clients to it only once it is healthy. */
+export const undrainNode = operation({
+  name: 'undrain-node',
+  summary: 'Routes clients to a drained node again. A peer may hold data again.',
+  route: 'POST /v1/clusters/{cluster}/nodes/{node}/undrain',
+  permission: 'node.undrain',
+  command: 'nodes undrain <node>',
+  examples: ['shop-2 --wait'],
+  confirm: false,
+  input: {},
+  refuse: ({ node }) => (node.drained === true ? undefined : conflict('not-drained', `${node.name} is not drained.`)),
+  runbook: (given) => {
+    const { cluster, node, forwardStep } = given;
+    if (hasPeers(cluster)) return undrainPeer(given);
+    const { hasEndpoint } = topologyOf(cluster);
+    forwardStep('put-back', {
+      title: `Record that ${node.name} is back in service${hasEndpoint ? ', and route clients to it' : ''}.`,
+      nodes: [node],
+      deadline: '2m',
+      do: async ({ endpoint, record }) => {
+        await record({ type: 'NodeUndrained', nodeId: node.id });
+        if (hasEndpoint) await endpoint.routeEndpoint();
+      },
+    });
+    return { nodesTouched: [node], dataAtRisk: 'Nothing: no server is changed.', undo: `Drain ${node.name} again.` };
+  },
+});

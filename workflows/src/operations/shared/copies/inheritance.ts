@@ -1,0 +1,91 @@
+// How a restored, cloned or undeleted cluster gets what its source had besides rows. `BELONGINGS` says what that is.
+import {
+  inheritanceOf,
+  isCloudProvider,
+  PARAMETER_NAME,
+  pausesJobs,
+  readParameter,
+  transferWarnings,
+  type Backup,
+  type BackupSubject,
+  type DeployClusterInput,
+  type NewClusterTransfer,
+  type RestoreSource,
+} from '@holdfast/domain';
+import { specOf } from '@holdfast/engines/specs';
+import type { RunbookGiven } from '../../../lib/operation.js';
+
+const OLD_MANIFEST =
+  'These backups were imported from an earlier release, and lack the cluster’s parameters, pool, window and settings: set them again. ' +
+  'If it had change data capture, enable that with the same publications; disabling it then removes them.';
+const NO_SECRETS = 'Imported backups lack the passwords that Holdfast kept. Its logins get new ones, and the cluster a new CA.';
+
+/** @param backup absent if it is chosen or taken when the operation runs */
+export const withInheritance = (transfer: NewClusterTransfer, subject: BackupSubject, input: DeployClusterInput, backup?: Backup): DeployClusterInput => {
+  const { cluster, backups, now } = subject;
+  const [spec, source] = [specOf(cluster.engine), input.source as RestoreSource];
+  const inherited = inheritanceOf(transfer, cluster, now);
+  const { diskLimitBytes, ...offCloud } = { ...inherited.settings };
+  const losesLimit = Boolean(diskLimitBytes) && !isCloudProvider(input.provider);
+  const lacking = Object.entries({ ...cluster.parameters }).filter(([name, value]) => value !== null && source.parameters?.[name] === undefined);
+  const { refused = [], ...checked } = backups.isImported && source.parameters ? checkImported(input) : {};
+  const warnings = [
+    ...transferWarnings(spec, transfer, cluster, { target: input.name, ...(backup && { parts: backup.parts }) }),
+    ...(losesLimit ? [`Disks do not grow automatically on ${input.provider}.`] : []),
+    ...(lacking.length > 0 ? [`Version ${input.version} lacks these parameters, so they are left out: ${lacking.map(([name]) => name).join(', ')}.`] : []),
+    ...(refused.length > 0 ? [`Holdfast does not accept these imported parameters or their values, so they are left out: ${refused.join(', ')}.`] : []),
+    ...(backups.isImported && cluster.settingsChanged === undefined ? [OLD_MANIFEST] : []),
+    ...(backups.isImported ? [NO_SECRETS] : []),
+  ];
+  const { supportLevel = input.supportLevel, alternativeNames: _, ...settings } = losesLimit ? offCloud : { ...inherited.settings };
+  const jobs = pausesJobs(spec, transfer, cluster) && { withoutJobs: true as const };
+  return { ...input, supportLevel, source: { ...source, ...checked, inherited: { ...inherited, settings }, warnings, ...jobs } };
+};
+
+/** A manifest's parameters reach configuration files, so they pass the rules that a user's would. A refusal would withhold the data. */
+const checkImported = (input: DeployClusterInput): { parameters: Record<string, string>; refused: string[] } => {
+  const [parameters, refused] = [{} as Record<string, string>, [] as string[]];
+  for (const [name, text] of Object.entries({ ...(input.source as RestoreSource).parameters })) {
+    if (text === null) continue;
+    const read = readParameter(specOf(input.engine), input, name, text);
+    if (PARAMETER_NAME.test(name) && 'value' in read) parameters[name] = read.value;
+    else refused.push(JSON.stringify(name));
+  }
+  return { parameters, refused };
+};
+
+const UNUSED = 'It is removed with the cluster.';
+
+/** The last steps before a new cluster is published. */
+export const inheritSteps = ({ cluster, step }: Pick<RunbookGiven, 'cluster' | 'step'>, source: RestoreSource): void => {
+  if (source.inherited === undefined) return;
+  const { settings = {}, window, pool, changeCapture } = source.inherited;
+  const { traits } = specOf(cluster.engine);
+  if (traits.namedDatabases && traits.peers === undefined) {
+    step('adopt-accounts', {
+      title: `Take over the passwords of users, and ${changeCapture ? 'turn on' : 'remove what is left of'} change data capture.`,
+      deadline: '15m',
+      do: ({ backups }) => backups.adoptAccounts(source, changeCapture),
+      noUndo: UNUSED,
+    });
+  }
+  if (pool !== undefined) {
+    step('open-pool', {
+      title: 'Open a pooled address, as the source has.',
+      deadline: '15m',
+      do: async ({ backups, machines }) => {
+        const told = await backups.inheritPool(pool);
+        if (cluster.restricted === true) await machines.enforceAllowlist();
+        return told;
+      },
+      noUndo: UNUSED,
+    });
+  }
+  const facts = [
+    ...(Object.keys(settings).length > 0 ? [{ type: 'SettingsChanged' as const, ...settings }] : []),
+    ...(window ? [{ type: 'MaintenanceWindowSet' as const, window }] : []),
+  ];
+  if (facts.length === 0) return;
+  const title = `Take over the source’s settings${window ? ' and maintenance window' : ''}.`;
+  step('inherit-settings', { title, deadline: '1m', do: ({ record }) => record(...facts), noUndo: UNUSED });
+};

@@ -1,0 +1,21 @@
+import type { ClusterNode, Configured } from '@holdfast/domain';
+import type { StepTools } from '../../../lib/operation.js';
+
+/** What each node waits to be restarted for, by its id. */
+export type Restarts = Readonly<Record<string, Pick<Configured, 'restartNeeded' | 'stillHigher'>>>;
+
+export const restartsOf = (nodes: readonly ClusterNode[], found: readonly Configured[]): Restarts =>
+  Object.fromEntries(
+    found.map(({ restartNeeded, stillHigher }, at) => [(nodes[at] as ClusterNode).id, { restartNeeded, ...(stillHigher && { stillHigher }) }]),
+  );
+
+/**
+ * Restarts one replica after the other, each only if that puts a parameter in force. Higher limits go to the replicas before the primary
+ * is restarted, and lower ones `after-primary`.
+ */
+export const restartReplicas = async ({ engine }: StepTools, primary: ClusterNode, replicas: readonly ClusterNode[], when?: 'after-primary'): Promise<void> => {
+  for (const { id } of replicas) {
+    await (when === undefined ? engine.restartReplica(id) : engine.restartReplica(id, when));
+    await engine.verifyReplication(primary.id, [id]);
+  }
+};

@@ -1,0 +1,31 @@
+import { nextUpgradeStep, servingSideOf } from '@holdfast/domain';
+import { operation } from '../../lib/operation.js';
+import { conflict } from '../../lib/plan-operation.js';
+import { refuseWhileInspected } from '../clusters/stop-cluster.js';
+import { noUpgrade, refreshStandby, refuseUnlessFollowing, switchVersions } from '../shared/copies/upgrade-switch.js';
+
+/** The switch of a live upgrade, in the other direction. The new nodes follow again, so upgrade-cluster needs no new copy. */
+export const rollBackUpgrade = operation({
+  name: 'roll-back-upgrade',
+  summary: 'Switches back to the old version of an unfinished upgrade, with all writes made since.',
+  route: 'POST /v1/clusters/{cluster}/upgrade/roll-back',
+  permission: 'upgrade.roll-back',
+  command: 'clusters upgrade <cluster>',
+  flag: '--roll-back',
+  examples: ['shop --roll-back --confirm shop --wait'],
+  confirm: true,
+  isWayBack: true,
+  input: {},
+  refuse: ({ cluster }) => {
+    const { name, version, upgrade } = cluster;
+    if (upgrade === undefined) return noUpgrade(cluster);
+    if (servingSideOf(cluster) === 'old')
+      return conflict('not-switched', `Cluster ${name} runs its old version ${version}. ${nextUpgradeStep(cluster, upgrade)}`);
+    return refuseUnlessFollowing(cluster, upgrade) ?? refuseWhileInspected(cluster);
+  },
+  runbook: (given) => {
+    const { name, version } = given.cluster;
+    refreshStandby(given);
+    return { ...switchVersions(given, true), undo: `./holdfast clusters upgrade ${name} --version ${version}, which needs no new copy.` };
+  },
+});
