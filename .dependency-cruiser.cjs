@@ -8,7 +8,7 @@ const OUTSIDE = '^(?!(domain|workflows|activities|infra|engines|client|services|
 const ADAPTER = '^infra/src/((?:providers|endpoints|backups)/[^/]+|[^/]+)/';
 const CLOUD_DRIVER = '^infra/src/(providers/(?:hetzner|digitalocean|aws))/';
 /** What adapters share. */
-const SHARED_INFRA = ['waiting', 'machine-files', 'node-jobs', 'event-store-support', 'toolchain', 'configuration', 'digest', 'migrations', 'networks', 'processes', 'read-models', 'providers/debian'];
+const SHARED_INFRA = ['waiting', 'scripts', 'machine-files', 'node-jobs', 'event-store-support', 'toolchain', 'configuration', 'digest', 'migrations', 'networks', 'processes', 'read-models', 'providers/debian'];
 
 /** What describes the engines, as opposed to what drives them. It runs inside workflows. */
 const SPECS = '^engines/src/(specs\\.ts|packages\\.ts|planned/|[^/]+/(spec\\.ts|spec/|packages\\.ts))';
@@ -51,7 +51,7 @@ module.exports = {
       comment: 'An engine implements ports of domain, with a few helpers of infra, and knows nobody who uses it.',
       severity: 'error',
       from: { path: '^engines/' },
-      to: { path: '^(workflows|activities|infra|services|test)/', pathNot: '^infra/src/(toolchain|networks|waiting|machine-files|node-jobs|certificates|digest)/' },
+      to: { path: '^(workflows|activities|infra|services|test)/', pathNot: '^infra/src/(toolchain|networks|waiting|scripts|machine-files|node-jobs|certificates|digest)/' },
     },
     {
       name: 'engines-apart',
@@ -93,7 +93,7 @@ module.exports = {
       comment: 'A client library belongs behind a port, in infra.',
       severity: 'error',
       from: { path: '^activities/src/', pathNot: TEST_FILE },
-      to: { path: OUTSIDE, pathNot: [npm('@temporalio/activity', '@temporalio/common'), '^(node:)?(crypto|timers/promises)$'] },
+      to: { path: OUTSIDE, pathNot: [npm('@temporalio/activity', '@temporalio/common', 'p-limit'), '^(node:)?(crypto|timers/promises)$'] },
     },
     {
       name: 'activities-apart',

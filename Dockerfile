@@ -31,6 +31,7 @@ FROM packages AS tools
 COPY domain/src domain/src
 COPY infra/src/configuration/unlinked-file.ts infra/src/configuration/
 COPY infra/src/processes infra/src/processes
+COPY infra/src/scripts infra/src/scripts
 COPY infra/src/toolchain infra/src/toolchain
 RUN node --import=tsx --conditions=holdfast-source --input-type=module --eval " \
       import { ensureNewestPostgresql, ensureTools, fetchRclone } from '@holdfast/infra/toolchain'; \

@@ -49,6 +49,7 @@ const PARTS = [
     ],
   },
   { name: 'compatibility', commands: [[node, 'scripts/check-compatibility.mjs']] },
+  { name: 'scripts', commands: [[node, 'scripts/check-scripts.mjs']] },
   { name: 'format', commands: [[node, 'scripts/check-format.mjs']] },
   { name: 'gate', commands: [[node, 'scripts/check-gate.mjs']] },
   { name: 'generated-files', commands: [[node, 'scripts/check-generated.mjs']] },

@@ -24,7 +24,7 @@ const RATCHET = JSON.parse(readFileSync(join(repository, 'test/tidy/ratchet.json
 };
 
 const files = repositoryFiles();
-const code = files.filter((file) => /\.(?:ts|tsx|mjs|cjs|sh)$|^holdfast$|^\.ci\/run$/.test(file.path));
+const code = files.filter((file) => /\.(?:ts|tsx|mjs|cjs|sh|pl|awk|lua)$|^holdfast$|^\.ci\/run$/.test(file.path));
 const typescript = files.filter((file) => /\.tsx?$/.test(file.path));
 const production = typescript.filter((file) => !/\.(?:test|test-support)\.ts$|^test\//.test(file.path));
 const pages = files.filter((file) => file.path.endsWith('.md'));

@@ -2,7 +2,7 @@
 import { expect, it } from '@jest/globals';
 import { repositoryFiles } from './repository-files.js';
 
-const SOURCE = /^(?:engines|infra|activities|services\/(?:cli|worker|api))\/src\/.*(?<!\.test|\.test-support)\.ts$/;
+const SOURCE = /^(?:engines|infra|activities|services\/(?:cli|worker|api))\/src\/.*(?<!\.test|\.test-support)\.(?:ts|sh|pl)$/;
 const COMMENT = /^\s*(?:\/\/|\/\*|\*|# )/;
 
 const RULES = [

@@ -11,7 +11,7 @@ export interface TextFile {
   readonly text: string;
 }
 
-const TEXT = /\.(?:ts|tsx|mjs|cjs|js|json|md|sh|yml|yaml|sql|html|css)$|(?:^|\/)(?:holdfast|run|Dockerfile|\.npmrc|\.gitignore|\.prettierrc)$/;
+const TEXT = /\.(?:ts|tsx|mjs|cjs|js|json|md|sh|pl|awk|lua|java|yml|yaml|sql|html|css)$|(?:^|\/)(?:holdfast|run|Dockerfile|\.npmrc|\.gitignore|\.prettierrc)$/;
 /** Written by programs, judged by their generators: `npm run check` compares them with what would be generated now. */
 const GENERATED = /(?:^|\/)package-lock\.json$|\.generated\.|(?:^|\/)generated\/|^test\/histories\//;
 

@@ -1,7 +1,7 @@
 import { isIPv4 } from 'node:net';
 import { setTimeout as delay } from 'node:timers/promises';
 import { CLOUD_BOOT_MS, CloudRefused, MachineUnreachable, type CloudServer, type MachineContact, type MachineOrder } from '@holdfast/domain';
-import { quoteForShell } from '../debian/transport.js';
+import { quoteForShell } from '../../scripts/index.js';
 import { askHost, reaching, tellHost } from '../ssh/hosts.js';
 import { EXEMPT_FROM_UPDATES, MAKE_HOST_KEY, NO_PRIVATE_ADDRESS, SET_UP_NETWORK, USE_HOST_KEY } from './boot-scripts.js';
 import type { CloudParts } from './cloud-parts.js';

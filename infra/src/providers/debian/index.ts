@@ -1,5 +1,5 @@
 export { DebianMachine } from './debian-machine.js';
-export { ACCOUNT, DATA_DIRECTORY, quoteForShell, ROOT_DIRECTORY, TransportFailed, type Transport, type TransportCommand } from './transport.js';
+export { ACCOUNT, DATA_DIRECTORY, ROOT_DIRECTORY, TransportFailed, type Transport, type TransportCommand } from './transport.js';
 export { checkAddressOnHost } from './debian-address.js';
 export { LeaseProbe } from './debian-leases.js';
 export { offeredPackages } from './debian-software.js';

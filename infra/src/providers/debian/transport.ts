@@ -44,9 +44,6 @@ export class TransportFailed extends Error {
   }
 }
 
-/** Quotes the arguments for a POSIX shell. */
-export const quoteForShell = (argv: readonly string[]): string => argv.map((word) => `'${word.replaceAll("'", `'\\''`)}'`).join(' ');
-
 /** Keeps the last bytes of an output, in constant memory. */
 export class OutputTail {
   private readonly pieces: Buffer[] = [];

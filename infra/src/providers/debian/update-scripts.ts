@@ -2,7 +2,8 @@
 import { APT } from './install-scripts.js';
 import { untilUnlocked } from './package-locks.js';
 import { UNPINNED } from './series-pins.js';
-import { ACCOUNT, quoteForShell, ROOT_DIRECTORY } from './transport.js';
+import { quoteForShell } from '../../scripts/index.js';
+import { ACCOUNT, ROOT_DIRECTORY } from './transport.js';
 
 const UNIT = 'holdfast-update.service';
 const FOLDER = `${ROOT_DIRECTORY}/update`;

@@ -3,7 +3,8 @@ import { constants } from 'node:os';
 import { HostRefused, type HostProblemCode } from '@holdfast/domain';
 import ssh2 from 'ssh2';
 import type { Client, ClientChannel, ConnectConfig, ServerHostKeyAlgorithm } from 'ssh2';
-import { quoteForShell, TransportFailed, type Transport, type TransportCommand } from '../debian/transport.js';
+import { quoteForShell } from '../../scripts/index.js';
+import { TransportFailed, type Transport, type TransportCommand } from '../debian/transport.js';
 
 /** Below sshd's MaxSessions of 10 (sshd_config(5)): a cancelled program may briefly keep its session. */
 const PROGRAMS_PER_CONNECTION = 8;

@@ -134,12 +134,13 @@ const describeDeployment = async (client: Client): Promise<{ builds: string[]; c
 
 /** What a worker runs. */
 const PACKAGES = ['domain', 'workflows', 'activities', 'infra', 'engines', 'services/worker'];
+const CODE = /\.(?:js|sh|pl|awk|lua|java)$/;
 
 /** A digest of the compiled code, so that the same build has the same id on every computer. The source maps of the bundles hold paths, and are left out. */
 export const buildIdOf = (repository: string): string => {
   const hash = createHash('sha256');
   for (const folder of PACKAGES.map((name) => join(repository, name, 'dist'))) {
-    const files = readdirSync(folder, { recursive: true, encoding: 'utf8' }).filter((file) => file.endsWith('.js') && !/\.test(-support)?\.js$/.test(file));
+    const files = readdirSync(folder, { recursive: true, encoding: 'utf8' }).filter((file) => CODE.test(file) && !/\.test(-support)?\.js$/.test(file));
     for (const file of files.sort()) hash.update(readFileSync(join(folder, file), 'utf8').replace(/^\/\/# sourceMappingURL=.*$/gm, ''));
   }
   return hash.digest('hex').slice(0, 12);

@@ -1,0 +1,27 @@
+// Loads the shell, Perl and other programs that Holdfast runs on machines. The rules for writing them are in infra/README.md.
+import { readFileSync } from 'node:fs';
+
+const INCLUDE = /^(?:\. (\.\.?\/[\w./-]+\.sh)|require '(\.\.?\/[\w./-]+\.pl)';)\n/gm;
+
+/**
+ * Returns a program as one text: a line `. ./other.sh` or `require './other.pl';` is replaced by that file, once.
+ * Call it while the module loads, since an upgrade of Holdfast replaces the files under a running process.
+ *
+ * @param moduleUrl the caller's `import.meta.url`, to which `path` is relative
+ */
+export const readScript = (moduleUrl: string, path: string): string => {
+  const included = new Set<string>();
+  const read = (file: URL): string => {
+    if (included.has(file.href)) return '';
+    included.add(file.href);
+    return readFileSync(file, 'utf8').replace(INCLUDE, (_line, shell: string | undefined, perl: string) => read(new URL(shell ?? perl, file)));
+  };
+  return read(new URL(path, moduleUrl));
+};
+
+/** Joins words into a command line for a POSIX shell, which reads each of them literally. */
+export const quoteForShell = (words: readonly string[]): string => words.map((word) => `'${word.replaceAll("'", `'\\''`)}'`).join(' ');
+
+/** Binds the first arguments of a shell script, for a file whose caller cannot pass them, such as a server's hook. */
+export const withArguments = (script: string, values: readonly string[]): string =>
+  script.replace(/^(?:#!.*\n)?/, (interpreter) => `${interpreter}set -- ${quoteForShell(values)} "$@"\n`);
