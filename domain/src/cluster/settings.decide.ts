@@ -5,7 +5,7 @@ import { alternativeNamesFault } from './certificates.js';
 import type { ClusterEvent } from './cluster.events.js';
 import type { ClusterSettings } from './cluster.shape.js';
 import { findNode, type Cluster, type ExistingCluster, type Maintenance } from './cluster.state.js';
-import { hasManagedFailover, hasPeers, hasShardOnEachNode, isSingleNode, topologyOf } from './topology.js';
+import { byTopology, hasManagedFailover, hasPeers, hasShardOnEachNode, isSingleNode } from './topology.js';
 
 /** Omitted settings are unchanged. */
 export type SettingsChange = { readonly [K in keyof ClusterSettings]?: ClusterSettings[K] | undefined };
@@ -19,7 +19,8 @@ export const REPLACE_AFTER_MS = 30 * 60_000;
 /** Undefined in the modes in which no node is replaced automatically. */
 export const replaceAfterMsOf = ({ engine, mode, provider, replaceAfterMs = REPLACE_AFTER_MS }: ExistingCluster): number | undefined => {
   const hasCopies = !isSingleNode({ mode }) && !hasShardOnEachNode({ engine, mode });
-  return hasCopies && (topologyOf({ engine, mode }).replacesLostNodes || isCloudProvider(provider)) ? replaceAfterMs : undefined;
+  const isReplaced = byTopology({ engine, mode }, { 'primary-replica': isCloudProvider(provider), group: true, slots: true, peers: true });
+  return hasCopies && isReplaced ? replaceAfterMs : undefined;
 };
 
 /** The default: twice as long as a PostgreSQL replica waits before it cancels the queries in its way. */

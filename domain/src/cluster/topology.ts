@@ -4,90 +4,77 @@ import type { Topology } from '../catalogue/topology-name.js';
 
 export * from '../catalogue/topology-name.js';
 
-/** What the rest of the code may ask about a topology. */
-export interface TopologyTraits {
-  readonly name: Topology;
-  /** The role of a node that takes writes, and of one that copies it. */
-  readonly roles: { readonly primary: NodeRole; readonly replica: NodeRole };
-  /** Clients connect through an endpoint. Without one they get the nodes' addresses as seeds. */
-  readonly hasEndpoint: boolean;
-  /** One node takes all writes of the cluster. */
-  readonly hasOnePrimary: boolean;
-  /** Each node holds only a part of the data: that of its shard. */
-  readonly hasShards: boolean;
-  /** Every node takes writes, so there is no primary to promote or to lose. */
-  readonly allTakeWrites: boolean;
+/** The choices that make a topology. Its other traits follow from them. */
+interface Design {
+  /** Which nodes take writes. */
+  readonly writers: 'one' | 'one-per-shard' | 'all';
+  /** How a write gets its copies: replicas follow a `log`, all servers reach a `consensus`, or users choose `per-object`, such as a table or a topic. */
+  readonly copies: 'log' | 'consensus' | 'per-object';
+  /** Who decides which node holds which data; `nobody` if each holds all. If the `servers` do, only they know whether a node can be spared. */
+  readonly dataPlacedBy: 'holdfast' | 'servers' | 'nobody';
   /** Who chooses the successor of a lost primary. Holdfast only records what the `servers` have elected. */
   readonly failoverBy: 'holdfast' | 'servers' | 'nobody';
-  /** The servers are started as a whole, since one that starts alone could bootstrap a second cluster. */
-  readonly startsTogether: boolean;
-  /** A node that stays unreachable is replaced automatically. */
-  readonly replacesLostNodes: boolean;
-  /** The servers agree on each commit, so the choice between synchronous and asynchronous replication does not apply. */
-  readonly agreesOnCommits: boolean;
-  /** The log can be archived, where the engine supports point-in-time recovery. */
-  readonly archivesLog: boolean;
-  readonly lagUnit: 'seconds' | 'transactions';
+  /** Clients connect through an endpoint. Without one they get the nodes' addresses as seeds. */
+  readonly hasEndpoint: boolean;
+  /** The mode that a `single` node enters with its second node. Undefined if the topology has no single nodes. */
+  readonly growsInto: ClusterMode | undefined;
 }
 
-const TOPOLOGIES: { readonly [Name in Topology]: TopologyTraits & { readonly name: Name } } = {
-  'primary-replica': {
-    name: 'primary-replica',
-    roles: { primary: 'primary', replica: 'replica' },
-    hasEndpoint: true,
-    hasOnePrimary: true,
-    hasShards: false,
-    allTakeWrites: false,
-    failoverBy: 'holdfast',
-    startsTogether: false,
-    replacesLostNodes: false,
-    agreesOnCommits: false,
-    archivesLog: true,
-    lagUnit: 'seconds',
-  },
-  group: {
-    name: 'group',
-    roles: { primary: 'member', replica: 'member' },
-    hasEndpoint: true,
-    hasOnePrimary: false,
-    hasShards: false,
-    allTakeWrites: true,
-    failoverBy: 'nobody',
-    startsTogether: true,
-    replacesLostNodes: true,
-    agreesOnCommits: true,
-    archivesLog: false,
-    lagUnit: 'transactions',
-  },
-  slots: {
-    name: 'slots',
-    roles: { primary: 'shard-primary', replica: 'shard-replica' },
-    hasEndpoint: false,
-    hasOnePrimary: false,
-    hasShards: true,
-    allTakeWrites: false,
-    failoverBy: 'servers',
-    startsTogether: false,
-    replacesLostNodes: true,
-    agreesOnCommits: false,
-    archivesLog: true,
-    lagUnit: 'seconds',
-  },
-  peers: {
-    name: 'peers',
-    roles: { primary: 'member', replica: 'member' },
-    hasEndpoint: false,
-    hasOnePrimary: false,
-    hasShards: false,
-    allTakeWrites: true,
-    failoverBy: 'nobody',
-    startsTogether: false,
-    replacesLostNodes: true,
-    agreesOnCommits: false,
-    archivesLog: false,
-    lagUnit: 'seconds',
-  },
+const DESIGNS: Readonly<Record<Topology, Design>> = {
+  'primary-replica': { writers: 'one', copies: 'log', dataPlacedBy: 'nobody', failoverBy: 'holdfast', hasEndpoint: true, growsInto: 'primary-replica' },
+  group: { writers: 'all', copies: 'consensus', dataPlacedBy: 'nobody', failoverBy: 'nobody', hasEndpoint: true, growsInto: undefined },
+  slots: { writers: 'one-per-shard', copies: 'log', dataPlacedBy: 'holdfast', failoverBy: 'servers', hasEndpoint: false, growsInto: undefined },
+  peers: { writers: 'all', copies: 'per-object', dataPlacedBy: 'servers', failoverBy: 'nobody', hasEndpoint: false, growsInto: 'multi-primary' },
 };
+
+interface WriterTraits {
+  /** The role of a node that takes writes, and of one that copies it. */
+  readonly roles: { readonly primary: NodeRole; readonly replica: NodeRole };
+  /** One node takes all writes of the cluster. */
+  readonly hasOnePrimary: boolean;
+  /** Each shard has a primary, and may have replicas. For shards without, see `hasShardOnEachNode`. */
+  readonly hasShardPrimaries: boolean;
+  /** Every node takes writes, so there is no primary to promote or to lose. */
+  readonly allTakeWrites: boolean;
+}
+
+const WRITERS: Readonly<Record<Design['writers'], WriterTraits>> = {
+  one: { roles: { primary: 'primary', replica: 'replica' }, hasOnePrimary: true, hasShardPrimaries: false, allTakeWrites: false },
+  'one-per-shard': { roles: { primary: 'shard-primary', replica: 'shard-replica' }, hasOnePrimary: false, hasShardPrimaries: true, allTakeWrites: false },
+  all: { roles: { primary: 'member', replica: 'member' }, hasOnePrimary: false, hasShardPrimaries: false, allTakeWrites: true },
+};
+
+interface CopyTraits {
+  /** Users choose between synchronous and asynchronous replication for the whole cluster. */
+  readonly offersSync: boolean;
+  /** The servers agree on each commit, and serve only while a majority of them is there. */
+  readonly agreesOnCommits: boolean;
+  /** The servers are started as a whole, since one that starts alone could bootstrap a second cluster. */
+  readonly startsTogether: boolean;
+  /** The log can be archived, where the engine supports point-in-time recovery. */
+  readonly archivesLog: boolean;
+  /** Undefined if a node has no lag as a whole. */
+  readonly lagUnit: 'seconds' | 'transactions' | undefined;
+}
+
+const COPIES: Readonly<Record<Design['copies'], CopyTraits>> = {
+  log: { offersSync: true, agreesOnCommits: false, startsTogether: false, archivesLog: true, lagUnit: 'seconds' },
+  consensus: { offersSync: false, agreesOnCommits: true, startsTogether: true, archivesLog: false, lagUnit: 'transactions' },
+  'per-object': { offersSync: false, agreesOnCommits: false, startsTogether: false, archivesLog: false, lagUnit: undefined },
+};
+
+/** What the rest of the code may ask about a topology. */
+export interface TopologyTraits extends Design, WriterTraits, CopyTraits {
+  readonly name: Topology;
+  readonly hasShards: boolean;
+}
+
+const TOPOLOGIES = Object.fromEntries(
+  Object.entries(DESIGNS).map(([name, design]) => [
+    name,
+    { name, ...design, ...WRITERS[design.writers], ...COPIES[design.copies], hasShards: name === 'slots' },
+  ]),
+) as Readonly<Record<Topology, TopologyTraits>>;
 
 /** Peers in every mode. Events name only the engine and the mode, and are folded without the catalogue, so the list is here. */
 const ENGINES_OF_PEERS: ReadonlySet<string> = new Set(['cassandra', 'clickhouse', 'clickhouse-s3', 'columnstore', 'influxdb', 'kafka', 'opensearch']);
@@ -107,6 +94,9 @@ export interface EngineAndMode {
 
 export const topologyOf = ({ engine, mode }: EngineAndMode): TopologyTraits => TOPOLOGIES[ENGINES_OF_PEERS.has(engine) ? 'peers' : TOPOLOGY_OF_MODE[mode]];
 
+/** Returns the case for the cluster's topology. For what differs by no trait, such as a runbook or a sentence. */
+export const byTopology = <Case>(cluster: EngineAndMode, cases: Readonly<Record<Topology, Case>>): Case => cases[topologyOf(cluster).name];
+
 /** Reports whether the cluster is one node without replicas. A cluster leaves this mode with its second node. */
 export const isSingleNode = ({ mode }: Pick<EngineAndMode, 'mode'>): boolean => mode === 'single';
 
@@ -116,7 +106,7 @@ export const hasManagedFailover = (cluster: EngineAndMode): boolean => topologyO
 /** Reports whether the servers elect their leaders and move data by themselves. See docs/explanation/peers.md. */
 export const hasPeers = ({ engine }: EngineAndMode): boolean => ENGINES_OF_PEERS.has(engine);
 
-export const hasShardOnEachNode = (cluster: EngineAndMode): boolean => hasPeers(cluster) && cluster.mode === 'sharded';
+export const hasShardOnEachNode = (cluster: EngineAndMode): boolean => cluster.mode === 'sharded' && !topologyOf(cluster).hasShardPrimaries;
 
 /** The mode of a cluster of peers once it has so many nodes. Shards stay shards. */
 export const modeOfPeers = ({ mode }: Pick<EngineAndMode, 'mode'>, nodes: number): ClusterMode =>

@@ -1,5 +1,5 @@
 // The figures of a list of clusters that cost too much to be in every row: a client asks for those of the rows that it shows.
-import { costOfCluster, hasPeers, inMicroUsd, readBackups, timeOf, topologyOf, type ExistingCluster, type MetricValues } from '@holdfast/domain';
+import { costOfCluster, inMicroUsd, readBackups, timeOf, topologyOf, type ExistingCluster, type MetricValues } from '@holdfast/domain';
 import { Controller, Get, Inject, Query } from '@nestjs/common';
 import { ApiTags } from '@nestjs/swagger';
 import { z } from 'zod';
@@ -80,13 +80,13 @@ export class FiguresController {
   }
 
   private async lagsOf(clusters: readonly ExistingCluster[]): Promise<ReadonlyMap<string, Lag>> {
-    const replicating = clusters.filter((cluster) => !hasPeers(cluster) && followersOf(cluster).length > 0);
+    const replicating = clusters.filter((cluster) => topologyOf(cluster).lagUnit !== undefined && followersOf(cluster).length > 0);
     const { samples } = this.ports.nodes;
     const to = new Date();
     const stored = await samples.series(replicating.flatMap(followersOf), { from: new Date(to.getTime() - LAG_RANGE_MS), to, points: LAG_POINTS });
     const latest = new Map((await samples.latest(replicating.map(({ id }) => id))).map(({ nodeId, values }) => [nodeId, values]));
     const lagOf = (cluster: ExistingCluster): Lag => {
-      const unit = topologyOf(cluster).lagUnit;
+      const unit = topologyOf(cluster).lagUnit as Lag['unit'];
       const followers = followersOf(cluster);
       const known = (valuesOf: (nodeId: string) => MetricValues | undefined): number[] => followers.flatMap((id) => valuesOf(id)?.[unit === 'seconds' ? 'lagSeconds' : 'lagTransactions'] ?? []);
       const now = known((id) => latest.get(id));
