@@ -53,6 +53,7 @@ export { DnsNames, pointName } from './lib/endpoints/dns-name.js';
 export { findDriver } from './lib/cluster/engine-drivers.js';
 export * from './lib/calls/inner-calls.js';
 export { presentable, toApplicationFailure } from './lib/calls/failures.js';
+export { Queues } from './lib/calls/queues.js';
 export { runningVersionOf } from './lib/nodes/running-version.js';
 export { guardDeletedClusters } from './lib/security/secrets-of-clusters.js';
 export * from './lib/backups/archive-index.js';

@@ -1,5 +1,5 @@
-import { setTimeout as sleep } from 'node:timers/promises';
 import type { EngineNode, PeerWait } from '@holdfast/domain';
+import { waitFor } from '@holdfast/infra/waiting';
 import { EngineNodeError, LOG_TAIL_LINES, NodeNotAnswering, ServerDidNotStart } from './node-errors.js';
 
 const CHECK_SERVICES_MS = 3_000;
@@ -25,22 +25,23 @@ export interface Watched {
  * Throws ServerDidNotStart, with the log, if a watched server keeps exiting or stays stopped.
  */
 export const awaitPeers = async (wait: PeerWait, awaited: () => Promise<string | undefined>, watched?: Watched): Promise<void> => {
-  const begunAt = performance.now();
+  let checkedAt = performance.now();
   const checks = watched?.nodes.map((node) => exitCheck(node, watched.service)) ?? [];
-  for (let checkedAt = begunAt; ;) {
+  const look = async (): Promise<true | undefined> => {
     wait.signal.throwIfAborted();
     const missing = await awaited().catch((error: unknown) => {
       if (error instanceof NodeNotAnswering) return error.message;
       throw error;
     });
-    if (missing === undefined) return;
+    if (missing === undefined) return true;
     wait.onProgress(missing);
     if (performance.now() - checkedAt >= CHECK_SERVICES_MS) {
       await Promise.all(checks.map((check) => check()));
       checkedAt = performance.now();
     }
-    await sleep(Math.min(Math.max(50, (performance.now() - begunAt) / 40), 3_000));
-  }
+    return undefined;
+  };
+  await waitFor(look, { intervalMs: (waitedMs) => Math.min(Math.max(50, waitedMs / 40), 3_000) });
 };
 
 const exitCheck = ({ name, machine }: EngineNode, service: string): (() => Promise<void>) => {

@@ -1,6 +1,7 @@
 import { randomUUID } from 'node:crypto';
 import { jsonEvent, NO_STREAM, UnknownError, WrongExpectedVersionError } from '@eventstore/db-client';
 import { EventStoreUnavailable, POSITION_START, PositionLost, type Position, type ReadAllOptions } from '@holdfast/domain';
+import pLimit from 'p-limit';
 import { toJsonb, type Sql } from '../event-store-support/index.js';
 import { missingEvent, ReadFailed, type Connection, type StoredEvent } from './connection.js';
 
@@ -35,7 +36,7 @@ export const positionOf = ({ position, id }: StoredEvent): Position => `${positi
  */
 export class FactIndex {
   private origin: StoredEvent | undefined;
-  private running: Promise<unknown> = Promise.resolve();
+  private readonly inTurn = pLimit(1);
   private queued: Promise<string> | undefined;
 
   constructor(
@@ -90,12 +91,10 @@ export class FactIndex {
 
   /** Returns the index's id. Callers share the next run; the one in progress may have begun before their append. */
   private catchUp(): Promise<string> {
-    this.queued ??= this.running.then(() => {
+    this.queued ??= this.inTurn(() => {
       this.queued = undefined;
       return this.follow();
     });
-    // The callers of a run get its error.
-    this.running = this.queued.catch(() => undefined);
     return this.queued;
   }
 

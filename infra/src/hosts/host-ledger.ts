@@ -15,6 +15,7 @@ import {
   type RegisteredHost,
 } from '@holdfast/domain';
 import { v4 } from 'uuid';
+import pLimit from 'p-limit';
 
 const ATTEMPTS_MAX = 10;
 /** A list of all hosts must leave most connections of the pool to others. */
@@ -29,7 +30,7 @@ export interface HostHistory {
 
 /** Hosts' streams: read from snapshots, and changed by decisions of the domain. */
 export class HostLedger {
-  private listing: Promise<unknown> = Promise.resolve();
+  private readonly inTurn = pLimit(1);
   private nextListing: Promise<RegisteredHost[]> | undefined;
 
   constructor(private readonly store: EventStore) {}
@@ -45,8 +46,7 @@ export class HostLedger {
       this.nextListing = undefined;
       return this.readAll();
     };
-    this.nextListing ??= this.listing.then(begin, begin);
-    this.listing = this.nextListing;
+    this.nextListing ??= this.inTurn(begin);
     return this.nextListing;
   }
 

@@ -11,6 +11,7 @@ import {
   type OperationAcceptedData,
   type PlannedHost,
 } from '@holdfast/domain';
+import pLimit from 'p-limit';
 import { HostLedger } from './host-ledger.js';
 
 /** A process that reserved hosts and has not accepted its operation within this time has died. */
@@ -31,7 +32,7 @@ export const isReservationHeld = async (store: EventStore, { operationId, reserv
 };
 
 /** One at a time in a process: two operations that each got some of their hosts would both have to plan again. */
-let turn: Promise<unknown> = Promise.resolve();
+const inTurn = pLimit(1);
 
 /**
  * Reserves the hosts that an operation's plan names, and then accepts the operation. Throws HostTaken.
@@ -54,9 +55,7 @@ export const withHostsReserved = <T>(store: EventStore, facts: readonly NewFact[
       throw error;
     }
   };
-  const result = turn.then(work, work);
-  turn = result;
-  return result;
+  return inTurn(work);
 };
 
 const reserve = async (store: EventStore, ledger: HostLedger, { hostId }: PlannedHost, operationId: string, meta: FactMetadata): Promise<void> => {

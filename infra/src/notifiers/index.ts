@@ -9,6 +9,7 @@ import { Duplex } from 'node:stream';
 import { channelReference, NotificationRefused, type Notification, type Notifier, type Secrets } from '@holdfast/domain';
 import ipaddr from 'ipaddr.js';
 import { createTransport } from 'nodemailer';
+import pLimit from 'p-limit';
 import { webhookKeyOf, type NotificationSettings } from '../configuration/index.js';
 import { inNetworks, within } from '../networks/index.js';
 
@@ -35,7 +36,7 @@ export class DestinationRefused extends Error {
 /** The channels that projects add. They reach only public addresses and the allowed networks, so that they cannot be used to probe Holdfast's own network. */
 export class ProjectChannels {
   private readonly isAllowed: (address: string) => boolean;
-  private lastLookup: Promise<unknown> = Promise.resolve();
+  private readonly inTurn = pLimit(1);
 
   constructor(
     private readonly secrets: Pick<Secrets, 'get' | 'put' | 'destroy'>,
@@ -87,9 +88,7 @@ export class ProjectChannels {
   private resolveInTurn(host: string): Promise<LookupAddress[]> {
     if (isIP(host) !== 0) return this.resolve(host);
     const askedAt = performance.now();
-    const found = this.lastLookup.then(() => (performance.now() - askedAt < TIMEOUT_MS ? this.resolve(host) : Promise.reject(new Error('DNS queue timed out.'))));
-    this.lastLookup = Promise.allSettled([found]);
-    return found;
+    return this.inTurn(() => (performance.now() - askedAt < TIMEOUT_MS ? this.resolve(host) : Promise.reject(new Error('DNS queue timed out.'))));
   }
 }
 

@@ -1,5 +1,5 @@
 import { DeleteObjectCommand, DeleteObjectsCommand, type S3Client } from '@aws-sdk/client-s3';
-import { inBatches, REQUESTS_AT_ONCE } from './limits.js';
+import { requestEach, REQUESTS_AT_ONCE } from './limits.js';
 import { statusOf } from './object-lock.js';
 import type { Version } from './version-listing.js';
 
@@ -18,7 +18,7 @@ export class Deletions {
   /** Returns the keys for which the service has reported a delete marker. Throws the first refusal. */
   async deleteAll(versions: readonly Version[]): Promise<string[]> {
     const { left, marked } = await this.tryTogether(versions);
-    await inBatches(left, async ({ Key = '', VersionId }) => {
+    await requestEach(left, async ({ Key = '', VersionId }) => {
       if ((await this.client.send(new DeleteObjectCommand({ Bucket: this.bucket, Key, VersionId }))).DeleteMarker === true) marked.push(Key);
     });
     return marked;

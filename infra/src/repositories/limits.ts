@@ -1,3 +1,5 @@
+import pLimit from 'p-limit';
+
 // A repository's answers are not trusted: one server or node must not exhaust a worker that serves all clusters.
 // The first two are for listings that are held in memory. The log is listed page by page, and has no limit.
 export const NAMES_MAX = 1_000_000;
@@ -24,8 +26,10 @@ export const readAtMost = async (stream: AsyncIterable<Buffer>, bytesMax: number
 export const REQUESTS_AT_ONCE = 16;
 const PAGES_AT_ONCE = 3;
 
-export const inBatches = async <T>(items: readonly T[], request: (item: T) => Promise<unknown>): Promise<void> => {
-  for (let at = 0; at < items.length; at += REQUESTS_AT_ONCE) await Promise.all(items.slice(at, at + REQUESTS_AT_ONCE).map(request));
+/** Drops the waiting requests when one fails. */
+export const requestEach = async <T>(items: readonly T[], request: (item: T) => Promise<unknown>): Promise<void> => {
+  const limit = pLimit(REQUESTS_AT_ONCE);
+  await limit.map(items, request).finally(limit.clearQueue);
 };
 
 /** Works on a few pages while the next is read. No work goes on after it has thrown. */

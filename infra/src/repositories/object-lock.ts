@@ -7,7 +7,7 @@ import {
   HeadObjectCommand, PutObjectRetentionCommand, S3ServiceException, UploadPartCopyCommand, type CompletedPart, type ObjectLockRetention, type S3Client,
 } from '@aws-sdk/client-s3';
 import { MANIFEST, type ObjectLock } from '@holdfast/domain';
-import { inBatches, ListingTooLong } from './limits.js';
+import { requestEach, ListingTooLong } from './limits.js';
 import type { Version } from './version-listing.js';
 
 /** A lock may fall this far short of `fromNowMs` before it is extended, since each extension is a request. */
@@ -107,7 +107,7 @@ export class ObjectLocks {
       findings.problems.push(problem);
     }
     for (const key of unlisted) this.known.delete(key);
-    await inBatches(due, ({ original, lock }) => this.lock(original, lock).catch(noting(findings)));
+    await requestEach(due, ({ original, lock }) => this.lock(original, lock).catch(noting(findings)));
     await this.uncoverAll(covered, findings);
   }
 
@@ -122,10 +122,10 @@ export class ObjectLocks {
     const due = open.filter(({ key }) => !expired.has(key)).flatMap(dueOf);
     const over = open.filter((history) => expired.has(history.key) && untilOf(history) <= this.now() && !covered.has(history));
     const problemsBefore = findings.problems.length;
-    await inBatches(due, ({ original, lock }) => this.lock(original, lock, care.aheadMs).catch(noting(findings)));
+    await requestEach(due, ({ original, lock }) => this.lock(original, lock, care.aheadMs).catch(noting(findings)));
     const areAllLocked = findings.problems.length === problemsBefore;
     await this.uncoverAll([...covered], findings);
-    await inBatches(over, async ({ key, original, others }) => {
+    await requestEach(over, async ({ key, original, others }) => {
       if ((await this.deleteUnlocked([original, ...others]).catch(noting(findings)))?.length === 0) care.onRemoved(key);
     });
     return { asked: due.length + over.length, areAllLocked };
@@ -134,7 +134,7 @@ export class ObjectLocks {
   /** Deletes the versions that are not locked. Returns when the locks of the others end. */
   async deleteUnlocked(versions: readonly Version[]): Promise<number[]> {
     const ends: number[] = [];
-    await inBatches(versions, async (version) => {
+    await requestEach(versions, async (version) => {
       const untilMs = this.knownEnd(version) > this.now() ? this.knownEnd(version) : Number((await this.retentionOf(version)).RetainUntilDate ?? 0);
       if (untilMs > this.now()) return void ends.push(untilMs);
       await this.delete(version);
@@ -160,7 +160,7 @@ export class ObjectLocks {
 
   private async uncoverAll(covered: readonly History[], findings: Findings): Promise<void> {
     findings.uncovered += covered.length;
-    await inBatches(covered, (history) => this.uncover(history).catch(noting(findings)));
+    await requestEach(covered, (history) => this.uncover(history).catch(noting(findings)));
   }
 
   private extensionOf({ LastModified }: Version, { fromWriteMs, fromNowMs }: ObjectLock, lockedUntilMs: number, aheadMs = 0): number | undefined {
@@ -218,7 +218,7 @@ export class ObjectLocks {
     const upload = { ...target, UploadId: (await this.client.send(new CreateMultipartUploadCommand(target))).UploadId };
     try {
       const Parts: CompletedPart[] = [];
-      await inBatches(Array.from({ length: Math.ceil(Size / partBytes) }, (_, index) => index), async (index) => {
+      await requestEach(Array.from({ length: Math.ceil(Size / partBytes) }, (_, index) => index), async (index) => {
         const CopySourceRange = `bytes=${index * partBytes}-${Math.min(Size, (index + 1) * partBytes) - 1}`;
         const { CopyPartResult } = await this.client.send(new UploadPartCopyCommand({ ...upload, CopySource, CopySourceRange, PartNumber: index + 1 }));
         Parts[index] = { PartNumber: index + 1, ETag: CopyPartResult?.ETag };

@@ -1,46 +1,20 @@
 import { addAbortListener } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Command, CommandResult, Machine } from '@holdfast/domain';
-import { CommandFailed } from '@holdfast/domain';
+import { CommandFailed, waitOn, type WaitLimit, type WaitOptions } from '@holdfast/domain';
 
-/** Short, because writes are paused during every wait of a switchover. One query takes well under 1 ms. */
-export const POLL_INTERVAL_MS = 5;
+export { POLL_INTERVAL_MS } from '@holdfast/domain';
 
 /** Work whose time grows with the data is given up when it has shown no progress for this long. See engines/README.md. */
 export const STALL_MS = 60 * 60_000;
 /** For commands whose time grows with the data: 24 days, about the longest timer that Node has. */
 export const LONGEST_MS = 24 * 24 * 60 * 60_000;
 
-export interface WaitOptions {
-  readonly timeoutMs: number;
-  readonly intervalMs?: number;
-  readonly signal?: AbortSignal;
-  /** Called at the timeout. If the work has made progress, the timeout starts again. */
-  readonly hasProgressed?: () => Promise<boolean> | boolean;
-  /** Creates the timeout error; may inspect the node first. */
-  readonly onTimeout: () => Promise<Error> | Error;
-}
+/** `waitOn` with the clock of this process. The signal also ends a pause. */
+export const waitFor = <T>(look: () => Promise<T | undefined>, options: WaitOptions): Promise<T> =>
+  waitOn({ nowMs: () => performance.now(), sleep: (ms) => sleep(ms, undefined, options.signal ? { signal: options.signal } : {}) }, look, options);
 
-/**
- * Polls `look` and returns its first result other than undefined.
- *
- * @throws the error from `onTimeout`, the signal's reason when it is aborted, or any error from `look`.
- */
-export const waitFor = async <T>(look: () => Promise<T | undefined>, options: WaitOptions): Promise<T> => {
-  let deadline = performance.now() + options.timeoutMs;
-  for (;;) {
-    options.signal?.throwIfAborted();
-    const seen = await look();
-    if (seen !== undefined) return seen;
-    if (performance.now() >= deadline) {
-      if ((await options.hasProgressed?.()) !== true) throw await options.onTimeout();
-      deadline = performance.now() + options.timeoutMs;
-    }
-    await sleep(options.intervalMs ?? POLL_INTERVAL_MS, undefined, options.signal ? { signal: options.signal } : {});
-  }
-};
-
-type Limit = Required<Pick<WaitOptions, 'timeoutMs' | 'hasProgressed'>>;
+type Limit = Required<Pick<WaitLimit, 'timeoutMs' | 'hasProgressed'>>;
 
 /** A limit for work that counts its progress. */
 export const whileChanging = (read: () => Promise<unknown>, timeoutMs = STALL_MS): Limit => {

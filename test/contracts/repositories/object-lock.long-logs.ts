@@ -15,7 +15,7 @@ import { jest } from '@jest/globals';
 import { ArchivedLog } from '@holdfast/activities';
 import type { Backup, LogScope, ObjectLock, RepositoryAccess } from '@holdfast/domain';
 import { withBucket, type Bucket } from '../../../infra/src/repositories/bucket.js';
-import { inBatches } from '../../../infra/src/repositories/limits.js';
+import { requestEach } from '../../../infra/src/repositories/limits.js';
 import { ObjectLocks, type KnownLocks } from '../../../infra/src/repositories/object-lock.js';
 import { readPlace } from '../../../infra/src/repositories/place.js';
 import { ArchiveWatch } from '../../../services/worker/src/background/backups/archive-watch.js';
@@ -65,7 +65,7 @@ class Scene {
   }
 
   write(names: readonly string[]): Promise<void> {
-    return inBatches(names, (name) => this.s3.client.send(new PutObjectCommand({ ...this.about(name), Body: 'log' })));
+    return requestEach(names, (name) => this.s3.client.send(new PutObjectCommand({ ...this.about(name), Body: 'log' })));
   }
 
   hide(name: string): Promise<unknown> {
@@ -80,7 +80,7 @@ class Scene {
 
   async lockedDays(names: readonly string[]): Promise<number[]> {
     const days = new Set<number>();
-    await inBatches(names, async (name) => {
+    await requestEach(names, async (name) => {
       const { Retention } = await this.s3.client.send(new GetObjectRetentionCommand(this.about(name)));
       days.add(Math.round((Number(Retention?.RetainUntilDate) - Date.now()) / DAY_MS));
     });

@@ -4,6 +4,7 @@ import type { BackupProgressNote } from '@holdfast/domain';
 import type { StepContext } from '@holdfast/workflows/contracts';
 import { Context } from '@temporalio/activity';
 import { ApplicationFailure } from '@temporalio/common';
+import pLimit from 'p-limit';
 import type { BackupAccess } from './backup-access.js';
 import { ATTEMPTS_MAX } from './backup-checks.js';
 import { toApplicationFailure } from '../calls/failures.js';
@@ -16,7 +17,7 @@ const LOST_CONTACT: readonly unknown[] = ['machine-unreachable', 'node-not-answe
 
 export class BackupWork {
   private hasFailedOnNode = false;
-  private saving: Promise<unknown> = Promise.resolve();
+  private readonly inTurn = pLimit(1);
 
   private constructor(
     private readonly access: BackupAccess,
@@ -106,9 +107,7 @@ export class BackupWork {
   /** One after the other, since shards finish side by side. */
   private async save(note: BackupProgressNote): Promise<void> {
     this.note = note;
-    const saved = this.saving.then(() => this.access.note({ [this.slot]: note }));
-    this.saving = Promise.allSettled([saved]);
-    await saved;
+    await this.inTurn(() => this.access.note({ [this.slot]: note }));
   }
 }
 

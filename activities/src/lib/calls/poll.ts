@@ -1,4 +1,4 @@
-import { WorkerStopping, type CopyProgress, type EngineNode } from '@holdfast/domain';
+import { waitOn, WorkerStopping, type CopyProgress, type EngineNode } from '@holdfast/domain';
 import { CancelledFailure, Context } from '@temporalio/activity';
 import { toApplicationFailure } from './failures.js';
 
@@ -28,13 +28,10 @@ export const showProgress = (): ((progress: CopyProgress) => void) => {
  * Polls until `look` returns no error. Throws the last error on timeout. Ends if the activity is cancelled.
  */
 export const untilContent = async (look: () => Promise<Error | undefined>, limits: { readonly timeoutMs: number; readonly intervalMs: number }): Promise<void> => {
-  const deadline = performance.now() + limits.timeoutMs;
-  for (;;) {
-    const complaint = await look();
-    if (complaint === undefined) return;
-    if (performance.now() + limits.intervalMs > deadline) throw complaint;
-    await Context.current().sleep(limits.intervalMs);
-  }
+  let complaint: Error | undefined;
+  const isContent = async (): Promise<true | undefined> => ((complaint = await look()) ? undefined : true);
+  const timer = { nowMs: () => performance.now(), sleep: (ms: number) => Context.current().sleep(ms) };
+  await waitOn(timer, isContent, { ...limits, timeoutMs: limits.timeoutMs - limits.intervalMs, onTimeout: () => complaint as Error });
 };
 
 /** Does the work for all at once, and waits for all of them when one fails: an undo must not begin while the others still act. */

@@ -31,3 +31,14 @@ it('keeps the order of work that together takes longer than its patience', async
   await jest.advanceTimersByTimeAsync(180).finally(() => jest.useRealTimers());
   expect(log).toEqual(['begin 1', 'end 1', 'begin 2', 'end 2', 'begin 3', 'end 3']);
 });
+
+it('runs so much at once, and passes a turn on only once', async () => {
+  jest.useFakeTimers();
+  const [queues, ends] = [new Queues(1000, 2), [] as (() => void)[]];
+  for (let count = 0; count < 5; count += 1) void queues.run('a', () => new Promise<void>((resolve) => ends.push(resolve)));
+  const begunAfter = (ms: number) => jest.advanceTimersByTimeAsync(ms).then(() => ends.length);
+  const begun = [await begunAfter(0), await begunAfter(1000)];
+  ends[0]?.();
+  begun.push(await begunAfter(0).finally(() => jest.useRealTimers()));
+  expect([begun, queues.lengthOf('a'), queues.lengthOf('b')]).toEqual([[2, 4, 4], 4, 0]);
+});

@@ -1,31 +1,33 @@
-interface Turn {
-  readonly begun: Promise<void>;
-  readonly running: Promise<unknown>;
-}
+import pLimit, { type LimitFunction } from 'p-limit';
 
 /** Runs the work of each key in order, within this process. A failure does not affect the work after it. */
 export class Queues {
-  private readonly last = new Map<string, Turn>();
+  private readonly queues = new Map<string, { readonly limit: LimitFunction; length: number }>();
 
   /** @param patienceMs once work has run this long, the next begins beside it */
-  constructor(private readonly patienceMs?: number) {}
+  constructor(
+    private readonly patienceMs?: number,
+    private readonly atOnce = 1,
+  ) {}
 
-  async run<T>(key: string, work: () => Promise<T>): Promise<T> {
-    const before = this.last.get(key);
-    const begun = before === undefined ? Promise.resolve() : before.begun.then(() => this.turnAfter(before.running));
-    const turn = { begun, running: before === undefined ? work() : begun.then(work) };
-    this.last.set(key, turn);
-    try {
-      return await turn.running;
-    } finally {
-      if (this.last.get(key) === turn) this.last.delete(key);
-    }
+  /** How much work runs or waits. */
+  lengthOf(key: string): number {
+    return this.queues.get(key)?.length ?? 0;
   }
 
-  private turnAfter(before: Promise<unknown>): Promise<void> {
-    return new Promise((resolve) => {
-      const timer = this.patienceMs === undefined ? undefined : setTimeout(resolve, this.patienceMs);
-      void Promise.allSettled([before]).then(() => resolve(clearTimeout(timer)));
-    });
+  async run<T>(key: string, work: () => Promise<T>): Promise<T> {
+    const queue = this.queues.get(key) ?? { limit: pLimit(this.atOnce), length: 0 };
+    this.queues.set(key, queue);
+    queue.length += 1;
+    const endTurn = await new Promise<() => void>((beginTurn) => void queue.limit(() => new Promise<void>(beginTurn)));
+    const timer = this.patienceMs === undefined ? undefined : setTimeout(endTurn, this.patienceMs).unref();
+    try {
+      return await work();
+    } finally {
+      clearTimeout(timer);
+      endTurn();
+      queue.length -= 1;
+      if (queue.length === 0) this.queues.delete(key);
+    }
   }
 }

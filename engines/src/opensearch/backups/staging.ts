@@ -1,7 +1,7 @@
 // The folders on the members through which snapshots pass on their way to and from the cluster's repository.
-import { setTimeout as sleep } from 'node:timers/promises';
 import { bytesInWords, type BackupJob, type Command, type EngineNode, type StoredObject, type TransferOptions } from '@holdfast/domain';
 import { allEnded } from '@holdfast/infra/waiting';
+import { waitFor } from '@holdfast/infra/waiting';
 import { clusterOf } from '../../kit/backup-cluster.js';
 import { clearWorkspace, inResumedWorkspace, marked, NoRoomForBackup, requireResources } from '../../kit/backup-workspace.js';
 import { isOnLoopback } from '../../kit/connection-checks.js';
@@ -34,10 +34,11 @@ export const adminApi =
 
 /** Unlike a wait for peers, it ends when the server stops answering, so that a later attempt takes over. */
 export const pollUntil = async ({ signal }: BackupJob, isDone: () => Promise<boolean>): Promise<void> => {
-  for (let pauseMs = 100; !(await isDone()); pauseMs = Math.min(1.2 * pauseMs, 3_000)) {
-    await sleep(pauseMs);
+  const look = async (): Promise<true | undefined> => {
     signal.throwIfAborted();
-  }
+    return (await isDone()) || undefined;
+  };
+  await waitFor(look, { intervalMs: (waitedMs) => Math.min(100 + waitedMs / 5, 3_000) });
 };
 
 export const requireRoom = async (node: EngineNode, bytes: number): Promise<void> => {

@@ -6,6 +6,7 @@ import {
 } from '@holdfast/domain';
 import { readIfThere } from '@holdfast/infra/machine-files';
 import { unlessAborted } from '@holdfast/infra/waiting';
+import pLimit from 'p-limit';
 import { quoteConninfo } from '../configuration.js';
 import { LAYOUT, pathOn } from '../layout.js';
 import { TOOL_TIMEOUT_MS } from '../server.js';
@@ -100,10 +101,9 @@ export const ensureOwnRole = async (target: Link, role: string): Promise<void> =
 };
 
 const linkOf = (job: Job, side: Side, send: Link['run']): Link => {
-  let previous: Promise<unknown> = Promise.resolve();
+  const inTurn = pLimit(1);
   const run: Link['run'] = (sql, columns) => {
-    const sent = previous.then(() => send(sql, columns));
-    previous = Promise.allSettled([sent]);
+    const sent = inTurn(() => send(sql, columns));
     return unlessAborted(sent, job.signal).catch((error: unknown) => {
       throw failureOf(job, side, error);
     });

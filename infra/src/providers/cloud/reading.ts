@@ -1,5 +1,5 @@
 // Reading from a cloud that changes meanwhile: polls and paged lists.
-import { CloudUnavailable } from '@holdfast/domain';
+import { CloudUnavailable, waitOn } from '@holdfast/domain';
 import type { CloudTime } from './cloud-access.js';
 
 export interface Polling {
@@ -14,12 +14,12 @@ export interface Polling {
 /** Looks at once, then after growing pauses, until `look` returns something. Throws CloudUnavailable when it gives up. */
 export const poll = async <T>(time: CloudTime, polling: Polling, look: () => Promise<T | undefined>): Promise<T> => {
   const { what, patienceMs, firstPauseMs = 1000, longestPauseMs = 10_000 } = polling;
-  for (let waitedMs = 0, pauseMs = firstPauseMs; ; waitedMs += pauseMs, pauseMs = Math.min(pauseMs * 1.5, longestPauseMs)) {
-    const found = await look();
-    if (found !== undefined) return found;
-    if (waitedMs >= patienceMs) throw new CloudUnavailable(`Gave up waiting for ${what} after ${Math.round(patienceMs / 1000)} s.`);
-    await time.sleep(pauseMs);
-  }
+  let pausedMs = 0;
+  return waitOn({ nowMs: () => pausedMs, sleep: (ms) => time.sleep(ms).then(() => (pausedMs += ms)) }, look, {
+    timeoutMs: patienceMs,
+    intervalMs: (waitedMs) => Math.min(firstPauseMs + waitedMs / 2, longestPauseMs),
+    onTimeout: () => new CloudUnavailable(`Gave up waiting for ${what} after ${Math.round(patienceMs / 1000)} s.`),
+  });
 };
 
 export interface Page<T> {

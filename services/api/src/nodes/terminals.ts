@@ -7,6 +7,7 @@ import { isNestedTooDeeply, TOO_DEEP } from '@holdfast/domain/grammar';
 import { Inject, Injectable } from '@nestjs/common';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { z } from 'zod';
+import pLimit from 'p-limit';
 import { allows, SEE_ADMINISTRATOR } from '../access/permissions.js';
 import { API_DEPENDENCIES, type ApiDependencies } from '../api-dependencies.js';
 import { refuseShellWithSharedLogin } from '../backups/shared-login.js';
@@ -123,8 +124,7 @@ export class Terminals {
 class TerminalConnection {
   private readonly key: TerminalKey;
   /** Input goes to the worker in order, once the terminal is open. */
-  private written: Promise<unknown> = Promise.resolve();
-  private waiting = 0;
+  private readonly input = pLimit(1);
   private heardAt = performance.now();
 
   constructor(
@@ -139,7 +139,7 @@ class TerminalConnection {
 
   async run(isStillValid: () => Promise<boolean>): Promise<void> {
     const opened = this.admitted.query.resume === undefined ? this.open() : Promise.resolve();
-    this.written = Promise.allSettled([opened]);
+    void this.input(() => Promise.allSettled([opened]));
     this.socket.on('pong', () => (this.heardAt = performance.now()));
     // A client can ignore the end of its connection and go on sending, when nothing checks its rights any more.
     this.socket.on('message', (data: Buffer) => this.isConnected && this.inTurn(() => this.write(data)));
@@ -206,12 +206,8 @@ class TerminalConnection {
   }
 
   private inTurn(work: () => Promise<unknown>): void {
-    if (this.waiting >= MESSAGES_WAITING_MAX) return this.socket.close(1008, 'Too many messages are waiting.');
-    this.waiting += 1;
-    this.written = this.written
-      .then(work)
-      .catch((error: unknown) => this.send({ problem: toProblem(error)?.detail ?? 'The message is not JSON.' }))
-      .finally(() => (this.waiting -= 1));
+    if (this.input.pendingCount >= MESSAGES_WAITING_MAX) return this.socket.close(1008, 'Too many messages are waiting.');
+    this.input(work).catch((error: unknown) => this.send({ problem: toProblem(error)?.detail ?? 'The message is not JSON.' }));
   }
 
   private write(data: Buffer): Promise<null> {

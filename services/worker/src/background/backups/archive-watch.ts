@@ -1,11 +1,10 @@
-import { ArchivedLog, ArchiveIndex, type ArchiveCheck, type ArchiveDriver, type ArchiveLimits, type CheckedArchive } from '@holdfast/activities';
+import { ArchivedLog, ArchiveIndex, Queues, type ArchiveCheck, type ArchiveDriver, type ArchiveLimits, type CheckedArchive } from '@holdfast/activities';
 import type { Backup, LogSweep, NameRange } from '@holdfast/domain';
-import { Turns } from './turns.js';
 
 /** Only a whole listing shows that somebody has deleted old objects. */
 const WHOLE_INTERVAL_MS = 24 * 3_600_000;
 /** A worker that starts reads every archive. Each long listing holds a page in memory. */
-const LONG_LISTINGS = new Turns(2, 5 * 60_000);
+const LONG_LISTINGS = new Queues(5 * 60_000, 2);
 
 /** Checks the archived log of one repository, and decides when to list all of it again. */
 export class ArchiveWatch {
@@ -37,7 +36,7 @@ export class ArchiveWatch {
       this.wholeAtMs = performance.now() + WHOLE_INTERVAL_MS;
     }
     if (this.removed.length > 0) this.index.reopen(this.removed.splice(0));
-    const checked = await this.index.check({ listPage, kept: isLocked ? () => Promise.resolve([]) : kept, inTurn: (work) => LONG_LISTINGS.take(work) });
+    const checked = await this.index.check({ listPage, kept: isLocked ? () => Promise.resolve([]) : kept, inTurn: (work) => LONG_LISTINGS.run('all', work) });
     this.last = { ...(isLocked && { log: checked.log }), settled: this.index.ranges() };
     return checked;
   }

@@ -1,4 +1,4 @@
-import { findDriver } from '@holdfast/activities';
+import { findDriver, Queues } from '@holdfast/activities';
 import { findNode, presentQuery, type ExistingCluster, type ServerAddress, type SqlAdministration, type SqlNodeCalls } from '@holdfast/domain';
 import type { CallHandlers } from '@holdfast/infra/relay';
 import { serverAndLogin } from '../../shared/node-probe.js';
@@ -12,17 +12,13 @@ type Ask<Answer> = (driver: SqlAdministration, server: ServerAddress, login: Par
 
 /** Answers the API's calls about databases, users and queries. */
 export const sqlHandlers = ({ engines, secrets }: Pick<SamplerParts, 'engines' | 'secrets'>, ifWatched: IfWatched): Pick<CallHandlers, keyof SqlNodeCalls> => {
-  /** By queue: the calls that run or wait. */
-  const queues = new Map<string, Set<Promise<unknown>>>();
+  const queues = new Queues();
   const ask = <Answer>({ clusterId, nodeId }: { clusterId: string; nodeId: string }, work: Ask<Answer>, queue = nodeId): Promise<Answer> | undefined =>
     ifWatched(clusterId, async (cluster) => {
       const [node, driver] = [findNode(cluster, nodeId), findDriver(engines, cluster)?.sql];
       if (node === undefined || driver === undefined) throw new Error('This worker cannot read its databases, users and queries.');
-      const calls = queues.get(queue) ?? new Set();
-      if (calls.size >= WAITING_PER_NODE_MAX) throw new Error('Too many requests are waiting for it. Try again.');
-      const call = Promise.allSettled(calls).then(async () => work(driver, ...(await serverAndLogin(secrets, cluster, node))));
-      queues.set(queue, calls.add(call));
-      return call.finally(() => calls.delete(call) && calls.size === 0 && queues.delete(queue));
+      if (queues.lengthOf(queue) >= WAITING_PER_NODE_MAX) throw new Error('Too many requests are waiting for it. Try again.');
+      return queues.run(queue, async () => work(driver, ...(await serverAndLogin(secrets, cluster, node))));
     });
   return {
     listDatabases: (request) => ask(request, (driver, ...at) => driver.databases(...at, request.page)),
