@@ -7,8 +7,8 @@ import {
 import { PRIMARY_LOST, type EndpointActivities, type MigrationActivities, type StepContext } from '@holdfast/workflows/contracts';
 import { cancelMigration } from '@holdfast/workflows/operations';
 import { Context } from '@temporalio/activity';
-import { engineNode, ensureCredentials, findAuthority, hasServed, providerFor, type ClusterAccess, type OpenCluster } from './lib/cluster/cluster-access.js';
-import { driverFor } from './lib/cluster/engine-drivers.js';
+import { engineNode, hasServed, type ClusterAccess, type OpenCluster } from './lib/cluster/cluster-access.js';
+import { DRAIN_MS, openWithoutLock } from './lib/copies/both-sides.js';
 import { ConditionNotMet, presentable, problemOf, Refused } from './lib/calls/failures.js';
 import { whilePrimaryLives } from './lib/failover/lost-node.js';
 import { judgeComparison, summarize, type Ending } from './lib/copies/migration-comparison.js';
@@ -23,8 +23,6 @@ export interface MigrationPorts extends ProgressPorts {
   readonly whyNotSource: (address: string, port: number) => Promise<string | undefined>;
 }
 
-/** Past this, a cut-over is given up and the source takes writes again. */
-const DRAIN_MS = 5_000;
 /** How long clients wait while an undo tries to restore replication: it begins tries for `retryMs`, and ends the last at `limitMs`. */
 const TURN_BACK = { retryMs: 5_000, pauseMs: 250, limitMs: 20_000 };
 
@@ -269,11 +267,8 @@ const adviceWithoutPrimary = (name: string): string =>
 
 /** Reads the state of the replication without a lock. What keeps it from being read is its `problem`. */
 export const observeMigration = async (ports: Pick<ClusterAccess, 'secrets' | 'drivers'>, cluster: ExistingCluster, writer: Side, signal: AbortSignal): Promise<ReplicationReading> => {
-  const { secrets, drivers } = ports;
   try {
-    const [engine, provider] = [driverFor(drivers.engines, cluster), providerFor(drivers, cluster.provider)];
-    const open = { cluster, engine, provider, fencing: {}, silentIds: async () => [], authority: (await findAuthority(secrets, cluster))?.certificate };
-    const credentials = await ensureCredentials(secrets, cluster.id, () => Promise.resolve(cluster), { logins: cluster.logins });
+    const { open, credentials } = await openWithoutLock(ports, cluster);
     const { migrator, job } = await migrationJobOf(open, ports, { credentials, signal, log: () => undefined });
     return await migrator.observe(job, writer);
   } catch (error) {

@@ -17,12 +17,11 @@ import { isGone, type ClusterAccess } from './lib/cluster/cluster-access.js';
 import { ConditionNotMet, problemOf, Refused } from './lib/calls/failures.js';
 import { waiveLease } from './lib/failover/leases.js';
 import { isLost, unlessLost } from './lib/failover/lost-node.js';
+import { DRAIN_MS } from './lib/copies/both-sides.js';
 import { expectNoLostSwitch } from './lib/copies/lost-switch.js';
 import { expectPassed, listed } from './lib/copies/upgrade-findings.js';
 import { openUpgrade, upgradeJobOf, upgradeNodesOf, type OpenUpgrade } from './lib/copies/upgrade-job.js';
 
-/** Past this, a switch is given up and the serving nodes take writes again. */
-const DRAIN_MS = 5_000;
 /** How long clients or a failover wait for work that needs the standby nodes. */
 const STANDBY_MS = 20_000;
 const OTHER: Readonly<Record<UpgradeSide, UpgradeSide>> = { old: 'new', new: 'old' };

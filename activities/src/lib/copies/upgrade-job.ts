@@ -14,20 +14,11 @@ import {
 } from '@holdfast/domain';
 import type { StepContext } from '@holdfast/workflows/contracts';
 import { Context } from '@temporalio/activity';
-import {
-  claimedNode,
-  engineNode,
-  engineNodes,
-  ensureCredentials,
-  findAuthority,
-  nodesInReach,
-  providerFor,
-  type ClusterAccess,
-  type OpenCluster,
-} from '../cluster/cluster-access.js';
-import { driverFor, partOf } from '../cluster/engine-drivers.js';
+import { claimedNode, engineNode, engineNodes, nodesInReach, type ClusterAccess, type OpenCluster } from '../cluster/cluster-access.js';
+import { partOf } from '../cluster/engine-drivers.js';
 import { presentable } from '../calls/failures.js';
 import { cancellationSignal } from '../calls/poll.js';
+import { openWithoutLock, type Access } from './both-sides.js';
 import { reversePortOf } from './reverse-port.js';
 
 /** A cluster's live upgrade, ready for its driver. No machine has been asked yet. */
@@ -84,32 +75,13 @@ export const upgradeJobOf = async ({ call, serving, standby, side }: OpenUpgrade
 };
 
 /** Only for reading. */
-export const openUpgradeWithoutLock = async (
-  { secrets, drivers }: Pick<ClusterAccess, 'secrets' | 'drivers'>,
-  cluster: ExistingCluster,
-  id: string,
-  signal: AbortSignal,
-): Promise<OpenUpgrade> => {
-  const [engine, provider] = [driverFor(drivers.engines, cluster), providerFor(drivers, cluster.provider)];
-  const open: OpenCluster = {
-    cluster,
-    engine,
-    provider,
-    fencing: {},
-    silentIds: async () => [],
-    authority: (await findAuthority(secrets, cluster))?.certificate,
-  };
-  const credentials = await ensureCredentials(secrets, cluster.id, () => Promise.resolve(cluster), { logins: cluster.logins });
+export const openUpgradeWithoutLock = async (access: Access, cluster: ExistingCluster, id: string, signal: AbortSignal): Promise<OpenUpgrade> => {
+  const { open, credentials } = await openWithoutLock(access, cluster);
   return upgradeOf(open, { id, credentials, signal, log: () => undefined });
 };
 
 /** Reads the state of the replication without a lock. What keeps it from being read is its `problem`. */
-export const observeUpgrade = async (
-  access: Pick<ClusterAccess, 'secrets' | 'drivers'>,
-  cluster: ExistingCluster,
-  id: string,
-  signal: AbortSignal,
-): Promise<ReplicationReading> => {
+export const observeUpgrade = async (access: Access, cluster: ExistingCluster, id: string, signal: AbortSignal): Promise<ReplicationReading> => {
   try {
     const opened = await openUpgradeWithoutLock(access, cluster, id, signal);
     return await opened.upgrader.observe(await upgradeJobOf(opened, []), opened.side);

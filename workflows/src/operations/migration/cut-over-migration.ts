@@ -3,7 +3,7 @@ import { traitsOf } from '@holdfast/engines/specs';
 import { operation, type RunbookGiven, type RunbookSummary } from '../../lib/operation.js';
 import { conflict } from '../../lib/plan-operation.js';
 import { ONLY_READS } from '../shared/common-steps.js';
-import { ALLOW_DIFFERENCES, eraseCopy, handOver, holdWrites, migrationOf, SOURCE_IS_GONE, sourceOf, switchWrites, unlessEqual, unlessIn } from '../shared/copies/migration-steps.js';
+import { ALLOW_DIFFERENCES, eraseCopy, HOLD_WRITES, migrationOf, SOURCE_IS_GONE, sourceOf, switchLive, switchWrites, unlessEqual, unlessIn } from '../shared/copies/migration-steps.js';
 
 /**
  * Moves the writes from the source to the cluster. Whatever fails before `switch` lets the source take writes again, and nothing is lost. The source replicates from
@@ -52,8 +52,7 @@ const NO_WAY_BACK = 'None: writes to the cluster are not replicated to the sourc
 const live = (given: RunbookGiven, hasWayBack: boolean, accept: readonly string[]): Summary => {
   const { name, engine } = given.cluster;
   const { comparison } = migrationOf(given.cluster);
-  const position = handOver(given, 'source', { reverse: hasWayBack, accept });
-  switchWrites(given, 'target', () => ({ type: 'MigrationCutOver', position: position.result, hasWayBack }));
+  switchLive(given, 'source', { reverse: hasWayBack, accept }, (position) => ({ type: 'MigrationCutOver', position, hasWayBack }));
   return {
     writePauseMs: 1_000,
     dataAtRisk: comparison?.differingTables === 0 ? `Nothing that is migrated: the rows were equal at ${comparison.at}.` : 'Whatever differs between the source and the cluster.',
@@ -79,7 +78,7 @@ const offline = (given: RunbookGiven, accept: readonly string[]): Summary => {
   step('check', { title: `Check ${source} again, and that ${cluster.name} is still empty.`, nodes, deadline: '5m', do: ({ migration }) => migration.validateMigration([...accepted, ...accept]), noUndo: ONLY_READS });
   // Listed before the fence, so that an undo lets clients write again before it removes the copy, which takes time.
   step('clear-target', { title: `Clean up any earlier attempt on ${cluster.name}.`, nodes, deadline: '5m', do: ({ migration }) => migration.cleanUpSide('target'), undo: eraseCopy(cluster) });
-  holdWrites(given);
+  step('hold-writes', HOLD_WRITES);
   step('fence-source', {
     title: `Block writes on ${source}.`,
     nodes,

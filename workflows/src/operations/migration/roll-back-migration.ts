@@ -2,7 +2,7 @@ import { servingPrimaryOf, type ClusterShape } from '@holdfast/domain';
 import { operation } from '../../lib/operation.js';
 import { conflict } from '../../lib/plan-operation.js';
 import { ONLY_READS } from '../shared/common-steps.js';
-import { ALLOW_DIFFERENCES, compareBefore, handOver, LONG_COMPARISON, migrationOf, sourceOf, switchWrites, unlessEqual, unlessIn } from '../shared/copies/migration-steps.js';
+import { ALLOW_DIFFERENCES, compareBefore, LONG_COMPARISON, migrationOf, sourceOf, switchLive, switchWrites, unlessEqual, unlessIn } from '../shared/copies/migration-steps.js';
 
 /**
  * A cut-over with the sides exchanged. Afterwards the cluster replicates from the source again, and can be cut over to once more. If `switch` was skipped,
@@ -31,8 +31,7 @@ export const rollBackMigration = operation({
     }
     if (given.input.allowDifferences !== true) compareBefore(given, 'roll-back', 'Compare all rows, unless that was done in the last 24 hours.');
     const address = step('resolve-source', { title: 'Look up the address of the source.', deadline: '1m', do: ({ migration }) => migration.resolveSource(), noUndo: ONLY_READS });
-    const position = handOver(given, 'target', { reverse: true });
-    switchWrites(given, 'source', () => ({ type: 'MigrationRolledBack', position: position.result, forwardsTo: address.result }));
+    switchLive(given, 'target', { reverse: true }, (position) => ({ type: 'MigrationRolledBack', position, forwardsTo: address.result }));
     return {
       nodesTouched: [servingPrimaryOf(cluster)],
       whenLate: 'undo',

@@ -31,7 +31,7 @@ export const newNodes = (cluster: ClusterShape, places: readonly Place[], plan: 
 export const makeNodes = (
   { cluster, step }: Pick<RunbookGiven, 'cluster' | 'step'>,
   nodes: readonly ClusterNode[],
-  made: { readonly endpoint: boolean; readonly source?: RestoreSource | undefined },
+  made: { readonly endpoint: boolean; readonly source?: RestoreSource | undefined; readonly beforeMachines?: () => void },
 ): ClaimedSource | undefined => {
   const { source } = made;
   const endpoint = made.endpoint && cluster.endpointOnNodes === undefined;
@@ -59,6 +59,7 @@ export const makeNodes = (
     },
   });
   const claimed = source && claimSource({ step }, source);
+  made.beforeMachines?.();
   step('provision-machines', {
     title: `Create ${nodes.length === 1 ? '1 machine' : `${nodes.length} machines`} ${sizes}${endpoint ? ' and one for the endpoint' : ''}.`,
     nodes,

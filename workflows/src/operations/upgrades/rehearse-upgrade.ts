@@ -14,7 +14,7 @@ import { operation, type InputOf, type Resolved } from '../../lib/operation.js';
 import { conflict } from '../../lib/plan-operation.js';
 import { SIZE_FIELDS } from '../shared/fields/cloud-fields.js';
 import { HOST_FIELDS } from '../shared/fields/placement-fields.js';
-import { rehearseInPlace, rehearseLive, startCopy, type RehearsalInput } from '../shared/copies/rehearsal-steps.js';
+import { rehearseInPlace, rehearseLive, startCopy, type RehearsalInput } from './rehearse-upgrade.steps.js';
 import { deploymentOf, refuseDeployment } from '../backups/restore-backup.js';
 import { choose } from './upgrade-cluster.js';
 

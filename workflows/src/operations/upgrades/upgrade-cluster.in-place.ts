@@ -14,6 +14,7 @@ import {
 import type { VersionStep } from '../../contracts/in-place-activities.js';
 import type { Given, InputOf, RunbookGiven, RunbookSummary } from '../../lib/operation.js';
 import { conflict } from '../../lib/plan-operation.js';
+import type { NamedSteps } from '../shared/copies/switch-to-copy.js';
 import { refuseRolling, rollNodes, type RollingChange, type RollingInput } from '../shared/rolling/rolling-change.js';
 import { refuseWhileInspected } from '../clusters/stop-cluster.js';
 import { upgradeOffline } from './upgrade-cluster.offline.js';
@@ -67,7 +68,7 @@ const scopeOf = (given: Subject): Pick<RollingChange, 'nodes' | 'stops' | 'prima
 export const upgradeInPlace = (given: RunbookGiven<InPlaceInput>, method: Method, caveats: readonly string[] = []): RunbookSummary => {
   const { cluster, input } = given;
   const versions = { from: cluster.version, to: input.version };
-  check(given, versions);
+  checkData(given, versions);
   if (input.checkOnly) return { nodesTouched: [], dataAtRisk: 'Nothing: the data is only read.', undo: 'There is nothing to undo.' };
   const summary = method === 'rolling' ? roll(given, versions) : offline(given, versions);
   const warning = input.withoutBackup
@@ -76,7 +77,9 @@ export const upgradeInPlace = (given: RunbookGiven<InPlaceInput>, method: Method
   return { ...summary, warnings: [warning, ...(summary.warnings ?? []), ...caveats], undo: 'Restore a backup from before the upgrade as a new cluster.' };
 };
 
-const check = (given: RunbookGiven<InPlaceInput>, versions: VersionStep): void => {
+export type CheckStep = 'fetch-version' | 'check-data' | 'clean-up';
+
+export const checkData = (given: Subject & NamedSteps<CheckStep>, versions: VersionStep): void => {
   const { cluster, input, step, forwardStep } = given;
   const nodes = nodesLeft(given);
   const checked = (primaryOf(cluster) ?? nodes[0] ?? cluster.nodes[0]) as ClusterNode;

@@ -5,6 +5,7 @@ import type { VersionStep } from '../../contracts/in-place-activities.js';
 import type { RunbookGiven } from '../../lib/operation.js';
 import { namesOf } from '../../lib/plan-operation.js';
 import { ONLY_READS, stopNodes } from '../shared/common-steps.js';
+import type { NamedSteps } from '../shared/copies/switch-to-copy.js';
 
 type Given = Pick<RunbookGiven, 'cluster' | 'step' | 'forwardStep'>;
 
@@ -12,7 +13,10 @@ const idsOf = (nodes: readonly ClusterNode[]): string[] => nodes.map(({ id }) =>
 
 export const upgradeOffline = (given: Given, versions: VersionStep): void => {
   stopServing(given);
-  if (topologyOf(given.cluster).startsTogether) return upgradeGroup(given, versions);
+  if (topologyOf(given.cluster).startsTogether) {
+    upgradeTogether(given, versions);
+    return serveAgain(given, given.cluster.nodes, versions);
+  }
   upgradePrimary(given, versions);
   if (replicasOf(given.cluster).length > 0) upgradeReplicas(given, versions);
 };
@@ -84,7 +88,10 @@ const upgradePrimary = (given: Given, versions: VersionStep): void => {
   serveAgain(given, [primary], versions);
 };
 
-const upgradeGroup = (given: Given, versions: VersionStep): void => {
+export type ConversionStep = 'convert-data' | 'start-new-version';
+
+/** Converts and starts all nodes at once: a group, or the copy of a rehearsal. */
+export const upgradeTogether = (given: Pick<Given, 'cluster'> & NamedSteps<ConversionStep>, versions: VersionStep): void => {
   const { nodes } = given.cluster;
   given.step('convert-data', {
     title: `Make sure that version ${versions.to} can open the files.`,
@@ -101,13 +108,12 @@ const upgradeGroup = (given: Given, versions: VersionStep): void => {
     writes: 'none',
     do: async ({ engine, group, each }) => {
       await each(nodes, ({ id }) => engine.commitInPlace(id, versions));
-      await group.startGroup(idsOf(nodes));
+      await (topologyOf(given.cluster).startsTogether ? group.startGroup(idsOf(nodes)) : each(nodes, ({ id }) => engine.startNode(id)));
       return (await each(nodes, ({ id }) => engine.finishInPlace(id, versions))).find(Boolean);
     },
     // If a member is lost, a repair starts the others.
     skippable: true,
   });
-  serveAgain(given, nodes, versions);
 };
 
 const serveAgain = ({ cluster, forwardStep }: Given, nodes: readonly ClusterNode[], { to: version }: VersionStep): void => {

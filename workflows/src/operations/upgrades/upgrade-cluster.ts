@@ -22,7 +22,7 @@ import { HOST_FIELDS } from '../shared/fields/placement-fields.js';
 import { ROLLING_INPUT } from '../shared/rolling/rolling-change.js';
 import { refuseWhileInspected } from '../clusters/stop-cluster.js';
 import { IN_PLACE_FIELDS, inPlaceWithBackups, refuseInPlace, upgradeInPlace } from './upgrade-cluster.in-place.js';
-import { upgradeLive } from '../shared/copies/upgrade-live.js';
+import { upgradeLive } from './upgrade-cluster.live.js';
 import { refuseUnlessFollowing } from '../shared/copies/upgrade-switch.js';
 
 const FOR_NEW_NODES = { ...HOST_FIELDS, ...SIZE_FIELDS } as const;

@@ -1,8 +1,9 @@
 import { nextStepOf, servingPrimaryOf, type ClusterEvent, type ClusterShape, type Migration, type MigrationPhase, type Refusal, type Side } from '@holdfast/domain';
 import { NOBODY } from '../../../contracts/activity-context.js';
-import type { ClusterFact, RunbookGiven, StepResult, StepTools, StepUndo } from '../../../lib/operation.js';
+import type { ClusterFact, RunbookGiven, StepTools, StepUndo } from '../../../lib/operation.js';
 import { conflict } from '../../../lib/plan-operation.js';
 import { ONLY_READS } from '../common-steps.js';
+import { openCopy, switchToCopy, WHILE_CLIENTS_WAIT, type Opening, type Undoable } from './switch-to-copy.js';
 
 type Given = Pick<RunbookGiven, 'cluster' | 'step' | 'forwardStep'>;
 type Ending = Parameters<StepTools['migration']['compareWithSource']>[0];
@@ -62,19 +63,18 @@ export const compareBefore = ({ cluster, plan, step }: Pick<RunbookGiven, 'clust
 
 export const LONG_COMPARISON = 'A comparison reads all rows of both sides, which can take hours.';
 
-export const holdWrites = ({ step }: Given): void => {
-  step('hold-writes', {
-    title: 'Close connections to the read-write address, and hold new ones.',
-    deadline: '30s',
-    writes: 'paused',
-    isChained: true,
-    do: ({ endpoint }) => endpoint.routeEndpoint({ writesTo: NOBODY, disconnect: true }),
-    undo: { title: 'Resume routing clients.', do: ({ endpoint }) => endpoint.routeEndpoint() },
-  });
+export const HOLD_WRITES: Undoable = {
+  ...WHILE_CLIENTS_WAIT,
+  title: 'Close connections to the read-write address, and hold new ones.',
+  deadline: '30s',
+  do: ({ endpoint }) => endpoint.routeEndpoint({ writesTo: NOBODY, disconnect: true }),
+  undo: { title: 'Resume routing clients.', do: ({ endpoint }) => endpoint.routeEndpoint() },
 };
 
-/** The steps of a live cut-over or roll-back up to its point of no return. Afterwards neither side takes writes, and both have the same data. With `accept`, the prechecks are run again. */
-export const handOver = (given: Given, from: Side, { accept, ...options }: { readonly reverse: boolean; readonly accept?: readonly string[] }): StepResult<string> => {
+type LiveSwitch = { readonly reverse: boolean; readonly accept?: readonly string[] };
+
+/** The steps of a live cut-over or roll-back. With `accept`, the prechecks are run again. */
+export const switchLive = (given: Given, from: Side, { accept, ...options }: LiveSwitch, fact: (position: string) => ClusterFact): void => {
   const { cluster, step } = given;
   const nodes = [servingPrimaryOf(cluster)];
   const [giver, taker] = from === 'source' ? [sourceOf(cluster), cluster.name] : [cluster.name, sourceOf(cluster)];
@@ -88,38 +88,44 @@ export const handOver = (given: Given, from: Side, { accept, ...options }: { rea
     },
     undo: { title: 'Remove the setup for reverse replication.', do: ({ migration }) => migration.settleMigration(), skippable: true },
   });
-  holdWrites(given);
-  return step('hand-over', {
-    title: `Fence ${giver}, wait until ${taker} has its last write, and ${options.reverse ? 'reverse' : 'end'} the replication.`,
-    nodes,
-    deadline: '2m',
-    writes: 'paused',
-    isChained: true,
-    do: ({ migration }) => migration.handOver(from, options),
-    // A lost primary cannot be opened, and the failover that replaces it needs the lock.
-    undo: { title: `Allow writes on ${giver} again, and resume replicating from it.`, do: ({ migration }) => migration.takeBack(from), ...(from === 'target' && { skippable: true }) },
+  const to = from === 'source' ? 'target' : 'source';
+  switchToCopy(given, {
+    hold: HOLD_WRITES,
+    handOver: {
+      title: `Fence ${giver}, wait until ${taker} has its last write, and ${options.reverse ? 'reverse' : 'end'} the replication.`,
+      nodes,
+      deadline: '2m',
+      do: ({ migration }) => migration.handOver(from, options),
+      // A lost primary cannot be opened, and the failover that replaces it needs the lock.
+      undo: { title: `Allow writes on ${giver} again, and resume replicating from it.`, do: ({ migration }) => migration.takeBack(from), ...(from === 'target' && { skippable: true }) },
+    },
+    opening: (position) => openingOf(cluster, to, () => fact(position.result)),
   });
+  afterSwitch(given, to);
 };
 
-/** The point of no return: the fact tells the endpoint and the watcher which side takes the writes. It is absent if it was recorded before. */
+/** For a side that needs no hand-over. The fact is absent if it was recorded before. */
 export const switchWrites = (given: Given, to: Side, fact?: () => ClusterFact): void => {
+  openCopy(given, openingOf(given.cluster, to, fact));
+  afterSwitch(given, to);
+};
+
+const openingOf = (cluster: ClusterShape, to: Side, fact?: () => ClusterFact): Opening => ({
+  title: `Allow writes on ${to === 'source' ? sourceOf(cluster) : cluster.name}, and route the read-write address there.`,
+  nodes: [servingPrimaryOf(cluster)],
+  deadline: '2m',
+  facts: ({ patched }) => (fact !== undefined && patched('switch-recorded-first') ? [fact()] : []),
+  open: ({ migration, patched }) => {
+    if (fact === undefined || patched('switch-recorded-first')) return migration.switchWrites(to, []);
+    const { type, ...data } = fact();
+    return migration.switchWrites(to, [{ type, data: { clusterId: cluster.id, ...data } } as ClusterEvent]);
+  },
+  // Otherwise a side that dies now would keep the lock from the failover or cut-over that replaces it.
+  skippable: true,
+});
+
+const afterSwitch = (given: Given, to: Side): void => {
   const { cluster, forwardStep } = given;
-  forwardStep('switch', {
-    title: `Allow writes on ${to === 'source' ? sourceOf(cluster) : cluster.name}, and route the read-write address there.`,
-    nodes: [servingPrimaryOf(cluster)],
-    deadline: '2m',
-    writes: 'paused',
-    isChained: true,
-    do: async ({ migration, record, patched }) => {
-      if (fact === undefined) return migration.switchWrites(to, []);
-      // Any worker can record it, so it is there before the step can be skipped because the machines' computer is away.
-      if (patched('switch-recorded-first')) return record(fact()).then(() => migration.switchWrites(to, []));
-      const { type, ...data } = fact();
-      return migration.switchWrites(to, [{ type, data: { clusterId: cluster.id, ...data } } as ClusterEvent]);
-    },
-    // Otherwise a side that dies now would keep the lock from the failover or cut-over that replaces it.
-    skippable: true,
-  });
   if (to === 'source') forwardStep('settle', { title: `Remove the source's access to ${cluster.name}.`, deadline: '5m', do: ({ migration }) => migration.settleMigration(), skippable: 'by-watcher' });
   reportNextStep(given);
 };

@@ -12,6 +12,7 @@ import {
 import { NOBODY } from '../../../contracts/activity-context.js';
 import type { RunbookGiven, RunbookSummary } from '../../../lib/operation.js';
 import { conflict, namesOf } from '../../../lib/plan-operation.js';
+import { switchToCopy, type NamedSteps, type SwitchStep } from './switch-to-copy.js';
 
 type Given = Pick<RunbookGiven, 'cluster' | 'step' | 'forwardStep'>;
 
@@ -37,16 +38,14 @@ export const refreshStandby = ({ cluster, step }: Given): void => {
   });
 };
 
-/**
- * Moves the writes to the nodes aside, which follow the serving ones. The serving nodes are fenced before the fact that swaps the sets, and only the set
- * that the facts name is ever opened. So there are never two writers, whichever step is repeated or undone.
- */
-export const switchVersions = (given: Given, reverse: boolean): Omit<RunbookSummary, 'undo'> & { readonly warnings: readonly string[] } => {
-  const { cluster, step, forwardStep } = given;
+export type SwapStep = 'prepare-switch' | SwitchStep;
+
+/** Moves the writes to the nodes aside, which follow the serving ones. A rehearsal's copy has no clients to route, and no way back to record. */
+export const swapNodes = (given: NamedSteps<SwapStep>, cluster: ClusterShape, reverse: boolean, era: number, isRehearsal = false): void => {
+  const { step } = given;
   const standby = exchangeNodes(cluster);
   const [from, to] = [servingPrimaryOf(cluster), servingPrimaryOf(standby)];
-  const paused = { nodes: [from, to], deadline: '1m', writes: 'paused', isChained: true } as const;
-
+  const brief = { nodes: [from, to], deadline: '1m' } as const;
   const prepared = step('prepare-switch', {
     title: `Check that ${to.name} has caught up with ${from.name}, and has the same schema and users.`,
     nodes: [from, to],
@@ -54,33 +53,38 @@ export const switchVersions = (given: Given, reverse: boolean): Omit<RunbookSumm
     do: ({ upgrade }) => upgrade.prepareUpgradeSwitch(reverse),
     undo: { title: 'Remove what was prepared for the switch.', do: ({ upgrade }) => upgrade.takeBackUpgrade('prepare') },
   });
-  step('hold-writes', {
-    ...paused,
-    title: 'Hold new connections to the read-write address.',
-    do: ({ endpoint }) => (cluster.pool === undefined ? endpoint.routeEndpoint({ writesTo: NOBODY }) : endpoint.holdPooledWrites()),
-    undo: {
-      title: `Let ${from.name} take writes again, and route clients to it.`,
-      do: async ({ upgrade, endpoint }) => allTold(await upgrade.openServingNodes(), await endpoint.routeEndpoint()),
+  const swapped = { type: 'NodesSwapped', era, replacedIds: cluster.nodes.map(({ id }) => id) } as const;
+  switchToCopy(given, {
+    hold: {
+      ...brief,
+      title: 'Hold new connections to the read-write address.',
+      do: ({ endpoint }) => (cluster.pool === undefined ? endpoint.routeEndpoint({ writesTo: NOBODY }) : endpoint.holdPooledWrites()),
+      undo: {
+        title: `Let ${from.name} take writes again, and route clients to it.`,
+        do: async ({ upgrade, endpoint }) => allTold(await upgrade.openServingNodes(), await endpoint.routeEndpoint()),
+      },
     },
-  });
-  step('hand-over', {
-    ...paused,
-    title: `Block writes on ${from.name}, wait until ${to.name} has the last one, and ${reverse ? 'reverse' : 'end'} the replication.`,
-    do: ({ upgrade }) => upgrade.handOverUpgrade(prepared.result),
-    undo: { title: `Let ${to.name} follow ${from.name} again.`, do: ({ upgrade }) => upgrade.takeBackUpgrade('hand-over') },
-  });
-  forwardStep('switch', {
-    ...paused,
-    title: `Open ${to.name} for writes, and route both addresses to version ${standby.version}.`,
-    do: async ({ record, upgrade, endpoint }) => {
-      await record(
-        { type: 'NodesSwapped', era: eraOf(cluster) + 1, replacedIds: cluster.nodes.map(({ id }) => id) },
-        { type: 'UpgradeSwitched', version: standby.version, hasWayBack: reverse },
-      );
-      const opened = await upgrade.openServingNodes(prepared.result);
-      return allTold(opened, await endpoint.routeEndpoint({ writesTo: to.id }));
+    handOver: {
+      ...brief,
+      title: `Block writes on ${from.name}, wait until ${to.name} has the last one, and ${reverse ? 'reverse' : 'end'} the replication.`,
+      do: ({ upgrade }) => upgrade.handOverUpgrade(prepared.result),
+      undo: { title: `Let ${to.name} follow ${from.name} again.`, do: ({ upgrade }) => upgrade.takeBackUpgrade('hand-over') },
     },
+    opening: () => ({
+      ...brief,
+      title: `Open ${to.name} for writes, and route both addresses to version ${standby.version}.`,
+      facts: () => (isRehearsal ? [swapped] : [swapped, { type: 'UpgradeSwitched', version: standby.version, hasWayBack: reverse }]),
+      open: ({ upgrade }) => upgrade.openServingNodes(prepared.result),
+      route: isRehearsal ? undefined : ({ endpoint }) => endpoint.routeEndpoint({ writesTo: to.id }),
+    }),
   });
+};
+
+export const switchVersions = (given: Given, reverse: boolean): Omit<RunbookSummary, 'undo'> & { readonly warnings: readonly string[] } => {
+  const { cluster } = given;
+  const standby = exchangeNodes(cluster);
+  const [from, to] = [servingPrimaryOf(cluster), servingPrimaryOf(standby)];
+  swapNodes(given, cluster, reverse, eraOf(cluster) + 1);
   afterSwitch(given);
   return {
     // The watcher would overlook a lost primary for half a minute if the serving nodes were listed.

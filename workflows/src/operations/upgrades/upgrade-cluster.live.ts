@@ -1,11 +1,12 @@
 import { replicasOf, servingPrimaryOf, type CloudChoice, type ClusterNode, type UpgradePath } from '@holdfast/domain';
-import type { RunbookGiven, RunbookSummary, StepUndo } from '../../../lib/operation.js';
-import { namesOf } from '../../../lib/plan-operation.js';
-import { GOES_WITH_THE_MACHINE, makeNodes, newNodes, ONLY_READS } from '../common-steps.js';
-import { joinReplicas } from '../../clusters/deploy-cluster.js';
-import { certifyForEndpoint } from '../endpoint-steps.js';
-import { adoptSettings, onNodesAside } from '../../backups/restore-in-place.js';
-import { refreshStandby, switchVersions } from './upgrade-switch.js';
+import type { RunbookGiven, RunbookSummary, StepUndo } from '../../lib/operation.js';
+import { namesOf } from '../../lib/plan-operation.js';
+import { GOES_WITH_THE_MACHINE, makeNodes, newNodes, ONLY_READS } from '../shared/common-steps.js';
+import { joinReplicas } from '../clusters/deploy-cluster.js';
+import { certifyForEndpoint } from '../shared/endpoint-steps.js';
+import { adoptSettings, onNodesAside } from '../backups/restore-in-place.js';
+import type { NamedSteps } from '../shared/copies/switch-to-copy.js';
+import { refreshStandby, switchVersions } from '../shared/copies/upgrade-switch.js';
 
 export interface LiveUpgradeInput extends CloudChoice {
   readonly version: string;
@@ -31,7 +32,8 @@ export const upgradeLive = ({ cluster, input, step, forwardStep }: Given, { noWa
   const places = models.map(({ id, role, plan, cloud }) => ({ role, plan, ...(cloud && { cloud: cloudOrder?.successors?.[id] ?? cloud }) }));
   const nodes = newNodes({ ...cluster, version }, places, cluster.plan);
   const given = { cluster: { ...cluster, aside: { nodes, mode, version } }, input, step, forwardStep };
-  buildCopy({ ...given, step: keepingCopy(step) }, nodes);
+  const keeping = { ...given, step: keepingCopy(step) };
+  buildCopy(keeping, keeping, nodes);
   const summary = switchVersions(given, reverse);
   return {
     ...summary,
@@ -60,8 +62,11 @@ const keepingCopy = (step: Given['step']): Given['step'] => {
   return (name, listed) => step(name, listed.undo ? { ...listed, undo: unlessCopied(listed.undo) } : listed);
 };
 
-const buildCopy = (given: Given, nodes: readonly ClusterNode[]): void => {
-  const { cluster, input, step } = given;
+export type CopyStep = 'check' | 'begin' | 'check-new-nodes' | 'copy' | 'compare';
+
+/** @param given lists the steps that deploy the new nodes */
+export const buildCopy = ({ step }: NamedSteps<CopyStep>, given: Given, nodes: readonly ClusterNode[]): void => {
+  const { cluster, input } = given;
   const { version, accept = [] } = input;
   const both = [...cluster.nodes, ...nodes];
   step('check', {
@@ -102,7 +107,7 @@ const buildCopy = (given: Given, nodes: readonly ClusterNode[]): void => {
   step('compare', { title: 'Compare all data.', nodes: both, deadline: '168h', do: ({ upgrade }) => upgrade.compareForUpgrade(), noUndo: ONLY_READS });
 };
 
-export const startEmpty = (aside: Omit<Given, 'input'>): void => {
+const startEmpty = (aside: Omit<Given, 'input'>): void => {
   const { cluster, step } = aside;
   const { nodes } = cluster;
   const primary = servingPrimaryOf(cluster);
