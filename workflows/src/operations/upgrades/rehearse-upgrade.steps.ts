@@ -51,9 +51,9 @@ const beginReport = ({ input: { source }, step }: Given): void => {
 export const startCopy = (given: Given): ClusterNode[] => {
   const { cluster, input, step } = given;
   const { source } = input;
-  const { name: topology, hasShards, roles } = topologyOf(cluster);
+  const { name: topology, hasShardPrimaries, roles } = topologyOf(cluster);
   const places = Array.from({ length: input.nodes }, () => ({ role: roles.primary }));
-  const nodes = hasShards ? newShards(cluster, { first: 1, count: input.shards ?? 0, plan: cluster.plan }) : newNodes(cluster, places, cluster.plan);
+  const nodes = hasShardPrimaries ? newShards(cluster, { first: 1, count: input.shards ?? 0, plan: cluster.plan }) : newNodes(cluster, places, cluster.plan);
   const [firstId = '', ...otherIds] = idsOf(nodes);
   const starts: Record<Topology, Work> = {
     peers: neverForPeers,

@@ -130,7 +130,7 @@ const roll = (given: RunbookGiven<InPlaceInput>, versions: VersionStep): Omit<Ru
     deadline: '1m',
     do: ({ record }) => record({ type: 'ClusterVersionChanged', version: versions.to, era: eraOf(cluster) + 1 }),
   });
-  const mixed = topologyOf(cluster).hasShards ? 'Add no nodes' : 'Add no nodes and change no schema';
+  const mixed = topologyOf(cluster).hasShardPrimaries ? 'Add no nodes' : 'Add no nodes and change no schema';
   return { ...rolled, warnings: [...rolled.warnings, `If the upgrade stops half way, run it again. ${mixed} while versions are mixed.`] };
 };
 

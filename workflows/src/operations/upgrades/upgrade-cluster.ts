@@ -81,7 +81,7 @@ export const choose = (cluster: ClusterShape, { version, offline }: Input): Choi
   if ('refusal' in path) return path;
   const refusal = refuseForPeers(cluster, 'upgrade-not-built', 'cannot be upgraded by Holdfast. Deploy a new cluster, and copy the data.');
   if (refusal !== undefined) return { refusal };
-  const isBuilt = { live: topologyOf(cluster).hasOnePrimary, offline: !topologyOf(cluster).hasShards, rolling: true };
+  const isBuilt = { live: topologyOf(cluster).hasOnePrimary, offline: !topologyOf(cluster).hasShardPrimaries, rolling: true };
   const method = path.methods.find((each) => (each === 'offline') === (offline === true) && isBuilt[each]);
   if (method !== undefined) return { ...path, method };
   const onlyOffline = [`Cluster ${name} can be upgraded only while it is down.`, path.whyOffline, 'Add --offline.'].filter(Boolean).join(' ');
