@@ -1,7 +1,8 @@
 // The inspection of a backup, as far as it is the same for all engines. See docs/explanation/backups.md.
 import { type BackupInspector, CommandFailed, type InspectionJob, type Moment, nearestMoments, type ShownCopy } from '@holdfast/domain';
+import { readScript } from '@holdfast/infra/scripts';
 import { EXEC_AS_SANDBOX, runFor, runJobFor, withinRoom } from './backup-workspace.js';
-import { BACKUP_INSPECTION as FOLDER, canClone, endInspection, nearlyFull, restartSweeper, type SecondServer, stopInspection } from './kept-data.js';
+import { BACKUP_INSPECTION as FOLDER, canClone, endInspection, restartSweeper, type SecondServer, stopInspection } from './kept-data.js';
 import { readIfThere } from '@holdfast/infra/machine-files';
 import { isInterruption, once } from './resumable.js';
 
@@ -27,35 +28,8 @@ const NAMES_MAX = 3;
 /** A transaction that updates or deletes so many rows is suggested. */
 export const LARGE_ROWS = 1_000;
 
-/** Runs the server until its time is over or the disk is nearly full, and then removes the copies, also while Holdfast is away. */
-const LAUNCHER = `${nearlyFull('.')}
-is_open() { read -r end boot < ${LIFETIME} && [ "$(date +%s)" -lt "$end" ] && [ "$boot" = "$(cat ${BOOT_ID})" ] && ! nearly_full; }
-stop() { kill -s "$signal" "$server"; wait "$server"; }
-signal=$1
-shift
-if is_open; then
-  (${EXEC_AS_SANDBOX}) &
-  server=$!
-  trap 'stop; kill $! 2> /dev/null; exit' TERM
-  while is_open; do
-    kill -0 "$server" || exit 1
-    sleep 2 &
-    wait $!
-  done
-  stop
-fi
-echo "The inspection has ended: its time is over, the disk is nearly full, or the machine was restarted."
-rm -rf ${NOTE} ${FOLDER}
-exec sleep infinity`;
-
-/** Makes $2 a copy of $1. Files of the same size and modification time stay. */
-const REFRESH = String.raw`set -eo pipefail
-export LC_ALL=C
-list() { find "$1" ! -type d -printf '%s %T@ %P\0' | sort -z; }
-mkdir -p "$2"
-list "$2" | comm -z -13 <(list "$1") - | cut -z -d ' ' -f 3- | (cd "$2" && xargs -0 rm -f --)
-find "$2" -mindepth 1 -type d -empty -delete
-cp -auT --reflink=auto "$1" "$2"`;
+const LAUNCHER = readScript(import.meta.url, 'scripts/serve-inspected-backup.sh');
+const REFRESH = readScript(import.meta.url, 'scripts/refresh-copy.sh');
 
 /** Can be repeated. */
 const MOVE = '{ [ ! -e "$1" ] && [ -e "$2" ]; } || mv -T "$1" "$2"';
@@ -139,7 +113,8 @@ const show = async <P extends Plan>(steps: InspectionSteps<P>, job: InspectionJo
     // An interrupted attempt may have started it.
     await stopInspection(node, FOLDER);
     await setLifetime(job, START_MS_MAX);
-    await steps.serve({ ...job, folder: FOLDER, launcher: ['sh', '-c', LAUNCHER, 'sh', steps.killSignal] });
+    const launcher = ['sh', '-c', LAUNCHER, 'sh', FOLDER, NOTE, LIFETIME, steps.killSignal, 'sh', '-c', EXEC_AS_SANDBOX, 'sh'] as const;
+    await steps.serve({ ...job, folder: FOLDER, launcher });
   });
 
   // Many large transactions must not hide a DROP.

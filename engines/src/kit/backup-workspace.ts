@@ -2,7 +2,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import {
   type BackupJob, type Command, type EngineNode, MachineUnreachable, type PipedCommand, type RestoreJob, type ServerBackup, type TransferOptions, WorkerStopping,
 } from '@holdfast/domain';
-import { COPY_TIMEOUT_MS, freeBytesBesideKept, nearlyFull } from './kept-data.js';
+import { COPY_TIMEOUT_MS, DISK_GUARD, freeBytesBesideKept } from './kept-data.js';
 import { readIfThere } from '@holdfast/infra/machine-files';
 import { EngineNodeError, LOG_TAIL_LINES, ServerDidNotStart, WrongNodeState } from './node-errors.js';
 import { EndedByGuard, type JobCommand } from '@holdfast/infra/node-jobs';
@@ -125,7 +125,7 @@ export const whileChecking = async <Job extends BackupJob, T>(job: Job, check: (
 export const withinRoom = async <Job extends BackupJob, T>(job: Job, expected: { readonly diskBytes: number; readonly memoryBytes?: number }, work: (job: Job) => Promise<T>): Promise<T> => {
   await once('room', () => requireResources(job.node, expected.diskBytes, expected.memoryBytes));
   try {
-    return await guarded(() => `${nearlyFull('.')}\nnearly_full`, () => whileChecking(job, () => requireResources(job.node, 0), work));
+    return await guarded(() => DISK_GUARD.trimEnd(), () => whileChecking(job, () => requireResources(job.node, 0), work));
   } catch (error) {
     if (!(error instanceof EndedByGuard)) throw error;
     throw new NoRoomForBackup(job.node.name, 'the backup was stopped because too little free disk space was left. Free disk space, or use a larger machine.');

@@ -9,8 +9,7 @@ interface LogFiles {
 }
 
 /** Prints the KiB that each group of patterns takes. Files vanish while du runs, which is no failure. */
-const scriptFor = (groups: readonly string[]): string =>
-  `size() { nice du -c -s -k -- "$@" 2> /dev/null | tail -n 1 | cut -f 1; }; for each in '${groups.join("' '")}'; do echo "0$(size $each)"; done`;
+const SIZES = 'size() { nice du -c -s -k -- "$@" 2> /dev/null | tail -n 1 | cut -f 1; }; for each; do echo "0$(size $each)"; done';
 
 /** Measures what a node keeps on its disk. Writes nothing, so it works on a full one. */
 export const surveyWith =
@@ -18,7 +17,7 @@ export const surveyWith =
   async (machine: Machine): Promise<DiskContents> => {
     const inData = (pattern: string): string => `${dataFolder}/${pattern}`;
     const groups = ['.', dataFolder, 'kept', log.map(inData).join(' '), ...(relay === undefined ? [] : [inData(relay)])];
-    const { stdout } = await machine.run({ argv: ['sh', '-c', scriptFor(groups)], timeoutMs: TIMEOUT_MS });
+    const { stdout } = await machine.run({ argv: ['sh', '-c', SIZES, 'sh', ...groups], timeoutMs: TIMEOUT_MS });
     const { diskTotalBytes, diskFreeBytes } = await machine.metrics();
     const sizes = stdout.split('\n', groups.length).map((kib) => 1024 * Number.parseInt(kib, 10));
     const [own = NaN, server = NaN, keptBytes = NaN, logBytes = NaN, relayBytes = 0] = sizes;

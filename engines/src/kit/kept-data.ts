@@ -1,4 +1,5 @@
 import type { EngineNode, Inspection, KeptData, Machine, MachineMetrics, ServiceSpec } from '@holdfast/domain';
+import { readScript } from '@holdfast/infra/scripts';
 import { EngineNodeError, LOG_TAIL_LINES, NodeNotAnswering } from './node-errors.js';
 import { LONGEST_MS, runWhileWriting, waitFor } from '@holdfast/infra/waiting';
 
@@ -17,12 +18,9 @@ export const COPY_TIMEOUT_MS = LONGEST_MS;
 /** Name of an inspection's service, and of its folder in the machine's data directory. */
 export const INSPECTION = 'inspection';
 export const INSPECTED_DATA = `${INSPECTION}/data`;
-const SWEPT_COPY = `${INSPECTION}/swept`;
 
 /** The same for the inspection of a backup. Its server ends when the folder is removed. */
 export const BACKUP_INSPECTION = 'backup-inspection';
-/** Twice its longest lifetime. Only a step that was cut off leaves its folder for so long. */
-const ABANDONED_MINUTES = 48 * 60;
 
 const SWEEPER = 'kept-data';
 const SWEEPER_SCRIPT = 'sweep-kept-data.sh';
@@ -38,44 +36,8 @@ export const nearlyFull = (folder: string): string => `nearly_full() {
   }
 }`;
 
-/**
- * Removes expired data, and the oldest data while the disk is nearly full. Runs on the machine, so it also works while Holdfast is down.
- * An inspection's copy is removed before any original.
- */
-export const sweeperScript = `#!/bin/sh
-# Written by Holdfast. sh ${SWEEPER_SCRIPT}: keeps the folder "${KEPT}" beside this script small.
-cd "$(dirname "$0")" || exit 1
-${nearlyFull(KEPT)}
-remove_copy() {
-  echo "removes because the disk is nearly full: ${INSPECTED_DATA}"
-  # Renamed so that its server cannot start again. The server is ended because open files keep their space.
-  mv -T ${INSPECTED_DATA} ${SWEPT_COPY}
-  for process in /proc/[0-9]*; do
-    [ "$process/cwd" -ef ${SWEPT_COPY} ] && kill -KILL "\${process#/proc/}"
-  done
-  rm -rf ${INSPECTED_DATA} ${SWEPT_COPY}
-}
-while :; do
-  find . -maxdepth 1 -name ${BACKUP_INSPECTION} -mmin +${ABANDONED_MINUTES} -exec rm -rf {} +
-  if [ -d ${KEPT} ]; then
-    find ${KEPT} -mindepth 1 -maxdepth 1 -mmin +${KEPT_DAYS * 24 * 60} -exec echo "removes after ${KEPT_DAYS} days:" {} \\; -exec rm -rf {} +
-    for oldest in ${KEPT}/*; do
-      [ -e "$oldest" ] && nearly_full || break
-      if [ -d ${BACKUP_INSPECTION} ]; then
-        rm -rf ${BACKUP_INSPECTION}
-        break
-      fi
-      if [ -d ${INSPECTED_DATA} ] || [ -d ${SWEPT_COPY} ]; then
-        remove_copy
-        break # The file system may report the freed space only later.
-      fi
-      echo "removes because the disk is nearly full: $oldest"
-      rm -rf "$oldest"
-    done
-  fi
-  sleep 60
-done
-`;
+export const sweeperScript = readScript(import.meta.url, 'scripts/sweep-kept-data.sh');
+export const DISK_GUARD = readScript(import.meta.url, 'scripts/disk-guard.sh');
 
 /** How much must be free so that former data may stay on the disk when `bytes` more are written to it. */
 export const freeBytesBesideKept = ({ diskTotalBytes }: MachineMetrics, bytes: number): number => bytes + Math.min((diskTotalBytes * FREE_PERCENT_MIN) / 100, FREE_BYTES_ENOUGH);

@@ -22,7 +22,7 @@ export const replaceDataOnce = (job: RestoreJob, { data, fill, stop }: DataRepla
     await withinRoom(resumed, { diskBytes: dataBytes }, fill);
     await once('mark', () => machine.writeFile(`${WORKSPACE_DATA}/${RESTORED}`, JSON.stringify(objects)));
     await stop();
-    const move = `sync -f ${WORKSPACE_DATA} && chmod 700 ${WORKSPACE_DATA} && { [ ! -e ${data} ] || mv -T ${data} ${WORKSPACE}/replaced; } &&
-mv -T ${WORKSPACE_DATA} ${data} && sync -d .`;
-    await runJobFor(resumed, 'move', ['sh', '-c', move]);
+    const move = `sync -f ${WORKSPACE_DATA} && chmod 700 ${WORKSPACE_DATA} && { [ ! -e "$1" ] || mv -T "$1" ${WORKSPACE}/replaced; } &&
+mv -T ${WORKSPACE_DATA} "$1" && sync -d .`;
+    await runJobFor(resumed, 'move', ['sh', '-c', move, 'sh', data]);
   });
