@@ -3,7 +3,8 @@ import { copyFileSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync 
 import { dirname, join } from 'node:path';
 
 /** @type {(folder: string) => string[]} */
-const scriptsIn = (folder) => (existsSync(folder) ? readdirSync(folder, { recursive: true }).filter((file) => /\.(?:sh|pl|awk|lua|java)$/.test(file)) : []);
+const scriptsIn = (folder) =>
+  existsSync(folder) ? readdirSync(folder, { recursive: true }).filter((file) => /\.(?:sh|zsh|fish|pl|awk|lua|java)$/.test(file)) : [];
 
 /**
  * Makes the scripts in a package's `dist` equal to those in its `src`. An unchanged file is not written, since a process may be reading it.

@@ -1,10 +1,10 @@
 // Loads the shell, Perl and other programs that Holdfast runs on machines. The rules for writing them are in infra/README.md.
 import { readFileSync } from 'node:fs';
 
-const INCLUDE = /^(?:\. (\.\.?\/[\w./-]+\.sh)|require '(\.\.?\/[\w./-]+\.pl)';)\n/gm;
+const INCLUDE = /^(?:\. (\.\.?\/[\w./-]+\.sh)|(?:require|dofile) '(\.\.?\/[\w./-]+\.(?:pl|lua))';)\n/gm;
 
 /**
- * Returns a program as one text: a line `. ./other.sh` or `require './other.pl';` is replaced by that file, once.
+ * Returns a program as one text: a line `. ./other.sh`, `require './other.pl';` or `dofile './other.lua';` is replaced by that file, once.
  * Call it while the module loads, since an upgrade of Holdfast replaces the files under a running process.
  *
  * @param moduleUrl the caller's `import.meta.url`, to which `path` is relative
@@ -14,7 +14,7 @@ export const readScript = (moduleUrl: string, path: string): string => {
   const read = (file: URL): string => {
     if (included.has(file.href)) return '';
     included.add(file.href);
-    return readFileSync(file, 'utf8').replace(INCLUDE, (_line, shell: string | undefined, perl: string) => read(new URL(shell ?? perl, file)));
+    return readFileSync(file, 'utf8').replace(INCLUDE, (_line, shell: string | undefined, other: string) => read(new URL(shell ?? other, file)));
   };
   return read(new URL(path, moduleUrl));
 };

@@ -23,6 +23,7 @@ it('puts bound arguments before those of the caller, and keeps the interpreter',
 it.each([
   ['sh', '. ./lib/a.sh\n. ./b.sh\n. ./on-the-node\n', '. ../b.sh\na\n', 'b $&\na\n. ./on-the-node\n'],
   ['pl', "require './lib/a.pl';\nrequire './b.pl';\nrequire POSIX;\n", "require '../b.pl';\na\n", 'b $&\na\nrequire POSIX;\n'],
+  ['lua', "dofile './lib/a.lua';\ndofile './b.lua';\n", "dofile '../b.lua';\na\n", 'b $&\na\n'],
 ])('includes each .%s file once, relative to the file that names it', (ending, main, library, whole) => {
   mkdirSync(join(folder, 'lib'), { recursive: true });
   for (const [name, text] of Object.entries({ main, 'lib/a': library, b: 'b $&\n' })) writeFileSync(join(folder, `${name}.${ending}`), text);
