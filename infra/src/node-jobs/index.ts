@@ -3,9 +3,16 @@ import { CommandFailed, type Command, type CommandResult, type JobPlace, type Ma
 import { digestOf } from '../digest/index.js';
 import { outputTail } from '../providers/debian/machine-runner.js';
 import { LONGEST_MS } from '../waiting/index.js';
-import { ENDED_BY_GUARD, LOOK_SCRIPT, ORDER_SCRIPT, RUN_SCRIPT } from './job-scripts.js';
+import { readScript } from '../scripts/index.js';
 
-export { ENDED_BY_GUARD } from './job-scripts.js';
+/** Exit code of a command that was ended by its guard. */
+export const ENDED_BY_GUARD = 251;
+
+/** Arguments: folder, key. The order is its input. */
+const ORDER_SCRIPT = `umask 077
+mkdir "$1" && cd "$1" && cat > order && : > lock && head -c 131072 /dev/urandom > reserve && echo "$2 $(cat /proc/sys/kernel/random/boot_id)" > identity`;
+const RUN_SCRIPT = readScript(import.meta.url, 'run-job.pl');
+const LOOK_SCRIPT = readScript(import.meta.url, 'look-at-job.sh');
 
 const COMMAND_MS = 120_000;
 const LOOK_SECONDS = 2;

@@ -1,26 +1,17 @@
-/*
- * A job's folder holds:
- * - `identity`: its key and the boot in which it was ordered
- * - `order`: its command, with environment and input, until it starts
- * - `started`, and `lock`, which is locked from then until the result is stored
- * - `stdout` and `stderr`: the end of its output
- * - `result`: its exit code
- * - `reserve`: disk space for these three
- */
-
-const BOOT_ID = '/proc/sys/kernel/random/boot_id';
-/** Exit code of a command that was ended by its guard. */
-export const ENDED_BY_GUARD = 251;
-
-/** Arguments: folder, key. The order is its input. */
-export const ORDER_SCRIPT = `umask 077
-mkdir "$1" && cd "$1" && cat > order && : > lock && head -c 131072 /dev/urandom > reserve && echo "$2 $(cat ${BOOT_ID})" > identity`;
-
-/**
- * The job's service. Argument: folder. It exits after the command, so that the service manager kills what that has left behind.
- * Every later start, as after a reboot, only sleeps.
- */
-export const RUN_SCRIPT = String.raw`use strict;
+#!/usr/bin/perl
+# The job's service. It exits after the command, so that the service manager kills what that has left behind.
+# Every later start, as after a reboot, only sleeps.
+# Usage: run-job.pl FOLDER
+#
+# A job's folder holds:
+# - `identity`: its key and the boot in which it was ordered
+# - `order`: its command, with environment and input, until it starts
+# - `started`, and `lock`, which is locked from then until the result is stored
+# - `stdout` and `stderr`: the end of its output
+# - `result`: its exit code
+# - `reserve`: disk space for these three
+use strict;
+my $ENDED_BY_GUARD = 251;
 my $folder = shift;
 $0 = "holdfast $folder";
 sub slurp { open(my $file, '<:raw', $_[0]) or return ''; local $/; <$file> // '' }
@@ -29,7 +20,7 @@ sub save {
   open(my $file, '>:raw', "$path.new") or return;
   print($file $_[1]) && close($file) && rename("$path.new", $path);
 }
-exec 'sleep', 'infinity' if -e "$folder/started" || slurp("$folder/identity") !~ / (.+)/s || $1 ne slurp('${BOOT_ID}');
+exec 'sleep', 'infinity' if -e "$folder/started" || slurp("$folder/identity") !~ / (.+)/s || $1 ne slurp('/proc/sys/kernel/random/boot_id');
 open(my $lock, '<', "$folder/lock") or die "$folder/lock: $!\n";
 flock($lock, 2) && rename("$folder/order", "$folder/started") or die "$folder: $!\n";
 my ($directory, $input, $guard, $environment, @command) = unpack '(N/a)*', slurp("$folder/started");
@@ -75,7 +66,7 @@ until (defined $code) {
   if (waitpid($pid, 1) == $pid) { $code = $? & 127 ? 128 + ($? & 127) : $? >> 8 }
   elsif ($guard ne '' && abs(time - $guarded_at) >= 2) {
     $guarded_at = time;
-    $code = ${ENDED_BY_GUARD} if system('sh', '-c', $guard) == 0;
+    $code = $ENDED_BY_GUARD if system('sh', '-c', $guard) == 0;
   }
   next if time == $saved_at;
   $saved_at = time;
@@ -83,21 +74,4 @@ until (defined $code) {
 }
 for (1 .. 32) { %pipe && collect(0.01) or last }
 unlink "$folder/reserve";
-save('stderr', $text{stderr}) && save('stdout', $text{stdout}) && save('result', $code) or die "The result cannot be stored: $!\n";`;
-
-/**
- * Waits for the job's end, and prints its output and then a line with its state. Arguments: folder, key, most seconds.
- * What was written before a reboot may not have reached the disk, so a result from then does not count.
- */
-export const LOOK_SCRIPT = `{ cd "$1" && read -r key boot < identity; } 2> /dev/null && [ "$key" = "$2" ] || { echo absent; exit; }
-[ "$boot" = "$(cat ${BOOT_ID})" ] || { echo lost; exit; }
-tries=$(($3 * 50))
-until [ -e started ]; do
-  [ $((tries -= 1)) -gt 0 ] || { echo ordered; exit; }
-  sleep 0.02
-done
-state=running
-if flock -s -w "$3" 9; then state=$(cat result 2> /dev/null) || state=lost; fi 9< lock
-[ ! -e stderr ] || cat stderr >&2
-[ ! -e stdout ] || cat stdout
-printf '\\n%s\\n' "$state"`;
+save('stderr', $text{stderr}) && save('stdout', $text{stdout}) && save('result', $code) or die "The result cannot be stored: $!\n";
