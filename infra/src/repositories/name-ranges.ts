@@ -46,28 +46,8 @@ export const patternOf = (ranges: readonly NameRange[]): string => {
   return `^(${['/', ...patterns.filter((pattern) => (length += pattern.length + 1) <= PATTERN_LENGTH_MAX)].join('|')})`;
 };
 
-/** The request for PAGE_SCRIPT, after a line with `patternOf`. */
+/** The request for scripts/page.pl, after a line with `patternOf`. */
 export const pageInput = (request: PageRequest): string => {
   const skipped = skippedBy(request);
   return [patternOf(skipped), request.limit, ...skipped.flatMap(({ from, to }) => [from, to]), ''].join('\n');
 };
-
-/** Perl that selects a page from unsorted names, in memory for two pages. Arguments: the prefix, and a file with `pageInput`. */
-export const PAGE_SCRIPT = String.raw`
-my ($prefix, $file) = @ARGV;
-open my $request, "<", $file or die "$file: $!\n";
-chomp(my ($pattern, $limit, @bounds) = <$request>);
-my (%names, $last);
-sub first { my @sorted = sort keys %names; splice @sorted, $limit if @sorted > $limit; @sorted }
-NAME: while (my $name = <STDIN>) {
-  chomp $name;
-  next if index($name, $prefix) != 0 || length $name > 200 || (defined $last && $name ge $last);
-  for (my $at = 0; $at < @bounds && $name ge $bounds[$at]; $at += 2) { next NAME if $name lt $bounds[$at + 1] }
-  $names{$name} = 1;
-  next if keys %names < 2 * $limit;
-  my @kept = first();
-  %names = map { $_ => 1 } @kept;
-  $last = $kept[-1];
-}
-print "$_\n" for first();
-`;

@@ -1,9 +1,8 @@
 import { lookup } from 'node:dns/promises';
-import { OBJECT_NAME, RepositoryFailed, type RepositoryAccess, type RepositoryLocation, type RepositoryLogin } from '@holdfast/domain';
+import { OBJECT_NAME, RepositoryFailed, type RepositoryAccess, type RepositoryKind, type RepositoryLocation, type RepositoryLogin } from '@holdfast/domain';
 import { isLinkLocal } from '../networks/index.js';
-import { PROGRAM_SCRIPT } from './program-script.js';
+import { quoteForShell, readScript } from '../scripts/index.js';
 import { awsProfile, DEFAULT_REGION, rcloneConfiguration, roleEnvironment, S3_CREDENTIAL, usesRole } from './s3-login.js';
-import { STORE_SCRIPTS } from './store-scripts.js';
 
 /** An access whose every value is safe to write into scripts and configuration files. */
 export interface Place extends RepositoryAccess {
@@ -111,9 +110,14 @@ const ADVICE: Readonly<Record<RepositoryFailed['code'], string>> = {
 export const failure = (location: RepositoryLocation, code: RepositoryFailed['code'], doing: string, reason: string): RepositoryFailed =>
   new RepositoryFailed(code, `${doing} failed (repository ${location.url}): ${reason.trim().replaceAll(/\s+/g, ' ').replace(/\.$/, '')}. ${ADVICE[code]}`);
 
-export const quoted = (text: string): string => `'${text.replaceAll("'", String.raw`'\''`)}'`;
-
 export const PROGRAM = 'repository';
+const PROGRAM_SCRIPT = readScript(import.meta.url, 'scripts/repository.sh');
+const PAGE_SCRIPT = readScript(import.meta.url, 'scripts/page.pl');
+const STORE_FILES: Readonly<Record<RepositoryKind, Record<string, string>>> = {
+  local: { store: readScript(import.meta.url, 'scripts/store-folder.sh') },
+  s3: { store: readScript(import.meta.url, 'scripts/store-s3.sh') },
+  borg: { 'skip-bytes.pl': readScript(import.meta.url, 'scripts/skip-bytes.pl'), store: readScript(import.meta.url, 'scripts/store-borg.sh') },
+};
 
 /**
  * The program and all that it reads, by file name.
@@ -134,8 +138,9 @@ export const programFiles = async (place: Place, ensure: (software: string) => P
     key: `${place.key}\n`,
     ...sshFiles(place),
     ...(kind === 's3' ? await s3Files(place, isRenewing) : {}),
-    settings: Object.entries(settings).map(([name, value]) => `${name}=${quoted(value)}\n`).join(''),
-    store: STORE_SCRIPTS[kind],
+    settings: Object.entries(settings).map(([name, value]) => `${name}=${quoteForShell([value])}\n`).join(''),
+    ...(machine === 'control-plane' && { 'page.pl': PAGE_SCRIPT }),
+    ...STORE_FILES[kind],
     [PROGRAM]: PROGRAM_SCRIPT,
   };
 };

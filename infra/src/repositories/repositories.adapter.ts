@@ -12,14 +12,12 @@ import { digestOf } from '../digest/index.js';
 import { execIn } from '../node-jobs/index.js';
 import { sendSignal } from '../processes/index.js';
 import { findSoftware, unprivilegedUser } from '../toolchain/index.js';
+import { quoteForShell } from '../scripts/index.js';
 import type { Bucket } from './bucket.js';
 import { ANSWER_BYTES_MAX, LISTING_BYTES_MAX, NAMES_MAX, readAtMost } from './limits.js';
 import { pageInput } from './name-ranges.js';
 import type { KnownLocks } from './object-lock.js';
-import { checkedName, checkedPrefix, failure, modeOf, PROGRAM, programFailure, programFiles, quoted, readPlace, refuseLinkLocal, type Place } from './place.js';
-import { COMMAND_FAILED } from './program-script.js';
-import { SKIPPED } from './resume-script.js';
-import { MARKER, OWN_PREFIXES } from './store-scripts.js';
+import { checkedName, checkedPrefix, failure, modeOf, PROGRAM, programFailure, programFiles, readPlace, refuseLinkLocal, type Place } from './place.js';
 
 export interface BackupRepositoriesOptions {
   readonly toolsDirectory: string;
@@ -30,6 +28,15 @@ export interface BackupRepositoriesOptions {
   /** No repository but the default one is created in this folder. */
   readonly home?: string;
 }
+
+/** A file beside the clusters' folders. Distinguishes a purged repository from an empty mount point. */
+export const MARKER = '.holdfast-repository';
+/** How the names of Holdfast's objects begin. Whatever else lies in a cluster's folder is somebody else's, and is never purged. */
+const OWN_PREFIXES = ['base/', 'log/', 'check-'];
+/** Exit code of `put` and `get` when the caller's command has failed. Standard error then holds its exit code, and its output from the next line on. */
+const COMMAND_FAILED = 5;
+/** Begins the lines by which `get` shows that it is at work while it delivers nothing. */
+export const SKIPPED = 'skipped';
 
 const CALL_MS = 5 * 60_000;
 const REMOVAL_MS = 60 * 60_000;
@@ -148,12 +155,12 @@ class Repository implements BackupRepository {
     const found = (await this.run(`Finding ${name}`, 'find', checkedName(name))).trim();
     if (location.kind === 'borg') {
       const archive = `${location.url.replace(/\/$/, '')}/${clusterId}/${found.includes('@stream-') ? 'streams' : 'files'}::${found}`;
-      const program = location.remotePath === undefined ? '' : ` --remote-path ${quoted(location.remotePath)}`;
-      return `BORG_PASSCOMMAND='cat backup.key' borg extract${program} --stdout ${quoted(archive)}`;
+      const program = location.remotePath === undefined ? '' : ` --remote-path ${quoteForShell([location.remotePath])}`;
+      return `BORG_PASSCOMMAND='cat backup.key' borg extract${program} --stdout ${quoteForShell([archive])}`;
     }
     const decode = 'age -d -i backup.key | zstd -d';
-    if (this.isBucket) return `curl -fsS ${quoted(await this.inBucket('Signing a URL', (bucket) => bucket.sign(name)))} | ${decode}`;
-    return `${ssh ? `ssh -p ${ssh.port} ${ssh.user}@${ssh.host} ` : ''}cat ${quoted(`${this.folder}/${name}`)} | ${decode}`;
+    if (this.isBucket) return `curl -fsS ${quoteForShell([await this.inBucket('Signing a URL', (bucket) => bucket.sign(name))])} | ${decode}`;
+    return `${ssh ? `ssh -p ${ssh.port} ${ssh.user}@${ssh.host} ` : ''}cat ${quoteForShell([`${this.folder}/${name}`])} | ${decode}`;
   }
 
   async attach(machine: Machine): Promise<AttachedRepository> {

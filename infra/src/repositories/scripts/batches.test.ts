@@ -3,13 +3,13 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, it } from '@jest/globals';
-import { BATCH_SCRIPT } from './batch-script.js';
+import { readScript } from '../../scripts/index.js';
 
 const folder = mkdtempSync(join(tmpdir(), 'batch-script-'));
 afterAll(() => rmSync(folder, { recursive: true }));
 
 /** Prints the groups in which six files of 1 MiB are staged. Arguments: folder, content of the cgroup's memory.max. */
-const GROUPS = `${BATCH_SCRIPT}
+const GROUPS = `${readScript(import.meta.url, 'batches.sh')}
 tmp=$1 limit=$2
 cat() { if [ "$1" = /sys/fs/cgroup/memory.max ]; then echo "$limit"; else command cat "$@"; fi; }
 on_names() { :; }

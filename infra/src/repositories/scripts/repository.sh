@@ -1,38 +1,38 @@
-import { BATCH_SCRIPT } from './batch-script.js';
-import { LISTING_BYTES_MAX } from './limits.js';
-import { PAGE_SCRIPT } from './name-ranges.js';
-
-/** Exit code of `put` and `get` when the caller's command has failed. Standard error then holds its exit code, and its output from the next line on. */
-export const COMMAND_FAILED = 5;
-
-/**
- * The program that moves data between a computer and a repository. Machines and the control plane run the same one. Beside it lie
- * `settings`, `key`, and `store`, which defines the `store_…` functions (see store-scripts.ts). It reports a failure as `CODE: text`,
- * with a code of RepositoryFailed.
- *
- * A pipe's reader cannot tell a finished writer from a killed one. A store therefore keeps what it has read only if the file `complete` exists.
- */
-export const PROGRAM_SCRIPT = `#!/bin/bash
+#!/bin/bash
+# The program that moves data between a computer and a repository. Machines and the control plane run the same one. Beside it lie
+# `settings`, `key`, and `store`, which defines the `store_…` functions (one of store-*.sh). It reports a failure as `CODE: text`,
+# with a code of RepositoryFailed.
+#
+# A pipe's reader cannot tell a finished writer from a killed one. A store therefore keeps what it has read only if the file `complete` exists.
+#
+# The store's functions differ by kind. They work on `$name`; a version is `file`, `text` or `stream-ID`.
+# - `store_write VERSION COMMAND…` stores the command's output, and `store_read VERSION` prints it.
+# - `store_find` prints a line if the object exists. `store_list [PATTERN]` prints at least the names with the prefix that do not match.
+# - `store_create`, `store_remove` (names on standard input) and `store_purge`, a folder's `store_abort` and Borg's `store_release`, are for the control plane.
+#
+# Usage: repository ACTION [NAME [ARGUMENT...]]
+# shellcheck disable=SC1091,SC2154 # `settings` is written with the program
 set -u -o pipefail
 umask 077
-here=\${0%/*} action=\${1:-} name=\${2:-}
+here=${0%/*} action=${1:-} name=${2:-}
 [[ $here = /* ]] || here=$PWD/$here
 
 # Every process of a transfer inherits HOLDFAST_TRANSFER. Arguments: options of grep that select its values.
 end_transfers() {
-  local pids round
-  for round in {1..100}; do
+  local pids
+  for _ in {1..100}; do
     pids=$(grep -lszF "$@" /proc/[0-9]*/environ | cut -d / -f 3)
     [ -n "$pids" ] || return 0
+    # shellcheck disable=SC2086 # one word for each process
     kill -KILL $pids 2> /dev/null
     sleep 0.1
   done
-  echo "repository-unreachable: Processes of an earlier transfer do not end:" $pids >&2
+  echo "repository-unreachable: Processes of an earlier transfer do not end: ${pids//$'\n'/ }" >&2
   exit 1
 }
 
 transfer="$here $action $name"
-if [ "\${HOLDFAST_TRANSFER:-}" != "$transfer" ]; then
+if [ "${HOLDFAST_TRANSFER:-}" != "$transfer" ]; then
   priority=()
   case $action in
     detach) rm -f "$here/settings"; end_transfers "HOLDFAST_TRANSFER=$here "; exit ;;
@@ -40,10 +40,10 @@ if [ "\${HOLDFAST_TRANSFER:-}" != "$transfer" ]; then
     # Logs keep their priority: an archiver that starves fills the disk.
     put | get) priority=(nice -n 10 ionice -t -c 2 -n 7) ;;
   esac
-  HOLDFAST_TRANSFER=$transfer exec "\${priority[@]}" "$BASH" "$0" "$@"
+  HOLDFAST_TRANSFER=$transfer exec "${priority[@]}" "$BASH" "$0" "$@"
 fi
 
-callers_locale=\${LC_ALL:-}
+callers_locale=${LC_ALL:-}
 export LC_ALL=C
 . "$here/settings" && . "$here/store" || exit 1
 read -r unique < /proc/sys/kernel/random/uuid
@@ -51,7 +51,7 @@ read -r unique < /proc/sys/kernel/random/uuid
 # In memory where possible: logs must still be archived when the machine's disk is full. An unlocked folder was left by a killed run.
 scratch=/dev/shm
 [ -w $scratch ] || scratch=$here
-find "$scratch" -maxdepth 1 -name 'holdfast-repository.*' -user $UID -mmin +1 -exec flock -n {} rm -rf {} \\; 2> /dev/null
+find "$scratch" -maxdepth 1 -name 'holdfast-repository.*' -user $UID -mmin +1 -exec flock -n {} rm -rf {} \; 2> /dev/null
 tmp=$scratch/holdfast-repository.$unique
 mkdir "$tmp" && exec 9< "$tmp" && flock 9 || exit 1
 trap 'rm -rf "$tmp"' EXIT
@@ -59,11 +59,11 @@ trap 'rm -rf "$tmp"' EXIT
 # With autogroups, nice only counts within a session (sched(7)). A transfer that lasts lowers its whole session, too.
 case $action in put | get) exec 8> >(exec &> /dev/null; read -r -t 10; [ $? -le 128 ] || echo 10 > /proc/self/autogroup) ;; esac
 
-fail() { echo "$1: $2" >&2; exit "\${3:-1}"; }
+fail() { echo "$1: $2" >&2; exit "${3:-1}"; }
 
 # stage NAME COMMAND...: records a failure before its pipes close, so the first record is the cause and the others are effects.
 stage() {
-  "\${@:2}" 2>> "$tmp/$1.log" && return
+  "${@:2}" 2>> "$tmp/$1.log" && return
   echo "$1 $?" >> "$tmp/failed"
   return 1
 }
@@ -74,7 +74,7 @@ explain() {
   read -r culprit status < "$tmp/failed"
   text=$(tail -c 2000 "$tmp/$culprit.log")
   case $culprit in
-    command) printf '%s\\n%s\\n' "$status" "$text" >&2; exit ${COMMAND_FAILED} ;;
+    command) printf '%s\n%s\n' "$status" "$text" >&2; exit 5 ;;
     file) echo "$text" >&2; exit 1 ;;
     decode) [ "$status" -gt 125 ] || fail object-damaged "$text" ;;
   esac
@@ -90,11 +90,11 @@ explain() {
       text+=' Another transfer, or a machine that died during one, holds the lock.'
       fail repository-unreachable "$text If that machine is off and no transfer runs, run borg break-lock on $cluster/files and $cluster/streams." ;;
   esac
-  fail repository-unreachable "\${text:-A process of the transfer ended with $status.}"
+  fail repository-unreachable "${text:-A process of the transfer ended with $status.}"
 }
 
-at_most() { head -c "$1" && [ "$(head -c 1 | wc -c)" = 0 ] || { echo "The answer is longer than $1 bytes." >&2; return 1; }; }
-with_prefix() { grep "^\${name//./\\\\.}" || [ $? = 1 ]; }
+at_most() { { head -c "$1" && [ "$(head -c 1 | wc -c)" = 0 ]; } || { echo "The answer is longer than $1 bytes." >&2; return 1; }; }
+with_prefix() { grep "^${name//./\\.}" || [ $? = 1 ]; }
 must() { stage store "$@" || explain; }
 exists() { must store_find > "$tmp/found"; [ -s "$tmp/found" ]; }
 explain_read() {
@@ -119,22 +119,24 @@ require_same() {
   store_read file | stage file compare "$1" || explain
   [ ! -e "$tmp/differs" ] || fail object-exists "The repository holds $name with other content." 3
 }
-${BATCH_SCRIPT}
+
+. ./batches.sh
+
 part='[A-Za-z0-9_][A-Za-z0-9._-]*'
 case $action in
   push-all | pull-all | list | page | purge | abort | create | remove) pattern="^($part/)*($part)?$" ;;
   *) pattern="^($part/)*$part$" ;;
 esac
-[[ $name =~ $pattern && \${#name} -le 200 ]] || fail repository-refused 'That is not the name of an object.'
+[[ $name =~ $pattern && ${#name} -le 200 ]] || fail repository-refused 'That is not the name of an object.'
 
 exec 6>&1
 case $action in
   put)
-    store_write "stream-$unique" produce "\${@:3}" || explain
+    store_write "stream-$unique" produce "${@:3}" || explain
     echo "stored $(tail -n 1 "$tmp/stored") $unique" ;;
-  get) store_read "stream-$3" | stage count count | stage command consume "\${@:4}" || explain_read ;;
+  get) store_read "stream-$3" | stage count count | stage command consume "${@:4}" || explain_read ;;
   push)
-    [ -f "\${3:-}" ] && [ -r "$3" ] || { echo "The file \${3:-} cannot be read." >&2; exit 1; }
+    [[ -f ${3:-} && -r $3 ]] || { echo "The file ${3:-} cannot be read." >&2; exit 1; }
     if exists; then require_same "$3"
     elif ! store_write file stage file read_file "$3"; then
       # Another machine may have been faster.
@@ -143,20 +145,19 @@ case $action in
       require_same "$3"
     fi ;;
   pull)
-    [ -n "\${3:-}" ] || { echo 'Usage: pull NAME FILE' >&2; exit 1; }
-    store_read file | stage file save "$3.$unique" && stage file mv -fT -- "$3.$unique" "$3" || { rm -f -- "$3.$unique"; explain_read; } ;;
-  push-all | pull-all) move_batch "\${@:3}" ;;
+    [ -n "${3:-}" ] || { echo 'Usage: pull NAME FILE' >&2; exit 1; }
+    { store_read file | stage file save "$3.$unique" && stage file mv -fT -- "$3.$unique" "$3"; } || { rm -f -- "$3.$unique"; explain_read; } ;;
+  push-all | pull-all) move_batch "${@:3}" ;;
   list)
-    if [ "\${3:-}" = unsorted ]; then stage store store_list | with_prefix
-    else stage store store_list | stage limit at_most ${LISTING_BYTES_MAX} | with_prefix | sort -u; fi || explain ;;
+    if [ "${3:-}" = unsorted ]; then stage store store_list | with_prefix
+    else stage store store_list | stage limit at_most $((100 << 20)) | with_prefix | sort -u; fi || explain ;;
   page)
     cat > "$tmp/request"
     read -r skipped < "$tmp/request"
-    stage store store_list "$skipped" | cut -b -201 | stage page perl -e '${PAGE_SCRIPT}' "$name" "$tmp/request" || explain ;;
+    stage store store_list "$skipped" | cut -b -201 | stage page perl "$here/page.pl" "$name" "$tmp/request" || explain ;;
   write) store_write text cat || explain ;;
   read) store_read text || explain_read ;;
   find) exists || fail object-missing "There is no object $name." 4; cat "$tmp/found" ;;
   create | remove | purge | abort | release) must "store_$action" ;;
   *) echo 'Usage: push NAME FILE | pull NAME FILE | push-all FOLDER/ [NAME FILE]... | pull-all FOLDER/ [NAME FILE]... | list PREFIX [unsorted]' >&2; exit 1 ;;
 esac
-`;
