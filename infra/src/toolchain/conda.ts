@@ -1,9 +1,9 @@
 // Programs from conda-forge, for computers that have one of its clients.
 import { existsSync } from 'node:fs';
 import { basename, join } from 'node:path';
+import { readScript } from '../scripts/index.js';
 import { findProgram, isExecutable, runWithRetries, ToolInstallFailed, type Report } from './command.js';
 import type { OfferedSoftware } from './install-folder.js';
-import { openLock } from './private-lock.js';
 
 export const CONDA_FOLDER = 'conda-forge';
 
@@ -47,26 +47,7 @@ export const offeredByConda = (build: CondaBuild, tools: string): OfferedSoftwar
   return { version: build.version, binDirectory: join(prefix, 'bin'), fetch: (report) => install(client, build, prefix, report) };
 };
 
-/**
- * The programs contain the path of their prefix, so it is filled in place and the marker is written last. The client inherits the lock:
- * if it outlives a killed Holdfast, the next installation waits for it. Servers run as another user, who must be able to read the result.
- */
-const INSTALL_SCRIPT = `set -e
-umask 022
-prefix=$1 server=$2
-shift 2
-mkdir -p "\${prefix%/*}"
-${openLock('$prefix.lock', 9)}
-flock 9
-if [ -e "$prefix/${MARKER}" ]; then exit 0; fi
-rm -rf "$prefix" "$prefix.cache"
-mkdir "$prefix.cache"
-[ -w "$HOME" ] || export HOME="$prefix.cache"
-timeout --foreground --signal=KILL ${CLIENT_SECONDS} "$@"
-rm -rf "$prefix.cache"
-chmod -R a+rX,go-w "$prefix"
-"$prefix/bin/$server" --version
-: >"$prefix/${MARKER}"`;
+const INSTALL_SCRIPT = readScript(import.meta.url, 'install-conda-prefix.sh');
 
 const install = async (client: string, build: CondaBuild, prefix: string, report: Report): Promise<void> => {
   if (isCompletePrefix(prefix)) return;
@@ -76,7 +57,7 @@ const install = async (client: string, build: CondaBuild, prefix: string, report
   report(`Installing ${what} from conda-forge: ${basename(client)} create ${build.packages.join(' ')} …`);
   // Without --quiet, which makes micromamba fail silently.
   const create = [client, 'create', '--yes', '--copy', '--prefix', prefix, '--override-channels', '--channel', 'conda-forge', ...build.packages];
-  const argv = ['sh', '-c', INSTALL_SCRIPT, 'sh', prefix, build.server, ...create] as const;
+  const argv = ['sh', '-c', INSTALL_SCRIPT, 'sh', prefix, build.server, MARKER, String(CLIENT_SECONDS), ...create] as const;
   // A private cache, which also stands in for the home of a system user. The user's settings for mirrors and proxies still apply.
   const cache = `${prefix}.cache`;
   const env = { CONDA_PKGS_DIRS: cache, XDG_CACHE_HOME: cache, CONDA_REGISTER_ENVS: 'false', MAMBA_REGISTER_ENVS: 'false' };

@@ -221,36 +221,8 @@ const requireValid = ({ name, host, port }: Backend): void => {
   if (!Number.isInteger(port) || port < 1 || port > 65535) throw new InvalidRouting(`${port} is not a port.`);
 };
 
-/** How long a new connection waits for a server. Longer than a promotion takes. */
+/** How long a new connection waits for a server, as in wait-for-server.lua. */
 export const WAIT_MS = 10_000;
-/** How often a waiting connection checks for a server. One check takes 0.1 ms of CPU time. */
-const LOOK_EVERY_MS = 10;
-
-/**
- * HAProxy closes a connection at once when a backend has no server. With this action, a client that connects during a switchover waits
- * instead, also before it has sent anything.
- */
-export const WAIT_SCRIPT = `-- Written by Holdfast. Waits until one of two backends has a server, at most ${WAIT_MS / 1000} s, then ends the connection.
-local function now_ms()
-  local now = core.now()
-  return now.sec * 1000 + now.usec / 1000
-end
-
-local function has_server(txn, backend)
-  return tonumber(txn.f:nbsrv(backend)) > 0
-end
-
-core.register_action("wait_for_server", { "tcp-req" }, function(txn, first, second)
-  local deadline = now_ms() + ${WAIT_MS}
-  while not (has_server(txn, first) or has_server(txn, second)) do
-    if now_ms() > deadline then
-      txn:done()
-      return
-    end
-    core.msleep(${LOOK_EVERY_MS})
-  end
-end, 2)
-`;
 
 /**
  * Health check rules of a backend (HAProxy 2.2 and later) whose servers have `check`. All messages are sent at once, including the quit message,

@@ -3,14 +3,17 @@ import { isDeepStrictEqual } from 'node:util';
 import type { Backend, EndpointDriver, Machine, MemberCheck, ReaderGate, RouteOptions, Routing } from '@holdfast/domain';
 import { readIfThere } from '../../machine-files/index.js';
 import { inNetworks, SOCKET_UNREACHABLE_CODES } from '../../networks/index.js';
+import { readScript } from '../../scripts/index.js';
 import {
   asksReplicas, CLIENTS_FILE, CONFIG_FILE, listensAt, NOWHERE, planSlots, PRIMARY_SLOT, READ_ONLY, READ_STALE, READ_WRITE, readState, renderConfig, replicaSlot,
-  REVISION, rulesOf, sameServer, SOCKET_FILE, WAIT_SCRIPT, WAIT_SCRIPT_FILE, type Ports, type RoutingState,
+  REVISION, rulesOf, sameServer, SOCKET_FILE, WAIT_SCRIPT_FILE, type Ports, type RoutingState,
 } from './configuration.js';
 import { installedProgram, installProgram } from './program.js';
-import { AFFINITY_SCRIPT, AFFINITY_SCRIPT_FILE } from './reader-affinity.js';
+import { AFFINITY_SCRIPT_FILE } from './reader-affinity.js';
 
 const SERVICE = 'haproxy';
+const WAIT_SCRIPT = readScript(import.meta.url, WAIT_SCRIPT_FILE);
+const AFFINITY_SCRIPT = readScript(import.meta.url, AFFINITY_SCRIPT_FILE);
 const START_TIMEOUT_MS = 10_000;
 const START_LOOK_MS = 10;
 const ANSWER_TIMEOUT_MS = 5_000;
