@@ -7,7 +7,6 @@ import {
   decideRepository,
   eraOf,
   findBackup,
-  hasPeers,
   newRepositoryId,
   objectPrefix,
   parentFor,
@@ -77,7 +76,7 @@ export class BackupActivitiesOnRepositories implements Omit<BackupActivities, ke
   async admitShardClients(context: StepContext, areAdmitted: boolean): Promise<void> {
     const open = await this.clusters.open(context);
     const [driver, credentials] = [accessFor(this.ports, context).driver(open.cluster), await this.clusters.credentials(context)];
-    if (hasPeers(open.cluster)) return admitPeerClients(this.clusters, context, driver, areAdmitted);
+    if (topologyOf(open.cluster).allTakeWrites) return admitPeerClients(this.clusters, context, driver, areAdmitted);
     await forAll(open.cluster.nodes.filter(hasServed), ({ id, role }): Promise<unknown> => {
       const admit = async (): Promise<unknown> => driver.admitClients?.(await engineNode(open, id), credentials, areAdmitted);
       return areAdmitted || role === 'shard-primary' ? admit() : tolerating(admit, 'A replica does not accept writes.');
@@ -222,7 +221,7 @@ export class BackupActivitiesOnRepositories implements Omit<BackupActivities, ke
     const node = await engineNode(open, nodeId);
     const part = Math.max(0, shardPrimariesOf(open.cluster).findIndex(({ id }) => id === nodeId));
     const credentials = await this.clusters.credentials(context);
-    const peers = hasPeers(open.cluster) ? await peersOf(open, credentials, this.ports.secrets) : undefined;
+    const peers = topologyOf(open.cluster).dataPlacedBy === 'servers' ? await peersOf(open, credentials, this.ports.secrets) : undefined;
     const told = await checkExtensions(open, node, backupOf(await source.read(), backupId).parts[part]);
     await BackupWork.attempt(accessFor(this.ports, context), context, nodeId, async (work) => {
       await work.begin();
@@ -331,7 +330,7 @@ const take = async (clusters: ClusterAccess, { ports, context, access, work }: A
   const version = sources.find((node) => aheadIds.includes(node.id))?.version ?? cluster.version;
   const backup: TakenBackup = {
     ...{ id, repositoryId: target.id, origin: order.origin, startedAt, durationMs: Math.round(performance.now() - began), parts },
-    shape: { version, mode, supportLevel, nodes: cluster.nodes.length, ...(topologyOf(cluster).hasShards && { shards: parts.length }) },
+    shape: { version, mode, supportLevel, nodes: cluster.nodes.length, ...(topologyOf(cluster).hasShardPrimaries && { shards: parts.length }) },
     ...(era > 0 && { era }),
     ...(order.forCopy && { forCopy: true }),
     ...(order.origin === 'scheduled' && target.schedule && { schedule: target.schedule }),

@@ -120,7 +120,7 @@ const isGivenUp = async (clusters: ClusterAccess, context: StepContext, nodeId: 
   const accepted = await clusters.ledger.accepted(context);
   if (accepted?.kind !== removeNode.name) return false;
   const open = await clusters.open(context);
-  return (('lost' in accepted.input && accepted.input.lost === true) || topologyOf(open.cluster).hasShards) && isLost(open, nodeId);
+  return (('lost' in accepted.input && accepted.input.lost === true) || topologyOf(open.cluster).hasShardPrimaries) && isLost(open, nodeId);
 };
 
 /** Machines of replaced nodes do not wait out their quarantine: they are billed, and keep the floating address from being released. */

@@ -1,7 +1,7 @@
 import {
-  allTold, allNodesOf, CLIENT_LOGINS, CommandFailed, loginOf, LOGINS, NO_CAPTURE_OBJECTS, poolPasswordReference, primaryOf, readBackups, SoftwareNotAvailable,
-  type Configured, type EngineCredentials, type EngineNode, type EventStore, type LoginWithOwnPassword, type NodeSettings, type ServerParameters,
-  type Told,
+  allTold, allNodesOf, CLIENT_LOGINS, CommandFailed, loginOf, LOGINS, never, NO_CAPTURE_OBJECTS, poolPasswordReference, primaryOf, readBackups,
+  SoftwareNotAvailable, type Configured, type EngineCredentials, type EngineNode, type EventStore, type LoginWithOwnPassword, type NodeSettings,
+  type ServerParameters, type Told,
 } from '@holdfast/domain';
 import { traitsOf } from '@holdfast/engines/specs';
 import type { BackupActivities, EngineActivities, StepContext } from '@holdfast/workflows/contracts';
@@ -96,11 +96,19 @@ const passingOver = async (open: OpenCluster, nodeId: string, how: 'unless-lost'
 
 const start = async (open: OpenCluster, node: EngineNode, credentials: EngineCredentials): Promise<void> => {
   const { engine } = open;
-  // A member that starts alone could bootstrap a second group.
-  if (engine.topology === 'group') throw new Refused({ code: 'started-as-group', detail: 'The members of a group are started together.' });
-  if (engine.topology === 'peers') throw new Refused({ code: 'started-as-group', detail: 'A peer is started with the list of its members.' });
-  if (engine.topology !== 'primary-replica') return engine.server.start(node, credentials);
-  await startUnlessPrimaryLost(open, node, credentials, (signal) => engine.server.start(node, credentials, signal));
+  switch (engine.topology) {
+    case 'primary-replica':
+      return startUnlessPrimaryLost(open, node, credentials, (signal) => engine.server.start(node, credentials, signal));
+    case 'group':
+      // A member that starts alone could bootstrap a second group.
+      throw new Refused({ code: 'started-as-group', detail: 'The members of a group are started together.' });
+    case 'slots':
+      return engine.server.start(node, credentials);
+    case 'peers':
+      throw new Refused({ code: 'started-as-group', detail: 'A peer is started with the list of its members.' });
+    default:
+      return never(engine);
+  }
 };
 
 /** Manages server parameters and users. */

@@ -17,7 +17,7 @@ export class ReplicationModeActivitiesOnDriver implements ReplicationModeActivit
       { replication },
       cluster.nodes.map(({ name }) => name),
     );
-    const driver = topologyOf(cluster).hasShards ? serverAs(open, 'slots') : replicated(open);
+    const driver = topologyOf(cluster).hasShardPrimaries ? serverAs(open, 'slots') : replicated(open);
     const apply = async ({ id }: ClusterNode): Promise<void> => driver.setSyncPolicy(await claimedNode(open, id), policy, credentials);
     const primary = primaryOf(cluster);
     const others = cluster.nodes.filter((node) => node !== primary && hasServed(node));

@@ -1,5 +1,4 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import { hasPeers } from '@holdfast/domain';
 import { targetOf } from '../peers/deployed-peers.js';
 import type { PeersClient } from '../peers/peers-client.js';
 import { copiesOf, subjectOf } from '../peers/subjects.js';
@@ -8,7 +7,7 @@ import { holdsSoon } from '../support/holds-soon.js';
 import { askerOf } from '../support/servers/index.js';
 import { connectToShards } from '../support/servers/shard-asker.js';
 import type { TestStack } from '../support/test-stack.js';
-import { hasShards } from './chapter.js';
+import { hasShards, isOfPeers } from './chapter.js';
 import { NAME, PATIENCE_MS } from './operator.js';
 import type { Journey } from './table.js';
 
@@ -34,7 +33,7 @@ export class Application {
   ) {}
 
   async createTable(): Promise<void> {
-    const copies = hasPeers(this.journey) ? copiesOf(await subjectOf(this.journey.engine)) : 1;
+    const copies = isOfPeers(this.journey) ? copiesOf(await subjectOf(this.journey.engine)) : 1;
     const client = await this.connect(NAME);
     await client.create(this.table, copies).finally(() => client.close());
   }
@@ -96,7 +95,7 @@ export class Application {
 
   private async connect(cluster: string): Promise<Client> {
     const { stack, journey } = this;
-    if (hasPeers(journey)) {
+    if (isOfPeers(journey)) {
       const subject = await subjectOf(journey.engine);
       return subject.connect(await targetOf(stack, subject, cluster));
     }

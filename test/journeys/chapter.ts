@@ -1,4 +1,4 @@
-import { hasPeers, topologyOf, type PeerChange } from '@holdfast/domain';
+import { topologyOf, type PeerChange } from '@holdfast/domain';
 import { traitsOf } from '@holdfast/engines/specs';
 import { familyOf } from '../support/family-of.js';
 import type { Life } from './life.js';
@@ -15,12 +15,14 @@ export interface Chapter {
   readonly run: (life: Life) => Promise<void>;
 }
 
+/** Its clients and checks are those of test/peers. */
+export const isOfPeers = (journey: Journey): boolean => topologyOf(journey).name === 'peers';
 export const hasOnePrimary = (journey: Journey): boolean => topologyOf(journey).hasOnePrimary;
-export const hasShards = (journey: Journey): boolean => topologyOf(journey).hasShards;
+export const hasShards = (journey: Journey): boolean => topologyOf(journey).hasShardPrimaries;
 export const hasEndpoint = (journey: Journey): boolean => topologyOf(journey).hasEndpoint;
 export const hasReplicas = (journey: Journey): boolean => hasOnePrimary(journey) || hasShards(journey);
-export const isPostgresql = (journey: Journey): boolean => !hasPeers(journey) && familyOf(journey.engine) === 'postgresql';
-export const isSql = (journey: Journey): boolean => !hasPeers(journey) && familyOf(journey.engine) !== 'redis';
+export const isPostgresql = (journey: Journey): boolean => !isOfPeers(journey) && familyOf(journey.engine) === 'postgresql';
+export const isSql = (journey: Journey): boolean => !isOfPeers(journey) && familyOf(journey.engine) !== 'redis';
 export const archivesLog = (journey: Journey): boolean => isSql(journey) && hasOnePrimary(journey);
 export const capturesChanges = archivesLog;
 export const isOnServers = ({ provider }: Journey): boolean => provider !== 'local';

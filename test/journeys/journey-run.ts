@@ -2,12 +2,11 @@ import { cpSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { stripVTControlCharacters } from 'node:util';
 import { expect } from '@jest/globals';
-import { hasPeers } from '@holdfast/domain';
 import { findSoftware } from '@holdfast/engines/programs';
 import { subjectOf } from '../peers/subjects.js';
 import { REPOSITORY_ROOT } from '../support/repository-root.js';
 import { SecretSearch } from '../support/secret-search.js';
-import type { Chapter } from './chapter.js';
+import { isOfPeers, type Chapter } from './chapter.js';
 import { deploy, putInUse } from './chapters/beginning.js';
 import { differences } from './differences.js';
 import { Life } from './life.js';
@@ -74,7 +73,7 @@ export class JourneyRun {
 
   private async install(): Promise<Life> {
     // Loading ClickHouse's client tells the installation where its stand-in is.
-    if (hasPeers(this.journey)) await subjectOf(this.journey.engine);
+    if (isOfPeers(this.journey)) await subjectOf(this.journey.engine);
     const site = await startSite(this.journey, (stop) => this.stops.push(stop));
     // Else they are installed within the request that configures the repository, which can outlast its time limit.
     for (const tool of ['age', this.journey.repository === 'borg' ? 'borg' : 'rclone']) await findSoftware(tool, 'any', site.stack.configuration.tools);

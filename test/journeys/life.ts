@@ -1,6 +1,6 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { expect } from '@jest/globals';
-import { hasPeers, type ClusterNode, type ExistingCluster } from '@holdfast/domain';
+import type { ClusterNode, ExistingCluster } from '@holdfast/domain';
 import type { Json } from '../support/api-client.js';
 import { clientUrl } from '../support/client-url.js';
 import { holdsSoon } from '../support/holds-soon.js';
@@ -11,7 +11,7 @@ import type { TestStack } from '../support/test-stack.js';
 import { readCluster } from '../support/truth.js';
 import { Application } from './application.js';
 import { Capture } from './capture.js';
-import { hasShards, isSql } from './chapter.js';
+import { hasShards, isOfPeers, isSql } from './chapter.js';
 import { differences, namedBy, type NamedChange } from './differences.js';
 import { NODES_DIFFER, readInventory, type Inventory, type Login } from './inventory/index.js';
 import { canonical } from './inventory/inventory.js';
@@ -91,7 +91,7 @@ export class Life {
       if (health?.state !== 'healthy' || operation !== undefined) throw new Error(`${name} does not settle: ${JSON.stringify({ health, operation })}`);
     }, PATIENCE_MS);
     // During a live upgrade the primary also feeds the other set of nodes, which that check does not expect.
-    if (!hasPeers(this.journey) && (await this.operator.get('', name)).upgrade === undefined) await clusterIsAsFactsSay(this.stack, name);
+    if (!isOfPeers(this.journey) && (await this.operator.get('', name)).upgrade === undefined) await clusterIsAsFactsSay(this.stack, name);
   }
 
   /** The cluster has settled, takes writes, and has all that were acknowledged. */
@@ -107,7 +107,7 @@ export class Life {
 
   /** Where each server has a whole copy. */
   private async expectOnEveryServer(): Promise<void> {
-    if (hasPeers(this.journey) || hasShards(this.journey)) return;
+    if (isOfPeers(this.journey) || hasShards(this.journey)) return;
     const acknowledged = [...this.application.acknowledged];
     for (const { name, address, port } of (await this.cluster()).nodes) {
       await holdsSoon(async () => {

@@ -1,5 +1,5 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import { CommandFailed, EventStoreUnavailable, hasPeers, MachineUnreachable, primaryOf } from '@holdfast/domain';
+import { CommandFailed, EventStoreUnavailable, MachineUnreachable, primaryOf, topologyOf } from '@holdfast/domain';
 import { workflowIdOf } from '@holdfast/workflows/contracts';
 import { platform } from './kernel/platform.js';
 import type { Interceptor, PortCall } from './kernel/ports.js';
@@ -150,7 +150,8 @@ export class Faults {
     const cluster = this.simulation.clusters.get(request.clusterId);
     if (cluster === undefined) return false;
     // Peers keep two copies and need a majority, whatever their number.
-    if (hasPeers(cluster) && cluster.nodes.some((node) => node.address !== undefined && !this.simulation.world.hosts.has(node.id))) return false;
+    if (topologyOf(cluster).name === 'peers' && cluster.nodes.some((node) => node.address !== undefined && !this.simulation.world.hosts.has(node.id)))
+      return false;
     const active = cluster.nodes.filter((node) => node.status === 'active' && this.simulation.world.hosts.has(node.id));
     return active.length >= 3 || cluster.status === 'deploying' || cluster.nodes.every((node) => node.id !== id);
   }

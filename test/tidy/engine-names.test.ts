@@ -7,7 +7,6 @@ const EXCEPTIONS: Readonly<Record<string, string>> = {
   'activities/src/lib/endpoints/routing.ts': 'the wire protocols of health checks',
   'domain/src/ports/endpoint.ts': 'the wire protocols of health checks',
   'infra/src/endpoints/haproxy/configuration.ts': 'the wire protocols of health checks',
-  'domain/src/cluster/topology.ts': 'events are folded without the catalogue',
   'domain/src/grammar/connection-url.ts': 'the schemes of URLs',
   'workflows/src/operations/migration/configure-migration.ts': 'the schemes of URLs',
   'services/dashboard/src/clusters/connect.tsx': 'snippets, by the scheme of the URL',
@@ -18,7 +17,7 @@ const EXCEPTIONS: Readonly<Record<string, string>> = {
   'infra/src/toolchain/': "the programs of Holdfast's own database",
 };
 
-const SOURCE = /^(?:domain|workflows|activities|infra|services)\/.*(?<!\.test|\.test-support)\.tsx?$/;
+const SOURCE = /^(?:domain|workflows|activities|infra|services)\/.*(?<!\.test|\.test-support|\.generated)\.tsx?$/;
 const NAME = new RegExp(`['"\`](?:${ENGINES.map(({ id }) => id).join('|')})['"\`]`);
 const withoutComments = (text: string) => text.replaceAll(/^\s*(?:\/\/|\/\*|\*).*$/gm, '');
 

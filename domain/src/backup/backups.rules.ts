@@ -1,5 +1,6 @@
 import type { EngineSpec } from '../catalogue/engine-traits.js';
 import { capabilitiesOf } from '../catalogue/engines.js';
+import { traitsOfProvider } from '../catalogue/providers.js';
 import { topologyOf } from '../cluster/topology.js';
 import type { ClusterShape } from '../cluster/cluster.shape.js';
 import type { ExistingCluster } from '../cluster/cluster.state.js';
@@ -49,9 +50,10 @@ export const keepsSnapshots = ({ location, keepsDays }: Repository): boolean => 
 const willHaveDefault = (cluster: ClusterShape, state: ClusterBackups, kind: RepositoryKind | undefined): boolean =>
   isDefaultPending(cluster, state) && (kind === undefined || kind === (cluster.defaultBackups as { kind: RepositoryKind }).kind);
 
-/** Machines of provider `local` share a folder with Holdfast, which is their repository until another is configured. */
+/** Machines on Holdfast's computer share a folder with it, which is their repository until another is configured. */
 export const repositoryRefusal = ({ cluster, backups }: Pick<BackupSubject, 'cluster' | 'backups'>, kind?: RepositoryKind): Refusal | undefined =>
-  currentRepository(backups, kind) !== undefined || (cluster.provider === 'local' && (kind ?? 'local') === 'local') || willHaveDefault(cluster, backups, kind)
+  currentRepository(backups, kind) !== undefined ||
+  (traitsOfProvider(cluster.provider).sharesComputer && (kind ?? 'local') === 'local') || willHaveDefault(cluster, backups, kind)
     ? undefined
     : refuse('conflict', 'no-repository', `Cluster ${cluster.name} has no ${kind ?? 'backup'} repository. To add one, see ./holdfast backups configure --help.`).refusal;
 

@@ -1,5 +1,6 @@
 // The repository that a cluster is backed up to until a user configures one. See docs/explanation/backups.md.
 import type { EngineSpec } from '../catalogue/engine-traits.js';
+import { traitsOfProvider } from '../catalogue/providers.js';
 import type { ClusterShape } from '../cluster/cluster.shape.js';
 import type { FactMetadata } from '../kernel/fact.js';
 import { projectOfCluster } from '../people/people.js';
@@ -68,7 +69,7 @@ export const findDefaultRepository = async (
 ): Promise<DefaultRepository | undefined> => {
   const [ofProject, ofInstallation] = await Promise.all([projectOfCluster(cluster), undefined].map((owner) => readDefaultRepository(store, owner)));
   const folder: DefaultRepository = { scope: 'folder', location: { kind: 'local', url: backups.defaultFolder } };
-  return ofProject ?? ofInstallation ?? (cluster.provider === 'local' ? folder : undefined);
+  return ofProject ?? ofInstallation ?? (traitsOfProvider(cluster.provider).sharesComputer ? folder : undefined);
 };
 
 export interface DefaultRepositoryPorts {

@@ -113,6 +113,10 @@ export interface EngineTraits {
   readonly hasDefaultUser: boolean;
   /** Whether a server holds databases by name, so that a client names one. */
   readonly namedDatabases: boolean;
+  /** Who manages databases, users and queries: `holdfast`, through SQL; `users`, with the engine's own client; or `nobody`. */
+  readonly administeredBy: 'holdfast' | 'users' | 'nobody';
+  /** A boolean of a cluster file is spelled `true` rather than `on`, where a parameter takes both. */
+  readonly prefersTrueToOn?: true;
   /** Clients cancel a query by its session's number, which means another session on each server. */
   readonly cancelsByNumber?: true;
   /** How a primary is kept from writing while another takes over: it stops, or refuses writes and lets readers stay. */

@@ -1,7 +1,9 @@
 // What users are told about an engine: its description, corrected by the evidence.
+import { topologyOf } from '../cluster/topology.js';
 import type { CatalogueEngine, ClusterMode, EngineCapabilities, Standing } from './engine-traits.js';
 import { capabilitiesOf } from './engines.js';
 import { INDEPENDENT_OF_SERVER, type Evidence, type Feature, type Unmaintained } from './evidence.js';
+import { DEFAULT_PROVIDER } from './providers.js';
 
 /** `works`: a suite has passed on that real server. `preview`: written from the maker's documents, and tested only in part. */
 export type Support = Standing | 'preview';
@@ -31,7 +33,7 @@ export const FEATURE_TITLES: Readonly<Record<Feature, string>> = {
   changeCapture: 'change data capture',
 };
 
-export const providerOf = ({ provider = 'local' }: Evidence): string => provider;
+export const providerOf = ({ provider = DEFAULT_PROVIDER }: Evidence): string => provider;
 
 /** The suites that show a feature on one version of the engine. */
 export const evidenceFor = ({ tested = [] }: CatalogueEngine, version: string, feature: Feature): Evidence[] =>
@@ -43,8 +45,8 @@ const mapValues = (row: object, change: (key: string, standing: Standing) => Sup
 /** The capabilities of one version, in which `works` remains only where there is evidence. */
 export const supportOf = (engine: CatalogueEngine, version: string): EngineSupport => {
   const { modes, replication, encryption, syncPromise, ...plain } = capabilitiesOf(engine, version);
-  // Peers have no endpoint, and each engine has its own ports to close.
-  const shared = engine.traits?.peers === undefined ? INDEPENDENT_OF_SERVER : [];
+  // An engine that never has an endpoint has its own ports to close.
+  const shared = topologyOf({ engine: engine.id, mode: 'single' }).hasEndpoint ? INDEPENDENT_OF_SERVER : [];
   const isShown = (feature: Feature): boolean => shared.includes(feature) || evidenceFor(engine, version, feature).length > 0;
   const judge = (feature: string, standing: Standing): Support => (standing === 'works' && !isShown(feature as Feature) ? 'preview' : standing);
   return {

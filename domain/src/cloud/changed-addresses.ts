@@ -1,4 +1,4 @@
-import { findProvider } from '../catalogue/providers.js';
+import { traitsOfProvider } from '../catalogue/providers.js';
 import type { ClusterNode, ClusterShape } from '../cluster/cluster.shape.js';
 import type { MachineAddresses } from '../ports/machine.js';
 
@@ -10,7 +10,7 @@ export interface AddressChange {
   addresses: MachineAddresses;
 }
 
-export const changesAddresses = ({ provider }: Pick<ClusterShape, 'provider'>): boolean => findProvider(provider)?.changesAddresses === true;
+export const changesAddresses = ({ provider }: Pick<ClusterShape, 'provider'>): boolean => traitsOfProvider(provider).changesAddresses;
 
 /** The recorded public addresses that a stop can change, by machine id. */
 export const changeableAddresses = (cluster: ClusterShape): Map<string, string> => {

@@ -10,7 +10,7 @@ import { withoutChangeCapture } from './change-capture.js';
 import { withinAside, type ClusterEvent, type ClusterLifeEvent, type ClusterNodeEvent, type OperationBoundaryEvent } from './cluster.events.js';
 import { exchangeNodes, withVersionOfSet, type ChangeNote, type ClusterNode, type ClusterSettings, type ClusterShape } from './cluster.shape.js';
 import { evolveEndpoint, withoutFormerHolder, withoutLeaseToken } from './endpoint.state.js';
-import { hasPeers, modeOfPeers, modeWithOnePrimary, topologyOf } from './topology.js';
+import { byTopology, modeWithNodes, topologyOf } from './topology.js';
 import { withTuning } from './tuning.js';
 import { evolveLogins } from './logins.state.js';
 import type { UserPassword } from './user-passwords.js';
@@ -240,7 +240,7 @@ const evolveNode = (cluster: ExistingCluster, event: ClusterNodeEvent): Existing
       const { clusterId: _, nodeId, ...reserved } = event.data;
       const node: ClusterNode = { id: nodeId, ...reserved, status: 'reserved' };
       const grown = { ...withVersionOfSet(cluster, node), nodes: [...cluster.nodes, node] };
-      return withModeOfPeers({ ...grown, nodesEverReserved: Math.max(cluster.nodesEverReserved, node.ordinal) });
+      return withMode({ ...grown, nodesEverReserved: Math.max(cluster.nodesEverReserved, node.ordinal) }, 'reserved');
     }
     case 'NodeReleased':
     case 'NodeRemoved':
@@ -331,13 +331,12 @@ const promoted = (cluster: ExistingCluster, { nodeId, demotedId }: { nodeId: str
 const handSlots = (cluster: ExistingCluster, from: string, to: string): ExistingCluster =>
   spread(cluster, cluster.nodes.flatMap(({ id, slots }) => (slots === undefined ? [] : [{ nodeId: id === from ? to : id, count: slots }])));
 
-/** A cluster of one node is `single`; it becomes `primary-replica` with its second node, and back. Groups and shards keep their mode. */
-const withMode = (cluster: ExistingCluster): ExistingCluster =>
-  topologyOf(cluster).hasOnePrimary ? { ...cluster, mode: modeWithOnePrimary(cluster.nodes.length) } : withModeOfPeers(cluster);
-
-/** Changes as soon as a second peer is reserved, since its machine and server need the ports and settings of the new mode. */
-const withModeOfPeers = (cluster: ExistingCluster): ExistingCluster =>
-  hasPeers(cluster) && cluster.status === 'running' ? { ...cluster, mode: modeOfPeers(cluster, cluster.nodes.length) } : cluster;
+/** A cluster of one node is `single`; it leaves that mode with its second node, and returns to it. Groups and shards keep their mode. */
+const withMode = (cluster: ExistingCluster, node?: 'reserved'): ExistingCluster => {
+  // A second peer counts as soon as it is reserved, since its machine and server need the ports and settings of the new mode.
+  const changes = byTopology(cluster, { 'primary-replica': node !== 'reserved', group: false, slots: false, peers: cluster.status === 'running' });
+  return changes ? { ...cluster, mode: modeWithNodes(cluster, cluster.nodes.length) } : cluster;
+};
 
 type NamedNodes = Pick<ClusterShape, 'name' | 'nodes'>;
 

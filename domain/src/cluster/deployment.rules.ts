@@ -16,7 +16,7 @@ import type { Inheritance } from './inheritance.js';
 import { localeFaults, type LocaleChoice } from './locale.js';
 import { openAccessFaults } from './needed-allowlist.js';
 import { memoryFaults, peersFaults } from './peers.rules.js';
-import { hasPeers, isSingleNode, topologyOf, type Topology } from './topology.js';
+import { byTopology, isSingleNode, topologyOf, type Topology } from './topology.js';
 
 /** A request for a new cluster, with all defaults filled in. */
 export interface DeployClusterInput extends BucketChoice, LocaleChoice, EndpointChoice, PlacementRequest, CloudChoice {
@@ -153,8 +153,8 @@ const modeFaults = (engine: CatalogueEngine, input: DeployClusterInput): Fault[]
 
 /** Checks that the engine supports the requested replication. */
 export const replicationFaults = (engine: CatalogueEngine, input: DeployClusterInput): Fault[] => {
-  // `async` is the default of every request, and means nothing to peers.
-  if (hasPeers(input) && input.replication === 'async') return [];
+  // `async` is the default of every request, and means nothing where users choose the copies of each object.
+  if (topologyOf(input).copies === 'per-object' && input.replication === 'async') return [];
   const works = `Supported: ${workingReplication(engine, input.version).join(', ') || 'none'}.`;
   switch (capabilitiesOf(engine, input.version).replication[input.replication]) {
     case 'works':
@@ -188,9 +188,11 @@ const sizeFaults = (input: DeployClusterInput, engine: CatalogueEngine | undefin
   if (!Number.isInteger(input.nodes) || input.nodes < NODES_MIN || input.nodes > NODES_MAX) {
     faults.push(fault('nodes', 'invalid-node-count', `A cluster has ${NODES_MIN} to ${NODES_MAX} nodes, not ${input.nodes}.`));
   } else {
-    faults.push(...NODE_COUNT_FAULTS[topologyOf(input).name](input, engine));
+    faults.push(...byTopology(input, NODE_COUNT_FAULTS)(input, engine));
   }
-  return [...faults, ...(hasPeers(input) ? memoryFaults(engine, input) : shardFaults(input)), ...syncFaults(input)];
+  // Shards that the servers place are checked with the count.
+  const ofShards = topologyOf(input).dataPlacedBy === 'servers' ? [] : shardFaults(input);
+  return [...faults, ...memoryFaults(engine, input), ...ofShards, ...syncFaults(input)];
 };
 
 const syncFaults = (input: DeployClusterInput): Fault[] => {
@@ -205,7 +207,7 @@ const isCount = (count: number, least: number): boolean => Number.isInteger(coun
 
 const shardFaults = ({ engine, mode, nodes, shards, replicasPerShard }: DeployClusterInput): Fault[] => {
   const faults: Fault[] = [];
-  if (!topologyOf({ engine, mode }).hasShards) {
+  if (!topologyOf({ engine, mode }).hasShardPrimaries) {
     if (shards !== undefined) faults.push(fault('shards', 'shards-not-in-mode', `Mode ${mode} has no shards. Choose mode sharded.`));
     if (replicasPerShard !== undefined) faults.push(fault('replicasPerShard', 'shards-not-in-mode', `Mode ${mode} has no shards. Choose mode sharded.`));
     return faults;
@@ -230,7 +232,7 @@ const placeFaults = (input: DeployClusterInput, { notAllowed }: Offer): Fault[] 
     faults.push(fault('provider', 'unknown-provider', `There is no provider ${input.provider}. Known: ${PROVIDERS.map((known) => known.id).join(', ')}.`));
   } else if (notAllowed !== undefined) {
     faults.push(fault('provider', 'provider-not-allowed', `Provider ${provider.id} cannot be used: ${notAllowed}`));
-  } else if (provider.isCloud !== true && !provider.regions.includes(input.region)) {
+  } else if (!provider.isCloud && !provider.regions.includes(input.region)) {
     faults.push(fault('region', 'unknown-region', `${provider.title} has no region ${input.region}. Known: ${provider.regions.join(', ')}.`));
   }
   return faults;

@@ -1,4 +1,4 @@
-import { isCloudProvider } from '../catalogue/providers.js';
+import { isCloudProvider, traitsOfProvider } from '../catalogue/providers.js';
 import type { Fault } from '../kernel/decision.js';
 import { freeMachinesFor, type PlacementRequest } from '../host/host-offer.js';
 import type { MachineSupply } from '../ports/provider.js';
@@ -48,8 +48,8 @@ export const endpointFaults = (input: EndpointChoice & Kind): Fault[] => {
   const fault = (code: string, detail: string, of = field): Fault[] => [{ field: of, code, detail }];
   if (field === 'endpoint' && endpoint !== 'nodes') return [];
   if (!topologyOf(input).hasEndpoint) return fault('no-endpoint', `Mode ${mode} has no endpoint: clients connect to its nodes.`);
-  if (provider === 'local')
-    return fault('endpoint-not-on-nodes', 'On provider local the endpoint has its own address on this host. Choose provider ssh or docker.');
+  if (traitsOfProvider(provider).isOnLoopback)
+    return fault('endpoint-not-on-nodes', `On provider ${provider} the endpoint has its own address on this host. Choose provider ssh or docker.`);
   if (endpoint === 'machine')
     return fault('endpoint-not-on-nodes', 'An endpoint on a dedicated machine uses that machine’s address. Leave out one of the two options.');
   if (address !== undefined && isCloudProvider(provider))

@@ -1,4 +1,5 @@
 import type { CatalogueEngine } from '../catalogue/engine-traits.js';
+import { traitsOfProvider } from '../catalogue/providers.js';
 import type { Fault } from '../kernel/decision.js';
 import type { ClusterShape } from './cluster.shape.js';
 import { peersModeOf } from './peers.rules.js';
@@ -10,6 +11,6 @@ export const openAccessFaults = (
   allowlist: readonly string[] = [],
 ): Fault[] => {
   const why = peersModeOf(engine, mode)?.whyNeedsAllowlist;
-  if (why === undefined || provider === 'local' || allowlist.length > 0) return [];
+  if (why === undefined || traitsOfProvider(provider).isOnLoopback || allowlist.length > 0) return [];
   return [{ field: 'allow', code: 'allowlist-required', detail: `Mode ${mode} needs an allowlist. ${why} Allow only addresses that you trust fully.` }];
 };

@@ -33,10 +33,12 @@ export const shapeOfPeers = ({ modes }: PeersTrait, asked: Partial<Shape> & Pick
 };
 
 /** The provider's default, or the smallest plan with enough memory for the engine. */
-export const defaultPlanFor = (engine: CatalogueEngine | undefined, provider: string): string => {
-  const fitting = PLANS.find(({ memoryBytes }) => whyBelowLeastMemory(engine, memoryBytes) === undefined);
-  return fitting !== undefined && defaultPlanOf(provider) === DEFAULT_PLAN ? fitting.id : defaultPlanOf(provider);
-};
+export const defaultPlanFor = (engine: CatalogueEngine | undefined, provider: string): string =>
+  defaultPlanOf(provider) === DEFAULT_PLAN ? (leastPlanFor(engine) ?? DEFAULT_PLAN) : defaultPlanOf(provider);
+
+/** The smallest plan with enough memory. Undefined for an engine that states no minimum. */
+export const leastPlanFor = (engine: CatalogueEngine | undefined): string | undefined =>
+  PLANS.find(({ memoryBytes }) => peersTraitOf(engine)?.memoryBytesMin !== undefined && whyBelowLeastMemory(engine, memoryBytes) === undefined)?.id;
 
 /** A host reports less memory than it was sold with, since the kernel keeps some. */
 const REPORTED_SHARE_MIN = 0.85;

@@ -5,7 +5,7 @@ import { alternativeNamesFault } from './certificates.js';
 import type { ClusterEvent } from './cluster.events.js';
 import type { ClusterSettings } from './cluster.shape.js';
 import { findNode, type Cluster, type ExistingCluster, type Maintenance } from './cluster.state.js';
-import { byTopology, hasManagedFailover, hasPeers, hasShardOnEachNode, isSingleNode } from './topology.js';
+import { byTopology, hasManagedFailover, hasShardOnEachNode, isSingleNode, topologyOf } from './topology.js';
 
 /** Omitted settings are unchanged. */
 export type SettingsChange = { readonly [K in keyof ClusterSettings]?: ClusterSettings[K] | undefined };
@@ -28,9 +28,9 @@ export const MAX_LAG_MS = 60_000;
 /** Nodes are probed once a second. */
 export const MAX_LAG_RANGE_MS = { min: 1_000, max: 7 * 24 * 60 * 60_000 } as const;
 
-/** Undefined for a single node, and for peers. */
+/** Undefined for a single node, and where nodes have no lag. */
 export const maxLagMsOf = ({ engine, mode, maxLagMs = MAX_LAG_MS }: ExistingCluster): number | undefined =>
-  isSingleNode({ mode }) || hasPeers({ engine, mode }) ? undefined : maxLagMs;
+  isSingleNode({ mode }) || topologyOf({ engine, mode }).lagUnit === undefined ? undefined : maxLagMs;
 
 const MONTH_MS = 30 * 24 * 60 * 60_000;
 
@@ -44,11 +44,13 @@ export const decideSettings = (cluster: Cluster, settings: SettingsChange, now?:
     return refuse('conflict', 'no-failover-here', `Cluster ${cluster.name} is ${cluster.mode}: ${isSingleNode(cluster) ? 'it has no replica that could take over' : 'its servers handle failover themselves'}.`);
   }
   if (settings.replaceAfterMs !== undefined && replaceAfterMsOf(cluster) === undefined) {
-    if (hasPeers(cluster)) return refuse('conflict', 'no-replacement-here', `Cluster ${cluster.name} keeps no copies from which a node could be replaced.`);
+    if (topologyOf(cluster).copies === 'per-object')
+      return refuse('conflict', 'no-replacement-here', `Cluster ${cluster.name} keeps no copies from which a node could be replaced.`);
     return refuse('conflict', 'no-replacement-here', `Cluster ${cluster.name} is ${cluster.mode}; only nodes of groups and shards, and cloud replicas, are replaced.`);
   }
   if (settings.maxLagMs !== undefined && maxLagMsOf(cluster) === undefined) {
-    if (hasPeers(cluster)) return refuse('conflict', 'no-replicas-here', `Holdfast does not route the clients of ${cluster.name}, so it has no lag limit.`);
+    if (topologyOf(cluster).lagUnit === undefined)
+      return refuse('conflict', 'no-replicas-here', `Holdfast does not route the clients of ${cluster.name}, so it has no lag limit.`);
     return refuse('conflict', 'no-replicas-here', `Cluster ${cluster.name} is a single node: it has no replica that could lag.`);
   }
   if (changes.terminationProtection === true && cluster.busyWith?.kind === 'delete-cluster') {

@@ -1,3 +1,4 @@
+import { TOPOLOGY_OF_ENGINE } from '../catalogue/engine-topologies.generated.js';
 import type { ClusterMode } from '../catalogue/engine-traits.js';
 import type { NodeRole } from './cluster.shape.js';
 import type { Topology } from '../catalogue/topology-name.js';
@@ -69,15 +70,12 @@ export interface TopologyTraits extends Design, WriterTraits, CopyTraits {
   readonly hasShards: boolean;
 }
 
-const TOPOLOGIES = Object.fromEntries(
+export const TOPOLOGIES = Object.fromEntries(
   Object.entries(DESIGNS).map(([name, design]) => [
     name,
     { name, ...design, ...WRITERS[design.writers], ...COPIES[design.copies], hasShards: name === 'slots' },
   ]),
 ) as Readonly<Record<Topology, TopologyTraits>>;
-
-/** Peers in every mode. Events name only the engine and the mode, and are folded without the catalogue, so the list is here. */
-const ENGINES_OF_PEERS: ReadonlySet<string> = new Set(['cassandra', 'clickhouse', 'clickhouse-s3', 'columnstore', 'influxdb', 'kafka', 'opensearch']);
 
 const TOPOLOGY_OF_MODE: Readonly<Record<ClusterMode, Topology>> = {
   single: 'primary-replica',
@@ -92,7 +90,7 @@ export interface EngineAndMode {
   readonly mode: ClusterMode;
 }
 
-export const topologyOf = ({ engine, mode }: EngineAndMode): TopologyTraits => TOPOLOGIES[ENGINES_OF_PEERS.has(engine) ? 'peers' : TOPOLOGY_OF_MODE[mode]];
+export const topologyOf = ({ engine, mode }: EngineAndMode): TopologyTraits => TOPOLOGIES[TOPOLOGY_OF_ENGINE.get(engine) ?? TOPOLOGY_OF_MODE[mode]];
 
 /** Returns the case for the cluster's topology. For what differs by no trait, such as a runbook or a sentence. */
 export const byTopology = <Case>(cluster: EngineAndMode, cases: Readonly<Record<Topology, Case>>): Case => cases[topologyOf(cluster).name];
@@ -104,13 +102,13 @@ export const isSingleNode = ({ mode }: Pick<EngineAndMode, 'mode'>): boolean => 
 export const hasManagedFailover = (cluster: EngineAndMode): boolean => topologyOf(cluster).failoverBy === 'holdfast' && !isSingleNode(cluster);
 
 /** Reports whether the servers elect their leaders and move data by themselves. See docs/explanation/peers.md. */
-export const hasPeers = ({ engine }: EngineAndMode): boolean => ENGINES_OF_PEERS.has(engine);
+export const hasPeers = ({ engine }: EngineAndMode): boolean => TOPOLOGY_OF_ENGINE.has(engine);
 
 export const hasShardOnEachNode = (cluster: EngineAndMode): boolean => cluster.mode === 'sharded' && !topologyOf(cluster).hasShardPrimaries;
 
-/** The mode of a cluster of peers once it has so many nodes. Shards stay shards. */
-export const modeOfPeers = ({ mode }: Pick<EngineAndMode, 'mode'>, nodes: number): ClusterMode =>
-  mode === 'sharded' ? mode : nodes > 1 ? 'multi-primary' : 'single';
-
-/** The mode of a cluster that has one primary and so many nodes in all. */
-export const modeWithOnePrimary = (nodes: number): ClusterMode => (nodes > 1 ? 'primary-replica' : 'single');
+/** The mode of the cluster once it has so many nodes. Groups and shards keep theirs. */
+export const modeWithNodes = (cluster: EngineAndMode, nodes: number): ClusterMode => {
+  const { growsInto } = topologyOf(cluster);
+  if (growsInto === undefined || cluster.mode === 'sharded') return cluster.mode;
+  return nodes > 1 ? growsInto : 'single';
+};

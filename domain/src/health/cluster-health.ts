@@ -1,5 +1,5 @@
 import type { EngineSpec } from '../catalogue/engine-traits.js';
-import { isCloudProvider } from '../catalogue/providers.js';
+import { isCloudProvider, traitsOfProvider } from '../catalogue/providers.js';
 import type { ClusterNode, NodeRole } from '../cluster/cluster.shape.js';
 import { FAILOVER, REPAIR, statusWord, type ExistingCluster } from '../cluster/cluster.state.js';
 import { maintenanceOf, replaceAfterMsOf } from '../cluster/settings.decide.js';
@@ -16,7 +16,7 @@ import { adviceForPeerData, peerDataFault, peerWarnings, withoutPeerRisks } from
 import { adviceForPeer, isPeerLeftDown } from './peer-remedies.js';
 import { adviceForLag, ignoringLag } from './replica-lag.js';
 import { isRequestedRepairDue } from './requested-repair.js';
-import { hasManagedFailover, hasPeers, topologyOf, type Topology } from '../cluster/topology.js';
+import { byTopology, hasManagedFailover, topologyOf } from '../cluster/topology.js';
 
 export interface ClusterHealth {
   readonly state: 'healthy' | 'degraded' | 'unknown';
@@ -105,7 +105,7 @@ export const faultsOf = (cluster: ExistingCluster, readings: readonly NodeReadin
   const isConsequence = (fault: Fault): boolean =>
     fault.condition === 'replication-broken'
       ? lost.some((primary) => primary.node.shard === fault.node.shard && !stoppedBefore(fault, primary))
-      : fault.condition === 'not-serving' && topologyOf(cluster).hasShards && lost.some(({ condition }) => condition === 'unreachable');
+      : fault.condition === 'not-serving' && topologyOf(cluster).hasShardPrimaries && lost.some(({ condition }) => condition === 'unreachable');
   const causes = all.filter((fault) => !isConsequence(fault));
   const rankOf = (fault: Fault): number => (isPrimary(fault) ? 0 : fault.condition === 'lagging' ? 2 : 1);
   return causes.sort((one, other) => rankOf(one) - rankOf(other));
@@ -124,7 +124,8 @@ const adviceFor = (spec: EngineSpec, cluster: ExistingCluster, fault: Fault, rea
   if (isStoppedByDisk(fault)) return adviceForDisk(cluster, silentPrimary(cluster, readings) !== undefined);
   const resting = restOf(cluster, node.id, now);
   if (resting !== undefined) return `${resting}: to bring it back now, run ./holdfast clusters repair ${name}`;
-  if (hasPeers(cluster)) return adviceForPeer(spec, cluster, node, condition);
+  const ownAdvice = byTopology(cluster, { 'primary-replica': undefined, group: undefined, slots: undefined, peers: adviceForPeer });
+  if (ownAdvice !== undefined) return ownAdvice(spec, cluster, node, condition);
   const last = Object.values(operations).at(-1);
   // A repair can succeed while nodes stay unreachable. After a successful failover, any fault is a new one.
   const begins = (kind: string, first: string): string =>
@@ -183,7 +184,7 @@ export const neededRepair = (
   const resting = cluster.nodes.filter((node) => skipped.includes(node) || maintenanceOf(cluster, node.id, now) !== undefined).map(({ id }) => id);
   if (resting.length > 0 && topologyOf(cluster).startsTogether) return undefined;
   if (!needsRepair(spec, cluster, readings.filter(({ nodeId }) => !resting.includes(nodeId)), now)) return undefined;
-  return { ...(resting.length > 0 && { leaveOut: resting }), ...(topologyOf(cluster).hasShards && { withoutSilent: true }) };
+  return { ...(resting.length > 0 && { leaveOut: resting }), ...(topologyOf(cluster).hasShardPrimaries && { withoutSilent: true }) };
 };
 
 /**
@@ -196,8 +197,8 @@ export const needsRepair = (spec: EngineSpec, cluster: ExistingCluster, found: r
   const isFaulty: IsFaulty = ({ condition, since }, lastedMs) =>
     condition !== 'healthy' && condition !== 'unknown' && now.getTime() - Date.parse(since) >= lastedMs;
   if (hasWorkLeft(cluster, readings) || isRequestedRepairDue(cluster, readings)) return true;
-  const rules: Record<Topology, RepairRule> = { 'primary-replica': replicationNeedsRepair, group: isGroupDown, slots: () => false, peers: isPeerLeftDown };
-  return rules[topologyOf(cluster).name](cluster, readings, isFaulty, spec);
+  const rule = byTopology<RepairRule>(cluster, { 'primary-replica': replicationNeedsRepair, group: isGroupDown, slots: () => false, peers: isPeerLeftDown });
+  return rule(cluster, readings, isFaulty, spec);
 };
 
 type IsFaulty = (reading: NodeReading, lastedMs: number) => boolean;
@@ -291,7 +292,7 @@ export const neededFailover = (
 
 const patienceMs = ({ provider }: ExistingCluster, { isDown, isQuiet, isSilent, hasCrashed }: NodeReading): number => {
   if (hasCrashed === true) return 0;
-  if (isDown === true) return provider === 'local' ? RESTART_MS : RESTART_BY_SYSTEMD_MS;
+  if (isDown === true) return { holdfast: RESTART_MS, systemd: RESTART_BY_SYSTEMD_MS }[traitsOfProvider(provider).supervisor];
   // A primary that stopped renewing its lease cannot serve clients, so there is no reason to wait.
   return isQuiet === true ? 0 : needsPowerOff(provider, isSilent) ? POWER_OFF_MS : HANGING_MS;
 };

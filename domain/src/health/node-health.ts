@@ -1,7 +1,7 @@
 import type { OperationAcceptedData } from '../cluster/cluster.events.js';
 import type { ClusterNode } from '../cluster/cluster.shape.js';
 import { statusWord, type ExistingCluster } from '../cluster/cluster.state.js';
-import { hasPeers } from '../cluster/topology.js';
+import { byTopology } from '../cluster/topology.js';
 import { writerOf } from '../migration/migration.state.js';
 import type { OperationJournal, OperationPlan } from '../operation/operation.state.js';
 import type { OwnHealth } from '../ports/engine.js';
@@ -125,9 +125,10 @@ export const isExpected = (cluster: ExistingCluster, { id, name, role, status }:
   const mustServe = role === 'primary' && word !== 'stopping' && word !== 'deploying' && journal !== undefined && !pausesWritesNow(plan, journal);
   if (mustServe && lastedMs > BETWEEN_STEPS_MS) return false;
   if (word === 'stopping' || ('nodeId' in input && input.nodeId === id)) return lastedMs <= AWAY_MS_MAX;
-  if (hasPeers(cluster)) return lastedMs <= PEER_START_MS && (word === 'deploying' || mayStopPeer(plan, name));
   const mayPause = plan.expectedWritePauseMs > 0 || word === 'deploying' || role === 'replica' || role === 'shard-replica';
-  return mayPause && plan.nodesTouched.includes(name) && lastedMs <= EXPECTED_MS_MAX;
+  const isPaused = (): boolean => mayPause && plan.nodesTouched.includes(name) && lastedMs <= EXPECTED_MS_MAX;
+  const isStarting = (): boolean => lastedMs <= PEER_START_MS && (word === 'deploying' || mayStopPeer(plan, name));
+  return byTopology(cluster, { 'primary-replica': isPaused, group: isPaused, slots: isPaused, peers: isStarting })();
 };
 
 /** The watcher's readings of a cluster. `lostAt`: when watching ended, if no worker watches the cluster now. */

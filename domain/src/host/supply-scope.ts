@@ -2,6 +2,7 @@ import type { Backup } from '../backup/backups.state.js';
 import type { EngineSpec } from '../catalogue/engine-traits.js';
 import type { ClusterShape } from '../cluster/cluster.shape.js';
 import { findNode } from '../cluster/cluster.state.js';
+import { topologyOf } from '../cluster/topology.js';
 import type { DataOrigin, SupplyScope } from './host-offer.js';
 
 /** The fields of an addition that say which data the new node gets. */
@@ -27,8 +28,8 @@ export const scopeOfAddition = (spec: EngineSpec, cluster: ClusterShape, { shard
 export const scopeOfRestore = (spec: EngineSpec, { parts, shape }: Pick<Backup, 'parts'> & Partial<Pick<Backup, 'shape'>>): SupplyScope => {
   const { traits } = spec;
   if (traits.peers?.needsBucket === true) return {};
-  // The one part of peers is spread over all nodes, so this is the least that one of them gets.
-  const nodes = traits.peers !== undefined && shape !== undefined ? shape.nodes : 1;
+  // Servers that place data spread the one part over all nodes, so this is the least that one of them gets.
+  const nodes = shape !== undefined && topologyOf({ engine: spec.id, mode: shape.mode }).dataPlacedBy === 'servers' ? shape.nodes : 1;
   const bytes = Math.ceil(Math.max(0, ...parts.map(({ dataBytes }) => dataBytes)) / nodes);
   const origin = shape && scopeOfLoading(spec, shape.version, { versions: parts.flatMap(({ serverVersion }) => serverVersion ?? []) });
   return { restores: { bytes, isInMemory: traits.dataFiles?.isInMemory === true }, ...origin };

@@ -84,6 +84,8 @@ export const CASSANDRA_FAMILY: readonly CatalogueEngine[] = [
       hasDualPasswords: false,
       limitsOwnMemory: false,
       namedDatabases: true,
+      administeredBy: 'users',
+      prefersTrueToOn: true,
     },
   },
 ];

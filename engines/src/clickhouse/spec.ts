@@ -96,6 +96,8 @@ const TRAITS: EngineTraits = {
   hasDualPasswords: true,
   limitsOwnMemory: true,
   namedDatabases: true,
+  administeredBy: 'users',
+  prefersTrueToOn: true,
 };
 
 const MODES = { single: 'works', 'primary-replica': 'not-in-engine', 'multi-primary': 'works', sharded: 'works' } as const;

@@ -52,6 +52,8 @@ const TRAITS: EngineTraits = {
   hasDualPasswords: false,
   limitsOwnMemory: false,
   namedDatabases: true,
+  administeredBy: 'users',
+  prefersTrueToOn: true,
 };
 
 const ONLY_SINGLE: EngineCapabilities['modes'] = { ...NOTHING_BUILT.modes, single: 'works', 'primary-replica': 'not-in-engine' };

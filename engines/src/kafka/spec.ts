@@ -72,6 +72,8 @@ const TRAITS: EngineTraits = {
   hasDualPasswords: false,
   limitsOwnMemory: false,
   namedDatabases: false,
+  administeredBy: 'users',
+  prefersTrueToOn: true,
 };
 
 const MODES: EngineCapabilities['modes'] = { single: 'works', 'primary-replica': 'not-in-engine', 'multi-primary': 'works', sharded: 'not-in-engine' };

@@ -36,6 +36,7 @@ export const MYSQL_TRAITS: EngineTraits = {
   limitsOwnMemory: false,
   hasDefaultUser: false,
   namedDatabases: true,
+  administeredBy: 'holdfast',
   cancelsByNumber: true,
   fencing: 'read-only',
   switchoverPauseMs: 400,

@@ -67,6 +67,8 @@ const TRAITS: EngineTraits = {
   hasDualPasswords: false,
   limitsOwnMemory: false,
   namedDatabases: false,
+  administeredBy: 'users',
+  prefersTrueToOn: true,
 };
 
 const MODES = { single: 'works', 'primary-replica': 'not-in-engine', 'multi-primary': 'works', sharded: 'not-in-engine' } as const;

@@ -37,6 +37,7 @@ const POSTGRESQL_TRAITS: EngineTraits = {
   limitsOwnMemory: false,
   hasDefaultUser: false,
   namedDatabases: true,
+  administeredBy: 'holdfast',
   fencing: 'stop',
   switchoverPauseMs: 600,
   localTables: 'unlogged tables',

@@ -45,6 +45,7 @@ const REDIS_TRAITS: EngineTraits = {
   limitsOwnMemory: true,
   hasDefaultUser: true,
   namedDatabases: false,
+  administeredBy: 'nobody',
   fencing: 'read-only',
   switchoverPauseMs: 600,
 };

@@ -6,7 +6,7 @@ import { fileURLToPath } from 'node:url';
 import { hasSwitchedUnrecorded, presentable } from '@holdfast/activities';
 import {
   allNodesOf, CLUSTER_FOLD, CLUSTER_STREAM_PREFIX, clusterStream, CONTROL_PLANE_STREAM, ControlPlaneSuperseded, decideMaintenance, distrustLeases,
-  eraOf, exchangeNodes, replicasOf, servingPrimaryOf, machineIdsOf, MAINTENANCE_MS_MAX, messageOf, StaleFencingToken, watchedNodes,
+  eraOf, exchangeNodes, replicasOf, servingPrimaryOf, machineIdsOf, MAINTENANCE_MS_MAX, messageOf, StaleFencingToken, traitsOfProvider, watchedNodes,
   type ClusterEvent, type ClusterNode, type ControlPlaneRecovered, type ExistingCluster, type Provider, type RecoveryDifference,
 } from '@holdfast/domain';
 import { Sealer } from '@holdfast/infra/audit';
@@ -135,8 +135,7 @@ class Recovery {
 
   private async findUnknown(provider: Provider): Promise<void> {
     const { machines, gaps } = await listAvailable(provider);
-    // Most installations have no Docker.
-    const isUnused = provider.name === 'docker' && !this.clusters.some((cluster) => cluster.provider === provider.name);
+    const isUnused = traitsOfProvider(provider.name).needsDaemon && !this.clusters.some((cluster) => cluster.provider === provider.name);
     if (!isUnused) for (const { subject, detail } of gaps) this.note({ clusterId: '', cluster: '', subject }, 'not-compared', detail);
     const standings = await readStandings(this.wiring.store, machines);
     for (const { machineId, clusterId, name, address, state } of machines) {

@@ -1,10 +1,9 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { expect } from '@jest/globals';
-import { hasPeers } from '@holdfast/domain';
 import { subjectOf } from '../../peers/subjects.js';
 import type { Json } from '../../support/api-client.js';
 import { holdsSoon } from '../../support/holds-soon.js';
-import { archivesLog, capturesChanges, hasEndpoint, hasOnePrimary, isSql, type Chapter } from '../chapter.js';
+import { archivesLog, capturesChanges, hasEndpoint, hasOnePrimary, isOfPeers, isSql, type Chapter } from '../chapter.js';
 import type { NamedChange } from '../differences.js';
 import { writeDirectly } from '../direct-writer.js';
 import type { Life } from '../life.js';
@@ -123,7 +122,7 @@ export const backUp = async ({ operator }: Life): Promise<string> => {
   return (await operator.get('/backups')).items.find(({ origin }) => origin === 'manual')!.id;
 };
 
-export const restoresRows = async (journey: Journey): Promise<boolean> => !hasPeers(journey) || (await subjectOf(journey.engine)).restoresRecords;
+export const restoresRows = async (journey: Journey): Promise<boolean> => !isOfPeers(journey) || (await subjectOf(journey.engine)).restoresRecords;
 
 const markRestorePoint = async (life: Life) => ({
   before: await life.application.nextWrite(),

@@ -1,10 +1,9 @@
 import { expect } from '@jest/globals';
-import { hasPeers } from '@holdfast/domain';
 import { WEEKDAYS } from '@holdfast/domain/grammar';
 import { subjectOf } from '../../peers/subjects.js';
 import { provenBackups } from '../../support/backups.js';
 import { Application } from '../application.js';
-import { capturesChanges, hasOnePrimary, hasShards, isPostgresql, isSql, type Chapter } from '../chapter.js';
+import { capturesChanges, hasOnePrimary, hasShards, isOfPeers, isPostgresql, isSql, type Chapter } from '../chapter.js';
 import { furnish, NODES_DIFFER } from '../inventory/index.js';
 import type { Life } from '../life.js';
 import { NAME } from '../operator.js';
@@ -27,7 +26,7 @@ export const deploy = async (life: Life): Promise<void> => {
 export const putInUse = async (life: Life): Promise<void> => {
   const { journey, operator, site, stack } = life;
   const { name, value } = await parameterOf(journey);
-  await operator.run('configure-cluster', { set: { [name]: value }, ...(hasPeers(journey) && { restart: true }) });
+  await operator.run('configure-cluster', { set: { [name]: value }, ...(isOfPeers(journey) && { restart: true }) });
   await operator.run('restrict-access', { allow: site.clients, allowLockout: true });
   await operator.send('PUT', '/window', windowIn(72));
   if (hasOnePrimary(journey)) await operator.send('PUT', '/settings', { failoversPerHour: 10 });
@@ -58,7 +57,7 @@ export const putInUse = async (life: Life): Promise<void> => {
 };
 
 export const parameterOf = async (journey: Journey): Promise<{ name: string; value: string }> => {
-  if (hasPeers(journey)) return (await subjectOf(journey.engine)).parameter;
+  if (isOfPeers(journey)) return (await subjectOf(journey.engine)).parameter;
   if (isPostgresql(journey)) return { name: 'default_statistics_target', value: '234' };
   return { name: isSql(journey) ? 'max_connections' : 'slowlog-max-len', value: '234' };
 };

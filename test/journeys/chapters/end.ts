@@ -1,8 +1,7 @@
 import { join } from 'node:path';
 import { expect } from '@jest/globals';
-import { hasPeers } from '@holdfast/domain';
 import { leftovers } from '../../support/leftovers.js';
-import { capturesChanges, type Chapter } from '../chapter.js';
+import { capturesChanges, isOfPeers, type Chapter } from '../chapter.js';
 import type { NamedChange } from '../differences.js';
 import type { Life } from '../life.js';
 import { restoresRows, USERS_NOT_KEPT } from './backups.js';
@@ -29,7 +28,7 @@ export const END: readonly Chapter[] = [
         return operator.run('undelete-cluster', journey.provider === 'ssh' ? site.placement : {});
       };
       // The deletion of peers does not disconnect clients before the last backup.
-      await life.compare(await (hasPeers(journey) ? life.withoutWriters(deleteAndUndelete) : deleteAndUndelete()), SLOTS_ARE_GONE, USERS_NOT_KEPT);
+      await life.compare(await (isOfPeers(journey) ? life.withoutWriters(deleteAndUndelete) : deleteAndUndelete()), SLOTS_ARE_GONE, USERS_NOT_KEPT);
       expect(await capturePassword()).toBe(password);
       if (capturesChanges(journey)) await life.compare(await life.capture.enable(), CAPTURE_ENDS);
     },

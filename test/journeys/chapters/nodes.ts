@@ -1,7 +1,7 @@
 import { expect } from '@jest/globals';
-import { hasPeers, holderOf, replicasOf } from '@holdfast/domain';
+import { holderOf, replicasOf } from '@holdfast/domain';
 import { slotsOfShards } from '../../support/servers/shards-truth.js';
-import { allows, hasReplicas, hasShards, isOnServers, type Chapter } from '../chapter.js';
+import { allows, hasReplicas, hasShards, isOfPeers, isOnServers, type Chapter } from '../chapter.js';
 import { NAME } from '../operator.js';
 
 export const NODES: readonly Chapter[] = [
@@ -50,18 +50,18 @@ export const NODES: readonly Chapter[] = [
       const { operator, journey } = life;
       const node = (await life.primary()).name;
       // Three copies of the data need three other nodes.
-      if (hasPeers(journey)) await operator.run('add-node');
-      await operator.run('drain-node', hasPeers(journey) ? {} : { graceMs: 0 }, { node });
+      if (isOfPeers(journey)) await operator.run('add-node');
+      await operator.run('drain-node', isOfPeers(journey) ? {} : { graceMs: 0 }, { node });
       expect((await life.cluster()).nodes).toContainEqual(expect.objectContaining({ name: node, drained: true }));
       await life.application.nextWrite();
       await operator.run('undrain-node', {}, { node });
-      if (hasPeers(journey)) await operator.run('remove-node', {}, { node });
+      if (isOfPeers(journey)) await operator.run('remove-node', {}, { node });
     },
   },
   {
     name: 'resync',
     operations: ['resync-cluster'],
-    isIn: (journey) => !hasPeers(journey),
+    isIn: (journey) => !isOfPeers(journey),
     run: async (life) => {
       await life.operator.run('resync-cluster', { rows: true, checkOnly: true });
       const node = (await life.replica()).name;

@@ -1,8 +1,7 @@
 import { expect } from '@jest/globals';
-import { hasPeers } from '@holdfast/domain';
 import { rotationEnded } from '../../peers/rotation-ended.js';
 import { subjectOf } from '../../peers/subjects.js';
-import { capturesChanges, hasReplicas, isOnServers, isPostgresql, isSql, keepsCopies, type Chapter } from '../chapter.js';
+import { capturesChanges, hasReplicas, isOfPeers, isOnServers, isPostgresql, isSql, keepsCopies, type Chapter } from '../chapter.js';
 import type { NamedChange } from '../differences.js';
 import type { Life } from '../life.js';
 import { NAME } from '../operator.js';
@@ -34,7 +33,7 @@ export const SETTINGS: readonly Chapter[] = [
       // PostgreSQL gets a parameter that needs restarts.
       const [{ name, value }, how] = isPostgresql(life.journey)
         ? [{ name: 'max_connections', value: '234' }, { switchover: true }]
-        : [await parameterOf(life.journey), hasPeers(life.journey) && { restart: true }];
+        : [await parameterOf(life.journey), isOfPeers(life.journey) && { restart: true }];
       // The peers that restart quickly stand for all.
       if (!keepsCopies(life.journey)) await life.operator.run('configure-cluster', { unset: [name], ...how });
       const changed = String(Number(value) + 1);
@@ -87,7 +86,7 @@ export const SETTINGS: readonly Chapter[] = [
       const network = '203.0.113.0/24';
       await life.compare(await life.operator.run('restrict-access', { add: [network], allowLockout: true }), [/^cluster\/allowlist$/, /allow|admit/i]);
       expect((await life.operator.get('/allowlist')).allow).toContain(network);
-      if (hasPeers(life.journey) && !(await subjectOf(life.journey.engine)).encrypts) return;
+      if (isOfPeers(life.journey) && !(await subjectOf(life.journey.engine)).encrypts) return;
       const issued = async () => (await life.cluster()).nodes.map(({ certificate }) => Date.parse(certificate!.issuedAt));
       const before = await issued();
       await life.operator.run('renew-certificates');

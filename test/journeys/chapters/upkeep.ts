@@ -1,8 +1,7 @@
 import { expect } from '@jest/globals';
-import { hasPeers } from '@holdfast/domain';
 import { holdsSoon } from '../../support/holds-soon.js';
 import { leftovers } from '../../support/leftovers.js';
-import { downtimeOf, isOnServers, type Chapter } from '../chapter.js';
+import { downtimeOf, isOfPeers, isOnServers, type Chapter } from '../chapter.js';
 import { OperationFailed, PATIENCE_MS } from '../operator.js';
 import { windowIn } from './beginning.js';
 
@@ -23,10 +22,10 @@ export const UPKEEP: readonly Chapter[] = [
       const { operator, journey, stack } = life;
       await operator.run('stop-cluster');
       // On other clusters, the services that ship logs and remove preserved data keep running.
-      if (hasPeers(journey)) for (const { id } of (await life.cluster()).nodes) expect((await leftovers(stack, id)).processes).toEqual([]);
+      if (isOfPeers(journey)) for (const { id } of (await life.cluster()).nodes) expect((await leftovers(stack, id)).processes).toEqual([]);
       expect((await operator.request('repair-cluster', {}, {})).body).toMatchObject({ code: 'cluster-stopped' });
       await operator.run('start-cluster');
-      await operator.run('repair-cluster', hasPeers(journey) ? { rebalance: true } : {});
+      await operator.run('repair-cluster', isOfPeers(journey) ? { rebalance: true } : {});
     },
   },
   {

@@ -13,7 +13,6 @@ import {
   objectLocksOf,
   findBackup,
   hasManagedFailover,
-  hasPeers,
   objectPrefix,
   PROMOTIONS,
   readBackups,
@@ -21,6 +20,7 @@ import {
   repositoryOf,
   retentionStep,
   timeOf,
+  topologyOf,
   type AttachedRepository,
   type Backup,
   type BackupEvent,
@@ -131,9 +131,9 @@ export class BackupAccess {
     return this.guarded(await engineNode(await this.unfenced(cluster), nodeId));
   }
 
-  /** All members, with machines as `node` gives them. Undefined in the other topologies. */
+  /** All members, with machines as `node` gives them. Undefined unless the servers place the data, so that a backup needs them all. */
   async peers(cluster: ExistingCluster): Promise<Peers | undefined> {
-    if (!hasPeers(cluster)) return undefined;
+    if (topologyOf(cluster).dataPlacedBy !== 'servers') return undefined;
     const open: OpenCluster = { ...(await this.unfenced(cluster)), engine: driverFor(this.ports.drivers.engines, cluster), silentIds: async () => [] };
     const peers = await peersOf(open, await this.credentials(cluster), this.ports.secrets);
     return { ...peers, members: peers.members.map((member) => this.guarded(member)) };

@@ -29,7 +29,7 @@ export const chooseNodes = async ({ watches }: { readonly watches: WatchRecord }
   const writers = members.filter(({ id }) => wanted === 'primary' && id === cluster.endpoint?.readWriteNodeId);
   const primaries = members[0]
     ? [[...writers, ...members].find(isFit) ?? members[0]]
-    : topologyOf(cluster).hasShards
+    : topologyOf(cluster).hasShardPrimaries
       ? shardPrimariesOf(cluster)
       : cluster.nodes.filter(({ role }) => role === 'primary');
   return primaries.map((primary) => (wanted !== 'primary' && cluster.nodes.findLast((node) => node !== primary && node.shard === primary.shard && isFit(node))) || primary);
@@ -38,7 +38,7 @@ export const chooseNodes = async ({ watches }: { readonly watches: WatchRecord }
 /** What `expectSameSlots` compares, for attempts that do not see each other's state. */
 export const slotsBasisOf = (cluster: ExistingCluster): unknown => [
   eraOf(cluster),
-  topologyOf(cluster).hasShards
+  topologyOf(cluster).hasShardPrimaries
     ? Object.values(cluster.operations).flatMap(({ id, kind }) => (kind === REPAIR || kind === DELETION ? [] : id)).sort()
     : memberChangesOf(cluster),
 ];
@@ -51,7 +51,7 @@ export const expectSameSlots = (before: ExistingCluster, after: ExistingCluster)
     throw new ConditionNotMet('members-changing', problem, undefined, true);
   }
   const moves = Object.values(after.operations).some(({ id, kind }) => kind !== REPAIR && kind !== DELETION && (before.operations[id]?.outcome ?? 'running') === 'running');
-  if (topologyOf(after).hasShards && moves)
+  if (topologyOf(after).hasShardPrimaries && moves)
     throw new ConditionNotMet(
       'slots-moving',
       `Another operation is changing ${after.name}, so keys may move between shards. Back it up afterwards.`,

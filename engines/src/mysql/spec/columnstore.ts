@@ -48,6 +48,8 @@ const TRAITS: EngineTraits = {
   hasDualPasswords: true,
   limitsOwnMemory: false,
   namedDatabases: true,
+  administeredBy: 'users',
+  prefersTrueToOn: true,
 };
 
 const ONLY_SINGLE: EngineCapabilities['modes'] = { ...NOTHING_BUILT.modes, single: 'works' };

@@ -29,6 +29,7 @@ import {
   repositoryLoginReference,
   repositoryOf,
   setUpPendingDefault,
+  traitsOfProvider,
   withNewLogin,
   type BackupEvent,
   type ClusterBackups,
@@ -137,10 +138,11 @@ export class BackupsController {
     const { secrets, backups } = this.ports;
     const { cluster } = await this.locator.findBackups(context, name);
     await requireUnchanged(this.ports.store, context, cluster);
-    const url = place.url ?? (place.kind === 'local' && cluster.provider === 'local' ? backups.defaultFolder : undefined);
+    const { sharesComputer } = traitsOfProvider(cluster.provider);
+    const url = place.url ?? (place.kind === 'local' && sharesComputer ? backups.defaultFolder : undefined);
     if (url === undefined) throw new Problem(422, 'no-url', `Specify where the ${place.kind} repository is: url is missing.`);
     // A folder is opened on the control plane's computer, where the files of all projects are.
-    if (context.token.role !== undefined && place.kind !== 's3' && !url.startsWith('ssh:') && !(cluster.provider === 'local' && url === backups.defaultFolder)) {
+    if (context.token.role !== undefined && place.kind !== 's3' && !url.startsWith('ssh:') && !(sharesComputer && url === backups.defaultFolder)) {
       throw new Problem(403, 'forbidden', 'A repository in a folder of your choice needs an installation token. Use S3, or a server over SSH.');
     }
     if (cluster.status === 'deploying') throw new Problem(409, 'cluster-not-running', `Cluster ${cluster.name} is not deployed yet.`);

@@ -127,7 +127,7 @@ class CatalogueController {
         ...(notDeployable === undefined ? {} : { notDeployable }),
         ...(provider.untested === undefined ? {} : { untested: provider.untested }),
         defaultPlan: defaultPlanOf(provider.id),
-        ...{ cloud: provider.isCloud, preview: provider.isPreview },
+        ...{ cloud: provider.isCloud || undefined, preview: provider.isPreview },
         prices: provider.isCloud ? {} : Object.fromEntries(PLANS.map(({ id }) => [id, { perHourMicroUsd: 0, perMonthMicroUsd: 0 }])),
       };
     });

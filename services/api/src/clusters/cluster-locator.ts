@@ -1,5 +1,5 @@
 import {
-  CLUSTER_FOLD, clusterStream, DEFAULT_PROJECT, DELETION, findProvider, projectOfCluster, readBackups, type BackupReadings, type BackupSubject,
+  CLUSTER_FOLD, clusterStream, DEFAULT_PROJECT, DELETION, projectOfCluster, readBackups, traitsOfProvider, type BackupReadings, type BackupSubject,
   type Caller, type Cluster, type DeployClusterInput, type EventStore, type ExistingCluster, type OperationRequest,
 } from '@holdfast/domain';
 import { canonicalNetworks, inNetworks, sourceTowards } from '@holdfast/infra/networks';
@@ -152,5 +152,5 @@ export const callerAt = async (requestAddress: string, clusterAddress: string | 
 export const addressToReach = (cluster: Cluster, request?: OperationRequest): string | undefined => {
   if (cluster.status !== 'absent' && cluster.status !== 'deleted') return cluster.endpoint?.address ?? cluster.nodes[0]?.address;
   const { provider = '' } = (request?.input ?? {}) as { readonly provider?: string };
-  return findProvider(provider)?.withoutFirewall === true ? '127.0.0.1' : undefined;
+  return traitsOfProvider(provider).isOnLoopback ? '127.0.0.1' : undefined;
 };

@@ -1,4 +1,4 @@
-import { findProvider, HOLDINGS_FOLD, holdingsStream, wantedOrder, type EventStore, type ExistingCluster, type RegisteredHost } from '@holdfast/domain';
+import { HOLDINGS_FOLD, holdingsStream, traitsOfProvider, wantedOrder, type EventStore, type ExistingCluster, type RegisteredHost } from '@holdfast/domain';
 import { HostLedger } from '@holdfast/infra/hosts';
 import { MachineHosts } from '@holdfast/infra/providers/ssh';
 import { Inject, Injectable } from '@nestjs/common';
@@ -25,14 +25,14 @@ export class NodeHosts {
     const zones: Record<string, string | undefined> = {};
     for (const node of nodes) {
       if (holdings !== undefined) zones[node.id] = wantedOrder(holdings, node.id)?.request?.zone;
-      else if (findProvider(provider)?.hasHosts === true) zones[node.id] = (await this.hosts.find(node.id))?.zone;
+      else if (traitsOfProvider(provider).hasHosts) zones[node.id] = (await this.hosts.find(node.id))?.zone;
     }
     return zones;
   }
 
   async addTo(node: NodeView, { provider, status }: ExistingCluster): Promise<NodeView> {
     // A search for a node without a host would read all hosts.
-    if (findProvider(provider)?.hasHosts !== true || status === 'deleted' || node.address === undefined) return node;
+    if (!traitsOfProvider(provider).hasHosts || status === 'deleted' || node.address === undefined) return node;
     const host = await this.hosts.find(node.id);
     return host === undefined ? node : { ...node, host: host.id, ...(host.zone !== undefined && { zone: host.zone }) };
   }

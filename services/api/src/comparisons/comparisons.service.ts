@@ -1,4 +1,5 @@
 import {
+  DEFAULT_PROVIDER,
   findDefaultRepository,
   isDefaultPending,
   NO_BACKUPS,
@@ -71,7 +72,7 @@ export class ComparisonsService {
     const { id, name, status, engine } = cluster;
     if (status === 'deleted') throw new Problem(409, 'cluster-deleted', `Cluster ${name} is deleted.`);
     if (status === 'deploying') throw new Problem(409, 'cluster-not-running', `Cluster ${name} is not deployed yet.`);
-    const hasSql = traitsOf(engine).namedDatabases && traitsOf(engine).peers === undefined;
+    const hasSql = traitsOf(engine).administeredBy === 'holdfast';
     const hidden = Object.entries(READ_PERMISSIONS).filter(([, needed]) => !allows(context.token, needed) && (hasSql || needed !== 'database.read'));
     const backups = allows(context.token, READ_PERMISSIONS.backups) ? await readBackups(this.ports.store, id) : NO_BACKUPS;
     const sql = hasSql && allows(context.token, READ_PERMISSIONS.users) ? await this.sqlObjectsOf(cluster) : undefined;
@@ -162,7 +163,7 @@ export class ComparisonsService {
       // The usual cases need no further read.
       if (!kinds.includes('default') || (hasDefault && kinds.length === 1)) return undefined;
     }
-    return findDefaultRepository(this.ports, { project, provider: present?.cluster.provider ?? wanted.provider ?? 'local' });
+    return findDefaultRepository(this.ports, { project, provider: present?.cluster.provider ?? wanted.provider ?? DEFAULT_PROVIDER });
   }
 
   private async accountNameOf({ cloudAccountId }: ExistingCluster): Promise<string | undefined> {

@@ -2,13 +2,12 @@ import {
   ADDITION,
   chooseMachine,
   chooseResized,
-  defaultPlanFor,
   endpointOnNodesFor,
   findNode,
   floatingAddressIn,
-  hasPeers,
   HOST_PLAN,
   isCloudProvider,
+  leastPlanFor,
   makesCluster,
   planFaults,
   primaryOf,
@@ -94,8 +93,8 @@ export class CloudOrders {
     const offer = await this.offerIn(accountId, input.region);
     const model = source?.provider === provider ? usualMachineOf(source) : undefined;
     // The cheapest size may have too little memory for the engine.
-    const isOpen = hasPeers(input) && plan === HOST_PLAN && (input.size ?? model) === undefined;
-    const nodes = chosen(offer, { ...input, ...(isOpen && { plan: defaultPlanFor(findEngine(engine), 'local') }), model, needs: needsOfRestore(scope) });
+    const least = plan === HOST_PLAN && (input.size ?? model) === undefined ? leastPlanFor(findEngine(engine)) : undefined;
+    const nodes = chosen(offer, { ...input, ...(least !== undefined && { plan: least }), model, needs: needsOfRestore(scope) });
     if (!topologyOf(input).hasEndpoint) return { accountId, ...nodes };
     // An endpoint with a machine of its own needs the address's price when it moves onto the nodes.
     const order = { accountId, ...nodes, floatingAddress: floatingAddressIn(offer) };

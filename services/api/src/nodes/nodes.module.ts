@@ -1,6 +1,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import {
-  LOG_LEVELS, matchesLog, NODE_METRICS, TERMINAL_IDLE_MS, type ClusterNode, type ExistingCluster, type LogLine, type LogPlace, type NodeMetric,
+  LOG_LEVELS, matchesLog, NODE_METRICS, TERMINAL_IDLE_MS, traitsOfProvider, type ClusterNode, type ExistingCluster, type LogLine, type LogPlace,
+  type NodeMetric,
 } from '@holdfast/domain';
 import { traitsOf } from '@holdfast/engines/specs';
 import { Controller, Get, Inject, Injectable, Module, Param, Query, Req } from '@nestjs/common';
@@ -171,8 +172,9 @@ class NodesController {
     return {
       stepSeconds: stored.stepSeconds,
       times: stored.times.map((time) => time.toISOString()),
-      ofComputer:
-        cluster.provider === 'local' ? OF_THE_COMPUTER.filter((name) => name !== 'memoryTotalBytes' || !traitsOf(cluster.engine).limitsOwnMemory) : [],
+      ofComputer: traitsOfProvider(cluster.provider).sharesComputer
+        ? OF_THE_COMPUTER.filter((name) => name !== 'memoryTotalBytes' || !traitsOf(cluster.engine).limitsOwnMemory)
+        : [],
       nodes: nodes.map(({ id, name }) => ({ id, name, latest: latest.find(({ nodeId }) => nodeId === id)?.values ?? {}, series: seriesOf(id) })),
     };
   }

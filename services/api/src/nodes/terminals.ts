@@ -2,7 +2,9 @@ import { randomUUID } from 'node:crypto';
 import type { IncomingMessage } from 'node:http';
 import { setTimeout as delay } from 'node:timers/promises';
 import websocket, { type WebSocket } from '@fastify/websocket';
-import { credentialsStream, hasFourEyes, PROPOSALS_FOLD, proposalsStream, type TerminalEnd, type TerminalEvent, type TerminalKey } from '@holdfast/domain';
+import {
+  credentialsStream, hasFourEyes, PROPOSALS_FOLD, proposalsStream, traitsOfProvider, type TerminalEnd, type TerminalEvent, type TerminalKey,
+} from '@holdfast/domain';
 import { isNestedTooDeeply, TOO_DEEP } from '@holdfast/domain/grammar';
 import { Inject, Injectable } from '@nestjs/common';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
@@ -74,7 +76,7 @@ export class Terminals {
     const { providers, forOperators } = this.dependencies.nodes.terminals;
     const { provider } = found.cluster;
     if (!providers.includes(provider)) {
-      const why = provider === 'local' ? ', since such a shell runs on Holdfast’s own host and can read the data of every project' : '';
+      const why = traitsOfProvider(provider).sharesComputer ? ', since such a shell runs on Holdfast’s own host and can read the data of every project' : '';
       throw new Problem(403, 'terminals-disabled', `This installation has no terminals on nodes of provider ${provider}${why}. To allow them, add ${provider} to HOLDFAST_TERMINALS.`);
     }
     const lacking = forOperators ? [] : SHELL_AMOUNTS_TO.filter((permission) => !allows(context.token, permission));

@@ -1,4 +1,4 @@
-import { findNode, hasPeers, type ClusterNode, type ExistingCluster } from '@holdfast/domain';
+import { findNode, type ClusterNode, type ExistingCluster } from '@holdfast/domain';
 import { traitsOf } from '@holdfast/engines/specs';
 import type { AnswerOf, CallName, RequestOf } from '@holdfast/infra/relay';
 import { Inject, Injectable } from '@nestjs/common';
@@ -27,11 +27,11 @@ export class SqlNodes {
   /** Throws 409 for another engine and for a cluster that does not run. */
   requireAskable(cluster: ExistingCluster): void {
     const { name, engine, status } = cluster;
-    if (hasPeers(cluster)) {
+    if (traitsOf(engine).administeredBy === 'users') {
       const advice = `Use its own client, with the login from ./holdfast credentials show ${name} --administrator.`;
       throw new Problem(409, 'not-an-sql-engine', `Holdfast does not manage the databases, users and queries of ${engine}. ${advice}`);
     }
-    if (!traitsOf(engine).namedDatabases) {
+    if (traitsOf(engine).administeredBy !== 'holdfast') {
       throw new Problem(409, 'not-an-sql-engine', `Cluster ${name} runs ${engine}. Databases, users and queries are managed only for SQL engines.`);
     }
     if (status !== 'running') throw new Problem(409, 'cluster-not-running', `Cluster ${name} is ${status}, so its servers cannot be queried.`);

@@ -1,6 +1,6 @@
 // What a cluster's page says first: whether clients can write, and what a failover could lose.
 import {
-  hasPeers,
+  byTopology,
   healthOfNode,
   lostEndpoint,
   peerReportInWords,
@@ -54,13 +54,12 @@ const writesOf = (cluster: ExistingCluster, seen: ClusterReadings): Writes => {
   if (cluster.migration?.isLeftClosed === true) return { state: 'no', detail: 'The migration’s cut-over did not finish opening the cluster.' };
   if (writerOf(cluster) === 'source') return { state: 'no', detail: 'Writes go to the source of the migration until the cut-over.' };
   if (seen.lostAt !== undefined) return { state: 'unknown', detail: UNWATCHED };
-  if (hasPeers(cluster)) return writesOfPeers(cluster, seen);
-  const { allTakeWrites, hasShards } = topologyOf(cluster);
-  const ofNodes = allTakeWrites
-    ? writesOfGroup(cluster, seen)
-    : hasShards
-      ? writesOfShards(cluster, seen)
-      : writesOfPrimary(cluster, primariesOf(cluster)[0], seen);
+  const ofNodes = byTopology(cluster, {
+    'primary-replica': () => writesOfPrimary(cluster, primariesOf(cluster)[0], seen),
+    group: () => writesOfGroup(cluster, seen),
+    slots: () => writesOfShards(cluster, seen),
+    peers: () => writesOfPeers(cluster, seen),
+  })();
   return ofNodes.state === 'no' ? ofNodes : (endpointObstacle(cluster, seen) ?? ofNodes);
 };
 
@@ -146,13 +145,16 @@ const BACKUP_ONLY = 'If its disk is lost, only what was backed up can be restore
 /** The worst first. */
 const LOSSES: readonly Loss['state'][] = ['no-copy', 'unknown', 'recent-writes', 'nothing'];
 
+const UNDECIDED: Loss = { state: 'unknown', detail: 'The cluster is not running.' };
+
 const lossOf = (cluster: ExistingCluster, seen: ClusterReadings): Loss => {
-  const undecided: Loss = { state: 'unknown', detail: 'The cluster is not running.' };
-  if (cluster.status !== 'running') return undecided;
-  if (hasPeers(cluster)) return lossOfPeers(cluster, seen);
-  if (topologyOf(cluster).agreesOnCommits) return lossOfGroup(cluster, seen);
+  if (cluster.status !== 'running') return UNDECIDED;
+  return byTopology(cluster, { 'primary-replica': lossOfPrimaries, group: lossOfGroup, slots: lossOfPrimaries, peers: lossOfPeers })(cluster, seen);
+};
+
+const lossOfPrimaries = (cluster: ExistingCluster, seen: ClusterReadings): Loss => {
   const losses = primariesOf(cluster).flatMap((primary) => (primary.slots === 0 ? [] : lossOfPrimary(cluster, primary, seen)));
-  return losses.toSorted((one, other) => LOSSES.indexOf(one.state) - LOSSES.indexOf(other.state))[0] ?? undecided;
+  return losses.toSorted((one, other) => LOSSES.indexOf(one.state) - LOSSES.indexOf(other.state))[0] ?? UNDECIDED;
 };
 
 /** Never `nothing`: clients choose how many copies their data has, and how many of them a write waits for. */

@@ -1,6 +1,5 @@
 // What is settled before the self-test creates anything.
-import { DEPLOYMENT } from '@holdfast/domain';
-import { findTraits } from '@holdfast/engines/specs';
+import { DEPLOYMENT, hasManagedFailover, traitsOfProvider } from '@holdfast/domain';
 import { cleanName } from '@holdfast/domain/grammar';
 import type { HoldfastApi, PlanAnswer } from '../client/holdfast-api.js';
 import { costLines } from '../output/render-cost.js';
@@ -37,7 +36,7 @@ export const planTest = async (api: HoldfastApi, { provider, account, region, si
   const engines = (await api.answer(api.http.GET('/v1/catalogue/engines'))).items.filter(({ deployable }) => deployable);
   const engine = engines.find(({ id }) => id === cleanName(wanted.engine ?? id));
   if (engine === undefined) throw refused(`Engine ${wanted.engine} cannot be deployed. Choose one of: ${engines.map(({ id }) => id).join(', ')}.`);
-  if (findTraits(engine.id)?.peers !== undefined) {
+  if (!hasManagedFailover({ engine: engine.id, mode: 'primary-replica' })) {
     throw refused(`The self-test switches and fails over a primary, and ${engine.title} has none. Omit --engine: the provider is tested all the same.`);
   }
   const available = engine.available[provider] ?? [];
@@ -45,7 +44,7 @@ export const planTest = async (api: HoldfastApi, { provider, account, region, si
   const input = {
     ...{ name: newName(), engine: engine.id, version, nodes: 2, noBackups: true, provider, account, region, size, plan, address },
     // Otherwise the endpoint would take the third host.
-    ...(provider === 'ssh' && { endpoint: 'nodes' }),
+    ...(traitsOfProvider(provider).hasHosts && { endpoint: 'nodes' }),
   };
   const answer = await api.send<PlanAnswer>('POST', '/v1/plans', { operation: DEPLOYMENT, input });
   if (answer.whyNotNow !== undefined) throw refused(answer.whyNotNow);

@@ -2,7 +2,7 @@ import { Group, NativeSelect, PasswordInput, Text, Textarea, TextInput } from '@
 import { useState, type ComponentProps, type ReactNode } from 'react';
 import { answer, api, faultOf, type Cluster, type Schemas } from '../api/client.js';
 import { useChange } from '../api/live.js';
-import { isCloud } from '../clouds/providers.js';
+import { isCloud, providerHas } from '../clouds/providers.js';
 import { FormButton } from '../parts/form-button.js';
 import { showDuration, showTime } from '../parts/format.js';
 import { Row, Section } from '../parts/page.js';
@@ -123,7 +123,7 @@ export const RepositoryForm = ({ provider, change, ...button }: FormProps & { pr
         name="url"
         label="Location"
         placeholder={example}
-        required={kind !== 'local' || provider !== 'local'}
+        required={kind !== 'local' || !providerHas(provider, 'sharesComputer')}
         error={faultOf(change.error, 'url')}
         value={url}
         onChange={(event) => setUrl(event.target.value)}

@@ -33,7 +33,7 @@ export const NodesTab = (): ReactNode => {
               {changeOf(node) !== undefined && <Text size="xs" c="dimmed">{changeOf(node)}</Text>}
             </>
           ),
-          ...(modeOf(cluster).hasShards && { Shard: ({ shard, slots }: ClusterNode) => `${shard}${slots === undefined ? '' : ` (${slots} slots)`}` }),
+          ...(modeOf(cluster).hasShardPrimaries && { Shard: ({ shard, slots }: ClusterNode) => `${shard}${slots === undefined ? '' : ` (${slots} slots)`}` }),
           State: (node) => <StateWithEvidence node={node} />,
           ...(cluster.peers
             ? { Reports: ({ health }: ClusterNode) => health?.peer?.detail ?? '–' }

@@ -2,7 +2,7 @@ import { Code, NativeSelect, NumberInput, Text, TextInput } from '@mantine/core'
 import type { ReactNode } from 'react';
 import { answer, api, type Cluster, type Schemas } from '../api/client.js';
 import { useChange } from '../api/live.js';
-import { isCloud } from '../clouds/providers.js';
+import { isCloud, providerHas } from '../clouds/providers.js';
 import { isBuilt } from '../fleet/engine-support.js';
 import { OperationButton } from '../operations/operation-controls.js';
 import { FormButton } from '../parts/form-button.js';
@@ -43,7 +43,7 @@ export const SettingsTab = (): ReactNode => {
               <OperationButton wish={{ command: 'clusters replace-endpoint', verb: 'Replace endpoint', title: `Replace the endpoint of ${cluster.name}`, cluster }} />
             </Row>
           )}
-          {cluster.endpoint && cluster.provider !== 'local' && (
+          {cluster.endpoint && !providerHas(cluster.provider, 'isOnLoopback') && (
             <Row title="Endpoint location" description={`Move it to a node, or give it ${isCloud(cluster.provider) ? '' : 'a floating IP address or '}a DNS name.`}>
               <OperationButton wish={{ command: 'clusters move-endpoint', verb: 'Move endpoint', title: `Move the endpoint of ${cluster.name}`, cluster }} />
             </Row>

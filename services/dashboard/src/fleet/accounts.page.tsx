@@ -4,6 +4,7 @@ import { useState, type ReactNode } from 'react';
 import { credentialFieldsOf, type CloudProviderId } from '../../../../domain/src/grammar/cloud-credentials.js';
 import { answer, api, faultOf, type Schemas } from '../api/client.js';
 import { useChange, useLive } from '../api/live.js';
+import { CLOUD_TITLES } from '../clouds/providers.js';
 import { ActionButton } from '../parts/controls.js';
 import { FormButton } from '../parts/form-button.js';
 import { inWords, Sentence, State, Time, type Look } from '../parts/format.js';
@@ -14,10 +15,6 @@ type Resource = Schemas['CloudResource'];
 
 const ACCOUNTS = ['cloud-accounts'];
 const RESOURCES = ['cloud-resources'];
-const TITLES: Readonly<Record<string, string>> = { hetzner: 'Hetzner Cloud', digitalocean: 'DigitalOcean', aws: 'Amazon Web Services' } satisfies Record<
-  CloudProviderId,
-  string
->;
 const LOOKS: Readonly<Record<Resource['standing'], Look>> = { 'in-use': 'good', quarantined: 'unknown', unknown: 'bad' };
 
 export const AccountsPage = (): ReactNode => {
@@ -26,7 +23,7 @@ export const AccountsPage = (): ReactNode => {
   const shown = accounts.data?.items.find(({ name }) => name === opened);
   const columns = {
     Account: ({ name }: Account) => <Text fw={600}>{name}</Text>,
-    Cloud: ({ provider }: Account) => TITLES[provider] ?? provider,
+    Cloud: ({ provider }: Account) => CLOUD_TITLES[provider] ?? provider,
     Added: ({ createdAt }: Account) => <Time at={createdAt} />,
     Rotated: ({ rotatedAt }: Account) => (rotatedAt === undefined ? 'Never' : <Time at={rotatedAt} />),
     Actions: (account: Account) => (
@@ -80,7 +77,7 @@ const credentialsIn = (provider: string, form: (name: string) => string): Schema
 const Add = (): ReactNode => {
   const [provider, setProvider] = useState<CloudProviderId>('hetzner');
   const add = useChange((body: Schemas['AddCloudAccountBody']) => answer(api.POST('/v1/cloud-accounts', { body })), ACCOUNTS);
-  const clouds = Object.entries(TITLES).map(([value, label]) => ({ value, label }));
+  const clouds = Object.entries(CLOUD_TITLES).map(([value, label]) => ({ value, label }));
   return (
     <FormButton
       label="Add account"

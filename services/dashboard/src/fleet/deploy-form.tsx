@@ -4,7 +4,7 @@ import { answer, api, faultOf, type Cluster, type Schemas } from '../api/client.
 import { useLive } from '../api/live.js';
 import { describeEngine } from '../clusters/engines.js';
 import { BackupChoice } from '../backups/defaults.js';
-import { CLOUD_CHOICES, emptied, isCloud } from '../clouds/providers.js';
+import { CLOUD_CHOICES, emptied, isCloud, providerHas } from '../clouds/providers.js';
 import { canWaitForReplica } from '../clusters/cluster.js';
 import { SUPPORT_LEVELS } from '../clusters/settings-rows.js';
 import { Sentence, showBytes, showUsd } from '../parts/format.js';
@@ -44,7 +44,7 @@ export const deploymentOf = (choices: UrlState, { engine, providers, plans, acco
   const versions = engine.available[provider?.id ?? ''] ?? [];
   const version = [choices['version'], engine.defaultVersion].find((each) => each !== undefined && versions.includes(each)) ?? versions[0] ?? engine.defaultVersion;
   const mode = modesOf(engine, version).find((each) => each === (choices['mode'] ?? 'primary-replica')) ?? 'single';
-  const { hasShards, isSingleNode, offersSync, peers } = modeOf({ engine: engine.id, mode });
+  const { hasShardPrimaries, isSingleNode, offersSync, peers } = modeOf({ engine: engine.id, mode });
   const count = (name: string, usual: number): number => Number(choices[name] ?? usual);
   const fitting = plansFor(engine, plans);
   const isDefaultTooSmall = plans.some((plan) => plan.id === provider?.defaultPlan && !fitting.includes(plan));
@@ -52,7 +52,7 @@ export const deploymentOf = (choices: UrlState, { engine, providers, plans, acco
   const isSync = choices['replication'] === 'sync' && offersSync;
   return {
     ...{ name: choices['name'] ?? '', engine: engine.id, version, mode, provider: provider?.id ?? '' },
-    ...(hasShards
+    ...(hasShardPrimaries
       ? { shards: count('shards', 3), replicasPerShard: count('replicasPerShard', 1) }
       : { nodes: isSingleNode ? 1 : count('nodes', peers?.nodesMin ?? 3) }),
     ...(isSync && { replication: 'sync' }),
@@ -63,7 +63,7 @@ export const deploymentOf = (choices: UrlState, { engine, providers, plans, acco
     ...(provider?.cloud && { plan: undefined, ...cloudChoiceOf(choices, provider, accounts) }),
     ...(choices['supportLevel'] !== undefined && { supportLevel: count('supportLevel', 1) as 1 | 2 | 3 }),
     ...(hasLocale(engine) && { locale: choices['locale']?.trim() || undefined, encoding: choices['encoding']?.trim() || undefined }),
-    ...(provider?.id === 'ssh' && placementOf(choices)),
+    ...(providerHas(provider?.id, 'hasHosts') && placementOf(choices)),
     ...(choices['noBackups'] !== undefined && { noBackups: true }),
     ...(allow.length > 0 && { allow, ...(choices['allowLockout'] !== undefined && { allowLockout: true }) }),
   };
@@ -187,7 +187,7 @@ const Machines = ({ catalogue: { engine, providers, plans }, input, error }: For
   return (
     <Section title="Machines">
       <Cards name="provider" label="Provider" value={input.provider} error={error} options={usable} resets={CLOUD_CHOICES} />
-      {input.provider === 'ssh' && <HostChoice error={error} />}
+      {providerHas(input.provider, 'hasHosts') && <HostChoice error={error} />}
       {cloud && <Text size="xs" c="dimmed">{untested}</Text>}
       {cloud && <CloudChoice input={input} error={error} />}
       {input.plan !== undefined && (

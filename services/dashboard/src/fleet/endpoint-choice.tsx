@@ -1,7 +1,7 @@
 import { NativeSelect, SimpleGrid, TextInput } from '@mantine/core';
 import type { ReactNode } from 'react';
 import { faultOf, type Cluster, type Schemas } from '../api/client.js';
-import { isCloud } from '../clouds/providers.js';
+import { isCloud, providerHas } from '../clouds/providers.js';
 import { modeOf } from '../clusters/modes.js';
 import { useUrlState, type UrlState } from '../parts/page.js';
 
@@ -14,7 +14,7 @@ const PLACES = [
   { value: 'machine', label: 'On a dedicated machine' },
 ];
 
-const canChoose = (kind: Kind): boolean => kind.provider !== 'local' && !modeOf(kind).hasShards && modeOf(kind).peers === undefined;
+const canChoose = (kind: Kind): boolean => !providerHas(kind.provider, 'isOnLoopback') && modeOf(kind).hasEndpoint;
 
 /** The fields of a deployment that say where its endpoint is. */
 export const endpointChoiceOf = (choices: UrlState, kind: Kind): Choice => {

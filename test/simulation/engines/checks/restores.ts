@@ -1,4 +1,4 @@
-import { eraOf, findBackup, hasPeers, type ExistingCluster, type OperationAcceptedData, type RecordedFact, type RestoreSource } from '@holdfast/domain';
+import { eraOf, findBackup, topologyOf, type ExistingCluster, type OperationAcceptedData, type RecordedFact, type RestoreSource } from '@holdfast/domain';
 import { Violation } from '../../checks/violation.js';
 import { platform } from '../../kernel/platform.js';
 import type { Simulation } from '../../simulation.js';
@@ -46,7 +46,7 @@ export class RestoreChecks {
     const { client, engines } = this.simulation;
     const backup = findBackup(backupsOf(this.simulation, clusterId), backupId);
     // The plan of a deletion says that peers take writes during their last backup.
-    const isComplete = backup?.origin === 'last' && !hasPeers(this.simulation.clusters.get(clusterId)!);
+    const isComplete = backup?.origin === 'last' && topologyOf(this.simulation.clusters.get(clusterId)!).name !== 'peers';
     if (isPresent || backup === undefined || isComplete) return client.acknowledged(clusterId);
     const time = at ?? backup.startedAt;
     if (time < (this.migratedAt.get(clusterId) ?? '')) return [];

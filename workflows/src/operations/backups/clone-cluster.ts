@@ -59,7 +59,13 @@ const deploymentOfPresent = (subject: BackupSubject, asked: InputOf<typeof RESTO
   if (refusal !== undefined) return { refusal };
   const { cluster, backups } = subject;
   const { version, mode, supportLevel, nodes } = cluster;
-  const shape = { version, mode, supportLevel, nodes: nodes.length, ...(topologyOf(cluster).hasShards && { shards: shardPrimariesOf(cluster).length }) };
+  const shape = {
+    version,
+    mode,
+    supportLevel,
+    nodes: nodes.length,
+    ...(topologyOf(cluster).hasShardPrimaries && { shards: shardPrimariesOf(cluster).length }),
+  };
   // The newest backup tells how large the machines must be, and which extensions they need.
   const { id = '', parts = [] } = backups.backups.at(-1) ?? {};
   return { input: withInheritance('clone', subject, deploymentOf(cluster, asked, { shape, parts }, { backupId: id, backupAt: '', isPresent: true })) };

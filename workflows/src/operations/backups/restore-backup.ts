@@ -1,5 +1,5 @@
 import {
-  hasPeers, hasShardOnEachNode, isSingleNode, modeOfPeers, chooseRestorePoint, deploymentFaults, deploymentLike, findProvider, timeOf, topologyOf,
+  byTopology, hasShardOnEachNode, isSingleNode, chooseRestorePoint, deploymentFaults, deploymentLike, findProvider, modeWithNodes, timeOf,
   defaultPlanFor, HOST_PLAN, isCloudProvider, parametersFor, type BackupSubject, type DeployClusterInput, type Fault, type RestoreSource,
   bucketChoiceOf, suspectWarnings, type NewClusterTransfer,
 } from '@holdfast/domain';
@@ -73,7 +73,7 @@ export const deploymentFrom = (subject: BackupSubject, asked: InputOf<typeof RES
 /** Where the data does not fit another number of nodes, the result is a shape that the rules refuse. */
 const otherShapeOfPeers = (like: DeployClusterInput, count: number): Partial<DeployClusterInput> => {
   if (hasShardOnEachNode(like)) return count < like.nodes ? { shards: like.nodes } : {};
-  return isSingleNode(like) && refuseGrowth(like) !== undefined ? {} : { mode: modeOfPeers(like, count) };
+  return isSingleNode(like) && refuseGrowth(like) !== undefined ? {} : { mode: modeWithNodes(like, count) };
 };
 
 export const deploymentOf = (
@@ -85,15 +85,18 @@ export const deploymentOf = (
   const { id: clusterId, engine } = cluster;
   const parameters = parametersFor(specOf(engine), cluster, backup.shape.version);
   const like = deploymentLike(cluster, backup);
-  const { hasOnePrimary } = topologyOf(like);
   const staysOnCloud = isCloudProvider(like.provider) && (provider ?? like.provider) === like.provider;
   const count = nodes ?? like.nodes;
   const defaultPlan = defaultPlanFor(specOf(engine), provider ?? like.provider);
   return {
     ...{ ...like, name, nodes: count, plan: plan ?? (like.plan === HOST_PLAN && !staysOnCloud ? defaultPlan : like.plan) },
     ...endpointLike(cluster, asked, provider),
-    ...(hasOnePrimary && (count === 1 ? { mode: 'single', replication: 'async' } : { mode: 'primary-replica' })),
-    ...(hasPeers(like) && count !== like.nodes && otherShapeOfPeers(like, count)),
+    ...byTopology<Partial<DeployClusterInput>>(like, {
+      'primary-replica': count === 1 ? { mode: 'single', replication: 'async' } : { mode: 'primary-replica' },
+      group: {},
+      slots: {},
+      peers: count === like.nodes ? {} : otherShapeOfPeers(like, count),
+    }),
     ...(provider !== undefined && !staysOnCloud && { provider, region: findProvider(provider)?.regions[0] ?? '' }),
     ...(asked.region !== undefined && { region: asked.region }),
     ...cloudChoiceOf(asked),

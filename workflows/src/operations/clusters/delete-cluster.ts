@@ -1,5 +1,5 @@
 import {
-  hasPeers, allNodesOf, asideServedUntil, chooseBackup, DELETED_DAYS, holderOf, repositoryRefusal, topologyOf, type ClusterShape,
+  byTopology, allNodesOf, asideServedUntil, chooseBackup, DELETED_DAYS, holderOf, repositoryRefusal, topologyOf, type ClusterShape,
 } from '@holdfast/domain';
 import { operation, type InputOf, type RunbookGiven, type RunbookSummary } from '../../lib/operation.js';
 import { conflict, invalid, namesOf } from '../../lib/plan-operation.js';
@@ -50,13 +50,13 @@ export const deleteCluster = operation({
     if (given.input.hostIsGone === true) return forgetCluster(given);
     const { cluster, input, step, forwardStep } = given;
     const { name } = cluster;
-    const { hasEndpoint, hasShards } = topologyOf(cluster);
+    const { hasEndpoint, hasShardPrimaries } = topologyOf(cluster);
     const nodes = allNodesOf(cluster);
     if (takesLastBackup(cluster, input)) {
       step('check-repository', { title: 'Check that the repository accepts a backup.', deadline: '15m', do: ({ backups }) => backups.checkRepository(), noUndo: 'It does not change the cluster.' });
     }
     if (cluster.status !== 'stopped' && hasEndpoint) closeEndpoint(given);
-    if ((hasShards || shutsClientsOut(cluster)) && takesLastBackup(cluster, input)) disconnectClients(given);
+    if ((hasShardPrimaries || shutsClientsOut(cluster)) && takesLastBackup(cluster, input)) disconnectClients(given);
     const last = takesLastBackup(cluster, input) && step('take-last-backup', { title: 'Take a last backup, and verify it in a sandbox if there is enough space.', deadline: '12h', do: ({ backups }) => backups.takeBackup({ origin: 'last' }), undo: CLEAN_UP });
     if (cluster.status === 'running' && input.skipLastBackup === true) {
       step('flush-log', { title: 'Archive the rest of the log, if archiving is on and the primary is reachable.', deadline: '5m', do: ({ backups }) => backups.flushLog(), noUndo: 'It does not change the cluster.' });
@@ -102,18 +102,21 @@ const hasData = ({ status }: ClusterShape): boolean => status === 'running' || s
 const takesLastBackup = (cluster: ClusterShape, { noBackup, skipLastBackup, hostIsGone }: Input): boolean => hasData(cluster) && (noBackup ?? skipLastBackup ?? hostIsGone) === undefined;
 
 const dataAtRisk = (cluster: ClusterShape, input: Input): string => {
-  if (takesLastBackup(cluster, input) && shutsClientsOut(cluster)) return 'What a restore does not give: see the warnings.';
-  if (takesLastBackup(cluster, input) && hasPeers(cluster))
-    return 'Writes after the last backup has begun, so stop the clients first; and what a restore does not give: see the warnings.';
-  if (takesLastBackup(cluster, input) && !topologyOf(cluster).hasEndpoint)
-    return 'Writes to a server that restarts after the last backup has begun.';
-  if (takesLastBackup(cluster, input)) return 'Writes sent directly to a node after the last backup has begun, and unlogged tables.';
-  return input.noBackup === true ? `All data of ${cluster.name}.` : `All data of ${cluster.name} that is not in an earlier backup.`;
+  if (!takesLastBackup(cluster, input))
+    return input.noBackup === true ? `All data of ${cluster.name}.` : `All data of ${cluster.name} that is not in an earlier backup.`;
+  if (shutsClientsOut(cluster)) return 'What a restore does not give: see the warnings.';
+  const pastEndpoint = 'Writes sent directly to a node after the last backup has begun, and unlogged tables.';
+  return byTopology(cluster, {
+    'primary-replica': pastEndpoint,
+    group: pastEndpoint,
+    slots: 'Writes to a server that restarts after the last backup has begun.',
+    peers: 'Writes after the last backup has begun, so stop the clients first; and what a restore does not give: see the warnings.',
+  });
 };
 
 const disconnectClients = ({ cluster, step }: RunbookGiven): void => {
   step('disconnect-clients', {
-    title: hasPeers(cluster) ? 'Keep clients from writing.' : 'Disconnect the clients of all shards, and refuse their logins.',
+    title: shutsClientsOut(cluster) ? 'Keep clients from writing.' : 'Disconnect the clients of all shards, and refuse their logins.',
     deadline: '2m',
     do: ({ backups }) => backups.admitShardClients(false),
     undo: { title: 'Admit clients again.', skippable: true, do: ({ backups }) => backups.admitShardClients(true) },

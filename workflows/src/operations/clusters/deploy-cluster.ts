@@ -1,8 +1,7 @@
 import {
-  shapeOfPeers, allowlistFaults, canonicalEndpointChoice, canonicalLocaleChoice, DEFAULT_PLAN, defaultVersionOf, DEPLOYMENT, deploymentFaults, defaultPlanFor,
-  findProvider, isSingleNode, MEMBERS_MIN, SHARDS_MIN, topologyOf, extensionNames, previewFaults, supportWarnings, type ClusterNode, type ClusterShape,
-  type DeployClusterInput, type Fault, type Topology,
-  bucketChoiceOf,
+  byTopology, DEFAULT_PROVIDER, shapeOfPeers, allowlistFaults, canonicalEndpointChoice, canonicalLocaleChoice, DEFAULT_PLAN, defaultVersionOf, DEPLOYMENT,
+  deploymentFaults, defaultPlanFor, findProvider, isSingleNode, MEMBERS_MIN, SHARDS_MIN, topologyOf, extensionNames, previewFaults, supportWarnings,
+  type ClusterNode, type ClusterShape, type DeployClusterInput, type Fault, bucketChoiceOf,
 } from '@holdfast/domain';
 import { ENGINES, findEngine, specOf } from '@holdfast/engines/specs';
 import { BUCKET_FIELDS, bucketWarningsOf, requireWholeKey } from '../shared/fields/bucket-fields.js';
@@ -61,7 +60,7 @@ export const deployCluster = operation<typeof INPUT, DeployClusterInput>({
   input: INPUT,
   expand: requireWholeKey,
   complete: (input) => {
-    const provider = input.provider ?? 'local';
+    const provider = input.provider ?? DEFAULT_PROVIDER;
     const engine = findEngine(input.engine);
     return {
       name: input.name,
@@ -95,10 +94,8 @@ export const deployCluster = operation<typeof INPUT, DeployClusterInput>({
   },
   runbook: (given) => {
     const { cluster } = given;
-    const runbooks: Record<Topology, typeof deployReplicated> = {
-      'primary-replica': deployReplicated, group: deployGroup, slots: deployShards, peers: deployPeers,
-    };
-    const { warnings = [], ...summary } = runbooks[topologyOf(cluster).name](given);
+    const deploy = byTopology(cluster, { 'primary-replica': deployReplicated, group: deployGroup, slots: deployShards, peers: deployPeers });
+    const { warnings = [], ...summary } = deploy(given);
     const engine = findEngine(cluster.engine);
     const support = engine === undefined ? [] : [...supportWarnings(engine, given.input), ...bucketWarningsOf(given.input)];
     const enforcement = cluster.restricted === true ? enforcementOf(cluster) : [];
@@ -112,8 +109,8 @@ const shapeOf = (input: InputOf<typeof INPUT>): Pick<DeployClusterInput, 'mode' 
   const peers = findEngine(engine)?.traits?.peers;
   if (peers !== undefined) return shapeOfPeers(peers, input);
   const mode = input.mode ?? (shards !== undefined ? 'sharded' : (nodes ?? 1) === 1 ? 'single' : 'primary-replica');
-  const { hasShards, agreesOnCommits } = topologyOf({ engine, mode });
-  if (hasShards) {
+  const { hasShardPrimaries, agreesOnCommits } = topologyOf({ engine, mode });
+  if (hasShardPrimaries) {
     const replicas = replicasPerShard ?? 1;
     const count = shards ?? (nodes === undefined ? SHARDS_MIN : Math.floor(nodes / (1 + replicas)));
     return { mode, nodes: nodes ?? count * (1 + replicas), shards: count, replicasPerShard: replicas };

@@ -3,13 +3,13 @@ import {
   bytesInWords,
   changesAddresses,
   dataAtRiskOfResize,
-  findProvider,
   HOST_PLAN,
   lowersDisk,
   lowersMemory,
   planFaults,
   resizesOf,
   topologyOf,
+  traitsOfProvider,
   whyHostIsTooSmall,
   whyTooLittleDisk,
   whyTooLittleMemory,
@@ -26,7 +26,7 @@ import { specOf, traitsOf } from '@holdfast/engines/specs';
 import { operation, type InputOf, type RunbookGiven, type RunbookSummary, type StepResult } from '../../lib/operation.js';
 import { cloudFieldFault } from '../../lib/plan-costs.js';
 import { conflict, invalid, namesOf } from '../../lib/plan-operation.js';
-import { refuseForPeers } from '../shared/peers-rules.js';
+import { refusalOfEngine } from '../shared/peers-rules.js';
 import { NEW_ADDRESSES, refuseReplacing, replaceNodes } from './resize-cluster.replacing.js';
 import { checkRolling, refuseRolling, ROLLING_INPUT, rollNodes, type NodeWork } from '../shared/rolling/rolling-change.js';
 import { isPrimary, type RollingScope } from '../shared/rolling/rolling-order.js';
@@ -118,7 +118,7 @@ const refuseInput = ({ cluster, input }: Asked): Refusal | undefined => {
   }
   const fault = cloudFieldFault(cluster, input) ?? planFaults('plan', plan ?? cluster.plan, cluster.provider)[0];
   if (fault !== undefined) return invalid(fault);
-  if (findProvider(cluster.provider)?.hasHosts !== true || (plan !== HOST_PLAN && newNodes !== true)) return undefined;
+  if (!traitsOfProvider(cluster.provider).hasHosts || (plan !== HOST_PLAN && newNodes !== true)) return undefined;
   return conflict('sized-by-host', `The nodes of ${cluster.name} stay on their hosts, and can only get a plan that fits these. ${OTHER_HOSTS}`);
 };
 
@@ -143,11 +143,10 @@ const refuseNow = (asked: Asked): Refusal | undefined => {
   if (writerOf(cluster) !== undefined) return conflict('migration-running', `A resize would break the migration into ${name}. Finish or cancel that first.`);
   if ((cluster.aside ?? cluster.upgrade) !== undefined)
     return conflict('nodes-aside', `${name} has a second set of nodes. First accept its restore, or finish its upgrade.`);
-  if (cluster.status === 'stopped' && (replaces(asked) || resizes.some(lowersMemory) || findProvider(cluster.provider)?.hasHosts === true)) {
+  if (cluster.status === 'stopped' && (replaces(asked) || resizes.some(lowersMemory) || traitsOfProvider(cluster.provider).hasHosts)) {
     return conflict('cluster-stopped', `Cluster ${name} is stopped, so only its machines can be enlarged. First run ./holdfast clusters start ${name}.`);
   }
-  const ofPeers = replaces(asked) ? refuseForPeers(cluster, 'no-replacement-here', ONE_BY_ONE) : undefined;
-  if (ofPeers !== undefined) return ofPeers;
+  if (replaces(asked) && topologyOf(cluster).dataPlacedBy === 'servers') return refusalOfEngine(cluster, 'no-replacement-here', ONE_BY_ONE);
   if (replaces(asked) && input.newNodes !== true) {
     return conflict('new-nodes-required', `The disks of ${name} would get smaller, and a disk cannot shrink. To replace the nodes, add --new-nodes.`);
   }

@@ -24,7 +24,7 @@ export const startCluster = operation({
   runbook: (given) => {
     const { cluster, input, step, forwardStep } = given;
     const { nodes } = cluster;
-    const { hasEndpoint, hasShards } = topologyOf(cluster);
+    const { hasEndpoint, hasShardPrimaries } = topologyOf(cluster);
     updateAddresses(given);
     // An endpoint on nodes needs no machine but theirs, and moves once the cluster runs if its holder is lost.
     if (hasEndpoint && cluster.endpointOnNodes === undefined) {
@@ -39,7 +39,7 @@ export const startCluster = operation({
         },
       },
     });
-    if (hasShards) {
+    if (hasShardPrimaries) {
       forwardStep('verify', { title: 'Check that all slots are served.', nodes, deadline: '5m', do: ({ shards }) => shards.verifyShards(shardsOf(nodes)), skippable: true });
     }
 

@@ -8,6 +8,7 @@ import {
   isDefaultPending,
   isSamePlace,
   RETENTION,
+  traitsOfProvider,
   whyUnusableOnCloud,
   withNewLogin,
   type BackupEvent,
@@ -127,7 +128,7 @@ const place = (
   const stays = before?.defaultOf === undefined || !retiresDefault;
   if (isSame && stays && (wanted.login === undefined || machineRole === (before?.hasMachineRole === true))) return [];
 
-  const url = given.url ?? before?.location.url ?? (kind === 'local' && cluster.provider === 'local' ? defaultFolder : undefined);
+  const url = given.url ?? before?.location.url ?? (kind === 'local' && traitsOfProvider(cluster.provider).sharesComputer ? defaultFolder : undefined);
   if (url === undefined) return [wrong(`${field}.url`, 'no-url', `Specify where the ${kind} repository is: url is missing.`)];
   const location = { ...(isKept && before?.location), ...defined(given), url };
   const cause = cluster.cloud && whyUnusableOnCloud(location, { machineRole });

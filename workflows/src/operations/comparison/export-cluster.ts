@@ -2,14 +2,14 @@
 import {
   capabilitiesOf,
   hasManagedFailover,
-  hasPeers,
   hasSeparateDisk,
-  hasShardOnEachNode,
   maxLagMsOf,
+  modeWithNodes,
   replaceAfterMsOf,
   scheduleOf,
   shardPrimariesOf,
   topologyOf,
+  traitsOfProvider,
   transferWarnings,
   type BucketChoice,
   type ClusterSettings,
@@ -73,12 +73,12 @@ export const exportCluster = (
 const onlyOf = <T>(values: readonly T[]): T | undefined => (new Set(values).size === 1 ? values[0] : undefined);
 
 const shapeOf = (cluster: ExistingCluster, note: Note): Fields => {
-  const { hasShards, hasOnePrimary, agreesOnCommits } = topologyOf(cluster);
-  // With one primary, and for peers without shards, the mode follows the number of nodes.
-  const mode = hasOnePrimary || (hasPeers(cluster) && !hasShardOnEachNode(cluster)) ? undefined : cluster.mode;
-  const replication = agreesOnCommits || hasPeers(cluster) ? undefined : cluster.replication;
+  const { hasShardPrimaries, offersSync } = topologyOf(cluster);
+  // A mode that follows the number of nodes is left out.
+  const mode = modeWithNodes(cluster, 1) === modeWithNodes(cluster, 2) ? cluster.mode : undefined;
+  const replication = offersSync ? cluster.replication : undefined;
   if (cluster.busyWith !== undefined) note(`${cluster.busyWith.kind} is running, so the document may describe a state in between. Export it again afterwards.`);
-  if (!hasShards) return { mode, nodes: cluster.nodes.length, replication };
+  if (!hasShardPrimaries) return { mode, nodes: cluster.nodes.length, replication };
   const counts = shardPrimariesOf(cluster).map(({ shard }) => cluster.nodes.filter((node) => node.shard === shard).length - 1);
   const replicasPerShard = onlyOf(counts) ?? note('The shards have different numbers of replicas, so replicasPerShard is left out.');
   return { mode, shards: counts.length, replicasPerShard, replication };
@@ -96,7 +96,7 @@ const placeOf = (cluster: ExistingCluster, note: Note): Fields => {
   const { endpointOnNodes, provider } = cluster;
   const { bucket, bucketEndpoint, bucketRegion } = cluster as BucketChoice;
   if (bucket !== undefined) note('The bucket’s key is left out. Add bucketKeyId and bucketSecret before you use the document for another cluster.');
-  const hasChoice = topologyOf(cluster).hasEndpoint && provider !== 'local';
+  const hasChoice = topologyOf(cluster).hasEndpoint && !traitsOfProvider(provider).isOnLoopback;
   return {
     endpoint: hasChoice ? (endpointOnNodes === undefined ? 'machine' : 'nodes') : undefined,
     address: endpointOnNodes?.isFromCloud === true ? undefined : endpointOnNodes?.address,

@@ -1,15 +1,5 @@
 // The number of nodes and shards, and their replication. A document names no node, so a failover or a replaced node is no difference.
-import {
-  ADDITION,
-  hasPeers,
-  hasShardOnEachNode,
-  modeOfPeers,
-  peersFaults,
-  RESIZE,
-  shardPrimariesOf,
-  SYNC_REPLICAS_REQUIRED,
-  topologyOf,
-} from '@holdfast/domain';
+import { ADDITION, hasShardOnEachNode, modeWithNodes, peersFaults, RESIZE, shardPrimariesOf, SYNC_REPLICAS_REQUIRED, topologyOf } from '@holdfast/domain';
 import type { ClusterNode, ExistingCluster, Fault } from '@holdfast/domain';
 import { specOf } from '@holdfast/engines/specs';
 import { addNode } from '../nodes/add-node.js';
@@ -25,7 +15,7 @@ const shardsOf = (cluster: ExistingCluster): number[] => shardPrimariesOf(cluste
 const replicasIn = ({ nodes }: ExistingCluster, shard: number): ClusterNode[] => nodes.filter((node) => node.shard === shard && node.role === 'shard-replica');
 
 const targetOf = (wanted: ClusterDocument, cluster: ExistingCluster): Target => {
-  if (topologyOf(cluster).hasShards) return shardedTarget(wanted, cluster);
+  if (topologyOf(cluster).hasShardPrimaries) return shardedTarget(wanted, cluster);
   const { shards, replicasPerShard, nodes = shards ?? cluster.nodes.length } = wanted;
   const hasShardOnEach = hasShardOnEachNode(cluster) && (shards ?? nodes) === nodes && (replicasPerShard ?? 0) === 0;
   const field = hasShardOnEach ? undefined : (['shards', 'replicasPerShard'] as const).find((name) => wanted[name] !== undefined);
@@ -33,8 +23,8 @@ const targetOf = (wanted: ClusterDocument, cluster: ExistingCluster): Target => 
     return { fault: { field, code: 'shards-not-in-mode', detail: `Holdfast places no shards or replicas of shards in ${cluster.name}. Give only nodes.` } };
   }
   // Nodes are added one at a time, so only this check keeps a cluster from ending with a number that it may only pass through.
-  const isNew = hasPeers(cluster) && nodes !== cluster.nodes.length;
-  const [fault] = isNew ? peersFaults(specOf(cluster.engine), { engine: cluster.engine, mode: modeOfPeers(cluster, nodes), nodes }) : [];
+  const isNew = nodes !== cluster.nodes.length;
+  const [fault] = isNew ? peersFaults(specOf(cluster.engine), { engine: cluster.engine, mode: modeWithNodes(cluster, nodes), nodes }) : [];
   return fault === undefined ? { nodes } : { fault };
 };
 

@@ -1,5 +1,5 @@
 // Server parameters and extensions. A change includes the restart that puts it into effect, and is a difference until that has succeeded.
-import { extensionNames, extensionsOf, hasPeers, loweredLimits, parameterNameOf, primaryOf, readParameter } from '@holdfast/domain';
+import { byTopology, extensionNames, extensionsOf, loweredLimits, parameterNameOf, primaryOf, readParameter } from '@holdfast/domain';
 import type { ExistingCluster, OperationRecord, ServerParameters } from '@holdfast/domain';
 import { readDuration, readSize, switchOf } from '@holdfast/domain/grammar';
 import { specOf, traitsOf } from '@holdfast/engines/specs';
@@ -40,7 +40,7 @@ export const parameters: Aspect = ({ parameters: wanted }, { cluster }, { pendin
 const spellingsOf = (cluster: ExistingCluster, given: string | number | boolean): string[] => {
   if (typeof given !== 'boolean') return [String(given)];
   const words = given ? ['on', 'yes', 'true'] : ['off', 'no', 'false'];
-  return hasPeers(cluster) ? words.toReversed() : words;
+  return specOf(cluster.engine).traits.prefersTrueToOn ? words.toReversed() : words;
 };
 
 /** Only units that mean the same in every engine: `1m` may be a minute, a million or a mebibyte. */
@@ -139,7 +139,8 @@ const restartOf = (cluster: ExistingCluster, change: ServerParameters, isOverdue
   const switchesOver = canSwitchOver(cluster) && loweredLimits(specOf(cluster.engine), cluster, change).length === 0;
   const outage = outageOf(cluster, switchesOver);
   // Peers that can serve meanwhile are restarted without a flag, but only for the parameters of the same request.
-  if (hasPeers(cluster) && outage === undefined && !isOverdue) return {};
+  const needsFlag = byTopology(cluster, { 'primary-replica': true, group: true, slots: true, peers: false });
+  if (!needsFlag && outage === undefined && !isOverdue) return {};
   return { flag: switchesOver ? 'switchover' : 'restart', ...(outage !== undefined && { outage }) };
 };
 

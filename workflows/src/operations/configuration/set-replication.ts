@@ -3,7 +3,7 @@ import { specOf, traitsOf } from '@holdfast/engines/specs';
 import { operation, type InputOf, type RunbookGiven, type RunbookSummary } from '../../lib/operation.js';
 import { conflict, invalid } from '../../lib/plan-operation.js';
 import { ONLY_READS } from '../shared/common-steps.js';
-import { refuseForPeers } from '../shared/peers-rules.js';
+import { refusalOfEngine } from '../shared/peers-rules.js';
 
 const INPUT = {
   to: { type: 'choice', of: ['sync', 'async'], required: true, example: 'sync', description: 'Whether writes need a replica (`sync`) or not (`async`).' },
@@ -25,8 +25,8 @@ export const setReplication = operation({
   input: INPUT,
   refuse: ({ cluster, input }) => {
     const [{ version, mode }, spec] = [cluster, specOf(cluster.engine)];
-    const ofPeers = refuseForPeers(cluster, 'replication-not-in-mode', `has no such setting for a whole cluster. ${spec.traits.peers?.safeWrites}`);
-    if (ofPeers !== undefined) return ofPeers;
+    if (topologyOf(cluster).copies === 'per-object')
+      return refusalOfEngine(cluster, 'replication-not-in-mode', `has no such setting for a whole cluster. ${spec.traits.peers?.safeWrites}`);
     if (topologyOf(cluster).agreesOnCommits) return conflict('replication-not-in-mode', `In mode ${mode} the group itself agrees on each commit.`);
     if (!workingReplication(spec, version).includes(input.to)) {
       return conflict('replication-not-in-engine', `Holdfast has no replication ${input.to} for ${spec.title} ${version}.`);

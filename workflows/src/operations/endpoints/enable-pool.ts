@@ -1,8 +1,8 @@
-import { capabilitiesOf, POOL_MODES, POOL_PORT, POOL_SIZES, previewWarnings, primaryOf, servingPrimaryOf } from '@holdfast/domain';
+import { byTopology, capabilitiesOf, POOL_MODES, POOL_PORT, POOL_SIZES, previewWarnings, primaryOf, servingPrimaryOf } from '@holdfast/domain';
 import { findEngine, specOf } from '@holdfast/engines/specs';
 import { operation } from '../../lib/operation.js';
 import { conflict } from '../../lib/plan-operation.js';
-import { refuseForPeers } from '../shared/peers-rules.js';
+import { refusalOfEngine } from '../shared/peers-rules.js';
 
 const TRANSACTION_WARNING =
   'Pooled clients share sessions: SET, LISTEN, temporary tables and session locks do not last beyond a transaction. ' +
@@ -30,8 +30,9 @@ export const enablePool = operation({
   refuse: ({ cluster }) => {
     const engine = findEngine(cluster.engine);
     if (engine !== undefined && primaryOf(cluster) !== undefined && capabilitiesOf(engine, cluster.version).pool === 'works') return undefined;
-    const ofPeers = refuseForPeers(cluster, 'no-pool', 'has no pool: its clients connect to the nodes, and keep their own connections.');
-    return ofPeers ?? conflict('no-pool', `Holdfast has no pool for ${cluster.engine}. Let clients reconnect: new connections wait during a switchover.`);
+    const notNeeded = refusalOfEngine(cluster, 'no-pool', 'has no pool: its clients connect to the nodes, and keep their own connections.');
+    const notBuilt = conflict('no-pool', `Holdfast has no pool for ${cluster.engine}. Let clients reconnect: new connections wait during a switchover.`);
+    return byTopology(cluster, { 'primary-replica': notBuilt, group: notBuilt, slots: notBuilt, peers: notNeeded });
   },
   runbook: ({ cluster, input, step, forwardStep }) => {
     const before = cluster.pool?.mode ?? 'transaction';

@@ -5,6 +5,7 @@ import {
   holderCandidates,
   holderOf,
   topologyOf,
+  traitsOfProvider,
   type ClusterNode,
   type EndpointOnNodes,
   type Fault,
@@ -101,7 +102,7 @@ const refuseChange = (asked: Asked): Refusal | undefined => {
   if (owner !== undefined) {
     return invalid({ field: 'address', code: 'address-in-use', detail: `${input.address} is the address of ${owner.name}. Use a spare one in its network.` });
   }
-  if (keepsAddress(asked) && cluster.provider !== 'ssh') {
+  if (keepsAddress(asked) && !traitsOfProvider(cluster.provider).hasHosts) {
     const detail = `${input.address} belongs to the endpoint's machine, and its provider would give it to another machine. Give a spare address.`;
     return invalid({ field: 'address', code: 'address-in-use', detail });
   }

@@ -1,4 +1,4 @@
-import { allTold, holderOf, topologyOf } from '@holdfast/domain';
+import { allTold, holderOf, topologyOf, traitsOfProvider } from '@holdfast/domain';
 import { operation, type RunbookGiven, type RunbookSummary } from '../../lib/operation.js';
 import { conflict } from '../../lib/plan-operation.js';
 import { paceOn } from '../../lib/cloud-pace.js';
@@ -32,8 +32,9 @@ export const replaceEndpoint = operation({
       do: ({ endpoint }) => endpoint.waiveLeases(),
       noUndo: STAYS,
     });
+    const wait = traitsOfProvider(cluster.provider).hasHosts || cluster.cloud ? '5 minutes' : '20 seconds';
     step('replace-machine', {
-      title: `Wait for the endpoint’s machine for ${cluster.provider === 'ssh' || cluster.cloud ? '5 minutes' : '20 seconds'}, then create a new one.`,
+      title: `Wait for the endpoint’s machine for ${wait}, then create a new one.`,
       deadline: cluster.cloud ? '1h' : '20m',
       do: async ({ machines }) => {
         const replaced = await machines.replaceEndpoint(...paceOn(cluster));

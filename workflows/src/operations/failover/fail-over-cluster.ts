@@ -33,13 +33,13 @@ export const failOverCluster = operation({
   input: INPUT,
   refuse: ({ cluster, input: { shard, allowDataLoss } }) => {
     const { name, mode, nodes } = cluster;
-    const { allTakeWrites, hasShards } = topologyOf(cluster);
+    const { allTakeWrites, hasShardPrimaries } = topologyOf(cluster);
     if (allTakeWrites) return conflict('no-primary', `All members of ${name} accept writes, so there is no primary to replace. If all are down, repair it.`);
-    if (hasShards !== (shard !== undefined)) {
+    if (hasShardPrimaries !== (shard !== undefined)) {
       return invalid({
         field: 'shard',
         code: 'shard-of-sharded',
-        detail: hasShards ? `Cluster ${name} is sharded: specify which shard has lost its primary.` : `Cluster ${name} is ${mode}; it has no shards.`,
+        detail: hasShardPrimaries ? `Cluster ${name} is sharded: specify which shard has lost its primary.` : `Cluster ${name} is ${mode}; it has no shards.`,
       });
     }
     if (shard !== undefined && !nodes.some((node) => node.shard === shard)) return notFound('unknown-shard', `Cluster ${name} has no shard ${shard}.`);

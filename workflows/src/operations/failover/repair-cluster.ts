@@ -1,5 +1,5 @@
 import {
-  bucketFaults, hasPeers, changesAddresses, findNode, replicasOf, servingPrimaryOf, topologyOf, type ClusterNode, type ClusterShape, type Topology,
+  bucketFaults, byTopology, changesAddresses, findNode, replicasOf, servingPrimaryOf, topologyOf, type ClusterNode, type ClusterShape,
 } from '@holdfast/domain';
 import { findEngine } from '@holdfast/engines/specs';
 import { operation, type InputOf, type RunbookGiven, type RunbookSummary, type StepUndo } from '../../lib/operation.js';
@@ -40,7 +40,7 @@ export const repairCluster = operation({
     if (input.bucketKeyId !== undefined && addressesOnly === true) {
       return invalid({ field: 'addressesOnly', code: 'contradicting-options', detail: 'A new key needs a whole repair. Leave out addressesOnly.' });
     }
-    if (input.rebalance === true && (!hasPeers(cluster) || addressesOnly === true || leaveOut.length > 0)) {
+    if (input.rebalance === true && (topologyOf(cluster).dataPlacedBy !== 'servers' || addressesOnly === true || leaveOut.length > 0)) {
       return invalid({ field: 'rebalance', code: 'no-rebalancing', detail: 'Only a repair of all nodes of a cluster of peers can rebalance.' });
     }
     if (addressesOnly === true && !changesAddresses(cluster)) {
@@ -61,11 +61,12 @@ export const repairCluster = operation({
     }
     // The other steps wait for lost nodes, and would keep a failover waiting.
     if (input.addressesOnly === true) {
-      const restarts = hasPeers(cluster) && { warnings: ['Servers whose addresses have changed may be restarted, all at once.'] };
+      const warnings = ['Servers whose addresses have changed may be restarted, all at once.'];
+      const restarts = byTopology(cluster, { 'primary-replica': {}, group: {}, slots: {}, peers: { warnings } });
       return { nodesTouched: cluster.nodes, whenLate: 'undo', dataAtRisk: 'Nothing.', undo: 'There is nothing to undo.', ...restarts };
     }
     // A peer or a shard's node that is passed over keeps its data.
-    const passesOver = hasPeers(cluster) || (input.withoutSilent === true && topologyOf(cluster).hasShards);
+    const passesOver = byTopology(cluster, { 'primary-replica': false, group: false, slots: input.withoutSilent === true, peers: true });
     startServers(given, { noUndo: 'Recovered nodes keep running.' }, passesOver ? 'unless-lost' : undefined);
     resumeDirectWrites(given);
     if (cluster.upgrade?.isUnsettled === true) settleUpgrade(given);
@@ -97,8 +98,8 @@ type Start = (given: StartGiven, nodes: readonly ClusterNode[], undoing: Undoing
 export const startServers = (given: StartGiven, undoing: Undoing, how?: 'unless-lost'): void => {
   const { cluster, input } = given;
   const nodes = cluster.nodes.filter((node) => !isLeftOut(cluster, input, node));
-  const starts: Record<Topology, Start> = { 'primary-replica': startPrimaryAndReplicas, group: startGroup, slots: startShards, peers: startPeers };
-  starts[topologyOf(cluster).name](given, nodes, undoing, how);
+  const start = byTopology<Start>(cluster, { 'primary-replica': startPrimaryAndReplicas, group: startGroup, slots: startShards, peers: startPeers });
+  start(given, nodes, undoing, how);
 };
 
 const startGroup: Start = ({ cluster, input, step }, nodes, undoing) => {

@@ -1,9 +1,9 @@
-import { findNode, servingPrimaryOf, topologyOf, type ClusterNode, type ClusterShape, type ReplicaDifference, type Topology } from '@holdfast/domain';
+import { byTopology, findNode, servingPrimaryOf, topologyOf, type ClusterNode, type ClusterShape, type ReplicaDifference } from '@holdfast/domain';
 import { traitsOf } from '@holdfast/engines/specs';
 import { operation, type InputOf, type RunbookGiven, type RunbookSummary, type StepTools } from '../../lib/operation.js';
 import { conflict, invalid, namesOf, notFound } from '../../lib/plan-operation.js';
 import { FINISH_MOVE, isHolder, whatClientsDo } from '../shared/endpoint-steps.js';
-import { neverForPeers, refuseForPeers } from '../shared/peers-rules.js';
+import { neverForPeers, refusalOfEngine } from '../shared/peers-rules.js';
 
 const INPUT = {
   node: { type: 'text', description: 'Only this replica or member, by id or name. Default: all.', example: 'shop-2' },
@@ -30,8 +30,8 @@ export const resyncCluster = operation({
   input: INPUT,
   refuse: ({ cluster, input }) => {
     const { name } = cluster;
-    const ofPeers = refuseForPeers(cluster, 'no-replica', `has no primary to resync from. Run ./holdfast clusters repair ${name}, or replace a damaged node.`);
-    if (ofPeers !== undefined) return ofPeers;
+    if (topologyOf(cluster).copies === 'per-object')
+      return refusalOfEngine(cluster, 'no-replica', `has no primary to resync from. Run ./holdfast clusters repair ${name}, or replace a damaged node.`);
     if (topologyOf(cluster).allTakeWrites && input.copy === true && input.node === undefined) {
       return invalid({ field: 'node', code: 'copy-needs-node', detail: 'Copying every member would spread the unchecked data of one to all. Name the member (--node), or compare them (--rows).' });
     }
@@ -43,8 +43,7 @@ export const resyncCluster = operation({
     return canBeAligned(node) ? undefined : conflict('not-a-replica', `${node.name} is the primary, which the others are resynced from. If its data is damaged, promote a replica first.`);
   },
   runbook: (given) => {
-    const runbooks: Record<Topology, typeof resyncNodes> = { 'primary-replica': resyncReplicas, group: resyncNodes, slots: resyncNodes, peers: neverForPeers };
-    return runbooks[topologyOf(given.cluster).name](given);
+    return byTopology(given.cluster, { 'primary-replica': resyncReplicas, group: resyncNodes, slots: resyncNodes, peers: neverForPeers })(given);
   },
 });
 

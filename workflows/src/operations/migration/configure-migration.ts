@@ -1,4 +1,4 @@
-import { hasPeers, MIGRATION_METHODS, SOURCE_TLS, topologyOf, writerOf, type ClusterShape, type Fault } from '@holdfast/domain';
+import { MIGRATION_METHODS, SOURCE_TLS, topologyOf, writerOf, type ClusterShape, type Fault } from '@holdfast/domain';
 import { traitsOf } from '@holdfast/engines/specs';
 import { isUrl, PROTOCOLS, readConnectionUrl, readHostAndPort } from '@holdfast/domain/grammar';
 import { operation, type Expansion, type InputOf } from '../../lib/operation.js';
@@ -44,8 +44,8 @@ export const configureMigration = operation({
   expand: (input) => expandSource(input),
   removes: ({ cluster }) => replacedSourceOf(cluster),
   refuse: ({ cluster, input }) => {
-    const { refusal } = traitsOf(cluster.engine).migration;
-    if (hasPeers(cluster) && refusal !== undefined) return conflict('no-migration-here', refusal);
+    const { protocol, refusal } = traitsOf(cluster.engine).migration;
+    if (protocol === undefined && refusal !== undefined) return conflict('no-migration-here', refusal);
     if (!topologyOf(cluster).hasOnePrimary)
       return conflict('no-migration-here', `Cluster ${cluster.name} is ${cluster.mode}. Only a cluster with one primary can be migrated into.`);
     if (writerOf(cluster) !== undefined) return unlessIn(cluster, 'configured');

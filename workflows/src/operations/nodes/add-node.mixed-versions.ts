@@ -5,7 +5,9 @@ import { conflict } from '../../lib/plan-operation.js';
 export const refuseWhileMixed = (cluster: ClusterShape): Refusal | undefined => {
   const ahead = cluster.nodes.find(({ version = cluster.version }) => version !== cluster.version);
   if (ahead === undefined) return undefined;
-  const ifLost = topologyOf(cluster).hasShards ? 'A lost replica can be replaced with nodes add --replace.' : 'Before that, remove any lost node with --lost.';
+  const ifLost = topologyOf(cluster).hasShardPrimaries
+    ? 'A lost replica can be replaced with nodes add --replace.'
+    : 'Before that, remove any lost node with --lost.';
   return conflict(
     'versions-mixed',
     `${ahead.name} already runs version ${ahead.version}, whose data a new node of version ${cluster.version} cannot copy. ` +

@@ -1,6 +1,6 @@
 import {
-  hasPeers, capabilitiesOf, canBeReplaced, findNode, NODES_MAX, planFaults, replicasOf, servingPrimaryOf, shardPrimariesOf, topologyOf, type ClusterNode,
-  type CloudChoice, type ClusterShape, type Refusal, type Topology,
+  byTopology, capabilitiesOf, canBeReplaced, findNode, NODES_MAX, planFaults, replicasOf, servingPrimaryOf, shardPrimariesOf, topologyOf, type ClusterNode,
+  type CloudChoice, type ClusterShape, type Refusal,
 } from '@holdfast/domain';
 import { findEngine, traitsOf } from '@holdfast/engines/specs';
 import { operation, type InputOf, type RunbookGiven, type RunbookSummary } from '../../lib/operation.js';
@@ -55,14 +55,14 @@ export const addNode = operation({
     if (engine !== undefined && capabilitiesOf(engine, cluster.version).onlineAdd !== 'works') {
       return conflict('add-node-not-built', `Nodes cannot be added to a cluster of ${engine.title} ${cluster.version}.`);
     }
-    const mixed = input.replace !== undefined && topologyOf(cluster).hasShards ? undefined : refuseWhileMixed(cluster);
+    const mixed = input.replace !== undefined && topologyOf(cluster).hasShardPrimaries ? undefined : refuseWhileMixed(cluster);
     if (mixed !== undefined) return mixed;
     if (input.replace !== undefined) return refuseReplacement(cluster, input.replace, input);
     const added = input.newShard === true ? 1 + (cluster.replicasPerShard ?? 0) : 1;
     if (nodes.length + added > NODES_MAX) return conflict('too-many-nodes', `Cluster ${name} has ${nodes.length} nodes; the maximum is ${NODES_MAX}.`);
-    if (!topologyOf(cluster).hasShards) {
+    if (!topologyOf(cluster).hasShardPrimaries) {
       const field = input.shard !== undefined ? 'shard' : 'newShard';
-      if (input[field] === undefined || hasPeers(cluster)) return undefined;
+      if (input[field] === undefined || topologyOf(cluster).dataPlacedBy === 'servers') return undefined;
       return invalid({ field, code: 'shards-not-in-mode', detail: `Cluster ${name} is ${mode}; it has no shards.` });
     }
     if ((input.shard === undefined) === (input.newShard !== true)) {
@@ -78,15 +78,15 @@ export const addNode = operation({
     const machine = (input as CloudChoice).cloudOrder?.machine ?? lost?.cloud;
     // Not spread, since reading `node` throws here.
     const given = machine === undefined ? asked : Object.assign(asked, { cluster: { ...cluster, cloud: { ...cluster.cloud, machine } } });
-    if (lost !== undefined) return (hasPeers(cluster) ? addPeer : replaceNode)(given, input.plan ?? lost.plan, lost);
+    const replace = byTopology(cluster, { 'primary-replica': replaceNode, group: replaceNode, slots: replaceNode, peers: addPeer });
+    if (lost !== undefined) return replace(given, input.plan ?? lost.plan, lost);
     const plan = input.plan ?? cluster.plan;
-    const runbooks: Record<Topology, () => RunbookSummary> = {
+    return byTopology(cluster, {
       'primary-replica': () => addReplica(given, plan),
       group: () => addMember(given, plan),
       slots: () => (input.shard === undefined ? addShard(given, plan) : addReplicaToShard(given, input.shard, plan)),
       peers: () => addPeer(given, plan),
-    };
-    return runbooks[topologyOf(cluster).name]();
+    })();
   },
 });
 

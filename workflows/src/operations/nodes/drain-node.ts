@@ -1,5 +1,5 @@
-import { hasPeers, topologyOf, type ClusterNode, type ClusterShape } from '@holdfast/domain';
-import { operation, type InputOf, type RunbookGiven } from '../../lib/operation.js';
+import { byTopology, topologyOf, type ClusterNode, type ClusterShape } from '@holdfast/domain';
+import { operation, type RunbookSummary, type InputOf, type RunbookGiven } from '../../lib/operation.js';
 import { conflict, invalid } from '../../lib/plan-operation.js';
 import { isHolder, moveEndpointAway, withMove } from '../shared/endpoint-steps.js';
 import { refusePeerDrain } from '../shared/peers-rules.js';
@@ -30,33 +30,34 @@ export const drainNode = operation({
     if (!(graceMs >= 0 && graceMs <= GRACE_MS_MAX)) return invalid({ field: 'graceMs', code: 'invalid-grace', detail: 'The grace period is at most 24 hours.' });
     if (node.drained === true) return conflict('already-drained', `${node.name} is already drained.`);
     if (node.status !== 'active') return conflict('node-not-active', `${node.name} is ${node.status}; it has no clients.`);
-    if (hasPeers(cluster)) return refusePeerDrain(cluster, node);
+    if (topologyOf(cluster).dataPlacedBy === 'servers') return refusePeerDrain(cluster, node);
     if (node.role === 'replica' || node.role === 'shard-replica') return undefined;
     const successor = successorOf(cluster, node);
     if (successor !== undefined) return refuseInspected(successor);
     return conflict('no-other-node', `No other node could serve the clients of ${node.name}. Add a node, or undrain one.`);
   },
-  runbook: (given) => {
-    const { cluster, node, forwardStep } = given;
-    if (hasPeers(cluster)) return drainPeer(given);
-    const moved = moveRoleAway(given);
-    // Clients of a sharded cluster learn from its servers where to go.
-    const { hasEndpoint } = topologyOf(cluster);
-    if (moved === undefined && hasEndpoint) waitForClients(given);
-    forwardStep('set-aside', {
-      title: `Record that ${node.name} is drained${hasEndpoint ? ', and close its remaining connections' : ''}.`,
-      nodes: [node],
-      deadline: '2m',
-      do: async ({ endpoint, record }) => {
-        await record({ type: 'NodeDrained', nodeId: node.id });
-        if (hasEndpoint) await endpoint.routeEndpoint();
-      },
-    });
-    giveUpEndpoint(given);
-    const undo = `Return ${node.name} to service: ./holdfast nodes undrain ${node.name}.`;
-    return withMove(cluster, node, { nodesTouched: [node], dataAtRisk: 'Nothing: the node keeps running, without clients.', ...moved, undo });
-  },
+  runbook: (given) => byTopology(given.cluster, { 'primary-replica': routeAway, group: routeAway, slots: routeAway, peers: drainPeer })(given),
 });
+
+const routeAway = (given: RunbookGiven<Input>): RunbookSummary => {
+  const { cluster, node, forwardStep } = given;
+  const moved = moveRoleAway(given);
+  // Clients of a sharded cluster learn from its servers where to go.
+  const { hasEndpoint } = topologyOf(cluster);
+  if (moved === undefined && hasEndpoint) waitForClients(given);
+  forwardStep('set-aside', {
+    title: `Record that ${node.name} is drained${hasEndpoint ? ', and close its remaining connections' : ''}.`,
+    nodes: [node],
+    deadline: '2m',
+    do: async ({ endpoint, record }) => {
+      await record({ type: 'NodeDrained', nodeId: node.id });
+      if (hasEndpoint) await endpoint.routeEndpoint();
+    },
+  });
+  giveUpEndpoint(given);
+  const undo = `Return ${node.name} to service: ./holdfast nodes undrain ${node.name}.`;
+  return withMove(cluster, node, { nodesTouched: [node], dataAtRisk: 'Nothing: the node keeps running, without clients.', ...moved, undo });
+};
 
 /** Comes last, since the move would break the connections that were given time to finish. The routing has already chosen another grantor, if there is one. */
 const giveUpEndpoint = (given: RunbookGiven<Input>): void => {
@@ -105,5 +106,5 @@ export const moveRoleAway = (given: RunbookGiven<InputOf<typeof PROMOTION_INPUT>
   const successor = plannedSuccessor(given, successorOf(cluster, node));
   if (successor === undefined || (node.role !== 'primary' && node.role !== 'shard-primary')) return undefined;
   const promotion = { cluster, input, node: successor, step, forwardStep };
-  return topologyOf(cluster).hasShards ? takeShardOver(promotion) : switchOver(promotion);
+  return topologyOf(cluster).hasShardPrimaries ? takeShardOver(promotion) : switchOver(promotion);
 };

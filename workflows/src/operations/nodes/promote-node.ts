@@ -38,7 +38,7 @@ export const promoteNode = operation({
   },
   whyNotNow: whySlotsForbid,
   runbook: (given) => {
-    if (topologyOf(given.cluster).hasShards) return takeShardOver(given);
+    if (topologyOf(given.cluster).hasShardPrimaries) return takeShardOver(given);
     const old = servingPrimaryOf(given.cluster);
     const summary = switchOver(given);
     given.forwardStep('publish', { title: `Route reads to ${old.name}.`, nodes: [old], deadline: '30s', do: ({ endpoint }) => endpoint.routeEndpoint() });

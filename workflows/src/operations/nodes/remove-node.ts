@@ -1,6 +1,6 @@
 import {
-  hasShardOnEachNode, MEMBERS_MIN, replicasOf, servingPrimaryOf, shardPrimariesOf, SHARDS_MIN, SYNC_REPLICAS_REQUIRED, topologyOf, type ClusterNode,
-  type Refusal, type Topology,
+  byTopology, hasShardOnEachNode, MEMBERS_MIN, replicasOf, servingPrimaryOf, shardPrimariesOf, SHARDS_MIN, SYNC_REPLICAS_REQUIRED, topologyOf, type ClusterNode,
+  type Refusal,
 } from '@holdfast/domain';
 import { traitsOf } from '@holdfast/engines/specs';
 import { operation, type Given, type RunbookGiven, type RunbookSummary } from '../../lib/operation.js';
@@ -29,28 +29,28 @@ export const removeNode = operation({
     const { name, mode } = given.cluster;
     const { lost, wholeShard } = given.input;
     const topology = topologyOf(given.cluster);
-    if (lost === true && topology.hasShards)
+    if (lost === true && topology.hasShardPrimaries)
       return invalid({ field: 'lost', code: 'lost-not-in-mode', detail: `Cluster ${name} is sharded; remove a lost node without --lost.` });
-    if (wholeShard === true && !topology.hasShards && !hasShardOnEachNode(given.cluster))
+    if (wholeShard === true && !topology.hasShardPrimaries && !hasShardOnEachNode(given.cluster))
       return invalid({ field: 'wholeShard', code: 'shards-not-in-mode', detail: `Cluster ${name} is ${mode}; it has no shards.` });
-    const refusals: Record<Topology, () => Refusal | undefined> = {
+    const refuse = byTopology(given.cluster, {
       'primary-replica': () => refuseReplicaRemoval(given),
       group: () => refuseMemberRemoval(given, lost === true),
       slots: () => refuseShardRemoval(given, wholeShard === true),
       peers: () => refusePeerRemoval(given.cluster, given.node, lost === true),
-    };
-    return refuseUnusedConsent(given.cluster, given.input.allowDataLoss, lost === true) ?? refusals[topology.name]();
+    });
+    return refuseUnusedConsent(given.cluster, given.input.allowDataLoss, lost === true) ?? refuse();
   },
   runbook: (given) => {
     const { lost, wholeShard } = given.input;
-    const runbooks: Record<Topology, () => RunbookSummary> = {
+    const remove = byTopology(given.cluster, {
       'primary-replica': () => removeReplica(given, lost === true),
       group: () => (lost === true ? removeLostMember(given) : removeMember(given)),
       slots: () => (wholeShard === true ? removeShard(given) : removeShardReplica(given)),
       peers: () => removePeer(given, lost === true),
-    };
+    });
     const { cluster, node } = given;
-    const summary = withMove(cluster, node, runbooks[topologyOf(cluster).name]());
+    const summary = withMove(cluster, node, remove());
     if (!clientsListNodes(cluster)) return summary;
     return { ...summary, warnings: [...(summary.warnings ?? []), `Remove the address of ${node.name} from your clients' host lists.`] };
   },

@@ -1,5 +1,5 @@
-import { hasPeers, topologyOf } from '@holdfast/domain';
-import { operation } from '../../lib/operation.js';
+import { byTopology, topologyOf } from '@holdfast/domain';
+import { operation, type RunbookGiven, type RunbookSummary } from '../../lib/operation.js';
 import { conflict } from '../../lib/plan-operation.js';
 import { undrainPeer } from '../shared/peers-steps.js';
 
@@ -14,19 +14,19 @@ export const undrainNode = operation({
   confirm: false,
   input: {},
   refuse: ({ node }) => (node.drained === true ? undefined : conflict('not-drained', `${node.name} is not drained.`)),
-  runbook: (given) => {
-    const { cluster, node, forwardStep } = given;
-    if (hasPeers(cluster)) return undrainPeer(given);
-    const { hasEndpoint } = topologyOf(cluster);
-    forwardStep('put-back', {
-      title: `Record that ${node.name} is back in service${hasEndpoint ? ', and route clients to it' : ''}.`,
-      nodes: [node],
-      deadline: '2m',
-      do: async ({ endpoint, record }) => {
-        await record({ type: 'NodeUndrained', nodeId: node.id });
-        if (hasEndpoint) await endpoint.routeEndpoint();
-      },
-    });
-    return { nodesTouched: [node], dataAtRisk: 'Nothing: no server is changed.', undo: `Drain ${node.name} again.` };
-  },
+  runbook: (given) => byTopology(given.cluster, { 'primary-replica': routeBack, group: routeBack, slots: routeBack, peers: undrainPeer })(given),
 });
+
+const routeBack = ({ cluster, node, forwardStep }: RunbookGiven): RunbookSummary => {
+  const { hasEndpoint } = topologyOf(cluster);
+  forwardStep('put-back', {
+    title: `Record that ${node.name} is back in service${hasEndpoint ? ', and route clients to it' : ''}.`,
+    nodes: [node],
+    deadline: '2m',
+    do: async ({ endpoint, record }) => {
+      await record({ type: 'NodeUndrained', nodeId: node.id });
+      if (hasEndpoint) await endpoint.routeEndpoint();
+    },
+  });
+  return { nodesTouched: [node], dataAtRisk: 'Nothing: no server is changed.', undo: `Drain ${node.name} again.` };
+};

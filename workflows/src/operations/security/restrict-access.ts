@@ -1,4 +1,6 @@
-import { ALLOWLIST_ENTRIES_MAX, allowlistFaults, findProvider, openAccessFaults, topologyOf, type Caller, type ClusterShape, type Fault } from '@holdfast/domain';
+import {
+  ALLOWLIST_ENTRIES_MAX, allowlistFaults, openAccessFaults, topologyOf, traitsOfProvider, type Caller, type ClusterShape, type Fault,
+} from '@holdfast/domain';
 import { findEngine } from '@holdfast/engines/specs';
 import { operation, type Allowlist, type Resolved } from '../../lib/operation.js';
 import { invalid } from '../../lib/plan-operation.js';
@@ -152,13 +154,13 @@ const faultsOf = (input: AllowlistOrder, caller: Caller | undefined): Fault[] =>
 };
 
 const poolWarnings = ({ provider, pool }: ClusterShape): string[] =>
-  pool !== undefined && findProvider(provider)?.withoutFirewall === true
+  pool !== undefined && traitsOfProvider(provider).isOnLoopback
     ? ['The pooled address enforces it, too: if one of its clients is no longer allowed, all are disconnected once. The other two addresses admit 127.0.0.1, from where the pool connects.']
     : [];
 
 /** Warns about the limits of an allowlist on providers without a firewall. */
 export const enforcementOf = ({ provider, engine, mode }: Pick<ClusterShape, 'provider' | 'engine' | 'mode'>): string[] => {
-  if (findProvider(provider)?.withoutFirewall !== true) return [];
+  if (!traitsOfProvider(provider).isOnLoopback) return [];
   const why = 'the nodes listen on addresses that only programs on this host can reach, and the list does not apply to those programs';
   if (topologyOf({ engine, mode }).hasEndpoint) return [`The list is enforced at the read-write and read-only addresses only: ${why}.`];
   return [`The list is recorded and not enforced here: clients of a ${mode} cluster connect to its nodes, and ${why}.`];

@@ -1,4 +1,4 @@
-import { changesAddresses, costOf, findProvider, showPrice, type ClusterNode } from '@holdfast/domain';
+import { changesAddresses, costOf, showPrice, traitsOfProvider, type ClusterNode } from '@holdfast/domain';
 import type { RunbookGiven } from '../../lib/operation.js';
 
 /** Lists a step only on a cloud whose machines lose their public addresses when they stop. */
@@ -24,7 +24,7 @@ export const settleOnCloud = ({ cluster, step }: Pick<RunbookGiven, 'cluster' | 
       noUndo: 'It is released with the last machine.',
     });
   }
-  if (findProvider(cluster.provider)?.cannotSpread !== true) return;
+  if (!traitsOfProvider(cluster.provider).cannotSpread) return;
   step('check-spread', {
     title: 'Check whether nodes share a physical host.',
     nodes,

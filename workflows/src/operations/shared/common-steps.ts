@@ -1,6 +1,6 @@
 import {
-  hasPeers, sizeInWords, topologyOf, type ClusterNode, type ClusterShape, type DeployClusterInput, type NodeRole, type RestoreSource, type ServerParameters,
-  type StepProblem,
+  byTopology, sizeInWords, topologyOf, traitsOfProvider, type ClusterNode, type ClusterShape, type DeployClusterInput, type NodeRole, type RestoreSource,
+  type ServerParameters, type StepProblem,
 } from '@holdfast/domain';
 import { traitsOf } from '@holdfast/engines/specs';
 import type { ShardOrder } from '../../contracts/engine-activities.js';
@@ -40,14 +40,15 @@ export const makeNodes = (
   const pace = paceOn(cluster);
   // Accepting a deployment made the cluster, so that has to be undone even when nothing was reserved.
   const makesCluster = cluster.status === 'deploying';
+  const { createsAtOnce } = traitsOfProvider(cluster.provider);
   // Elsewhere these steps take minutes, and in a chain one machine's failure would interrupt the work on the others.
-  const unlessLocal = cluster.provider === 'local' ? {} : { isChained: false };
+  const unlessQuick = createsAtOnce ? {} : { isChained: false };
   step('reserve-nodes', {
     title: `Reserve ${namesOf(nodes).join(', ')}.`,
     nodes,
     deadline: '1m',
     // Any worker can do this, but a chain would wait for the machines' host. A new cluster's host has just answered, so its chain does not wait.
-    ...(makesCluster && cluster.provider === 'local' ? { chainedSince: 'first-reservation-chained' } : { isChained: false }),
+    ...(makesCluster && createsAtOnce ? { chainedSince: 'first-reservation-chained' } : { isChained: false }),
     do: ({ record }) => record(...nodes.map(({ id, status: _, ...node }) => ({ type: 'NodeReserved' as const, nodeId: id, ...node }))),
     undo: {
       title: 'Release the reservations.',
@@ -64,7 +65,7 @@ export const makeNodes = (
     title: `Create ${nodes.length === 1 ? '1 machine' : `${nodes.length} machines`} ${sizes}${endpoint ? ' and one for the endpoint' : ''}.`,
     nodes,
     deadline: cluster.cloud ? '1h' : '15m',
-    ...unlessLocal,
+    ...unlessQuick,
     do: async ({ machines, each }) => {
       await each([...(endpoint ? [undefined] : []), ...nodes], (node) =>
         node === undefined ? machines.provisionEndpoint(...pace) : machines.provisionNode(node.id, ...pace));
@@ -83,16 +84,16 @@ export const makeNodes = (
     title: `Install ${cluster.engine} ${cluster.version}.`,
     nodes,
     deadline: '20m',
-    ...unlessLocal,
+    ...unlessQuick,
     do: ({ engine, endpoint: { installEndpoint }, each, patched }) =>
       // Operations of earlier versions install the endpoint's program when they open it.
       each([...(endpoint && patched('endpoint-installed-with-nodes') ? [undefined] : []), ...nodes], (node) => (node === undefined ? installEndpoint() : engine.installEngine(node.id))),
     noUndo: GOES_WITH_THE_MACHINE,
   });
-  // Peers are restored once their cluster has formed.
-  if (claimed === undefined || hasPeers(cluster)) return claimed;
+  // Servers that place the data are restored once their cluster has formed.
+  if (claimed === undefined || topologyOf(cluster).dataPlacedBy === 'servers') return claimed;
   // The other nodes copy their data from these.
-  const filled = topologyOf(cluster).hasShards ? nodes.filter(({ role }) => role === 'shard-primary') : nodes.slice(0, 1);
+  const filled = topologyOf(cluster).hasShardPrimaries ? nodes.filter(({ role }) => role === 'shard-primary') : nodes.slice(0, 1);
   step('restore-data', {
     title: `Restore ${claimed.what}.`,
     nodes: filled,
@@ -197,7 +198,7 @@ export const stopNodes = (
   ...how: ['fail-if-lost'?]
 ): void => {
   const { nodes } = cluster;
-  const { startsTogether, hasShards } = topologyOf(cluster);
+  const { startsTogether } = topologyOf(cluster);
   // A cluster whose deployment did not finish may have no primary.
   const primaries = nodes.filter(({ role }) => role === 'primary' || role === 'shard-primary');
   const replicas = nodes.filter((node) => !primaries.includes(node));
@@ -224,11 +225,18 @@ export const stopNodes = (
     undo: {
       title: 'Start the nodes again.',
       do: async ({ engine, group, peers, each }) => {
-        if (hasPeers(cluster)) return cluster.status === 'running' ? peers.startPeers(nodes.map(({ id }) => id), 'unless-lost') : undefined;
-        if (startsTogether) return group.startGroup(nodes.map(({ id }) => id));
-        // A primary that is lost meanwhile can be replaced only once this operation has ended.
-        await each(primaries, ({ id }) => engine.startNode(id, 'unless-lost'));
-        await each(replicas, ({ id, status }) => engine.startNode(id, status === 'fenced' && !hasShards ? 'unless-fenced' : 'unless-lost'));
+        const ids = nodes.map(({ id }) => id);
+        const startEach = async (ifFenced: 'unless-fenced' | 'unless-lost'): Promise<void> => {
+          // A primary that is lost meanwhile can be replaced only once this operation has ended.
+          await each(primaries, ({ id }) => engine.startNode(id, 'unless-lost'));
+          await each(replicas, ({ id, status }) => engine.startNode(id, status === 'fenced' ? ifFenced : 'unless-lost'));
+        };
+        return byTopology<() => Promise<unknown> | undefined>(cluster, {
+          'primary-replica': () => startEach('unless-fenced'),
+          group: () => group.startGroup(ids),
+          slots: () => startEach('unless-lost'),
+          peers: () => (cluster.status === 'running' ? peers.startPeers(ids, 'unless-lost') : undefined),
+        })();
       },
     },
     // One unreachable node must not block the operation on all the others.
@@ -268,7 +276,9 @@ export const setParameters = ({ cluster, step }: Pick<RunbookGiven, 'cluster' | 
 
 /** Point of no return: clients may have written, so the cluster is only ended by delete-cluster. */
 export const publishCluster = ({ cluster, input: { source }, step, forwardStep }: RunbookGiven<DeployClusterInput>, nodes: readonly ClusterNode[]): void => {
-  if (source?.parameters !== undefined && !hasPeers(cluster)) setParameters({ cluster, step }, nodes, source.parameters);
+  // Peers have started with the source's parameters.
+  const hasParameters = byTopology(cluster, { 'primary-replica': false, group: false, slots: false, peers: true });
+  if (source?.parameters !== undefined && !hasParameters) setParameters({ cluster, step }, nodes, source.parameters);
   if (source !== undefined) inheritSteps({ cluster, step }, source);
   forwardStep('publish', { title: 'Mark the cluster as running.', deadline: '1m', writes: 'possible', do: ({ record }) => record({ type: 'ClusterDeployed' }) });
   if (source?.isUndeletion !== true) return;

@@ -4,10 +4,10 @@ import {
   findNode,
   hasShardOnEachNode,
   memoryFaults,
-  hasPeers,
   isSingleNode,
-  modeOfPeers,
+  modeWithNodes,
   peersModeOf,
+  topologyOf,
   type CloudChoice,
   type ClusterNode,
   type ClusterShape,
@@ -21,7 +21,7 @@ import { conflict, invalid } from '../../lib/plan-operation.js';
 
 export const rulesOf = ({ engine, mode }: EngineAndMode): PeersMode | undefined => peersModeOf(findEngine(engine), mode);
 
-const withCount = (cluster: EngineAndMode, count: number): EngineAndMode => ({ engine: cluster.engine, mode: modeOfPeers(cluster, count) });
+const withCount = (cluster: EngineAndMode, count: number): EngineAndMode => ({ engine: cluster.engine, mode: modeWithNodes(cluster, count) });
 
 export const othersThan = ({ nodes }: ClusterShape, { id }: ClusterNode): ClusterNode[] => nodes.filter((node) => node.id !== id && node.status === 'active');
 
@@ -47,7 +47,7 @@ export const ALLOW_DATA_LOSS = {
 } as const;
 
 export const refuseUnusedConsent = (cluster: EngineAndMode, allowDataLoss: true | undefined, isLost: boolean): Refusal | undefined =>
-  allowDataLoss !== true || (hasPeers(cluster) && isLost)
+  allowDataLoss !== true || (topologyOf(cluster).dataPlacedBy === 'servers' && isLost)
     ? undefined
     : invalid({
         field: 'allowDataLoss',
@@ -65,7 +65,7 @@ interface Addition extends CloudChoice {
 
 export const refusePeerRequest = (cluster: ClusterShape, input: Addition): Refusal | undefined => {
   const unused = refuseUnusedConsent(cluster, input.allowDataLoss, input.replace !== undefined);
-  if (unused !== undefined || !hasPeers(cluster)) return unused;
+  if (unused !== undefined || topologyOf(cluster).dataPlacedBy !== 'servers') return unused;
   const [fault] = memoryFaults(findEngine(cluster.engine), input);
   if (fault !== undefined) return invalid(fault);
   if (input.shard === undefined && (input.newShard !== true || hasShardOnEachNode(cluster)))
@@ -130,11 +130,10 @@ export const shutsClientsOut = ({ engine }: EngineAndMode): boolean => findTrait
 /** What a deletion loses whichever backups there are. Empty for most engines. */
 export const lackedByBackups = ({ engine }: EngineAndMode): string[] => [findTraits(engine)?.peers?.backupsLack ?? []].flat();
 
-/** Refuses an operation that peers do not have. @param why completes a sentence that begins with the engine's name */
-export const refuseForPeers = (cluster: EngineAndMode, code: string, why: string): Refusal | undefined =>
-  hasPeers(cluster) ? conflict(code, `${specOf(cluster.engine).title} ${why}`) : undefined;
+/** @param why completes a sentence that begins with the engine's name */
+export const refusalOfEngine = ({ engine }: EngineAndMode, code: string, why: string): Refusal => conflict(code, `${specOf(engine).title} ${why}`);
 
-/** For a `Record<Topology, …>` of an operation that is refused for peers. */
+/** For `byTopology` in an operation that is refused for peers. */
 export const neverForPeers = (): never => {
   throw new Error('This operation has no runbook for peers, and should have been refused.');
 };

@@ -1,5 +1,5 @@
 // The runbooks that make a cluster of peers and change its members. See docs/explanation/peers.md.
-import { modeOfPeers, previewWarnings, type ClusterNode, type DeployClusterInput, type StepProblem } from '@holdfast/domain';
+import { modeWithNodes, previewWarnings, type ClusterNode, type DeployClusterInput, type StepProblem } from '@holdfast/domain';
 import { specOf, traitsOf } from '@holdfast/engines/specs';
 import type { RunbookGiven, RunbookSummary, StepTools } from '../../lib/operation.js';
 import { billedInQuarantine } from './cloud-steps.js';
@@ -102,7 +102,7 @@ export const addPeer = (given: Lists, plan: string, lost?: ClusterNode): Runbook
   const summary = { nodesTouched: [...cluster.nodes, added], makes: [added] };
   const warnings = peersWarnings(cluster, lost ? 'replace' : 'add', nodes.length);
   if (lost === undefined) {
-    const untested = previewWarnings(specOf(cluster.engine), cluster.version, [modeOfPeers(cluster, nodes.length)]);
+    const untested = previewWarnings(specOf(cluster.engine), cluster.version, [modeWithNodes(cluster, nodes.length)]);
     return { ...summary, dataAtRisk: 'Nothing: data is copied before it is deleted.', warnings: [...untested, ...warnings], undo: `Remove ${added.name}.` };
   }
   return {

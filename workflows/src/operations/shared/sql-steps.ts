@@ -4,7 +4,7 @@ import { traitsOf } from '@holdfast/engines/specs';
 import type { RunbookGiven, RunbookSummary, StepTools } from '../../lib/operation.js';
 import { conflict, invalid } from '../../lib/plan-operation.js';
 import { ONLY_READS } from './common-steps.js';
-import { refuseForPeers } from './peers-rules.js';
+import { refusalOfEngine } from './peers-rules.js';
 
 export const DATABASE_FIELD = {
   type: 'text',
@@ -18,9 +18,9 @@ export const USER_FIELD = { type: 'text', required: true, exact: true, option: '
 
 /** Refuses an engine without SQL, and a name that no server can have. */
 export const sqlRefusal = (cluster: ClusterShape, field: string, name: string, isNew: boolean): Refusal | undefined => {
-  const ofPeers = refuseForPeers(cluster, 'not-an-sql-engine', 'is not administered through Holdfast. Use its own client with the administrator’s login.');
-  if (ofPeers !== undefined) return ofPeers;
-  if (!traitsOf(cluster.engine).namedDatabases) {
+  if (traitsOf(cluster.engine).administeredBy === 'users')
+    return refusalOfEngine(cluster, 'not-an-sql-engine', 'is not administered through Holdfast. Use its own client with the administrator’s login.');
+  if (traitsOf(cluster.engine).administeredBy !== 'holdfast') {
     return conflict('not-an-sql-engine', `Cluster ${cluster.name} runs ${cluster.engine}. Databases, users and queries are managed only for SQL engines.`);
   }
   const fault = sqlNameFault(field, name, isNew);

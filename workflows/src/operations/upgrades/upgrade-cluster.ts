@@ -1,9 +1,9 @@
 import {
+  byTopology,
   nextUpgradeStep,
   parameterRefusal,
   servingSideOf,
   supplyRefusal,
-  topologyOf,
   transferRefusal,
   transferWarnings,
   upgradePathOf,
@@ -17,7 +17,7 @@ import { specOf } from '@holdfast/engines/specs';
 import { operation, type InputOf } from '../../lib/operation.js';
 import { conflict, invalid } from '../../lib/plan-operation.js';
 import { SIZE_FIELDS } from '../shared/fields/cloud-fields.js';
-import { refuseForPeers } from '../shared/peers-rules.js';
+import { refusalOfEngine } from '../shared/peers-rules.js';
 import { HOST_FIELDS } from '../shared/fields/placement-fields.js';
 import { ROLLING_INPUT } from '../shared/rolling/rolling-change.js';
 import { refuseWhileInspected } from '../clusters/stop-cluster.js';
@@ -79,10 +79,15 @@ export const choose = (cluster: ClusterShape, { version, offline }: Input): Choi
   }
   const path = upgradePathOf(specOf(cluster.engine), cluster, version);
   if ('refusal' in path) return path;
-  const refusal = refuseForPeers(cluster, 'upgrade-not-built', 'cannot be upgraded by Holdfast. Deploy a new cluster, and copy the data.');
-  if (refusal !== undefined) return { refusal };
-  const isBuilt = { live: topologyOf(cluster).hasOnePrimary, offline: !topologyOf(cluster).hasShardPrimaries, rolling: true };
-  const method = path.methods.find((each) => (each === 'offline') === (offline === true) && isBuilt[each]);
+  const built = byTopology<typeof path.methods>(cluster, {
+    'primary-replica': ['live', 'offline', 'rolling'],
+    group: ['offline', 'rolling'],
+    slots: ['rolling'],
+    peers: [],
+  });
+  if (built.length === 0)
+    return { refusal: refusalOfEngine(cluster, 'upgrade-not-built', 'cannot be upgraded by Holdfast. Deploy a new cluster, and copy the data.') };
+  const method = path.methods.find((each) => (each === 'offline') === (offline === true) && built.includes(each));
   if (method !== undefined) return { ...path, method };
   const onlyOffline = [`Cluster ${name} can be upgraded only while it is down.`, path.whyOffline, 'Add --offline.'].filter(Boolean).join(' ');
   const detail = offline === true ? `Cluster ${name} has no offline upgrade. Leave out --offline.` : onlyOffline;

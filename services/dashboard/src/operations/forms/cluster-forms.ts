@@ -1,7 +1,8 @@
+import { providerHas } from '../../clouds/providers.js';
 import { describeEngine } from '../../clusters/engines.js';
 import { BUCKET_KEY } from './bucket-fields.js';
 import type { FieldDesign, Form, Situation } from './form.js';
-import { ADDRESS, DNS_NAME, hasPeers, hasShards, isOnCloud, peerOf, SWITCHOVER_LOSS, WITHOUT_UNREACHABLE } from './shared-fields.js';
+import { ADDRESS, DNS_NAME, hasShardPrimaries, isOnCloud, peerOf, SWITCHOVER_LOSS, WITHOUT_UNREACHABLE } from './shared-fields.js';
 
 const hasSlots = ({ engine }: Situation): boolean => engine.hasSlots;
 
@@ -14,7 +15,7 @@ const LOGIN: FieldDesign = {
 const RESTART_PRIMARY: FieldDesign = {
   label: 'Restart the primary instead of switching over',
   hint: 'It stays the primary, but its clients are disconnected until it is back.',
-  when: ({ mode }) => !mode.isSingleNode && !mode.agreesOnCommits && !mode.peers,
+  when: ({ mode }) => !mode.isSingleNode && !mode.allTakeWrites,
 };
 
 export const CLUSTER_FORMS: Readonly<Record<string, Form>> = {
@@ -48,7 +49,7 @@ export const CLUSTER_FORMS: Readonly<Record<string, Form>> = {
   'clusters fail-over': {
     intro: 'Replaces a failed primary with the most up-to-date replica. If the primary still works, promote a replica instead.',
     fields: {
-      shard: { label: 'Shard', hint: 'The number of the shard whose primary has failed.', when: hasShards, isMain: true },
+      shard: { label: 'Shard', hint: 'The number of the shard whose primary has failed.', when: hasShardPrimaries, isMain: true },
       primaryIsOff: {
         label: 'The primary is powered off',
         hint: 'Confirm this only if it is off, or cut off from every client. Otherwise two nodes may accept writes.',
@@ -65,10 +66,10 @@ export const CLUSTER_FORMS: Readonly<Record<string, Form>> = {
       rebalance: {
         label: 'Rebalance the data',
         hint: 'Spreads it over the nodes that are not drained.',
-        when: (now) => hasPeers(now) && !now.mode.isSingleNode,
+        when: ({ mode }) => mode.serversPlaceData && !mode.isSingleNode,
       },
       ...BUCKET_KEY,
-      addressesOnly: { label: 'Only update changed addresses', when: ({ cluster }) => cluster.provider === 'aws' },
+      addressesOnly: { label: 'Only update changed addresses', when: ({ cluster }) => providerHas(cluster.provider, 'changesAddresses') },
     },
   },
   'clusters replace-endpoint': { intro: 'Moves the endpoint off a failed machine. Parts that still work are kept.' },
@@ -157,7 +158,7 @@ export const CLUSTER_FORMS: Readonly<Record<string, Form>> = {
       hostIsGone: {
         label: 'The host of its nodes is permanently lost',
         hint: 'Nothing is stopped or destroyed there. Refused while a worker still runs on that host.',
-        when: (now) => now.cluster.provider !== 'ssh' && !isOnCloud(now),
+        when: ({ cluster }) => providerHas(cluster.provider, 'isOnWorkerHost'),
       },
     },
   },

@@ -10,10 +10,10 @@ const VERSION: FieldDesign = { label: 'New major version' };
 const OFFLINE: FieldDesign = {
   label: 'Upgrade offline',
   hint: 'On the same machines, while the cluster is down. It needs no spare machines, and no keys on tables.',
-  when: ({ mode }) => !mode.hasShards,
+  when: ({ mode }) => !mode.hasShardPrimaries,
   isMain: true,
 };
-const keepsMachines = ({ input, mode }: Situation): boolean => input['offline'] === true || mode.hasShards || mode.agreesOnCommits;
+const keepsMachines = ({ input, mode }: Situation): boolean => input['offline'] === true || mode.hasShardPrimaries || mode.agreesOnCommits;
 
 export const MAINTENANCE_FORMS: Readonly<Record<string, Form>> = {
   'clusters reboot': { intro: ({ mode }) => `Reboots all nodes, one at a time${mode.peers ? '' : ', with a single switchover'}.`, fields: ROLLING },
@@ -36,7 +36,7 @@ export const MAINTENANCE_FORMS: Readonly<Record<string, Form>> = {
       newNodes: {
         label: 'Replace the nodes',
         hint: 'Otherwise they are changed in place where possible. A smaller disk needs new nodes.',
-        when: ({ mode }) => !mode.peers,
+        when: ({ mode }) => !mode.serversPlaceData,
       },
       ...ROLLING,
     },

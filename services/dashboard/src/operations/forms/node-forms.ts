@@ -1,17 +1,17 @@
 import type { Form } from './form.js';
-import { CLOUD_SIZE, hasPeers, hasShards, HOSTS, isOnCloud, peerOf, REGION, SIZE, SWITCHOVER_LOSS } from './shared-fields.js';
+import { CLOUD_SIZE, hasShardPrimaries, HOSTS, isOnCloud, peerOf, REGION, SIZE, SWITCHOVER_LOSS } from './shared-fields.js';
 
 const LOSS_OF_PEER = { label: 'Accept data loss', hint: 'Continue although some data is unavailable. Data that only the lost node has is given up.' };
 
 export const NODE_FORMS: Readonly<Record<string, Form>> = {
   'nodes add': {
-    intro: (situation) => `Adds a ${hasShards(situation) ? 'replica to a shard, or a new shard' : peerOf(situation)}. Running nodes are not restarted.`,
+    intro: (situation) => `Adds a ${hasShardPrimaries(situation) ? 'replica to a shard, or a new shard' : peerOf(situation)}. Running nodes are not restarted.`,
     fields: {
-      newShard: { label: 'Add a new shard', hint: 'A primary with its replicas. Keys are rebalanced onto it.', when: hasShards, isMain: true },
+      newShard: { label: 'Add a new shard', hint: 'A primary with its replicas. Keys are rebalanced onto it.', when: hasShardPrimaries, isMain: true },
       shard: {
         label: 'Shard',
         hint: 'The number of the shard that gets another replica.',
-        when: (now) => hasShards(now) && now.input['newShard'] !== true,
+        when: (now) => hasShardPrimaries(now) && now.input['newShard'] !== true,
         isMain: true,
       },
       plan: SIZE,
@@ -22,24 +22,25 @@ export const NODE_FORMS: Readonly<Record<string, Form>> = {
         hint: 'It is removed once the new node is serving.',
         pick: 'replica',
         fallback: 'None',
-        when: (now) => now.mode.replacesLostNodes || (isOnCloud(now) && !now.mode.isSingleNode && !now.mode.peers),
+        when: (now) => now.mode.replacesLostNodes || (isOnCloud(now) && !now.mode.isSingleNode && now.mode.hasOnePrimary),
       },
-      allowDataLoss: { ...LOSS_OF_PEER, when: (now) => hasPeers(now) && Boolean(now.input['replace']) },
+      allowDataLoss: { ...LOSS_OF_PEER, when: (now) => now.mode.serversPlaceData && Boolean(now.input['replace']) },
       ...HOSTS,
     },
   },
   'nodes promote': { intro: 'Switches over to this replica. No acknowledged write is lost.', fields: { allowDataLoss: SWITCHOVER_LOSS } },
   'nodes remove': {
-    intro: ({ mode }) => (mode.peers ? 'Removes the node. Refused if that would cost data or the quorum.' : 'Removes the node and deletes its data.'),
+    intro: ({ mode }) =>
+      mode.serversPlaceData ? 'Removes the node. Refused if that would cost data or the quorum.' : 'Removes the node and deletes its data.',
     fields: {
-      wholeShard: { label: 'Remove the whole shard', hint: 'Its keys move to the other shards first.', when: hasShards, isMain: true },
+      wholeShard: { label: 'Remove the whole shard', hint: 'Its keys move to the other shards first.', when: hasShardPrimaries, isMain: true },
       lost: { label: 'The machine is permanently lost', hint: 'Removes the node although it is unreachable.' },
-      allowDataLoss: { ...LOSS_OF_PEER, when: (now) => hasPeers(now) && now.input['lost'] === true },
+      allowDataLoss: { ...LOSS_OF_PEER, when: (now) => now.mode.serversPlaceData && now.input['lost'] === true },
     },
   },
   'nodes drain': {
     intro: ({ mode }) =>
-      mode.peers
+      mode.serversPlaceData
         ? 'Moves this node’s data to the other nodes. It gets none until you undrain it.'
         : `Stops routing clients to this node until you undrain it.${mode.agreesOnCommits ? '' : ' A primary switches over to a replica first.'}`,
     fields: {
@@ -47,15 +48,14 @@ export const NODE_FORMS: Readonly<Record<string, Form>> = {
         label: 'Grace period',
         hint: 'Connections that are still open after this time are closed.',
         fallback: '1 minute',
-        when: ({ mode }) => !mode.peers,
+        when: ({ mode }) => !mode.serversPlaceData,
       },
       allowDataLoss: SWITCHOVER_LOSS,
     },
   },
-  'nodes undrain': { intro: ({ mode }) => (mode.peers ? 'Lets this node hold data again.' : 'Routes clients to this node again.') },
+  'nodes undrain': { intro: ({ mode }) => (mode.serversPlaceData ? 'Lets this node hold data again.' : 'Routes clients to this node again.') },
   'nodes reboot': {
-    intro: ({ mode }) =>
-      `Restarts the node’s machine.${mode.agreesOnCommits || mode.isSingleNode || mode.peers ? '' : ' A primary switches over to a replica first.'}`,
+    intro: ({ mode }) => `Restarts the node’s machine.${mode.allTakeWrites || mode.isSingleNode ? '' : ' A primary switches over to a replica first.'}`,
     fields: {
       allowDowntime: { label: 'Accept downtime', hint: 'Reboot even if no other node can take over. Clients wait until it is back.' },
       allowDataLoss: SWITCHOVER_LOSS,

@@ -1,18 +1,17 @@
 // Fields that several operations have.
-import { isCloud } from '../../clouds/providers.js';
+import { isCloud, providerHas } from '../../clouds/providers.js';
 import type { FieldDesign, Situation } from './form.js';
 
 const providerOf = ({ input, cluster }: Situation): unknown => input['provider'] ?? cluster.provider;
-const isOnHosts = (situation: Situation): boolean => providerOf(situation) === 'ssh';
-const choosesEndpoint = (situation: Situation): boolean => providerOf(situation) !== 'local' && !situation.mode.hasShards && !hasPeers(situation);
+const isOnHosts = (situation: Situation): boolean => providerHas(providerOf(situation), 'hasHosts');
+const choosesEndpoint = (situation: Situation): boolean => !providerHas(providerOf(situation), 'isOnLoopback') && situation.mode.hasEndpoint;
 const hasEndpointOnNodes = (situation: Situation): boolean => choosesEndpoint(situation) && situation.input['endpoint'] !== 'machine';
 
 export const isOnCloud = (situation: Situation): boolean => isCloud(providerOf(situation));
-export const hasShards = ({ mode }: Situation): boolean => mode.hasShards;
-export const hasPeers = ({ mode }: Situation): boolean => mode.peers !== undefined;
+export const hasShardPrimaries = ({ mode }: Situation): boolean => mode.hasShardPrimaries;
 
 /** What the nodes beside a primary are called in this mode. */
-export const peerOf = ({ mode }: Situation): string => (mode.agreesOnCommits || mode.peers ? 'member' : 'replica');
+export const peerOf = ({ mode }: Situation): string => (mode.allTakeWrites ? 'member' : 'replica');
 
 export const SWITCHOVER_LOSS: FieldDesign = {
   label: 'Accept the loss of unreplicated data',

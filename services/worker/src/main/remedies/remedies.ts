@@ -1,10 +1,10 @@
 import { randomUUID } from 'node:crypto';
 import { ClusterLedger, deterministicUuid } from '@holdfast/activities';
 import {
-  acceptanceFacts, ADDITION, SHOWN_LOGINS, CLUSTER_FOLD, clusterStream, decideOperation, decideSettings, failoverTrigger,
+  acceptanceFacts, ADDITION, byTopology, SHOWN_LOGINS, CLUSTER_FOLD, clusterStream, decideOperation, decideSettings, failoverTrigger,
   DISK_FAILOVER_INTERVAL_MS, maintenanceOf,
   healthWithoutAdvice, healthStream, loginsToRetire, lostEndpoint, neededFailover, neededRepair, neededReplacement, needsCertificates,
-  hasPeers, holderOf, neededPeerReplacement, needsEndpointMoved, needsEndpointTidied, operationIdOf, primaryOf,
+  holderOf, neededPeerReplacement, needsEndpointMoved, needsEndpointTidied, operationIdOf, primaryOf,
   topologyOf, VersionConflict, type Clock, type ClusterEvent, type EventStore, type ExistingCluster, type FailoverTrigger,
   type HealthEvent, type NodeReading, type OperationRequest,
   type Offer, type Provider, type RecordedFact, type SettingsChange,
@@ -321,12 +321,17 @@ export class Remedies {
 
 /** Gives a rule the description of the cluster's engine. */
 const ofEngine =
-  (rule: typeof neededFailover | typeof neededRepair) =>
+  (rule: typeof neededFailover | typeof neededRepair | typeof neededPeerReplacement) =>
   (cluster: ExistingCluster, readings: readonly NodeReading[], now: Date): object | undefined =>
     rule(specOf(cluster.engine), cluster, readings, now);
 
 const neededNode = (cluster: ExistingCluster, readings: readonly NodeReading[], now: Date): object | undefined =>
-  hasPeers(cluster) ? neededPeerReplacement(specOf(cluster.engine), cluster, readings, now) : neededReplacement(cluster, readings, now);
+  byTopology(cluster, {
+    'primary-replica': neededReplacement,
+    group: neededReplacement,
+    slots: neededReplacement,
+    peers: ofEngine(neededPeerReplacement),
+  })(cluster, readings, now);
 
 /** A renewal that restarts the server waits for the maintenance window. */
 const neededRenewal = (cluster: ExistingCluster, _: readonly NodeReading[], now: Date): object | undefined => {

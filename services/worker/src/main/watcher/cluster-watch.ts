@@ -1,8 +1,8 @@
 import { factId, findDriver, type ProviderRegistry } from '@holdfast/activities';
 import {
-  allowForMigration, certificateWarning, grantorOf, healthStream, HEALTHY, holderOf, ignoringLag, isExpected, standbyHolderOf, statusWord, watchedNodes,
-  type ClusterEvent, type ClusterNode, type EngineRegistry, type ExistingCluster, type HealthEvent, type NodeCondition, type NodeFinding, type ReaderGate,
-  type RecordedFact, type RunningOperation, type Secrets,
+  allowForMigration, certificateWarning, grantorOf, healthStream, HEALTHY, holderOf, ignoringLag, isExpected, standbyHolderOf, statusWord, traitsOfProvider,
+  watchedNodes, type ClusterEvent, type ClusterNode, type EngineRegistry, type ExistingCluster, type HealthEvent, type NodeCondition, type NodeFinding,
+  type ReaderGate, type RecordedFact, type RunningOperation, type Secrets,
 } from '@holdfast/domain';
 import { presentEpoch } from '@holdfast/infra/providers';
 import type { KeptReading, NodeReadings } from '@holdfast/infra/read-models';
@@ -308,7 +308,7 @@ export class ClusterWatch {
   /** For the endpoint's own machine, or a standby node that holds it. A lease server that has never responded is no fault: it is older, or blocked. */
   private async readingOfEndpoint(cluster: ExistingCluster): Promise<KeptReading | undefined> {
     const [{ name, endpoint, provider }, standby] = [cluster, standbyHolderOf(cluster)];
-    if (endpoint === undefined || provider === 'local' || cluster.status === 'stopped' || (holderOf(cluster) && !standby)) return undefined;
+    if (endpoint === undefined || traitsOfProvider(provider).isOnLoopback || cluster.status === 'stopped' || (holderOf(cluster) && !standby)) return undefined;
     const [machineId, address] = [standby?.id ?? endpoint.machineId, standby?.address ?? endpoint.address];
     const [begun, machine] = [performance.now(), { id: machineId, address }];
     const answers = ((await this.machines.look(machine)) ?? (await this.machines.look(machine))) !== undefined;

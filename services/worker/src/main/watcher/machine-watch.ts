@@ -1,6 +1,6 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { ProviderRegistry } from '@holdfast/activities';
-import { MachineUnreachable } from '@holdfast/domain';
+import { MachineUnreachable, traitsOfProvider } from '@holdfast/domain';
 import { LeaseProbe } from '@holdfast/infra/providers/debian';
 
 /** If the lease server does not respond, its machine is checked through the provider, which is slower. */
@@ -51,9 +51,9 @@ export class MachineWatch {
     return answers;
   }
 
-  /** See `Machine.hasCrashed`. Only `local` can tell, and other providers would be asked over the network. */
+  /** See `Machine.hasCrashed`. Only Holdfast's own supervisor can tell, and other machines would be asked over the network. */
   async hasCrashed(provider: string, { id }: LeaseServer): Promise<boolean> {
-    if (provider !== 'local') return false;
+    if (traitsOfProvider(provider).supervisor !== 'holdfast') return false;
     try {
       return (await (await this.providers[provider]?.get(id))?.hasCrashed?.()) === true;
     } catch (error) {

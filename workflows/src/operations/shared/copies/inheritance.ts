@@ -61,7 +61,7 @@ export const inheritSteps = ({ cluster, step }: Pick<RunbookGiven, 'cluster' | '
   if (source.inherited === undefined) return;
   const { settings = {}, window, pool, changeCapture } = source.inherited;
   const { traits } = specOf(cluster.engine);
-  if (traits.namedDatabases && traits.peers === undefined) {
+  if (traits.administeredBy === 'holdfast') {
     step('adopt-accounts', {
       title: `Take over the passwords of users, and ${changeCapture ? 'turn on' : 'remove what is left of'} change data capture.`,
       deadline: '15m',

@@ -1,4 +1,4 @@
-import { topologyOf, type ClusterShape } from '@holdfast/domain';
+import { topologyOf, traitsOfProvider, type ClusterShape } from '@holdfast/domain';
 import { traitsOf } from '@holdfast/engines/specs';
 import type { RunbookSummary } from '../../../lib/operation.js';
 
@@ -42,6 +42,6 @@ export const endpointWarnings = (cluster: ClusterShape): string[] => {
   }
   if (cluster.cloud !== undefined)
     return ['The endpoint gets a dedicated machine: losing it blocks clients for minutes and changes the address. A failover then needs the cloud’s API.'];
-  if (provider !== 'ssh') return [];
+  if (!traitsOfProvider(provider).hasHosts) return [];
   return ['The endpoint gets a dedicated server: losing it blocks clients for minutes and changes the address. --address or --endpoint nodes avoids this.'];
 };
