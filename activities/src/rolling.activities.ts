@@ -1,16 +1,5 @@
-import {
-  allTold,
-  hasPeers,
-  confirmsCommits,
-  holderOf,
-  replicasOf,
-  servingPrimaryOf,
-  topologyOf,
-  type ClusterNode,
-  type EngineCredentials,
-  type Told,
-  type Topology,
-} from '@holdfast/domain';
+import { allTold, byTopology, confirmsCommits, holderOf, replicasOf, servingPrimaryOf, topologyOf } from '@holdfast/domain';
+import type { ClusterNode, EngineCredentials, Told } from '@holdfast/domain';
 import type {
   EndpointActivities,
   EngineActivities,
@@ -56,14 +45,14 @@ export class RollingActivitiesOnOthers implements RollingActivities {
     const advice = `${STOPS} Run the operation again when ./holdfast clusters show ${cluster.name} reports every node as healthy.`;
     const inactive = nodes.find(({ status }) => status !== 'active');
     if (inactive !== undefined) throw new ConditionNotMet('cluster-not-healthy', `${inactive.name} is ${inactive.status}. ${advice}`, inactive.name, true);
-    const checks: Record<Topology, () => Promise<void>> = {
+    const check = byTopology(cluster, {
       'primary-replica': () => others.verifyReplication(context, servingPrimaryOf(cluster).id, idsOf(nodes.filter(({ role }) => role === 'replica'))),
       group: () => (exceptId === undefined ? others.verifyGroup(context, idsOf(nodes)) : others.preflightLeave(context, idsOf(nodes))),
       slots: () => others.verifyShards(context, shardsAmong(nodes)),
       peers: () => others.verifyPeers(context, exceptId),
-    };
+    });
     try {
-      await checks[topologyOf(cluster).name]();
+      await check();
     } catch (error) {
       const { type, message, details } = toApplicationFailure(error);
       if (!UNHEALTHY.includes(type ?? '')) throw error;
@@ -88,14 +77,14 @@ export class RollingActivitiesOnOthers implements RollingActivities {
     const hasStandIn = replicasOf(cluster).some((other) => other.id !== nodeId && other.status === 'active');
     const handsOver = role === 'replica' && status === 'active' && confirmsCommits(cluster) && hasStandIn;
     const writesWait = role === 'primary' || (role === 'replica' && confirmsCommits(cluster) && !hasStandIn);
-    await unlessDown(open, nodeId, async () => {
-      if (hasPeers(cluster)) return others.stopPeer(context, nodeId);
-      if (role === 'member') return others.leaveGroup(context, nodeId);
+    const stop = async (): Promise<void> => {
       // Such a server discards, when it restarts, log that it has confirmed and not applied.
       if (handsOver && replicated(open).setConfirming !== undefined) await others.handOverCommits(context, nodeId, servingPrimaryOf(cluster).id);
       await others.stopNode(context, nodeId, writesWait ? 'writes-wait' : undefined);
       if (handsOver) await others.withdrawReplica(context, nodeId, servingPrimaryOf(cluster).id, false);
-    });
+    };
+    const stops = { 'primary-replica': stop, group: () => others.leaveGroup(context, nodeId), slots: stop, peers: () => others.stopPeer(context, nodeId) };
+    await unlessDown(open, nodeId, byTopology(cluster, stops));
   }
 
   async restartMachine(context: StepContext, nodeId: string): Promise<void> {
@@ -129,7 +118,7 @@ export class RollingActivitiesOnOthers implements RollingActivities {
     const open = await this.clusters.open(context);
     const isFailoverDue = memberOf(open.cluster, nodeId).role === 'replica' && (await this.clusters.isPrimaryUnreachable(open.cluster));
     if (isFailoverDue || (await isLost(open, nodeId))) return false;
-    if (hasPeers(open.cluster) && (await isIndispensable(await openPeers(this.clusters, context), nodeId))) return false;
+    if (topologyOf(open.cluster).dataPlacedBy === 'servers' && (await isIndispensable(await openPeers(this.clusters, context), nodeId))) return false;
     await this.takeOutNode(context, nodeId);
     return true;
   }
@@ -150,7 +139,7 @@ export class RollingActivitiesOnOthers implements RollingActivities {
       if (node.status === 'active') await this.clusters.ledger.record(context, [{ type: isSync ? 'NodeReturning' : 'NodeFenced', data }]);
       if (isSync) await others.confirmByFollowers(context, servingPrimaryOf(cluster).id);
     }
-    const notResumed = hasPeers(cluster) ? await problemOf(() => others.resumePeers(context, RESUME_LIMIT)) : undefined;
+    const notResumed = topologyOf(cluster).dataPlacedBy === 'servers' ? await problemOf(() => others.resumePeers(context, RESUME_LIMIT)) : undefined;
     return allTold(`${node.name} is out of service until it is repaired. ${problem}`, notResumed);
   }
 }
@@ -174,7 +163,7 @@ const shardsAmong = (nodes: readonly ClusterNode[]): ShardOrder[] =>
 
 const start = async (others: Others, context: StepContext, open: OpenCluster, { id, name, role, status }: ClusterNode, limit?: PeersScope): Promise<void> => {
   const { cluster } = open;
-  const starts: Record<Topology, () => Promise<unknown>> = {
+  await byTopology<() => Promise<unknown>>(cluster, {
     'primary-replica': async () => {
       const primaryId = servingPrimaryOf(cluster).id;
       if (status !== 'fenced') await others.startNode(context, id);
@@ -196,6 +185,5 @@ const start = async (others: Others, context: StepContext, open: OpenCluster, { 
       // The cluster also settles without a machine that is lost meanwhile.
       if (await isLost(open, id)) throw new ConditionNotMet('machine-unreachable', 'Its machine is unreachable.', name, false);
     },
-  };
-  await starts[topologyOf(cluster).name]();
+  })();
 };

@@ -1,7 +1,5 @@
 import { operation } from '../../lib/operation.js';
-import { checkRolling, rebootMachine, refuseRolling, ROLLING_INPUT, rollNodes, type RollingChange } from '../shared/rolling/rolling-change.js';
-
-const REBOOT: RollingChange = { verb: 'reboot', stops: 'machine', whileStopped: rebootMachine };
+import { checkRolling, REBOOT, refuseRolling, ROLLING_INPUT, rollNodes } from '../shared/rolling/rolling-change.js';
 
 export const rebootCluster = operation({
   name: 'reboot-cluster',

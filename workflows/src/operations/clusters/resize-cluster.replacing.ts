@@ -15,13 +15,12 @@ import { traitsOf } from '@holdfast/engines/specs';
 import type { ForwardStep, RunbookGiven, RunbookSummary, Step, StepResult, StepTools, StepUndo } from '../../lib/operation.js';
 import { conflict } from '../../lib/plan-operation.js';
 import { addNode } from '../nodes/add-node.js';
-import { checkSwitchover } from '../shared/rolling/check-switchover.js';
 import { GOES_WITH_THE_MACHINE, ONLY_READS } from '../shared/common-steps.js';
 import { clientsListNodes, FINISH_MOVE, isHolder, leaving, withMove } from '../shared/endpoint-steps.js';
 import { refuseWhileMixed } from '../nodes/add-node.mixed-versions.js';
 import { switchOver, takeShardOver } from '../nodes/promote-node.js';
 import { removeNode } from '../nodes/remove-node.js';
-import { refuseRolling, type RollingInput } from '../shared/rolling/rolling-change.js';
+import { checkSwitchover, refuseRolling, type RollingInput } from '../shared/rolling/rolling-change.js';
 import { isPrimary } from '../shared/rolling/rolling-order.js';
 
 type Given = RunbookGiven<RollingInput>;
@@ -44,7 +43,7 @@ export const refuseReplacing = (cluster: ClusterShape, resizes: readonly NodeRes
 /** Everything up to the first switchover or removal can be undone. Each part is planned for the cluster as the parts before it leave it. */
 export const replaceNodes = (given: Given, resizes: readonly NodeResize[]): Partial<RunbookSummary> => {
   const { cluster: before, input, step, forwardStep } = given;
-  const { hasShards, agreesOnCommits } = topologyOf(before);
+  const { hasShardPrimaries, agreesOnCommits } = topologyOf(before);
   const title = 'Check that every node is healthy.';
   step('check-nodes', { title, nodes: before.nodes, deadline: '5m', do: ({ engine }) => engine.expectHealthy(), noUndo: ONLY_READS });
   if (resizes.some(({ node }) => node.role === 'primary')) checkSwitchover(given, 'new-node');
@@ -61,7 +60,7 @@ export const replaceNodes = (given: Given, resizes: readonly NodeResize[]): Part
   let switched: RunbookSummary | undefined;
   for (const { old, successor } of pairs.filter((pair) => isPrimary(pair.old))) {
     const promotion = { cluster, input, node: successor, step, forwardStep };
-    switched = hasShards ? takeShardOver({ ...promotion, ...parts.next(`shard-${old.shard}`) }) : switchOver(promotion);
+    switched = hasShardPrimaries ? takeShardOver({ ...promotion, ...parts.next(`shard-${old.shard}`) }) : switchOver(promotion);
     const roles = { [old.id]: successor.role, [successor.id]: old.role };
     cluster = { ...cluster, nodes: cluster.nodes.map((node) => ({ ...node, role: roles[node.id] ?? node.role })) };
   }
@@ -93,7 +92,7 @@ export const replaceNodes = (given: Given, resizes: readonly NodeResize[]): Part
     warnings: [
       'The nodes are replaced: each new one gets a new name and a full copy. Data that was preserved on the old ones is destroyed with them.',
       ...(switched?.warnings ?? []),
-      ...(hasShards || clientsListNodes(before) ? [NEW_ADDRESSES] : []),
+      ...(hasShardPrimaries || clientsListNodes(before) ? [NEW_ADDRESSES] : []),
     ],
     stillBilled: "Old and new machines are both billed while this runs; the plan's cost and the monthly limit leave that out.",
   };

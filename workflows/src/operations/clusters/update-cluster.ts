@@ -1,15 +1,7 @@
 import { allTold, dedicatedEndpointOf, topologyOf, type ClusterShape } from '@holdfast/domain';
 import { traitsOf } from '@holdfast/engines/specs';
 import { operation, type RunbookGiven } from '../../lib/operation.js';
-import {
-  checkRolling,
-  rebootMachine,
-  refuseRolling,
-  ROLLING_INPUT,
-  rollNodes,
-  type RollingChange,
-  type RollingInput,
-} from '../shared/rolling/rolling-change.js';
+import { checkRolling, refuseRolling, ROLLING_INPUT, rollNodes, type RollingChange, type RollingInput } from '../shared/rolling/rolling-change.js';
 
 type Given = RunbookGiven<RollingInput>;
 
@@ -23,7 +15,7 @@ const UPDATE: RollingChange = {
   isNeeded: async ({ machines }, { id }) => (await machines.readUpdates(id)).isPending,
   whileStopped: async (tools, node) => {
     const { isPending, needsReboot } = await tools.machines.installUpdates(node.id);
-    if (needsReboot) await rebootMachine(tools, node);
+    if (needsReboot) await tools.engine.restartMachine(node.id);
     else if (isPending) await tools.machines.restartUpdated(node.id);
   },
   afterStart: async ({ machines }, { id, name }) =>

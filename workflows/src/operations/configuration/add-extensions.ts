@@ -3,12 +3,11 @@ import type { ClusterNode, ClusterShape, ExtensionSpec } from '@holdfast/domain'
 import { specOf } from '@holdfast/engines/specs';
 import { operation, type InputOf, type RunbookGiven, type StepTools } from '../../lib/operation.js';
 import { conflict, invalid } from '../../lib/plan-operation.js';
-import { checkSwitchover } from '../shared/rolling/check-switchover.js';
-import { successorOf } from '../nodes/drain-node.js';
-import { plannedSuccessor, PROMOTION_INPUT, refuseInspected, switchOver } from '../nodes/promote-node.js';
-import { restartReplicas } from '../shared/rolling/restart-steps.js';
-import { checkNodes, oneAtATime, restartPrimary } from '../shared/rolling/rolling-steps.js';
-import { RESTART_MS } from '../shared/rolling/rolling-summary.js';
+import { PROMOTION_INPUT, refuseInspected } from '../nodes/promote-node.js';
+import { oneAtATime, restartReplicas } from '../shared/rolling/restart-steps.js';
+import { checkNodes, checkRolling, rollNodes, type RollingChange } from '../shared/rolling/rolling-change.js';
+import { turnsOf } from '../shared/rolling/rolling-order.js';
+import { commitsWait } from '../shared/rolling/rolling-topologies.js';
 
 const INPUT = {
   extensions: { type: 'texts', required: true, option: '<extension...>', description: 'See `./holdfast clusters extensions list`.', example: 'postgis' },
@@ -18,12 +17,6 @@ const INPUT = {
 
 type Input = InputOf<typeof INPUT>;
 type Given = RunbookGiven<Input>;
-
-export const RESTARTED = {
-  writePauseMs: RESTART_MS.server,
-  dataAtRisk: 'Nothing: servers are shut down cleanly.',
-  warnings: ['The primary is restarted. Its clients must reconnect.'],
-};
 
 /**
  * No node changes before every node has the packages. Preloaded extensions are recorded early, since each restart reads the record; that can be
@@ -48,41 +41,31 @@ export const addExtensions = operation({
       const why = `The standby nodes of a restore in place would lack the extension if ${cluster.name} is reverted to them.`;
       return conflict('restore-not-accepted', `${why} First run ./holdfast backups accept ${cluster.name}, which destroys them.`);
     }
-    return newlyPreloaded(cluster, input).length === 0 ? undefined : refuseInspected(nextPrimary(cluster, input));
+    return refuseInspected(turnsOf({ cluster }, changeOf(cluster, input)).at(-1)?.successor);
   },
   runbook: (given) => {
-    const { cluster, input, forwardStep } = given;
+    const { cluster, input } = given;
     const asked = askedFor(cluster, input);
     const preloaded = newlyPreloaded(cluster, input);
-    const successor = plannedSuccessor(given, preloaded.length === 0 ? undefined : nextPrimary(cluster, input));
+    const change = changeOf(cluster, input);
     checkNodes(given);
-    checkSwitchover(given, successor);
-    install(
-      given,
-      asked.map(({ name }) => name),
-    );
+    checkRolling(given, change);
+    install(given, asked);
     if (preloaded.length > 0) preload(given, preloaded);
-    const switched = successor && switchOver({ cluster, input, node: successor, step: given.step, forwardStep });
-    forwardStep('publish', {
-      title: 'Record the extensions, for nodes that join later and for restores.',
-      deadline: '1m',
-      do: ({ record }) => record({ type: 'ExtensionsChanged', extensions: withAdded(cluster, input.extensions) }),
-    });
+    const rolled = rollNodes(given, change);
+    const successor = turnsOf(given, change).at(-1)?.successor;
     if (successor !== undefined) reopen(given, 'Route reads to the former primary.');
-    const restarted = preloaded.length > 0 && successor === undefined ? RESTARTED : undefined;
-    if (restarted !== undefined) restartPrimary(given);
     offer(given, successor ?? servingPrimaryOf(cluster), asked);
     const restartsReplicas = preloaded.length > 0 && replicasOf(cluster).length > 0;
-    const commits = cluster.replication === 'sync' && replicasOf(cluster).length === 1 ? ', and commits pause briefly' : '';
+    const commits = commitsWait(cluster) ? ', and commits pause briefly' : '';
     return {
-      dataAtRisk: 'Nothing: no server is restarted.',
-      ...switched,
-      ...restarted,
+      ...rolled,
+      ...(preloaded.length === 0 && { dataAtRisk: 'Nothing: no server is restarted.' }),
       nodesTouched: cluster.nodes,
       whenLate: 'undo',
       warnings: [
         ...(restartsReplicas ? [`Replicas are restarted: their clients must reconnect${commits}.`] : []),
-        ...((switched ?? restarted)?.warnings ?? []),
+        ...rolled.warnings,
         ...previewWarnings(specOf(cluster.engine), cluster.version, ['extensions']),
       ],
       undo: 'Extensions stay installed. Drop an extension in the databases that use it, or reset its parameters.',
@@ -98,11 +81,21 @@ const newlyPreloaded = (cluster: ClusterShape, input: Input): string[] =>
 
 const withAdded = ({ engine, extensions = [] }: ClusterShape, names: readonly string[]): string[] => extensionNames(specOf(engine), [...extensions, ...names]);
 
-const nextPrimary = (cluster: ClusterShape, { restart }: Input): ClusterNode | undefined =>
-  restart === true ? undefined : successorOf(cluster, servingPrimaryOf(cluster));
+const changeOf = (cluster: ClusterShape, input: Input): RollingChange => ({
+  verb: 'extend',
+  stops: 'server',
+  manner: 'all-or-nothing',
+  nodes: newlyPreloaded(cluster, input).length === 0 ? [] : cluster.nodes,
+  primary: input.restart === true ? 'in-place' : 'switch-over',
+  publish: {
+    title: 'Record the extensions, for nodes that join later and for restores.',
+    deadline: '1m',
+    do: ({ record }) => record({ type: 'ExtensionsChanged', extensions: withAdded(cluster, input.extensions) }),
+  },
+});
 
-const install = ({ cluster, step }: Given, names: readonly string[]): void => {
-  const { nodes } = cluster;
+const install = ({ cluster: { nodes }, step }: Given, asked: readonly ExtensionSpec[]): void => {
+  const names = asked.map(({ name }) => name);
   step('download-extensions', {
     title: `Check that every node can install ${names.join(', ')}, and download the packages.`,
     nodes,

@@ -1,4 +1,4 @@
-import type { ClusterNode, Configured, ServerParameters } from '@holdfast/domain';
+import type { ClusterNode, ClusterShape, Configured, ServerParameters } from '@holdfast/domain';
 import { traitsOf } from '@holdfast/engines/specs';
 import type { RunbookGiven, StepTools } from '../../lib/operation.js';
 import { outageOfPeer } from '../shared/peers-rules.js';
@@ -7,11 +7,11 @@ import { rollNodes, type Rolled } from '../shared/rolling/rolling-change.js';
 type Given = RunbookGiven<{ readonly restart?: true }>;
 
 /** Without `--restart`, peers are restarted only for a parameter of this request, and only if clients are served meanwhile. */
-export const restartsPeers = ({ cluster, input }: Given, names: readonly string[]): boolean =>
+const restartsAll = ({ cluster, input }: Given, names: readonly string[]): boolean =>
   input.restart === true || (outageOfPeer(cluster) === undefined && names.some((name) => traitsOf(cluster.engine).parameters.mayNeedRestart(name)));
 
 /** Where a restart is an outage, values are recorded untried. One of them may be what keeps a server down. */
-export const revivePeers = ({ cluster, step }: Given, change: ServerParameters): void => {
+const revive = ({ cluster, step }: Given, change: ServerParameters): void => {
   const mayBeCause = (name: string): boolean => cluster.parameters?.[name] !== undefined && traitsOf(cluster.engine).parameters.mayNeedRestart(name);
   if (outageOfPeer(cluster) === undefined || !Object.keys(change).some(mayBeCause)) return;
   step('start-nodes', {
@@ -34,7 +34,12 @@ export const publishAndRestartPeers = (
   return rollNodes({ cluster, input: {}, step, forwardStep }, { verb: 'configure', stops: 'server', concerns, undo });
 };
 
-export const pendingOnPeers = (given: Given, names: readonly string[], found: readonly Configured[]): string[] => {
-  const pending = restartsPeers(given, names) ? [] : [...new Set(found.flatMap(({ restartNeeded }) => restartNeeded))];
+const pendingOn = (given: Given, names: readonly string[], found: readonly Configured[]): string[] => {
+  const pending = restartsAll(given, names) ? [] : [...new Set(found.flatMap(({ restartNeeded }) => restartNeeded))];
   return pending.length === 0 ? [] : [`Not yet in effect: ${pending.join(', ')}. Run ./holdfast clusters configure ${given.cluster.name} --restart.`];
 };
+
+const whyNoRestart = ({ name }: ClusterShape, flag: 'restart' | 'switchover'): string | undefined =>
+  flag === 'restart' ? undefined : `Cluster ${name} has no primary to switch over. Use --restart.`;
+
+export const ON_PEERS = { whyNoRestart, revive, restartsAll, pending: pendingOn, nothingAtRisk: 'Nothing: no server is restarted.' };

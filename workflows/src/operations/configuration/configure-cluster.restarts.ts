@@ -1,8 +1,7 @@
 import { replicasOf, servingPrimaryOf, type ClusterNode } from '@holdfast/domain';
 import type { RunbookGiven } from '../../lib/operation.js';
-import { restartReplicas } from '../shared/rolling/restart-steps.js';
-import { rollNodes, rollNodesForward, type NodeWork, type Rolled, type RollingInput } from '../shared/rolling/rolling-change.js';
-import { oneAtATime, restartPrimary } from '../shared/rolling/rolling-steps.js';
+import { oneAtATime, restartReplicas } from '../shared/rolling/restart-steps.js';
+import { rollNodes, type NodeWork, type Rolled, type RollingInput } from '../shared/rolling/rolling-change.js';
 
 type Given = RunbookGiven<RollingInput>;
 
@@ -20,10 +19,10 @@ export const restartWithSwitchover = (given: Given, { concerns }: Restarting): R
 
 /** Higher limits go to the replicas before the primary, and lower ones after it. A failover in between is safe: a node starts with what its log needs. */
 export const restartInPlace = (given: Given, restarting: Restarting): void => {
-  if (given.plan?.steps.some(({ name }) => name === 'restart-replicas' || name === 'restart-primary')) return listFormerSteps(given, restarting);
+  if (given.plan?.steps.some(({ name }) => name === 'restart-replicas')) return listFormerStep(given, restarting);
   const { nodes, concerns } = restarting;
   if (nodes.length === 0) return;
-  rollNodesForward(given, { ...RESTART, nodes, concerns });
+  rollNodes(given, { ...RESTART, manner: 'forward', nodes, concerns });
   const [primary, replicas] = [servingPrimaryOf(given.cluster), replicasOf(given.cluster)];
   if (!nodes.some(({ id }) => id === primary.id) || replicas.length === 0) return;
   const isNeeded: NodeWork<boolean> = async ({ engine }, { id }) => {
@@ -31,14 +30,13 @@ export const restartInPlace = (given: Given, restarting: Restarting): void => {
     await engine.awaitReplica(id, primary.id);
     return (await engine.configureNode(id, {})).restartNeeded.length > 0;
   };
-  rollNodesForward(given, { ...RESTART, nodes: replicas, concerns: () => concerns(primary), isNeeded }, 'again');
+  rollNodes(given, { ...RESTART, manner: 'forward', nodes: replicas, concerns: () => concerns(primary), isNeeded, round: 'again' });
 };
 
-/** For plans of earlier releases, which choose among these steps and give their order. */
-const listFormerSteps = ({ cluster, forwardStep }: Given, { concerns, isAnyPending }: Restarting): void => {
+/** For plans of the release b7a1cc57. */
+const listFormerStep = ({ cluster, forwardStep }: Given, { concerns, isAnyPending }: Restarting): void => {
   const [primary, replicas] = [servingPrimaryOf(cluster), replicasOf(cluster)];
   const replicaIds = replicas.map(({ id }) => id);
-  const isNeeded = (): boolean => concerns(primary);
   forwardStep('restart-replicas', {
     title: 'Restart the replicas one at a time, if a new value needs it.',
     nodes: replicas,
@@ -56,15 +54,6 @@ const listFormerSteps = ({ cluster, forwardStep }: Given, { concerns, isAnyPendi
       }
       await engine.verifyReplication(primary.id, replicaIds);
     },
-    skippable: 'by-watcher',
-    givesUp: 'operation',
-  });
-  restartPrimary({ cluster, forwardStep }, isNeeded);
-  forwardStep('lower-replicas', {
-    title: 'Restart the replicas one at a time, if they were waiting for the primary to lower a limit.',
-    nodes: replicas,
-    deadline: '30m',
-    do: (tools) => oneAtATime(tools, isNeeded() ? replicas : [], (replica) => restartReplicas(tools, primary, [replica], 'after-primary')),
     skippable: 'by-watcher',
     givesUp: 'operation',
   });

@@ -1,19 +1,18 @@
 import {
-  hasPeers, LOGINS, loweredLimits, PARAMETER_NAME, parameterNameOf, readParameter, replicasOf, servingPrimaryOf, topologyOf, whyParametersConflict,
+  byTopology, LOGINS, loweredLimits, PARAMETER_NAME, parameterNameOf, readParameter, replicasOf, servingPrimaryOf, topologyOf, whyParametersConflict,
   dataAtRiskOfParameters, whyParametersDoNotFit, writerOf, type ClusterNode, type ClusterShape, type Configured, type Fault, type Refusal,
   type ServerParameters,
 } from '@holdfast/domain';
 import { specOf, traitsOf } from '@holdfast/engines/specs';
 import { operation, type InputOf, type RunbookGiven, type RunbookSummary, type StepResult, type StepTools } from '../../lib/operation.js';
 import { conflict, invalid } from '../../lib/plan-operation.js';
-import { pendingOnPeers, publishAndRestartPeers, restartsPeers, revivePeers } from './configure-cluster.peers.js';
+import { ON_PEERS, publishAndRestartPeers } from './configure-cluster.peers.js';
 import { restartInPlace, restartWithSwitchover, type Restarting } from './configure-cluster.restarts.js';
 import { restoreEverywhere } from './configure-cluster.undo.js';
 import { successorOf } from '../nodes/drain-node.js';
 import { PROMOTION_INPUT } from '../nodes/promote-node.js';
 import { restartsOf, type Restarts } from '../shared/rolling/restart-steps.js';
-import { checkRolling, refuseRolling } from '../shared/rolling/rolling-change.js';
-import { checkNodes } from '../shared/rolling/rolling-steps.js';
+import { checkNodes, checkRolling, refuseRolling } from '../shared/rolling/rolling-change.js';
 import { RESTART_MS } from '../shared/rolling/rolling-summary.js';
 import { unfinishedRotation } from '../security/rotate-credentials.js';
 
@@ -63,10 +62,25 @@ const NAME_RULE = 'names consist of letters, digits, dots, hyphens and underscor
 const hasRestarts = ({ engine, mode }: ClusterShape): boolean =>
   traitsOf(engine).sharedLimits !== undefined && topologyOf({ engine, mode }).hasOnePrimary;
 
-const whyNoRestart = (cluster: ClusterShape, flag: 'restart' | 'switchover'): string | undefined => {
-  if (hasPeers(cluster)) return flag === 'restart' ? undefined : `Cluster ${cluster.name} has no primary to switch over. Use --restart.`;
-  return hasRestarts(cluster) ? undefined : `${NO_RESTART} --${flag}.`;
+/** What differs between the topologies. */
+interface RestartRules extends Partial<Pick<typeof ON_PEERS, 'revive' | 'restartsAll'>>, Pick<typeof ON_PEERS, 'whyNoRestart' | 'nothingAtRisk'> {
+  readonly pending: (given: RunbookGiven<Input>, names: readonly string[], found: readonly Configured[], mayRestartPrimary: boolean) => string[];
+}
+
+const BY_PRIMARY: RestartRules = {
+  whyNoRestart: (cluster, flag) => (hasRestarts(cluster) ? undefined : `${NO_RESTART} --${flag}.`),
+  nothingAtRisk: 'Nothing: the primary is not restarted.',
+  pending: ({ cluster, input }, _, [primary], mayRestartPrimary) => {
+    const left = input.switchover === true ? primary?.stillHigher : primary?.restartNeeded;
+    const pending = left === undefined || (mayRestartPrimary && needsRestart(input, primary)) ? [] : left;
+    const flag = replicasOf(cluster).length > 0 && primary?.stillHigher === undefined ? '--switchover (or --restart)' : '--restart';
+    const advice = `Run ./holdfast clusters configure ${cluster.name} ${flag}`;
+    return pending.length === 0 ? [] : [`Not yet in effect on the primary: ${pending.join(', ')}. ${advice}.`];
+  },
 };
+
+const rulesOf = (cluster: ClusterShape): RestartRules =>
+  byTopology(cluster, { 'primary-replica': BY_PRIMARY, group: BY_PRIMARY, slots: BY_PRIMARY, peers: ON_PEERS });
 
 /** The change in the spelling that is recorded, and that the servers accept. */
 const changeOf = (cluster: ClusterShape, { set = {}, unset = [] }: Input): ServerParameters => {
@@ -92,7 +106,7 @@ const faultsOf = (cluster: ClusterShape, input: Input): Fault[] => {
   const count = Object.keys({ ...cluster.parameters, ...change }).length;
   const fault = (code: string, detail: string | undefined, field = 'set'): Fault[] => (detail === undefined ? [] : [{ field, code, detail }]);
   return [
-    ...flags.flatMap((flag) => fault('no-restart', whyNoRestart(cluster, flag), flag)),
+    ...flags.flatMap((flag) => fault('no-restart', rulesOf(cluster).whyNoRestart(cluster, flag), flag)),
     ...fault('restart-and-switchover', flags.length > 1 ? 'Give either --restart or --switchover.' : undefined, 'switchover'),
     ...wrong.flatMap((name) => fault('invalid-parameter', `No parameter has the name ${JSON.stringify(name)}: ${NAME_RULE}`)),
     ...[...refused, whyParametersConflict(specOf(cluster.engine), cluster, change)].flatMap((why) => fault('parameter-refused', why)),
@@ -129,7 +143,7 @@ const configure = (given: RunbookGiven<Input>): RunbookSummary => {
   const primaryFirst = [...nodes].sort((one, other) => Number(other.role === 'primary') - Number(one.role === 'primary'));
   const mayRestartPrimary = hasRestarts(cluster) && (input.restart === true || loweredLimits(specOf(cluster.engine), cluster, change).length > 0);
 
-  if (hasPeers(cluster)) revivePeers(given, change);
+  rulesOf(cluster).revive?.(given, change);
   // A switchover has a preflight of its own.
   checkNodes(given, input.switchover === true ? 'check-nodes' : 'preflight');
   const configured = step('configure', {
@@ -157,7 +171,7 @@ const configure = (given: RunbookGiven<Input>): RunbookSummary => {
   const restarting = restartingOf(given, names, mayRestartPrimary, configured);
   // Only now is it known whether the primary needs a restart, and the values can still be taken back.
   if (input.switchover === true) checkRolling(given, { stops: 'server' }, async (_, primary) => restarting.concerns(primary));
-  const rollsPeers = hasPeers(cluster) && restartsPeers(given, names);
+  const rollsPeers = rulesOf(cluster).restartsAll?.(given, names) === true;
   const published: StepResult<void> | undefined = rollsPeers ? undefined : publish(given, change, former);
   const isPending = ({ id }: ClusterNode): boolean => configured.result.restarts[id]?.restartNeeded.length !== 0;
   const rolled = rollsPeers ? publishAndRestartPeers(given, { change, former }, isPending) : undefined;
@@ -183,7 +197,7 @@ const configure = (given: RunbookGiven<Input>): RunbookSummary => {
     dataAtRisk:
       dataAtRiskOfParameters(specOf(cluster.engine), cluster, change) ??
       switched?.dataAtRisk ??
-      nothingAtRisk(cluster, mayRestartPrimary),
+      (mayRestartPrimary ? 'Nothing: servers are shut down cleanly.' : rulesOf(cluster).nothingAtRisk),
     warnings: [
       ...(switched?.warnings ?? replicaWarnings(cluster, restarting)),
       ...(mayRestartPrimary ? [primaryWarning(given, change)] : []),
@@ -191,11 +205,6 @@ const configure = (given: RunbookGiven<Input>): RunbookSummary => {
     ],
     undo: names.length === 0 ? 'There is nothing to undo.' : 'Restore the previous values.',
   };
-};
-
-const nothingAtRisk = (cluster: ClusterShape, mayRestartPrimary: boolean): string => {
-  if (mayRestartPrimary) return 'Nothing: servers are shut down cleanly.';
-  return hasPeers(cluster) ? 'Nothing: no server is restarted.' : 'Nothing: the primary is not restarted.';
 };
 
 /** `restarts` is absent in the journal of an operation that an earlier release began. */
@@ -250,15 +259,9 @@ const primaryWarning = ({ cluster, input }: RunbookGiven<Input>, change: ServerP
 /** Reports the restart that stays pending, and passwords that users have changed. @param found the primary's first */
 const noticeOf = (given: RunbookGiven<Input>, found: readonly Configured[], mayRestartPrimary: boolean): string | undefined => {
   const { cluster, input } = given;
-  const primary = hasPeers(cluster) ? undefined : found[0];
-  const left = input.switchover === true ? primary?.stillHigher : primary?.restartNeeded;
-  const pending = left === undefined || (mayRestartPrimary && needsRestart(input, primary)) ? [] : left;
-  const flag = replicasOf(cluster).length > 0 && primary?.stillHigher === undefined ? '--switchover (or --restart)' : '--restart';
-  const advice = `Run ./holdfast clusters configure ${cluster.name} ${flag}`;
   const changed = [...new Set(found.flatMap(({ changedPasswords }) => changedPasswords))].filter((login) => login !== input.resetPassword);
   const sentences = [
-    ...(pending.length === 0 ? [] : [`Not yet in effect on the primary: ${pending.join(', ')}. ${advice}.`]),
-    ...(hasPeers(cluster) ? pendingOnPeers(given, Object.keys(changeOf(cluster, input)), found) : []),
+    ...rulesOf(cluster).pending(given, Object.keys(changeOf(cluster, input)), found, mayRestartPrimary),
     ...changed.map((login) => `${LOGINS[login].user} has changed its password, so the one that Holdfast shows is outdated (resetPassword sets a new one).`),
     ...new Set(found.flatMap(({ notice }) => notice ?? [])),
   ];

@@ -1,27 +1,12 @@
-import {
-  hasPeers,
-  asideServedUntil,
-  bytesInWords,
-  hasOwnSizes,
-  HOST_PLAN,
-  replicasOf,
-  retuningOf,
-  servingPrimaryOf,
-  topologyOf,
-  type ClusterNode,
-  type ClusterShape,
-  type MachineSize,
-  type Retuning,
-} from '@holdfast/domain';
+import { asideServedUntil, bytesInWords, hasOwnSizes, HOST_PLAN, retuningOf, servingPrimaryOf, topologyOf } from '@holdfast/domain';
+import type { ClusterNode, ClusterShape, MachineSize, Retuning } from '@holdfast/domain';
 import { specOf, traitsOf } from '@holdfast/engines/specs';
 import { operation, type InputOf, type RunbookGiven, type RunbookSummary, type StepTools } from '../../lib/operation.js';
 import { conflict } from '../../lib/plan-operation.js';
-import { RESTARTED } from './add-extensions.js';
-import { checkSwitchover } from '../shared/rolling/check-switchover.js';
 import { successorOf } from '../nodes/drain-node.js';
-import { plannedSuccessor, PROMOTION_INPUT, refuseInspected, switchOver, type Switchover } from '../nodes/promote-node.js';
-import { rollNodes, type Rolled } from '../shared/rolling/rolling-change.js';
-import { checkNodes, restartPrimary } from '../shared/rolling/rolling-steps.js';
+import { plannedSuccessor, PROMOTION_INPUT, refuseInspected, type Switchover } from '../nodes/promote-node.js';
+import { checkNodes, checkSwitchover, rollNodes, type RollingChange } from '../shared/rolling/rolling-change.js';
+import { commitsWait, rulesOf } from '../shared/rolling/rolling-topologies.js';
 
 const INPUT = {
   restart: { type: 'flag', description: 'Restart the primary instead of switching over to a replica, even if its settings stay the same.' },
@@ -59,31 +44,23 @@ export const retuneCluster = operation<typeof INPUT, Input>({
     return refuseInspected(nextPrimary(cluster, input));
   },
   runbook: (given) => {
-    const { cluster, input, forwardStep } = given;
+    const { cluster, input } = given;
     const successor = plannedSuccessor(given, nextPrimary(cluster, input));
     checkNodes(given);
     checkSwitchover(given, successor);
     tuneServers(given);
-    const rolled = hasPeers(cluster) && needsRestart(cluster) ? restartPeers(given) : undefined;
-    const primary = primaryToRestart(cluster, input);
-    const switched = successor && switchOver({ cluster, input, node: successor, step: given.step, forwardStep });
-    forwardStep('publish', {
-      title: 'Record that nodes added later are tuned for their hosts.',
-      deadline: '1m',
-      do: ({ record }) => record({ type: 'ClusterRetuned', plan: HOST_PLAN }),
-    });
-    if (successor !== undefined) restartFormerPrimary(given, successor, switched);
-    const restarted = primary !== undefined && successor === undefined ? RESTARTED : undefined;
-    if (restarted !== undefined) restartPrimary(given);
+    const restartsPrimary = (successor ?? primaryToRestart(cluster, input)) !== undefined;
+    const nodes = cluster.nodes.filter(({ role }) => (role === 'primary' ? restartsPrimary : needsRestart(cluster)));
+    const rolled = rollNodes(given, { ...RETUNE, nodes, successor, primary: successor === undefined ? 'in-place' : 'switch-over' });
+    if (successor !== undefined) restartFormerPrimary(given, successor, rolled.switched);
     verify(given);
+    const atRisk = retunings(cluster, input).find(({ dataAtRisk }) => dataAtRisk)?.dataAtRisk ?? 'Nothing: servers that must restart are shut down cleanly.';
     return {
-      dataAtRisk: retunings(cluster, input).find(({ dataAtRisk }) => dataAtRisk)?.dataAtRisk ?? 'Nothing: servers that must restart are shut down cleanly.',
+      ...rolled,
+      ...(!restartsPrimary && { dataAtRisk: atRisk }),
       ...(topologyOf(cluster).agreesOnCommits && { writePauseMs: traitsOf(cluster.engine).groupChangePauseMs ?? 0 }),
-      ...(rolled && { writePauseMs: rolled.writePauseMs }),
-      ...switched,
-      ...restarted,
       nodesTouched: cluster.nodes,
-      warnings: [...retunings(cluster, input).map(inWords), ...restartWarnings(cluster, input), ...((switched ?? restarted ?? rolled)?.warnings ?? [])],
+      warnings: [...retunings(cluster, input).map(inWords), ...restartWarnings(cluster, input), ...rolled.warnings],
       undo: 'Restore the previous values with ./holdfast clusters configure.',
     } satisfies RunbookSummary;
   },
@@ -113,9 +90,6 @@ const inWords = ({ node, tunedFor: { memoryBytes, cpuCount, diskBytes }, changes
   return `${node.name} (${size}): ${changes.map(({ name, before, after }) => `${name} ${before} → ${after}`).join(', ') || 'no setting changes'}.`;
 };
 
-/** Whether commits wait while a replica is down. */
-const commitsWait = (cluster: ClusterShape): boolean => cluster.replication === 'sync' && replicasOf(cluster).length === 1;
-
 const restartWarnings = (cluster: ClusterShape, input: Input): string[] => {
   if (!needsRestart(cluster) || cluster.nodes.length === 1) return [];
   const commits = commitsWait(cluster) ? ', and commits wait meanwhile' : '';
@@ -127,34 +101,18 @@ const restartWarnings = (cluster: ClusterShape, input: Input): string[] => {
   return [...warnings, `The new primary ${successor.name} has less memory than ${primary.name}. Promote ${primary.name} again afterwards, or use --restart.`];
 };
 
-/** Starts the server in any case: an earlier run may have ended between the stop and the start. */
-const tuneReplica = async ({ engine }: StepTools, cluster: ClusterShape, replica: ClusterNode, primary: ClusterNode): Promise<void> => {
-  const { restartNeeded } = await engine.applyTuning(replica.id);
-  if (restartNeeded.length > 0) await (commitsWait(cluster) ? engine.stopNode(replica.id, 'writes-wait') : engine.stopNode(replica.id));
-  await engine.startNode(replica.id, 'unless-fenced');
-  await engine.verifyReplication(primary.id, [replica.id]);
-};
-
-const tuneMember = async ({ engine, group, endpoint }: StepTools, { id }: ClusterNode, members: readonly ClusterNode[]): Promise<void> => {
-  const ids = members.map((member) => member.id);
-  if ((await engine.applyTuning(id)).restartNeeded.length > 0) {
-    await group.preflightLeave(ids.filter((other) => other !== id));
-    await endpoint.routeEndpoint({ without: [id] });
-    await group.leaveGroup(id);
-  }
-  await group.joinGroup(id, ids);
-  await endpoint.routeEndpoint();
+/** @param newPrimary the node's successor, after a switchover */
+const tuneServer = async (tools: StepTools, cluster: ClusterShape, node: ClusterNode, newPrimary?: ClusterNode): Promise<void> => {
+  const applied = await tools.engine.applyTuning(node.id);
+  const mayRestart = newPrimary !== undefined || (needsRestart(cluster) && node.role !== 'primary');
+  if (mayRestart) await rulesOf(cluster).restartInStep?.(tools, cluster, node, applied.restartNeeded.length > 0, newPrimary);
 };
 
 const tuneServers = ({ cluster, input, step }: Given): void => {
   const { nodes } = cluster;
   const tuneFor = async (tools: StepTools, sizes: readonly Pick<ClusterNode, 'id' | 'plan' | 'tunedFor'>[], order: readonly ClusterNode[]): Promise<void> => {
     await tools.record(...sizes.map(({ id, plan, tunedFor }) => ({ type: 'NodeTuned' as const, nodeId: id, plan, ...(tunedFor && { tunedFor }) })));
-    for (const node of order) {
-      if (needsRestart(cluster) && node.role === 'replica') await tuneReplica(tools, cluster, node, servingPrimaryOf(cluster));
-      else if (needsRestart(cluster) && node.role === 'member' && !hasPeers(cluster)) await tuneMember(tools, node, nodes);
-      else await tools.engine.applyTuning(node.id);
-    }
+    for (const node of order) await tuneServer(tools, cluster, node);
   };
   const wanted = retunings(cluster, input).map(({ node: { id }, tunedFor }) => ({ id, plan: HOST_PLAN, tunedFor }));
   const primaryLast = nodes.toSorted((one, other) => Number(one.role === 'primary') - Number(other.role === 'primary'));
@@ -166,28 +124,28 @@ const tuneServers = ({ cluster, input, step }: Given): void => {
     // A node that is skipped keeps the new settings until the cluster is next retuned.
     undo: {
       title: 'Restore the previous settings.',
-      do: async (tools) => {
-        // Backwards, a member that did not start joins again before another one leaves.
-        await tuneFor(tools, nodes, primaryLast.toReversed());
-      },
+      // Backwards, a member that did not start joins again before another one leaves.
+      do: (tools) => tuneFor(tools, nodes, primaryLast.toReversed()),
       skippable: true,
     },
   });
 };
 
-const restartPeers = ({ cluster, step, forwardStep }: Given): Rolled =>
-  rollNodes(
-    { cluster, input: {}, step, forwardStep },
-    {
-      verb: 'retune',
-      stops: 'server',
-      isNeeded: async ({ engine }, { id }) => (await engine.applyTuning(id)).restartNeeded.length > 0,
-      undo: {
-        title: 'Restore its previous settings.',
-        do: ({ record }, { id, plan, tunedFor }) => record({ type: 'NodeTuned', nodeId: id, plan, ...(tunedFor && { tunedFor }) }),
-      },
-    },
-  );
+const RETUNE: RollingChange = {
+  verb: 'retune',
+  stops: 'server',
+  manner: 'all-or-nothing',
+  isNeeded: async ({ engine }, { id }) => (await engine.applyTuning(id)).restartNeeded.length > 0,
+  undo: {
+    title: 'Restore its previous settings.',
+    do: ({ record }, { id, plan, tunedFor }) => record({ type: 'NodeTuned', nodeId: id, plan, ...(tunedFor && { tunedFor }) }),
+  },
+  publish: {
+    title: 'Record that nodes added later are tuned for their hosts.',
+    deadline: '1m',
+    do: ({ record }) => record({ type: 'ClusterRetuned', plan: HOST_PLAN }),
+  },
+};
 
 const restartFormerPrimary = ({ cluster, forwardStep }: Given, primary: ClusterNode, switched: Switchover | undefined): void => {
   const former = servingPrimaryOf(cluster);
@@ -199,7 +157,7 @@ const restartFormerPrimary = ({ cluster, forwardStep }: Given, primary: ClusterN
     do: async (tools) =>
       switched?.isUnverified?.(tools) === true
         ? { notice: `${former.name} is not restarted, since the check after the switchover was skipped.` }
-        : tuneReplica(tools, cluster, former, primary),
+        : tuneServer(tools, cluster, former, primary),
   });
   forwardStep('reopen-endpoint', { ...common, title: `Route reads to ${former.name}.`, deadline: '2m', do: ({ endpoint }) => endpoint.routeEndpoint() });
 };

@@ -1,10 +1,10 @@
-import { hasPeers, allEncrypt, capabilitiesOf, primaryOf, replicasOf, topologyOf, type ClusterNode, type ClusterShape } from '@holdfast/domain';
+import { allEncrypt, byTopology, capabilitiesOf, primaryOf, replicasOf, topologyOf, type ClusterNode, type ClusterShape } from '@holdfast/domain';
 import { findEngine, traitsOf } from '@holdfast/engines/specs';
 import { operation, type InputOf, type StepTools } from '../../lib/operation.js';
 import { conflict, namesOf } from '../../lib/plan-operation.js';
 import { certifiedFacts, poolFacts, type Certified } from '../shared/endpoint-steps.js';
-import { rollNodesForward, type NodeWork } from '../shared/rolling/rolling-change.js';
-import { oneAtATime } from '../shared/rolling/rolling-steps.js';
+import { rollNodes, type RollingChange } from '../shared/rolling/rolling-change.js';
+import { oneAtATime } from '../shared/rolling/restart-steps.js';
 import { RESTART_MS } from '../shared/rolling/rolling-summary.js';
 import { certifyStandby } from '../shared/copies/standby-certificates.js';
 
@@ -62,7 +62,7 @@ export const renewCertificates = operation<typeof INPUT, InputOf<typeof INPUT>>(
       title: `Give each server a new certificate${restarts ? ' if that needs no restart' : ''}. ${connections}`,
       nodes: reloaded,
       // Peers have no failover that waits for the lock, and some reload their files only periodically.
-      deadline: hasPeers(cluster) ? '10m' : '1m',
+      deadline: byTopology(cluster, { 'primary-replica': '1m', group: '1m', slots: '1m', peers: '10m' } as const),
       do: async (tools) => {
         const { engine, each } = tools;
         const certify = async ({ id }: ClusterNode): Promise<Certified> => ({ nodeId: id, certificate: await engine.certifyNode(id, false) });
@@ -80,7 +80,7 @@ export const renewCertificates = operation<typeof INPUT, InputOf<typeof INPUT>>(
       deadline: '1m',
       do: ({ record }) => record(...certifiedFacts(certified.result)),
     });
-    const rolled = restarts ? rollNodesForward(given, { verb: 'certify', stops: 'server', nodes: restarted, whileStopped: certifyStopped }) : undefined;
+    const rolled = restarts ? rollNodes(given, { ...CERTIFY, nodes: restarted }) : undefined;
     if (runs && cluster.pool !== undefined) {
       forwardStep('certify-pool', {
         title: 'Give the pooled address a new certificate. Existing connections stay open.',
@@ -137,6 +137,10 @@ const refuseClear = async ({ engine, each, record, patched }: StepTools, { name,
   return { failsWith: { code: 'plaintext-still-accepted', message: `Plaintext connections are still accepted on ${namesOf(missed).join(', ')}. ${remedy}` } };
 };
 
-/** Records the certificate at once, since a server starts with TLS only if it has one on record. */
-const certifyStopped: NodeWork<void> = async ({ engine, record }, { id }) =>
-  record(...certifiedFacts([{ nodeId: id, certificate: await engine.certifyNode(id, false) }]));
+const CERTIFY: RollingChange = {
+  verb: 'certify',
+  stops: 'server',
+  manner: 'forward',
+  // Records the certificate at once, since a server starts with TLS only if it has one on record.
+  whileStopped: async ({ engine, record }, { id }) => record(...certifiedFacts([{ nodeId: id, certificate: await engine.certifyNode(id, false) }])),
+};

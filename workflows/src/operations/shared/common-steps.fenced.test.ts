@@ -1,7 +1,7 @@
 import { CLUSTER_ID, existing, node, servingCluster } from '../../../../domain/src/cluster/cluster.test-support.js';
 import type { RunbookGiven, StepTools, StepUndo } from '../../lib/operation.js';
 import { stopNodes } from './common-steps.js';
-import { oneAtATime } from './rolling/rolling-steps.js';
+import { oneAtATime } from './rolling/restart-steps.js';
 
 const cluster = existing(...servingCluster(), { type: 'NodeFenced', data: { clusterId: CLUSTER_ID, nodeId: node(3).nodeId } });
 

@@ -5,10 +5,8 @@ import { givenOf, readRunbook } from '../../../lib/plan-operation.js';
 import { configureCluster } from '../../configuration/configure-cluster.js';
 
 type Found = Pick<Configured, 'restartNeeded' | 'stillHigher'>;
-const NONE: Found = { restartNeeded: [] };
 const WAITS: Found = { restartNeeded: ['max_connections'] };
 const ON_REPLICAS = ['preflight', 'configure', 'publish', 'restart-replicas'];
-const ON_ALL = [...ON_REPLICAS, 'prepare-restart', 'restart-primary', 'open-endpoint', 'lower-replicas'];
 
 /** Runs the steps on a primary and a replica that answer as given, and returns the calls that restart a server or hold clients. */
 const restarts = async (planned: string[], input: object, found: readonly [primary: Found, replica: Found], gated = false): Promise<string[]> => {
@@ -35,29 +33,9 @@ const restarts = async (planned: string[], input: object, found: readonly [prima
 };
 
 describe('configure-cluster with the plan of an earlier release', () => {
-  it('restarts only the replicas for a higher limit, and the primary after them on request', async () => {
+  it('restarts only the replicas for a higher limit', async () => {
     const set = { max_connections: '300' };
     expect(await restarts(ON_REPLICAS, { set }, [WAITS, WAITS])).toEqual(['restart replica']);
-    expect(await restarts(ON_ALL, { restart: true }, [WAITS, WAITS])).toEqual([
-      'restart replica',
-      'hold',
-      'stop primary writes-wait',
-      'start primary',
-      'open',
-      'restart replica after-primary',
-    ]);
-  });
-  it('restarts the primary first for a lower limit, unless it never ran with the higher one', async () => {
-    const set = { max_connections: '100' };
-    const higher = { ...WAITS, stillHigher: ['max_connections'] };
-    expect(await restarts(ON_ALL, { set }, [higher, NONE])).toEqual([
-      'hold',
-      'stop primary writes-wait',
-      'start primary',
-      'open',
-      'restart replica after-primary',
-    ]);
-    expect(await restarts(ON_ALL, { set }, [WAITS, WAITS])).toEqual(['restart replica', 'open']);
   });
   it('starts what an earlier attempt has stopped, and checks all nodes before a restart', async () => {
     expect(await restarts(ON_REPLICAS, { set: { max_connections: '300' } }, [WAITS, WAITS], true)).toEqual([

@@ -1,3 +1,4 @@
+// For restarts within one step of an operation.
 import type { ClusterNode, Configured } from '@holdfast/domain';
 import type { StepTools } from '../../../lib/operation.js';
 
@@ -18,4 +19,18 @@ export const restartReplicas = async ({ engine }: StepTools, primary: ClusterNod
     await (when === undefined ? engine.restartReplica(id) : engine.restartReplica(id, when));
     await engine.verifyReplication(primary.id, [id]);
   }
+};
+
+/** Does work that may restart a replica on one node after the other, each only while all are healthy and the one before has caught up. */
+export const oneAtATime = async <R>({ engine, patched }: StepTools, nodes: readonly ClusterNode[], work: (node: ClusterNode) => Promise<R>): Promise<R[]> => {
+  const guarded = nodes.filter(({ role }) => role === 'replica' && patched('restarts-only-while-healthy'));
+  // An earlier attempt may have ended between a stop and its start.
+  for (const { id, status } of guarded) await engine.startNode(id, status === 'fenced' ? 'unless-fenced' : 'unless-lost');
+  const results: R[] = [];
+  for (const node of nodes) {
+    if (guarded.includes(node)) await engine.expectHealthy();
+    results.push(await work(node));
+    if (guarded.includes(node)) await engine.bringBackNode(node.id);
+  }
+  return results;
 };

@@ -1,9 +1,9 @@
-import { hasPeers, findNode, holderOf, replicasOf, SYNC_REPLICAS_REQUIRED, topologyOf, type ClusterNode, type ClusterShape } from '@holdfast/domain';
+import { findNode, holderOf, type ClusterNode, type ClusterShape } from '@holdfast/domain';
 import type { Given } from '../../../lib/operation.js';
 import { successorOf } from '../../nodes/drain-node.js';
 import { isHolder } from '../endpoint-steps.js';
-import { outageOfPeer } from '../peers-rules.js';
 import { plannedSuccessor } from '../../nodes/promote-node.js';
+import { rulesOf } from './rolling-topologies.js';
 
 /** What the order of a rolling change depends on. */
 export interface RollingScope {
@@ -16,7 +16,18 @@ export interface RollingScope {
    * changed successor. `in-place`: it stays the primary, and clients wait.
    */
   readonly primary?: 'switch-over' | 'change-before-rejoin' | 'in-place';
+  /** The replica that takes over, if not the usual one. */
+  readonly successor?: ClusterNode | undefined;
+  /**
+   * - `node-by-node`, the default: a failure ends the change, and nodes that were finished stay changed.
+   * - `forward`: the same past the operation's point of no return. A switchover must be undoable, so a primary restarts in place.
+   * - `all-or-nothing`: an earlier step of the operation, which is undone on all nodes, has restarted those that `restartInStep` can restart.
+   * - `cure`: reboots one node. It needs no healthy cluster, since the reboot may be the cure.
+   */
+  readonly manner?: Manner;
 }
+
+export type Manner = 'node-by-node' | 'forward' | 'all-or-nothing' | 'cure';
 
 /** One node's place in a rolling change. */
 export interface Turn {
@@ -35,6 +46,8 @@ export interface Turn {
 
 export const isPrimary = ({ role }: ClusterNode): boolean => role === 'primary' || role === 'shard-primary';
 
+export const staysPrimary = ({ primary, manner }: RollingScope): boolean => primary === 'in-place' || manner === 'forward';
+
 /** The member of a group that gets the writes. */
 export const writingMember = ({ nodes }: ClusterShape): ClusterNode | undefined => nodes.find(({ role, drained }) => role === 'member' && drained !== true);
 
@@ -46,11 +59,11 @@ export const turnsOf = ({ cluster, plan }: Pick<Given, 'cluster' | 'plan'>, scop
   return order.map((node, at) => {
     const number = numberOf(cluster, node);
     const held = holder && cluster.endpoint ? { ...cluster, endpoint: { ...cluster.endpoint, machineId: holder.id } } : cluster;
-    const successor = isPrimary(node) && scope.primary !== 'in-place' ? successorIn({ cluster: held, plan }, node, number) : undefined;
+    const successor = isPrimary(node) && !staysPrimary(scope) ? (scope.successor ?? successorIn({ cluster: held, plan }, node, number)) : undefined;
     const refuge = holder && refugeOf(cluster, node, order.slice(at), successor);
     const movesEndpoint = refuge !== undefined && holder?.id === node.id;
     if (movesEndpoint) holder = refuge;
-    return { node, number, successor, refuge, movesEndpoint, outage: outageWithout(cluster, node, successor) };
+    return { node, number, successor, refuge, movesEndpoint, outage: rulesOf(cluster).outage(cluster, node, successor) };
   });
 };
 
@@ -61,31 +74,12 @@ const numberOf = ({ name, nodes }: ClusterShape, node: ClusterNode): number => {
 };
 
 const successorIn = ({ cluster, plan }: Pick<Given, 'cluster' | 'plan'>, node: ClusterNode, number: number): ClusterNode | undefined => {
-  if (plan === undefined || !topologyOf(cluster).hasShards) return plannedSuccessor({ cluster, plan }, successorOf(cluster, node));
-  return findNode(cluster, plan.steps.find(({ name }) => name === `take-over-${number}`)?.nodes.at(-1) ?? '');
+  const planned = plan?.steps.find(({ name }) => name === `take-over-${number}`)?.nodes.at(-1);
+  return planned === undefined ? plannedSuccessor({ cluster, plan }, successorOf(cluster, node)) : findNode(cluster, planned);
 };
 
 /** Best is a node that will not be stopped any more, and that stays a replica. */
 const refugeOf = (cluster: ClusterShape, node: ClusterNode, waiting: readonly ClusterNode[], successor: ClusterNode | undefined): ClusterNode | undefined => {
   const rank = (other: ClusterNode): number => (other.drained === true ? 3 : waiting.includes(other) ? 2 : Number(isPrimary(other) || other === successor));
   return cluster.nodes.filter((other) => other !== node).sort((one, other) => rank(one) - rank(other))[0];
-};
-
-/** Describes the outage that clients see while the node is down. Returns undefined if there is none. */
-export const outageWithout = (cluster: ClusterShape, node: ClusterNode, successor: ClusterNode | undefined): string | undefined => {
-  if (hasPeers(cluster)) return outageOfPeer(cluster);
-  const { role, name } = node;
-  if (isPrimary(node) && successor === undefined) return `clients can neither read nor write ${role === 'primary' ? cluster.name : `shard ${node.shard}`}`;
-  if (role === 'member') {
-    const isOnlyOne = cluster.nodes.every((other) => other.id === node.id || other.drained === true);
-    return isOnlyOne ? 'clients have no member, since all others are drained' : undefined;
-  }
-  if (cluster.replication !== 'sync') return undefined;
-  if (topologyOf(cluster).hasShards) {
-    const left = cluster.nodes.filter((other) => other.shard === node.shard && other.status === 'active' && other !== node).length;
-    return left > SYNC_REPLICAS_REQUIRED ? undefined : `shard ${node.shard} refuses writes, since its primary has no other working replica`;
-  }
-  // The primary's successor no longer confirms.
-  const confirming = replicasOf(cluster).filter((replica) => replica.status === 'active' && replica.name !== name).length - (role === 'primary' ? 1 : 0);
-  return confirming >= SYNC_REPLICAS_REQUIRED ? undefined : 'commits wait for it, since no other replica can acknowledge them';
 };

@@ -1,19 +1,35 @@
-import { primaryOf, topologyOf, type ClusterNode, type ClusterShape } from '@holdfast/domain';
+import { topologyOf, type ClusterShape } from '@holdfast/domain';
 import { traitsOf } from '@holdfast/engines/specs';
 import type { RunbookSummary } from '../../../lib/operation.js';
-import { MOVE_PAUSE_MS, whatClientsDo } from '../endpoint-steps.js';
+import type { Switchover } from '../../nodes/promote-node.js';
+import { MOVE_PAUSE_MS, whatClientsDo, withMove } from '../endpoint-steps.js';
+import { peersWarnings } from '../peers-rules.js';
 import { isPrimary, writingMember, type RollingScope, type Turn } from './rolling-order.js';
+import { rulesOf } from './rolling-topologies.js';
+import type { Roll } from './rolling-work.js';
 
-export interface Rolled extends Required<Pick<RunbookSummary, 'nodesTouched' | 'whenLate' | 'writePauseMs' | 'dataAtRisk' | 'warnings'>> {
-  /** The primary afterwards, unless `isNeeded` spares the present one. */
-  readonly primary: ClusterNode | undefined;
+export interface Rolled extends Pick<RunbookSummary, 'whenLate'>, Required<Pick<RunbookSummary, 'nodesTouched' | 'writePauseMs' | 'dataAtRisk' | 'warnings'>> {
+  readonly switched: Switchover | undefined;
 }
 
 /** Rough guesses for plans; a server with much memory takes minutes. */
 export const RESTART_MS: Readonly<Record<RollingScope['stops'], number>> = { server: 3_000, machine: 60_000 };
 
-/** What clients notice of a rolling change. The pause is the sum of all that one client meets, so of shards only the worst counts. */
-export const summaryOf = (cluster: ClusterShape, { stops }: RollingScope, turns: readonly Turn[], switched: RunbookSummary | undefined): Rolled => {
+/** What clients notice of a rolling change. */
+export const summaryOf = (roll: Roll, switched: Switchover | undefined): Rolled => {
+  const { manner = 'node-by-node', nodes = roll.cluster.nodes } = roll.change;
+  const { nodesTouched = nodes, writePauseMs = 0, dataAtRisk = 'Nothing: servers are shut down cleanly.', warnings = [] } = switched ?? {};
+  const summary = { nodesTouched, writePauseMs, dataAtRisk, warnings, switched };
+  const planned = { 'node-by-node': ofTurns, forward: ofTurns, 'all-or-nothing': ofPrimary, cure: ofCure }[manner];
+  const restarts = { planned, chosen: ofChosenTurns }[rulesOf(roll.cluster).order](roll, summary);
+  return { ...summary, ...restarts, ...((manner === 'node-by-node' || switched !== undefined) && { whenLate: 'undo' }) };
+};
+
+/** What the restarts change in the summary of the switchover. */
+type Restarts = (roll: Roll, summary: Rolled) => Partial<Rolled> | undefined;
+
+/** The pause is the sum of all that one client meets, so of shards only the worst counts. */
+const ofTurns: Restarts = ({ cluster, turns, change: { stops } }, { warnings }) => {
   const { switchoverPauseMs, groupChangePauseMs = 0 } = traitsOf(cluster.engine);
   const pauseOf = ({ node, successor, movesEndpoint, outage }: Turn): number =>
     (successor === undefined ? 0 : switchoverPauseMs) +
@@ -23,17 +39,38 @@ export const summaryOf = (cluster: ClusterShape, { stops }: RollingScope, turns:
   const pauseBeside = ({ node: { shard } }: Turn): number => turns.filter(({ node }) => node.shard === shard).reduce((sum, turn) => sum + pauseOf(turn), 0);
   return {
     nodesTouched: [...new Set([...turns.map(({ node }) => node), ...turns.flatMap(({ successor }) => successor ?? [])])],
-    whenLate: 'undo',
     writePauseMs: Math.max(0, ...turns.map(pauseBeside)),
-    dataAtRisk: switched?.dataAtRisk ?? 'Nothing: servers are shut down cleanly.',
     warnings: [
       ...(turns.some(({ node }) => !isPrimary(node)) ? ['Nodes are stopped one at a time. The clients of each must reconnect.'] : []),
-      ...(switched?.warnings ?? []),
-      ...(topologyOf(cluster).hasShards && turns.some(({ successor }) => successor) ? [shardWarning(cluster)] : []),
+      ...warnings,
+      ...(topologyOf(cluster).hasShardPrimaries && turns.some(({ successor }) => successor) ? [shardWarning(cluster)] : []),
       ...turns.flatMap((turn) => warningsOf(cluster, turn)),
     ],
-    primary: turns.find(({ node }) => node.role === 'primary')?.successor ?? primaryOf(cluster),
   };
+};
+
+const ofChosenTurns: Restarts = ({ cluster, turns }) =>
+  turns[0] && {
+    writePauseMs: turns[0].outage === undefined ? 0 : turns.length * RESTART_MS.machine,
+    warnings: [
+      `While a node restarts, ${turns[0].outage ?? 'its clients must use another one, and data that has only one copy may be unavailable'}.`,
+      ...peersWarnings(cluster, 'restart'),
+    ],
+  };
+
+const ofPrimary: Restarts = ({ turns }) =>
+  turns.some(({ node, successor }) => node.role === 'primary' && successor === undefined)
+    ? { writePauseMs: RESTART_MS.server, warnings: ['The primary is restarted. Its clients must reconnect.'] }
+    : undefined;
+
+const ofCure: Restarts = ({ cluster, turns }, { switched, writePauseMs, warnings }) => {
+  const { node, outage } = turns[0] as Turn;
+  return withMove(cluster, node, {
+    dataAtRisk: switched?.dataAtRisk ?? `Nothing: ${node.name} is shut down cleanly.`,
+    writePauseMs: node.role === 'member' ? (traitsOf(cluster.engine).groupChangePauseMs ?? 0) : writePauseMs,
+    warnings,
+    ...(outage !== undefined && { writePauseMs: RESTART_MS.machine, warnings: [...warnings, `While ${node.name} restarts, ${outage}.`] }),
+  });
 };
 
 const shardWarning = ({ replication }: ClusterShape): string =>

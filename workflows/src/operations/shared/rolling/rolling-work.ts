@@ -1,7 +1,15 @@
 // What an operation asks of a rolling change.
 import { allTold, type ClusterNode, type Told } from '@holdfast/domain';
-import type { Duration, StepTools } from '../../../lib/operation.js';
-import type { RollingScope } from './rolling-order.js';
+import type { Duration, ForwardStep, InputOf, RunbookGiven, StepTools } from '../../../lib/operation.js';
+import { PROMOTION_INPUT, type Switchover } from '../../nodes/promote-node.js';
+import type { RollingScope, Turn } from './rolling-order.js';
+
+export const ROLLING_INPUT = {
+  allowDowntime: { type: 'flag', description: 'Continue even if clients have to wait because no other node can take over.' },
+  ...PROMOTION_INPUT,
+} as const;
+
+export type RollingInput = InputOf<typeof ROLLING_INPUT>;
 
 /** Must be safe to repeat. A `notice` in the result is shown. A retryable failure is retried until the deadline. */
 export type NodeWork<R = unknown> = (tools: StepTools, node: ClusterNode) => Promise<R>;
@@ -23,6 +31,27 @@ export interface RollingChange extends RollingScope {
   readonly afterStart?: NodeWork;
   /** Reverts the node at which the change stopped, while its server is stopped. Nodes that were finished stay changed. */
   readonly undo?: { readonly title: string; readonly do: NodeWork; /** It also runs if the machine is off. */ readonly powersOn?: boolean };
+  /** With `forward`: gives the steps of an operation's second round other names. */
+  readonly round?: 'again';
+  /** With `all-or-nothing`: records the change once it can no longer be undone. */
+  readonly publish?: ForwardStep<void>;
 }
+
+export type Given = Pick<RunbookGiven<RollingInput>, 'cluster' | 'input' | 'plan' | 'step' | 'forwardStep'>;
+
+/** A rolling change whose steps are being listed. */
+export interface Roll extends Given {
+  readonly change: RollingChange;
+  readonly turns: readonly Turn[];
+}
+
+/** Lists the steps before the switchover, and returns what remains. */
+export type Steps = (roll: Roll) => {
+  /** The turn whose successor, if it has one, takes over now. */
+  readonly last?: Turn | undefined;
+  /** Makes the switchover conditional, and leaves it to `finish` to make the former primary a replica. */
+  readonly isNeeded?: () => boolean;
+  readonly finish: (switched?: Switchover) => void;
+};
 
 export const noticesOf = (...results: readonly unknown[]): Told => allTold(...results.map((result) => (result as Told | null)?.notice));
