@@ -3,9 +3,10 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from '@jest/globals';
-import { BACKUP_STREAM } from './backups-stream.js';
-import { WRITE_BEHIND } from './copy.js';
+import { readScript } from '@holdfast/infra/scripts';
 
+const BACKUP_STREAM = readScript(import.meta.url, 'scripts/stream-backup.pl');
+const WRITE_BEHIND = readScript(import.meta.url, 'scripts/write-behind.sh');
 const cwd = mkdtempSync(join(tmpdir(), 'holdfast-archive-'));
 /** Stands for a server whose slots keep far more than its data. */
 const PSQL = '#!/bin/sh\nwhile read -r _; do echo 1000000000000; done';

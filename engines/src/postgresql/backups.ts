@@ -1,4 +1,5 @@
 import { CommandFailed, type EngineBackups, type EngineNode, type ServerBackup, type StoredObject } from '@holdfast/domain';
+import { readScript } from '@holdfast/infra/scripts';
 import { BackupRefused, NoRoomForBackup } from '../kit/backup-workspace.js';
 import { isOnLoopback } from '../kit/connection-checks.js';
 import { WrongNodeState } from '../kit/node-errors.js';
@@ -7,7 +8,6 @@ import { readIfThere } from '@holdfast/infra/machine-files';
 import { unlessAborted } from '@holdfast/infra/waiting';
 import { type BackupDetails, detailsOf, SEGMENT_BYTES } from './archived-log.js';
 import { logArchiving, ownClientEnvironment } from './archiving.js';
-import { BACKUP_STREAM, SLOT_EXCEEDED } from './backups-stream.js';
 import { conninfoOf } from './configuration.js';
 import { extensionsInUse } from './extensions/settings.js';
 import { inspectorOfBackups } from './inspection.js';
@@ -29,6 +29,9 @@ const CHECKPOINT_TIMEOUT_MS = 30 * 60_000;
 /** A backup begins two WAL segments, and a server that cannot create one stops. */
 const FREE_BYTES_MIN = 4 * SEGMENT_BYTES;
 
+/** Exit code when the server has invalidated the backup's slot. The last line of standard error is then max_slot_wal_keep_size. */
+const SLOT_EXCEEDED = 9;
+const BACKUP_STREAM = readScript(import.meta.url, 'scripts/stream-backup.pl');
 const STREAM_SCRIPT = 'LC_ALL=C perl stream.pl "$@" 2> errors || { status=$?; cat errors >&2; exit $status; }';
 
 /** pg_basebackup would otherwise make two system calls for every 32 KiB. */

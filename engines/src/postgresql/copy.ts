@@ -1,5 +1,6 @@
 import type { CopyProgress, EngineCredentials, EngineNode } from '@holdfast/domain';
 import { CommandFailed } from '@holdfast/domain';
+import { readScript } from '@holdfast/infra/scripts';
 import { LOG_TAIL_LINES, NodeNotAnswering, NotEnoughDisk, ReplicaNotReady } from '../kit/node-errors.js';
 import { isInterruption } from '../kit/resumable.js';
 import { readIfThere } from '@holdfast/infra/machine-files';
@@ -22,39 +23,7 @@ const PROGRESS_INTERVAL_MS = 2_000;
 const LOG_BYTES_DURING_COPY = 256 * 1024 ** 2;
 const COPY_SENDER_TIMEOUT = '10min';
 const APPLICATION_NAME_BYTES_MAX = 63;
-
-/**
- * Defines `write_behind DIRECTORY COMMAND…`, which runs a command that fills the directory. Meanwhile it asks the kernel to begin writing the large files, so that
- * the fsync afterwards has little left to do. After 30 s the kernel does that by itself. Unlike an fsync, the request takes no write error away from the later one.
- */
-export const WRITE_BEHIND = `write_behind() {
-  (
-    cd /
-    for _ in $(seq 120); do sleep 0.25; find "$1" -type f -size +32M -exec dd if={} iflag=nocache count=0 ';'; done
-    # Keeps its process id until the kill.
-    while kill -0 $$; do sleep 1; done
-  ) > /dev/null 2>&1 &
-  shift
-  "$@"
-  set -- $?
-  kill $! 2> /dev/null
-  return $1
-}`;
-
-/** Keeps the service manager from restarting a finished copy. A reboot leaves no result, so the copy starts over. */
-const COPY_SCRIPT = `#!/bin/sh
-# Written by Holdfast. sh ${LAYOUT.copyScript} RESULT DIRECTORY PROGRAM [ARGUMENT...]
-# Runs the program once, which fills the directory, and leaves its exit code in the file RESULT.
-${WRITE_BEHIND}
-result=$1 directory=$2
-shift 2
-if [ ! -e "$result" ]; then
-  rm -rf "$directory"
-  write_behind "$directory" "$@"
-  echo $? > "$result.new" && mv "$result.new" "$result"
-fi
-exec sleep infinity
-`;
+const COPY_SCRIPT = readScript(import.meta.url, 'scripts/copy-once.sh');
 
 export interface Copy {
   readonly server: Server;

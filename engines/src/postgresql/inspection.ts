@@ -1,5 +1,6 @@
 // Read-only servers beside the node's own: on kept data, and on a backup.
 import { type BackupInspector, CLIENT_LOGINS, type InspectionJob } from '@holdfast/domain';
+import { readScript } from '@holdfast/infra/scripts';
 import { backupInspector, LARGE_ROWS } from '../kit/backup-inspection.js';
 import { COPY_TIMEOUT_MS, inspectorsOf, type SecondServer, serveInspection } from '../kit/kept-data.js';
 import type { Replay } from './archived-log.js';
@@ -97,43 +98,16 @@ export const inspectorOfBackups = (server: Server): BackupInspector => {
   });
 };
 
-/**
- * Reads the output of pg_waldump. A commit lists the files that it removes; a transaction that also creates some may only have rewritten a table.
- * Objects are printed as DATABASE/FILE or DATABASE, in numbers.
- */
-const FIND_MOMENTS = String.raw`while (<STDIN>) {
-  my ($manager, $xid, $type, $rest) = /^rmgr: (Heap|Storage|Database|Transaction) .*? tx: +(\d+),.*? desc: (\w+)(.*)/ or next;
-  if ($type =~ /^(?:DELETE|UPDATE|HOT_UPDATE)$/) { $open{$xid}{rows}++; $open{$xid}{$1} = 1 if $rest =~ m{ rel \d+/(\d+/\d+)} }
-  $open{$xid}{truncates} = 1 if "$manager $type" eq 'Heap TRUNCATE';
-  $open{$xid}{creates} = 1 if "$manager $type" eq 'Storage CREATE';
-  $open{$xid}{database} = $1 if "$manager $type" eq 'Database DROP' && $rest =~ m{/(\d+)};
-  next if $type !~ /^(?:COMMIT|ABORT)/;
-  $xid = $1 if $rest =~ /^ (\d+):/;
-  my %did;
-  for my $part (grep { $_ } delete @open{$xid, map { split } $rest =~ /subxacts:([ \d]+)/}) { $did{$_} += $part->{$_} for keys %$part }
-  next if $type =~ /^ABORT/;
-  my @files = map { m{(\d+/\d+)(?!\S)}g } $rest =~ /rels:([^;]+)/;
-  my @found = $did{database} ? ('DROP DATABASE', $did{database})
-    : @files ? ($did{truncates} ? 'TRUNCATE' : $did{creates} ? 'DROP or rewrite' : 'DROP', @files)
-    : $did{rows} >= ${LARGE_ROWS} ? ("a change of $did{rows} rows", grep { m{/} } keys %did) : next;
-  print join("\t", join('T', $rest =~ /(\d{4}-\d\d-\d\d) (\S+)/) . 'Z', splice(@found, 0, 40)), "\n";
-}`;
-
-/** pg_waldump also fails where the last file ends within a record, or a timeline ends. */
-const SEARCH = `dump=$1 script=$2
-shift 2
-[ -x "$dump" ] || { echo 'this build of PostgreSQL has no pg_waldump.' >&2; exit 1; }
-rm -rf searched && mkdir searched && cd searched
-trap 'cd .. && rm -r searched' EXIT
-for last; do sh ../fetch.sh "$last" "$last"; done
-{ LC_ALL=C TZ=UTC nice "$dump" "$1" "$last" 2> errors || grep -qE 'error in WAL record|could not find' errors || : > failed; } | nice perl -e "$script"
-[ ! -e failed ] || { cat errors >&2; exit 1; }`;
+const SEARCH = readScript(import.meta.url, 'scripts/search-wal.sh');
+const FIND_MOMENTS = readScript(import.meta.url, 'scripts/find-moments.pl');
 
 /** pg_waldump reads one timeline at a time. */
 const search = async (sandbox: Sandbox, waldump: string, segments: Replay['segments']): Promise<string> => {
   const files = segments.map(({ file }) => file);
   let found = '';
-  for (const timeline of new Set(files.map((file) => file.slice(0, 8)))) found += await sandbox.shell(SEARCH, waldump, FIND_MOMENTS, ...files.filter((file) => file.startsWith(timeline)));
+  for (const timeline of new Set(files.map((file) => file.slice(0, 8)))) {
+    found += await sandbox.shell(SEARCH, waldump, FIND_MOMENTS, String(LARGE_ROWS), ...files.filter((file) => file.startsWith(timeline)));
+  }
   return found;
 };
 

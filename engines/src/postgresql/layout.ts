@@ -6,7 +6,7 @@ export const SERVICE = 'postgresql';
 /** The service that runs a copy; exists only during the copy. */
 export const COPY_SERVICE = 'postgresql-copy';
 
-/** Paths relative to the machine's data directory. */
+/** Paths relative to the machine's data directory. Existing nodes have them, and shell scripts spell some of them out. */
 export const LAYOUT = {
   /** Exists only when it is complete: it is made under another name and renamed. */
   data: 'pgdata',
@@ -29,6 +29,9 @@ export const LAYOUT = {
   passfile: 'passfile',
   /** The superuser's verifier for initdb; exists for the length of that call. */
   initialPassword: 'initdb-password',
+  starter: 'start-server.sh',
+  /** Limits that the next start must not go below, in the words of pg_controldata. The starter removes the file. */
+  upstreamLimits: 'upstream-limits',
   /** Runs a copy to completion even if the worker dies; see copy.ts. */
   copyScript: 'copy.sh',
   /** Which copy is being made. */

@@ -1,4 +1,5 @@
 import { CLIENT_LOGINS, CommandFailed, type EngineCredentials, POOL_LOOKUP, type RestoreJob, type ServerBackup, type StoredObject } from '@holdfast/domain';
+import { readScript } from '@holdfast/infra/scripts';
 import { POSTGRESQL_CHECK } from './spec/check.js';
 import { BackupDamaged, BackupRefused, requireWitness, withinRoom } from '../kit/backup-workspace.js';
 import { NotEnoughDisk, WrongNodeState } from '../kit/node-errors.js';
@@ -7,7 +8,6 @@ import { readIfThere } from '@holdfast/infra/machine-files';
 import { detailsOf, type Replay } from './archived-log.js';
 import { CAPTURE_ROLES } from './change-capture/consumers.js';
 import { renderSharedConfig, sharedSettingsFor } from './configuration.js';
-import { WRITE_BEHIND } from './copy.js';
 import { protectSuperuser } from './extensions/settings.js';
 import { LAYOUT, majorOf } from './layout.js';
 import { forgetMigrations } from './migration/target.js';
@@ -30,7 +30,7 @@ const REPLAYED_LOG_BYTES = 512 * MIB;
 /** The source's limit may have been raised after the backup. */
 export const PREPARED_TRANSACTIONS_MIN = 200;
 
-const UNPACK_SCRIPT = `${WRITE_BEHIND}\nwrite_behind "$1" tar -b 2048 -xif - -C "$1"`;
+const UNPACK_SCRIPT = readScript(import.meta.url, 'scripts/unpack.sh');
 
 /** Leaves a cleanly stopped data directory on a new timeline. */
 export const restore = async (server: Server, job: RestoreJob): Promise<void> => {

@@ -1,4 +1,5 @@
 import { type EngineNode, type JobPlace, type RestoreJob, WorkerStopping } from '@holdfast/domain';
+import { readScript } from '@holdfast/infra/scripts';
 import { EXEC_AS_SANDBOX, throwIfDamaged } from '../kit/backup-workspace.js';
 import { COPY_TIMEOUT_MS } from '../kit/kept-data.js';
 import { readIfThere } from '@holdfast/infra/machine-files';
@@ -63,22 +64,11 @@ class BackupNotRestored extends EngineNodeError {
   override readonly name = 'BackupNotRestored';
 }
 
-/** Finds processes by working directory: a pid file may predate a reboot. SIGQUIT lets a server release its shared memory. */
-const REMOVE_FOLDER = `
-[ -d "$1" ] || exit 0
-folder=$(realpath "$1")
-rm -f "$folder/${IDENTITY}"
-for signal in QUIT KILL; do
-  pids=$(find /proc/[0-9]*/cwd -maxdepth 0 '(' -lname "$folder" -o -lname "$folder/*" ')' 2>/dev/null | cut -d/ -f3)
-  [ -n "$pids" ] || break
-  kill -s $signal $pids 2>/dev/null
-  sleep 0.5
-done
-rm -rf "$folder"`;
+const REMOVE_FOLDER = readScript(import.meta.url, 'scripts/remove-work-folder.sh');
 
 /** Ends the processes that work in a folder, and removes it. */
 export const removeWorkFolder = async (node: EngineNode, folder: string): Promise<void> => {
-  await node.machine.run({ argv: ['sh', '-c', REMOVE_FOLDER, 'sh', pathOn(node, folder)], timeoutMs: COPY_TIMEOUT_MS });
+  await node.machine.run({ argv: ['sh', '-c', REMOVE_FOLDER, 'sh', pathOn(node, folder), IDENTITY], timeoutMs: COPY_TIMEOUT_MS });
   await removeJobsOf(node, folder);
 };
 

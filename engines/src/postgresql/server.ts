@@ -4,6 +4,7 @@ import {
   MIGRATION_SETTINGS, renderHba, renderMainConfig, renderPassfile, renderSharedConfig, SHARED_SETTINGS, sharedSettingsFor, STANDBY_CONFIG,
   withoutOwnedSettings,
 } from './configuration.js';
+import { readScript, withArguments } from '@holdfast/infra/scripts';
 import { CERTIFICATE_FILES, isOnLoopback } from '../kit/connection-checks.js';
 import { LOG_TAIL_LINES, ServerDidNotStart, WrongNodeState } from '../kit/node-errors.js';
 import { OVERLAY } from './extensions/overlay-script.js';
@@ -12,11 +13,12 @@ import { preloadedFor, settingsFor } from './extensions/settings.js';
 import { withKeptSession } from './kept-session.js';
 import { type Flavour, LAYOUT, majorOf, pathOn, SERVICE } from './layout.js';
 import { type ControlData, parseControlData } from './log-position.js';
-import { STARTER, STARTER_SCRIPT } from './settings-starter.js';
 import { CANNOT_CONNECT_NOW, errorCode, isConnectionProblem, oneRow, type Session } from './sql.js';
 import { readIfThere } from '@holdfast/infra/machine-files';
 import { waitFor, whileWriting } from '@holdfast/infra/waiting';
 
+/** The awk program is bound to the file, which services of earlier releases also run. */
+export const STARTER_SCRIPT = withArguments(readScript(import.meta.url, 'scripts/start-server.sh'), [readScript(import.meta.url, 'scripts/raise-limits.awk')]);
 /** How long a starting server may take to listen. */
 const LISTEN_TIMEOUT_MS = 60_000;
 /** Each look makes the starting server fork, and shake hands for TLS. */
@@ -123,12 +125,12 @@ export class Server {
    */
   async ensureRunning(node: EngineNode): Promise<void> {
     if (await this.isRunning(node)) return;
-    await node.machine.writeFile(STARTER, STARTER_SCRIPT, { mode: 0o600 });
+    await node.machine.writeFile(LAYOUT.starter, STARTER_SCRIPT, { mode: 0o600 });
     const spec: ServiceSpec = {
       name: SERVICE,
       argv: [
         'sh',
-        ...[pathOn(node, STARTER), await this.program(node, 'pg_controldata'), pathOn(node, '.')],
+        ...[pathOn(node, LAYOUT.starter), await this.program(node, 'pg_controldata'), pathOn(node, '.')],
         await this.program(node, 'postgres'),
         ...['-D', pathOn(node, LAYOUT.data)],
         ...['-c', `config_file=${pathOn(node, LAYOUT.config)}`],

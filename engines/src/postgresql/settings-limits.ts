@@ -5,7 +5,6 @@ import { withKeptSession } from './kept-session.js';
 import { LAYOUT, pathOn } from './layout.js';
 import { isInRecovery, TOOL_TIMEOUT_MS, type Server } from './server.js';
 import { pendingRestartOf } from './settings-pending.js';
-import { UPSTREAM_LIMITS } from './settings-starter.js';
 import { withSession, type Session } from './sql.js';
 
 type Limits = ReadonlyMap<string, number>;
@@ -64,7 +63,7 @@ export const raiseToUpstream = async (server: Server, node: EngineNode, upstream
   const [own, needed] = await Promise.all([limitsOf(node), limitsOf(upstream)]);
   if (lowerIn(own, needed).length === 0) return;
   await server.stopInAnyCase(node, STOP_TIMEOUT_MS);
-  await node.machine.writeFile(UPSTREAM_LIMITS, [...needed].map(([name, value]) => `${name} setting: ${value}\n`).join(''), { mode: 0o600 });
+  await node.machine.writeFile(LAYOUT.upstreamLimits, [...needed].map(([name, value]) => `${name} setting: ${value}\n`).join(''), { mode: 0o600 });
   await server.start(node, credentials);
 };
 

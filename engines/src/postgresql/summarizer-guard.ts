@@ -1,19 +1,12 @@
 // A stuck WAL summarizer retains WAL without a limit. This service turns it off, also while Holdfast is down.
 import type { EngineCredentials, EngineNode } from '@holdfast/domain';
+import { readScript } from '@holdfast/infra/scripts';
 import { ownClientEnvironment } from './archiving.js';
-import { LAYOUT } from './layout.js';
 import type { Server } from './server.js';
 import { isSummarizing, stopStuckSummarizer, STUCK_SUMMARIZER } from './settings.js';
 import { withSession } from './sql.js';
 
-/** Arguments: psql, and the query. It has no superuser's password, so it writes the file that ALTER SYSTEM would. */
-const SCRIPT = [
-  'while sleep 10; do',
-  `grep -qs "^summarize_wal = 'on'" ${LAYOUT.data}/postgresql.auto.conf && [ "$(timeout 60 "$1" -XAtqw -d replication=database -c "$2")" = 1 ] || continue;`,
-  `echo 'The WAL summarizer is stuck, and is turned off.';`,
-  `echo "summarize_wal = 'off'" >> ${LAYOUT.data}/postgresql.auto.conf && kill -HUP "$(head -n 1 ${LAYOUT.data}/postmaster.pid)";`,
-  'done',
-].join(' ');
+const SCRIPT = readScript(import.meta.url, 'scripts/guard-summarizer.sh');
 
 export const guardSummarizer = async (server: Server, node: EngineNode, credentials: EngineCredentials): Promise<void> => {
   if (!(await withSession(node, credentials.superuser, async (session) => !(await stopStuckSummarizer(node, session)) && isSummarizing(node, session)))) return;

@@ -1,5 +1,6 @@
 import { LOGINS, type TerminalStartup } from '@holdfast/domain';
-import { greetingLine, pathLine, quoteForBash } from '../kit/terminal-startup.js';
+import { quoteForShell } from '@holdfast/infra/scripts';
+import { greetingLine, pathLine } from '../kit/terminal-startup.js';
 import { quotePassfile } from './configuration.js';
 
 /**
@@ -13,9 +14,9 @@ export const postgresqlTerminal =
     const entry = [host, port, '*', user, password].map(quotePassfile).join(':');
     return [
       await pathLine(node, software),
-      `export PGHOST=${quoteForBash(host)} PGPORT=${port} PGUSER=${quoteForBash(user)} PGDATABASE=${LOGINS.application.database}`,
+      `export ${quoteForShell([`PGHOST=${host}`, `PGPORT=${port}`, `PGUSER=${user}`, `PGDATABASE=${LOGINS.application.database}`])}`,
       'export PSQL_HISTORY=/dev/null PGPASSFILE=/proc/$$/fd/8',
-      `passfile=$(mktemp -p /dev/shm 2>/dev/null || mktemp) && exec 8>"$passfile" && rm "$passfile" && printf '%s\\n' ${quoteForBash(entry)} >&8`,
+      `passfile=$(mktemp -p /dev/shm 2>/dev/null || mktemp) && exec 8>"$passfile" && rm "$passfile" && printf '%s\\n' ${quoteForShell([entry])} >&8`,
       'unset passfile',
       greetingLine('psql'),
     ].join('\n');

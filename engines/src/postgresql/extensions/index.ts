@@ -1,8 +1,8 @@
 import type { EngineCredentials, EngineExtensions, EngineNode } from '@holdfast/domain';
 import { EngineNodeError } from '../../kit/node-errors.js';
-import { isInRecovery, type Server } from '../server.js';
+import { LAYOUT } from '../layout.js';
+import { isInRecovery, type Server, STARTER_SCRIPT } from '../server.js';
 import { reloadAndWait } from '../settings.js';
-import { STARTER, STARTER_SCRIPT } from '../settings-starter.js';
 import { extensionsNamed } from '../spec/extensions.js';
 import { isConnectionProblem, quoteLiteral, withSession } from '../sql.js';
 import { OVERLAY } from './overlay-script.js';
@@ -49,7 +49,7 @@ const apply = async (server: Server, node: EngineNode, credentials: EngineCreden
   await server.writeConfiguration(node, credentials);
   await refreshOverlay(node, await server.program(node, 'postgres'));
   // The machine may restart a server of an earlier release by itself.
-  await machine.writeFile(STARTER, STARTER_SCRIPT, { mode: 0o600 });
+  await machine.writeFile(LAYOUT.starter, STARTER_SCRIPT, { mode: 0o600 });
   if (!(await server.isRunning(node))) return undefined;
   await withSession(node, credentials.superuser, async (session) => {
     if (!(await isInRecovery(session))) await protectSuperuser(session, node, credentials);

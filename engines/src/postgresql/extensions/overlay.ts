@@ -2,10 +2,12 @@
 import { createHash } from 'node:crypto';
 import { SoftwareNotAvailable, type AddOn, type EngineNode, type ExtensionVersions, type Machine } from '@holdfast/domain';
 import { readIfThere } from '@holdfast/infra/machine-files';
+import { readScript } from '@holdfast/infra/scripts';
 import { majorOf, pathOn } from '../layout.js';
 import { EXTENSIONS, extensionsNamed, softwareOf, type PostgresqlExtension } from '../spec/extensions.js';
-import { FIND_IN_BUILD, OVERLAY, overlayScript, type Located } from './overlay-script.js';
+import { OVERLAY, overlayScript, type Located } from './overlay-script.js';
 
+const FIND_IN_BUILD = readScript(import.meta.url, 'find-in-build.sh');
 const SCRIPT_TIMEOUT_MS = 120_000;
 
 class ExtensionNotAvailable extends SoftwareNotAvailable {

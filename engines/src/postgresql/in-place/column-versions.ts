@@ -3,6 +3,7 @@
  * before that change. The versions can be left behind unless such values are stored: a later minor version would refuse to read those.
  */
 import type { InPlaceJob } from '@holdfast/domain';
+import { readScript, withArguments } from '@holdfast/infra/scripts';
 import { newNode, UpgradeRefused } from '../../kit/in-place.js';
 import { WITHOUT_COLUMN_VERSIONS } from '../migration/transfer.js';
 import { TOOL_TIMEOUT_MS, type Server } from '../server.js';
@@ -26,19 +27,7 @@ const STAMPED_COLUMNS = `
   select format('%I.%s.%I', current_database(), c.oid::regclass, attname) as name
   from pg_attribute join pg_class c on c.oid = attrelid join stamped on id = atttypid where relkind in ('r', 'm', 'i') order by 1 limit ${COLUMNS_MAX}`;
 
-/**
- * Stands in for pg_dump, and looks again, since clients can add a column after the check. pg_upgrade names the host, port and user first, and the file
- * and database last.
- */
-const DUMP = `#!/bin/bash
-set -e
-"$0.plain" "$@"
-[ $# -gt 1 ] || exit 0
-stamped=$("\${0%/*}/psql" -XAtqw -v ON_ERROR_STOP=1 -R ', ' "\${@:1:6}" -c 'set search_path = pg_catalog' -f "$0.sql" "\${!#}")
-[ -z "$stamped" ] || { echo "error: ${PROBLEM} $stamped"; exit 1; }
-file=\${*: -2:1}
-${WITHOUT_COLUMN_VERSIONS} "\${file#--file=}"
-`;
+const DUMP = withArguments(readScript(import.meta.url, 'scripts/dump.sh'), [WITHOUT_COLUMN_VERSIONS, PROBLEM]);
 
 /** After `setUp`. Does nothing if the new build keeps the versions. */
 export const leaveColumnVersions = async (server: Server, job: InPlaceJob): Promise<void> => {

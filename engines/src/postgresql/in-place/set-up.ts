@@ -1,5 +1,6 @@
 // Fills the work folder while the old version serves.
 import type { EngineNode, InPlaceJob } from '@holdfast/domain';
+import { readScript } from '@holdfast/infra/scripts';
 import { STALL_MS } from '@holdfast/infra/waiting';
 import { newNode, oldNode } from '../../kit/in-place.js';
 import { quoteSetting } from '../configuration.js';
@@ -16,30 +17,8 @@ import { WORK } from './work-folder.js';
 const CHECKSUMS_BY_DEFAULT_SINCE = 18;
 const LOADS_ONLY_FROM_BUILD_SINCE = 18;
 
-/**
- * Arguments: the folder, and that of the version's programs. pg_upgrade starts servers with pg_ctl, which here starts them with the node's extensions.
- * Their cache is small, since the check runs beside the node's server.
- */
-const WRAP_PROGRAMS = String.raw`set -e
-cd "$1"
-wrap() { printf '#!/bin/bash\nexec %s "$@" %s\n' "$(shift; printf '%q ' "$@")" "$last" > "$1"; chmod 700 "$1"; }
-last=
-for name in initdb postgres psql vacuumdb pg_{controldata,dump,dumpall,resetwal,upgrade}; do wrap "$name" "$2/$name"; done
-last=$(printf -- '-p %q' "$1/server") wrap pg_ctl "$2/pg_ctl"
-wrap server bash "$1/overlay.sh" run "$2/postgres" -c "config_file=$1/server.conf" -c "hba_file=$1/hba.conf" -c shared_buffers=128MB -c ssl=off
-wrap pg_restore bash "$1/restore.sh" "$2/pg_restore"
-echo 'local all all scram-sha-256' > hba.conf
-bash "$1/overlay.sh" refresh "$2/postgres"`;
-
-/**
- * Arguments: pg_restore, and its own, which end with the dump. Holdfast revokes a function whose signature has changed in version 17, and restoring
- * that would fail. So it is left out, and `finish` revokes it again.
- */
-const RESTORE = `set -eo pipefail
-[ -f "\${!#}" ] || exec "$@"
-"$1" --list --verbose --create "\${!#}" | sed -E '/^[0-9]+; 0 0 ACL pg_catalog FUNCTION "?pg_logical_emit_message/d' > "\${!#}.list"
-exec "$1" --use-list "\${!#}.list" "\${@:2}"
-`;
+const WRAP_PROGRAMS = readScript(import.meta.url, 'scripts/wrap-programs.sh');
+const RESTORE = readScript(import.meta.url, 'scripts/restore.sh');
 
 /** Installs the node's version and its extensions, beside any other version. */
 export const installVersion = async (server: Server, node: EngineNode): Promise<{ build: string; added: Located[] }> => {

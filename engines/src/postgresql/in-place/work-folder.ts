@@ -1,6 +1,7 @@
 import type { EngineNode } from '@holdfast/domain';
 import { removeStalePidFiles } from '@holdfast/infra/machine-files';
 import { removeJob } from '@holdfast/infra/node-jobs';
+import { readScript } from '@holdfast/infra/scripts';
 import { STALL_MS } from '@holdfast/infra/waiting';
 import { LAYOUT } from '../layout.js';
 import type { Server } from '../server.js';
@@ -14,15 +15,7 @@ import type { Server } from '../server.js';
  */
 export const WORK = LAYOUT.pgUpgrade;
 
-/** pg_upgrade disables the old directory before it links the files. That is still intact until the new one has served. */
-export const ENABLE_OLD_DATA = `control=../${LAYOUT.data}/global/pg_control
-[ ! -e $control.old ] || { mv $control.old $control && sync -d ../${LAYOUT.data}/global; }`;
-
-/** Arguments: data directories. Servers that pg_ctl has started are not in the job's process group. */
-const STOP_SERVERS = `set -e
-for data; do [ ! -e "$data/postmaster.pid" ] || ${WORK}/old/pg_ctl stop -s -m fast -t 600 -D "$data"; done
-cd ${WORK}
-${ENABLE_OLD_DATA}`;
+const STOP_SERVERS = readScript(import.meta.url, 'scripts/stop-servers.sh');
 
 /** Ends what an interrupted pg_upgrade has left running, and makes the old data directory usable. */
 export const endRun = async (server: Server, node: EngineNode): Promise<void> => {

@@ -3,6 +3,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { z } from 'zod';
 import { CLIENT_LOGINS, CommandFailed, type EngineNode, MigrationRefused, type OnTables, type TableProgress } from '@holdfast/domain';
+import { readScript } from '@holdfast/infra/scripts';
 import { COPY_TIMEOUT_MS } from '../../kit/kept-data.js';
 import { readIfThere } from '@holdfast/infra/machine-files';
 import { execJob, type JobCommand } from '@holdfast/infra/node-jobs';
@@ -11,7 +12,6 @@ import { adoptCopyJob, copyJobOf, removeCopyJob } from '../../kit/migration-copy
 import { NodeNotAnswering, ServerDidNotStart, WrongNodeState } from '../../kit/node-errors.js';
 import { once } from '../../kit/resumable.js';
 import { logArchiving } from '../archiving.js';
-import { WRITE_BEHIND } from '../copy.js';
 import { COPY_SERVICE, LAYOUT, majorOf, pathOn } from '../layout.js';
 import { setLogins } from '../passwords.js';
 import { rejoinAsReplica } from '../rejoin.js';
@@ -74,11 +74,7 @@ export const eraseBaseCopy = async (server: Server, job: Job): Promise<void> => 
 
 type Report = (name: string, change: Partial<Pick<TableProgress, 'state' | 'bytes' | 'totalBytes'>>) => void;
 
-/** The cluster's parameters stay. */
-const EXCHANGE = `for file in postgresql.auto.conf ${LAYOUT.initialConfig}; do
-    if [ -e ${LAYOUT.data}/$file ]; then cp ${LAYOUT.data}/$file "$1"; sync -d "$1"/$file; fi
-  done
-  sync -d "$1"/${ORIGIN} "$1"; mv -t ${LAYOUT.replaced} ${LAYOUT.data}; mv -T "$1" ${LAYOUT.data}; sync -d .`;
+const EXCHANGE = readScript(import.meta.url, 'exchange-data.sh');
 
 /** Stops the primary, and gives it the folder's `data`. `endExchange` must follow. */
 const replaceData = async (server: Server, job: Job, folder: string, origin: string): Promise<void> => {
@@ -99,7 +95,7 @@ const replaceData = async (server: Server, job: Job, folder: string, origin: str
   for (const replica of job.replicas) await replica.machine.removeService(COPY_SERVICE);
   await machine.run({ argv: ['mkdir', '-m', '700', LAYOUT.replaced], timeoutMs: COPY_TIMEOUT_MS });
   await server.stopInAnyCase(target, STOP_TIMEOUT_MS);
-  await machine.run({ argv: ['sh', '-ec', EXCHANGE, 'sh', `${folder}/data`], timeoutMs: COPY_TIMEOUT_MS });
+  await machine.run({ argv: ['sh', '-c', EXCHANGE, 'sh', `${folder}/data`, ORIGIN], timeoutMs: COPY_TIMEOUT_MS });
 };
 
 /** Starts the primary if it was stopped for an exchange of its data directory: on the new one if that is in place and starts, else on the former. */
@@ -151,10 +147,7 @@ const serve = async (server: Server, { target, replicas, credentials, signal }: 
   await prepareForUsers(server, target, credentials);
 };
 
-/** The server syncs the files before it recovers. The source's configuration, keys and logs are removed. */
-const COPY_SCRIPT = `${WRITE_BEHIND}
-write_behind "$PWD/data" "$1" --dbname "$2" --pgdata data --wal-method stream --checkpoint fast --no-password --no-sync --no-manifest || exit
-find data -mindepth 1 -maxdepth 1 ! '(' -type d '(' -name base -o -name global -o -name 'pg_*' ')' ! -name pg_log ')' ! -name PG_VERSION ! -name backup_label -exec rm -rf {} +`;
+const COPY_SCRIPT = readScript(import.meta.url, 'base-copy.sh');
 
 /** Failures that another attempt would have too. */
 const FINAL = /No space left|checksum|pg_hba|permission denied/i;

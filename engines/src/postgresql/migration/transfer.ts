@@ -1,6 +1,7 @@
 // The job that copies one database on the node: definitions without indexes, then rows, then indexes and constraints, all from one snapshot of the source.
 import { type CommandResult, type MigrationJob, MigrationRefused } from '@holdfast/domain';
 import type { JobCommand } from '@holdfast/infra/node-jobs';
+import { readScript } from '@holdfast/infra/scripts';
 import { CERTIFICATE_FILES, isOnLoopback } from '../../kit/connection-checks.js';
 import { hexLine } from '../../kit/migration-copy.js';
 import { quoteConninfo } from '../configuration.js';
@@ -8,8 +9,7 @@ import { LAYOUT, pathOn } from '../layout.js';
 import type { Server } from '../server.js';
 import { quoteIdentifier } from '../sql.js';
 import { quotedName, type Table } from './catalog.js';
-import { conninfo, databaseOn, FILES, nameOf, sourceConninfo, withoutPasswords } from './links.js';
-import { EXIT_BLOCKING, NO_TIMEOUT, TRANSFER } from './transfer-program.js';
+import { conninfo, databaseOn, FILES, nameOf, plpgsql, sourceConninfo, withoutPasswords } from './links.js';
 
 const MIB = 1024 ** 2;
 /** A table of this size gets a stream of its own. The others share one pg_dump, which saves two connections for each. */
@@ -44,35 +44,15 @@ const LEFT_OUT = '(COMMENT - )?EVENT TRIGGER|USER MAPPING|COMMENT - EXTENSION|AC
  */
 const LAST = '^[0-9]+; (0 [0-9]+ (ACL|COMMENT|MATERIALIZED VIEW DATA)|826 [0-9]+ DEFAULT ACL) ';
 
-/** Runs a program with a large output buffer and pipe (1031 is F_SETPIPE_SZ). Otherwise every 4 KiB would wake the processes after it. */
-const WIDELY = `perl -e 'fcntl STDOUT, 1031, 1 << 20; exec @ARGV or exit 127' stdbuf --output=256K`;
+const TRANSFER = readScript(import.meta.url, 'transfer.pl');
+const STEP = readScript(import.meta.url, 'transfer-step.sh');
+type Step = 'definitions' | 'restore' | 'sqlAsSuperuser' | 'restoreAsSuperuser' | 'smallTables' | 'rows' | 'analyze';
+export const WITHOUT_COLUMN_VERSIONS = readScript(import.meta.url, 'without-column-versions.pl');
 
-/**
- * Recent minor versions keep `pg_attver` among a column's options. An older pg_dump prints it, and its server refuses it. The edit keeps every length in
- * the archive, and touches no quote.
- */
-export const WITHOUT_COLUMN_VERSIONS = String.raw`LC_ALL=C perl -i -pe 'next unless /^ALTER .* ALTER COLUMN .* SET \(/;
-  s/SET \(pg_attver=\d+\)/sprintf "%-*s", length $&, "RESET (pg_attver)"/e or s/, pg_attver=\d+|pg_attver=\d+, /" " x length $&/e'`;
-
-/**
- * The scripts get the connections and programs from the environment, and all else as arguments. The dump is never SQL for psql, whose commands the
- * source could forge; psql takes none from `-c` or from COPY's data.
- */
-const SCRIPTS = {
-  definitions: `"$BIN/pg_dump" -w -Fc -Z0 --section=pre-data --section=post-data --snapshot="$SNAPSHOT" -f definitions -d "$SOURCE" "\${@:3}"
-    ${WITHOUT_COLUMN_VERSIONS} definitions
-    "$BIN/pg_restore" -l definitions | { grep -aEv "$1" || :; } > all.list
-    grep -aE "$2" all.list > last.list || :
-    grep -aEv "$2" all.list > first.list || :`,
-  restore: '"$BIN/pg_restore" -w --no-tablespaces -d "$TARGET" "$@" definitions',
-  sqlAsSuperuser: '"$BIN/psql" -Xqw -d "$TARGET $SUPERUSER" -c "$1"',
-  restoreAsSuperuser: '"$BIN/pg_restore" -w -d "$TARGET $SUPERUSER" -L last.list definitions',
-  smallTables: '"$BIN/pg_dump" -w -Fc -Z0 --section=data --snapshot="$SNAPSHOT" -d "$SOURCE" "$@" | "$BIN/pg_restore" -w --exit-on-error -d "$TARGET"',
-  rows: `begin="begin isolation level repeatable read read only; set transaction snapshot '$SNAPSHOT'"
-    ${WIDELY} "$BIN/psql" -Xqw -v ON_ERROR_STOP=1 -d "$SOURCE" -c "$NO_TIMEOUT" -c "$begin" -c "$1" |
-    stdbuf --input=256K "$BIN/psql" -Xqw -v ON_ERROR_STOP=1 -d "$TARGET" -1 -c "$2" -c "$3"`,
-  analyze: '"$BIN/psql" -Xqw -d "$TARGET" -c "set client_min_messages = error" -c analyze',
-} as const;
+/** The exit code when the copy has given way to a client of the source. */
+const EXIT_BLOCKING = 75;
+/** Not a connection option, because older versions reject the name. */
+const NO_TIMEOUT = plpgsql(`begin perform set_config(name, '0', false) from pg_settings where name in ('transaction_timeout', 'idle_session_timeout'); end`);
 
 /** Failures that another attempt may not have. */
 export const TRANSIENT =
@@ -88,8 +68,8 @@ const VALUE_SETTINGS = [
   'lock_timeout=0',
 ];
 
-const line = (kind: 'before' | 'stream' | 'after' | 'optional', script: keyof typeof SCRIPTS, ...values: readonly string[]): string =>
-  hexLine([kind, 'bash', '-eo', 'pipefail', '-c', SCRIPTS[script], 'bash', ...values]);
+const line = (kind: 'before' | 'stream' | 'after' | 'optional', step: Step, ...values: readonly string[]): string =>
+  hexLine([kind, 'bash', '-c', STEP, 'bash', step, ...values]);
 
 /** Returns the job's command, and the tables of each of its streams. */
 export const planTransfer = async (server: Server, job: MigrationJob, plan: Plan): Promise<{ command: JobCommand; streams: (readonly Table[])[] }> => {
@@ -125,10 +105,11 @@ export const planTransfer = async (server: Server, job: MigrationJob, plan: Plan
     line('after', 'analyze'),
   ].join('');
   const [env, cwd] = [await environmentOf(server, job, plan, jobs), pathOn(job.target, LAYOUT.migration)];
-  return { command: { argv: ['perl', '-e', TRANSFER, String(jobs), snapshot], env, cwd, stdin }, streams: streams.map((stream) => stream.tables) };
+  const argv = ['perl', '-e', TRANSFER, String(jobs), snapshot, String(EXIT_BLOCKING)] as const;
+  return { command: { argv, env, cwd, stdin }, streams: streams.map((stream) => stream.tables) };
 };
 
-/** The arguments of the script `rows` for each range of pages. */
+/** The arguments of the step `rows` for each range of pages. */
 const partsOf = (table: Table, count: number): string[][] => {
   const [name, columns, format] = [quotedName(table), table.columns.map(quoteIdentifier).join(','), table.isBinary ? 'binary' : 'text'];
   const load = `copy ${name} (${columns}) from stdin (format ${format}`;
@@ -155,7 +136,7 @@ const environmentOf = async (server: Server, job: MigrationJob, { database, enco
     SOURCE: sourceConninfo(job, database, {}, VALUE_SETTINGS),
     TARGET: conninfo({ ...login, passfile: pathOn(target, FILES.targetPassword), ...encryption }, settings),
     ...(upgrade && { SUPERUSER: `user=${job.source.user} passfile=${quoteConninfo(pathOn(target, FILES.sourcePassword))}` }),
-    ...{ NO_TIMEOUT, PGCLIENTENCODING: encoding, LC_ALL: 'C' },
+    ...{ NO_TIMEOUT, WITHOUT_COLUMN_VERSIONS, PGCLIENTENCODING: encoding, LC_ALL: 'C' },
   };
 };
 

@@ -1,23 +1,17 @@
-// The producer of a base backup: one tar archive with the data and all the WAL that it needs.
-import { SEGMENT_BYTES } from './archived-log.js';
-
-/** Exit code when the server has invalidated the backup's slot. The last line of standard error is then max_slot_wal_keep_size. */
-export const SLOT_EXCEEDED = 9;
-
-/**
- * Perl. Arguments: data directory, psql, and pg_basebackup with its options. Passes the archive on, and saves its manifest in the working directory.
- *
- * A temporary slot keeps the WAL. pg_basebackup can add WAL to a stream only at the end, when a long backup has exceeded what a slot may keep.
- * So this inserts finished segments between the archive's files, and advances the slot. Data of less than half that limit is left to
- * pg_basebackup, which otherwise waits a second for archive_command: such a backup loses its slot only if WAL grows faster than the stream moves.
- *
- * pg_basebackup writes small pieces, and each would wake every process of the pipeline. They collect in a large pipe (1031 is F_SETPIPE_SZ).
- */
-export const BACKUP_STREAM = String.raw`use strict;
+#!/usr/bin/perl
+# perl stream-backup.pl DATA_DIRECTORY PSQL PG_BASEBACKUP [OPTION...]
+# Prints one tar archive with the data and all the WAL that it needs, and saves its manifest in the working directory.
+#
+# A temporary slot keeps the WAL. pg_basebackup can add WAL to a stream only at the end, when a long backup has exceeded what a slot may keep.
+# So this inserts finished segments between the archive's files, and advances the slot. Data of less than half that limit is left to
+# pg_basebackup, which otherwise waits a second for archive_command: such a backup loses its slot only if WAL grows faster than the stream moves.
+#
+# pg_basebackup writes small pieces, and each would wake every process of the pipeline. They collect in a large pipe (1031 is F_SETPIPE_SZ).
+use strict;
 use Config;
 use IPC::Open2;
 my ($data, $psql, @backup) = @ARGV;
-my ($size, $slot, $absent, $interrupted) = (${SEGMENT_BYTES}, "holdfast_backup_$$", 2, 4);
+my ($size, $slot, $absent, $interrupted) = (16 << 20, "holdfast_backup_$$", 2, 4);
 my ($answers, $questions, $kept, $finished, $next, $is_due, $producer);
 my $position = 'case when pg_is_in_recovery() then pg_last_wal_replay_lsn() else pg_current_wal_flush_lsn() end';
 END { kill 'KILL', $producer if $producer }
@@ -42,7 +36,7 @@ sub require_slot {
     where size <> '-1' and greatest(pg_last_wal_receive_lsn(), $position) - '0/0' - $kept > pg_size_bytes(size)");
   die "The session that kept the backup's WAL has ended. Read the server's log for the reason.\n" unless $limit;
   print STDERR "$limit\n";
-  exit ${SLOT_EXCEEDED};
+  exit 9; # SLOT_EXCEEDED in backups.ts
 }
 sub check { $is_due = 0; $finished = require_slot("select div($position - '0/0', $size)") }
 
@@ -147,4 +141,3 @@ alarm 0;
 undef $producer;
 close $archive or exit 1;
 check();
-`;

@@ -1,30 +1,20 @@
-import { plpgsql } from './links.js';
-
-/** The exit code when the copy has given way to a client of the source. */
-export const EXIT_BLOCKING = 75;
-const ANSWER_SECONDS = 120;
-
-/** Not a connection option, because older versions reject the name. */
-export const NO_TIMEOUT = plpgsql(
-  `begin perform set_config(name, '0', false) from pg_settings where name in ('transaction_timeout', 'idle_session_timeout'); end`,
-);
-
-/**
- * Runs the commands of one database's copy on the node. Arguments: the number of streams at once, and a snapshot of the source. Each line of its input is
- * a kind and a command. The kinds run in this order: `before`, `stream` (in parallel), and then `after` and `optional`, whose errors may be ignored.
- *
- * It holds a session on each side:
- * - The source's keeps the snapshot, under the name in $SNAPSHOT. It ends the copy if a client waits for one of its locks, because all other clients
- *   would queue behind that one.
- * - The target's flushes the log at the end. The commands commit asynchronously, and a crash that loses their commits also ends this session.
- *
- * It prints a line with a letter for each stream: waiting, running or done. The first one means that it has the snapshot.
- * On standard error, a form feed ends the messages of each command that has succeeded.
- */
-export const TRANSFER = String.raw`use strict;
+#!/usr/bin/perl
+# perl transfer.pl STREAMS_AT_ONCE SNAPSHOT EXIT_CODE_IF_BLOCKING, with the environment of transfer-step.sh.
+# Runs the commands of one database's copy on the node. Each line of its input is a kind and a command.
+# The kinds run in this order: `before`, `stream` (in parallel), and then `after` and `optional`, whose errors may be ignored.
+#
+# It holds a session on each side:
+# - The source's keeps the snapshot, under the name in $SNAPSHOT. It ends the copy if a client waits for one of its locks, because all other clients
+#   would queue behind that one.
+# - The target's flushes the log at the end. The commands commit asynchronously, and a crash that loses their commits also ends this session.
+#
+# It prints a line with a letter for each stream: waiting, running or done. The first one means that it has the snapshot.
+# On standard error, a form feed ends the messages of each command that has succeeded.
+use strict;
 use IPC::Open2;
 $| = 1;
-my ($at_once, $snapshot) = @ARGV;
+my ($at_once, $snapshot, $exit_blocking) = @ARGV;
+my $answer_seconds = 120;
 my (@commands, $source, $watched_at, %waiting);
 while (<STDIN>) { chomp; my ($kind, @argv) = map { pack 'H*', $_ } split / /, $_, -1; push @commands, { kind => $kind, argv => \@argv, state => 'w' } }
 sub of_kind { my $kinds = shift; grep { $_->{kind} =~ $kinds } @commands }
@@ -41,8 +31,8 @@ sub session {
 sub ask {
   my ($session, $sql) = @_;
   local $SIG{PIPE} = 'IGNORE';
-  local $SIG{ALRM} = sub { fail("The $session->{side} did not respond within ${ANSWER_SECONDS} s.") };
-  alarm ${ANSWER_SECONDS};
+  local $SIG{ALRM} = sub { fail("The $session->{side} did not respond within $answer_seconds s.") };
+  alarm $answer_seconds;
   print { $session->{to} } "$sql;\n";
   my $answer = readline($session->{from}) // fail("There is no connection to the $session->{side}.");
   alarm 0;
@@ -56,7 +46,7 @@ sub watch {
     select pid from pg_stat_activity where wait_event_type = 'Lock' and backend_type = 'client backend' and application_name <> current_setting('application_name')
       and pg_blocking_pids(pid) && array(select pid from pg_stat_activity where application_name = current_setting('application_name')) limit 10)") =~ /\d+/g;
   my @blocked = grep { $waiting{$_} } @now;
-  fail(join(', ', @blocked), ${EXIT_BLOCKING}) if @blocked;
+  fail(join(', ', @blocked), $exit_blocking) if @blocked;
   %waiting = map { $_ => 1 } @now;
 }
 
@@ -109,4 +99,4 @@ run(1, of_kind(qr/before/));
 run($at_once, of_kind(qr/stream/));
 undef $source;
 run(1, of_kind(qr/after|optional/));
-ask($target, "set synchronous_commit = local; begin; do 'begin perform pg_logical_emit_message(true, ''holdfast'', ''''); end'; commit; select 1");`;
+ask($target, "set synchronous_commit = local; begin; do 'begin perform pg_logical_emit_message(true, ''holdfast'', ''''); end'; commit; select 1");
