@@ -100,6 +100,27 @@ it('names every object that works in the old version and fails in the new one', 
   });
 });
 
+it('tries the insert triggers of tables with deferrable keys, also where the made-up row cannot be deleted', async () => {
+  await run(
+    node,
+    app,
+    `create function due() returns trigger language plpgsql as $$begin perform '1 day ago ago'::interval; return new; end$$;
+     create table seats (id int primary key deferrable, found bool);
+     create trigger due after insert on seats for each row execute function due();
+     create table ranks (id int unique initially deferred);
+     create trigger due after insert on ranks for each row execute function due();
+     create trigger final before delete on ranks for each row execute function refuse();
+     create table ledger (id int primary key, place int unique deferrable);
+     create trigger due before insert on ledger for each row execute function due();
+     create trigger final before delete on ledger for each row execute function refuse()`,
+  );
+  const found = await inPlace.check(job);
+  await run(node, app, 'drop table seats, ranks, ledger; drop function due');
+  expect(found?.risks?.flatMap(({ objects }) => objects).sort()).toEqual(
+    ['ledger', 'ranks', 'seats'].map((table) => expect.stringContaining(`triggers of public.${table} on insert: invalid input`)),
+  );
+});
+
 it('only warns if the trial itself fails', async () => {
   const { machine } = node;
   const writeFile: typeof machine.writeFile = (path, text, ...rest) => machine.writeFile(path, path.endsWith('/server.sql') ? 'select 1 / 0' : text, ...rest);

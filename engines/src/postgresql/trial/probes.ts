@@ -75,6 +75,11 @@ const onEach = (statement: string, kinds: string): string =>
 const INSERTS = `select relation::regclass::text, format('insert into %s (%s) overriding system value select %2$s from %s', relation::regclass, written, source)
   from holdfast_trial.rows where written is not null`;
 
+/** The row is still there if its deletion has failed. `on conflict` would fail on a table with a deferrable key. */
+const REPEATED_INSERTS = `select object,
+    format('do %L', format('begin execute %L; exception when unique_violation or exclusion_violation then null; end', statement))
+  from (${INSERTS}) as inserts(object, statement)`;
+
 const UPDATES = `select relation::regclass::text, format('update only %s set %s = %2$s', relation::regclass, updated)
   from holdfast_trial.rows where updated is not null`;
 
@@ -122,8 +127,7 @@ export const PROBES = [
   ENABLE_TRIGGERS,
   probe('triggers of', firing('update', UPDATES)),
   probe('triggers of', firing('delete', onEach('delete from only %s', 'r'))),
-  // The row is still there if its deletion has failed.
-  probe('triggers of', firing('insert', `select object, statement || ' on conflict do nothing' from (${INSERTS}) as inserts(object, statement)`)),
+  probe('triggers of', firing('insert', REPEATED_INSERTS)),
   String.raw`\o`,
   String.raw`select concat_ws(E'\t', kind, translate(object, E'\t\n', '  '), state, translate(left(reason, 200), E'\t\n', '  '))
     from holdfast_trial.failures order by number;`,
