@@ -17,8 +17,8 @@ export interface Dialect {
   readonly abortsShutdown: boolean;
   /** The command that runs a script which only reads. */
   readonly readingEval: string;
-  /** A Lua expression of `key` and `ttl` that is equal on a primary and its replicas if the key expires alike. */
-  readonly expiry: string;
+  /** Whether a key has the same time of expiry on a primary and its replicas. */
+  readonly hasExactExpiry: boolean;
 }
 
 export const REDIS_7: Dialect = {
@@ -30,7 +30,7 @@ export const REDIS_7: Dialect = {
   hasFunctions: true,
   abortsShutdown: true,
   readingEval: 'EVAL_RO',
-  expiry: `redis.call('PEXPIRETIME', key)`,
+  hasExactExpiry: true,
 };
 
 /** KeyDB counts all of CLIENT as administration, also what concerns only the caller's connection. */
@@ -56,7 +56,7 @@ acl-pubsub-default resetchannels`,
   abortsShutdown: false,
   readingEval: 'EVAL',
   // Replicas are told a time to live, and count it from when they get it.
-  expiry: 'math.min(ttl, 0)',
+  hasExactExpiry: false,
 };
 
 /** KeyDB is the only server of the family with a major version below 7. */

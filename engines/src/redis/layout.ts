@@ -37,7 +37,7 @@ export const LAYOUT = {
   users: 'users.acl',
   /** Parameters that people have set. */
   parameters: 'parameters.conf',
-  /** Starts the server; see server.ts. */
+  /** Starts the server; see scripts/start-server.sh. */
   starter: 'start-server.sh',
   /** Written at each start, and removed by the server when it stops cleanly. */
   running: 'running.pid',
@@ -49,11 +49,9 @@ export const LAYOUT = {
   lastWrite: 'last-write',
   /** See `termOf`. */
   term: 'term',
-  /** The machine's boot id at the last start of the server. */
-  boot: 'boot',
   /** Hard links to the node's log while the node gets a copy of another's data. */
   former: 'former-data',
-  /** Hard links to the log of a shard's primary; see shard-keeper.ts. */
+  /** Hard links to the log of a shard's primary; see scripts/keep-shard-data.sh. */
   held: 'held-data',
   /** The users that were off already when clients were last shut out. */
   disabledUsers: 'disabled-users',

@@ -2,12 +2,12 @@ import type {
   Configured, CopyProgress, Divergence, EngineCredentials, EngineNode, LogPosition, NodeHealth, NodeProbe, NodeSettings, OwnHealth,
   Rejoined, Reopened, ReopenOptions, ReplicatedEngine, RowComparison, ServerAddress, ServerIdentity, SyncPolicy,
 } from '@holdfast/domain';
+import { readScript } from '@holdfast/infra/scripts';
 import { DEFAULT_USER_PARAMETER, setDefaultUser } from './application-user.js';
 import { RedisBackups } from './backups.js';
-import { type Dialect, dialectOf } from './dialect.js';
+import { dialectOf } from './dialect.js';
 import { haveSameLibraries } from './functions.js';
 import { health, parseInfo, probe } from './info.js';
-import { EXPIRES_SOON_MS, FIELDS_EXPIRE, KEY_HASH } from './key-hash.js';
 import { FLAVOURS, LAYOUT, type RedisFlavour } from './layout.js';
 import { RedisMigrator } from './migration/migrator.js';
 import { findRival, hasMore } from './most-advanced.js';
@@ -164,27 +164,10 @@ export class RedisEngine implements ReplicatedEngine {
   }
 }
 
-const KEYS_AT_ONCE = 100;
-/** Hashing a key blocks the server. */
-const KEY_BYTES_MAX = 4 * 1024 ** 2;
 const ROUNDS = 3;
 const SKIPPED = 'skipped';
-
-/** Returns the cursor and the keys in hexadecimal: keys are bytes, and replies are read as text. */
-const SCAN = `
-  local found = redis.call('SCAN', ARGV[1], 'COUNT', ${KEYS_AT_ONCE})
-  for i, key in ipairs(found[2]) do found[2][i] = key:gsub('.', function(c) return string.format('%02x', c:byte()) end) end
-  return found`;
-
-/** A replica hides expired keys by its own clock, so a key that expires soon is skipped. */
-const hashScript = ({ expiry }: Dialect): string => `${KEY_HASH}
-  local key = KEYS[1]
-  local kind, ttl = redis.call('TYPE', key).ok, redis.call('PTTL', key)
-  if kind == 'none' then return kind end
-  local is_known = ({ string = 1, list = 1, set = 1, hash = 1, zset = 1, stream = 1 })[kind]
-  if not is_known or (ttl >= 0 and ttl < ${EXPIRES_SOON_MS}) or redis.call('MEMORY', 'USAGE', key) > ${KEY_BYTES_MAX} then return '${SKIPPED}' end
-  local value = hash(key, kind)
-  return value == '${FIELDS_EXPIRE}' and '${SKIPPED}' or string.format('%s %s %.0f', kind, value, ${expiry})`;
+const SCAN = readScript(import.meta.url, 'scripts/scan-keys.lua');
+const HASH_KEY = readScript(import.meta.url, 'scripts/hash-key.lua');
 
 interface Pair {
   readonly copy: Copy;
@@ -267,4 +250,4 @@ const compareKey = async ({ copy, primary, replica }: Pair, key: Buffer): Promis
 };
 
 const hashOf = ({ node }: Copy, session: Session, key: Buffer): Promise<unknown> =>
-  session.ask(dialectOf(node).readingEval, hashScript(dialectOf(node)), '1', key);
+  session.ask(dialectOf(node).readingEval, HASH_KEY, '1', key, String(dialectOf(node).hasExactExpiry), SKIPPED);

@@ -1,16 +1,16 @@
 import { execFileSync } from 'node:child_process';
-import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, utimesSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from '@jest/globals';
-import { LAYOUT, renderRole } from './layout.js';
+import { LAYOUT, NOBODY, renderRole, SINGLE_LOG } from './layout.js';
 import { STARTER } from './server.js';
 
 const CONFIG = 'masteruser "holdfast_replication:vk-1"\n';
 const PRIMARY = { 'server.conf': CONFIG, 'role.conf': renderRole({ role: 'primary' }), 'users.acl': 'user app on #aa\nuser holdfast_replication:vk-2 on #aa\n' };
 const THIS_BOOT = readFileSync('/proc/sys/kernel/random/boot_id', 'utf8');
 const KILLED = { ...PRIMARY, 'running.pid': '42\n', boot: 'another\n' };
-const CLOSED = '--replicaof 127.0.0.1 1 --replica-serve-stale-data no';
+const CLOSED = `--replicaof ${NOBODY.host} ${NOBODY.port} --replica-serve-stale-data no`;
 
 describe('the starter of a Valkey or Redis server', () => {
   let folder = '';
@@ -49,6 +49,14 @@ describe('the starter of a Valkey or Redis server', () => {
     expect(started({ ...KILLED, 'role.conf': renderRole({ role: 'fenced', position: 'a:1' }) })).toBe(`serves ${CLOSED}`);
   });
 
+  it("includes people's parameters, and notes the time of the last write", () => {
+    const log = `${LAYOUT.data}/${SINGLE_LOG}`;
+    expect(started({ ...PRIMARY, [LAYOUT.parameters]: '', [log]: '' })).toBe(`serves --include ${path(LAYOUT.parameters)}`);
+    utimesSync(path(log), 7, 7);
+    started(KILLED);
+    expect([LAYOUT.lastWrite, LAYOUT.closed].map((name) => statSync(path(name)).mtimeMs)).toEqual([7000, 7000]);
+  });
+
   it('closes no replica, and not one that became a replica', () => {
     const replica = { 'role.conf': renderRole({ role: 'replica', upstream: { host: '127.0.0.2', port: 6379 } }) };
     expect(started({ ...KILLED, ...replica })).toBe('serves');
@@ -66,6 +74,7 @@ describe('the starter of a Valkey or Redis server', () => {
 
   it('does not open one by itself once the machine was restarted: what its disk did not have is gone', () => {
     expect(started({ ...KILLED, [LAYOUT.closed]: '', [LAYOUT.opensByItself]: '' })).toBe(`serves ${CLOSED}`);
+    expect(existsSync(path(LAYOUT.opensByItself))).toBe(false);
   });
 
   it.each([

@@ -1,4 +1,5 @@
 import { CommandFailed, type EngineCredentials, type EngineNode } from '@holdfast/domain';
+import { readScript } from '@holdfast/infra/scripts';
 import { checkRestored } from '../kit/backup-workspace.js';
 import { CERTIFICATE_FILES } from '../kit/connection-checks.js';
 import { readIfThere } from '@holdfast/infra/machine-files';
@@ -8,7 +9,7 @@ import { withReplayRights } from './application-user.js';
 import { renderConfig, renderSync } from './configuration.js';
 import { dialectOf } from './dialect.js';
 import { readState, type ReplicationState } from './info.js';
-import { LAYOUT, NOBODY, pathOn, roleOf, saveRole, SERVICE, SINGLE_LOG, type Flavour, type Role } from './layout.js';
+import { LAYOUT, pathOn, roleOf, saveRole, SERVICE, type Flavour, type Role } from './layout.js';
 import { isConnectionProblem, messageOf, withSession } from './session.js';
 import { renderUsers, replicaUser } from './users.js';
 
@@ -18,6 +19,7 @@ const START_POLL_MS = 10;
 const TOOL_TIMEOUT_MS = 30_000;
 /** No client uses the server any more. */
 const KILL_AFTER_MS = 15_000;
+export const STARTER = readScript(import.meta.url, 'scripts/start-server.sh');
 
 /** The server of one node: its programs, files and service. */
 export class Server {
@@ -153,85 +155,3 @@ export class Server {
     return node.machine.serviceLog(SERVICE, LOG_TAIL_LINES);
   }
 }
-
-/**
- * A member of a sharded cluster is suspected after 5 s without a response (cluster-node-timeout); then the others agree, and a replica is elected,
- * which takes one to three seconds more. Twice that, for a busy machine.
- */
-const GIVEN_UP_SECONDS = 15;
-/** How long a closed primary waits for Holdfast, which checks its clusters every few seconds. */
-const HOLDFAST_DECIDES_SECONDS = 60;
-
-/**
- * Starts the server. Arguments: program, configuration. An unclean stop is handled on the node, so that this also works while Holdfast is
- * down (engines/src/redis/README.md).
- *
- * After a power failure a primary may be behind its replicas, which would discard their newer data on resynchronizing. A primary with replicas therefore
- * starts closed, serving neither clients nor replicas, until `reopenPrimary` opens it. If only the process died, the machine still has all that was written,
- * and the primary opens itself after a minute without Holdfast. A primary without replicas starts normally. In a sharded cluster, a primary waits after a
- * power failure until the other servers have replaced it.
- *
- * The server removes its pid file at the very end of a clean stop, so a leftover file indicates an unclean stop.
- */
-export const STARTER = `# Written by Holdfast.
-program=$1 config=$2
-cd "\${0%/*}" || exit 1
-
-is_primary() { grep -Eq '^# holdfast .*"role":"(primary|fenced)"' ${LAYOUT.role}; }
-
-has_replicas() {
-  replication=$(sed -n 's/^masteruser "\\([^":]*\\).*$/\\1/p' "$config")
-  [ -n "$replication" ] && grep -q "^user $replication:" ${LAYOUT.users}
-}
-
-# In a sharded cluster: this node serves a shard, and has a replica that is not held for failed.
-has_successor() {
-  own=$(sed -n 's/^\\([0-9a-f]*\\) [^ ]* myself,master .*$/\\1/p' ${LAYOUT.data}/nodes.conf 2> /dev/null)
-  [ -n "$own" ] && grep -q "^[0-9a-f]* [^ ]* slave $own " ${LAYOUT.data}/nodes.conf
-}
-
-close() {
-  touch -r ${LAYOUT.lastWrite} ${LAYOUT.closed}
-  sync -d ${LAYOUT.closed} .
-}
-
-# The server has this script's process number. A clean stop without the mark, and its machine starts it open.
-open_by_itself() {
-  sleep ${HOLDFAST_DECIDES_SECONDS}
-  mv ${LAYOUT.opensByItself} ${LAYOUT.opensByItself}.now 2> /dev/null || exit 0
-  rm -f ${LAYOUT.closed} ${LAYOUT.opensByItself}.now
-  echo 'holdfast: nobody reopened this primary; it opens with its own data, since the machine was not restarted'
-  kill -s TERM $$
-}
-
-# The server changes the time of its log when it truncates a partial command.
-last=$(ls -t ${LAYOUT.data}/appendonlydir/*.aof ${LAYOUT.data}/${SINGLE_LOG} 2> /dev/null | head -n 1)
-touch -r "\${last:-${LAYOUT.running}}" ${LAYOUT.lastWrite} 2> /dev/null || rm -f ${LAYOUT.lastWrite}
-
-read -r boot < /proc/sys/kernel/random/boot_id
-{ read -r last_boot < ${LAYOUT.boot}; } 2> /dev/null
-is_primary || rm -f ${LAYOUT.closed}
-[ "$boot" = "$last_boot" ] && [ -e ${LAYOUT.closed} ] || rm -f ${LAYOUT.opensByItself}
-if [ -e ${LAYOUT.running} ]; then
-  if is_primary && has_replicas; then
-    if [ ! -e ${LAYOUT.closed} ]; then
-      close
-      [ "$boot" != "$last_boot" ] || : > ${LAYOUT.opensByItself}
-    fi
-  elif [ "$boot" != "$last_boot" ] && has_successor; then
-    echo 'holdfast: the machine of this primary lost its power; it waits ${GIVEN_UP_SECONDS} s, until a replica has taken its shard over'
-    sleep ${GIVEN_UP_SECONDS}
-  fi
-fi
-echo "$boot" > ${LAYOUT.boot}
-: > ${LAYOUT.running}
-sync -d ${LAYOUT.boot} ${LAYOUT.running} .
-set -- "$program" "$config" --pidfile "$PWD/${LAYOUT.running}"
-if [ -e ${LAYOUT.parameters} ]; then set -- "$@" --include "$PWD/${LAYOUT.parameters}"; fi
-if [ -e ${LAYOUT.closed} ]; then
-  echo 'holdfast: this primary was not stopped cleanly, so its replicas may have newer data; it serves nobody until it is reopened'
-  set -- "$@" --replicaof ${NOBODY.host} ${NOBODY.port} --replica-serve-stale-data no
-  [ ! -e ${LAYOUT.opensByItself} ] || open_by_itself &
-fi
-exec "$@"
-`;

@@ -1,4 +1,5 @@
 import { CommandFailed, type InPlaceJob, type InPlaceUpgrader } from '@holdfast/domain';
+import { readScript } from '@holdfast/infra/scripts';
 import { fetchPrograms, newNode, UpgradeRefused } from '../../kit/in-place.js';
 import { type Flavour, pathOn } from '../layout.js';
 import { checkRestorePayloads } from '../restore-checks.js';
@@ -34,16 +35,7 @@ export const redisInPlace = ({ software, server }: Flavour): InPlaceUpgrader => 
 });
 
 const UNPACKED = 'upgrade-programs';
-
-/** Runs the unpacked server of its own name, with the libraries that came with it. Nothing is unpacked if that version is installed already. */
-const RUN_UNPACKED = `#!/bin/sh
-usr=\${0%/*}/usr
-[ -e "$usr/bin/\${0##*/}" ] || exec "/usr/bin/\${0##*/}" "$@"
-set -- "$usr/bin/\${0##*/}" "$@"
-libraries=$(printf '%s:' "$usr"/lib/*-linux-* "$usr"/../lib/*-linux-*)$usr/lib
-for loader in "$usr"/lib/*-linux-*/ld-linux-*; do [ ! -x "$loader" ] || exec "$loader" --library-path "$libraries" "$@"; done
-LD_LIBRARY_PATH=$libraries exec "$@"
-`;
+const RUN_UNPACKED = readScript(import.meta.url, 'unpacked-server.sh');
 
 /** The new server, without replacing the old one. */
 const newProgram = async ({ node, to }: InPlaceJob, software: string, server: string): Promise<string> => {

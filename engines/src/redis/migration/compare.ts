@@ -1,14 +1,14 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type MigrationComparison, type MigrationJob, MigrationRefused, type OnTables, type Side, type TableDifference, type TableProgress } from '@holdfast/domain';
-import { EXPIRES_SOON_MS, FIELDS_EXPIRE, KEY_HASH } from '../key-hash.js';
+import { readScript } from '@holdfast/infra/scripts';
 import { progressOf, waitUntilLevel } from './copy.js';
 import { grant } from './links.js';
 import type { Setting, Word } from './node-program.js';
 import { ask, askProgram, type Command, librariesOf, listIn, nodeServer, otherThan, type Reply, sourceServer, stateOf, textIn } from './sides.js';
 
 const KEYS_PER_SCAN = 3_000;
-/** A script blocks its server, so it gets few keys, and stops when it has read so many bytes. Larger keys are compared by type, length and expiry. */
-const [KEYS_PER_SCRIPT, BYTES_PER_SCRIPT] = [100, 4 * 1024 ** 2];
+/** A script blocks its server, so it gets few keys. */
+const KEYS_PER_SCRIPT = 100;
 /** A key that clients switch between two values looks unchanged by chance in one round of four. */
 const ROUNDS = 6;
 const CATCH_UP_MS = 60_000;
@@ -18,22 +18,9 @@ const KEYS_NAMED = 10;
 const DIFFERENCES_MAX = 1_000;
 
 const TYPES = `local types = {} for i, key in ipairs(KEYS) do types[i] = redis.call('TYPE', key).ok end return types`;
-
-/** Returns for each key `TYPE:LENGTH:EXPIRY HASH MILLISECONDS_LEFT`, or `later` for those that it has not read. */
-const DIGESTS = `${KEY_HASH}
-  local lengths = { string = 'STRLEN', list = 'LLEN', set = 'SCARD', hash = 'HLEN', zset = 'ZCARD', stream = 'XLEN' }
-  local digests, room = {}, ${BYTES_PER_SCRIPT}
-  for i, key in ipairs(KEYS) do
-    local kind = room > 0 and redis.call('TYPE', key).ok or 'later'
-    digests[i] = kind
-    if kind ~= 'none' and kind ~= 'later' then
-      local bytes = lengths[kind] and redis.call('MEMORY', 'USAGE', key) or math.huge
-      if bytes <= ${BYTES_PER_SCRIPT} then room = room - bytes end
-      digests[i] = string.format('%s:%.0f:%.0f %s %.0f', kind, lengths[kind] and redis.call(lengths[kind], key) or 0, redis.call('PEXPIRETIME', key),
-        bytes <= ${BYTES_PER_SCRIPT} and hash(key, kind) or 'unread', redis.call('PTTL', key))
-    end
-  end
-  return digests`;
+const DIGESTS = readScript(import.meta.url, 'scripts/digests.lua');
+/** As in key-hash.lua. */
+export const [FIELDS_EXPIRE, EXPIRES_SOON_MS] = ['expiring', 60_000];
 
 /** One database on both sides. Keys are in hexadecimal. */
 interface Database {

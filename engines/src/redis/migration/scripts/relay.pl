@@ -1,8 +1,6 @@
-/**
- * The mode `relay` of the program in node-program.ts. It serves one replica at a time: it answers the handshake, chooses an upstream, decides whether a
- * full copy may be made, and passes the stream on. Its log has lines of the form `SECONDS LEVEL TEXT`.
- */
-export const RELAY = String.raw`
+# The mode `relay` of node-program.pl. It serves one replica at a time: it answers the handshake, chooses an upstream, decides whether a
+# full copy may be made, and passes the stream on. Its log has lines of the form `SECONDS LEVEL TEXT`.
+
 my $said = '';
 sub note { my $line = "$_[0] " . harmless($_[1]); print time, " $line\n" if $line ne $said; $said = $line }
 sub info { my %info = demand(shift, 'INFO', 'default') =~ /^(\w+):(.*?)\r?$/mg; \%info }
@@ -215,4 +213,3 @@ sub mode_relay {
     pause(0.02) if $identity;
   }
 }
-`;
