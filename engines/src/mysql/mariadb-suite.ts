@@ -33,9 +33,9 @@ exec "$root/usr/bin/mariadb-install-db" "$@" --basedir="$root/usr"
 `;
 
 /** Options that tell an unpacked server where its own files are. Debian 13 renamed their folder. */
-export const serverOptions = (made: string): string => {
-  const share = `$root/usr/share/${existsSync(join(made, 'usr', 'share', 'mariadb', 'charsets')) ? 'mariadb' : 'mysql'}`;
-  return `--basedir="$root/usr" --lc-messages-dir="${share}" --character-sets-dir="${share}/charsets"`;
+export const serverOptions = (made: string): string[] => {
+  const share = `usr/share/${existsSync(join(made, 'usr', 'share', 'mariadb', 'charsets')) ? 'mariadb' : 'mysql'}`;
+  return ['--basedir=usr', `--lc-messages-dir=${share}`, `--character-sets-dir=${share}/charsets`];
 };
 
 export const isFromSuite = (folder: string): boolean => existsSync(join(folder, PROGRAMS));

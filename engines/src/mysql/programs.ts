@@ -113,7 +113,7 @@ const unpackUnstable = (folder: string, report: Report): Promise<void> =>
 
 /** Writes the wrapper scripts and verifies the version, which may have changed in the suite. */
 const finish = async (made: string, version: string, write: typeof writeStarter): Promise<void> => {
-  const server = await write(made, 'mysqld', 'usr/sbin/mysqld', `--basedir="$root/usr" ${await ownFiles(made)}`);
+  const server = await write(made, 'mysqld', 'usr/sbin/mysqld', await ownFiles(made));
   for (const client of ['mysql', 'mysqldump', 'mysqlbinlog']) await write(made, client, `usr/bin/${client}`);
   const { exitCode, text } = await runProgram([server, '--no-defaults', '--version'], { timeoutMs: ASK_MS });
   const found = exitCode === 0 ? mysqlVersionIn(text) : undefined;
@@ -122,11 +122,11 @@ const finish = async (made: string, version: string, write: typeof writeStarter)
 };
 
 /** Options that tell the server where its own files are, since it was not built for this folder. They come after --defaults-file. */
-const ownFiles = async (made: string): Promise<string> => {
+const ownFiles = async (made: string): Promise<string[]> => {
   const messages = (await readdir(join(made, 'usr', 'share'))).find((name) => existsSync(join(made, 'usr', 'share', name, 'charsets', 'Index.xml')));
   if (messages === undefined) throw new ToolInstallFailed('The unpacked MySQL has no error message file.');
-  const share = `$root/usr/share/${messages}`;
-  return `--lc-messages-dir="${share}" --character-sets-dir="${share}/charsets" --plugin-dir="$root/usr/lib/mysql/plugin"`;
+  const share = `usr/share/${messages}`;
+  return ['--basedir=usr', `--lc-messages-dir=${share}`, `--character-sets-dir=${share}/charsets`, '--plugin-dir=usr/lib/mysql/plugin'];
 };
 
 /** Taken from this computer's own package sources, whatever the release. */
@@ -188,9 +188,9 @@ const addClients = async (folder: string, report: Report): Promise<void> => {
 };
 
 /** Options that tell a program where its own files are, since it was not built for this folder. They come after --defaults-file. */
-const mariadbFiles = (made: string): Readonly<Record<string, string>> => ({
+const mariadbFiles = (made: string): Readonly<Record<string, string[]>> => ({
   mariadbd: serverOptions(made),
-  'mariadb-install-db': '--basedir="$root/usr"',
+  'mariadb-install-db': ['--basedir=usr'],
 });
 
 export const MYSQL_PROGRAMS: LocalPrograms = {

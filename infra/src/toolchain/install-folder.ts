@@ -2,9 +2,12 @@ import { existsSync, readdirSync } from 'node:fs';
 import { chmod, mkdir, mkdtemp, rename, rm, stat, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import type { AddOn, PinnedBuild } from '@holdfast/domain';
+import { readScript, withArguments } from '../scripts/index.js';
 import { readProgram, runProgram, runWithRetries, type Report } from './command.js';
 
 const CHMOD_MS = 60_000;
+const STARTER = readScript(import.meta.url, 'start-unpacked.sh');
+const PLACE_STARTER = readScript(import.meta.url, 'start-in-place.sh');
 
 /**
  * Installs a folder of programs atomically: fills a temporary folder, tests it, then renames it. If processes race, the first result is used.
@@ -41,68 +44,32 @@ const moveInPlace = async (made: string, folder: string, program: string, aside:
  * Writes `bin/NAME` into a folder of unpacked packages: it starts the program with the libraries that were unpacked with it,
  * wherever the folder is moved to. Returns its path.
  * @param program path of the program within the folder
- * @param options text after the caller's own arguments; `$root` is the folder
+ * @param paths options after the caller's own arguments, such as `--basedir=usr`, whose values are paths within the folder, without spaces
  */
-export const writeStarter = async (folder: string, name: string, program: string, options = ''): Promise<string> => {
-  const starter = join(folder, 'bin', name);
-  await mkdir(join(folder, 'bin'), { recursive: true });
-  await writeFile(starter, STARTER.replace('PROGRAM', () => `${program}" "$@"${options === '' ? '' : ` ${options}`}`));
-  await chmod(starter, 0o755);
-  return starter;
-};
+export const writeStarter = (folder: string, name: string, program: string, paths: readonly string[] = []): Promise<string> =>
+  writeProgram(join(folder, 'bin', name), withArguments(STARTER, ['system-loader', program, paths.join(' ')]));
 
 /**
  * As `writeStarter`, for packages of another release than this computer's, which came with a C library of their own: it starts the
  * program through the loader among them. Nothing of this is left in the environment of what the program starts itself.
  */
-export const writeStarterWithLoader = async (folder: string, name: string, program: string, options = ''): Promise<string> => {
-  const starter = join(folder, 'bin', name);
-  await mkdir(join(folder, 'bin'), { recursive: true });
-  await writeFile(starter, LOADER_STARTER.replace('PROGRAM', () => `${program}" "$@"${options === '' ? '' : ` ${options}`}`));
-  await chmod(starter, 0o755);
-  return starter;
-};
+export const writeStarterWithLoader = (folder: string, name: string, program: string, paths: readonly string[] = []): Promise<string> =>
+  writeProgram(join(folder, 'bin', name), withArguments(STARTER, ['own-loader', program, paths.join(' ')]));
 
 /**
  * Like `writeStarterWithLoader`, for programs that locate their files by their own path. The program must have been moved to the sibling
  * folder `programs`. The wrapper takes its place, and passes the original path as argv[0].
  * @param place path within the folder, such as `usr/lib/postgresql/17/bin/postgres`
  */
-export const writeStarterInPlace = async (folder: string, place: string): Promise<void> => {
-  const above = '../'.repeat(dirname(place).split('/').length);
-  await mkdir(dirname(join(folder, place)), { recursive: true });
-  await writeFile(join(folder, place), PLACE_STARTER.replace('ABOVE', () => above));
-  await chmod(join(folder, place), 0o755);
+export const writeStarterInPlace = (folder: string, place: string): Promise<string> =>
+  writeProgram(join(folder, place), withArguments(PLACE_STARTER, ['../'.repeat(dirname(place).split('/').length)]));
+
+const writeProgram = async (path: string, text: string): Promise<string> => {
+  await mkdir(dirname(path), { recursive: true });
+  await writeFile(path, text);
+  await chmod(path, 0o755);
+  return path;
 };
-
-const PLACE_STARTER = `#!/bin/sh
-self=$(readlink -f "$0")
-here=$(dirname "$self")
-for folder in "$here"/ABOVEusr/lib/*-linux-*; do libraries=$folder; done
-for file in "$libraries"/ld-linux-*.so.*; do loader=$file; done
-exec "$loader" --argv0 "$self" --library-path "$libraries" "$here/../programs/$(basename "$self")" "$@"
-`;
-
-/** Starts no process unless it must: some programs run for every log segment. */
-const FIND_ROOT = `self=$0
-case $self in /*/bin/*) [ ! -L "$self" ] && [ ! -L "\${self%/*}" ] ;; *) false ;; esac || self=$(readlink -f "$0")
-root=\${self%/*/*}`;
-
-const LOADER_STARTER = `#!/bin/sh
-${FIND_ROOT}
-for folder in "$root"/usr/lib/*-linux-*; do libraries=$folder; done
-for file in "$libraries"/ld-linux-*.so.*; do loader=$file; done
-exec "$loader" --library-path "$libraries" "$root/PROGRAM
-`;
-
-const STARTER = `#!/bin/sh
-${FIND_ROOT}
-for folder in "$root"/usr/lib/*-linux-* "$root"/lib/*-linux-*; do
-  [ -d "$folder" ] && LD_LIBRARY_PATH="$folder\${LD_LIBRARY_PATH:+:$LD_LIBRARY_PATH}"
-done
-export LD_LIBRARY_PATH
-exec "$root/PROGRAM
-`;
 
 /** A set of programs in the version that a request names: a major for databases, major and minor for HAProxy. */
 export interface InstalledSoftware {
