@@ -3,6 +3,7 @@ import { basename, delimiter, dirname, isAbsolute, join, relative } from 'node:p
 import { fileURLToPath } from 'node:url';
 import { withCommandName, withCommandNameIn } from '@holdfast/domain/grammar';
 import { isInstalledPackage } from '@holdfast/infra/configuration';
+import { quoteForShell } from '@holdfast/infra/scripts';
 
 /** How this process was started. */
 export interface Call {
@@ -29,7 +30,7 @@ export const nameOfCall = ({ script, cwd, env }: Call): string => {
   return quoted(fromHere.startsWith('..') || dirname(cwd) === cwd ? script : `./${fromHere}`);
 };
 
-const quoted = (word: string): string => (/^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", `'\\''`)}'`);
+const quoted = (word: string): string => (/^[\w@%+=:,./-]+$/.test(word) ? word : quoteForShell([word]));
 
 /** The fields in which people write what they like. */
 const FREE_TEXT = new Set(['reason', 'note', 'comment', 'query', 'statement', 'value']);
