@@ -301,12 +301,12 @@ const folderOf = (era: number): string => (era === 0 ? 'log/' : `log/era-${era}/
 /** Turns a name as drivers see it into the stored one. */
 export const inEra = (name: string, era: number): string => (era === 0 ? name : name.replace('log/', folderOf(era)));
 
-const programOf = (era: number): string => `#!/bin/bash
-# Written by Holdfast. Runs the repository's program with ${folderOf(era)} in place of log/.
-set -o pipefail
-command=("\${0%-era-*}" "$1" "${folderOf(era)}\${2#log/}" "\${@:3}")
+/** Stored as PROGRAM-era-NUMBER. Runs the repository's program with that era's folder in place of `log/`. */
+const ERA_PROGRAM = `#!/bin/bash
+set -o pipefail; folder=log/era-\${0##*-era-}/
+command=("\${0%-era-*}" "$1" "$folder\${2#log/}" "\${@:3}")
 [ "$1" = list ] || exec "\${command[@]}"
-"\${command[@]}" | sed 's,^${folderOf(era)},log/,'
+"\${command[@]}" | sed "s,^$folder,log/,"
 `;
 
 /** As `attach`, with a program that reads and writes the log of this era. */
@@ -315,7 +315,7 @@ export const attachEra = async (repository: BackupRepository, machine: Machine, 
   const attached = list === undefined ? own : { program: own.program, listPage: list, put: own.put.bind(own), get: own.get.bind(own) };
   if (era === 0) return attached;
   const program = `${attached.program}-era-${era}`;
-  if (!(await machine.fileExists(program))) await machine.writeFile(program, programOf(era), { mode: 0o700 });
+  if (!(await machine.fileExists(program))) await machine.writeFile(program, ERA_PROGRAM, { mode: 0o700 });
   const listPage: AttachedRepository['listPage'] = async (prefix, { after, skip, limit }) => {
     const stored = { after: after && inEra(after, era), skip: skip.map(({ from, to }) => ({ from: inEra(from, era), to: inEra(to, era) })), limit };
     return (await attached.listPage(inEra(prefix, era), stored)).map((name) => name.replace(folderOf(era), 'log/'));
