@@ -141,6 +141,34 @@ describe('an upgrade in place from Redis 7', () => {
   );
 
   it(
+    'is tried undisturbed by an earlier attempt that cleans up late',
+    async () => {
+      const attempt = async (fencingToken: number, whileServing: () => Promise<unknown>): Promise<unknown> => {
+        const machine = await scene.local.provider.get(job.node.machine.id, { fencingToken });
+        const ask = machine.exchange.bind(machine);
+        machine.exchange = async (socket, text, timeoutMs) => {
+          if (text.includes('SETUSER')) await whileServing();
+          return ask(socket, text, timeoutMs);
+        };
+        return upgrader.prepare({ ...job, node: { ...job.node, machine } });
+      };
+      const [paused, resumed] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+      const earlier = attempt(1, () => {
+        paused.resolve();
+        return resumed.promise;
+      }).catch((error: unknown) => error);
+      await Promise.race([paused.promise, earlier]);
+      const later = attempt(2, () => {
+        resumed.resolve();
+        return earlier;
+      });
+      expect(await later.finally(resumed.resolve)).toBeUndefined();
+      expect(await earlier).toMatchObject({ name: 'StaleFencingToken' });
+    },
+    TEST_MS,
+  );
+
+  it(
     'keeps every command and the value of every setting, and forbids the dangerous commands of the new version',
     async () => {
       const { node } = job;
