@@ -67,14 +67,10 @@ const COPIES: Readonly<Record<Design['copies'], CopyTraits>> = {
 /** What the rest of the code may ask about a topology. */
 export interface TopologyTraits extends Design, WriterTraits, CopyTraits {
   readonly name: Topology;
-  readonly hasShards: boolean;
 }
 
 export const TOPOLOGIES = Object.fromEntries(
-  Object.entries(DESIGNS).map(([name, design]) => [
-    name,
-    { name, ...design, ...WRITERS[design.writers], ...COPIES[design.copies], hasShards: name === 'slots' },
-  ]),
+  Object.entries(DESIGNS).map(([name, design]) => [name, { name, ...design, ...WRITERS[design.writers], ...COPIES[design.copies] }]),
 ) as Readonly<Record<Topology, TopologyTraits>>;
 
 const TOPOLOGY_OF_MODE: Readonly<Record<ClusterMode, Topology>> = {
@@ -100,9 +96,6 @@ export const isSingleNode = ({ mode }: Pick<EngineAndMode, 'mode'>): boolean => 
 
 /** Reports whether the cluster has replicas of which Holdfast promotes one when the primary is lost. */
 export const hasManagedFailover = (cluster: EngineAndMode): boolean => topologyOf(cluster).failoverBy === 'holdfast' && !isSingleNode(cluster);
-
-/** Reports whether the servers elect their leaders and move data by themselves. See docs/explanation/peers.md. */
-export const hasPeers = ({ engine }: EngineAndMode): boolean => TOPOLOGY_OF_ENGINE.has(engine);
 
 export const hasShardOnEachNode = (cluster: EngineAndMode): boolean => cluster.mode === 'sharded' && !topologyOf(cluster).hasShardPrimaries;
 

@@ -152,6 +152,6 @@ it('asks for hosts that can load the data of the primary or the backup, except f
   const [spec, cluster] = [{ id: 'base', traits: { oldestReaderOf: String } }, existing(...servingCluster())];
   expect(scopeOfAddition(spec, cluster, {}).loads).toMatchObject({ software: 'base', from: { machineIds: [node(1).nodeId] } });
   expect(scopeOfAddition(spec, cluster, { version: '99' }).loads).toBeUndefined();
-  const backup = { shape: { version: '8' }, parts: [{ serverVersion: '8.6.1' }, {}] } as never;
+  const backup = { shape: { mode: 'single', version: '8' }, parts: [{ serverVersion: '8.6.1' }, {}] } as never;
   expect(scopeOfRestore(spec, backup).loads).toMatchObject({ version: '8', from: { versions: ['8.6.1'] } });
 });
