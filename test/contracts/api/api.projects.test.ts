@@ -211,22 +211,20 @@ describe('two projects', () => {
 });
 
 describe('the roles', () => {
-  /** The table in the documentation is what people have reviewed, so the expectations come from there. */
-  const documented = Object.fromEntries(
-    [...readFileSync(joinPath(repository, 'docs/how-to/manage-users.md'), 'utf8').matchAll(/^\| \*\*(\w+)\*\* \|.*\| (.*) \|$/gm)].map(([, role = '', cell = '']) => [role, [...cell.matchAll(/`(.+?)`/g)].map(([, name = '']) => name)]),
-  );
+  /** Not derived from the code, so that no role gains a permission by accident. */
+  const expected: Record<string, string[]> = JSON.parse(readFileSync(joinPath(repository, 'test/contracts/api/expected-roles.json'), 'utf8'));
   const callers: Record<string, Headers> = {};
   beforeAll(async () => {
     await api.post('/projects', { name: 'roles' });
     for (const role of ROLES) callers[role] = await join(api, 'roles', role, role);
   });
 
-  it('have the permissions that docs/how-to/manage-users.md lists', () => {
-    expect(documented).toEqual(Object.fromEntries(Object.entries(LOWEST_ROLES).map(([role, permissions]) => [role, permissions.toSorted()])));
+  it('have the permissions that expected-roles.json lists', () => {
+    expect(expected).toEqual(Object.fromEntries(Object.entries(LOWEST_ROLES).map(([role, permissions]) => [role, permissions.toSorted()])));
   });
 
   it.each(ROUTES.filter(([route]) => route !== 'GET /v1/events' && !SIGN_OUTS.includes(route)))('that may use %s are those with %s', async (route, permission) => {
-    const lowest = permission === 'signed-in' ? 0 : ROLES.findIndex((role) => documented[role]?.includes(permission));
+    const lowest = permission === 'signed-in' ? 0 : ROLES.findIndex((role) => expected[role]?.includes(permission));
     const refused: string[] = [];
     for (const role of ROLES) {
       const before = await api.factCount();
