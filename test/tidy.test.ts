@@ -43,17 +43,15 @@ describe('an operation', () => {
   const names = OPERATIONS.map(({ name }) => name);
   const runbooks = files.map(({ path }) => /^workflows\/src\/operations\/(?!shared|comparison)[a-z]+\/([a-z-]+)\./.exec(path)?.[1] ?? '');
 
-  const sections = pages.filter(({ path }) => /^docs\/reference\/operations\/[a-z-]+\.md$/.test(path)).flatMap(({ text }) => text.match(/(?<=^## )[a-z-]+$/gm) ?? []);
+  const guides = pages.filter(({ path }) => path.startsWith('docs/how-to/')).flatMap(({ text }) => text.split('\n'));
 
-  it.each(names)('%s is a file, and a section of the reference', (name) => {
-    expect([runbooks.includes(name), sections.includes(name)]).toEqual([true, true]);
+  it.each(OPERATIONS)('$name is a file, and a guide shows its command', ({ name, command, flag = '' }) => {
+    const words = command.replace(/ [<[].*/, '');
+    expect([runbooks.includes(name), guides.some((line) => line.includes(words) && line.includes(flag))]).toEqual([true, true]);
   });
   it.each(names)('%s is nothing more: no other layer knows its name', (name) => {
     const known = typescript.filter(({ path, text }) => production.some((file) => file.path === path) && !path.startsWith('workflows/src/') && new RegExp(`['"\`/]${name}['"\`]`).test(text));
     expect(known.map(({ path }) => path).filter((path) => !KNOWS_OPERATIONS.includes(path) && path !== CALLS_ROUTES)).toEqual([]);
-  });
-  it('has a section only where it exists', () => {
-    expect(sections.filter((section) => !names.includes(section))).toEqual([]);
   });
   it('stands in the list of operations', () => {
     expect([...new Set(runbooks)].filter((name) => name !== '' && !names.includes(name))).toEqual([]);
