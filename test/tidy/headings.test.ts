@@ -27,3 +27,11 @@ it('pages link only to headings that are there', () => {
   expect(links.length).toBeGreaterThan(0);
   expect(links.filter(({ page, anchor }) => !isThere(page) || !anchorsOf(page).includes(anchor))).toEqual([]);
 });
+
+it('messages and comments name only pages and headings that are there', () => {
+  const named = repositoryFiles()
+    .filter(({ path }) => !path.endsWith('.md'))
+    .flatMap(({ path, text }) => [...text.matchAll(/\b(docs\/[\w./-]+\.md)(?:#([\w-]+))?/g)].map(([, page = '', anchor]) => ({ from: path, page, anchor })));
+  expect(named.length).toBeGreaterThan(0);
+  expect(named.filter(({ page, anchor }) => !isThere(page) || (anchor !== undefined && !anchorsOf(page).includes(anchor)))).toEqual([]);
+});
