@@ -40,7 +40,8 @@ const takeSnapshot = async (job: Parameters<EngineBackups['take']>[0], streamedB
   const { machine } = node;
   const columns = await repository.put(`${prefix}columns.tar`, marked(node, ['sh', '-c', STREAM_FILES]), expecting(job, streamedBytes));
   await machine.writeFile(CLIENT_OPTIONS, renderClientOptions(backupLogin(credentials), LAYOUT.socket), { mode: 0o600 });
-  const [lockedAt = NaN, dataBytes = NaN] = numbersIn(await runScript(job, 'copy-under-lock', COPY_UNDER_LOCK, await programsOf(node)));
+  const output = await runScript(job, 'copy-under-lock', COPY_UNDER_LOCK, await programsOf(node), CLIENT_OPTIONS, LAYOUT.socket);
+  const [lockedAt = NaN, dataBytes = NaN] = numbersIn(output);
   const pack = marked(node, ['tar', '-b', '256', '--sparse', '-cf', '-', '-C', WORKSPACE_DATA, '.']);
   const changes = await repository.put(`${prefix}changes.tar`, pack, expecting(job, await sizeOnDisk(machine, WORKSPACE_DATA)));
   const details = { engine: `${SOFTWARE} ${node.engineVersion}` };

@@ -1,9 +1,11 @@
 import { spawnSync } from 'node:child_process';
 import { mkdtempSync, readdirSync, readFileSync, rmSync, utimesSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { LOAD_EXTENT_MAP } from './extent-map.js';
+import { dirname, join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { readScript } from '@holdfast/infra/scripts';
 
+const LOAD_EXTENT_MAP = readScript(import.meta.url, 'scripts/load-extent-map.sh');
 const ENTRY = '\x01\0\0\0d';
 
 let folder: string;
@@ -18,7 +20,10 @@ const snapshot = (suffix: string, atSecond: number): void => {
   for (const part of ['em', 'vbbm', 'vss']) write(`BRM_saves${suffix}_${part}`, `${part} of ${atSecond}`, atSecond);
 };
 const prepare = (loaderStatus = 0) =>
-  spawnSync('bash', ['-c', `load_brm() { return ${loaderStatus}; }\n${LOAD_EXTENT_MAP}`, 'bash', folder], { encoding: 'utf8' });
+  spawnSync('bash', ['-c', `load_brm() { return ${loaderStatus}; }\n${LOAD_EXTENT_MAP}`, 'bash', folder], {
+    cwd: dirname(fileURLToPath(import.meta.url)),
+    encoding: 'utf8',
+  });
 const read = (name: string): string => readFileSync(join(folder, name), 'latin1');
 
 it.each([

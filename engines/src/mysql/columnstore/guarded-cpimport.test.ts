@@ -2,8 +2,9 @@ import { spawnSync } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { GUARDED_CPIMPORT } from './guarded-cpimport.js';
+import { readScript } from '@holdfast/infra/scripts';
 
+const GUARDED_CPIMPORT = readScript(import.meta.url, 'scripts/guarded-cpimport.sh');
 const programs = mkdtempSync(join(tmpdir(), 'cpimport-'));
 beforeAll(() => ['cpimport', 'logger'].forEach((name) => writeFileSync(join(programs, name), '#!/bin/sh\n', { mode: 0o755 })));
 afterAll(() => rmSync(programs, { recursive: true }));

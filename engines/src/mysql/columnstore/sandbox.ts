@@ -6,13 +6,13 @@ import { renderClientOptions } from './accounts.js';
 import { writeConfiguration } from './configuration.js';
 import { LAYOUT, TOOL_TIMEOUT_MS } from './layout.js';
 import { prepareCommand, programsOf } from './server.js';
-import { STILL_LOCKED } from './supervisor.js';
 
 /** An estimate for the sandbox's eight processes with the caches below. */
 export const SANDBOX_MEMORY_BYTES = 768 * 1024 ** 2;
 const SMALL_CACHES = { block_cache_size: '64M', total_um_memory: '256M', innodb_buffer_pool_size: '64M' };
 /** Matches by the start of a line, because other errors quote tables, and a table's name could contain these words. */
 const DAMAGE = /^holdfast: the extent map of ColumnStore is missing|^PrimProc\[\d+\]: .* Error (?:decompressing|reading compression header)/;
+export const STILL_LOCKED = 'holdfast: a bulk load that a crash has interrupted could not be rolled back, so its table stays locked. Restore a backup.';
 
 /**
  * Prints a query for each table. ColumnStore reads only the columns that a query names, and the texts of a column only for a function.

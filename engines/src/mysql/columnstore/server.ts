@@ -1,22 +1,19 @@
 import { CommandFailed, type Command, type EngineNode } from '@holdfast/domain';
+import { readScript } from '@holdfast/infra/scripts';
 import { LOG_TAIL_LINES, StopTimedOut, WrongNodeState } from '../../kit/node-errors.js';
 import { adminPortOf } from '../layout.js';
-import { LOAD_EXTENT_MAP, PROTECT_EXTENT_MAP, SAVE_EXTENT_MAP } from './extent-map.js';
-import { GUARDED_CPIMPORT } from './guarded-cpimport.js';
 import { LAYOUT, SERVICE, SOFTWARE, TOOL_TIMEOUT_MS } from './layout.js';
-import { ISOLATION, STARTER } from './starter.js';
-import { SUPERVISOR } from './supervisor.js';
 
 const STOP_MS = 120_000;
 const AFTER_SLOW_STOP = 'It will then restart by itself. Wait for its rollbacks to end, and try again.';
-const SCRIPTS = {
-  start: STARTER,
-  supervise: SUPERVISOR,
-  'load-extent-map': LOAD_EXTENT_MAP,
-  'protect-extent-map': PROTECT_EXTENT_MAP,
-  'save-extent-map': SAVE_EXTENT_MAP,
-  'bin/cpimport': GUARDED_CPIMPORT,
-};
+const read = (file: string): string => readScript(import.meta.url, `scripts/${file}`);
+const TRY_ISOLATION = read('try-isolation.sh');
+/** By their names on the node. The server may restart at any time, so the Perl programs are written before the scripts that run them. */
+const SCRIPTS = [
+  ['bind-ports.pl', 'listen.pl', 'print-warnings.pl', 'trim-journal.pl'].map((name) => [name, read(name)] as const),
+  ['start', 'supervise', 'load-extent-map', 'protect-extent-map', 'save-extent-map'].map((name) => [name, read(`${name}.sh`)] as const),
+  [['bin/cpimport', read('guarded-cpimport.sh')] as const],
+];
 
 export const programsOf = async ({ machine, engineVersion }: EngineNode): Promise<string> =>
   (await machine.ensureSoftware(SOFTWARE, engineVersion)).binDirectory;
@@ -25,7 +22,7 @@ export const install = async (node: EngineNode): Promise<void> => {
   const programs = await programsOf(node);
   if (!(await node.machine.fileExists(`${programs}/mariadb-backup`)))
     throw new WrongNodeState(node.name, `ColumnStore could not be backed up, because ${programs} lacks mariadb-backup. Install that package.`);
-  const { exitCode, stderr } = await node.machine.exec({ argv: ['sh', '-c', `bwrap ${ISOLATION.join(' ')} true`], timeoutMs: TOOL_TIMEOUT_MS });
+  const { exitCode, stderr } = await node.machine.exec({ argv: ['bash', '-c', TRY_ISOLATION], timeoutMs: TOOL_TIMEOUT_MS });
   if (exitCode === 0) return;
   const advice = 'Install bubblewrap, and allow unprivileged user namespaces on the machine.';
   throw new WrongNodeState(
@@ -39,7 +36,7 @@ export const install = async (node: EngineNode): Promise<void> => {
 export const prepareCommand = async (node: EngineNode, root: string): Promise<Command['argv']> => {
   const folder = `${root}/${LAYOUT.scripts}`;
   await node.machine.run({ argv: ['mkdir', '-p', `${folder}/bin`], timeoutMs: TOOL_TIMEOUT_MS });
-  await Promise.all(Object.entries(SCRIPTS).map(([name, text]) => node.machine.writeFile(`${folder}/${name}`, text, { mode: 0o700 })));
+  for (const files of SCRIPTS) await Promise.all(files.map(([name, text]) => node.machine.writeFile(`${folder}/${name}`, text, { mode: 0o700 })));
   return ['bash', `${folder}/start`, root, await programsOf(node)];
 };
 

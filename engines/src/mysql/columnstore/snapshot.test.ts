@@ -2,9 +2,11 @@ import { spawnSync } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { readScript } from '@holdfast/infra/scripts';
 import { WORKSPACE, WORKSPACE_DATA } from '../../kit/backup-workspace.js';
-import { COPY_CHANGES, INCOMPLETE, MATCH_CONTENTS, NOTE_FILES, STREAM_FILES, UNPACK } from './snapshot.js';
+import { INCOMPLETE, MATCH_CONTENTS, NOTE_FILES, STREAM_FILES, UNPACK } from './snapshot.js';
 
+const COPY_CHANGES = readScript(import.meta.url, 'scripts/copy-changes.sh');
 let cwd: string;
 const tryBash = (script: string) => spawnSync('bash', ['-ec', script], { cwd, encoding: 'utf8' });
 const bash = (script: string): string => {

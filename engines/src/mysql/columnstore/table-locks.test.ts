@@ -3,10 +3,12 @@ import { execFileSync, spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { expect, it } from '@jest/globals';
+import { readScript } from '@holdfast/infra/scripts';
 import { COLUMNSTORE_DRIVERS } from './driver.js';
 import { LAYOUT } from './layout.js';
-import { SUPERVISOR } from './supervisor.js';
-import { NOTE_OLD_LOCKS } from './table-locks.js';
+
+const SUPERVISOR = readScript(import.meta.url, 'scripts/supervise.sh');
+const NOTE_OLD_LOCKS = readScript(import.meta.url, 'scripts/table-locks.sh');
 
 it.each([
   ['one lock for over an hour', '7 7 7', 1],
