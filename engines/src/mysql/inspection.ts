@@ -1,5 +1,6 @@
 // Read-only servers beside the node's own: on kept data, and on a backup.
 import type { BackupInspector, Inspection } from '@holdfast/domain';
+import { readScript } from '@holdfast/infra/scripts';
 import { escape } from 'mysql2';
 import { backupInspector, LARGE_ROWS } from '../kit/backup-inspection.js';
 import { backupFor, inResumedWorkspace, runFor, stopSandbox, WORKSPACE, WORKSPACE_DATA } from '../kit/backup-workspace.js';
@@ -150,36 +151,8 @@ async function* pagesOf(ask: Ask, file: string): AsyncGenerator<readonly Row[]> 
   }
 }
 
-/** Reads a decoded binary log. A transaction has the time by which the sandbox replays it. Of a statement only the first words and one name are printed. */
-const FIND_MOMENTS = String.raw`sub finish {
-  print join("\t", $at, "a change of $rows rows", splice(@{[sort keys %tables]}, 0, 10)), "\n" if $rows >= ${LARGE_ROWS};
-  ($rows, %tables) = (0);
-}
-while (<STDIN>) {
-  if (/^### (?:UPDATE|DELETE FROM) (.{1,140})/) { $rows++; $tables{$1 =~ tr/\x60\t//dr} = 1 }
-  elsif (my @time = /^#(\d\d)(\d\d)(\d\d) +(\d+):(\d\d):(\d\d) server id .*\tGTID\s/) {
-    finish();
-    my $ms = 0;
-    if (/original_committed_timestamp=(\d+)(\d{3})\d{3}/) { $ms = $2; @time = reverse((gmtime $1)[0 .. 5]); $time[0] -= 100; $time[1]++ }
-    $at = sprintf('20%02d-%02d-%02dT%02d:%02d:%02d.%03dZ', @time, $ms);
-  }
-  next if /^\s*(?:#|--|$)/;
-  if ($begins && m{^\s*(?:/[*].*?[*]/\s*)*(DROP\s+(?:TABLE|DATABASE|SCHEMA)|TRUNCATE|ALTER\s+TABLE)\b\s*(?:TABLE\s+)?(?:IF\s+EXISTS\s+)?((?:\x60[^\x60\t]{1,64}\x60|[\w.]){0,140})}i) {
-    my ($verb, $name) = (uc $1, $2);
-    print join("\t", $at, $verb =~ s/\s+/ /r =~ s/DROP TABLE/DROP/r, $name =~ tr/\x60//dr || ()), "\n";
-  }
-  $begins = m{/[*]![*]/;$};
-}
-finish();`;
-
-const SEARCH = `set -eo pipefail
-repository=$1 decoder=$2 script=$3 file=$4
-shift 4
-for name; do
-  "$repository" pull "$name" "$file"
-  TZ=UTC nice "$decoder" --no-defaults --verbose --base64-output=decode-rows "$file" 2> /dev/null | nice perl -e "$script" || { echo "$name cannot be decoded." >&2; exit 1; }
-  rm "$file"
-done`;
+const FIND_MOMENTS = readScript(import.meta.url, 'scripts/find-moments.pl');
+const SEARCH = readScript(import.meta.url, 'scripts/search-log.sh');
 
 export const inspectorOfBackups = (server: Server): BackupInspector =>
   backupInspector({
@@ -192,7 +165,10 @@ export const inspectorOfBackups = (server: Server): BackupInspector =>
       return { branch: String(timeline), segments, steps: await new Sandbox(server, job).plan(names) };
     },
     search: async (job, segments) =>
-      runFor(job, ['bash', '-c', SEARCH, 'bash', job.repository.program, await new Sandbox(server, job).decoder(), FIND_MOMENTS, pathOn(job.node, `${WORKSPACE}/searched`), ...segments.map(({ name }) => name)]),
+      runFor(job, [
+        'bash', '-c', SEARCH, 'bash', job.repository.program, await new Sandbox(server, job).decoder(), FIND_MOMENTS, String(LARGE_ROWS),
+        pathOn(job.node, `${WORKSPACE}/searched`), ...segments.map(({ name }) => name),
+      ]),
     unpack: (job) => new Sandbox(server, job).unpack(),
     replay: async (job, { steps }, position) => {
       const sandbox = new Sandbox(server, job);

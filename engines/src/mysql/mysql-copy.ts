@@ -1,4 +1,5 @@
 import type { EngineCredentials, EngineNode } from '@holdfast/domain';
+import { readScript } from '@holdfast/infra/scripts';
 import { escape } from 'mysql2';
 import { CERTIFICATE_FILES } from '../kit/connection-checks.js';
 import { peerOf } from '../kit/members.js';
@@ -21,32 +22,7 @@ const FILES = { waiting: `${LAYOUT.scratch}/waiting`, options: `${LAYOUT.scratch
 /** Exists if the clone must be completed. */
 const INCOMPLETE = `${LAYOUT.scratch}/incomplete`;
 
-/**
- * Starts the temporary server, runs CLONE, and kills the server. An upstream serves one clone at a time, so others wait.
- * Arguments: server, client, options file, statements file, data directory, folder.
- */
-const RECEIVE = `server=$1 client=$2 options=$3 statements=$4 data=$5 folder=$6
-receive() {
-  rm -rf "$data"
-  "$server" --defaults-file="$options" &
-  pid=$!
-  until "$client" --defaults-file="$options" --execute='DO 0' 2>/dev/null; do
-    kill -0 $pid 2>/dev/null || { echo 'The receiving server ended.' >&2; return 1; }
-    sleep 0.1
-  done
-  while :; do
-    answer=$("$client" --defaults-file="$options" < "$statements" 2>&1)
-    result=$?
-    case $result$answer in
-      0*) break ;;
-      *'concurrent clone operations'*) : > "$folder/waiting"; sleep 0.5 ;;
-      *) echo "$answer" >&2; break ;;
-    esac
-  done
-  kill -KILL $pid
-  return $result
-}
-receive`;
+const RECEIVE = readScript(import.meta.url, 'scripts/receive-clone.sh');
 
 /**
  * Copies with the CLONE plugin (https://dev.mysql.com/doc/refman/9.7/en/clone-plugin-remote.html). A temporary server without networking clones
@@ -103,7 +79,7 @@ const begin = async ({ server, node, upstream, credentials, signal }: Copying, d
   await machine.writeFile(FILES.statements, (await adoptCollation(dialect, upstream, credentials)) + clone, { mode: 0o600 });
   if (isIncomplete) await machine.writeFile(INCOMPLETE, '');
   signal.throwIfAborted();
-  const argv = ['sh', '-c', RECEIVE, 'sh', mysqld, await server.program(node, 'mysql'), pathOn(node, FILES.options), FILES.statements, data, scratch] as const;
+  const argv = ['sh', '-c', RECEIVE, 'sh', mysqld, await server.program(node, 'mysql'), pathOn(node, FILES.options), FILES.statements, data, FILES.waiting] as const;
   await startJob(machine, { name: COPY_SERVICE, key: orderOf(upstream), begin: () => ({ argv }) });
 };
 

@@ -6,6 +6,7 @@ import { createHash, randomBytes } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { CommandFailed, type EngineNode } from '@holdfast/domain';
 import { type JobId, JobLost, lookAtJob, removeJob, requireSuccess, startJob, waitForJob } from '@holdfast/infra/node-jobs';
+import { readScript } from '@holdfast/infra/scripts';
 import { STALL_MS, whileWriting } from '@holdfast/infra/waiting';
 import { peerOf } from '../kit/members.js';
 import { ReplicaNotReady } from '../kit/node-errors.js';
@@ -15,51 +16,9 @@ import { LAYOUT } from './layout.js';
 
 const TOOL_TIMEOUT_MS = 60_000;
 const DISCARD_MS = 3_000;
-const RECEIVER_IDLE_SECONDS = 600;
-/** Short, because a sender may hold locks on the upstream. */
-const SENDER_IDLE_SECONDS = 120;
 
-/** Runs a command with the connection as its input. Probes connect too, so it waits for the token. Arguments: host, port, command. */
-const ACCEPT = String.raw`use IO::Socket::IP; use IO::Select; use Socket qw(SO_RCVTIMEO);
-my ($host, $port, $token) = (shift, shift, delete $ENV{token});
-my $listener = IO::Socket::IP->new(LocalHost => $host, LocalPort => $port, Listen => 64, ReuseAddr => 1) or die "Cannot listen on $host:$port: $@\n";
-$listener->blocking(0);
-my ($all, $deadline, %peers) = (IO::Select->new($listener), time + ${RECEIVER_IDLE_SECONDS});
-while (time < $deadline) {
-  for my $socket ($all->can_read(0.5)) {
-    if ($socket == $listener) {
-      my $peer = $listener->accept or next;
-      $peers{$peer} = { socket => $peer, text => '', until => time + 5 };
-      $all->add($peer);
-      next;
-    }
-    my $peer = $peers{$socket};
-    sysread($socket, $peer->{text}, length($token) - length($peer->{text}), length $peer->{text}) or $peer->{until} = 0;
-    next unless $peer->{text} eq $token;
-    $socket->blocking(1);
-    $socket->sockopt(SO_RCVTIMEO, pack 'l!l!', ${RECEIVER_IDLE_SECONDS}, 0) && syswrite($socket, 'y') && open(STDIN, '<&', $socket) && exec @ARGV;
-    die "$!\n";
-  }
-  for (grep { $_->{until} < time } values %peers) { $all->remove($_->{socket}); delete $peers{$_->{socket}}; close $_->{socket} }
-}
-die "The upstream has not connected to $host:$port. Let the nodes reach each other on this port.\n";`;
-
-/** Runs a command with the connection as its output. Arguments: host, port, command. */
-const CONNECT = String.raw`use IO::Socket::IP; use Socket qw(SO_RCVTIMEO SO_SNDTIMEO);
-my ($host, $port, $token) = (shift, shift, delete $ENV{token});
-my ($deadline, $why) = (time + ${SENDER_IDLE_SECONDS});
-while (time < $deadline) {
-  if (my $socket = IO::Socket::IP->new(PeerHost => $host, PeerPort => $port, Timeout => 10)) {
-    local $SIG{PIPE} = sub { };
-    $socket->sockopt($_, pack 'l!l!', ${SENDER_IDLE_SECONDS}, 0) for SO_RCVTIMEO, SO_SNDTIMEO;
-    my $answer = '';
-    syswrite($socket, $token) && sysread($socket, $answer, 2);
-    if ($answer eq 'y') { open(STDOUT, '>&', $socket) && exec @ARGV; die "$!\n" }
-    $why = 'another program listens there';
-  } else { $why = $@ }
-  select undef, undef, undef, 0.02;
-}
-die "Cannot connect to $host:$port: $why. Let the nodes reach each other on this port.\n";`;
+const ACCEPT = readScript(import.meta.url, 'scripts/accept.pl');
+const CONNECT = readScript(import.meta.url, 'scripts/connect.pl');
 
 /** After a failure it spoils the stream, which would otherwise look complete. Arguments: folder of the tools, command. */
 const SEAL = `set -o pipefail

@@ -3,6 +3,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import { chmod, mkdir, readdir, rename, symlink, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { SoftwareNotAvailable } from '@holdfast/domain';
+import { quoteForShell } from '@holdfast/infra/scripts';
 import {
   aptPolicy, askProgram, candidateIn, debianSuite, findProgram, hasApt, installedFromConda, installFolder, isDebian, isExecutable, offeredByConda,
   ORIGINS, runProgram, ToolInstallFailed, unpackedVersions, unpackFromSource, unpackPackage, unpackPackages, unpackWithoutNeeds, writeStarter,
@@ -78,8 +79,8 @@ const startSystem = async (folder: string, server: string, client: string): Prom
 };
 
 const writeSystemStarter = async (folder: string, name: string, program: string): Promise<void> => {
-  const [quoted, draft] = [`'${program.replaceAll("'", String.raw`'\''`)}'`, join(folder, 'bin', `.${randomUUID()}`)];
-  await writeFile(draft, `#!/bin/sh\nexec ${quoted} "$@"\n`);
+  const draft = join(folder, 'bin', `.${randomUUID()}`);
+  await writeFile(draft, `#!/bin/sh\nexec ${quoteForShell([program])} "$@"\n`);
   await chmod(draft, 0o755);
   await rename(draft, join(folder, 'bin', name));
 };

@@ -1,6 +1,7 @@
 import { createHash, randomUUID } from 'node:crypto';
 import type { AttachedRepository, EngineCredentials, EngineNode, LogArchiving } from '@holdfast/domain';
-import { MILLISECONDS, timeOn } from '../../kit/backup-workspace.js';
+import { readScript, withArguments } from '@holdfast/infra/scripts';
+import { timeOn } from '../../kit/backup-workspace.js';
 import { COPY_TIMEOUT_MS } from '../../kit/kept-data.js';
 import { readIfThere } from '@holdfast/infra/machine-files';
 import { WrongNodeState } from '../../kit/node-errors.js';
@@ -30,159 +31,13 @@ const FILES = {
   request: `${ARCHIVER}/flush-`,
 } as const;
 export const ROUND_SECONDS = 45;
-/** After a failover, the successor may store so much of the log a second time. */
-const NOTE_SECONDS = 300;
-const BATCH_FILES = 32;
 const LAG_MS_MAX = 110_000;
 const TOOL_TIMEOUT_MS = 60_000;
 const POLL_MS = 200;
 
-/** As `countTransactions`; also for the list at the head of a MariaDB log, which has an entry for each server. */
-const COUNT = `count() {
-  tr -d '][ \\n' | tr , '\\n' | awk -F: '
-    NF > 1 { for (i = 2; i <= NF; i++) if ($i ~ /^[0-9]/) sum += (split($i, run, "-") == 2) ? run[2] - run[1] + 1 : 1; next }
-    split($0, id, "-") == 3 && id[3] + 0 > last[id[1]] + 0 { last[id[1]] = id[3] }
-    END { for (domain in last) sum += last[domain]; printf "%.0f\\n", sum }'
-}`;
-
-/** Runs on every node, and works while the node is the primary. Arguments: client, repository program, expression for the position. Names: see archive.ts. */
-const SCRIPT = `# Written by Holdfast.
-${MILLISECONDS}
-client=$1 repository=$2 logged=$3
-ask() { timeout 60 "$client" --defaults-file=${FILES.login} --batch --raw --skip-column-names --execute="$1"; }
-${COUNT}
-position_before() {
-  event=$(ask "SHOW BINLOG EVENTS IN '$1' LIMIT 1, 1") || return
-  gtids=$(echo "$event" | cut -f 6)
-  # MySQL does not list there what it got by a clone.
-  case $event in *Previous_gtids*) gtids=$(ask "SELECT GTID_SUBTRACT(CONCAT('$gtids,', @@global.gtid_purged), '')") || return ;; esac
-  echo "$gtids" | count
-}
-name_of() { printf 'binlog-%013d-%013d-%d-%d' "$timeline" "$1" "$2" "$3"; }
-push_empty() { "$repository" push "log/$1" "$PWD/${ARCHIVER}/empty"; }
-
-# Reads names, and prints the position up to which they have this server's history; nothing if they say nothing about it.
-furthest() {
-  awk -F- -v timeline="$timeline" -v promotions="$promotions" '
-    function key(number) { return sprintf("%.0f", number) }
-    BEGIN {
-      most = -1
-      limit[key(timeline)] = least = 2 ^ 53
-      for (i = split(promotions, all, " "); i > 0; i--) { split(all[i], step, "-"); if (step[3] + 0 < least) least = step[3] + 0; limit[key(step[2])] = least }
-    }
-    ($1 == "log/binlog" || $1 == "log/reached/timeline") && key($2) in limit {
-      to = $NF + 0; if (to > limit[key($2)]) to = limit[key($2)]; if (to > most) most = to
-    }
-    /failed$/ { failed = 1 }
-    END { if (failed) exit 1; if (most >= 0) print key(most) }'
-}
-
-# Files arrive in any order, and a node can list only whole folders. So notes in a small folder say up to where nothing is missing.
-note() { push_empty "reached/timeline-$timeline-$1" && noted=$1 noted_at=$(date +%s); }
-resume() {
-  names=$("$repository" list log/reached/) || return
-  for promotion in $promotions; do
-    case $names in *"timeline-\${promotion%%-*}-"*) ;; *) push_empty "promotion-$promotion" || return ;; esac
-  done
-  found=$(echo "$names" | furthest)
-  # Earlier releases wrote no notes, and stored files in order.
-  [ -n "$found" ] || found=$({ "$repository" list log/ unsorted || echo failed; } | furthest) || return
-  note "\${found:-0}" && archived=$noted
-}
-
-# Stores the closed files that the repository lacks, oldest first.
-push_closed() {
-  open= missing=
-  for file in $(tac ${LAYOUT.data}/binlog.index); do
-    file=\${file##*/}
-    from=$(position_before "$file") || return
-    if [ -z "$open" ]; then open=$file open_from=$from; elif [ "$from" -lt "$to" ]; then missing="$file $from $to $missing"; fi
-    [ "$from" -gt "$archived" ] || break
-    to=$from
-  done
-  [ -n "$open" ] || return
-  set -- $missing
-  while [ $# -gt 0 ]; do
-    batch= files=0
-    while [ $# -gt 0 ] && [ $((files += 1)) -le ${BATCH_FILES} ]; do
-      closed=$(milliseconds -r "${LAYOUT.data}/$1") || return
-      batch="$batch $(name_of "$closed" "$2" "$3") ${LAYOUT.data}/$1" last=$3
-      shift 3
-    done
-    "$repository" push-all log/ $batch > /dev/null || return
-    archived=$last
-  done
-}
-
-# Closing a file waits for running commits, and holds the log's lock meanwhile.
-semi_sync() { ask "SHOW GLOBAL STATUS LIKE 'Rpl_semi_sync_%_$1'" | cut -f 2; }
-commits_move() {
-  [ "$(semi_sync wait_sessions)" != 0 ] || return 0
-  confirmed=$(semi_sync yes_tx)
-  sleep 1
-  [ "$(semi_sync yes_tx)" != "$confirmed" ] || [ "$(semi_sync wait_sessions)" = 0 ] || { echo 'Commits are waiting for a replica.' >&2; return 1; }
-}
-
-round() {
-  [ -n "$archived" ] || resume || return
-  push_closed || return
-  now=$(milliseconds)
-  gtids=$(ask "SELECT $logged") || return
-  position=$(echo "$gtids" | count)
-  if [ "$position" -le "$open_from" ] || [ "$position" -le "$archived" ]; then
-    push_empty "$(name_of "$now" "$position" "$position")" || return
-  else
-    commits_move && ask 'FLUSH LOCAL BINARY LOGS' && push_closed || return
-    [ "$archived" -ge "$position" ] || { echo "The server has $position transactions, and its log ends with $archived." >&2; return 1; }
-  fi
-  echo "$open" > ${FILES.pending}
-  [ "$noted" != "$archived" ] || return 0
-  # A flush and a former primary's last round leave a note at once.
-  case $role$requests in *'"role":"primary"'*'${FILES.request}*') [ $(($(date +%s) - noted_at)) -ge ${NOTE_SECONDS} ] || return 0 ;; esac
-  note "$archived"
-}
-
-try_round() {
-  if round 2> ${FILES.problem}.new; then rm -f ${FILES.problem}; return; fi
-  cat ${FILES.problem}.new >&2
-  mv ${FILES.problem}.new ${FILES.problem}
-  return 1
-}
-
-read_role() { role=; { read -r role < ${LAYOUT.role}; } 2> /dev/null; }
-: > ${ARCHIVER}/empty
-timeline= archived=
-[ ! -e ${FILES.timeline} ] || read -r timeline promotions < ${FILES.timeline}
-[ -z "$timeline" ] || milliseconds > ${FILES.began}
-while :; do
-  requests=$(echo ${FILES.request}*)
-  read_role
-  seen=$role
-  case $role in
-    *'"role":"primary"'* | *'"role":"fenced"'*)
-      promoted=$(echo "$role" | sed -n 's/.*"promotedAt":\\([0-9]*\\).*/\\1/p')
-      promotions=$(echo "$role" | sed -n 's/.*"promotions":\\[\\([^]]*\\).*/\\1/p' | tr '",' '  ')
-      if [ "$timeline" != "\${promoted:-0}" ]; then
-        timeline=\${promoted:-0} archived=
-        milliseconds > ${FILES.began}
-        [ -e ${LAYOUT.unfinished} ] || echo "$timeline $promotions" > ${FILES.timeline}
-      fi
-      try_round ;;
-    *)
-      # A former primary stores the end of its log: a successor that was copied lately does not have it.
-      if [ ! -s ${FILES.timeline} ] || try_round; then timeline=; rm -f ${FILES.pending} ${FILES.began} ${FILES.timeline}; fi ;;
-  esac
-  [ "$requests" = '${FILES.request}*' ] || rm -f $requests
-  waited=0
-  while set -- ${FILES.request}*; [ $waited -lt ${ROUND_SECONDS} ] && [ ! -e "$1" ]; do
-    sleep 1
-    waited=$((waited + 1))
-    read_role
-    # No round begins for a fenced primary: clients are waiting for the switchover.
-    case $role in "$seen" | *'"role":"fenced"'*) ;; *) break ;; esac
-  done
-done
-`;
+const AWK_PROGRAMS = ['count-gtids', 'furthest-archived'].map((name) => readScript(import.meta.url, `scripts/${name}.awk`));
+/** The service of an earlier release may start this file, and passes only the remaining arguments. */
+const SCRIPT = withArguments(readScript(import.meta.url, 'scripts/archive.sh'), [String(ROUND_SECONDS), ...AWK_PROGRAMS]);
 
 /** Options for a local client of the node's server. The socket path is relative, because it is limited to 107 bytes. */
 export const renderClientOptions = ({ socketOptions }: Dialect, credentials: EngineCredentials): string => {

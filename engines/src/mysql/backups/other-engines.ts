@@ -1,5 +1,6 @@
 // Adds to a backup of MySQL the tables whose rows its clone lacks.
 import type { BackupJob } from '@holdfast/domain';
+import { readScript } from '@holdfast/infra/scripts';
 import { runFor, runJobFor, WORKSPACE, WORKSPACE_DATA } from '../../kit/backup-workspace.js';
 import { LAYOUT } from '../layout.js';
 import { listOtherTables, LOCK_SECONDS, PACK } from '../other-engines.js';
@@ -10,24 +11,10 @@ import type { Session } from '../session.js';
 const ARCHIVE = `${WORKSPACE_DATA}/other-engines.tar`;
 
 const LOCK = `${WORKSPACE}/lock.sql`;
-/** A named pipe. The lock lasts until its writer ends, in whatever way. */
-const COPYING = `${WORKSPACE}/locked-copy`;
-/** The exit code by which a clone says that the server is making another. */
-export const CLONE_IS_BUSY = 75;
 /** The most that the server allows. The session ends with the job. */
 const IDLE_SECONDS = 31_536_000;
 
-/** The last statement fails if the session, and so the lock, has ended early. Arguments: the clone's command. */
-const WHILE_LOCKED = `set -o pipefail
-mapfile -t client
-rm -f ${COPYING} && mkfifo ${COPYING} || exit
-while :; do
-  { cat ${LOCK} -; echo 'UNLOCK TABLES;'; } < ${COPYING} | "\${client[@]}" |
-    { read -r _ && "$@" < /dev/null 3>&- && bash -c "$pack" bash "$PWD/${ARCHIVE}" 3>&-; exit; } 3> ${COPYING}
-  status=$?
-  [ $status = ${CLONE_IS_BUSY} ] || exit $status
-  sleep 1
-done`;
+const WHILE_LOCKED = readScript(import.meta.url, 'scripts/clone-while-locked.sh');
 
 /** Runs a clone as a job, and adds the files of the tables that it lacks. They have no snapshots, so writes to them wait until the clone has ended. */
 export const cloneWithOtherEngines = async (server: Server, job: BackupJob, tables: readonly string[], clone: readonly string[]): Promise<void> => {
@@ -43,7 +30,7 @@ export const cloneWithOtherEngines = async (server: Server, job: BackupJob, tabl
   ];
   const client = [await server.program(node, 'mysql'), ...options.map((option) => `--${option}`)];
   const input = { stdin: client.join('\n'), env: { MYSQL_PWD: superuser.password, pack: PACK } };
-  await runJobFor(job, 'clone', ['bash', '-c', WHILE_LOCKED, 'bash', ...clone], input);
+  await runJobFor(job, 'clone', ['bash', '-c', WHILE_LOCKED, 'bash', LOCK, ARCHIVE, ...clone], input);
 };
 
 export const requireSameTables = async (session: Session, tables: readonly string[]): Promise<void> => {

@@ -1,6 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { CommandFailed, type RestoreJob } from '@holdfast/domain';
 import { execIn } from '@holdfast/infra/node-jobs';
+import { readScript } from '@holdfast/infra/scripts';
 import { format } from 'mysql2';
 import {
   BackupDamaged, BackupRefused, marked, requireWitness, runFor, runJobFor, sandboxLog, startSandbox, throwIfDamaged, unpack, WORKSPACE,
@@ -16,11 +17,9 @@ import { notedPosition } from '../mariadb-copy.js';
 import { countHoles, countTransactions, planReplay, type ReplayStep, restorableUntil, witnessesOf } from './archive.js';
 import { restoreOtherEngines } from './other-engines.js';
 import { listForReplay } from './replay-listing.js';
-import { PIECE_BYTES, SPLIT_STATEMENTS } from './split-statements.js';
 
 const CONFIG = `${WORKSPACE}/sandbox.cnf`;
 const ACCOUNTS = `${WORKSPACE}/accounts.sql`;
-const SEGMENT = `${WORKSPACE}/segment`;
 /** The only folder in which statements may read and write files. */
 const FILES = `${WORKSPACE}/files`;
 /** Only files: a database may have such a name, too. */
@@ -32,97 +31,11 @@ const OWN_SETTINGS: Readonly<Record<Dialect['software'], readonly Setting[]>> = 
   mysql: [['skip_replica_start', '1'], ['mysqlx', '0'], ['partial_revokes', '1'], ['gtid_mode', 'ON'], ['enforce_gtid_consistency', 'ON']],
 };
 
-/**
- * Finds the transactions to replay in a binary log, and prints: first byte, last byte, position reached, whether the time has ended the search,
- * and how often it has replaced the decoder's delimiter in a statement (event 2) by the mask: see UNMASK.
- * The servers' tools cannot select by position, and compare only whole seconds. Event 162 begins a transaction in MariaDB, 33 and 42 in MySQL.
- * https://mariadb.com/kb/en/gtid_event/, https://dev.mysql.com/doc/dev/mysql-server/latest/classmysql_1_1binlog_1_1event_1_1Gtid__event.html
- */
-export const FIND_RANGE = `my ($path, $position, $reached, $until, $at_ms, $mask) = @ARGV;
-open(my $log, '+<:raw', $path) or die "$path: $!";
-my ($offset, $start, $is_late, $masked) = (4, 0, 0, 0);
-while (seek($log, $offset, 0) && read($log, my $event, 75) >= 19) {
-  my ($seconds, $type, undef, $length) = unpack('V C V V', $event);
-  last if $length < 19 || $offset + $length > -s $log;
-  if ($type == 162 || $type == 33 || $type == 42) {
-    $position = $type == 162 ? unpack('x19 Q<', $event) : $position + 1;
-    my $ms = $seconds * 1000 + 999;
-    $ms = int(unpack('Q<', substr($event, ord(substr($event, 67, 1)) & 128 ? 68 : 61, 7) . chr(0)) / 1000) if $type == 33;
-    last if $position > $until;
-    if ($position > $reached) {
-      if ($at_ms && $ms > $at_ms) { $is_late = 1; last }
-      $start ||= $offset;
-      $reached = $position;
-    }
-  }
-  if ($type == 2 && $start) {
-    seek($log, $offset, 0) && read($log, $event, $length) or die "$path: $!";
-    if (my $count = $event =~ s{/[*]![*]/;}{pack('H*', $mask)}ge) {
-      seek($log, $offset, 0) && print $log $event or die "$path: $!";
-      $masked += $count;
-    }
-  }
-  $offset += $length;
-}
-close($log) or die "$path: $!";
-print "$start $offset $reached $is_late $masked";`;
-
-/**
- * The decoder ends statements with a fixed delimiter. The client would split a user's statement that contains it, and run the pieces as the superuser.
- * This runs the decoder, gives its delimiter a random suffix, and puts the user's text back in place of the mask.
- */
-const UNMASK = `my ($mask, $suffix) = (quotemeta(pack('H*', shift)), shift);
-open(my $decoded, '-|', @ARGV) or die "$ARGV[0]: $!";
-while (<$decoded>) { s{(/[*]![*]/;)}{$1$suffix}g; s{$mask}{/*!*/;}g; print }
-close($decoded) or exit 1;`;
-
-const REPLAY_EXIT_CODES = { notReplayed: 1, notFetched: 11, mismatch: 12 } as const;
-/** So many segments are fetched while one is replayed. */
-const SEGMENTS_AHEAD = 3;
-
-/**
- * Replays segments from a position, and prints the name of each and then the position reached. Its input has a line for each: name, first position,
- * last position, and the time at which to stop or 0. Of an error it prints only the number: the message may quote rows.
- */
-const REPLAY = `position=$1 program=$2 decoder=$3 mask=$4 suffix=$5
-fetch() {
-  for pause in 1 5; do "$program" pull "$@" 2> /dev/null && return; sleep $pause; done
-  "$program" pull "$@" 2> "$2.errors"
-}
-statements() {
-  if ((stop - start > ${PIECE_BYTES})); then perl -e "$split" "$file" "$start" "$stop" | "\${decode[@]}" -
-  else "\${decode[@]}" --start-position="$start" --stop-position="$stop" "$file"; fi
-}
-mapfile -t steps
-next=0
-for at in "\${!steps[@]}"; do
-  for (( ; next < \${#steps[@]} && next <= at + ${SEGMENTS_AHEAD}; next++)); do
-    fetch "\${steps[next]%% *}" "$PWD/${SEGMENT}-$next" &> /dev/null &
-    pids[next]=$!
-  done
-  read -r name from until at_ms <<< "\${steps[at]}"
-  file=${SEGMENT}-$at
-  echo "$name"
-  wait "\${pids[at]}" || { cat "$file.errors" >&2; exit ${REPLAY_EXIT_CODES.notFetched}; }
-  range=$(perl -e "$find_range" "$file" "$from" "$position" "$until" "$at_ms" "$mask") || exit
-  read -r start stop reached is_late masked <<< "$range"
-  ((from <= position && (is_late || reached == until))) || exit ${REPLAY_EXIT_CODES.mismatch}
-  if ((reached > position)); then
-    decode=("$decoder" --no-defaults --verify-binlog-checksum)
-    # A masked event no longer has its checksum.
-    ((masked == 0)) || decode=(perl -e "$unmask" "$mask" "$suffix" "$decoder" --no-defaults)
-    if ! (set -o pipefail; statements | sql > /dev/null 2> ${WORKSPACE}/errors); then
-      grep -ao '^ERROR [0-9]* ([0-9A-Z]*)' ${WORKSPACE}/errors >&2
-      exit ${REPLAY_EXIT_CODES.notReplayed}
-    fi
-  fi
-  rm -f "$file" "$file.errors"
-  position=$reached
-  ((position == until)) || break
-done
-wait
-rm -f ${SEGMENT}-*
-echo "$position"`;
+export const FIND_RANGE = readScript(import.meta.url, 'scripts/find-range.pl');
+const UNMASK = readScript(import.meta.url, 'scripts/unmask.pl');
+const SPLIT_STATEMENTS = readScript(import.meta.url, 'scripts/split-statements.pl');
+const REPLAY = readScript(import.meta.url, 'scripts/replay.sh');
+export const REPLAY_EXIT_CODES = { notFetched: 11, mismatch: 12 } as const;
 
 /** A row with the table's name precedes each check. A MERGE table has no rows of its own, and fails its check while one of its parts is dropped. */
 const LIST_CHECKS = `SELECT CONCAT('SELECT CONVERT(0x', HEX(CONCAT(TABLE_SCHEMA, '.', TABLE_NAME)), ' USING utf8mb4); ',
@@ -130,26 +43,16 @@ const LIST_CHECKS = `SELECT CONCAT('SELECT CONVERT(0x', HEX(CONCAT(TABLE_SCHEMA,
 WHERE TABLE_TYPE IN ('BASE TABLE', 'SYSTEM VERSIONED') AND TABLE_SCHEMA NOT IN ('mysql', 'sys', 'performance_schema')
   AND COALESCE(ENGINE, '') <> 'MRG_MyISAM' AND COALESCE(TABLE_COMMENT, '') NOT LIKE 'Unable to open underlying table%'`;
 const STOPPED_AT = 'The check stopped at table';
-/** Prints the number of tables, then some of those that are damaged. */
-const CHECK_TABLES = `sql --raw --skip-column-names > ${WORKSPACE}/checks || exit 1
-sql --unbuffered --skip-column-names < ${WORKSPACE}/checks > ${WORKSPACE}/results || {
-  awk -F '\\t' 'NF == 1 { table = $1 } END { print "${STOPPED_AT} " table "." }' ${WORKSPACE}/results >&2
-  exit 1
-}
-awk -F '\\t' 'NF == 1 { count++ } END { print count + 0 }' ${WORKSPACE}/results
-awk -F '\\t' 'tolower($3) == "error" { print $1 }' ${WORKSPACE}/results | uniq | head -n 10`;
+const CHECK_TABLES = readScript(import.meta.url, 'scripts/check-tables.sh');
 
 const ESCAPES: Readonly<Record<string, string>> = { n: '\n', t: '\t', 0: '\0' };
-
-/** A script in which `sql` is a client of the sandbox. In binary mode a client runs no commands of its own. */
-const withClient = (script: string, shell = 'sh'): [string, ...string[]] =>
-  [shell, '-c', `sql() { "$client" --defaults-file=${CONFIG} --batch --binary-mode --comments "$@"; }\n${script}`, shell];
 
 /** A server on the data of a backup, without network, binary log, replication and scheduled events. Each query has a connection of its own. */
 export class Sandbox implements Session {
   readonly dialect: Dialect;
   readonly nodeName: string;
   readonly lockName = WORKSPACE;
+  private readonly clientEnvironment: Record<string, string>;
 
   constructor(
     private readonly server: Server,
@@ -157,6 +60,7 @@ export class Sandbox implements Session {
   ) {
     this.dialect = server.dialect;
     this.nodeName = job.node.name;
+    this.clientEnvironment = { MYSQL_PWD: job.credentials.superuser.password };
   }
 
   /** Unpacks the backup, starts the server and replays the log up to the job's time. Returns the number of replayed transactions. */
@@ -180,7 +84,8 @@ export class Sandbox implements Session {
 
   /** Reads every table and index, and returns the number of tables. */
   async checkTables(): Promise<number> {
-    const output = await runJobFor(this.job, 'check', withClient(CHECK_TABLES), { env: await this.clientEnvironment(), stdin: LIST_CHECKS }).catch(async (error: unknown) => {
+    const argv = ['sh', '-c', CHECK_TABLES, 'sh', STOPPED_AT, ...(await this.client())] as const;
+    const output = await runJobFor(this.job, 'check', argv, { env: this.clientEnvironment, stdin: LIST_CHECKS }).catch(async (error: unknown) => {
       // InnoDB may end the server when it reads a corrupt page.
       const evidence = (await sandboxLog(this.job.node)).split('\n').filter((line) => DAMAGE.test(line));
       const table = error instanceof CommandFailed ? error.outputTail.split('\n').filter((line) => line.startsWith(STOPPED_AT)) : [];
@@ -193,15 +98,15 @@ export class Sandbox implements Session {
   }
 
   async query(sql: string, values: readonly unknown[] = []): Promise<readonly Row[]> {
-    const output = await runFor(this.job, withClient('sql'), { env: await this.clientEnvironment(), stdin: format(sql, [...values] as string[]) });
+    const output = await runFor(this.job, await this.client(), { env: this.clientEnvironment, stdin: format(sql, [...values] as string[]) });
     const unescape = (text: string): string => text.replaceAll(/\\(.)/g, (_, letter: string) => ESCAPES[letter] ?? letter);
     const [names = [], ...rows] = output.split('\n').slice(0, -1).map((line) => line.split('\t').map(unescape));
     return rows.map((row) => Object.fromEntries(names.map((name, at) => [name, row[at] ?? null])));
   }
 
-  private async clientEnvironment(): Promise<Record<string, string>> {
-    const { node, credentials } = this.job;
-    return { MYSQL_PWD: credentials.superuser.password, client: await this.server.program(node, this.dialect.clientProgram) };
+  /** In binary mode a client runs no commands of its own. */
+  private async client(): Promise<[string, ...string[]]> {
+    return [await this.server.program(this.job.node, this.dialect.clientProgram), `--defaults-file=${CONFIG}`, '--batch', '--binary-mode', '--comments'];
   }
 
   async plan(listed?: readonly string[]): Promise<readonly ReplayStep[]> {
@@ -290,9 +195,10 @@ export class Sandbox implements Session {
     const atMs = Date.parse(job.at ?? '');
     // As long as the delimiter, and without ASCII, of which the decoder's own output consists.
     const mask = Buffer.from(randomBytes(6).map((byte) => byte | 0x80)).toString('hex');
-    const { argv, env } = marked(node, [...withClient(REPLAY, 'bash'), String(position), repository.program, await this.decoder(), mask, randomBytes(4).toString('hex')]);
+    const values = [String(position), repository.program, await this.decoder(), mask, randomBytes(4).toString('hex')];
+    const { argv, env } = marked(node, ['bash', '-c', REPLAY, 'bash', ...values, ...(await this.client())]);
     const stdin = steps.map(({ segment, until }) => `${segment.name} ${segment.from} ${until} ${segment.timeMs > atMs ? atMs : 0}\n`).join('');
-    const command = { argv, stdin, env: { ...env, ...(await this.clientEnvironment()), find_range: FIND_RANGE, unmask: UNMASK, split: SPLIT_STATEMENTS } };
+    const command = { argv, stdin, env: { ...env, ...this.clientEnvironment, find_range: FIND_RANGE, unmask: UNMASK, split: SPLIT_STATEMENTS } };
     const { exitCode, stdout, stderr } = await execIn(node.machine, nextJob('replay'), command, { signal });
     const last = stdout.trim().split('\n').at(-1) ?? '';
     if (exitCode === 0) return Number(last);

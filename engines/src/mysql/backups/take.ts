@@ -1,4 +1,5 @@
 import { type BackupJob, type EngineNode, type ServerBackup, type StoredObject } from '@holdfast/domain';
+import { quoteForShell, readScript } from '@holdfast/infra/scripts';
 import { escape } from 'mysql2';
 import { clearWorkspace, endMarked, expecting, marked, runFor, runJobFor, withinRoom, WORKSPACE, WORKSPACE_DATA } from '../../kit/backup-workspace.js';
 import { hasRoomBesideKept } from '../../kit/kept-data.js';
@@ -16,7 +17,7 @@ import { isConnectionProblem, type Session, withSession, withSessionAt } from '.
 import { readState } from '../state.js';
 import { countTransactions } from './archive.js';
 import { renderClientOptions } from './archiver.js';
-import { CLONE_IS_BUSY, cloneWithOtherEngines, requireSameTables } from './other-engines.js';
+import { cloneWithOtherEngines, requireSameTables } from './other-engines.js';
 
 /** Exists while a clone may be running. */
 const CLIENT_OPTIONS = `${WORKSPACE}/clone.cnf`;
@@ -36,12 +37,8 @@ shift 2
 "$client" --defaults-file=${END_OPTIONS} --batch --raw --skip-column-names --execute="SELECT $position" > ${END}.position || exit
 if [ -e ${LAYOUT.role} ]; then cat ${LAYOUT.role}; else echo '{}'; fi > ${END}.role && date +%s%N > ${END}.time`;
 
-/** A server makes one clone at a time. Arguments: client, statement, and `wait` to wait for another clone. */
-const CLONE = `until rm -rf ${WORKSPACE_DATA} && answer=$("$1" --defaults-file=${CLIENT_OPTIONS} --execute="$2" 2>&1); do
-  case $answer in *'concurrent clone operations'*) ;; *) echo "$answer" >&2; exit 1 ;; esac
-  [ "$3" = wait ] || exit ${CLONE_IS_BUSY}
-  sleep 1
-done`;
+export const CLONE = readScript(import.meta.url, 'scripts/clone-locally.sh');
+export const END_CLONE = readScript(import.meta.url, 'scripts/end-clone.sh');
 
 type TakeJob = BackupJob & { readonly prefix: string };
 type Argv = [string, ...string[]];
@@ -96,9 +93,11 @@ const copyMariadb = async (server: Server, job: TakeJob, bytes: number, isReplic
 const copyMysql = async (server: Server, job: TakeJob, bytes: number): Promise<Store> => {
   const { node, credentials, repository } = job;
   const client = await server.program(node, 'mysql');
+  const statement = `CLONE LOCAL DATA DIRECTORY = ${escape(pathOn(node, WORKSPACE_DATA))}`;
   const clone = (...how: string[]): Promise<Argv> =>
-    notingEnd(server, node, ['sh', '-c', CLONE, 'sh', client, `CLONE LOCAL DATA DIRECTORY = ${escape(pathOn(node, WORKSPACE_DATA))}`, ...how]);
-  const endingClone = (isFull = 'false'): string => `${isFull} || exit\nset -- '${client.replaceAll("'", "'\\''")}'\n${END_CLONE}\ntrue`;
+    notingEnd(server, node, ['sh', '-c', CLONE, 'sh', client, CLIENT_OPTIONS, WORKSPACE_DATA, statement, ...how]);
+  const endingClone = (isFull = 'false'): string =>
+    `${quoteForShell(['sh', '-c', isFull])} || exit; ${quoteForShell(['sh', '-c', END_CLONE, 'sh', client, CLIENT_OPTIONS])}; true`;
   await once('clone', async () => {
     await node.machine.writeFile(CLIENT_OPTIONS, renderClientOptions(server.dialect, credentials), { mode: 0o600 });
     const others = await once('tables', () => ask(server, job, listOtherTables));
@@ -137,17 +136,9 @@ const onPrimary = async <T>(session: Session, { node, credentials }: BackupJob, 
   }
 };
 
-/** A clone goes on in the server when its client has died. A server that does not answer runs none. */
-const END_CLONE = `ask() { "$client" --defaults-file=${CLIENT_OPTIONS} --batch --skip-column-names --execute="$1"; }
-client=$1
-while id=$(ask "SELECT ID FROM information_schema.PROCESSLIST WHERE INFO LIKE 'CLONE LOCAL%' LIMIT 1") && [ -n "$id" ]; do
-  ask "KILL $id"
-  sleep 0.1
-done`;
-
 const endClone = async (server: Server, node: EngineNode): Promise<void> => {
   await endMarked(node);
-  await node.machine.run({ argv: ['sh', '-c', END_CLONE, 'sh', await server.program(node, 'mysql')], timeoutMs: TOOL_TIMEOUT_MS });
+  await node.machine.run({ argv: ['sh', '-c', END_CLONE, 'sh', await server.program(node, 'mysql'), CLIENT_OPTIONS], timeoutMs: TOOL_TIMEOUT_MS });
 };
 
 export const cleanUp = async (server: Server, node: EngineNode): Promise<void> => {

@@ -1,41 +1,12 @@
 // A replica shows every event as disabled. The statements in its own binary log still say what their owners wanted.
 import type { Machine } from '@holdfast/domain';
+import { readScript } from '@holdfast/infra/scripts';
 import { escapeId } from 'mysql2';
 import { LAYOUT } from '../layout.js';
 
-/** A promotion waits for the search. The job keeper has copied older states. */
-const SEARCHED_BYTES = 32 * 1024 ** 2;
-const SEARCHED_FILES = 10;
 const TIMEOUT_MS = 30_000;
 
-/**
- * Prints the database and the beginning of each statement (event 2) about events at the end of the log, in hexadecimal, oldest first.
- * Within a file, a header is recognized by its length and by the position of the next one, which MariaDB may leave at 0 inside a transaction.
- */
-const SEARCH = String.raw`chdir('${LAYOUT.data}') && open(my $index, '<', 'binlog.index') or die "binlog.index: $!";
-my ($left, $files, @found) = (${SEARCHED_BYTES}, ${SEARCHED_FILES});
-for my $path (reverse map { chomp; $_ } <$index>) {
-  last if $left <= 0 || $files-- == 0;
-  open(my $log, '<:raw', $path) or $!{ENOENT} ? last : die "$path: $!";
-  my $start = (-s $log) > $left ? (-s $log) - $left : 0;
-  seek($log, $start, 0);
-  $left -= read($log, my $bytes, $left);
-  my ($at, @own) = (length $bytes);
-  while ($bytes =~ /[\x0f\x21\xa2](?=.{4}(.)\0\0\0(.{4}))/gs) {
-    if ($-[0] >= 4 && unpack('V', $2) == $start + $-[0] - 4 + ord $1) { $at = $-[0] - 4; last }
-  }
-  while ($at + 32 <= length $bytes) {
-    my ($type, $length, $skipped) = unpack('x4 C x4 V x17 v', substr($bytes, $at, 32));
-    last if $length < 19;
-    if ($type == 2) {
-      my $text = substr($bytes, $at + 32 + $skipped, $length - 36 - $skipped);
-      push @own, unpack('H4000', $text) if $text =~ /\bEVENT\b/i;
-    }
-    $at += $length;
-  }
-  unshift @found, @own;
-}
-print "$_\n" for @found;`;
+const SEARCH = readScript(import.meta.url, 'logged-states.pl');
 
 const TOKEN = /\/\*M?!\d*|\*\/|\/\*[^]*?\*\/|(?:#|--\s).*|`(?:[^`]|``)*`|'(?:[^'\\]|\\[^])*'|"(?:[^"\\]|\\[^])*"|[\w$\P{ASCII}]+|\S/gu;
 const HEAD = /^(ALTER|CREATE( OR REPLACE)?)( DEFINER = \S+( @ \S+| \( \))?)?$/;
@@ -64,7 +35,7 @@ export const stateSetBy = (database: string, statement: string): readonly [strin
 
 /** Whether the events that were changed last are enabled, by their quoted names in lower case. */
 export const loggedStates = async (machine: Machine): Promise<ReadonlyMap<string, boolean>> => {
-  const { stdout } = await machine.run({ argv: ['perl', '-e', SEARCH], timeoutMs: TIMEOUT_MS });
+  const { stdout } = await machine.run({ argv: ['perl', '-e', SEARCH, LAYOUT.data], timeoutMs: TIMEOUT_MS });
   const states = stdout.split('\n').map((line) => {
     const [database = '', statement = ''] = Buffer.from(line, 'hex').toString().split('\0');
     return stateSetBy(database, statement);

@@ -1,6 +1,7 @@
 import { createHash } from 'node:crypto';
 import { isIPv4 } from 'node:net';
 import type { EngineCredentials, EngineNode } from '@holdfast/domain';
+import { readScript } from '@holdfast/infra/scripts';
 import { WrongNodeState } from '../../kit/node-errors.js';
 import { backupLogin } from '../accounts.js';
 import { LAYOUT } from '../layout.js';
@@ -117,32 +118,7 @@ sst-log-archive=0
 ${transferTls}${renderTuning(MARIADB, source, 'group')}${includeParameters(source)}`;
 };
 
-/**
- * Longer than a group needs to evict a dead member (`evs.suspect_timeout`, 5 s), agree on the new membership and forget the member's
- * address (measured: 9 s; https://galeracluster.com/library/documentation/galera-parameters.html). A member that returns under its old name
- * sooner disrupts that agreement, and the group briefly loses quorum (engines/src/mysql/README.md).
- */
-const GIVEN_UP_SECONDS = 10;
-
-/**
- * Starts a member. Arguments: server, configuration, Galera's state file. After an unclean shutdown it first recovers the position
- * (https://mariadb.com/kb/en/mysqld-options/#-wsrep-recover), which allows an incremental transfer. If the saved view shows that the server
- * was killed while in the group, it waits until the others have evicted it, unless it bootstraps the group.
- */
-export const MEMBER_STARTER = `# Written by Holdfast.
-server=$1 config=$2 state=$3
-position= waits=
-if [ -e "\${state%/*}/gvwstate.dat" ] && grep -q '^wsrep_cluster_address=gcomm://.' "$config"; then
-  echo 'holdfast: this member was killed; it waits ${GIVEN_UP_SECONDS} s, until the others have given it up' >&2
-  sleep ${GIVEN_UP_SECONDS} &
-  waits=$!
-fi
-if grep -q '^seqno: *-1$' "$state" 2> /dev/null && ! grep -q '^uuid: *00000000-0000-0000-0000-000000000000$' "$state"; then
-  position=$("$server" --defaults-file="$config" --wsrep-recover 2>&1 | sed -n 's/^.*Recovered position:* *\\([0-9a-f-]*:[0-9]*\\).*$/\\1/p' | tail -n 1)
-fi
-[ -z "$waits" ] || wait "$waits"
-exec "$server" --defaults-file="$config" \${position:+"--wsrep_start_position=$position"}
-`;
+export const MEMBER_STARTER = readScript(import.meta.url, 'start-member.sh');
 
 /** If two members write the list concurrently, the later commit fails and is retried. */
 const TRIES_MAX = 10;

@@ -1,5 +1,6 @@
 // On a host, the packages of the new version replace those of the running server. A trial therefore runs them from a folder.
 import type { InPlaceJob } from '@holdfast/domain';
+import { readScript } from '@holdfast/infra/scripts';
 import { oldNode } from '../../kit/in-place.js';
 import type { Programs } from '../dialect.js';
 import { pathOn } from '../layout.js';
@@ -7,15 +8,7 @@ import type { Server } from '../server.js';
 
 export const UNPACKED = 'upgrade-programs';
 
-/** Packages of a newer release bring their own C library, which needs its own loader. */
-const SERVER = `#!/bin/sh
-usr=\${0%/*}/usr
-set -- "$usr/sbin/\${0##*/}" "$@" --basedir="$usr" --plugin-dir="$usr/lib/mysql/plugin"
-for messages in "$usr"/share/*/english; do set -- "$@" --lc-messages-dir="\${messages%/*}"; done
-libraries=$(printf '%s:' "$usr"/lib/*-linux-* "$usr"/../lib/*-linux-*)$usr/lib/mysql/private
-for loader in "$usr"/lib/*-linux-*/ld-linux-*; do [ ! -x "$loader" ] || exec "$loader" --library-path "$libraries" "$@"; done
-LD_LIBRARY_PATH=$libraries exec "$@"
-`;
+const SERVER = readScript(import.meta.url, 'unpacked-server.sh');
 
 const INSTALL_DB = `#!/bin/sh
 MYSQLD_BOOTSTRAP=\${0%/*}/mariadbd exec "\${0%/*}/usr/bin/mariadb-install-db" "$@" --basedir="\${0%/*}/usr"

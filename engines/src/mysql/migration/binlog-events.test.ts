@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { deflateSync } from 'node:zlib';
 import { afterAll, describe, expect, it } from '@jest/globals';
 import fc from 'fast-check';
-import { BINLOG_EVENTS } from './binlog-events.js';
+import { readScript } from '@holdfast/infra/scripts';
 
 const TEST_MS = 600_000;
 const folder = mkdtempSync(join(tmpdir(), 'holdfast-binlog-'));
@@ -13,7 +13,7 @@ afterAll(() => rmSync(folder, { recursive: true }));
 
 /** Reads each log, and prints in hexadecimal what the follower is told. The follower has every table. */
 const PROGRAM = String.raw`use strict; use warnings;
-${BINLOG_EVENTS}
+${readScript(import.meta.url, 'scripts/binlog-events.pl')}
 my %kept;
 sub begin {}
 sub commit {}

@@ -1,6 +1,7 @@
 import { type CommandResult, type Machine, type MigrationJob, MigrationRefused, type OnTables, type TableProgress } from '@holdfast/domain';
 import { readIfThere } from '@holdfast/infra/machine-files';
 import { startJob, waitForJob } from '@holdfast/infra/node-jobs';
+import { readScript } from '@holdfast/infra/scripts';
 import { adoptCopyJob, copyJobOf, hexLine, removeCopyJob } from '../../kit/migration-copy.js';
 import { NodeNotAnswering } from '../../kit/node-errors.js';
 import { STALL_MS, waitFor, whileChanging } from '@holdfast/infra/waiting';
@@ -21,84 +22,14 @@ const PROGRESS_MS = 1_000;
 /** Failures of a connection or a lock, and a table that was altered under the dump. */
 const PASSING = /\b(20(?!20)\d\d|1040|1053|1205|1213|1317|1412|1927)\b|Lost connection/;
 
-/**
- * Passes a dump to a client, and makes the client's account the definer of everything. It prints the log position, and the rows and bytes of each table.
- * Standard input has a line for each column whose type or default must be replaced (see ExactColumn), and then perhaps a statement. Where the dump cannot
- * tell its position without a global lock, that statement holds the tables until the dump has its snapshot.
- * Arguments: three commands, each after the number of its words.
- */
-const LOAD = String.raw`use strict;
-use IPC::Open2;
-$| = 1;
-$SIG{PIPE} = 'IGNORE';
-my ($dump, $client, $locker) = map { [splice @ARGV, 0, shift @ARGV] } 1 .. 3;
-my %exact;
-while (<STDIN> =~ /(.+)/) { my ($db, $table, $column, @parts) = map { pack 'H*', $_ } split / /, $1, -1; $exact{$db}{$table}{$column} = \@parts }
-my $lock = do { local $/; <STDIN> };
-my ($target_password, $to_locker, $from_locker, $last) = delete $ENV{TARGET_PWD};
-if ($lock) {
-  open2($from_locker, $to_locker, @$locker);
-  print $to_locker "$lock; SHOW BINARY LOGS; SELECT 'end';\n";
-  while (($_ = <$from_locker> // exit 1) ne "end\n") { $last = $_ }
-  print 'position ', join(':', (split /\s/, $last)[0, 1]), "\n";
-}
-open(my $from, '-|', @$dump) or die "$!\n";
-$ENV{MYSQL_PWD} = $target_password;
-open(my $to, '|-', 'sh', '-c', 'exec "$@" > /dev/null', 'sh', @$client) or die "$!\n";
-my ($database, $table, $rows, $bytes, $shown, $has_position, $columns);
-my $name = qr/\x60(?:[^\x60]|\x60\x60)*\x60/;
-my $account = qr/$name|"(?:[^"]|"")*"/;
-my $literal = qr/${PRINTED_MEMBER}/;
-sub show { print 'table ', unpack('H*', "$database.$table"), " $rows $bytes\n" if defined $table; $shown = time }
-sub plain { substr($_[0], 1, -1) =~ s/\x60\x60/\x60/gr }
-while (<$from>) {
-  # The first line comes after the snapshot was taken.
-  if ($to_locker) { print $to_locker "UNLOCK TABLES; SELECT 'end';\n"; <$from_locker> // exit 1; close $to_locker; undef $to_locker }
-  if (/^(?:INSERT |\()/) {
-    $rows += /\)[,;]$/ + (() = /\),\(/g);
-    $bytes += length;
-    show() if $shown != time;
-  } elsif (/^USE ($name);/) { my $next = plain($1); show(); ($database, $table) = ($next) }
-  elsif (/^-- Dumping data for table ($name)/) { my $next = plain($1); show(); ($table, $rows, $bytes) = ($next, 0, 0); show() }
-  elsif (!$lock && /^-- CHANGE MASTER TO MASTER_LOG_FILE='(\S+)', MASTER_LOG_POS=(\d+)/) { print "position $1:$2\n" if !$has_position++ }
-  elsif (/^CREATE TABLE ($name)/) { $columns = $exact{$database}{plain($1)} }
-  elsif (/^\)/) { undef $columns }
-  elsif ($columns && /^  ($name) / && $columns->{plain($1)}) {
-    my ($type, $default) = @{$columns->{plain($1)}};
-    s/^(  $name )\w+\((?:$literal,?)+\)/$1$type/ if $type;
-    s/^(  $name (?:$literal|[^'])*? DEFAULT )$literal/$1$default/ if $default;
-  }
-  # The source may hold dates such as 31 February.
-  elsif (m{^/\*!40101 SET \@OLD_SQL_MODE=}) { s/NO_AUTO_VALUE_ON_ZERO/$&,ALLOW_INVALID_DATES/ }
-  # MySQL 8 has removed this mode, which concerns only GRANT.
-  elsif (m{^/\*!\d+ SET sql_mode +=}) { s/NO_AUTO_CREATE_USER,|,?NO_AUTO_CREATE_USER// }
-  else { s{^((?:CREATE |/\*!\d+ (?:CREATE\*/ /\*!\d+ )?)DEFINER=)$account(?:\@$account)?}{$1CURRENT_USER} }
-  print $to $_ or last;
-}
-show();
-my $is_loaded = close $to;
-my $is_dumped = close $from;
-# BINLOG_GTID_POS() then returns NULL, which the program does not expect.
-warn "mariadb-dump: The program crashed. This happens when the source's newest binary log has a change that is larger than max_allowed_packet. Run FLUSH BINARY LOGS there.\n"
-  if ($? & 127) == 11 && grep { $_ eq '--master-data=2' } @$dump;
-exit($is_dumped && $is_loaded ? 0 : 1);`;
+const LOAD = readScript(import.meta.url, 'scripts/load-dump.pl');
 
 /** What LOAD has printed. A job keeps only the end of its output, and a later attempt needs all of it. */
 const LOAD_LOG = 'migration-load.log';
 const LOG_READ_BYTES = 512 * 1024;
 const COMMAND_MS = 60_000;
 
-/** Runs LOAD, its argument, once for each line of its input, which has the input and the arguments of that run. */
-const LOADS = String.raw`use strict;
-open(STDOUT, '>>', '${LOAD_LOG}') or die "ERROR: ${LOAD_LOG}: $!\n";
-while (<STDIN>) {
-  chomp;
-  my ($input, @words) = map { pack 'H*', $_ } split / /, $_, -1;
-  open(my $load, '|-', 'perl', '-e', $ARGV[0], '--', @words) or die "$!\n";
-  print $load $input;
-  close $load or exit 1;
-  syswrite STDOUT, "loaded\n";
-}`;
+const LOADS = readScript(import.meta.url, 'scripts/load-dumps.pl');
 
 /** What the target has besides that of a new cluster. */
 export const contentsOfTarget = async (servers: Servers): Promise<string[]> => {
@@ -161,7 +92,8 @@ const startLoad = async (servers: Servers, source: SourceServer, isLive: boolean
   const exact = (await exactColumnsOf(servers, 'source')).map((it) => hexLine([it.database, it.table, it.column, it.type, it.default])).join('');
   const reader = [...(await servers.towardsSource('client')), '--skip-column-names'];
   const writer = [...(await servers.targetClient(ownerOf(job))), '--comments'];
-  const load = (from: readonly string[], input = ''): string => hexLine([input, ...[from, writer, reader].flatMap((words) => [String(words.length), ...words])]);
+  const load = (from: readonly string[], input = ''): string =>
+    hexLine([input, PRINTED_MEMBER, ...[from, writer, reader].flatMap((words) => [String(words.length), ...words])]);
   // Triggers must not fire for the corrections, so they come last.
   if (corrections.length > 0) dump.push('--skip-triggers');
   const everything = [...dump, '--routines', '--events', ...excludedTables.map((table) => `--ignore-table=${table}`), ...(isLive && isMariadb ? ['--master-data=2'] : []), '--databases', '--', ...databases];
@@ -175,7 +107,7 @@ const startLoad = async (servers: Servers, source: SourceServer, isLive: boolean
   ].join('');
   await machine.writeFile(LOAD_LOG, '', { mode: 0o600 });
   const env = { MYSQL_PWD: job.source.password, TARGET_PWD: job.reversePassword };
-  await startJob(machine, { ...copyJobOf(job), begin: () => ({ argv: ['perl', '-e', LOADS, '--', LOAD], env, stdin }) });
+  await startJob(machine, { ...copyJobOf(job), begin: () => ({ argv: ['perl', '-e', LOADS, '--', LOAD, LOAD_LOG], env, stdin }) });
 };
 
 /** Ends the load, and removes its files. */

@@ -1,6 +1,7 @@
 // A new major version converts only data that the old one has shut down cleanly.
 import type { EngineCredentials, EngineNode } from '@holdfast/domain';
 import type { JobCommand } from '@holdfast/infra/node-jobs';
+import { readScript } from '@holdfast/infra/scripts';
 import { LAYOUT, pathOn } from '../layout.js';
 import { bufferPoolBytes, type Server } from '../server.js';
 
@@ -10,18 +11,7 @@ const OPTIONS = {
   mariadb: ['skip_slave_start'],
 } as const;
 
-/** Starts a server, runs a tool on it, and shuts it down. Arguments: data directory, user, client, tool, the server's command. */
-const RUN_ONCE = `folder=$1 user=$2 client=$3 tool=$4
-shift 4
-connect() { program=$1; shift; "$program" --no-defaults --protocol=socket --socket="$folder/once.sock" --user="$user" "$@"; }
-mkdir -p "$folder.tmp" || exit
-"$@" &
-pid=$!
-until answer=$(connect "$client" --execute='DO 0' 2>&1); do
-  case $answer in *'ERROR 2002'* | *'ERROR 2013'*) kill -0 $pid 2> /dev/null || exit 1 ;; *) echo "$answer" >&2; exit 1 ;; esac
-  sleep 0.2
-done
-connect "$tool" --force --silent >&2 && connect "$client" --execute=SHUTDOWN && wait $pid && rm -r "$folder.tmp"`;
+const RUN_ONCE = readScript(import.meta.url, 'run-once.sh');
 
 interface Run {
   readonly folder: string;

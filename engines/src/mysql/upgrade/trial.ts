@@ -1,6 +1,7 @@
 // Before an upgrade changes anything, an empty private server of the new version gets all definitions.
 import { randomBytes } from 'node:crypto';
 import type { EngineNode, Precheck } from '@holdfast/domain';
+import { readScript } from '@holdfast/infra/scripts';
 import { STALL_MS } from '@holdfast/infra/waiting';
 import { escape, escapeId } from 'mysql2';
 import { checkOf } from '../../kit/upgrade-sides.js';
@@ -12,8 +13,6 @@ import { type Definition, readDefinitions } from './definitions.js';
 export const TRIAL_FOLDER = 'upgrade-trial';
 const MIB = 1024 ** 2;
 const MEMORY_BYTES = 320 * MIB;
-/** The server is ended before it takes the room of the node's own. */
-const FREE_KIB_MIN = 512 * 1024;
 
 /** Users wrote the definitions, and another version may parse them differently. A superuser could write any of the node's files. */
 const LOADER = 'trial';
@@ -39,33 +38,7 @@ const OPTIONS = {
   mariadb: ['symbolic_links=0'],
 } as const;
 
-const INITIALISE = {
-  mysql: '"$1" --no-defaults --initialize-insecure --secure-file-priv=NULL',
-  mariadb: '"${1%/*}/mariadb-install-db" --no-defaults --auth-root-authentication-method=normal --skip-test-db --skip-name-resolve --force',
-} as const;
-
-/** Runs its input on a new server, and prints the errors. Arguments: the client, how many lines are for the superuser, and the server's command. */
-const script = ({ software }: Dialect): string => `client=$1 own_lines=$2
-shift 2
-rm -rf ${TRIAL_FOLDER} && mkdir -m 700 ${TRIAL_FOLDER} && cd ${TRIAL_FOLDER} && cat > input || exit
-has_room() { [ "$(df -Pk . | awk 'NR == 2 { print $4 }')" -gt ${FREE_KIB_MIN} ] || { echo 'Its disk is nearly full.' >> log; false; }; }
-fail() { tail -n 3 log >&2; exit 1; }
-sql() { "$client" --no-defaults --socket=data/s --user=root --default-character-set=utf8mb4 --max-allowed-packet=1G --binary-mode --comments "$@"; }
-echo 1000 > /proc/self/oom_score_adj
-has_room && ${INITIALISE[software]} --datadir="$PWD/data" --tmpdir="$PWD" >> log 2>&1 || fail
-"$@" >> log 2>&1 &
-pid=$!
-trap 'kill -KILL $pid 2> /dev/null; wait' EXIT
-while kill -0 $pid; do has_room || kill -KILL $pid; sleep 0.5; done > /dev/null 2>&1 &
-until sql --execute='DO 0' 2> errors; do
-  grep -qE 'ERROR 20(02|13)' errors || { cat errors >&2; exit 1; }
-  kill -0 $pid 2> /dev/null || fail
-  sleep 0.2
-done
-head -n $own_lines input | sql > /dev/null && sql --user=${LOADER} --execute='DO 0' || exit
-tail -n +$((own_lines + 1)) input | sql --user=${LOADER} --local-infile=0 --force > /dev/null 2> errors
-sql --execute='DO 0' 2> /dev/null || fail
-grep -a '^ERROR' errors | cut -c 1-400 | head -n 2000`;
+const TRIAL = readScript(import.meta.url, 'trial.sh');
 
 /** A version's programs on a node. */
 export interface TrialSite {
@@ -113,7 +86,8 @@ const load = async (
   const options = [`datadir=${folder}/data`, `tmpdir=${folder}`, `secure_file_priv=${folder}`, ...OPTIONS.both, ...OPTIONS[dialect.software]];
   const [client, server] = [await programs.program(node, dialect.clientProgram), await programs.program(node, dialect.serverProgram)];
   const own = `${setUp(dialect, node, definitions).join(';\n')};`.split('\n');
-  const argv = ['sh', '-c', script(dialect), 'sh', client, String(own.length), server, '--no-defaults', ...options.map((option) => `--${option}`)] as const;
+  const command = [server, '--no-defaults', ...options.map((option) => `--${option}`)];
+  const argv = ['sh', '-c', TRIAL, 'sh', dialect.software, TRIAL_FOLDER, LOADER, client, String(own.length), ...command] as const;
   const stdin = [...own, ...lines.map(({ text }) => text), ''].join('\n');
   const { exitCode, stdout, stderr } = await machine.exec({ argv, stdin, signal, timeoutMs: STALL_MS }).finally(() => machine.removePath(TRIAL_FOLDER));
   if (exitCode !== 0) throw new NotTried(`a private server failed on ${node.name}: ${stderr.trim()}`);

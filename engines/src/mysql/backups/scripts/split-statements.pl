@@ -1,13 +1,10 @@
-/** The decoder turns all rows of a statement into one BINLOG statement, and no server accepts one of over 1 GiB. */
-export const PIECE_BYTES = 8 * 1024 ** 2;
-
-/**
- * Prints a range of a binary log as a log of its own, in which large statements are several smaller ones of the same transaction.
- * A piece ends with a row event that has the flag STMT_END_F, and the next begins with the table maps (event 19) again.
- * The checksum changes by that of the flipped bit, so a damaged event still fails. Arguments: file, first byte, last byte.
- * https://mariadb.com/kb/en/rows_event_v1v2-rows_compressed_event_v1/
- */
-export const SPLIT_STATEMENTS = `my ($path, $start, $stop) = @ARGV;
+#!/usr/bin/perl
+# Prints a range of a binary log as a log of its own, in which large statements are several smaller ones of the same transaction.
+# A piece ends with a row event that has the flag STMT_END_F, and the next begins with the table maps (event 19) again.
+# The checksum changes by that of the flipped bit, so a damaged event still fails.
+# https://mariadb.com/kb/en/rows_event_v1v2-rows_compressed_event_v1/
+# Usage: split-statements.pl FILE FIRST_BYTE LAST_BYTE PIECE_BYTES
+my ($path, $start, $stop, $piece_bytes) = @ARGV;
 open(my $log, '<:raw', $path) or die "$path: $!";
 binmode STDOUT;
 my %has_rows = map { $_ => 1 } 23 .. 25, 30 .. 32, 39, 166 .. 171;
@@ -27,7 +24,7 @@ while (tell($log) < $stop) {
   $maps .= $event if $type == 19;
   if ($has_rows{$type} && vec($event, 25, 8) & 1) {
     ($maps, $bytes) = ('', 0);
-  } elsif ($has_rows{$type} && ($bytes += length $event) > ${PIECE_BYTES}) {
+  } elsif ($has_rows{$type} && ($bytes += length $event) > $piece_bytes) {
     vec($event, 25, 8) |= 1;
     my $change = $crc[1];
     $change = $change >> 8 ^ $crc[$change & 255] for 31 .. length $event;
@@ -37,4 +34,4 @@ while (tell($log) < $stop) {
   }
   print $event;
 }
-close(STDOUT) or die "$!";`;
+close(STDOUT) or die "$!";

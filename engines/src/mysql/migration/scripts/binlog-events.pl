@@ -1,12 +1,6 @@
-import { BINLOG_COMPRESSION } from './binlog-compression.js';
-import { BINLOG_STATEMENTS } from './binlog-statements.js';
-
-/**
- * The part of the applier that reads events, and turns them into statements for the follower. The program around it provides `tell_client`, `ask`,
- * `begin` and `commit`, sets the variables of the first line, and calls `reset_events`, `read_event` and `on_logged`.
- * Formats: https://mariadb.com/kb/en/2-binlog-event-header/, https://dev.mysql.com/doc/dev/mysql-server/latest/page_protocol_replication_binlog_event.html
- */
-export const BINLOG_EVENTS = String.raw`
+# The part of the applier that reads events, and turns them into statements for the follower. The program around it provides `tell_client`, `ask`,
+# `begin` and `commit`, sets the variables of the first line, and calls `reset_events`, `read_event` and `on_logged`.
+# Formats: https://mariadb.com/kb/en/2-binlog-event-header/, https://dev.mysql.com/doc/dev/mysql-server/latest/page_protocol_replication_binlog_event.html
 my ($writer, $server, $packet_max, $folds_case, $prepared, $scratch, %is_chosen, %is_excluded);
 # The group is empty between transactions. A flag tells the next commit that rows have changed.
 my ($group, $has_changes);
@@ -21,14 +15,17 @@ sub damaged { die "The binary log of the $writer is damaged.\n" }
 
 # The server does not encode a name with this prefix, which could therefore lead to another database's files.
 sub is_wanted { $is_chosen{$_[0]} && !$is_excluded{"$_[0].$_[1]"} && $_[1] !~ /^#mysql50#/ }
-${BINLOG_STATEMENTS}${BINLOG_COMPRESSION}
+
+require './binlog-statements.pl';
+require './binlog-compression.pl';
+
 sub reset_events {
   ($group, $held, $is_marked, $is_xa, $xid, $parts, $maps, $map_bytes, $bytes, @rows) = ($_[0] // '', '', 0, 0, '', 0, '', 0, 0);
   %is_mapped = ();
 }
 
 sub binlog_statement {
-  my $text = pack('u', $_[0]) =~ s/^.|\n//gmr =~ tr{\x60 -_}{AA-Za-z0-9+/}r;
+  my $text = pack('u', $_[0]) =~ s/^.|\n//gmr =~ tr{` -_}{AA-Za-z0-9+/}r;
   my $padding = (3 - length($_[0]) % 3) % 3;
   substr($text, -$padding) = '=' x $padding if $padding;
   my ($size, $side) = (length($text) + 1024, $writer eq 'source' ? 'cluster' : 'source');
@@ -143,7 +140,7 @@ sub on_statement {
   return roll_back() if $text eq 'ROLLBACK';
   if (my @xa = $text =~ /^XA (START|END|COMMIT|ROLLBACK) (X'[^ ]*)/) { return on_xa(@xa) }
   if (my ($command, $point) = $text =~ /^(SAVEPOINT|ROLLBACK TO) (.{0,1000})/s) {
-    return add_to_group("$command s" . substr(lc($point) =~ s/[\x60"]//gr =~ s/([^a-z0-9])/sprintf('_%x', ord $1)/ger, -60));
+    return add_to_group("$command s" . substr(lc($point) =~ s/[`"]//gr =~ s/([^a-z0-9])/sprintf('_%x', ord $1)/ger, -60));
   }
   # MySQL logs CREATE TABLE … SELECT as a transaction that begins with the definition.
   my $is_alone = $group ne 'transaction';
@@ -220,4 +217,3 @@ sub read_event {
   seek($log, $start, 0);
   return undef;
 }
-`;

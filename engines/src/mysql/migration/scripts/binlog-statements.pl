@@ -1,27 +1,24 @@
-/**
- * The part of the applier that decides what a logged statement means for the migrated databases. No text of the log is ever run:
- * a TRUNCATE is built anew from the names in it. It uses `is_wanted`, `%is_chosen`, `ask` and `$folds_case` of the applier.
- */
-export const BINLOG_STATEMENTS = String.raw`
-my $NAME = qr/(?:\x60[^\x60]*+\x60)++|(?:"[^"]*+")++|[\w\x24\x80-\xff]++/;
+# The part of the applier that decides what a logged statement means for the migrated databases. No text of the log is ever run:
+# a TRUNCATE is built anew from the names in it. It uses `is_wanted`, `%is_chosen`, `ask` and `$folds_case` of the applier.
+my $NAME = qr/(?:`[^`]*+`)++|(?:"[^"]*+")++|[\w\x24\x80-\xff]++/;
 my $PATH = qr/(?:$NAME) ?\. ?(?:$NAME)|$NAME/;
 my $END = qr/[ ;]*\z/;
 my $HEAD_BYTES = 32_000;
 my $NO_DATA = qr/^(?:(?:CREATE|ALTER|DROP|RENAME)\ (?:OR\ REPLACE\ )?
     (?:USER|ROLE|TEMPORARY|SERVER|INSTANCE|(?:UNDO\ )?TABLESPACE|LOGFILE|RESOURCE|SPATIAL\ REFERENCE)
   |GRANT|REVOKE|SET\ (?:PASSWORD|DEFAULT\ ROLE)|FLUSH|ANALYZE|OPTIMIZE|REPAIR|(?:UN)?INSTALL)\b/ix;
-my $MAINTENANCE = qr/(?:(?:DIS|EN)ABLE KEYS|FORCE|(?:ANALYZE|OPTIMIZE|REBUILD|REPAIR) PARTITION [\w\x60, ]+)$END/i;
+my $MAINTENANCE = qr/(?:(?:DIS|EN)ABLE KEYS|FORCE|(?:ANALYZE|OPTIMIZE|REBUILD|REPAIR) PARTITION [\w`, ]+)$END/i;
 my $MODIFIER = qr/(?:OR REPLACE|ONLINE|IGNORE|UNIQUE|FULLTEXT|SPATIAL|ALGORITHM ?= ?\w+|SQL SECURITY \w+|DEFINER ?= ?\S+) /i;
 # Where the information schema lists each kind of object, and how the names of its columns begin.
 my %LISTED = ((map { $_ => ['TABLES', 'TABLE'] } qw(TABLE VIEW SEQUENCE)), (map { $_ => ['ROUTINES', 'ROUTINE'] } qw(PROCEDURE FUNCTION)),
   TRIGGER => ['TRIGGERS', 'TRIGGER'], EVENT => ['EVENTS', 'EVENT']);
 
-sub identifier { "\x60" . ($_[0] =~ s/\x60/\x60\x60/gr) . "\x60" }
+sub identifier { "`" . ($_[0] =~ s/`/``/gr) . "`" }
 
 # The beginning of a statement, without comments and the contents of strings, and with single spaces.
 sub head_of {
   my $head = substr($_[0], 0, $HEAD_BYTES);
-  $head =~ s{(\x60[^\x60]*+\x60?|"[^"]*+"?)|(')(?:[^'\\]++|\\.)*+'?|(?:\s++|/\*M?!\d*+|/\*.*?(?:\*/|\z)|\*/|(?:\#|--(?=\s))[^\n]*+)++}
+  $head =~ s{(`[^`]*+`?|"[^"]*+"?)|(')(?:[^'\\]++|\\.)*+'?|(?:\s++|/\*M?!\d*+|/\*.*?(?:\*/|\z)|\*/|(?:\#|--(?=\s))[^\n]*+)++}
     {$1 // ($2 ? "''" : ' ')}gsea;
   return $head =~ s/^ //r =~ s/^SET STATEMENT .*? FOR //isr;
 }
@@ -29,7 +26,7 @@ sub head_of {
 # A name that is not in UTF-8 comes from a client with another character set, most likely latin1.
 sub unquoted {
   my ($name) = @_;
-  if ($name =~ /^([\x60"])(.*)\1\z/s) { my $quote = $1; $name = $2 =~ s/$quote$quote/$quote/gr }
+  if ($name =~ /^([`"])(.*)\1\z/s) { my $quote = $1; $name = $2 =~ s/$quote$quote/$quote/gr }
   utf8::decode($name);
   utf8::upgrade($name);
   $name = lc $name if $folds_case;
@@ -53,8 +50,8 @@ sub follower_has {
 }
 
 sub mentions_chosen {
-  my $names = join '|', map { quotemeta } map { ($_, s/\x60/\x60\x60/gr) } keys %is_chosen;
-  return $_[0] =~ /(?<![\w\x24])(?:$names)[\x60"]?\s*+\./i;
+  my $names = join '|', map { quotemeta } map { ($_, s/`/``/gr) } keys %is_chosen;
+  return $_[0] =~ /(?<![\w\x24])(?:$names)[`"]?\s*+\./i;
 }
 
 # Whether a statement about definitions is known to leave those of the migrated databases as they are.
@@ -104,4 +101,3 @@ sub translate {
   die "The $writer has changed a definition, and no such change is replicated: $start\n" if $head =~ /^(?:CREATE|ALTER|DROP|RENAME|TRUNCATE)\b/i;
   die "The $writer has logged a statement instead of its rows, and no statement is replicated: $start. Keep all sessions at binlog_format = ROW.\n";
 }
-`;

@@ -1,8 +1,6 @@
-/**
- * The part of the applier that unpacks MariaDB's compressed events (`log_bin_compress`) and MySQL's compressed transactions
- * (`binlog_transaction_compression`). It uses `damaged`, `on_event` and `$scratch`, the path of a file, of the applier.
- */
-export const BINLOG_COMPRESSION = String.raw`
+# The part of the applier that unpacks MariaDB's compressed events (`log_bin_compress`) and MySQL's compressed transactions
+# (`binlog_transaction_compression`). It uses `damaged`, `on_event` and `$scratch`, the path of a file, of the applier.
+
 # Reads a length-encoded integer, and moves the offset past it.
 sub packed_integer {
   my ($event, $offset) = @_;
@@ -74,4 +72,3 @@ sub on_payload {
   close $events or damaged();
   unlink $scratch;
 }
-`;
