@@ -1,10 +1,11 @@
 // A node's configuration files. cassandra.yaml is written as JSON, which is valid YAML.
 import type { EngineNode, Machine, ServerSize } from '@holdfast/domain';
+import { withArguments } from '@holdfast/infra/scripts';
 import { CERTIFICATE_FILES, isOnLoopback } from '../kit/connection-checks.js';
 import { install, type Installation } from './installation.js';
 import { LAYOUT, saveState, type NodeState } from './layout.js';
-import { REFUSE_IF_STALE } from './long-absence.js';
-import { LOGGING, NODETOOL, serverCommand, starterOf, toolOf, type Properties } from './scripts.js';
+import { REFUSAL } from './long-absence.js';
+import { LOGGING, NODETOOL, serverCommand, STARTER, toolOf, type Properties } from './scripts.js';
 import { STORAGE_PORT } from './spec.js';
 import { DATA_CENTER } from './spec/client.js';
 import { LIVE_DEFAULTS, PARAMETERS } from './spec/parameters.js';
@@ -111,12 +112,12 @@ const propertiesOf = (node: Place, { replaces }: NodeState): Properties => ({
 
 export const filesOf = (node: Place, state: NodeState, installation: Installation): Record<string, string> => {
   const heap = `${heapMibFor(node)}m`;
+  const server = serverCommand(installation, node.machine.dataDirectory, heap, propertiesOf(node, state));
   const needingRestart = Object.fromEntries(valuesOf(state).filter(([name]) => PARAMETERS.mayNeedRestart(name)));
   return {
     [LAYOUT.config]: JSON.stringify(settingsOf(node, state), null, 2),
     [LAYOUT.wanted]: JSON.stringify({ ...needingRestart, heap, broadcast_rpc_address: node.machine.address }),
-    [LAYOUT.starter]:
-      (state.seeds.length > 1 ? REFUSE_IF_STALE : '') + starterOf(serverCommand(installation, node.machine.dataDirectory, heap, propertiesOf(node, state))),
+    [LAYOUT.starter]: withArguments(STARTER, [state.seeds.length > 1 ? REFUSAL : '', ...server]),
     ...(state.rack !== undefined && { [LAYOUT.rack]: `dc=${DATA_CENTER}\nrack=${state.rack}\n` }),
     [LAYOUT.logging]: LOGGING,
     [LAYOUT.tool]: toolOf(installation),

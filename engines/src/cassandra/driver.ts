@@ -1,8 +1,8 @@
 import type { EngineBackups, EngineMonitor, EngineRegistry, PeersDriver, TerminalStartup } from '@holdfast/domain';
+import { quoteForShell } from '@holdfast/infra/scripts';
 import { clearWorkspace } from '../kit/backup-workspace.js';
 import { surveyOf } from '../kit/disk-survey.js';
 import { removeReadBack } from '../kit/resumable.js';
-import { quoteForBash } from '../kit/terminal-startup.js';
 import { createAccounts, LOGIN_LOCK, PASSWORDS as passwords } from './accounts.js';
 import { restore, verify } from './backups/restore.js';
 import { take } from './backups/take.js';
@@ -68,7 +68,7 @@ const backups: EngineBackups = {
 const terminal: TerminalStartup = ({ machine }) =>
   Promise.resolve(
     [
-      `nodetool() { sh ${quoteForBash(`${machine.dataDirectory}/${LAYOUT.nodetool}`)} "$@"; }`,
+      `nodetool() { sh ${quoteForShell([`${machine.dataDirectory}/${LAYOUT.nodetool}`])} "$@"; }`,
       'echo "Type nodetool to manage this node. It has no cqlsh: connect from another host for CQL."',
     ].join('\n'),
   );

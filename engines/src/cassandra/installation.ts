@@ -1,23 +1,12 @@
 // Gets the server's programs, and compiles Holdfast's classes against them with the compiler that Cassandra ships.
 import type { EngineNode } from '@holdfast/domain';
 import { digestOf } from '@holdfast/infra/digest';
+import { readScript } from '@holdfast/infra/scripts';
 import { javaOf } from '../kit/java.js';
-import { ABSENCES } from './java/absences.js';
-import { BANS, ROLES, SERVER, SESSIONS } from './java/access.js';
-import { LOAD, PROVE } from './java/restoring.js';
-import { STATUS } from './java/status.js';
 import { LAYOUT, SOFTWARE, TOOL_TIMEOUT_MS } from './layout.js';
 
-export const SOURCES: Readonly<Record<string, string>> = {
-  Server: SERVER,
-  Roles: ROLES,
-  Absences: ABSENCES,
-  Bans: BANS,
-  Sessions: SESSIONS,
-  Status: STATUS,
-  Load: LOAD,
-  Prove: PROVE,
-};
+const CLASSES = ['Server', 'Roles', 'Absences', 'Bans', 'Sessions', 'Status', 'Load', 'Prove'];
+export const SOURCES: Readonly<Record<string, string>> = Object.fromEntries(CLASSES.map((name) => [name, readScript(import.meta.url, `java/${name}.java`)]));
 
 /** Not all of them: the compiler refuses a library that repeats one of Java's own packages. */
 const LIBRARIES = 'cassandra-all guava commons-lang3 metrics-core netty-transport netty-common slf4j-api';
@@ -42,7 +31,7 @@ export const install = async (node: EngineNode): Promise<Installation> => {
   const folder = `${LAYOUT.plugin}/${digestOf(JSON.stringify([home, SOURCES])).slice(0, 12)}`;
   if (!(await machine.fileExists(`${folder}/compiled`))) {
     await machine.run({ argv: ['mkdir', '-p', folder], timeoutMs: TOOL_TIMEOUT_MS });
-    await Promise.all(Object.entries(SOURCES).map(([name, source]) => machine.writeFile(`${folder}/${name}.java`, `package holdfast;${source}\n`)));
+    await Promise.all(Object.entries(SOURCES).map(([name, source]) => machine.writeFile(`${folder}/${name}.java`, source)));
     await machine.run({ argv: ['sh', '-c', COMPILE, 'sh', home, folder, java.program, ...java.toolFlags], timeoutMs: TOOL_TIMEOUT_MS });
   }
   return { home, java, classPath: `${home}/lib/*:${machine.dataDirectory}/${folder}` };

@@ -27,7 +27,7 @@ export const LAYOUT = {
   superuser: 'superuser',
   /** Addresses of former members, one a line. */
   banned: 'banned-addresses',
-  /** Has a file for each member that this server has missed, named by its address. See java/absences.ts. */
+  /** Has a file for each member that this server has missed, named by its address. See java/Absences.java. */
   absences: 'absences',
   rack: 'rack.properties',
   /** The zone of each member's address. */

@@ -1,15 +1,12 @@
 // A node that was away for longer than gc_grace_seconds has rows whose deletion the others have forgotten, and repairs would spread them again.
 import type { EngineNode, Peers } from '@holdfast/domain';
+import { readScript } from '@holdfast/infra/scripts';
 import { allEnded } from '@holdfast/infra/waiting';
 import { WrongNodeState } from '../kit/node-errors.js';
 import { LAYOUT, TOOL_TIMEOUT_MS } from './layout.js';
 
-/** Even an idle server flushes its system tables every hour. */
-const IS_STALE = `[ -d ${LAYOUT.storage} ] && [ -z "$(find ${LAYOUT.storage} -mtime -10 -print -quit)" ]`;
-const REFUSAL = `its server has not run for ten days, and could bring deleted rows back. Replace the node, or accept that with: touch ${LAYOUT.storage}`;
-
-/** For the start script, since a machine that boots starts its server without Holdfast. */
-export const REFUSE_IF_STALE = `if ${IS_STALE}; then echo 'This node stays down: ${REFUSAL}'; exit 1; fi\n`;
+const IS_STALE = readScript(import.meta.url, 'is-stale.sh');
+export const REFUSAL = `its server has not run for ten days, and could bring deleted rows back. Replace the node, or accept that with: touch ${LAYOUT.storage}`;
 
 const isStale = async ({ machine }: EngineNode): Promise<boolean> =>
   (await machine.exec({ argv: ['sh', '-c', IS_STALE], timeoutMs: TOOL_TIMEOUT_MS })).exitCode === 0;

@@ -1,5 +1,5 @@
 // The scripts that start Java on a node. The makers' libraries come without any.
-import { quoteForBash } from '../kit/terminal-startup.js';
+import { quoteForShell, readScript } from '@holdfast/infra/scripts';
 import type { Installation } from './installation.js';
 import { LAYOUT } from './layout.js';
 
@@ -16,8 +16,7 @@ const OPENED = Object.entries({
   'jdk.unsupported': 'sun.misc',
 }).flatMap(([module, packages]) => packages.split(' ').map((name) => `--add-opens=${module}/${name}=ALL-UNNAMED`));
 
-/** Prints a port that is free on loopback. */
-export const FREE_PORT = `perl -MIO::Socket::INET -e 'print IO::Socket::INET->new(Listen => 1, LocalAddr => "127.0.0.1")->sockport'`;
+export const FREE_PORT = readScript(import.meta.url, 'free-port.sh');
 
 /** To standard output, which the machine keeps and rotates. */
 export const LOGGING = `<configuration>
@@ -34,10 +33,11 @@ export const LOGGING = `<configuration>
 /** Java's system properties, without the prefix `cassandra.`. */
 export type Properties = Readonly<Record<string, string | number | boolean>>;
 
-const words = (list: readonly string[]): string => list.map(quoteForBash).join(' ');
+/** Arguments: the installation, and Java's command. */
+const WITH_AGENT = 'home=$1 java=$2; shift 2; exec "$java" "-javaagent:$(echo "$home"/lib/jamm-*.jar)" "$@"';
 
 /** A server's command line up to its main class. @param folder absolute; holds its configuration and data */
-export const serverCommand = ({ home, java, classPath }: Installation, folder: string, heap: string, properties: Properties): string => {
+export const serverCommand = ({ home, java, classPath }: Installation, folder: string, heap: string, properties: Properties): string[] => {
   const config = `file://${folder.split('/').map(encodeURIComponent).join('/')}/${LAYOUT.config}`;
   const all = { config, storagedir: `${folder}/${LAYOUT.storage}`, triggers_dir: `${folder}/tmp`, 'autorepair.enable': true, ...properties };
   const flags = [
@@ -52,25 +52,14 @@ export const serverCommand = ({ home, java, classPath }: Installation, folder: s
     `-Djna.tmpdir=${folder}/tmp`,
     ...Object.entries(all).map(([name, value]) => `-Dcassandra.${name}=${value}`),
   ];
-  return `${words([java.program, ...java.flags, ...OPENED, ...flags, '-cp', classPath])} "-javaagent:$(echo ${quoteForBash(home)}/lib/jamm-*.jar)"`;
+  return ['sh', '-c', WITH_AGENT, 'sh', home, java.program, ...java.flags, ...OPENED, ...flags, '-cp', classPath];
 };
 
-/** JMX listens on 127.0.0.1, which nodes may share, so it has no fixed port. */
-export const starterOf = (command: string): string => `set -e
-umask 077
-rm -rf tmp
-mkdir tmp
-touch ${LAYOUT.banned}
-cp ${LAYOUT.wanted} ${LAYOUT.started}
-${FREE_PORT} > ${LAYOUT.jmxPort}
-echo "holdfast $(od -An -N24 -tx1 /dev/urandom | tr -dc 0-9a-f)" > ${LAYOUT.jmxPassword}
-export MALLOC_ARENA_MAX=4
-exec ${command} -Dcassandra.jmx.local.port="$(cat ${LAYOUT.jmxPort})" holdfast.Server
-`;
+export const STARTER = readScript(import.meta.url, 'start-server.sh');
 
 export const toolOf = ({ java, classPath }: Installation): string => {
   const flags = ['-Xmx128m', '-Duser.home=tmp', '-Dholdfast.log=ERROR', `-Dlogback.configurationFile=${LAYOUT.logging}`];
-  return `exec ${words([java.program, ...java.toolFlags, ...OPENED, ...flags, '-cp', classPath])} "$@"\n`;
+  return `exec ${quoteForShell([java.program, ...java.toolFlags, ...OPENED, ...flags, '-cp', classPath])} "$@"\n`;
 };
 
 export const NODETOOL = `cd "$(dirname "$0")" &&

@@ -1,5 +1,6 @@
 import type { EngineBackups, EngineCredentials, EngineNode, RestoreJob, ServerBackup } from '@holdfast/domain';
 import { readIfThere } from '@holdfast/infra/machine-files';
+import { readScript } from '@holdfast/infra/scripts';
 import {
   backupFor,
   BackupRefused,
@@ -22,8 +23,11 @@ import { once, removeReadBack } from '../kit/resumable.js';
 import { editionOf } from './editions.js';
 import { LAYOUT, SOFTWARE } from './layout.js';
 import { awaitServing, CLOSED, ensureRunning, isRunning, refusesConnections, stopServer } from './server.js';
-import { PACK, SNAPSHOT } from './snapshot.js';
 import { readStatistics } from './statistics.js';
+
+const SNAPSHOT = readScript(import.meta.url, 'snapshot.sh');
+/** Writes the folder $1 as an archive. tar exits with 1 if the server removes its own link to a file meanwhile, which changes no byte. */
+const PACK = 'tar -b 256 --warning=no-file-changed -cf - -C "$1" . || [ $? = 1 ]';
 
 const SET_ASIDE =
   'its server has set these corrupt files aside, so the node and this backup lack their points. ' +

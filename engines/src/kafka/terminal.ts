@@ -1,6 +1,6 @@
 import type { TerminalStartup } from '@holdfast/domain';
+import { quoteForShell } from '@holdfast/infra/scripts';
 import { hostAndPort } from '../kit/spec/values.js';
-import { quoteForBash } from '../kit/terminal-startup.js';
 import { LAYOUT, pathOn } from './layout.js';
 import { javaCommand } from './server.js';
 import { listenersAt } from './spec/ports.js';
@@ -28,7 +28,7 @@ export const terminal: TerminalStartup = async (node) => {
     pathOn(node, LAYOUT.client),
   ];
   return [
-    ...Object.entries(TOOLS).map(([name, main]) => `${name}() { ${[...java, '-Xmx256m', main, ...options].map(quoteForBash).join(' ')} "$@"; }`),
+    ...Object.entries(TOOLS).map(([name, main]) => `${name}() { ${quoteForShell([...java, '-Xmx256m', main, ...options])} "$@"; }`),
     `echo 'These tools connect to this cluster as the superuser: ${Object.keys(TOOLS).join(', ')}.'`,
   ].join('\n');
 };

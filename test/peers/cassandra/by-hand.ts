@@ -46,7 +46,7 @@ export const deployByHand = async (folder: string, toolsDirectory: string): Prom
   const [subnet, password] = [`127.0.${randomInt(1, 255)}`, randomUUID()];
   const seeds = [1, 2, 3].map((number) => `${subnet}.${number}`);
   const secrets = { ...(await makeIdentity(folder, seeds)), superuser: `holdfast\n${await hashOf(password)}\n` };
-  for (const [name, source] of Object.entries(SOURCES)) writeFileSync(join(folder, `${name}.java`), `package holdfast;${source}`);
+  for (const [name, source] of Object.entries(SOURCES)) writeFileSync(join(folder, `${name}.java`), source);
   await run('sh', ['-c', COMPILE, 'sh', home, folder, java.program, ...FLAGS]);
   const servers = seeds.map((address, index) => {
     const dataDirectory = join(folder, address);

@@ -131,12 +131,13 @@ const SANDBOX_SETTINGS = {
 /** Returns the number of rows. */
 const readInSandbox = async (job: RestoreJob, heapMib: number): Promise<number> => {
   const { node, signal } = job;
-  const port = Number(await runFor(job, ['sh', '-c', `mkdir -p ${BATCH}/tmp && ${FREE_PORT}`]));
+  await runFor(job, ['mkdir', '-p', `${BATCH}/tmp`]);
+  const port = Number(await runFor(job, ['sh', '-c', FREE_PORT]));
   await once('configure', () => node.machine.writeFile(`${BATCH}/${LAYOUT.config}`, JSON.stringify({ ...SANDBOX_SETTINGS, storage_port: port })));
   const properties = { ring_delay_ms: 0, skip_wait_for_gossip_to_settle: 0, unsafesystem: true };
   const server = serverCommand(await install(node), `${node.machine.dataDirectory}/${BATCH}`, `${heapMib}m`, properties);
-  const script = `set -- ${server} -Dholdfast.log=ERROR holdfast.Prove ${UNPACKED} ${SCHEMA}\n${EXEC_AS_SANDBOX}`;
-  const result = await execIn(node.machine, nextJob('prove'), marked(node, ['sh', '-c', script]), { signal });
+  const argv = ['sh', '-c', EXEC_AS_SANDBOX, 'sh', ...server, '-Dholdfast.log=ERROR', 'holdfast.Prove', UNPACKED, SCHEMA] as const;
+  const result = await execIn(node.machine, nextJob('prove'), marked(node, argv), { signal });
   throwIfDamaged(node, result.stdout + result.stderr, DAMAGE);
   const rows = /^rows read: (\d+)$/m.exec(requireSuccess(node.machine, ['the sandbox'], result).stdout)?.[1];
   if (rows === undefined) throw new Error(`${node.name}: the sandbox ended before it had read the backup. Verify the backup again.`);

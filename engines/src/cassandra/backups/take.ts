@@ -1,9 +1,10 @@
 // A backup is the manifest and one archive of SSTables from each node.
 import { type BackupJob, type EngineNode, type PeerNode, type ServerBackup, type StoredObject } from '@holdfast/domain';
+import { readScript } from '@holdfast/infra/scripts';
 import { allEnded } from '@holdfast/infra/waiting';
 import { clusterOf } from '../../kit/backup-cluster.js';
 import { BackupRefused, clearWorkspace, inResumedWorkspace, marked, runFor, timeOn, withinRoom, WORKSPACE } from '../../kit/backup-workspace.js';
-import { nearlyFull } from '../../kit/kept-data.js';
+import { DISK_GUARD } from '../../kit/kept-data.js';
 import { once } from '../../kit/resumable.js';
 import { LAYOUT, SOFTWARE } from '../layout.js';
 import { addressOf, entryOf, nameAt, withMissingWrites } from '../ring.js';
@@ -14,21 +15,7 @@ import { definitionsOf, readManifest, type Manifest } from './manifest.js';
 export const MANIFEST = `${WORKSPACE}/manifest.json`;
 const FILES = `${WORKSPACE}/files`;
 
-/**
- * Moves a snapshot's hard links into the workspace, so that removing that frees them. The server deletes the rest when the snapshot expires.
- * Indexes are left out, since a restore builds them. Arguments: keyspaces. Input: the tables' folders.
- */
-const SNAPSHOT = `set -e
-tag=holdfast-$(date +%s%N)
-rm -rf ${FILES}
-mkdir -p ${FILES}
-[ $# = 0 ] || sh ${LAYOUT.nodetool} snapshot --ttl 6h -t "$tag" -- "$@" < /dev/null
-while read -r folder; do
-  from=${LAYOUT.tables}/$folder/snapshots/$tag to=${FILES}/\${folder%-*}
-  mkdir -p "$to"
-  find "$from" -maxdepth 1 -type f -name '*-*' ! -name '*-SAI+*' ! -name '*-TOC.txt' -exec mv -t "$to" {} +
-  find "$from" -type f -name '*-*' -delete
-done`;
+const SNAPSHOT = readScript(import.meta.url, 'snapshot.sh');
 
 type TakeJob = BackupJob & { readonly prefix: string };
 
@@ -63,7 +50,8 @@ const snapshotAll = async (job: TakeJob): Promise<Snapshots> => {
 };
 
 const snapshot = async (job: TakeJob, node: EngineNode, { keyspaces, folders }: Manifest): Promise<void> => {
-  await runFor({ ...job, node }, ['sh', '-c', SNAPSHOT, 'sh', ...keyspaces.map(({ name }) => name)], { stdin: folders.map((each) => `${each}\n`).join('') });
+  const argv = ['sh', '-c', SNAPSHOT, 'sh', FILES, LAYOUT.nodetool, LAYOUT.tables, ...keyspaces.map(({ name }) => name)] as const;
+  await runFor({ ...job, node }, argv, { stdin: folders.map((each) => `${each}\n`).join('') });
 };
 
 /** Compaction unlinks the originals meanwhile, which tar reports as a change with exit code 1. An SSTable's content never changes. */
@@ -80,7 +68,7 @@ const uploadAll = (job: TakeJob, { consistentAt: key, sources }: Snapshots): Pro
     };
     const repository = await clusterOf(job).repositoryOn(node);
     // The snapshot keeps compacted files on the disk.
-    const place = { name: `${WORKSPACE}-upload`, key, guard: `${nearlyFull('.')}\nnearly_full` };
+    const place = { name: `${WORKSPACE}-upload`, key, guard: DISK_GUARD };
     return repository.put(`${job.prefix}node-${node.number}.tar`, marked(node, ['sh', '-c', ARCHIVE]), { signal: job.signal, onProgress, place });
   };
   return allEnded(sources.map(upload));

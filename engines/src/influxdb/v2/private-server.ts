@@ -1,4 +1,5 @@
 // Servers that listen only on the node's loopback, where bash is their client: one sets up a new data directory, another checks a backup.
+import { readScript } from '@holdfast/infra/scripts';
 import { WORKSPACE, WORKSPACE_DATA } from '../../kit/backup-workspace.js';
 import { WrongNodeState } from '../../kit/node-errors.js';
 import type { Edition } from '../edition.js';
@@ -13,33 +14,8 @@ const SETUP = 'setup';
 const SETUP_MS = 300_000;
 const PAGE = 100;
 
-/** Sends its input to the port $1, and prints the response's body. */
-const SEND = `exec 3<> "/dev/tcp/127.0.0.1/$1" && cat >&3 && read -r _ status _ <&3 || exit
-[[ $status = 2* ]] || { cat <&3 >&2; exit 1; }
-sed '1,/^\\r$/d' <&3`;
-
-/** If somebody else sets the server up first, the request fails, and the folder is never used. */
-const SET_UP = `set -e
-umask 077
-rm -rf ${SETUP}
-mkdir ${SETUP}
-mv ${SETUP}.token ${SETUP}/${OPERATOR_TOKEN}
-: > ${SETUP}.log
-INFLUXD_CONFIG_PATH=$PWD/${SETUP}.toml "$1" &> ${SETUP}.log &
-server=$!
-trap 'kill -KILL $server' EXIT
-until port=$(sed -n 's/.*msg=Listening.* port=\\([0-9]*\\).*/\\1/p' ${SETUP}.log) && [ -n "$port" ]; do
-  kill -0 $server || { tail ${SETUP}.log >&2; exit 1; }
-  sleep 0.1
-done
-set -- "$port"
-(${SEND}) > /dev/null
-trap - EXIT
-kill -INT $server
-wait $server
-rm ${SETUP}.toml ${SETUP}.log
-mv -T ${SETUP} ${LAYOUT.data}
-sync -d . ${LAYOUT.data}`;
+const SEND = readScript(import.meta.url, 'send.sh');
+const SET_UP = readScript(import.meta.url, 'set-up.sh');
 
 const requestOf = (route: string, token: string, body?: object): string => {
   const text = body === undefined ? '' : JSON.stringify(body);
@@ -52,7 +28,8 @@ export const initialize: Edition['initialize'] = async (node, { superuser }) => 
   if (await machine.fileExists(LAYOUT.data)) return;
   await Promise.all([machine.writeFile(`${SETUP}.toml`, privateConfiguration(SETUP)), machine.writeFile(`${SETUP}.token`, token, { mode: 0o600 })]);
   const stdin = requestOf('setup', token, { username: superuser.user, org: OWN_ORGANIZATION, bucket: OWN_ORGANIZATION, token });
-  await machine.run({ argv: ['bash', '-c', SET_UP, 'bash', `${await programsOf(node)}/influxd`], stdin, timeoutMs: SETUP_MS });
+  const argv = ['bash', '-c', SET_UP, 'bash', `${await programsOf(node)}/influxd`, SETUP, OPERATOR_TOKEN, LAYOUT.data] as const;
+  await machine.run({ argv, stdin, timeoutMs: SETUP_MS });
 };
 
 const countOf = ({ id }: Resource): object => ({

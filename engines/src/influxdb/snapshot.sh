@@ -1,12 +1,12 @@
-/**
- * A bash script that makes a snapshot of a running server's folder $1 in $2, as a crash would have left it.
- * The server's own backup is no substitute: it needs room for a second copy, and in version 1 a port without a password.
- *
- * - TSM and tombstone files never change, so they are linked. A shard is linked again until its files were the same before and after.
- * - Log segments grow, so they are then copied.
- * - The metadata comes last, so that it knows every shard that was taken. Version 2 changes it in place, so it is read twice.
- */
-export const SNAPSHOT = `set -eu -o pipefail
+#!/bin/bash
+# Makes a snapshot of a running server's folder $1 in $2, as a crash would have left it.
+# The server's own backup is no substitute: it needs room for a second copy, and in version 1 a port without a password.
+#
+# - TSM and tombstone files never change, so they are linked. A shard is linked again until its files were the same before and after.
+# - Log segments grow, so they are then copied.
+# - The metadata comes last, so that it knows every shard that was taken. Version 2 changes it in place, so it is read twice.
+# Usage: snapshot.sh FOLDER COPY
+set -eu -o pipefail
 umask 077
 shopt -s nullglob dotglob
 copy=$PWD/$2
@@ -15,7 +15,7 @@ cd "$1"
 
 list() {
   files=("data/$1"/*.{tsm,tombstone,bad} "wal/$1"/*.wal)
-  inodes=$(stat -c '%i %n' -- . "\${files[@]}")
+  inodes=$(stat -c '%i %n' -- . "${files[@]}")
 }
 
 link() {
@@ -23,13 +23,13 @@ link() {
   [ -d "data/$1" ] || return 0
   mkdir -p "$copy/data/$1" && list "$1" || return
   local before=$inodes
-  [ \${#files[@]} = 0 ] || cp -l --parents -t "$copy" -- "\${files[@]}" || return
+  [ ${#files[@]} = 0 ] || cp -l --parents -t "$copy" -- "${files[@]}" || return
   list "$1" && [ "$inodes" = "$before" ]
 }
 
 for folder in data/*/*/*/; do
   [[ $folder != data/*/_series/* ]] || continue
-  shard=\${folder#data/}
+  shard=${folder#data/}
   attempts=0
   until link "$shard"; do
     (( ++attempts < 100 )) || { echo "The files of shard $shard could not be linked, or kept changing." >&2; exit 1; }
@@ -49,7 +49,3 @@ for file in meta.db meta.sqlite meta.token; do
     sleep 0.1
   done
 done
-`;
-
-/** Writes the folder $1 as an archive. tar exits with 1 if the server removes its own link to a file meanwhile, which changes no byte. */
-export const PACK = 'tar -b 256 --warning=no-file-changed -cf - -C "$1" . || [ $? = 1 ]';

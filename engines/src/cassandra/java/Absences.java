@@ -1,10 +1,5 @@
-import { GRACE_SECONDS, LAYOUT } from '../layout.js';
+package holdfast;
 
-/**
- * Counts the seconds that this server has run without each member, and shuts out one that has missed deletions which are forgotten by now.
- * That also catches a member that was cut off or kept crashing, whose own files look recent. A short return takes back only a part of the count.
- */
-export const ABSENCES = `
 import java.io.*;
 import java.nio.file.*;
 import java.util.*;
@@ -13,9 +8,13 @@ import org.apache.cassandra.locator.InetAddressAndPort;
 import org.apache.cassandra.service.StorageService;
 import static java.nio.file.StandardOpenOption.*;
 
+/**
+ * Counts the seconds that this server has run without each member, and shuts out one that has missed deletions which are forgotten by now.
+ * That also catches a member that was cut off or kept crashing, whose own files look recent. A short return takes back only a part of the count.
+ */
 class Absences {
-  static final long TICK_SECONDS = 5, RECOVERY_FACTOR = 100, LIMIT = ${GRACE_SECONDS};
-  private static final Path FOLDER = Path.of("${LAYOUT.absences}"), DRAFT = Path.of("${LAYOUT.absences}.new");
+  static final long TICK_SECONDS = 5, RECOVERY_FACTOR = 100, LIMIT = 864000;
+  private static final Path FOLDER = Path.of("absences"), DRAFT = Path.of("absences.new");
 
   static Map<String, Long> seconds() {
     Map<String, Long> found = new TreeMap<>();
@@ -59,4 +58,4 @@ class Absences {
   private static void report(Exception error) {
     org.slf4j.LoggerFactory.getLogger(Absences.class).error("The absences of members cannot be counted.", error);
   }
-}`;
+}

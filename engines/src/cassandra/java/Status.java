@@ -1,7 +1,5 @@
-import { LAYOUT } from '../layout.js';
+package holdfast;
 
-/** A virtual table with one row, which holds the `Status` of ../ring.ts. It asks no other node. */
-export const STATUS = `
 import java.util.*;
 import org.apache.cassandra.config.DatabaseDescriptor;
 import org.apache.cassandra.db.Keyspace;
@@ -17,6 +15,7 @@ import org.apache.cassandra.schema.*;
 import org.apache.cassandra.service.*;
 import org.apache.cassandra.utils.*;
 
+/** A virtual table with one row, which holds the `Status` of ../ring.ts. It asks no other node. */
 class Status extends AbstractVirtualTable {
   static final String KEYSPACE = "holdfast_views";
   private final long startedAt = System.currentTimeMillis();
@@ -56,14 +55,14 @@ class Status extends AbstractVirtualTable {
     status.put("rackless", rackless);
     status.put("absences", Absences.seconds());
     if (!graces.isEmpty()) status.put("shortestGrace", Map.of("seconds", graces.firstKey(), "table", graces.firstEntry().getValue()));
-    if (new java.io.File("${LAYOUT.zones}").exists()) status.put("zones", JsonUtils.decodeJson(Roles.read("${LAYOUT.zones}")));
+    if (new java.io.File("zones.json").exists()) status.put("zones", JsonUtils.decodeJson(Roles.read("zones.json")));
     status.put("repairs", repairs());
     status.put("schema", String.valueOf(Schema.instance.getVersion()));
     status.put("version", FBUtilities.getReleaseVersionString());
     status.put("connections", ClientMetrics.instance.allConnectedClients().size());
     status.put("writes", ClientRequestsMetricsHolder.writeMetrics.latency.getCount());
-    status.put("wanted", JsonUtils.decodeJson(Roles.read("${LAYOUT.wanted}")));
-    status.put("started", JsonUtils.decodeJson(Roles.read("${LAYOUT.started}")));
+    status.put("wanted", JsonUtils.decodeJson(Roles.read("settings.json")));
+    status.put("started", JsonUtils.decodeJson(Roles.read("settings-at-start.json")));
     return new SimpleDataSet(metadata()).row("local").column("value", JsonUtils.writeAsJsonString(status));
   }
 
@@ -103,4 +102,4 @@ class Status extends AbstractVirtualTable {
     boolean hasTables = tables.isEmpty() || tables.equals(earlier.options.getColumnFamilies());
     return hasTables && (!later.options.isSubrangeRepair() || later.options.getRanges().containsAll(earlier.options.getRanges()));
   }
-}`;
+}
