@@ -1,5 +1,6 @@
 // The settings that a move changes while it runs. Each change is noted in the cluster first, so that exactly that is taken back, by any worker.
 import type { ServerParameters } from '@holdfast/domain';
+import { z } from 'zod';
 import { MIN_IN_SYNC, type Settings } from './configuration.js';
 import type { Move } from './placement.js';
 import { ALL_BROKERS, alterSettings, BROKER, brokerSettings, readSettings, SOURCES, TOPIC } from './settings.js';
@@ -14,16 +15,28 @@ export const RATE = { name: 'follower.replication.throttled.rate', byDefault: St
 /** Kafka has no place for notes, so each is the name of a client with a quota. */
 const NOTE = 'holdfast-move ';
 
-export interface MoveNote {
-  readonly topic: string;
-  readonly indexes: readonly number[];
+const MOVE_NOTE = z.object({
+  topic: z.string(),
+  indexes: z.array(z.number()),
   /** What was added to the topic's list, as `partition:broker`. */
-  readonly throttled: readonly string[];
-  readonly minimum?: { readonly lowered: string; readonly former: string | null };
-}
+  throttled: z.array(z.string()),
+  minimum: z.object({ lowered: z.string(), former: z.string().nullable() }).optional(),
+});
+export type MoveNote = Readonly<z.infer<typeof MOVE_NOTE>>;
 
-const noteIn = ({ entity: [first] }: Quota): MoveNote | undefined =>
-  first?.name?.startsWith(`${NOTE}{"topic":`) ? (JSON.parse(first.name.slice(NOTE.length)) as MoveNote) : undefined;
+const nameOf = (note: MoveNote): string => NOTE + JSON.stringify(note);
+
+/** Users may give their quotas any name. A note is removed by its name, so it counts only if it is spelled as Holdfast would. */
+const noteIn = ({ entity: [first] }: Quota): MoveNote | undefined => {
+  if (!first?.name?.startsWith(NOTE)) return undefined;
+  try {
+    const note = JSON.parse(first.name.slice(NOTE.length)) as MoveNote;
+    return MOVE_NOTE.safeParse(note).success && nameOf(note) === first.name ? note : undefined;
+  } catch (error) {
+    if (error instanceof SyntaxError) return undefined;
+    throw error;
+  }
+};
 
 export const isOwnQuota = (quota: Quota): boolean => quota.entity[0]?.name === MARKER.name || noteIn(quota) !== undefined;
 
@@ -107,7 +120,7 @@ const alterTopics = async (session: Session, notes: readonly MoveNote[], change:
 
 const alterNotes = async (session: Session, notes: readonly MoveNote[], verb: 'add' | 'remove'): Promise<void> => {
   const limits = [{ name: 'consumer_byte_rate', value: 1, remove: verb === 'remove' }];
-  const quotas = notes.map((note) => ({ entity: [{ type: MARKER.type, name: NOTE + JSON.stringify(note) }], limits }));
+  const quotas = notes.map((note) => ({ entity: [{ type: MARKER.type, name: nameOf(note) }], limits }));
   await session.ask(ALTER_QUOTAS, { quotas, validateOnly: false });
 };
 
