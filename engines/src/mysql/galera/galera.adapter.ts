@@ -1,17 +1,15 @@
 import { randomUUID } from 'node:crypto';
-import type { Configured, EngineCredentials, EngineNode, GroupStart, GroupStartOptions, KeptData, MemberHealth, MultiPrimaryEngine, NodeProbe, NodeSettings, RowComparison, ServerAddress, ServerIdentity } from '@holdfast/domain';
+import type { EngineCredentials, EngineNode, GroupStart, GroupStartOptions, KeptData, MultiPrimaryEngine, ServerIdentity } from '@holdfast/domain';
 import { WrongNodeState } from '../../kit/node-errors.js';
 import { refuseClear, reloadCertificate, writeIdentity } from '../primary.js';
-import { compareMembers } from '../compare-rows.js';
-import { clearForCopy, condemnData, discardData, requireRoom } from '../data-directory.js';
+import { clearForCopy, condemnData, discardData } from '../data-directory.js';
+import { GroupEngine, type MemberCall } from '../group-engine.js';
 import { findGroup, isFull, isInGroup, type SeenMember } from '../group-start.js';
-import { MysqlBackups } from '../backups/backups.js';
 import { LAYOUT } from '../layout.js';
 import { MARIADB } from '../mariadb.dialect.js';
-import { configureServer, prepareForUsers } from '../server.js';
+import { prepareForUsers } from '../server.js';
 import { withSession } from '../session.js';
 import { applyKeptDefaults } from '../upgrade/kept-behaviour.js';
-import { noticeOfMissingZones } from '../zoneinfo.js';
 import { groupAddress, keepAllowlist, membershipOf, peersOf, type Membership } from './configuration.js';
 import { allowToBegin, forgetHistory, memberHealth, MemberServer, notedState, probe, renderPosition, savedState, type SavedState } from './member-server.js';
 
@@ -19,13 +17,9 @@ import { allowToBegin, forgetHistory, memberHealth, MemberServer, notedState, pr
  * MariaDB 10.11 and newer as a group by Galera, on any machine. It works by files and programs on the machine and by SQL as the
  * superuser, and keeps no state but where programs are. See the functions it calls for what each does and throws.
  */
-export class GaleraEngine implements MultiPrimaryEngine {
-  private readonly server = new MemberServer();
-  readonly backups = new MysqlBackups(this.server.programs, 'multi-primary');
-  readonly noticeOfFirstStart = noticeOfMissingZones;
-
-  async install(node: EngineNode): Promise<void> {
-    await this.server.programs.install(node);
+export class GaleraEngine extends GroupEngine<Membership, MemberServer> implements MultiPrimaryEngine {
+  constructor() {
+    super(new MemberServer(), { membershipOf, memberHealth, probe, bootstrapGroup, joinGroup, rememberMembers, startGroup });
   }
 
   /** An unencrypted group stays unencrypted: members with and without TLS cannot communicate. */
@@ -38,75 +32,21 @@ export class GaleraEngine implements MultiPrimaryEngine {
     return true;
   }
 
-  bootstrapGroup(node: EngineNode, members: readonly EngineNode[], credentials: EngineCredentials): Promise<void> {
-    return bootstrapGroup({ server: this.server, node, members, credentials });
-  }
-
-  joinGroup(node: EngineNode, members: readonly EngineNode[], credentials: EngineCredentials, signal: AbortSignal): Promise<void> {
-    return joinGroup({ server: this.server, node, members, credentials }, signal);
-  }
-
-  rememberMembers(node: EngineNode, members: readonly EngineNode[], credentials: EngineCredentials): Promise<void> {
-    return rememberMembers({ server: this.server, node, members, credentials });
-  }
-
-  leaveGroup(node: EngineNode, credentials: EngineCredentials, timeoutMs: number, signal?: AbortSignal): Promise<void> {
-    return this.server.stop(node, credentials, timeoutMs, 'while-flushing', signal);
-  }
-
-  memberHealth(node: EngineNode, credentials: EngineCredentials): Promise<MemberHealth> {
-    return memberHealth(node, credentials);
-  }
-
-  compareRows(node: EngineNode, other: EngineNode, credentials: EngineCredentials, signal: AbortSignal): Promise<RowComparison> {
-    return compareMembers({ dialect: MARIADB, node, primary: other, credentials, signal });
-  }
-
-  requireRoomForCopy(node: EngineNode, other: EngineNode): Promise<void> {
-    return requireRoom(node, other);
-  }
-
   async discardData(node: EngineNode, other: EngineNode): Promise<KeptData | undefined> {
     const kept = await discardData(this.server.programs, node, other);
     // Galera makes the copy itself, and knows when it is complete.
     await node.machine.removePath(LAYOUT.unfinished);
     return kept;
   }
-
-  /** Only the first member creates users: concurrent changes on two members would conflict. */
-  async configure(node: EngineNode, settings: NodeSettings, credentials: EngineCredentials): Promise<Configured> {
-    const membership = await membershipOf(node);
-    if (membership === undefined) throw new WrongNodeState(node.name, 'it is not a member of a group.');
-    // The configuration of an earlier version does not include the file of parameters.
-    await this.server.save(node, membership, credentials);
-    return configureServer(MARIADB, node, settings, credentials, membership.members[0]?.name === node.name);
-  }
-
-  probe(node: ServerAddress, superuser: EngineCredentials['superuser']): NodeProbe<MemberHealth> {
-    return probe(node, superuser);
-  }
-
-  stop(node: EngineNode, credentials: EngineCredentials, timeoutMs: number, patience?: 'while-flushing', signal?: AbortSignal): Promise<void> {
-    return this.server.stop(node, credentials, timeoutMs, patience, signal);
-  }
-
-  startGroup(members: readonly EngineNode[], credentials: EngineCredentials, signal: AbortSignal, options?: GroupStartOptions): Promise<GroupStart> {
-    return startGroup(this.server, members, credentials, signal, options);
-  }
 }
 
-interface Joining {
-  readonly server: MemberServer;
-  readonly node: EngineNode;
-  readonly members: readonly EngineNode[];
-  readonly credentials: EngineCredentials;
-}
+type Joining = MemberCall<MemberServer>;
 
 const lookAtAll = (members: readonly EngineNode[], credentials: EngineCredentials): Promise<SeenMember[]> =>
   Promise.all(members.map(async (node) => ({ node, health: await memberHealth(node, credentials) })));
 
 /** Starts the first member of a new group. Its bootstrap flag is cleared before others join, so that a restart never creates a second group. */
-export const bootstrapGroup = async (joining: Joining): Promise<void> => {
+const bootstrapGroup = async (joining: Joining): Promise<void> => {
   const { server, node, members, credentials } = joining;
   const known = await membershipOf(node);
   if (!isInGroup(await memberHealth(node, credentials))) {
@@ -159,7 +99,7 @@ const endBeginning = async ({ server, node, members, credentials }: Joining): Pr
  *
  * @param isCovered the group is known to have all of the node's data
  */
-export const joinGroup = async (joining: Joining, signal: AbortSignal, isCovered = false): Promise<void> => {
+const joinGroup = async (joining: Joining, signal: AbortSignal, isCovered = false): Promise<void> => {
   const { server, node, members, credentials } = joining;
   signal.throwIfAborted();
   const own = await memberHealth(node, credentials);
@@ -195,7 +135,7 @@ const nobodyServes = (others: readonly SeenMember[]): string => {
  * Saves the membership for the next start. A running server learns of new members from the group, but must be told to forget removed ones:
  * it would keep trying to reach them, and admit them if they returned.
  */
-export const rememberMembers = async ({ server, node, members, credentials }: Joining): Promise<void> => {
+const rememberMembers = async ({ server, node, members, credentials }: Joining): Promise<void> => {
   const before = await membershipOf(node);
   const peers = peersOf(members);
   const gone = (before?.members ?? []).filter(({ host }) => peers.every((peer) => peer.host !== host));
@@ -210,7 +150,7 @@ export const rememberMembers = async ({ server, node, members, credentials }: Jo
 };
 
 /** See MultiPrimaryEngine. Stops every server before comparing positions, even those without quorum, so that none can still write. */
-export const startGroup = async (server: MemberServer, members: readonly EngineNode[], credentials: EngineCredentials, signal: AbortSignal, { lost = [], wrong = [] }: GroupStartOptions = {}): Promise<GroupStart> => {
+const startGroup = async (server: MemberServer, members: readonly EngineNode[], credentials: EngineCredentials, signal: AbortSignal, { lost = [], wrong = [] }: GroupStartOptions = {}): Promise<GroupStart> => {
   const { running, present, whole, missing } = await findGroup({ server: server.programs, members, lost, wrong, signal, look: (node) => memberHealth(node, credentials) });
   const start = running ? { startedFrom: running.name, position: running.position } : await startAnew({ server, members: whole, credentials }, present, missing, signal);
   for (const node of present.filter(({ name }) => name === start.startedFrom)) await endBeginning({ server, node, members: whole, credentials });

@@ -1,22 +1,17 @@
 import { randomUUID } from 'node:crypto';
-import type {
-  Configured, EngineCredentials, EngineNode, GroupStart, GroupStartOptions, JobServer, KeptData, MemberHealth, MultiPrimaryEngine,
-  NodeProbe, NodeSettings, RowComparison, ServerAddress, ServerIdentity,
-} from '@holdfast/domain';
+import type { EngineCredentials, EngineNode, GroupStart, GroupStartOptions, JobServer, KeptData, MultiPrimaryEngine, ServerIdentity } from '@holdfast/domain';
 import { ServerDidNotStart, WrongNodeState } from '../../kit/node-errors.js';
 import { waitFor, whileWriting } from '@holdfast/infra/waiting';
 import { refuseClear, reloadCertificate, writeIdentity } from '../primary.js';
-import { compareMembers } from '../compare-rows.js';
-import { clearForCopy, condemnData, discardData, requireRoom } from '../data-directory.js';
+import { clearForCopy, condemnData, discardData } from '../data-directory.js';
 import { reclaimEvents, tendGroup } from '../events/keeper.js';
+import { GroupEngine, type MemberCall } from '../group-engine.js';
 import { findGroup, isFull, isInGroup, type SeenMember } from '../group-start.js';
-import { MysqlBackups } from '../backups/backups.js';
 import { LAYOUT } from '../layout.js';
 import { copyByClone } from '../mysql-copy.js';
 import { missingIn, MYSQL } from '../mysql.dialect.js';
-import { configureServer, prepareForUsers } from '../server.js';
+import { prepareForUsers } from '../server.js';
 import { withSession } from '../session.js';
-import { noticeOfMissingZones } from '../zoneinfo.js';
 import { APPLIER_CHANNEL, memberHealth, MemberServer, PATIENT, probe } from './member-server.js';
 import { MEMBERS_FILE, type Membership, membershipOf, peersOf } from './configuration.js';
 
@@ -25,13 +20,9 @@ import { MEMBERS_FILE, type Membership, membershipOf, peersOf } from './configur
  * the machine and by SQL as the superuser, and keeps no state but where programs are. See the functions it calls for what each does
  * and throws.
  */
-export class GroupReplicationEngine implements MultiPrimaryEngine {
-  private readonly server = new MemberServer();
-  readonly backups = new MysqlBackups(this.server.programs, 'multi-primary');
-  readonly noticeOfFirstStart = noticeOfMissingZones;
-
-  async install(node: EngineNode): Promise<void> {
-    await this.server.programs.install(node);
+export class GroupReplicationEngine extends GroupEngine<Membership, MemberServer> implements MultiPrimaryEngine {
+  constructor() {
+    super(new MemberServer(), { membershipOf, memberHealth, probe, bootstrapGroup, joinGroup, rememberMembers, startGroup });
   }
 
   async certify(node: EngineNode, identity: ServerIdentity, credentials?: EngineCredentials): Promise<boolean> {
@@ -51,60 +42,11 @@ export class GroupReplicationEngine implements MultiPrimaryEngine {
     return true;
   }
 
-  bootstrapGroup(node: EngineNode, members: readonly EngineNode[], credentials: EngineCredentials): Promise<void> {
-    return bootstrapGroup({ server: this.server, node, members, credentials });
-  }
-
-  joinGroup(node: EngineNode, members: readonly EngineNode[], credentials: EngineCredentials, signal: AbortSignal): Promise<void> {
-    return joinGroup({ server: this.server, node, members, credentials }, signal);
-  }
-
-  rememberMembers(node: EngineNode, members: readonly EngineNode[], credentials: EngineCredentials): Promise<void> {
-    return rememberMembers({ server: this.server, node, members, credentials });
-  }
-
-  leaveGroup(node: EngineNode, credentials: EngineCredentials, timeoutMs: number, signal?: AbortSignal): Promise<void> {
-    return this.server.stop(node, credentials, timeoutMs, 'while-flushing', signal);
-  }
-
-  memberHealth(node: EngineNode, credentials: EngineCredentials): Promise<MemberHealth> {
-    return memberHealth(node, credentials);
-  }
-
-  compareRows(node: EngineNode, other: EngineNode, credentials: EngineCredentials, signal: AbortSignal): Promise<RowComparison> {
-    return compareMembers({ dialect: MYSQL, node, primary: other, credentials, signal });
-  }
-
-  requireRoomForCopy(node: EngineNode, other: EngineNode): Promise<void> {
-    return requireRoom(node, other);
-  }
-
   async discardData(node: EngineNode, other: EngineNode): Promise<KeptData | undefined> {
     const kept = await discardData(this.server.programs, node, other);
     // Otherwise `startGroup` would try to start it, to ask for its position.
     await node.machine.removePath(MEMBERS_FILE);
     return kept;
-  }
-
-  /** Only the first member creates users: concurrent changes on two members would conflict. */
-  async configure(node: EngineNode, settings: NodeSettings, credentials: EngineCredentials): Promise<Configured> {
-    const membership = await membershipOf(node);
-    if (membership === undefined) throw new WrongNodeState(node.name, 'it is not a member of a group.');
-    // The configuration of an earlier version does not include the file of parameters.
-    await this.server.save(node, membership, credentials);
-    return configureServer(MYSQL, node, settings, credentials, membership.members[0]?.name === node.name);
-  }
-
-  probe(node: ServerAddress, superuser: EngineCredentials['superuser']): NodeProbe<MemberHealth> {
-    return probe(node, superuser);
-  }
-
-  stop(node: EngineNode, credentials: EngineCredentials, timeoutMs: number, patience?: 'while-flushing', signal?: AbortSignal): Promise<void> {
-    return this.server.stop(node, credentials, timeoutMs, patience, signal);
-  }
-
-  startGroup(members: readonly EngineNode[], credentials: EngineCredentials, signal: AbortSignal, options?: GroupStartOptions): Promise<GroupStart> {
-    return startGroup(this.server, members, credentials, signal, options);
   }
 }
 
@@ -114,12 +56,7 @@ const TRIES_MAX = 3;
 /** How long a starting server may be outside its group before it joins automatically. */
 const BY_ITSELF_MS = 3_000;
 
-interface Joining {
-  readonly server: MemberServer;
-  readonly node: EngineNode;
-  readonly members: readonly EngineNode[];
-  readonly credentials: EngineCredentials;
-}
+type Joining = MemberCall<MemberServer>;
 
 const lookAtAll = (members: readonly EngineNode[], credentials: EngineCredentials): Promise<SeenMember[]> =>
   Promise.all(members.map(async (node) => ({ node, health: await memberHealth(node, credentials, PATIENT) })));
@@ -127,7 +64,7 @@ const lookAtAll = (members: readonly EngineNode[], credentials: EngineCredential
 const othersOf = ({ node, members, credentials }: Joining): Promise<SeenMember[]> => lookAtAll(members.filter(({ name }) => name !== node.name), credentials);
 
 /** Starts the first member of a new group. Only this call bootstraps; a server restart never does, even after an interruption. */
-export const bootstrapGroup = async (joining: Joining): Promise<void> => {
+const bootstrapGroup = async (joining: Joining): Promise<void> => {
   const { server, node, credentials } = joining;
   if (!isInGroup(await memberHealth(node, credentials, PATIENT))) {
     const running = (await othersOf(joining)).find(({ health }) => health.reachable);
@@ -172,7 +109,7 @@ const becomeMember = async ({ server, node, members, credentials }: Joining): Pr
  * A new node first gets a full copy. Then, like a returning member, it catches up from a donor's binary log, or by another full copy if no
  * member still has that log. Aborting `signal` cancels a copy; a joining server continues, and a repeated call resumes waiting.
  */
-export const joinGroup = async (joining: Joining, signal: AbortSignal): Promise<void> => {
+const joinGroup = async (joining: Joining, signal: AbortSignal): Promise<void> => {
   const { node, credentials } = joining;
   signal.throwIfAborted();
   if (!isFull(await memberHealth(node, credentials))) {
@@ -259,7 +196,7 @@ const hasMore = async (node: EngineNode, serving: readonly SeenMember[], credent
 };
 
 /** Saves the membership for the next start, and applies it to the server if it is running. */
-export const rememberMembers = async ({ server, node, members, credentials }: Joining): Promise<void> => {
+const rememberMembers = async ({ server, node, members, credentials }: Joining): Promise<void> => {
   const before = await membershipOf(node);
   const membership: Membership = { stage: 'member', ...before, members: peersOf(members) };
   if (before?.members.some((known) => members.every(({ name }) => name !== known.name))) await adoptEvents({ server, node, members, credentials });
@@ -278,7 +215,7 @@ const adoptEvents = async ({ node, members, credentials }: Joining): Promise<voi
  * See MultiPrimaryEngine. Stops every server before comparing positions, even those without quorum, so that none can still write.
  * Each is then started read-only outside the group, to read its position.
  */
-export const startGroup = async (server: MemberServer, members: readonly EngineNode[], credentials: EngineCredentials, signal: AbortSignal, { lost = [], wrong = [] }: GroupStartOptions = {}): Promise<GroupStart> => {
+const startGroup = async (server: MemberServer, members: readonly EngineNode[], credentials: EngineCredentials, signal: AbortSignal, { lost = [], wrong = [] }: GroupStartOptions = {}): Promise<GroupStart> => {
   const { running, present, whole, missing } = await findGroup({ server: server.programs, members, lost, wrong, signal, look: (node) => memberHealth(node, credentials) });
   const start = running ? { startedFrom: running.name, position: running.position } : await startAnew({ server, members: whole, credentials }, present, missing, signal);
   // The bootstrapping member comes first, so that it rejoins automatically from then on.
