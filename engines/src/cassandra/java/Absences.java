@@ -13,6 +13,7 @@ import static java.nio.file.StandardOpenOption.*;
  * That also catches a member that was cut off or kept crashing, whose own files look recent. A short return takes back only a part of the count.
  */
 class Absences {
+  // The limit is the default gc_grace_seconds.
   static final long TICK_SECONDS = 5, RECOVERY_FACTOR = 100, LIMIT = 864000;
   private static final Path FOLDER = Path.of("absences"), DRAFT = Path.of("absences.new");
 

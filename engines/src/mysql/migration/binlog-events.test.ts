@@ -2,10 +2,10 @@ import { spawnSync } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { deflateSync } from 'node:zlib';
 import { afterAll, describe, expect, it } from '@jest/globals';
 import fc from 'fast-check';
 import { readScript } from '@holdfast/infra/scripts';
+import { bytes, counted, event, logOf, type Piece, query, squeezed, zeros } from '../binlog.test-support.js';
 
 const TEST_MS = 600_000;
 const folder = mkdtempSync(join(tmpdir(), 'holdfast-binlog-'));
@@ -55,24 +55,6 @@ const apply = (logs: readonly Buffer[]): Outcome[] => {
       const statements = line.split(' ').map((hex) => Buffer.from(hex, 'hex').toString());
       return { problem: statements.pop() ?? '', statements };
     });
-};
-
-type Piece = Buffer | string | readonly number[];
-const bytes = (...pieces: Piece[]): Buffer => Buffer.concat(pieces.map((piece) => Buffer.from(piece as string)));
-const zeros = (count: number): Buffer => Buffer.alloc(count);
-const four = (value: number): Buffer => Buffer.from(new Uint32Array([value]).buffer);
-const event = (type: number, ...body: Piece[]): Buffer => bytes(zeros(4), [type], four(1), four(19 + bytes(...body).length), zeros(6), ...body);
-const counted = (name: string): Buffer => bytes([Buffer.byteLength(name)], name, [0]);
-const squeezed = (data: Buffer): Buffer => bytes([0x84], four(data.length).reverse(), deflateSync(data));
-
-const query = (text: Piece, isCompressed = false, database = 'shop'): Buffer =>
-  event(isCompressed ? 165 : 2, zeros(8), [database.length], zeros(4), database, [0], isCompressed ? squeezed(bytes(text)) : text);
-
-const logOf = (events: readonly Buffer[], isMariadb = true, hasChecksums = false): Buffer => {
-  const version = (isMariadb ? '10.11.0-MariaDB' : '9.7.0').padEnd(50, '\0');
-  const format = event(15, [4, 0], version, zeros(4), [19], zeros(18), [8], zeros(20), [Number(hasChecksums)], zeros(4));
-  const summed = (one: Buffer): Buffer => event(one.readUInt8(4), one.subarray(19), 'CRC!');
-  return bytes([0xfe], 'bin', format, ...(hasChecksums ? events.map(summed) : events));
 };
 
 const change = fc.record({
