@@ -47,3 +47,12 @@ export const declaredNames = (file: TextFile): string[] => {
   });
   return names;
 };
+
+/** The source text of each template literal. */
+export const templatesOf = (file: TextFile): string[] => {
+  const texts: string[] = [];
+  walk(parse(file), (node) => {
+    if (ts.isTemplateLiteral(node)) texts.push(node.getText());
+  });
+  return texts;
+};

@@ -12,7 +12,7 @@ import { accountOf, onPrimaries, onServer, readLink, stopFollowing } from './lin
 import { handOver, open, prepare, takeBack } from './switch.js';
 import { tryDefinitions } from './trial.js';
 
-/** Upgrades a copy of the files, which then replicates. See docs/reference/engines/mysql-upgrade.md. */
+/** Upgrades a copy of the files, which then replicates. See docs/how-to/upgrade-a-cluster.md#mysql-and-mariadb. */
 export const mysqlUpgrader = (dialect: Dialect): LiveUpgrader => {
   const server = new Server(dialect);
   return {

@@ -1,4 +1,4 @@
-// Tries the definitions on both versions, and names what only the new one rejects. See docs/reference/engines/postgresql-upgrade.md.
+// Tries the definitions on both versions, and names what only the new one rejects. See docs/how-to/upgrade-a-cluster.md#postgresql.
 import type { EngineCredentials, EngineNode, Precheck } from '@holdfast/domain';
 import { superuserEnvironment } from '../in-place/pg-upgrade.js';
 import { belongsToExtension, FUNCTIONS, IS_USER_SCHEMA, RELATIONS } from '../migration/catalog.js';

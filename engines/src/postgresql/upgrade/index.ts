@@ -22,7 +22,7 @@ const compareAll = async (job: Upgrade, writer: Side, onTables: OnTables): Promi
 
 const isFenced = (job: Upgrade, side: Side): Promise<boolean> => inDatabase(job, side, 'postgres', (server) => isFencedByAny(job, server));
 
-/** Upgrades by logical replication. See docs/reference/engines/postgresql-upgrade.md. */
+/** Upgrades by logical replication. See docs/how-to/upgrade-a-cluster.md#postgresql. */
 export const postgresqlUpgrader = (server: Server): LiveUpgrader => ({
   check: (call, { primary, replicas }) => checkOld(upgradeOn(call, primary), replicas.length).catch(rethrow),
   checkNewNodes: (job) => checkNew(server, upgradeOf(job)).catch(rethrow),

@@ -32,7 +32,7 @@ import { carryUsers } from './users.js';
 const CATCH_UP_MS = 15_000;
 const POLL_MS = 100;
 
-/** Treats the side that takes no writes as the target of a migration from the other. See docs/reference/engines/valkey-upgrade.md. */
+/** Treats the side that takes no writes as the target of a migration from the other. See docs/how-to/upgrade-a-cluster.md#valkey-and-redis. */
 export class RedisUpgrader implements LiveUpgrader {
   readonly check = checkOldNodes;
   readonly checkNewNodes = (job: UpgradeJob): Promise<Precheck[]> => checkNewNodes(this.server, job);

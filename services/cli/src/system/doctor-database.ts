@@ -14,5 +14,7 @@ export const checkDatabaseReplication = async ({ pool }: Pick<Storage, 'pool'>):
   if (seen.replicas === 0) return [{ what: WHAT, verdict: 'bad', found: 'commits wait for a replica, and none is connected', advice: 'Start a replica' }];
   if (seen.isSynchronous) return [{ what: WHAT, verdict: 'good', found: 'is synchronous' }];
   const found = 'is asynchronous: its failover can lose events and secrets';
-  return [{ what: WHAT, verdict: 'note', found, advice: 'Set synchronous_standby_names there; see docs/how-to/run-on-two-hosts.md' }];
+  return [
+    { what: WHAT, verdict: 'note', found, advice: 'Set synchronous_standby_names there; see docs/how-to/run-in-production.md#survive-the-loss-of-a-host' },
+  ];
 };

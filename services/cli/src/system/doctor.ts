@@ -95,7 +95,7 @@ const checkReadiness = async ({ places }: Stack): Promise<readonly Finding[]> =>
     if (name === 'api' && !runsHere(name, places)) return [bad(name, `${places.configuration.api.url} is unreachable: ${detail}`, 'Check HOLDFAST_API_URL, and the log of the API.')];
     return ok || name === service ? [] : [bad(`${name}, seen by the ${service === 'api' ? 'API' : service}`, detail, `See: ./holdfast logs ${service}`)];
   });
-  return temporal === undefined ? findings : [bad('access to Temporal', temporal.message, 'After changing settings: ./holdfast down, then ./holdfast up. See docs/how-to/use-your-own-temporal.md'), ...findings];
+  return temporal === undefined ? findings : [bad('access to Temporal', temporal.message, 'After changing settings: ./holdfast down, then ./holdfast up. See docs/how-to/run-in-production.md#your-own-temporal'), ...findings];
 };
 
 /** Operations that wait for a person or retry a step, with the reason. */
