@@ -83,16 +83,19 @@ const readmitsMember: Story = async (simulation, _first, _second, member) => {
   await simulation.until(() => member.admitsClients, 90_000);
 };
 
-const rebootIsCutShort: Story = async (simulation, primary, second) => {
-  const id = await simulation.api.request('reboot-node', { node: second.name }, SHOP);
-  simulation.ports.interceptors.add(async ({ name, step }, proceed) => {
-    if (step.operationId !== id || step.step !== 'stop-server' || !name.startsWith('server.')) return proceed();
-    primary.hasCrashed = true;
-    throw new MachineUnreachable('The connection broke.');
-  });
-  await simulation.until(() => primaryOf(simulation.cluster())?.name !== primary.name, 60_000);
-  assert.equal(simulation.outcomeOf(id), 'failed');
-};
+const rebootIsCutShort =
+  (at: 'stop-server' | 'restart-machine', state?: 'drained'): Story =>
+  async (simulation, primary, second) => {
+    if (state === 'drained') await simulation.run('drain-node', { node: second.name });
+    const id = await simulation.api.request('reboot-node', { node: second.name }, SHOP);
+    simulation.ports.interceptors.add(async ({ name, step }, proceed) => {
+      if (step.operationId !== id || step.step !== at || !name.startsWith(at === 'stop-server' ? 'server.' : 'provider.reboot')) return proceed();
+      primary.hasCrashed = true;
+      throw new MachineUnreachable('The connection broke.');
+    });
+    await simulation.until(() => primaryOf(simulation.cluster())?.name !== primary.name, 60_000);
+    assert.equal(simulation.outcomeOf(id), 'failed');
+  };
 
 const comparesAgain: Story = async (simulation) => {
   await simulation.engineChecks.application.moveToSource(simulation.cluster());
@@ -116,6 +119,9 @@ export const UNFINISHED_WORK: Readonly<Record<string, readonly [cluster: Fields,
   'missed-replica-is-repaired': [CLUSTERS.replicas, repairsAgain],
   'missed-peer-is-repaired': [CLUSTERS.peers, repairsAgain],
   'missed-member-admits-clients': [CLUSTERS.group, readmitsMember],
-  'omitted-reboot-fails': [{ version: '17' }, rebootIsCutShort],
+  'omitted-reboot-fails': [{ version: '17' }, rebootIsCutShort('stop-server')],
+  'omitted-reboot-fails-if-drained': [{ version: '17' }, rebootIsCutShort('stop-server', 'drained')],
+  'unfinished-reboot-fails': [{ version: '17' }, rebootIsCutShort('restart-machine')],
+  'unfinished-reboot-fails-if-drained': [{ version: '17', replication: 'sync' }, rebootIsCutShort('restart-machine', 'drained')],
   'cancelled-migration-is-compared': [CLUSTERS.replicas, comparesAgain],
 };

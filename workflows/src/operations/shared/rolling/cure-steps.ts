@@ -1,5 +1,5 @@
-// The turn of a node that is rebooted although it may hang, or its cluster be unhealthy. No step needs the others' health, and a person can skip those that wait.
-import { confirmsCommits, topologyOf, type ClusterNode, type ClusterShape, type StepProblem } from '@holdfast/domain';
+// The turn of a node that is rebooted although it may hang, or its cluster be unhealthy.
+import { confirmsCommits, topologyOf, type ClusterNode, type ClusterShape, type StepProblem, type Told } from '@holdfast/domain';
 import { PRIMARY_LOST } from '../../../contracts/activity-context.js';
 import type { StepTools } from '../../../lib/operation.js';
 import type { Switchover } from '../../nodes/promote-node.js';
@@ -11,6 +11,7 @@ import type { Given, Steps } from './rolling-work.js';
 
 /** A `problem` fails the operation only in its last step, so that the node is not left out of the endpoint. */
 type Started = { readonly runs: boolean; readonly problem?: StepProblem; readonly failsWith?: StepProblem } | undefined;
+type Yielded = { readonly notice: string; readonly hasYielded: true };
 
 export const cureSteps: Steps = (roll) => {
   const { cluster, forwardStep } = roll;
@@ -64,14 +65,16 @@ const prepare = (given: Given, { node, outage }: Turn): void => {
   });
 };
 
+/** Another replica gets this one's commits first, so that a failover need not wait for the boot. */
+const handsOver = ({ patched }: StepTools, cluster: ClusterShape, waits: boolean): boolean =>
+  topologyOf(cluster).hasOnePrimary && confirmsCommits(cluster) && !waits && patched('reboot-hands-over');
+
 /** Point of no return: a server that is stopped is only brought back by starting it. Returns why the operation is to end as failed, if so. */
 const restart = ({ cluster, forwardStep }: Given, turn: Turn, moved: Switchover | undefined, isLast: boolean): (() => StepProblem | undefined) => {
   const { node, successor, outage } = turn;
   const [isMember, waits] = [node.role === 'member', outage !== undefined];
   const common = { nodes: [node], skippable: true, ...(waits && ({ writes: 'paused' } as const)) } as const;
-  // Another replica gets this one's commits first, so that a failover need not wait for the boot.
-  const handsOver = ({ patched }: StepTools): boolean =>
-    topologyOf(cluster).hasOnePrimary && confirmsCommits(cluster) && !waits && patched('reboot-hands-over');
+  const again = `When the cluster is healthy, run ./holdfast nodes reboot ${node.name}`;
   // If it is skipped, the reboot terminates a server that hangs. The watcher must not decide that: a failover may need what the server is still writing.
   const stopped = forwardStep('stop-server', {
     ...common,
@@ -79,11 +82,10 @@ const restart = ({ cluster, forwardStep }: Given, turn: Turn, moved: Switchover 
     deadline: '5m',
     do: async (tools): Promise<{ isLeftRunning?: true; notice?: string } | undefined> => {
       if (moved?.isUnverified?.(tools) === true) {
-        const again = `When the cluster is healthy, run ./holdfast nodes reboot ${node.name}`;
         return { isLeftRunning: true, notice: `${node.name} is not rebooted, since the check after the switchover was skipped. ${again}` };
       }
       if (isMember) await tools.group.leaveGroup(node.id);
-      else if (handsOver(tools)) await tools.engine.takeOutNode(node.id, 'even-if-unhealthy');
+      else if (handsOver(tools, cluster, waits)) await tools.engine.takeOutNode(node.id, 'even-if-unhealthy');
       else await (waits ? tools.engine.stopNode(node.id, 'writes-wait') : tools.engine.stopNode(node.id));
       return undefined;
     },
@@ -95,7 +97,7 @@ const restart = ({ cluster, forwardStep }: Given, turn: Turn, moved: Switchover 
     ...common,
     title: `Restart the machine of ${node.name}.`,
     deadline: '20m',
-    do: async ({ machines }): Promise<{ notice?: string } | undefined> => (isCutShort() ? undefined : machines.rebootNode(node.id)),
+    do: async ({ machines }): Promise<Partial<Yielded> | undefined> => (isCutShort() ? undefined : machines.rebootNode(node.id).catch(yielded)),
   });
   const started = forwardStep('start-server', {
     ...common,
@@ -111,34 +113,47 @@ const restart = ({ cluster, forwardStep }: Given, turn: Turn, moved: Switchover 
         const problem = { code: 'quorum-lost', message: leftOut.notice };
         return isLast ? { runs: false, failsWith: problem } : { runs: false, problem };
       }
-      await (handsOver(tools) ? engine.bringBackNode(node.id) : engine.startNode(node.id, 'unless-fenced'));
+      await (handsOver(tools, cluster, waits) ? engine.bringBackNode(node.id) : engine.startNode(node.id, 'unless-fenced'));
       return { runs: true };
     },
   });
-  const message = `${node.name} was not rebooted, since the primary was lost. When the cluster is healthy, run ./holdfast nodes reboot ${node.name}`;
-  const failure = (): StepProblem | undefined => (isCutShort() && !isLeftRunning() ? { code: PRIMARY_LOST, message } : started.result?.problem);
+  const failure = (): StepProblem | undefined => {
+    const what = isCutShort() ? `${node.name} was not rebooted` : `The reboot of ${node.name} was not finished`;
+    const message = `${what}, since the primary was lost. ${again}`;
+    return (isCutShort() && !isLeftRunning()) || restarted.result?.hasYielded === true ? { code: PRIMARY_LOST, message } : started.result?.problem;
+  };
   if (isMember) return failure;
   const leader = successor ?? cluster.nodes.find((other) => isPrimary(other) && other.shard === node.shard) ?? node;
   const replicaIds = leader === node ? [] : [node.id];
+  const check = async (tools: StepTools): Promise<Told | void> => {
+    const { engine, shards, record } = tools;
+    if (isLeftRunning()) return;
+    const { hasShardPrimaries } = topologyOf(cluster);
+    // No result: a person has skipped the start.
+    if (started.result?.runs === true) {
+      return hasShardPrimaries ? shards.verifyShards([{ primaryId: leader.id, replicaIds }]) : engine.verifyReplication(leader.id, replicaIds);
+    }
+    if (hasShardPrimaries || leader === node) return;
+    if (handsOver(tools, cluster, waits)) return engine.recoverNode(node.id);
+    // A repair makes it a replica again. Commits must not wait for it until then, but it may come back by itself and confirm some.
+    await record({ type: cluster.replication === 'sync' ? 'NodeReturning' : 'NodeFenced', nodeId: node.id });
+    if (cluster.replication === 'sync') await engine.confirmByFollowers(leader.id);
+  };
   forwardStep('check-server', {
     title: leader === node ? `Check that ${node.name} accepts writes.` : `Check that ${node.name} replicates from ${leader.name}.`,
     nodes: [node],
     deadline: '10m',
     do: async (tools) => {
-      const { engine, shards, record } = tools;
-      if (isLeftRunning()) return;
-      const { hasShardPrimaries } = topologyOf(cluster);
-      // No result: a person has skipped the start.
-      if (started.result?.runs === true) {
-        return hasShardPrimaries ? shards.verifyShards([{ primaryId: leader.id, replicaIds }]) : engine.verifyReplication(leader.id, replicaIds);
-      }
-      if (hasShardPrimaries || leader === node) return;
-      if (handsOver(tools)) return engine.recoverNode(node.id);
-      // A repair makes it a replica again. Commits must not wait for it until then, but it may come back by itself and confirm some.
-      await record({ type: cluster.replication === 'sync' ? 'NodeReturning' : 'NodeFenced', nodeId: node.id });
-      if (cluster.replication === 'sync') await engine.confirmByFollowers(leader.id);
+      const failsWith = isLast ? failure() : undefined;
+      return failsWith === undefined ? check(tools) : { ...(await check(tools).catch(yielded)), failsWith };
     },
     skippable: true,
   });
   return failure;
+};
+
+/** Catches an activity that makes way for a failover. Its step would otherwise end with a mere notice, and the operation succeed. */
+const yielded = (error: { readonly cause?: { readonly type?: string; readonly message: string } }): Yielded => {
+  if (error.cause?.type !== PRIMARY_LOST) throw error;
+  return { notice: error.cause.message, hasYielded: true };
 };

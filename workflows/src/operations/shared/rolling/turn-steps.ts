@@ -216,7 +216,7 @@ const YIELDING = { skippable: 'by-watcher', givesUp: true } as const;
 /** Undefined if the step was skipped. */
 type Outcome = (Partial<Checked> & { readonly isDone?: true; readonly gaveUp?: StepProblem }) | undefined;
 
-/** Turns past the point of no return. The first step that fails or is skipped makes the others do nothing; its node is recovered, and the last step reports it. */
+/** Turns past the point of no return. After a step that fails or is skipped, the others only recover its node, and the last one reports it. */
 class ForwardSteps {
   private readonly listed: { name: string; node: ClusterNode; isNeeded: () => boolean; outcome: StepResult<Outcome> }[] = [];
 
