@@ -153,8 +153,8 @@ const modeFaults = (engine: CatalogueEngine, input: DeployClusterInput): Fault[]
 
 /** Checks that the engine supports the requested replication. */
 export const replicationFaults = (engine: CatalogueEngine, input: DeployClusterInput): Fault[] => {
-  // `async` is the default of every request, and means nothing where users choose the copies of each object.
-  if (topologyOf(input).copies === 'per-object' && input.replication === 'async') return [];
+  // `async` is the default of every request, and means nothing where users choose the copies of each object. The requested mode may be unknown.
+  if (topologyOf({ ...input, mode: 'single' }).copies === 'per-object' && input.replication === 'async') return [];
   const works = `Supported: ${workingReplication(engine, input.version).join(', ') || 'none'}.`;
   switch (capabilitiesOf(engine, input.version).replication[input.replication]) {
     case 'works':
