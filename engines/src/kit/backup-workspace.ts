@@ -125,7 +125,7 @@ export const whileChecking = async <Job extends BackupJob, T>(job: Job, check: (
 export const withinRoom = async <Job extends BackupJob, T>(job: Job, expected: { readonly diskBytes: number; readonly memoryBytes?: number }, work: (job: Job) => Promise<T>): Promise<T> => {
   await once('room', () => requireResources(job.node, expected.diskBytes, expected.memoryBytes));
   try {
-    return await guarded(() => DISK_GUARD.trimEnd(), () => whileChecking(job, () => requireResources(job.node, 0), work));
+    return await guarded(() => DISK_GUARD, () => whileChecking(job, () => requireResources(job.node, 0), work));
   } catch (error) {
     if (!(error instanceof EndedByGuard)) throw error;
     throw new NoRoomForBackup(job.node.name, 'the backup was stopped because too little free disk space was left. Free disk space, or use a larger machine.');
@@ -215,9 +215,6 @@ export const startSandbox = async ({ node, signal }: BackupJob, argv: Command['a
 
 /** A clean stop, for data that will be used. */
 export const stopSandbox = ({ machine }: EngineNode): Promise<void> => machine.stopService(WORKSPACE, { timeoutMs: SANDBOX_TIMEOUT_MS, killAfterTimeout: false });
-
-/** Defines the shell function `milliseconds [-r FILE]`. Not every `date` can shorten its nanoseconds. */
-export const MILLISECONDS = 'milliseconds() { nanoseconds=$(date "$@" +%s%N) && echo "${nanoseconds%??????}"; }';
 
 /** Milliseconds since 1970 by the node's clock. */
 export const timeOn = async ({ machine }: EngineNode): Promise<number> =>

@@ -24,18 +24,6 @@ export const BACKUP_INSPECTION = 'backup-inspection';
 
 const SWEEPER = 'kept-data';
 const SWEEPER_SCRIPT = 'sweep-kept-data.sh';
-
-/** Defines the shell function `nearly_full` for the disk of a folder. */
-export const nearlyFull = (folder: string): string => `nearly_full() {
-  df -P -k ${folder} | {
-    read -r _
-    read -r _ total _ free _
-    enough=$((total * ${FREE_PERCENT_MIN} / 100))
-    [ "$enough" -le ${FREE_BYTES_ENOUGH / 1024} ] || enough=${FREE_BYTES_ENOUGH / 1024}
-    [ "$free" -lt "$enough" ]
-  }
-}`;
-
 export const sweeperScript = readScript(import.meta.url, 'scripts/sweep-kept-data.sh');
 export const DISK_GUARD = readScript(import.meta.url, 'scripts/disk-guard.sh');
 

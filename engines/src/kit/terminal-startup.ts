@@ -2,8 +2,6 @@
 import type { TerminalNode } from '@holdfast/domain';
 import { quoteForShell } from '@holdfast/infra/scripts';
 
-export const quoteForBash = (text: string): string => quoteForShell([text]);
-
 /** Puts the programs of the server's version first on the path. */
 export const pathLine = async ({ machine, engineVersion }: TerminalNode, software: string): Promise<string> =>
   `PATH=${quoteForShell([(await machine.ensureSoftware(software, engineVersion)).binDirectory])}:$PATH`;
