@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { loadavg } from 'node:os';
 import { setTimeout as delay } from 'node:timers/promises';
 import { LEASE_QUIET_MS } from '@holdfast/domain';
-import { LEASE_TIMES } from '../../infra/src/providers/debian/lease-script.js';
+import { LEASE_TIMES } from '../../infra/src/providers/debian/debian-leases.js';
 import { request } from '../contracts/machines/machine.harness.js';
 import { dockerHarness, type DockerHarness } from '../machines/machine.docker-harness.js';
 import { using, type BenchContext, type Benchmark } from './benchmark.js';

@@ -8,7 +8,8 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from '@jest/globals';
 import { PACKAGE_RECIPES } from '@holdfast/engines/packages';
 import { buildMachineImage, listMachineImages, MACHINE_IMAGE } from '@holdfast/infra/providers/docker';
-import { ADMIT_OUR_FOLDER, NO_LONGER_ADMIT } from '../../infra/src/providers/debian/debian-software.js';
+import { readScript } from '@holdfast/infra/scripts';
+import { ADMIT_OUR_FOLDER } from '../../infra/src/providers/debian/debian-software.js';
 import { request } from '../contracts/machines/machine.harness.js';
 import { toolsDirectory } from '../support/event-store-server.js';
 import { dockerHarness, type DockerHarness } from './machine.docker-harness.js';
@@ -87,6 +88,8 @@ describe('the image of machines', () => {
     await expect(harness.docker.getImage(id).inspect()).rejects.toMatchObject({ statusCode: 404 });
   }, BUILD_MS);
 });
+
+const NO_LONGER_ADMIT = `${readScript(import.meta.url, '../../infra/src/providers/debian/scripts/removal.sh')}restore_apparmor`;
 
 describe('a profile of AppArmor that confines the server', () => {
   it('is told of our folder once, in the file for that, and no longer when the machine is given back', async () => {

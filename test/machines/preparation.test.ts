@@ -1,10 +1,12 @@
 // The account and the locks that Holdfast creates as root, in a mount namespace.
 import { execFileSync } from 'node:child_process';
 import { describe, expect, it } from '@jest/globals';
-import { USE_HOST_KEY } from '../../infra/src/providers/cloud/boot-scripts.js';
-import { FENCING_FUNCTIONS } from '../../infra/src/providers/debian/fencing.js';
+import { readScript } from '@holdfast/infra/scripts';
+import { HOST_KEY } from '../../infra/src/providers/cloud/machine-boot.js';
 import { preparation, SERVICES_PATH } from '../../infra/src/providers/debian/machine-scripts.js';
 import { REPOSITORY_ROOT } from '../support/repository-root.js';
+
+const FENCING_FUNCTIONS = readScript(import.meta.url, '../../infra/src/providers/debian/scripts/fencing.pl');
 
 /** Takes the lock of the password file, and releases it once both programs wait for that or for each other. */
 const RACE = `
@@ -58,9 +60,9 @@ describe('two programs that need the account at once', () => {
 });
 
 it("no other user can open root's locks, and so block services or fencing", () => {
-  const script = `umask 022; sh -c "$1"; sh ${SERVICES_PATH} true a; perl -e "$2 record_token(1)"; sh -c "$3"
+  const script = `umask 022; sh -c "$1"; sh ${SERVICES_PATH} true a; perl -e "$2 record_token(1)"; sh -c "$3" sh use
     find /run/holdfast* /var/lib -name '*.lock' -printf '%m %f\\n' | sort`;
-  const untilLocked = USE_HOST_KEY.replace(/(flock .*)[^]*/, '$1');
+  const untilLocked = HOST_KEY.replace(/flock .*/, '$&; exit');
   expect(onNewServer(script, preparation(), FENCING_FUNCTIONS, untilLocked).trim().split('\n')).toEqual(
     ['fencing-token', 'holdfast-account', 'holdfast-boot', 'holdfast-services'].map((name) => `600 ${name}.lock`),
   );

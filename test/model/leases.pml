@@ -2,7 +2,7 @@
  * Leases of primaries: never do clients reach two nodes that take writes. Spin tries every order of events; `./holdfast test model` runs it.
  *
  * It follows the code: operations are activities/src/recovery.activities.ts, endpoint.activities.ts and lib/leases.ts; machines are
- * infra/src/providers/debian/lease-script.ts. Where one of them changes, this changes with it.
+ * infra/src/providers/debian/scripts/lease.pl. Where one of them changes, this changes with it.
  *
  * GRANTOR   A replica grants the leases, and the role moves. With MACHINE the endpoint's own machine grants them, until a conversion.
  *           A former grantor goes on saying yes.

@@ -3,9 +3,12 @@ import { once } from 'node:events';
 import { copyFileSync, mkdirSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import type { TransportCommand } from '@holdfast/infra/providers/debian';
+import { readScript } from '@holdfast/infra/scripts';
 import type { Job, MachineRunner } from '../../infra/src/providers/debian/machine-runner.js';
 import type { SshTransport } from '../../infra/src/providers/ssh/ssh-transport.js';
 import { writeWithFolder } from './apt-repository.js';
+
+export const REMOVE_SOURCES = `${readScript(import.meta.url, '../../infra/src/providers/debian/scripts/removal.sh')}remove_sources`;
 
 const FOLDERS = ['etc/apt', 'var/lib', 'var/cache/apt', 'var/log', 'usr/sbin'];
 const ENTER = `for path in ${FOLDERS.join(' ')} etc/os-release proc/cpuinfo; do mount --bind "$0/$path" "/$path" || exit 99; done; exec "$@"`;

@@ -25,7 +25,7 @@ import * as dns from '../../infra/src/dns/index.js';
 import * as haproxy from '../../infra/src/endpoints/haproxy/configuration.js';
 import { renderConfig, setupFor } from '../../infra/src/endpoints/pgbouncer/configuration.js';
 import * as notifiers from '../../infra/src/notifiers/index.js';
-import { LEASE_PORT, LEASE_TIMES } from '../../infra/src/providers/debian/lease-script.js';
+import { LEASE_PORT, LEASE_TIMES } from '../../infra/src/providers/debian/debian-leases.js';
 import * as reaper from '../../infra/src/providers/index.js';
 import { RESOLUTIONS, SAMPLE_INTERVAL_MS } from '../../infra/src/read-models/node-samples.js';
 import { LISTING_BYTES_MAX, NAMES_MAX } from '../../infra/src/repositories/limits.js';

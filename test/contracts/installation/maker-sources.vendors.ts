@@ -5,9 +5,8 @@ import { beforeAll, describe, expect, it } from '@jest/globals';
 import type { PackageRecipe } from '@holdfast/domain';
 import { PACKAGE_RECIPES } from '@holdfast/engines/packages';
 import { DebianSoftware } from '../../../infra/src/providers/debian/debian-software.js';
-import { REMOVE_SOURCES } from '../../../infra/src/providers/debian/maker-sources.js';
 import { offeredVersions } from '../../../infra/src/providers/ssh/offered-versions.js';
-import { AptHost } from '../../support/apt-host.js';
+import { AptHost, REMOVE_SOURCES } from '../../support/apt-host.js';
 import { writeWithFolder, type AptPublisher, type NamedPackage } from '../../support/apt-repository.js';
 
 /** Without what would reach outside the host: units, profiles, links, and the settings for packages that are named postgresql. */

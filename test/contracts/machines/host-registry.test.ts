@@ -3,7 +3,7 @@ import { afterAll, beforeAll, describe, expect, it, jest } from '@jest/globals';
 import { hostStream, MARKER_PATH } from '@holdfast/domain';
 import { PACKAGE_RECIPES } from '@holdfast/engines/packages';
 import { SshHosts, SshProvider } from '@holdfast/infra/providers/ssh';
-import { REPLACE_MARKER } from '../../../infra/src/providers/ssh/host-marker.js';
+import { WRITE_MARKER } from '../../../infra/src/providers/ssh/host-marker.js';
 import { startRegistry, type TestRegistry } from '../../support/host-registry.js';
 import { startSshd, type Sshd } from '../../support/sshd.js';
 
@@ -78,7 +78,7 @@ describe('finding the host of a machine among many', () => {
     const hosts = new SshHosts(registry.registry);
     const host = (await registry.registry.list()).find(({ id }) => id === hostId)!;
     const command = { stdin: (async function* () {})(), onOutput: () => undefined, signal: new AbortController().signal };
-    const exitCode = await hosts.to(host).exec({ ...command, argv: ['sh', '-c', REPLACE_MARKER] });
+    const exitCode = await hosts.to(host).exec({ ...command, argv: ['sh', '-c', WRITE_MARKER, 'sh', 'replace'] });
     await hosts.close();
     expect(exitCode).toBe(1);
     expect(await provider.list({ machineId: 'n1' })).toMatchObject([{ machineId: 'n1', state: 'present' }]);

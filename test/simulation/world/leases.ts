@@ -1,9 +1,9 @@
 import { LeaseHeld, LeaseNotGranted, StaleFencingToken, type MachineLeases } from '@holdfast/domain';
-import { LEASE_TIMES } from '../../../infra/src/providers/debian/lease-script.js';
+import { LEASE_TIMES } from '../../../infra/src/providers/debian/debian-leases.js';
 import type { Host } from './host.js';
 import type { World } from './world.js';
 
-/** Follows the rules of LEASE_SCRIPT. A key is the id of its node. */
+/** Follows the rules of lease.pl. A key is the id of its node. */
 export const leasesOf = (world: World, host: Host, token: number | undefined): MachineLeases => {
   const grantor = (): NonNullable<Host['grantor']> => (host.admit(token).grantor ??= { grantedAt: Date.now() });
   const refuseIfSettled = (): void => {

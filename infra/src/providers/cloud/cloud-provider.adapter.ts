@@ -49,7 +49,7 @@ export interface CloudProviderOptions extends PackageSettings, Omit<CloudParts, 
 const MACHINE_ID = /^[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?$/;
 /** Below the limit of the step that stops a primary, so that its operator gets a reason. */
 const POWER_MS = 90_000;
-const STOP_SERVICES = { script: `trap 'sync -f /var/lib' EXIT\n${END_EVERYTHING}`, args: ['90'], timeoutMs: 150_000 };
+const STOP_SERVICES = { script: END_EVERYTHING, args: ['90', 'flush'], timeoutMs: 150_000 };
 
 /** Provides machines at any cloud that has a driver. A machine that exists is reached by the facts, without the cloud's API. */
 export class CloudProvider implements Provider {

@@ -1,13 +1,12 @@
 import { isIPv4 } from 'node:net';
 import { setTimeout as delay } from 'node:timers/promises';
 import { CLOUD_BOOT_MS, CloudRefused, MachineUnreachable, type CloudServer, type MachineContact, type MachineOrder } from '@holdfast/domain';
-import { quoteForShell } from '../../scripts/index.js';
+import { quoteForShell, readScript } from '../../scripts/index.js';
 import { askHost, reaching, tellHost } from '../ssh/hosts.js';
-import { EXEMPT_FROM_UPDATES, MAKE_HOST_KEY, NO_PRIVATE_ADDRESS, SET_UP_NETWORK, USE_HOST_KEY } from './boot-scripts.js';
 import type { CloudParts } from './cloud-parts.js';
 import { about } from './holdings-ledger.js';
 import { ensureKey, firstHostKeyReference } from './machine-keys.js';
-import type { MachineLinks } from './machine-links.js';
+import { NETWORK, type MachineLinks } from './machine-links.js';
 import { serverPackages } from './software-versions.js';
 
 export interface BootLimits {
@@ -15,6 +14,13 @@ export interface BootLimits {
   /** An image's sshd may start with its own key before cloud-init has replaced it. */
   readonly wrongKeyMs: number;
 }
+
+export const HOST_KEY: string = readScript(import.meta.url, 'scripts/host-key.sh');
+const KEEP_NETWORK = readScript(import.meta.url, 'scripts/keep-network.sh');
+/** Exit code while the private address is on no interface. */
+export const NO_PRIVATE_ADDRESS = 50;
+/** The arguments are prefixes of packages' names. Debian's images install updates by themselves, and would replace running servers on all nodes at once. */
+const EXEMPT_FROM_UPDATES = String.raw`printf 'Unattended-Upgrade::Package-Blacklist:: "%s";\n' "$@" > /etc/apt/apt.conf.d/60holdfast`;
 
 const LIMITS: BootLimits = { bootMs: CLOUD_BOOT_MS, wrongKeyMs: 2 * 60_000 };
 const ASK_MS = 60_000;
@@ -48,14 +54,14 @@ export class MachineBoot {
       return [contact?.hostKey, status === 'ordered' ? (await ensureKey(secrets, firstHostKeyReference(order))).fingerprint : undefined];
     });
     try {
-      const said = await tellHost(transport, `Creating the host key of ${order.name}`, { script: MAKE_HOST_KEY, timeoutMs: this.limits.bootMs });
+      const said = await tellHost(transport, `Creating the host key of ${order.name}`, { script: HOST_KEY, args: ['create'], timeoutMs: this.limits.bootMs });
       const hostKey = /^SHA256:[A-Za-z0-9+/]{43}$/m.exec(said)?.[0];
       if (hostKey === undefined) throw new Error(`The machine of ${order.name} did not print the fingerprint of its new host key.`);
       const contact = { publicAddress, privateAddress, hostKey };
       await ledger.advance(order, (now) =>
         now.contact?.publicAddress === publicAddress ? undefined : { type: 'CloudMachineReached', data: { ...about(order), contact } },
       );
-      await tellHost(transport, `Replacing the host key of ${order.name}`, { script: USE_HOST_KEY, timeoutMs: ASK_MS });
+      await tellHost(transport, `Replacing the host key of ${order.name}`, { script: HOST_KEY, args: ['use'], timeoutMs: ASK_MS });
       return contact;
     } finally {
       await transport.close();
@@ -69,8 +75,9 @@ export class MachineBoot {
     const anchor = (await this.parts.accounts.open(order.accountId)).hasAnchorAddress ? 'yes' : '';
     const { mac = '', range = '', gateway = '' } = privateInterface ?? {};
     const settings = { public: contact.publicAddress, private: contact.privateAddress, second: secondAddress, anchor, mac, range, gateway };
-    const args = Object.entries(settings).map(([name, value]) => `${name}=${quoteForShell([value])}`);
-    const { exitCode, stderr } = await askHost(transport, { script: SET_UP_NETWORK, args, timeoutMs: ASK_MS });
+    const assignments = Object.entries(settings).map(([name, value]) => `${name}=${quoteForShell([value])}`);
+    const args = ['set_up', KEEP_NETWORK.trimEnd(), assignments.join('\n')];
+    const { exitCode, stderr } = await askHost(transport, { script: NETWORK, args, timeoutMs: ASK_MS });
     const said = stderr.trim().slice(-2000);
     if (exitCode === NO_PRIVATE_ADDRESS) throw new MachineUnreachable(said);
     if (exitCode !== 0) throw new Error(`The network of ${order.name} could not be set up (exit code ${exitCode}): ${said}`);

@@ -8,15 +8,16 @@ import {
   type MachineOrder,
   type MovingAddress,
 } from '@holdfast/domain';
+import { readScript } from '../../scripts/index.js';
 import { DebianMachine } from '../debian/debian-machine.js';
 import type { PackageSettings } from '../debian/package-recipes.js';
 import { reaching, tellHost } from '../ssh/hosts.js';
 import { SshConnectFailed, SshTransport } from '../ssh/ssh-transport.js';
-import { ACCEPT_FLOATING } from './boot-scripts.js';
 import type { CloudParts } from './cloud-parts.js';
 import type { FloatingAddresses } from './floating-addresses.js';
 import { loginKeyReference } from './machine-keys.js';
 
+export const NETWORK: string = readScript(import.meta.url, 'scripts/network.sh');
 const ASK_MS = 20_000;
 const ANSWER_MS = 3_000;
 
@@ -93,7 +94,7 @@ export class MachineLinks {
   /** The cloud guarantees that the address is free, and takes it from the former holder. So only `hold` has work to do. */
   private movingAddress(order: MachineOrder, transport: SshTransport, handle: Machine): MovingAddress {
     const hold = async (address: string): Promise<void> => {
-      const question = { script: ACCEPT_FLOATING, args: [address], timeoutMs: ASK_MS };
+      const question = { script: NETWORK, args: ['accept', address], timeoutMs: ASK_MS };
       await reaching(order.machineId, () => tellHost(transport, `Adding ${address} to ${order.name}`, question));
       // As late as possible, since a cloud takes no fencing token.
       await handle.assertFencingToken();

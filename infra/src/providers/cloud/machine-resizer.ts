@@ -1,4 +1,5 @@
 import { CloudRefused, CloudUnavailable, messageOf, type Cloud, type CloudServer, type MachineOrder, type Told } from '@holdfast/domain';
+import { readScript } from '../../scripts/index.js';
 import { reaching, tellHost } from '../ssh/hosts.js';
 import type { CloudParts } from './cloud-parts.js';
 import { requireOurs } from './labels.js';
@@ -6,20 +7,7 @@ import type { MachineBoot } from './machine-boot.js';
 import type { MachineLinks } from './machine-links.js';
 
 const SCRIPT_MS = 10 * 60_000;
-
-/**
- * Extends a mounted ext4 file system and its partition over their disk. The arguments are the mount point, and the bytes that the disk must show.
- * It writes no file to that disk, which may be full. It prints only why it has left the file system alone.
- */
-export const GROW_FILE_SYSTEM: string = String.raw`set -eu
-device=$(findmnt -nvo SOURCE -M "$1")
-if [ ! -b "$device" ] || [ "$(findmnt -no FSTYPE -M "$1")" != ext4 ]; then echo "$1 is not ext4 on a block device."; exit 0; fi
-entry=$(realpath "/sys/class/block/$(basename "$device")") disk=$device
-[ ! -e "$entry/partition" ] || disk=/dev/$(basename "$(dirname "$entry")")
-[ "$(blockdev --getsize64 "$disk")" -ge "$2" ] || { echo "$disk does not show its new size yet." >&2; exit 1; }
-# Exit code 1: the partition already fills the disk.
-[ "$disk" = "$device" ] || TMPDIR=/run growpart "$disk" "$(cat "$entry/partition")" >&2 || [ $? = 1 ]
-resize2fs "$device" >&2`;
+export const GROW_FILE_SYSTEM: string = readScript(import.meta.url, 'scripts/grow-file-system.sh');
 
 /** Changes the size of a cloud's machine in place. Every method can be repeated from any point. */
 export class MachineResizer {

@@ -16,7 +16,7 @@ import {
   type MachineOrder,
   type MachineRequest,
 } from '@holdfast/domain';
-import { LEASE_PORT } from '../debian/lease-script.js';
+import { LEASE_PORT } from '../debian/debian-leases.js';
 import { withAlternatives } from './alternatives.js';
 import { SharedRuns, timestamp, type CloudParts } from './cloud-parts.js';
 import { about } from './holdings-ledger.js';

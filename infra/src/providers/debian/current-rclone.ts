@@ -1,4 +1,5 @@
 import { CommandFailed, type MakerSourcePolicy } from '@holdfast/domain';
+import { quoteForShell } from '../../scripts/index.js';
 import { INSTALL_RCLONE, PINNED_RCLONE, RCLONE_INSTALL_MS } from '../../toolchain/rclone.js';
 import { mirrored } from './maker-sources.js';
 
@@ -15,7 +16,7 @@ interface Host {
  */
 export const ensureCurrentRclone = async (host: Host, parent: string, policy: MakerSourcePolicy | undefined): Promise<string | undefined> => {
   const directory = `${parent}/${PINNED_RCLONE.folder}/bin`;
-  const found = (await host.ask(`if [ -x ${directory}/rclone ]; then echo installed; else dpkg --print-architecture; fi`)).trim();
+  const found = (await host.ask(`if [ -x ${quoteForShell([directory])}/rclone ]; then echo installed; else dpkg --print-architecture; fi`)).trim();
   if (found !== 'installed' && (found !== 'amd64' || policy?.isAllowed === false)) return undefined;
   await host.ensure('certificates');
   if (found === 'installed') return directory;

@@ -1,8 +1,7 @@
 import { isIPv4 } from 'node:net';
 import { CommandFailed, type AddressProblem, type CommandResult, type MovingAddress } from '@holdfast/domain';
-import { ADDRESS_EXIT_CODES, ADDRESS_SCRIPT } from './address-script.js';
 import { capture, type MachineRunner } from './machine-runner.js';
-import { ADDRESS_PATH } from './machine-scripts.js';
+import { ADDRESS_PATH, ADDRESS_SCRIPT } from './machine-scripts.js';
 import { onePiece } from './short-commands.js';
 import { BASE_ENVIRONMENT, type Transport } from './transport.js';
 
@@ -10,6 +9,8 @@ import { BASE_ENVIRONMENT, type Transport } from './transport.js';
 const LIMIT_MS = 20_000;
 const ERRORS_CHARACTERS_MAX = 2_000;
 
+/** The script prints the reason. */
+export const ADDRESS_EXIT_CODES = { outside: 50, inUse: 51, withoutArp: 52 } as const;
 const PROBLEMS: Readonly<Record<number, { readonly code: AddressProblem['code']; readonly remedy: string }>> = {
   [ADDRESS_EXIT_CODES.outside]: { code: 'address-outside-network', remedy: 'Choose a free address in a network that all hosts share.' },
   [ADDRESS_EXIT_CODES.inUse]: { code: 'address-in-use', remedy: 'Choose an address that is not in use.' },
@@ -44,7 +45,7 @@ export const checkAddressOnHost = (transport: Transport, hostId: string, address
     return { exitCode, stderr };
   });
 
-/** The moving address of a Debian machine: see ADDRESS_SCRIPT. */
+/** The moving address of a Debian machine: see scripts/address.pl. */
 export class DebianAddress implements MovingAddress {
   constructor(
     private readonly runner: MachineRunner,

@@ -1,5 +1,6 @@
 import { randomBytes } from 'node:crypto';
 import { posix } from 'node:path';
+import { readScript } from '../../scripts/index.js';
 import { DATA_DIRECTORY } from './transport.js';
 import { capture, type Job, type MachineRunner, type ShortJob } from './machine-runner.js';
 
@@ -15,9 +16,7 @@ const ERRORS_CHARACTERS_MAX = 2000;
 /** Limit for files read into memory. Holdfast's own files are small, but a machine may have replaced them. */
 const READ_BYTES_MAX = 16 * 1024 * 1024;
 
-/** Arguments: PART FOLDER TARGET MODE NAME; content on standard input. Atomic: the file is synced, then renamed. */
-const WRITE = 'set -eu; umask 077; trap \'rm -f -- "$1"\' EXIT; rm -f -- "$2/.$5."*.part; cat > "$1"; chmod -- "$4" "$1"; ' +
-  'sync -d "$1"; mv -T -- "$1" "$3"; sync -d "$2"';
+const WRITE = readScript(import.meta.url, 'scripts/write-file.sh');
 const READ = `[ -e "$1" ] || { echo "$1: No such file or directory" >&2; exit ${MISSING}; }; exec cat -- "$1"`;
 
 type Content = Pick<Job, 'input' | 'inputBytesMax' | 'timeoutMs' | 'signal'> | Pick<ShortJob, 'input' | 'isShort' | 'timeoutMs'>;

@@ -4,9 +4,22 @@ import { isIP, isIPv6 } from 'node:net';
 import { CommandFailed, LeaseHeld, LeaseNotGranted, type MachineAddresses, type MachineLeases } from '@holdfast/domain';
 import type { DebianSoftware } from './debian-software.js';
 import { tokenRefusal } from './fencing.js';
-import { LEASE_EXIT_CODES, LEASE_PORT, LEASE_TIMES, SETTLED_WORDS } from './lease-script.js';
 import { capture, type MachineRunner } from './machine-runner.js';
 import { LEASE_PATH } from './machine-scripts.js';
+
+/** UDP port of the lease server. Primaries request leases here, and watchers query the time of the last grant. */
+export const LEASE_PORT = 4747;
+
+/**
+ * A lease starts before it is requested, and the endpoint's machine waits from its last grant. Each clock may drift by 10 %:
+ * `wait >= lease * 1.1 / 0.9 + 0.1 s`. Decision 0054 says how they were chosen.
+ */
+export const LEASE_TIMES = { askMs: 500, leaseMs: 2_000, waitMs: 2_600 } as const;
+
+const LEASE_EXIT_CODES = { notGranted: 48, isHeld: 49 } as const;
+
+/** What the script says when it refuses to change a requirement: see decision 0147. */
+export const SETTLED_WORDS = 'A lease is already required under this fencing token, and only a later step can change that.';
 
 /** Must fit in the 30 s of the step that routes clients to a primary. */
 const LIMIT_MS = 20_000;
@@ -16,7 +29,7 @@ const SETTLING_VERBS: readonly unknown[] = ['require', 'waive'];
 /** The script prints durations as whole milliseconds. Returns undefined for any other text. */
 const millisecondsIn = (text: string): number | undefined => (/^\d{1,13}$/.test(text) ? Number(text) : undefined);
 
-/** Leases of a Debian machine: see LEASE_SCRIPT. */
+/** Leases of a Debian machine: see scripts/lease.pl. */
 export class DebianLeases implements MachineLeases {
   constructor(
     private readonly runner: MachineRunner,

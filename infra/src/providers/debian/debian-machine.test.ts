@@ -1,7 +1,6 @@
 import { execFileSync } from 'node:child_process';
 import { describe, expect, it } from '@jest/globals';
-import { metricsFrom, USAGE_SCRIPT, usageFrom } from './debian-machine.js';
-import { DATA_DIRECTORY } from './transport.js';
+import { METRICS, metricsFrom, usageFrom } from './debian-machine.js';
 
 const GIB = 1024 ** 3;
 const lines = (limit: string, usage: string, quota: string) => ['100', '40', String(16 * GIB), String(8 * GIB), limit, usage, '1000', '4', quota, '0.5'];
@@ -23,7 +22,7 @@ describe('metrics of a Debian machine', () => {
 });
 
 it('the script for usage finds a number for everything on this computer', () => {
-  const usage = usageFrom(execFileSync('sh', ['-c', USAGE_SCRIPT.replace(DATA_DIRECTORY, '/')], { encoding: 'utf8' }));
+  const usage = usageFrom(execFileSync('sh', ['-c', METRICS, 'sh', '/', 'usage'], { encoding: 'utf8' }));
   expect(Object.entries(usage).filter(([, value]) => !(value >= 0))).toEqual([]);
   expect(usage.cpuSeconds).toBeGreaterThan(0);
 });

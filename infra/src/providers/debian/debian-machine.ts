@@ -16,6 +16,7 @@ import {
   type ServiceSpec,
   type ServiceStatus,
 } from '@holdfast/domain';
+import { readScript } from '../../scripts/index.js';
 import { DebianAddress } from './debian-address.js';
 import { DebianFirewall } from './debian-firewall.js';
 import { DebianFiles } from './debian-files.js';
@@ -30,6 +31,7 @@ import type { PackageSettings } from './package-recipes.js';
 import { machineToken } from './fencing.js';
 import { capture, MachineRunner, outputTail } from './machine-runner.js';
 
+export const METRICS: string = readScript(import.meta.url, 'scripts/metrics.sh');
 const ASK_MS = 60_000;
 
 export interface MachineNetwork {
@@ -202,40 +204,12 @@ export class DebianMachine implements Machine {
   }
 
   async usage(): Promise<MachineUsage> {
-    const { exitCode, stdout, stderr } = await capture(this.runner, { argv: ['sh', '-c', USAGE_SCRIPT], as: 'account', isShort: true, timeoutMs: ASK_MS });
+    const argv = ['sh', '-c', METRICS, 'sh', DATA_DIRECTORY, 'usage'] as const;
+    const { exitCode, stdout, stderr } = await capture(this.runner, { argv, as: 'account', isShort: true, timeoutMs: ASK_MS });
     if (exitCode !== 0) throw new CommandFailed(this.id, ['usage'], exitCode, stderr || stdout);
     return usageFrom(stdout);
   }
 }
-
-/**
- * Six numbers, one a line. A container sees the memory and the processors of its host in /proc: the limits of its control group
- * are looked at as well (cgroup v2 and v1), from its own point of view and from the host's.
- */
-const SCRIPT = `
-lowest() { for file in "$@"; do [ -r "$file" ] && { cat "$file"; return; }; done; echo max; }
-of() { sed -n "s/^[0-9]*:$1:\\(.*\\)/\\1/p" /proc/1/cgroup | sed 's|/init.scope$||'; }
-g=/sys/fs/cgroup v2=$(of '') memory=$(of memory) cpu=$(of '[^:]*cpu,*[^:]*' | head -n 1)
-df -B1 --output=size,avail ${DATA_DIRECTORY} | tail -n 1 | tr -s ' ' '\\n' | sed '/^$/d'
-awk '/^MemTotal|^MemAvailable/ { print $2 * 1024 }' /proc/meminfo
-lowest $g/memory$memory/memory.limit_in_bytes $g$v2/memory.max $g/memory/memory.limit_in_bytes
-lowest $g/memory$memory/memory.usage_in_bytes $g$v2/memory.current $g/memory/memory.usage_in_bytes
-stat=$(ls $g/memory$memory/memory.stat $g$v2/memory.stat 2> /dev/null | head -n 1)
-awk '/^(total_)?inactive_file / { sum = $2 } END { print sum + 0 }' "\${stat:-/dev/null}"
-nproc
-quota=$(lowest $g/cpu$cpu/cpu.cfs_quota_us $g$v2/cpu.max)
-period=$(lowest $g/cpu$cpu/cpu.cfs_period_us)
-echo "$quota $period"
-cut -d ' ' -f 1 /proc/loadavg
-`;
-
-/** The lines of SCRIPT, then the processor seconds of the control group or else of the computer, then the counters of the network interfaces. */
-export const USAGE_SCRIPT = `${SCRIPT}
-if [ -r "$g/cpuacct$(of '[^:]*cpuacct[^:]*')/cpuacct.usage" ]; then awk '{ printf "%.3f\\n", $1 / 1e9 }' "$g/cpuacct$(of '[^:]*cpuacct[^:]*')/cpuacct.usage"
-elif [ -r "$g$v2/cpu.stat" ]; then awk '/^usage_usec/ { printf "%.3f\\n", $2 / 1e6 }' "$g$v2/cpu.stat"
-else awk '/^cpu / { printf "%.3f\\n", ($2 + $3 + $4 + $7 + $8) / 100 }' /proc/stat; fi
-cat /proc/net/dev
-`;
 
 export const usageFrom = (output: string): MachineUsage => {
   const lines = output.trim().split('\n');
@@ -251,7 +225,7 @@ export const networkBytesIn = (text: string, isCounted: (name: string) => boolea
 };
 
 const readDebianMetrics = async (runner: MachineRunner): Promise<MachineMetrics> => {
-  const argv = ['sh', '-c', SCRIPT] as const;
+  const argv = ['sh', '-c', METRICS, 'sh', DATA_DIRECTORY] as const;
   const { exitCode, stdout, stderr } = await capture(runner, { argv: [...argv], as: 'account', isShort: true, timeoutMs: ASK_MS });
   const lines = stdout.trim().split('\n');
   if (exitCode !== 0 || lines.length !== 10) throw new CommandFailed(runner.machineId, ['metrics'], exitCode, stderr || stdout);

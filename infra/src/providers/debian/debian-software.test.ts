@@ -1,7 +1,7 @@
 import { describe, expect, it } from '@jest/globals';
 import type { PackageRecipe, Packaging } from '@holdfast/domain';
 import { offeredPackages, PackageOffers, withoutCredentials, type OfferedPackage } from './debian-software.js';
-import { policyScript, recipeOf } from './package-recipes.js';
+import { policyArguments, recipeOf } from './package-recipes.js';
 
 describe('text for logs', () => {
   it('carries no names and passwords of addresses', () => {
@@ -157,7 +157,7 @@ describe('what a machine can have', () => {
     expect(recipeOf(RECIPES, 'no-such-software')).toBeUndefined();
   });
   it('is asked for by the names of packages that could be it', () => {
-    const pattern = new RegExp(`^(${/'(.*)'/.exec(policyScript(RECIPES))?.[1]})$`);
+    const pattern = new RegExp(`^(${policyArguments(RECIPES)[0]})$`);
     const names = ['postgresql-17', 'postgresql-17-timescaledb', 'timescaledb-2-postgresql-16', 'mysql-server-core', 'mysql-server-core-8.0', 'mysql-community-server-core', 'mariadb-server', 'haproxy'];
     expect(names.filter((name) => !pattern.test(name))).toEqual([]);
     expect(['postgresql', 'postgresql-client-17', 'mysql-server-core-8x0', 'mariadb-server-core'].filter((name) => pattern.test(name))).toEqual([]);

@@ -1,15 +1,24 @@
 import { CommandFailed, SoftwareNotAvailable, type AptSource, type PackageRecipe, type Packaging } from '@holdfast/domain';
+import { readScript } from '../../scripts/index.js';
 import { packagePolicy, type PackageVersion } from './apt-policy.js';
 import { ensureCurrentRclone } from './current-rclone.js';
-import { LOWER_KEEPALIVES } from './keepalives.js';
-import { ROOT_DIRECTORY } from './transport.js';
 import { capture, type MachineRunner } from './machine-runner.js';
-import { ADD_SOURCE, argumentsOf, ASK_PLATFORM, isKeyRefusal, makerOffers, PackageKeyRefused, platformIn, sourceFor, type Platform } from './maker-sources.js';
-import { askOwnersAmong, askOwnersPackages, findOwnersServers, ownersVersionIn, serversIn } from './owners-packages.js';
+import { KEY_REFUSED, makerOffers, PackageKeyRefused, platformIn, sourceFor, type Platform } from './maker-sources.js';
+import { ownersVersionIn, patternOf, serversIn, singletonsOf } from './owners-packages.js';
 import { PackageOffers } from './package-offers.js';
-import { policyScript, recipeOf, type PackageSettings } from './package-recipes.js';
-import { archivesIn, COLLECT_PROGRAMS, INSTALL, UNPACK, UPDATE, WOULD_REMOVE_OWNERS } from './install-scripts.js';
-import { fixedPartsOf, PIN_SERIES } from './series-pins.js';
+import { ASK_PACKAGES, fixedPartsOf, policyArguments, recipeOf, type PackageSettings } from './package-recipes.js';
+
+export const APT_GET: string = readScript(import.meta.url, 'scripts/apt-get.sh');
+export const ADMIT_OUR_FOLDER: string = readScript(import.meta.url, 'scripts/admit-in-apparmor.sh');
+const ADD_SOURCE = readScript(import.meta.url, 'scripts/add-source.sh');
+const COLLECT_PROGRAMS = readScript(import.meta.url, 'scripts/collect-programs.sh');
+const INSTALL = readScript(import.meta.url, 'scripts/install.sh');
+const LOWER_KEEPALIVES = readScript(import.meta.url, 'scripts/lower-keepalives.sh');
+const PIN_SERIES = readScript(import.meta.url, 'scripts/pin-series.sh');
+const UNPACK = readScript(import.meta.url, 'scripts/unpack.sh');
+const SERIES_PIN = readScript(import.meta.url, 'scripts/series-pin.pl');
+/** An exit code of INSTALL. The last line of its output names the package. */
+export const WOULD_REMOVE_OWNERS = 66;
 
 /** Converts a package version to the form used in requests; undefined if the package is not this packaging's leading package. */
 const requestVersion = ({ versionParts }: PackageRecipe, { leading }: Packaging, packageName: string, packageVersion: string): string | undefined => {
@@ -74,14 +83,14 @@ export class DebianSoftware {
     // A major version in a package's name needs no pin.
     const names = recipe.packagings.map(({ leading }) => leading).filter((name) => parts > (name.includes('#') ? 1 : 0));
     if (names.length === 0) return;
-    const argv: [string, ...string[]] = ['sh', '-c', PIN_SERIES, 'sh', String(parts), ...withMajor(names, version)];
+    const argv: [string, ...string[]] = ['sh', '-c', PIN_SERIES, 'sh', SERIES_PIN, String(parts), ...withMajor(names, version)];
     const { exitCode, stderr } = await capture(this.runner, { argv, as: 'root', isShort: true, timeoutMs: ASK_MS });
     // A server must be able to start on a full disk, where apt can upgrade nothing either. The next worker writes the pin.
     if (exitCode !== 0 && !DISK_FULL.test(stderr)) throw new CommandFailed(this.runner.machineId, ['pin', recipe.software], exitCode, stderr.trim());
   }
 
   private currentRclone(): Promise<string | undefined> {
-    const ask = (script: string): Promise<string> => this.ask(script, ['dpkg', '--print-architecture']);
+    const ask = (script: string): Promise<string> => this.ask(script, [], ['dpkg', '--print-architecture']);
     const ensure = (name: string): Promise<string> => this.ensure(name, 'any');
     return ensureCurrentRclone({ ask, asRoot: async (...given) => void (await this.asRoot(...given)), ensure }, LINKS_DIRECTORY, this.settings.makerSources);
   }
@@ -91,7 +100,7 @@ export class DebianSoftware {
     const owners = await this.ownersVersion(entry);
     if (owners !== undefined) return owners;
     const { version: own } = await this.find(entry, 'any');
-    const platform = platformIn(await this.ask(ASK_PLATFORM, ['dpkg', '--print-architecture']));
+    const platform = platformIn(await this.ask(ASK_PACKAGES, ['platform'], ['dpkg', '--print-architecture']));
     const [offer] = makerOffers(entry, platform, this.settings.makerSources);
     const [current] = offer?.versions ?? [];
     if (offer === undefined || current === undefined || compare(own, current) >= 0) return own;
@@ -100,7 +109,7 @@ export class DebianSoftware {
   }
 
   private async ownersVersion(entry: PackageRecipe): Promise<string | undefined> {
-    return ownersVersionIn(entry, await this.ask(askOwnersPackages(entry, 'claimed'), ['dpkg-query', '--show']));
+    return ownersVersionIn(entry, await this.ask(ASK_PACKAGES, ['owners_versions', ...singletonsOf(entry)], ['dpkg-query', '--show']));
   }
 
   private async spareOwners(entry: PackageRecipe, version: string): Promise<void> {
@@ -128,7 +137,7 @@ export class DebianSoftware {
   }
 
   private async spareAmong(names: readonly string[], entry: PackageRecipe, version: string, verb: 'remove' | 'replace'): Promise<void> {
-    const owners = names.length === 0 ? '' : (await this.ask(askOwnersAmong(names), ['grep'])).trim();
+    const owners = names.length === 0 ? '' : (await this.ask(ASK_PACKAGES, ['owners_among', ...names], ['grep'])).trim();
     if (owners !== '') throw wouldHarm(entry, version, owners, verb);
   }
 
@@ -162,7 +171,7 @@ export class DebianSoftware {
 
   /** A source that does not answer matters only if no other has the version. Then its error is thrown, and the caller can try again. */
   private async findAfterUpdate(entry: PackageRecipe, version: string): Promise<OfferedPackage> {
-    const failure = await this.asRoot(UPDATE, [], UPDATE_MS).catch((problem: unknown) => {
+    const failure = await this.asRoot(APT_GET, [], UPDATE_MS, ['update']).catch((problem: unknown) => {
       if (problem instanceof CommandFailed) return problem;
       throw problem;
     });
@@ -175,7 +184,7 @@ export class DebianSoftware {
 
   private async findAtMaker(entry: PackageRecipe, version: string, own: readonly OfferedPackage[]): Promise<OfferedPackage> {
     const { makerSources } = this.settings;
-    const platform = platformIn(await this.ask(ASK_PLATFORM, ['dpkg', '--print-architecture']));
+    const platform = platformIn(await this.ask(ASK_PACKAGES, ['platform'], ['dpkg', '--print-architecture']));
     const offers = makerOffers(entry, platform, makerSources);
     const offer = offers.find(({ versions }) => versions.some((one) => `${version}.`.startsWith(`${one}.`)));
     const available = newestFirst([...own.map((one) => one.version), ...offers.flatMap((one) => one.versions)]);
@@ -197,21 +206,23 @@ export class DebianSoftware {
   }
 
   private async addSource(source: AptSource): Promise<void> {
-    await this.asRoot(this.withOwners(ADD_SOURCE), argumentsOf(source), UPDATE_MS).catch((problem: unknown) => {
+    const { id, url, suite, component, keyUrl, fingerprint } = source;
+    await this.asRoot(ADD_SOURCE, [id, url, suite, component, keyUrl, fingerprint], UPDATE_MS, [this.serversPattern()]).catch((problem: unknown) => {
       if (!(problem instanceof CommandFailed)) throw problem;
-      if (isKeyRefusal(problem.exitCode)) throw new PackageKeyRefused(this.runner.machineId, source, problem.outputTail.split('\n').at(-1) ?? '');
+      if (problem.exitCode === KEY_REFUSED) throw new PackageKeyRefused(this.runner.machineId, source, problem.outputTail.split('\n').at(-1) ?? '');
       const advice = `The package source ${source.url} could not be read. If hosts cannot reach it, set HOLDFAST_PACKAGE_MIRROR.`;
       throw new CommandFailed(this.runner.machineId, ['apt-get', 'update'], problem.exitCode, `${problem.outputTail}\n${advice}`);
     });
   }
 
   private async askApt(): Promise<string> {
-    this.latestPolicy = await this.ask(policyScript(this.settings.recipes), ['apt-cache', 'policy']);
+    this.latestPolicy = await this.ask(ASK_PACKAGES, ['policy', ...policyArguments(this.settings.recipes)], ['apt-cache', 'policy']);
     return this.latestPolicy;
   }
 
-  private async ask(script: string, shownAs: readonly string[]): Promise<string> {
-    const { exitCode, stdout, stderr } = await capture(this.runner, { argv: ['sh', '-c', script], as: 'account', isShort: true, timeoutMs: ASK_MS });
+  private async ask(script: string, args: readonly string[], shownAs: readonly string[]): Promise<string> {
+    const argv = ['sh', '-c', script, 'sh', ...args] as const;
+    const { exitCode, stdout, stderr } = await capture(this.runner, { argv, as: 'account', isShort: true, timeoutMs: ASK_MS });
     if (exitCode !== 0) throw new CommandFailed(this.runner.machineId, shownAs, exitCode, withoutCredentials(stderr).trim());
     return stdout;
   }
@@ -227,14 +238,14 @@ export class DebianSoftware {
     });
   }
 
-  private withOwners(script: string): string {
-    return `${findOwnersServers(this.settings.recipes)}\n${script}`;
+  private serversPattern(): string {
+    return patternOf(serversIn(this.settings.recipes));
   }
 
   private async requireProcessor({ software, x86Flags }: PackageRecipe, version: string): Promise<void> {
     if (x86Flags === undefined) return;
     // Other architectures have no such line.
-    const flags = (await this.ask("sed -n '/^flags/{p;q}' /proc/cpuinfo", ['sed', '/proc/cpuinfo'])).match(/\w+/g);
+    const flags = (await this.ask("sed -n '/^flags/{p;q}' /proc/cpuinfo", [], ['sed', '/proc/cpuinfo'])).match(/\w+/g);
     const missing = x86Flags.filter((flag) => flags?.includes(flag) === false);
     if (missing.length === 0) return;
     const why = `The processor of machine ${this.runner.machineId} lacks ${missing.join(', ')}, without which the server crashes.`;
@@ -248,7 +259,7 @@ export class DebianSoftware {
     for (let attempt = 1; ; attempt++) {
       try {
         const args = [entry.units.join(' '), offered.from?.suite ?? '-', [...options, ...askedFor(offered)].join(' ')];
-        return { offered, said: await this.asRoot(this.withOwners(INSTALL), args, INSTALL_MS) };
+        return { offered, said: await this.asRoot(INSTALL, args, INSTALL_MS, [this.serversPattern()]) };
       } catch (problem) {
         if (problem instanceof CommandFailed && problem.exitCode === WOULD_REMOVE_OWNERS) {
           throw wouldHarm(entry, version, problem.outputTail.split('\n').at(-1) ?? '', 'remove');
@@ -267,13 +278,18 @@ export class DebianSoftware {
     return folder;
   }
 
-  private async asRoot(script: string, args: readonly string[], timeoutMs: number): Promise<string> {
-    const argv: [string, ...string[]] = ['sh', '-c', script, 'sh', ...args];
+  /** @param unshown further arguments, which an error leaves out */
+  private async asRoot(script: string, args: readonly string[], timeoutMs: number, unshown: readonly string[] = []): Promise<string> {
+    const argv: [string, ...string[]] = ['sh', '-c', script, 'sh', ...args, ...unshown];
     const result = await capture(this.runner, { argv, as: 'root', env: APT_ENVIRONMENT, timeoutMs });
     if (result.exitCode !== 0) throw new CommandFailed(this.runner.machineId, ['apt-get', ...args], result.exitCode, withoutCredentials(`${result.stdout}${result.stderr}`).trim().slice(-2000));
     return result.stdout;
   }
 }
+
+/** The arguments of UNPACK, from the output of INSTALL. */
+const archivesIn = (output: string): string[] =>
+  [...output.matchAll(/^Inst ([\w.+-]+) (?:\[\S+\] )?\(([\w.+:~-]+)/gm)].map(([, name, version]) => `${name}_${version?.replaceAll(':', '%3a')}`);
 
 const wouldHarm = ({ software }: PackageRecipe, version: string, owners: string, verb: string): SoftwareNotAvailable =>
   new SoftwareNotAvailable(software, version, [], `The host had ${owners} before Holdfast used it, and apt would ${verb} that. Use another host.`);
@@ -287,32 +303,6 @@ const askedFor = ({ packageName, companions, replaces = [], from }: OfferedPacka
   [from === undefined ? packageName : `${packageName}=${from.packageVersion}`, ...companions, ...replaces.map((name) => `${name}-`)];
 
 const withMajor = (names: readonly string[], major: string): string[] => names.map((name) => name.replace('#', major));
-
-/**
- * PROFILE. Lets a server that AppArmor confines use our folder, in the file that the profile reads for that purpose
- * (Ubuntu Server documentation, "AppArmor"). Does nothing on a machine without the profile; exits with 1 if the profile
- * includes no such file. Always reloads the profile, because an earlier call may have been interrupted.
- */
-export const ADMIT_OUR_FOLDER = `set -eu
-profile=$1
-[ -e "$profile" ] || exit 0
-local=/etc/apparmor.d/local/\${profile##*/}
-if ! grep -qE "^[[:space:]]*#?include .*<?local/\${profile##*/}" "$profile"; then
-  echo "AppArmor's $profile keeps the server from ${ROOT_DIRECTORY} and reads no $local." >&2
-  exit 1
-fi
-mkdir -p "\${local%/*}"
-grep -qs '^# holdfast' "$local" || printf '%s\\n' '# holdfast' '${ROOT_DIRECTORY}/ r,' '${ROOT_DIRECTORY}/** rwk,' >> "$local"
-enabled=/sys/module/apparmor/parameters/enabled
-if [ -e $enabled ] && [ "$(cat $enabled)" = Y ]; then apparmor_parser --replace "$profile"; fi`;
-
-/** Removes the lines that ADMIT_OUR_FOLDER added, and reloads the profiles that still exist. */
-export const NO_LONGER_ADMIT = `for local in /etc/apparmor.d/local/*; do
-  grep -qs '^# holdfast$' "$local" || continue
-  sed -i '/^# holdfast$/,+2d' "$local"
-  profile=/etc/apparmor.d/\${local##*/}
-  if [ -e "$profile" ] && [ "$(cat /sys/module/apparmor/parameters/enabled 2> /dev/null)" = Y ]; then apparmor_parser --replace "$profile"; fi
-done`;
 
 /** Removes user names and passwords from URLs in the text. */
 export const withoutCredentials = (text: string): string => text.replaceAll(/([a-z][a-z0-9+.-]*:\/\/)[^\s/@]+@/gi, '$1');

@@ -1,13 +1,21 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { CommandFailed, UpdateFailed, type CommandResult, type MachineUpdates, type PackageRecipe, type PendingUpdates } from '@holdfast/domain';
-import { withoutCredentials } from './debian-software.js';
-import { UPDATE } from './install-scripts.js';
+import { readScript } from '../../scripts/index.js';
+import { APT_GET, withoutCredentials } from './debian-software.js';
 import { JAVA_RECIPE } from './java-recipe.js';
 import { capture, type MachineRunner } from './machine-runner.js';
 import type { PinnedSoftware } from './pinned-software.js';
+import { ACCOUNT, ROOT_DIRECTORY } from './transport.js';
 import { unitName } from './unit-name.js';
 import { chooseUpdates, type UpdateChoice } from './update-choice.js';
-import { ASK_INSTALLING, DOWNLOAD, LIST_PACKAGES, LIST_REPLACED, SIMULATE, START_INSTALLING, UPDATE_LOG } from './update-scripts.js';
+
+const LIST_PACKAGES = readScript(import.meta.url, 'scripts/list-packages.sh');
+const LIST_REPLACED = readScript(import.meta.url, 'scripts/list-replaced.pl');
+const UPDATE_UNIT = readScript(import.meta.url, 'scripts/update-unit.sh');
+const INSTALL_UPDATES = readScript(import.meta.url, 'scripts/install-updates.sh');
+/** In a container, root may not read the memory maps of another account. */
+const AS_BOTH_ACCOUNTS = `"$@" && setpriv --reuid=${ACCOUNT} --regid=${ACCOUNT} --init-groups -- "$@"`;
+export const UPDATE_LOG: string = `${ROOT_DIRECTORY}/update/log`;
 
 const ASK_MS = 120_000;
 const FETCH_MS = 1_200_000;
@@ -24,7 +32,7 @@ export class DebianUpdates implements MachineUpdates {
   ) {}
 
   async refresh(signal: AbortSignal): Promise<string | undefined> {
-    const { exitCode, stderr } = await this.exec(UPDATE, [], signal);
+    const { exitCode, stderr } = await this.exec(APT_GET, ['update'], signal);
     return exitCode === 0 ? undefined : `apt-get update failed: ${causeIn(/^E: .*/m.exec(stderr)?.[0] ?? stderr)}`;
   }
 
@@ -39,7 +47,7 @@ export class DebianUpdates implements MachineUpdates {
     const choice = await this.choose();
     // After an interrupted installation, apt refuses even to download.
     if (choice.packages.length === 0 || choice.unfinished.length > 0) return;
-    const { exitCode, stderr } = await this.exec(DOWNLOAD, await this.checked(choice), signal);
+    const { exitCode, stderr } = await this.exec(APT_GET, ['download', ...(await this.checked(choice))], signal);
     if (exitCode !== 0 && !stderr.includes('dpkg was interrupted')) throw new UpdateFailed(`The packages could not be downloaded.\n${causeIn(stderr)}`);
   }
 
@@ -49,7 +57,7 @@ export class DebianUpdates implements MachineUpdates {
     await this.pinned.update('install', signal);
     const choice = await this.choose();
     if (choice.packages.length + choice.unfinished.length === 0) return;
-    await this.run('systemd-run', START_INSTALLING, await this.checked(choice));
+    await this.run('systemd-run', UPDATE_UNIT, ['start', INSTALL_UPDATES, ...(await this.checked(choice))]);
     const end = await this.endOfInstallation(signal);
     if (end !== 'succeeded') throw new UpdateFailed(`The installation failed; see ${UPDATE_LOG} on the machine.\n${causeIn(end)}`);
   }
@@ -66,7 +74,7 @@ export class DebianUpdates implements MachineUpdates {
 
   /** Not all of the system's own services survive a restart, so they get their fixes by a reboot. */
   private async restarts(): Promise<Pick<PendingUpdates, 'servicesToRestart' | 'needsReboot'>> {
-    const said = await this.run('perl', LIST_REPLACED);
+    const said = await this.run('perl', AS_BOTH_ACCOUNTS, ['perl', '-e', LIST_REPLACED]);
     const own = said.match(/(?<=^replaced holdfast-)(?!update$)[a-z0-9-]+$/gm) ?? [];
     return { servicesToRestart: [...new Set(own)], needsReboot: /^(reboot|replaced (?!holdfast-))/m.test(said) };
   }
@@ -74,7 +82,7 @@ export class DebianUpdates implements MachineUpdates {
   /** Returns apt's arguments, once a simulation has shown that they remove nothing and pull in no other major version. */
   private async checked({ packages, leavesSeries }: UpdateChoice): Promise<string[]> {
     const wanted = packages.map(({ name, to }) => `${name}=${to}`);
-    const { exitCode, stdout, stderr } = await this.exec(SIMULATE, wanted);
+    const { exitCode, stdout, stderr } = await this.exec(APT_GET, ['simulate', ...wanted]);
     const advice = 'To leave a package out, run apt-mark hold on the machine.';
     if (exitCode !== 0) throw new UpdateFailed(`apt cannot install the updates. ${advice}\n${causeIn(stdout + stderr)}`);
     for (const [, name = '', version = ''] of stdout.matchAll(/^Inst (\S+) \[\S+\] \((\S+)/gm)) {
@@ -85,7 +93,7 @@ export class DebianUpdates implements MachineUpdates {
 
   private async endOfInstallation(signal: AbortSignal): Promise<string> {
     for (; ; await delay(LOOK_MS, undefined, { signal })) {
-      const state = (await this.run('systemctl show', ASK_INSTALLING)).trim();
+      const state = (await this.run('systemctl show', UPDATE_UNIT, ['ask'])).trim();
       if (state !== 'running') return state;
     }
   }

@@ -3,5 +3,5 @@ export { ACCOUNT, DATA_DIRECTORY, ROOT_DIRECTORY, TransportFailed, type Transpor
 export { checkAddressOnHost } from './debian-address.js';
 export { LeaseProbe } from './debian-leases.js';
 export { offeredPackages } from './debian-software.js';
-export { policyScript, recipeOf, type PackageSettings } from './package-recipes.js';
+export { recipeOf, type PackageSettings } from './package-recipes.js';
 export { exclusively, StillBusy } from './exclusively.js';

@@ -31,12 +31,3 @@ export const JAVA_RECIPE: PackageRecipe = {
     },
   ],
 };
-
-/** Arguments: VERSION…. Prints the folder of the first that is installed: /usr/bin/java may be another. */
-export const FIND_JAVA = `for version; do
-  for name in ${JAVA_RECIPE.packagings.map(({ leading }) => leading.replace('#', '$version')).join(' ')}; do
-    [ "$(dpkg-query --show --showformat='\${db:Status-Status}' "$name" 2> /dev/null)" = installed ] || continue
-    dpkg-query --listfiles "$name" | sed -n 's|^\\(/usr/lib/jvm/[^/]*/bin\\)/java$|\\1|p'
-    exit
-  done
-done`;

@@ -2,8 +2,10 @@ import { execFileSync } from 'node:child_process';
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { LOWER_KEEPALIVES, RESTORE_KEEPALIVES } from './keepalives.js';
+import { readScript } from '../../scripts/index.js';
 
+const LOWER_KEEPALIVES = readScript(import.meta.url, 'scripts/lower-keepalives.sh');
+const RESTORE_KEEPALIVES = `${readScript(import.meta.url, 'scripts/removal.sh')}restore_keepalives`;
 const folder = mkdtempSync(join(tmpdir(), 'keepalives-'));
 afterAll(() => rmSync(folder, { recursive: true }));
 

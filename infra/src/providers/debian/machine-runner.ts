@@ -3,10 +3,8 @@ import { StringDecoder } from 'node:string_decoder';
 import { CommandFailed, MachineUnreachable, type Command, type CommandResult, type PackageRecipe } from '@holdfast/domain';
 import { ACCOUNT, BASE_ENVIRONMENT, DATA_DIRECTORY, OutputTail, TransportFailed, type Transport } from './transport.js';
 import { STALE_TOKEN_WORDS, TOKEN_PATH, tokenRefusal } from './fencing.js';
-import { preparation, RUNNER_PATH } from './machine-scripts.js';
-import { OWN_CODE_LINE, RUNNER_EXIT_CODES } from './runner-script.js';
+import { OWN_CODE_LINE, preparation, RUNNER_EXIT_CODES, RUNNER_PATH } from './machine-scripts.js';
 import { CommandNotBegun, framesFor, onePiece, ShortCommands, type ShortCommand } from './short-commands.js';
-import { systemSettings } from './system-settings.js';
 
 /** A command for the runner. */
 export interface Job {
@@ -25,7 +23,7 @@ export interface Job {
   readonly onOutput?: (stream: 'stdout' | 'stderr', piece: Uint8Array) => void | Promise<void>;
 }
 
-/** A short, idempotent script that leaves no processes running. It runs in a session (see runner-script.ts). */
+/** A short, idempotent script that leaves no processes running. It runs in a session (see scripts/session.pl). */
 export interface ShortJob extends Omit<Job, 'input' | 'inputBytesMax'> {
   readonly input?: string | Uint8Array;
   readonly isShort: true;
@@ -90,7 +88,7 @@ export class MachineRunner {
     const output = new OutputTail(ERRORS_BYTES_MAX);
     const over = AbortSignal.timeout(PREPARE_MS);
     const onOutput = (_stream: string, piece: Uint8Array): void => output.add(Buffer.from(piece));
-    const stdin = onePiece(preparation() + systemSettings(this.recipes));
+    const stdin = onePiece(preparation(this.recipes));
     const code = await this.reach('the preparation of the machine', () => this.transport.exec({ argv: ['sh', '-s'], stdin, onOutput, signal: over }));
     if (code !== 0) throw new Error(`Machine ${this.machineId} could not be prepared (exit code ${code}): ${output.text().trim()}`);
   }

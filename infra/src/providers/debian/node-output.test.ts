@@ -4,11 +4,11 @@ import { once } from 'node:events';
 import { expect, it, jest } from '@jest/globals';
 import { sameAddresses } from '@holdfast/domain';
 import { DebianFirewall } from './debian-firewall.js';
-import { DebianLeases, LeaseProbe } from './debian-leases.js';
+import { DebianLeases, LEASE_PORT, LeaseProbe, SETTLED_WORDS } from './debian-leases.js';
 import type { DebianSoftware } from './debian-software.js';
-import { STALE_EXIT_CODE, STALE_TOKEN_WORDS, TOKEN_PATH } from './fencing.js';
-import { LEASE_PORT, SETTLED_WORDS } from './lease-script.js';
+import { STALE_TOKEN_WORDS, TOKEN_PATH } from './fencing.js';
 import { MachineRunner, type Job } from './machine-runner.js';
+import { RUNNER_EXIT_CODES } from './machine-scripts.js';
 import { ShortCommands } from './short-commands.js';
 
 const software = {} as DebianSoftware;
@@ -42,13 +42,13 @@ it('a machine has no more sources than were asked for', async () => {
 });
 
 it.each([
-  ['7', STALE_EXIT_CODE],
+  ['7', RUNNER_EXIT_CODES.notStarted],
   ['9', expect.objectContaining({ code: 'stale-fencing-token', highestToken: 9 })],
 ])('a command that prints a rejection is judged by the token file, which has %s', async (inFile, outcome) => {
   const short = jest.spyOn(ShortCommands.prototype, 'run').mockImplementation(async ({ argv, user, onOutput }) => {
     const isRead = argv.includes(TOKEN_PATH) && user === '-';
     await onOutput(isRead ? 'stdout' : 'stderr', Buffer.from(isRead ? `${inFile}\n` : `${STALE_TOKEN_WORDS} 9007199254740000\n`));
-    return isRead ? 0 : STALE_EXIT_CODE;
+    return isRead ? 0 : RUNNER_EXIT_CODES.notStarted;
   });
   const runner = new MachineRunner('n1', { exec: async () => 0 });
   const ended = await runner.run({ argv: ['true'], as: 'account', isShort: true, fencingToken: 7n, timeoutMs: 1_000 }).catch((error: unknown) => error);

@@ -1,6 +1,9 @@
 import type { MakerSourcePolicy, PackageRecipe } from '@holdfast/domain';
+import { readScript } from '../../scripts/index.js';
 import { JAVA_RECIPE } from './java-recipe.js';
-import { UNPINNED } from './series-pins.js';
+import { patternOf, serversIn } from './owners-packages.js';
+
+export const ASK_PACKAGES: string = readScript(import.meta.url, 'scripts/ask-packages.sh');
 
 /** What a machine may install. */
 export interface PackageSettings {
@@ -51,14 +54,23 @@ export const withTools = (recipes: readonly PackageRecipe[]): readonly PackageRe
 export const recipeOf = (recipes: readonly PackageRecipe[], software: string): PackageRecipe | undefined =>
   withTools(recipes).find((recipe) => recipe.software === software);
 
-/** Returns a script for `sh -c` that prints apt's `policy` of all software at once, and which of the needed files exist. Reads only. */
-export const policyScript = (recipes: readonly PackageRecipe[]): string => {
-  const names = withTools(recipes).flatMap(({ packagings }) => packagings.map(({ leading }) => leading.replaceAll('.', '\\.').replace('#', '[0-9]+')));
-  const files = recipes.flatMap(({ needsFile }) => needsFile?.replace('#', '[0-9]*') ?? []).join(' ');
-  const listFiles = files && `for file in ${files}; do [ ! -e "$file" ] || echo "file=$file"; done; `;
-  return `${UNPINNED}
-${listFiles}names=$(apt-cache pkgnames) && echo "$names" | grep -xE '${names.join('|')}' | sort | unpinned env LC_ALL=C xargs -r apt-cache policy`;
-};
+/** How many leading parts of a package's version must stay. */
+export const fixedPartsOf = ({ fixedParts, versions = [], versionParts }: PackageRecipe): number => fixedParts ?? (versions.length > 0 ? versionParts : 0);
+
+/** The arguments with which ASK_PACKAGES prints apt's `policy` of all software at once, and which of the needed files exist. */
+export const policyArguments = (recipes: readonly PackageRecipe[]): [names: string, files: string] => [
+  patternOf(serversIn(withTools(recipes))),
+  recipes.flatMap(({ needsFile }) => needsFile?.replace('#', '[0-9]*') ?? []).join(' '),
+];
+
+export const policyCommand = (recipes: readonly PackageRecipe[]): [string, ...string[]] => [
+  'sh',
+  '-c',
+  ASK_PACKAGES,
+  'sh',
+  'policy',
+  ...policyArguments(recipes),
+];
 
 /** The pid files of each service. Several engines may use one name for a service. */
 export const pidFilesIn = (recipes: readonly PackageRecipe[]): ReadonlyMap<string, readonly string[]> => {

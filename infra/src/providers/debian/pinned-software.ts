@@ -1,13 +1,13 @@
 import { CommandFailed, SoftwareNotAvailable, UpdateFailed, type PackageUpdate, type PinnedBuild } from '@holdfast/domain';
+import { readScript } from '../../scripts/index.js';
 import { ARTIFACTS_INSTALL_MS, buildName, installCommand, isBuildName, needsUnzip } from '../../toolchain/artifacts.js';
 import { JAVA_VERSIONS } from '../../toolchain/java.js';
 import { pinnedUpdate, whyBuildIsLost } from '../../toolchain/pinned-update.js';
-import { offeredPackages, withoutCredentials, type DebianSoftware } from './debian-software.js';
-import { UPDATE } from './install-scripts.js';
-import { FIND_JAVA, JAVA_RECIPE } from './java-recipe.js';
+import { APT_GET, offeredPackages, withoutCredentials, type DebianSoftware } from './debian-software.js';
+import { JAVA_RECIPE } from './java-recipe.js';
 import { RAISE_LIMITS, whyLimitsAreTooLow } from './kernel-limits.js';
 import { capture, type Job, type MachineRunner, type ShortJob } from './machine-runner.js';
-import { artifactPolicy, policyScript, recipeOf } from './package-recipes.js';
+import { artifactPolicy, ASK_PACKAGES, policyArguments, recipeOf } from './package-recipes.js';
 import { installThroughMaven } from './through-maven.js';
 import { ROOT_DIRECTORY } from './transport.js';
 
@@ -26,15 +26,8 @@ for name; do
 done`;
 /** Argument: FOLDER. */
 const READ_CHOICE = 'readlink "$1/chosen" || exit 0; [ -d "$1/chosen" ] || echo lost';
-/** Arguments: FOLDER BUILD [FORMER]. Removes all other builds. */
-const CHOOSE = `set -eu
-cd "$1"
-ln -sfn "$2" "chosen.$$"
-mv -T "chosen.$$" chosen
-sync -d .
-for build in [0-9]*; do
-  [ "$build" = "$2" ] || [ "$build" = "\${3:-}" ] || { rm -rf .removed; mv -T "$build" .removed; rm -rf .removed; }
-done`;
+const CHOOSE = readScript(import.meta.url, 'scripts/choose-build.sh');
+const FIND_JAVA = readScript(import.meta.url, 'scripts/find-java.sh');
 const SURVEY = `for link in ${SOFTWARE}/*/chosen; do [ ! -L "$link" ] || echo "$link=$(readlink "$link")"; done
 grep -ohs '${SOFTWARE}/[a-z0-9.-]*/[0-9.-]*' /etc/systemd/system/holdfast-*.service | sort -u`;
 
@@ -127,12 +120,13 @@ export class PinnedSoftware {
 
   /** Prefers one that is installed, then one from the machine's own sources. */
   private async ensureJava(versions: readonly string[]): Promise<string> {
-    const find = (): Promise<string> => this.short('dpkg-query', FIND_JAVA, ...versions);
+    const names = versions.flatMap((version) => JAVA_RECIPE.packagings.map(({ leading }) => leading.replace('#', version)));
+    const find = (): Promise<string> => this.short('dpkg-query', FIND_JAVA, ...names);
     const installed = await find();
     if (installed !== '') return installed;
     let own = await this.offeredJavas();
     if (own.length === 0) {
-      await this.run('apt-get update', { argv: ['sh', '-c', UPDATE], as: 'root', timeoutMs: UPDATE_MS });
+      await this.run('apt-get update', { argv: ['sh', '-c', APT_GET, 'sh', 'update'], as: 'root', timeoutMs: UPDATE_MS });
       own = await this.offeredJavas();
     }
     const [version = ''] = [...versions.filter((one) => own.includes(one)), ...versions];
@@ -143,7 +137,7 @@ export class PinnedSoftware {
   }
 
   private async offeredJavas(): Promise<string[]> {
-    return offeredPackages(JAVA_RECIPE, await this.short('apt-cache policy', policyScript([]))).map(({ version }) => version);
+    return offeredPackages(JAVA_RECIPE, await this.short('apt-cache policy', ASK_PACKAGES, 'policy', ...policyArguments([]))).map(({ version }) => version);
   }
 
   private async ensureGeneral(software: string, version: string): Promise<string> {

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { afterEach, beforeEach, describe, expect, it } from '@jest/globals';
-import { SESSION_SCRIPT } from './runner-script.js';
+import { readScript } from '../../scripts/index.js';
 import { CommandNotBegun, ShortCommands, type ShortCommand } from './short-commands.js';
 import { TransportFailed, type Transport, type TransportCommand } from './transport.js';
 
@@ -46,7 +46,7 @@ describe('short commands', () => {
   let commands: ShortCommands;
   beforeEach(() => {
     folder = mkdtempSync(join(tmpdir(), 'holdfast-session-'));
-    writeFileSync(join(folder, 'session.pl'), SESSION_SCRIPT);
+    writeFileSync(join(folder, 'session.pl'), readScript(import.meta.url, 'scripts/session.pl'));
     machine = new OwnComputer(join(folder, 'session.pl'));
     commands = new ShortCommands(machine);
   });
@@ -136,8 +136,8 @@ describe('short commands', () => {
   });
 
   it('say why they could not be begun', async () => {
-    const withoutFork = SESSION_SCRIPT.replace('my $pid = fork //', 'my $pid = undef //');
-    expect(withoutFork).not.toBe(SESSION_SCRIPT);
+    const withoutFork = readScript(import.meta.url, 'scripts/session.pl').replace('my $pid = fork //', 'my $pid = undef //');
+    expect(withoutFork).not.toBe(readScript(import.meta.url, 'scripts/session.pl'));
     writeFileSync(join(folder, 'session.pl'), withoutFork);
     await expect(run(['true'])).rejects.toThrow(CommandNotBegun);
   });

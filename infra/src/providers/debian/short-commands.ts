@@ -1,6 +1,5 @@
 import { OutputTail, TransportFailed, type Transport } from './transport.js';
 import { SESSION_PATH } from './machine-scripts.js';
-import { NOT_BEGUN } from './runner-script.js';
 
 /** Sessions at the same time on one machine; further commands wait. An SSH connection runs at most eight programs. */
 const SESSIONS_MAX = 4;
@@ -69,6 +68,8 @@ export class ShortCommands {
   }
 }
 
+/** Frame of a session for a command that could not be started. */
+const NOT_BEGUN = 'F';
 const HEADER_BYTES = 5;
 /** The session script sends at most 64 kB per frame. */
 const FRAME_BYTES_MAX = 1024 * 1024;
@@ -100,7 +101,7 @@ interface Waiting {
   readonly reject: (problem: unknown) => void;
 }
 
-/** One program on a machine that runs short commands, one after the other. See runner-script.ts. */
+/** One program on a machine that runs short commands, one after the other. See scripts/session.pl. */
 export class Session {
   private readonly feed = new FrameFeed();
   private readonly givenUp = new AbortController();
@@ -184,7 +185,7 @@ const PIECE_BYTES_MAX = 64 * 1024;
 /** The runner assumes a lost connection after 45 s without a heartbeat. */
 const HEARTBEAT_INTERVAL_MS = 10_000;
 
-/** Encodes a frame for the runner or a session: a letter, the content's length, the content. See runner-script.ts. */
+/** Encodes a frame for the runner or a session: a letter, the content's length, the content. See scripts/runner.pl. */
 export const frame = (letter: 'J' | 'E' | 'I' | 'C' | '.', content: Uint8Array = new Uint8Array()): Uint8Array => {
   const header = Buffer.alloc(5);
   header.write(letter, 'latin1');

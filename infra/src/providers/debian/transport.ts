@@ -3,7 +3,7 @@
  *
  * It knows no time limits, users, files or services; the scripts that `DebianMachine` starts through it handle those. It must transfer
  * standard input and output, report the exit code, and close the program's standard input when this process dies: that ends a command
- * on the machine (see runner-script.ts).
+ * on the machine (see scripts/runner.pl).
  */
 export interface Transport {
   /**

@@ -8,9 +8,9 @@ import { DebianFiles } from './debian-files.js';
 import { DebianFirewall } from './debian-firewall.js';
 import { DebianSoftware } from './debian-software.js';
 import type { MachineRunner } from './machine-runner.js';
-import { policyScript } from './package-recipes.js';
+import { policyCommand } from './package-recipes.js';
 
-const ASK_APT = policyScript([]);
+const ASK_APT = policyCommand([]).slice(1);
 const KILLED = 137;
 const endingWith = (exitCode: number): MachineRunner => ({ machineId: 'm-1', run: () => Promise.resolve(exitCode) }) as unknown as MachineRunner;
 
@@ -22,11 +22,11 @@ it.each([
   ['echo another-package', false],
 ])('the question to apt fails if apt does (%s)', (behaviour, fails) => {
   writeFileSync(join(folder, 'apt-cache'), `#!/bin/sh\n${behaviour}\n`, { mode: 0o755 });
-  expect(spawnSync('sh', ['-c', ASK_APT], { env: { PATH: `${folder}${delimiter}${process.env['PATH']}` } }).status !== 0).toBe(fails);
+  expect(spawnSync('sh', ASK_APT, { env: { PATH: `${folder}${delimiter}${process.env['PATH']}` } }).status !== 0).toBe(fails);
 });
 
 it('software is not called unavailable because apt was killed', async () => {
-  const run: MachineRunner['run'] = ({ argv }) => Promise.resolve(argv.includes(ASK_APT) ? KILLED : 0);
+  const run: MachineRunner['run'] = ({ argv }) => Promise.resolve(argv.includes('policy') ? KILLED : 0);
   const software = new DebianSoftware({ machineId: 'm-1', run } as MachineRunner, { recipes: [] });
   await expect(software.ensure('haproxy', '2.6')).rejects.toMatchObject({ name: 'CommandFailed', exitCode: KILLED });
 });

@@ -1,7 +1,6 @@
 // Chooses the packages to update, from what dpkg and apt say of a machine.
 import type { PackageRecipe, PackageUpdate, PendingUpdates } from '@holdfast/domain';
-import { withTools } from './package-recipes.js';
-import { fixedPartsOf } from './series-pins.js';
+import { fixedPartsOf, withTools } from './package-recipes.js';
 
 export interface UpdateChoice extends Pick<PendingUpdates, 'packages' | 'unfinished' | 'leftOut'> {
   /** Whether this version of the package would change an engine's major version. */

@@ -6,10 +6,10 @@ import { tmpdir } from 'node:os';
 import { dirname, join, resolve as absolute } from 'node:path';
 import type { PackageRecipe } from '@holdfast/domain';
 import type Docker from 'dockerode';
+import { readScript } from '../../scripts/index.js';
 import { findProgram, runWithRetries, ToolInstallFailed, type Report } from '../../toolchain/command.js';
 import { offeredPackages, type OfferedPackage } from '../debian/debian-software.js';
-import { BRIDGE } from '../debian/install-scripts.js';
-import { policyScript, recipeOf, withTools } from '../debian/package-recipes.js';
+import { policyCommand, recipeOf, withTools } from '../debian/package-recipes.js';
 import { withOrWithoutBackports } from './backports.js';
 import { exclusively } from '../debian/exclusively.js';
 import { askDocker, connectDocker, follow, unlessStatus } from './docker-api.js';
@@ -224,11 +224,10 @@ export const furtherContext = (base: string, sources: readonly PackageSources[])
 const downloadDockerfile = (base: string, wanted: readonly OfferedPackage[]): string =>
   [`FROM ${base}`, 'ENV DEBIAN_FRONTEND=noninteractive', ...wanted.map(downloadStep)].join('\n') + '\n';
 
+const DOWNLOAD = readScript(import.meta.url, 'download.sh');
 const downloadStep = ({ packageName, companions, from }: OfferedPackage): string => {
-  const names = [from === undefined ? packageName : `${packageName}=${from.packageVersion}`, ...companions].join(' ');
-  const suite = from === undefined ? '' : `-t ${from.suite} `;
-  const script = `set -eu; suite=${from?.suite ?? '-'}\napt_get() { apt-get -q -y -o Acquire::Retries=3 --no-install-recommends --download-only install "$@"; }\n${BRIDGE}\napt_get ${suite}${names}`;
-  return `RUN ${JSON.stringify(['sh', '-c', script])}`;
+  const names = [from === undefined ? packageName : `${packageName}=${from.packageVersion}`, ...companions];
+  return `RUN ${JSON.stringify(['sh', '-c', DOWNLOAD, 'sh', from?.suite ?? '-', ...names])}`;
 };
 
 export const furtherOf = (sources: readonly PackageSources[], downloads: readonly string[]): Further => {
@@ -267,7 +266,7 @@ const buildWithSources = async (options: {
 };
 
 const policyIn = (docker: Docker, image: string, recipes: readonly PackageRecipe[]): Promise<string> =>
-  runErrand(docker, NO_INSTALLATION, { image, argv: ['sh', '-c', policyScript(recipes)] });
+  runErrand(docker, NO_INSTALLATION, { image, argv: policyCommand(recipes) });
 
 const newIn = (recipes: readonly PackageRecipe[], usual: string, offered: string): readonly string[] =>
   withTools(recipes).flatMap((entry) => {

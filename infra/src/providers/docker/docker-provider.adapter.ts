@@ -17,7 +17,7 @@ import type Docker from 'dockerode';
 import { DebianMachine } from '../debian/debian-machine.js';
 import { exclusively } from '../debian/exclusively.js';
 import { offeredPackages, PackageOffers } from '../debian/debian-software.js';
-import { pinnedVersions, policyScript, recipeOf, type PackageSettings } from '../debian/package-recipes.js';
+import { pinnedVersions, policyCommand, recipeOf, type PackageSettings } from '../debian/package-recipes.js';
 import { ContainerMaker } from './container-maker.js';
 import { askDocker, connectDocker, DockerTransport, unlessStatus } from './docker-api.js';
 import { requireImage } from './machine-image.js';
@@ -172,7 +172,7 @@ export class DockerProvider implements Provider {
     if (!entry) return [];
     if (entry.pinned !== undefined) return pinnedVersions(entry, await this.softwareVersions('java'), this.packages());
     const image = await requireImage(this.docker);
-    const argv: [string, ...string[]] = ['sh', '-c', policyScript(this.options.recipes)];
+    const argv = policyCommand(this.options.recipes);
     const policy = await this.offersOf(image.id).read(() => runErrand(this.docker, this.options.installation, { image: image.id, argv }));
     return offeredPackages(entry, policy).map(({ version }) => version);
   }

@@ -3,22 +3,13 @@ import { once } from 'node:events';
 import { connect, isIPv6 } from 'node:net';
 import { PassThrough } from 'node:stream';
 import type { HostProblem } from '@holdfast/domain';
-import { LeaseProbe } from '../debian/debian-leases.js';
-import { LEASE_PORT } from '../debian/lease-script.js';
+import { readScript } from '../../scripts/index.js';
+import { LEASE_PORT, LeaseProbe } from '../debian/debian-leases.js';
 import type { SshTransport } from './ssh-transport.js';
 
 const CONNECT_MS = 3_000;
 const UDP_TRIES = 3;
-
-/** Answers as a lease server does, until its input ends: `perl -e SCRIPT ADDRESS PORT`. Concurrent checks share the port. */
-const ANSWER_UDP = `use IO::Socket::IP; use IO::Select; $| = 1;
-my $socket = IO::Socket::IP->new(LocalHost => $ARGV[0], LocalPort => $ARGV[1], Proto => 'udp', ReuseAddr => 1) or die "$@\\n";
-print "ready\\n";
-while (my ($ready) = IO::Select->new($socket, \\*STDIN)->can_read(30)) {
-  last if $ready != $socket;
-  my $from = $socket->recv(my $text, 100);
-  $socket->send("0 $1", 0, $from) if $text =~ /^look x (\\w+)$/;
-}`;
+const ANSWER_UDP = readScript(import.meta.url, 'scripts/answer-udp.pl');
 
 const problem = (what: string): HostProblem => ({
   code: 'host-no-direct-route',

@@ -1,4 +1,5 @@
 import { MARKER_PATH, type MachineRequest } from '@holdfast/domain';
+import { readScript } from '../../scripts/index.js';
 import { TransportFailed, type Transport, type TransportCommand } from '../debian/transport.js';
 import type { SshTransport } from './ssh-transport.js';
 
@@ -46,41 +47,10 @@ export const parseMarker = (text: string): HostMarker | undefined => {
   };
 };
 
-/** A connection that breaks ends the input early. This comes before any change, since nothing cleans a host that has no marker. */
-const READ_TEXT = `IFS= read -r text || { echo '${MARKER_PATH} was not written: its text has not arrived. Check the SSH connection to the host, and try again.' >&2; exit 1; }`;
-
-/**
- * All scripts run as `sh -c SCRIPT sh ARGUMENTS`; no input is interpolated. The marker is created with a hard link, which fails if it
- * exists, so only one of two concurrent writers succeeds.
- */
-export const WRITE_MARKER = `set -eu
-umask 022
-[ ! -e ${MARKER_PATH} ] || exit 17
-${READ_TEXT}
-mkdir -p /var/lib/holdfast/before
-# Packages and accounts before the installation, so that the host can be restored.
-dpkg-query --show --showformat='\${Package}\\n' | sort -u > /var/lib/holdfast/before/packages
-getent passwd | cut -d : -f 1 > /var/lib/holdfast/before/accounts
-getent group | cut -d : -f 1 > /var/lib/holdfast/before/groups
-draft=$(mktemp /var/lib/holdfast/.machine.XXXXXX)
-trap 'rm -f "$draft"' EXIT
-printf '%s\\n' "$text" > "$draft"
-chmod 644 "$draft"
-sync -d "$draft"
-ln "$draft" ${MARKER_PATH} 2> /dev/null || exit 17`;
+export const WRITE_MARKER: string = readScript(import.meta.url, 'scripts/write-marker.sh');
 
 /** Exit code of WRITE_MARKER if a marker already exists. */
 export const MARKER_IS_THERE = 17;
-
-export const REPLACE_MARKER = `set -eu
-umask 022
-${READ_TEXT}
-draft=$(mktemp /var/lib/holdfast/.machine.XXXXXX)
-trap 'rm -f "$draft"' EXIT
-printf '%s\\n' "$text" > "$draft"
-chmod 644 "$draft"
-sync -d "$draft"
-mv "$draft" ${MARKER_PATH}`;
 
 export const READ_MARKER = `[ ! -e ${MARKER_PATH} ] || cat ${MARKER_PATH}`;
 

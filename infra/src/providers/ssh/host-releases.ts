@@ -1,7 +1,7 @@
 // Which hosts can get a release of the engine that loads a cluster's data, or a backup.
 import { canLoadData, compareExactVersions, type DataOrigin, type FreeHost } from '@holdfast/domain';
-import { ASK_PLATFORM, makerOffers, platformIn } from '../debian/maker-sources.js';
-import { recipeOf, type PackageSettings } from '../debian/package-recipes.js';
+import { makerOffers, platformIn } from '../debian/maker-sources.js';
+import { ASK_PACKAGES, recipeOf, type PackageSettings } from '../debian/package-recipes.js';
 import { askHost, unlessUnreachable } from './hosts.js';
 import type { SshTransport } from './ssh-transport.js';
 
@@ -26,9 +26,9 @@ export const fitOfReleases = async (
   const { software, version, from } = origin;
   const recipe = recipeOf(settings.recipes, software);
   if (recipe === undefined || recipe.pinned !== undefined) return [];
-  const script = `LC_ALL=C apt-cache policy ${recipe.packagings.map(({ leading }) => leading.replace('#', version)).join(' ')}\n${ASK_PLATFORM}`;
+  const args = ['releases', ...recipe.packagings.map(({ leading }) => leading.replace('#', version))];
   const ask = async (host: SshTransport): Promise<string> =>
-    (await askHost(host, { script, as: 'login', timeoutMs: ASK_MS }).catch(unlessUnreachable))?.stdout ?? '';
+    (await askHost(host, { script: ASK_PACKAGES, args, as: 'login', timeoutMs: ASK_MS }).catch(unlessUnreachable))?.stdout ?? '';
   const releasesIn = (answer: string, line: RegExp): string[] =>
     [...answer.matchAll(line)].map(([, release = '']) => release).filter((release) => release.startsWith(`${version}.`));
   const writers = 'versions' in from ? from.versions : releasesIn((await Promise.all(sources.map(ask))).join('\n'), INSTALLED);

@@ -1,11 +1,12 @@
 import { isIP } from 'node:net';
 import { setTimeout as delay } from 'node:timers/promises';
 import {
-  HostRefused, ipAddressOf, judgeHost, MachineUnreachable, MARKER_PATH, PortTaken, type ExpectedMachine, type HostCheck, type HostMeasures, type HostProblem,
-  SHARED_ACCOUNT, type HostRegistry, type RegisteredHost,
+  HostRefused, ipAddressOf, judgeHost, MachineUnreachable, PortTaken, type ExpectedMachine, type HostCheck, type HostMeasures, type HostProblem,
+  type HostRegistry, type RegisteredHost,
 } from '@holdfast/domain';
-import { ACCOUNT, ROOT_DIRECTORY, TransportFailed, type TransportCommand } from '../debian/transport.js';
-import { INSPECT_DISK } from './data-disk.js';
+import { readScript } from '../../scripts/index.js';
+import { onePiece } from '../debian/short-commands.js';
+import { TransportFailed, type TransportCommand } from '../debian/transport.js';
 import { blockedLeasePort, blockedTcpPort, ownAddressTowards } from './direct-route.js';
 import { parseMarker, type HostMarker } from './host-marker.js';
 import { hasName, nameMoved, resolveBySystem, resolveHost, type NameResolver } from './host-names.js';
@@ -139,6 +140,8 @@ const problemOrThrow = (error: unknown): HostProblem => {
 
 const messageOf = (problem: Error | undefined): string | undefined => problem?.message;
 
+const INSPECT = readScript(import.meta.url, 'scripts/inspect.sh');
+const LISTENERS = readScript(import.meta.url, 'scripts/listeners.sh');
 const ASK_MS = 30_000;
 /** Stands for a marker that cannot be parsed: the host counts as in use. */
 const UNREADABLE: HostMarker = { machineId: 'unknown', clusterId: 'unknown', name: 'unknown', ports: [], createdAt: 'unknown', owner: 'unknown' };
@@ -235,7 +238,7 @@ export const askHost = async (transport: SshTransport, question: Question): Prom
   const timer = setTimeout(() => over.abort(new MachineUnreachable(`The host did not answer within ${question.timeoutMs} ms.`)), question.timeoutMs);
   const command: TransportCommand = {
     argv: ['sh', '-c', question.script, 'sh', ...(question.args ?? [])],
-    stdin: input(question.stdin),
+    stdin: onePiece(question.stdin),
     onOutput: (stream, piece) => void (said[stream] = (said[stream] + Buffer.from(piece).toString('utf8')).slice(-OUTPUT_CHARACTERS_MAX)),
     signal: over.signal,
   };
@@ -253,10 +256,6 @@ export const tellHost = async (transport: SshTransport, what: string, question: 
   if (exitCode !== 0) throw new Error(`${what} failed (exit code ${exitCode}): ${`${stdout}\n${stderr}`.trim().slice(-2000)}`);
   return stdout;
 };
-
-async function* input(text: string | undefined): AsyncGenerator<Uint8Array> {
-  if (text !== undefined && text !== '') yield Buffer.from(text);
-}
 
 const codeOf = ({ unreachableCode }: TransportFailed): { code?: string } => (unreachableCode === undefined ? {} : { code: unreachableCode });
 
@@ -309,42 +308,3 @@ const isUp = async (transport: SshTransport): Promise<boolean> => {
   const answer = await askHost(transport, { script: 'systemctl is-system-running', timeoutMs: ASK_MS }).catch(unlessUnreachable);
   return /^(running|degraded)$/m.test(answer?.stdout ?? '');
 };
-
-/**
- * Facts of a host as KEY=VALUE lines, as the account that logs in. Reads only.
- * systemd is process 1 where /run/systemd/system exists: sd_booted(3).
- */
-const INSPECT = `sed -n 's/^ID=/system=/p; s/^VERSION_ID=/version=/p' /etc/os-release 2> /dev/null
-if [ -d /run/systemd/system ]; then echo systemd=yes; else echo systemd=no; fi
-if [ "$(id -u)" = 0 ] || sudo -n true 2> /dev/null; then echo root=yes; else echo root=no; fi
-place=/var/lib; [ ! -d ${ROOT_DIRECTORY} ] || place=${ROOT_DIRECTORY}
-echo "disk=$(df -B1 --output=avail "$place" | tail -n 1)"
-${INSPECT_DISK}
-echo "networks=$(ip -o address show scope global 2> /dev/null | awk '{ printf "%s ", $4 }')"
-of_service=$(sed -n 's/^Environment="HOLDFAST_HOME=\\(.*\\)"$/\\1/p' /etc/systemd/system/holdfast.service 2> /dev/null)
-for home in ${ROOT_DIRECTORY}/* "$of_service"; do
-  [ -d "$home" ] || continue
-  $([ "$(id -u)" = 0 ] || echo sudo -n) find ${SHARED_ACCOUNT.folders.map((name) => `"$home/${name}"`).join(' ')} \\
-    -maxdepth 0 -user ${ACCOUNT} -printf 'shared=yes\\n' 2> /dev/null
-done
-echo "cpus=$(nproc)"
-memory=$(sed -n 's/^MemTotal: *\\([0-9]*\\) kB/\\1/p' /proc/meminfo)
-# A container sees the memory of its host, but has a limit.
-group() { sed -n "s|/init.scope$||; s/^[0-9]*:$1://p" /proc/1/cgroup 2> /dev/null; }
-for limit in $(cat "/sys/fs/cgroup$(group '')/memory.max" "/sys/fs/cgroup/memory$(group memory)/memory.limit_in_bytes" 2> /dev/null); do
-  if [ "$limit" != max ] && [ $((limit / 1024)) -lt "$memory" ]; then memory=$((limit / 1024)); fi
-done
-echo "memory=$memory"
-echo "boot=$(cat /proc/sys/kernel/random/boot_id) $(sed 's/.*) //' /proc/1/stat | cut -d " " -f 20)"
-if [ -e ${MARKER_PATH} ]; then echo "marker=$(cat ${MARKER_PATH})"; fi`;
-
-/** Lists TCP listeners, as root: `sh -c SCRIPT sh PORT...` prints lines of PORT PID NAME. PID is 0 if unknown. */
-const LISTENERS = `for port in "$@"; do
-  hex=$(printf %04X "$port")
-  inode=$(cat /proc/net/tcp /proc/net/tcp6 2> /dev/null | while read -r _ address _ state _ _ _ _ _ inode _; do
-    if [ "\${address##*:}" = "$hex" ] && [ "$state" = 0A ]; then echo "$inode"; break; fi
-  done)
-  [ -n "$inode" ] || continue
-  pid=$(find /proc/[0-9]*/fd -lname "socket:\\[$inode\\]" 2> /dev/null | sed -n '1s|^/proc/\\([0-9]*\\)/.*|\\1|p')
-  echo "$port \${pid:-0} $(cat "/proc/\${pid:-0}/comm" 2> /dev/null)"
-done`;

@@ -1,9 +1,9 @@
 import { MachineUnreachable, type PackageRecipe } from '@holdfast/domain';
 import { newestFirst, offeredPackages } from '../debian/debian-software.js';
 import { JAVA_RECIPE } from '../debian/java-recipe.js';
-import { ASK_PLATFORM, LISTS_OF, makerOffers, platformIn } from '../debian/maker-sources.js';
-import { askOwnersPackages, ownersVersionIn } from '../debian/owners-packages.js';
-import { pinnedVersions, policyScript, recipeOf, type PackageSettings } from '../debian/package-recipes.js';
+import { makerOffers, platformIn } from '../debian/maker-sources.js';
+import { ownersVersionIn, singletonsOf } from '../debian/owners-packages.js';
+import { ASK_PACKAGES, pinnedVersions, policyArguments, recipeOf, type PackageSettings } from '../debian/package-recipes.js';
 import { askHost, problemOf, tellHost } from './hosts.js';
 import type { SshTransport } from './ssh-transport.js';
 
@@ -11,8 +11,6 @@ const ASK_MS = 60_000;
 /** Short, because a person waits. The installation reads the lists again, with more patience. */
 const UPDATE = 'timeout 20 apt-get -q -o Acquire::Retries=1 update';
 const LISTS_MISSING = 'lists=missing';
-const ASK_LISTS = `${LISTS_OF}
-for lists in $(lists_of); do set -- "$lists"*; [ -e "$1" ] || echo ${LISTS_MISSING}; done`;
 
 /**
  * Returns the versions available on all these hosts, newest first, because any host may be chosen. Unreachable hosts are ignored.
@@ -51,8 +49,8 @@ const updateLists = (transport: SshTransport): Promise<unknown> => {
 const versionsOn = async (transport: SshTransport, recipe: PackageRecipe, settings: PackageSettings): Promise<string[]> => {
   if (recipe.pinned !== undefined) return pinnedVersions(recipe, await versionsOn(transport, JAVA_RECIPE, settings), settings);
   const { recipes, makerSources } = settings;
-  const script = `${policyScript(recipes)} || exit\n${ASK_LISTS}\n${askOwnersPackages(recipe, 'free')}\n${ASK_PLATFORM}`;
-  const ask = (): Promise<string> => tellHost(transport, 'Listing available packages', { script, as: 'login', timeoutMs: ASK_MS });
+  const args = ['offers', ...policyArguments(recipes), ...singletonsOf(recipe)];
+  const ask = (): Promise<string> => tellHost(transport, 'Listing available packages', { script: ASK_PACKAGES, args, as: 'login', timeoutMs: ASK_MS });
   let answer = await ask();
   const owners = ownersVersionIn(recipe, answer);
   // Another version would replace the server of the host's owner.

@@ -24,13 +24,13 @@ import {
 import { DebianMachine } from '../debian/debian-machine.js';
 import type { PackageSettings } from '../debian/package-recipes.js';
 import { dataFolderOf, MOUNT_DATA } from './data-disk.js';
-import { GuardedTransport, MARKER_IS_THERE, markerFor, markerText, parseMarker, READ_MARKER, REPLACE_MARKER, WRITE_MARKER, type HostMarker } from './host-marker.js';
+import { GuardedTransport, MARKER_IS_THERE, markerFor, markerText, parseMarker, READ_MARKER, WRITE_MARKER, type HostMarker } from './host-marker.js';
 import type { NameResolver } from './host-names.js';
 import { ADD_HOSTS, supplyOf, whyReserved } from './host-supply.js';
 import { askHost, portTakenOn, reaching, restartHost, SshHosts, tellHost, unlessUnreachable, whyUnusable } from './hosts.js';
 import { MachineHosts } from './machine-hosts.js';
 import { offeredVersions } from './offered-versions.js';
-import { END_EVERYTHING, giveBackScript } from './release-scripts.js';
+import { END_EVERYTHING, givingBack } from './release-scripts.js';
 import type { SshLimits, SshTransport } from './ssh-transport.js';
 
 export interface SshProviderOptions extends PackageSettings {
@@ -101,7 +101,7 @@ export class SshProvider implements Provider {
         // From here on no worker can start commands on it.
         if (marker.quarantinedAt === undefined) await this.setAside(transport, marker);
         await tellHost(transport, `Stopping services on ${machineId}`, { script: END_EVERYTHING, args: [String(DESTROY_STOP_SECONDS)], timeoutMs: ASK_MS + DESTROY_STOP_SECONDS * 1000 });
-        await tellHost(transport, `Releasing host ${host.id}`, { script: giveBackScript(this.options.recipes), timeoutMs: GIVE_BACK_MS });
+        await tellHost(transport, `Releasing host ${host.id}`, { ...givingBack(this.options.recipes), timeoutMs: GIVE_BACK_MS });
       }
     });
     this.machines.delete(host.id);
@@ -222,13 +222,13 @@ export class SshProvider implements Provider {
     requireOrderedBy(wanted.machineId, there.operationId, wanted.operationId);
     if (there.quarantinedAt === undefined) return there;
     const { quarantinedAt: _, ...back } = there;
-    await tellHost(transport, `Marking host ${host.id}`, { script: REPLACE_MARKER, stdin: markerText(back), timeoutMs: ASK_MS });
+    await tellHost(transport, `Marking host ${host.id}`, { script: WRITE_MARKER, args: ['replace'], stdin: markerText(back), timeoutMs: ASK_MS });
     return back;
   }
 
   private async setAside(transport: SshTransport, marker: HostMarker): Promise<void> {
     const text = markerText({ ...marker, quarantinedAt: this.clock.now().toISOString() });
-    await tellHost(transport, `Quarantining ${marker.machineId}`, { script: REPLACE_MARKER, stdin: text, timeoutMs: ASK_MS });
+    await tellHost(transport, `Quarantining ${marker.machineId}`, { script: WRITE_MARKER, args: ['replace'], stdin: text, timeoutMs: ASK_MS });
   }
 
   private async readMarker(transport: SshTransport, timeoutMs = ASK_MS): Promise<HostMarker | undefined> {

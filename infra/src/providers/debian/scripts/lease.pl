@@ -1,58 +1,37 @@
-import { ROOT_FUNCTIONS } from './root-functions.js';
-import { ACCOUNT, ROOT_DIRECTORY } from './transport.js';
-
-/** UDP port of the lease server. Primaries request leases here, and watchers query the time of the last grant. */
-export const LEASE_PORT = 4747;
-
-/**
- * A lease starts before it is requested, and the endpoint's machine waits from its last grant. Each clock may drift by 10 %:
- * `wait >= lease * 1.1 / 0.9 + 0.1 s`. Decision 0054 says how they were chosen.
- */
-export const LEASE_TIMES = { askMs: 500, leaseMs: 2_000, waitMs: 2_600 } as const;
-
-export const LEASE_EXIT_CODES = { notGranted: 48, isHeld: 49 } as const;
-
-/** What the script says when it refuses to change a requirement: see decision 0147. */
-export const SETTLED_WORDS = 'A lease is already required under this fencing token, and only a later step can change that.';
-
-/** Lets a server start only while the gate is loaded: see LEASE_SCRIPT. It holds for all units of Holdfast on the machine. */
-const DROP_IN = '/etc/systemd/system/holdfast-.service.d/lease.conf';
-
-/** Removes the drop-in, runtime files and nftables table of LEASE_SCRIPT, even while it runs. */
-export const REMOVE_LEASES = `rm -rf ${DROP_IN.slice(0, DROP_IN.lastIndexOf('/'))} /run/holdfast-lease
-nft delete table inet holdfast_lease 2> /dev/null`;
-
-/**
- * Leases: one machine grants one node at a time the right to be primary. When the lease expires, that node's kernel drops its server's
- * responses, so an unreachable primary is known to have stopped serving after a fixed time. test/model/leases.pml checks the rules.
- *
- * The lease server, `grantor`, handles requests. The grantee is saved to disk before `grant` and `end` return. A lock prevents
- * a grant from being sent after `end` has read the time of the last one. A lease is granted only to a node that receives the replies:
- * in a one-way partition its requests may still arrive.
- *
- * On the primary's machine, `holder` requests leases. The gate is an nftables table with two slots: one is renewed while the other is valid.
- * A slot's timer starts *before* the request is sent and expires in the kernel, so a paused or killed program cannot extend a lease. The gate is
- * loaded, closed, before any server starts (a drop-in for all units): no lease survives a restart. If all tables are flushed, as when Debian's
- * nftables.service restarts, `holder` exits at its next request, is restarted, and reloads the gate.
- *
- * A machine can run both: `holder` is the unit holdfast-lease, and `grantor` is holdfast-grantor.
- *
- * Written in Perl, like runner-script.ts. Uses the time since boot, which cannot be set.
- */
-export const LEASE_SCRIPT = `#!/usr/bin/perl
+#!/usr/bin/perl
+# Leases: one machine grants one node at a time the right to be primary. When the lease expires, that node's kernel drops its server's
+# responses, so an unreachable primary is known to have stopped serving after a fixed time. test/model/leases.pml checks the rules.
+#
+# The lease server, `grantor`, handles requests. The grantee is saved to disk before `grant` and `end` return. A lock prevents
+# a grant from being sent after `end` has read the time of the last one. A lease is granted only to a node that receives the replies:
+# in a one-way partition its requests may still arrive.
+#
+# On the primary's machine, `holder` requests leases. The gate is an nftables table with two slots: one is renewed while the other is valid.
+# A slot's timer starts *before* the request is sent and expires in the kernel, so a paused or killed program cannot extend a lease. The gate is
+# loaded, closed, before any server starts (a drop-in for all units): no lease survives a restart. If all tables are flushed, as when Debian's
+# nftables.service restarts, `holder` exits at its next request, is restarted, and reloads the gate.
+#
+# A machine can run both: `holder` is the unit holdfast-lease, and `grantor` is holdfast-grantor.
+#
+# Written in Perl, like runner.pl. Uses the time since boot, which cannot be set.
+#
 # As root. perl lease.pl serve ADDRESS… | grant NODE ADDRESS… | asked | end MILLISECONDS | grantor ADDRESS…  on a machine that may grant
 #          perl lease.pl install | require TOKEN ADDRESS PORT,… | waive TOKEN | gate | holder               on a node's; the key is on standard input
 use strict;
 use warnings;
-use constant { FOLDER => '${ROOT_DIRECTORY}/lease', RUN => '/run/holdfast-lease', DROP_IN => '${DROP_IN}' };
+# DROP_IN lets a server start only while the gate is loaded. It holds for all units of Holdfast on the machine.
+use constant { FOLDER => '/var/lib/holdfast/lease', RUN => '/run/holdfast-lease', DROP_IN => '/etc/systemd/system/holdfast-.service.d/lease.conf' };
 use constant { HOLDER => 'holdfast-lease', GRANTOR => 'holdfast-grantor', IP_FREEBIND => 15, START_SECONDS => 5 };
-use constant { ASK_SECONDS => ${LEASE_TIMES.askMs / 1000}, LEASE_SECONDS => ${LEASE_TIMES.leaseMs / 1000}, WAIT_SECONDS => ${LEASE_TIMES.waitMs / 1000}, FIRST_SECONDS => 10, HEARD_SECONDS => 0.8 };
-${ROOT_FUNCTIONS}
-sub random_hex { open(my $file, '<', '/dev/urandom') or die "$!\\n"; sysread($file, my $bytes, $_[0]); return unpack('H*', $bytes) }
+# debian-leases.ts has the port, the exit codes and the first three times too, with the rule for those.
+use constant { PORT => 4747, NOT_GRANTED => 48, IS_HELD => 49 };
+use constant { ASK_SECONDS => 0.5, LEASE_SECONDS => 2, WAIT_SECONDS => 2.6, FIRST_SECONDS => 10, HEARD_SECONDS => 0.8 };
+require './daemons.pl';
+
+sub random_hex { open(my $file, '<', '/dev/urandom') or die "$!\n"; sysread($file, my $bytes, $_[0]); return unpack('H*', $bytes) }
 
 # ---- The lease server. FOLDER/grants has KEY NODE ADDRESS yes|no: whom it answers yes, or would. Without the file it grants nothing.
 sub is_serving {
-  my $socket = IO::Socket::IP->new(PeerHost => $_[0], PeerPort => ${LEASE_PORT}, Proto => 'udp') or return 0;
+  my $socket = IO::Socket::IP->new(PeerHost => $_[0], PeerPort => PORT, Proto => 'udp') or return 0;
   return $socket->send('look x self') && IO::Select->new($socket)->can_read(0.1) && defined $socket->recv(my $answer, 100);
 }
 
@@ -77,7 +56,7 @@ sub start_grantor {
   return 1;
 }
 
-sub serve { start_grantor(@_) or die "The lease server does not answer at $_[0], UDP port ${LEASE_PORT}. See: journalctl -u holdfast-grantor\\n" }
+sub serve { start_grantor(@_) or die "The lease server does not answer at $_[0], UDP port " . PORT . ". See: journalctl -u holdfast-grantor\n" }
 
 sub grant {
   my ($node, $address, @others) = @_;
@@ -85,11 +64,11 @@ sub grant {
   my ($key, $known) = split / /, line_of(FOLDER . '/grants');
   $key = random_hex(16) if !defined $known || $known ne $node;
   my $line = "$key $node $address yes";
-  keep(FOLDER . '/grants', "$line\\n") if line_of(FOLDER . '/grants') ne $line;
+  keep(FOLDER . '/grants', "$line\n") if line_of(FOLDER . '/grants') ne $line;
   close($lock);
-  # A server that does not answer is found by \`require\`, and the cluster then works without leases.
+  # A server that does not answer is found by `require`, and the cluster then works without leases.
   start_grantor($address, @others);
-  print "$key\\n";
+  print "$key\n";
 }
 
 # Milliseconds since the last lease was granted. What was before the machine started is not known: it may have been then.
@@ -98,24 +77,24 @@ sub granted_ago {
   note('granted', $at = uptime()) if $at eq '';
   return int(1000 * (uptime() - $at));
 }
-sub asked { my $lock = locked(); print granted_ago(), "\\n" }
+sub asked { my $lock = locked(); print granted_ago(), "\n" }
 
 # Answers in how many milliseconds the last lease is over. Changes nothing where one was granted within the last MILLISECONDS.
 sub end_grants {
   my ($quiet) = @_;
   my $lock = locked();
   my ($key, $node, $address, $is_on) = split / /, line_of(FOLDER . '/grants');
-  exit ${LEASE_EXIT_CODES.isHeld} if ($is_on // 'no') eq 'yes' && granted_ago() < $quiet;
-  keep(FOLDER . '/grants', "$key $node $address no\\n") if defined $address;
+  exit IS_HELD if ($is_on // 'no') eq 'yes' && granted_ago() < $quiet;
+  keep(FOLDER . '/grants', "$key $node $address no\n") if defined $address;
   my $left = int(1000 * WAIT_SECONDS) - granted_ago();
-  print $left > 0 ? $left : 0, "\\n";
+  print $left > 0 ? $left : 0, "\n";
 }
 
 # Read again once the file has been replaced: whoever does not know the key costs neither a lock nor a read. A file that is open keeps its number.
 my ($grants, $current_key);
 sub knows_key {
   if (!defined $grants || (stat($grants))[1] != ((stat(FOLDER . '/grants'))[1] // 0)) {
-    open(my $file, '<', FOLDER . '/grants') or return $!{ENOENT} ? 0 : die "$!\\n";
+    open(my $file, '<', FOLDER . '/grants') or return $!{ENOENT} ? 0 : die "$!\n";
     $grants = $file;
     $current_key = (split / /, <$grants> // '')[0];
   }
@@ -124,13 +103,13 @@ sub knows_key {
 
 # A socket for each address, so that an answer comes from the address that was asked. The address need not be there yet.
 sub listen_at {
-  my %options = (LocalHost => $_[0], LocalPort => ${LEASE_PORT}, Proto => 'udp', Sockopts => [[0, IP_FREEBIND]], GetAddrInfoFlags => 0);
+  my %options = (LocalHost => $_[0], LocalPort => PORT, Proto => 'udp', Sockopts => [[0, IP_FREEBIND]], GetAddrInfoFlags => 0);
   for (1 .. 100) {
     my $socket = IO::Socket::IP->new(%options);
     if ($socket) { $socket->blocking(0); return $socket }
     pause(0.02);
   }
-  die "$_[0]: $@\\n";
+  die "$_[0]: $@\n";
 }
 
 sub grantor {
@@ -141,7 +120,7 @@ sub grantor {
     @ready = $sockets->can_read() unless @ready;
     my $socket = shift(@ready) // next;
     my $from = $socket->recv(my $question, 100) // next;
-    my ($verb, $asked, $nonce, $heard) = $question =~ /^(lease|look) (\\w+) (\\w+)(?: (\\w+))?$/ or next;
+    my ($verb, $asked, $nonce, $heard) = $question =~ /^(lease|look) (\w+) (\w+)(?: (\w+))?$/ or next;
     if ($verb eq 'look' || !knows_key($asked)) {
       $socket->send(($verb eq 'look' ? granted_ago() : 'no') . " $nonce", 0, $from);
       next;
@@ -172,7 +151,7 @@ use constant { NFTABLES => 10, BATCH_BEGIN => 16, BATCH_END => 17, NEWSETELEM =>
 use constant { LIST_TABLE => 1, LIST_SET => 2, LIST_ELEMENTS => 3, LIST_ELEM => 1, ELEM_KEY => 1, ELEM_TIMEOUT => 4, DATA_VALUE => 1 };
 sub attribute { my ($type, $value) = @_; return pack('S S a* x!4', 4 + length($value), $type, $value) }
 sub message { my ($type, $flags, $body) = @_; return pack('L S S x8 C x n a*', 20 + length($body), $type, REQUEST | $flags, INET, NFTABLES, $body) }
-sub set_named { return attribute(LIST_TABLE, "holdfast_lease\\0") . attribute(LIST_SET, "$_[0]\\0") }
+sub set_named { return attribute(LIST_TABLE, "holdfast_lease\0") . attribute(LIST_SET, "$_[0]\0") }
 sub flush_set { return message(DELSETELEM, ACK, set_named($_[0])) }
 sub fill_set {
   my ($set, $seconds) = @_;
@@ -184,12 +163,12 @@ sub fill_set {
 # Applies all of the messages or none; dies if the kernel refuses one.
 sub transact {
   my ($kernel, @messages) = @_;
-  send($kernel, join('', message(BATCH_BEGIN, 0, ''), @messages, message(BATCH_END, 0, '')), 0) or die "the packet filter cannot be set: $!\\n";
+  send($kernel, join('', message(BATCH_BEGIN, 0, ''), @messages, message(BATCH_END, 0, '')), 0) or die "the packet filter cannot be set: $!\n";
   for (@messages) {
-    sysread($kernel, my $answer, 4096) or die "the packet filter does not answer: $!\\n";
+    sysread($kernel, my $answer, 4096) or die "the packet filter does not answer: $!\n";
     my $error = -unpack('x16 l', $answer) or next;
     $! = $error;
-    die "the packet filter cannot be set: $!\\n";
+    die "the packet filter cannot be set: $!\n";
   }
 }
 
@@ -202,16 +181,16 @@ sub load_gate {
     'add chain inet holdfast_lease without_lease',
     "add rule inet holdfast_lease answers oifname != lo tcp sport { $ports } goto without_lease",
     # Of programs on the machine itself the questions are dropped: whose an answer is cannot be told. Repairs work as root or as the server's account.
-    "add rule inet holdfast_lease answers oifname lo tcp dport { $ports } meta skuid != { 0, ${ACCOUNT} } goto without_lease",
-    (map { "add rule inet holdfast_lease without_lease meta l4proto \\@timer_$_ meta l4proto \\@yes_$_ accept" } 'a', 'b'),
-    'add rule inet holdfast_lease without_lease drop', @extra)) or die "the packet filter cannot be set\\n";
+    "add rule inet holdfast_lease answers oifname lo tcp dport { $ports } meta skuid != { 0, holdfast } goto without_lease",
+    (map { "add rule inet holdfast_lease without_lease meta l4proto \@timer_$_ meta l4proto \@yes_$_ accept" } 'a', 'b'),
+    'add rule inet holdfast_lease without_lease drop', @extra)) or die "the packet filter cannot be set\n";
 }
 
 # True for a yes within the time. Each question names the last answer that was heard: whoever hears nothing gets no leases, although its questions arrive.
 my $heard = 'nothing';
 sub ask {
   my ($key, $address, $seconds) = @_;
-  my $socket = IO::Socket::IP->new(PeerHost => $address, PeerPort => ${LEASE_PORT}, Proto => 'udp') or return 0;
+  my $socket = IO::Socket::IP->new(PeerHost => $address, PeerPort => PORT, Proto => 'udp') or return 0;
   my $nonce = random_hex(8);
   my $deadline = uptime() + $seconds;
   $socket->send("lease $key $nonce $heard") or return 0;
@@ -234,9 +213,9 @@ my %ages;
 sub count_age {
   my $age = 0 + sprintf('%.2g', 1000 * $_[0]);
   $ages{$age}++;
-  note('ages.new', join('', map { "$_ $ages{$_}\\n" } keys %ages));
+  note('ages.new', join('', map { "$_ $ages{$_}\n" } keys %ages));
   rename(RUN . '/ages.new', RUN . '/ages');
-  warn "The lease had expired: it was renewed after $age ms.\\n" if $_[0] > LEASE_SECONDS;
+  warn "The lease had expired: it was renewed after $age ms.\n" if $_[0] > LEASE_SECONDS;
 }
 
 sub holder {
@@ -244,7 +223,7 @@ sub holder {
   my ($slot, $next, $count, $held_since) = ('b', 'a', 0);
   # A stalled journal must not hold up renewals.
   STDERR->blocking(0);
-  socket(my $kernel, AF_NETLINK, SOCK_RAW, NETLINK_NETFILTER) or die "netlink: $!\\n";
+  socket(my $kernel, AF_NETLINK, SOCK_RAW, NETLINK_NETFILTER) or die "netlink: $!\n";
   while (1) {
     my $begun = uptime();
     transact($kernel, flush_set("yes_$slot"), flush_set("timer_$slot"), fill_set("timer_$slot", LEASE_SECONDS));
@@ -268,7 +247,7 @@ sub is_held { my ($count, $at) = split / /, line_of(RUN . '/held'); return defin
 # Both do nothing without FOLDER/holds. True if the holder's unit has changed.
 sub write_units {
   my $holds = FOLDER . '/holds';
-  write_for_systemd(DROP_IN, "[Service]\\nExecStartPre=+/bin/sh -c '[ ! -e $holds ] || exec /usr/bin/perl $0 gate'\\n");
+  write_for_systemd(DROP_IN, "[Service]\nExecStartPre=+/bin/sh -c '[ ! -e $holds ] || exec /usr/bin/perl $0 gate'\n");
   return write_daemon(HOLDER, 'Leases of Holdfast: holder', 'holder', $holds);
 }
 
@@ -277,7 +256,7 @@ sub install { write_units(); reload_units() }
 # The attempts of a step share their token, and an earlier one may arrive late. So a requirement that was confirmed stands until a higher token.
 # FOLDER/settled has its token. TOKEN is - for a caller without one.
 sub refuse_if_settled {
-  die "${SETTLED_WORDS}\\n" if line_of(FOLDER . '/settled') eq $_[0];
+  die "A lease is already required under this fencing token, and only a later step can change that.\n" if line_of(FOLDER . '/settled') eq $_[0];
 }
 
 # RUN/changing exists until the gate and the holder follow FOLDER/holds: a call that is killed may leave the holder with the former grantor.
@@ -287,15 +266,15 @@ sub require_lease {
   my $alone = locked('change-lock');
   refuse_if_settled($token) if line_of(FOLDER . '/holds') ne "$key $address $ports";
   my $is_new = line_of(FOLDER . '/holds') ne "$key $address $ports" || -e RUN . '/changing' || !is_gated();
-  if ($is_new) { ask($key, $address, ASK_SECONDS) || ask($key, $address, ASK_SECONDS) || ask($key, $address, ASK_SECONDS) or exit ${LEASE_EXIT_CODES.notGranted} }
+  if ($is_new) { ask($key, $address, ASK_SECONDS) || ask($key, $address, ASK_SECONDS) || ask($key, $address, ASK_SECONDS) or exit NOT_GRANTED }
   my $has_changed = write_units();
   if ($is_new) {
     my $lock = locked('gate-lock');
     note('changing', '');
-    keep(FOLDER . '/holds', "$key $address $ports\\n");
+    keep(FOLDER . '/holds', "$key $address $ports\n");
     # A former holder would empty the slot that is filled next. It fails if none runs.
     system('systemctl kill --signal=KILL ' . HOLDER . ' 2> /dev/null');
-    # \`add element\` would first read every set of the machine, and a list of who may connect may be long; \`add set\` reads none.
+    # `add element` would first read every set of the machine, and a list of who may connect may be long; `add set` reads none.
     load_gate($ports, 'add set inet holdfast_lease timer_a { type inet_proto; flags timeout; elements = { tcp timeout ' . FIRST_SECONDS . 's }; }',
       'add set inet holdfast_lease yes_a { type inet_proto; elements = { tcp }; }');
   }
@@ -303,11 +282,11 @@ sub require_lease {
   systemctl($is_new || $has_changed ? 'restart' : 'start', HOLDER);
   unlink(RUN . '/held', RUN . '/changing') if $is_new || $has_changed;
   my $deadline = uptime() + FIRST_SECONDS / 2;
-  until (is_held()) { exit ${LEASE_EXIT_CODES.notGranted} if uptime() > $deadline; pause(0.02) }
-  keep(FOLDER . '/settled', "$token\\n") if $token ne '-';
+  until (is_held()) { exit NOT_GRANTED if uptime() > $deadline; pause(0.02) }
+  keep(FOLDER . '/settled', "$token\n") if $token ne '-';
 }
 
-sub unload_gate { nft('add table inet holdfast_lease; delete table inet holdfast_lease') or die "the packet filter cannot be set\\n" }
+sub unload_gate { nft('add table inet holdfast_lease; delete table inet holdfast_lease') or die "the packet filter cannot be set\n" }
 
 # Clients wait for the gate, so it goes first. The lock keeps a holder that starts from loading it again.
 sub waive {
@@ -338,9 +317,8 @@ sub gate {
 umask 077;
 mkdir($_) for FOLDER, RUN;
 my ($verb, @arguments) = @ARGV;
-my %verbs = (serve => \\&serve, grant => \\&grant, asked => \\&asked, end => \\&end_grants, grantor => \\&grantor,
-  install => \\&install, require => \\&require_lease, waive => \\&waive, gate => \\&gate, holder => \\&holder);
+my %verbs = (serve => \&serve, grant => \&grant, asked => \&asked, end => \&end_grants, grantor => \&grantor,
+  install => \&install, require => \&require_lease, waive => \&waive, gate => \&gate, holder => \&holder);
 # Clients wait for these three, and loading the modules takes longer than their work.
 if ($verb !~ /^(asked|end|waive)$/) { require IO::Select; require IO::Socket::IP }
 $verbs{$verb}->(@arguments);
-`;

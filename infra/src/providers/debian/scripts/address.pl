@@ -1,35 +1,22 @@
-import { ROOT_FUNCTIONS } from './root-functions.js';
-import { WANTED_DIRECTORY } from './transport.js';
-
-const RUN = '/run/holdfast-address';
-
-/** The script prints the reason. */
-export const ADDRESS_EXIT_CODES = { outside: 50, inUse: 51, withoutArp: 52 } as const;
-
-/** Removes the address of ADDRESS_SCRIPT from its interface, as root, once its daemon has stopped. */
-export const REMOVE_ADDRESS: string = `if [ -s ${RUN}/added ]; then ip address del $(cat ${RUN}/added) 2> /dev/null; fi
-rm -rf ${RUN}`;
-
-/**
- * An IPv4 address that moves between the machines of a layer-2 network. See infra/src/endpoints/README.md.
- *
- * The claim, ADDRESS RANK, is a file among the wanted services, so it ends when they do. Of two claims the one with the higher rank is newer.
- * The daemon, `keeper`, sends the rank every second behind an ARP probe (RFC 5227), which changes no neighbour's cache. It gives the claim up
- * for good when it hears a higher rank, and announces the address again when it hears a lower one. While the address is missing, after a boot or
- * because a network manager dropped it, the keeper adds it as soon as nobody answers its probes.
- *
- * The address is added as a /32, so that it is the source of no route.
- */
-export const ADDRESS_SCRIPT: string = String.raw`#!/usr/bin/perl
+#!/usr/bin/perl
+# An IPv4 address that moves between the machines of a layer-2 network. See infra/src/endpoints/README.md.
+#
+# The claim, ADDRESS RANK, is a file among the wanted services, so it ends when they do. Of two claims the one with the higher rank is newer.
+# The daemon, `keeper`, sends the rank every second behind an ARP probe (RFC 5227), which changes no neighbour's cache. It gives the claim up
+# for good when it hears a higher rank, and announces the address again when it hears a lower one. While the address is missing, after a boot or
+# because a network manager dropped it, the keeper adds it as soon as nobody answers its probes.
+#
+# The address is added as a /32, so that it is the source of no route.
+#
 # As root. perl address.pl check ADDRESS | install | hold ADDRESS RANK | release | keeper
 use strict;
 use warnings;
 use IO::Select ();
 use Socket qw(AF_INET SOCK_DGRAM inet_aton pack_sockaddr_in unpack_sockaddr_in);
-use constant { CLAIM => '${WANTED_DIRECTORY}/address', RUN => '${RUN}', KEEPER => 'holdfast-address' };
-use constant { OUTSIDE => ${ADDRESS_EXIT_CODES.outside}, IN_USE => ${ADDRESS_EXIT_CODES.inUse}, WITHOUT_ARP => ${ADDRESS_EXIT_CODES.withoutArp} };
+use constant { CLAIM => '/var/lib/holdfast/wanted/address', RUN => '/run/holdfast-address', KEEPER => 'holdfast-address' };
+use constant { OUTSIDE => 50, IN_USE => 51, WITHOUT_ARP => 52 };
 use constant { TICK_SECONDS => 0.2, PROBE_SECONDS => 1, QUIET_SECONDS => 1.5, ANNOUNCE_SECONDS => 30, BURST_SECONDS => [0, 0.2, 0.6, 1.4, 3, 6] };
-${ROOT_FUNCTIONS}
+require './daemons.pl';
 
 sub output_of { open(my $pipe, '-|', @_) or die "$_[0]: $!\n"; my @lines = <$pipe>; close($pipe) or die "@_ failed\n"; return @lines }
 sub number_of { return unpack('N', inet_aton($_[0])) }
@@ -216,4 +203,3 @@ my ($verb, @arguments) = @ARGV;
 mkdir(RUN) unless $verb eq 'check';
 my %verbs = (check => \&check, install => \&install, hold => \&hold, release => \&release, keeper => \&keeper);
 $verbs{$verb}->(@arguments);
-`;

@@ -1,5 +1,5 @@
-/** Perl functions for the scripts that keep state and run a daemon as root. The script defines RUN, its folder under /run. */
-export const ROOT_FUNCTIONS: string = String.raw`use Fcntl ();
+# Functions for the scripts that keep state and run a daemon as root. The script defines RUN, its folder under /run.
+use Fcntl ();
 use IO::Handle ();
 use constant UNITS => '/etc/systemd/system';
 
@@ -52,4 +52,4 @@ sub reload_units {
   return unless -e RUN . '/reload';
   systemctl('daemon-reload');
   unlink(RUN . '/reload');
-}`;
+}
