@@ -199,8 +199,12 @@ export class DebianMachine implements Machine {
     return exchangeOnMachine(this.runner, this.files.absolute(socketPath), text, timeoutMs, this.fencingToken);
   }
 
-  metrics(): Promise<MachineMetrics> {
-    return readDebianMetrics(this.runner);
+  async metrics(): Promise<MachineMetrics> {
+    const argv = ['sh', '-c', METRICS, 'sh', DATA_DIRECTORY] as const;
+    const { exitCode, stdout, stderr } = await capture(this.runner, { argv, as: 'account', isShort: true, timeoutMs: ASK_MS });
+    const lines = stdout.trim().split('\n');
+    if (exitCode !== 0 || lines.length !== 10) throw new CommandFailed(this.id, ['metrics'], exitCode, stderr || stdout);
+    return metricsFrom(lines);
   }
 
   async usage(): Promise<MachineUsage> {
@@ -222,14 +226,6 @@ export const networkBytesIn = (text: string, isCounted: (name: string) => boolea
   const counted = [...text.matchAll(/^ *([^\s:]+): *(\d+)(?: +\d+){7} +(\d+)/gm)].filter(([, name = '']) => isCounted(name));
   const sum = (field: number): number => (counted.length === 0 ? NaN : counted.reduce((bytes, line) => bytes + Number(line[field]), 0));
   return { receivedBytes: sum(2), sentBytes: sum(3) };
-};
-
-const readDebianMetrics = async (runner: MachineRunner): Promise<MachineMetrics> => {
-  const argv = ['sh', '-c', METRICS, 'sh', DATA_DIRECTORY] as const;
-  const { exitCode, stdout, stderr } = await capture(runner, { argv: [...argv], as: 'account', isShort: true, timeoutMs: ASK_MS });
-  const lines = stdout.trim().split('\n');
-  if (exitCode !== 0 || lines.length !== 10) throw new CommandFailed(runner.machineId, ['metrics'], exitCode, stderr || stdout);
-  return metricsFrom(lines);
 };
 
 export const metricsFrom = (lines: readonly string[]): MachineMetrics => {

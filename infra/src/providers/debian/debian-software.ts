@@ -5,7 +5,6 @@ import { ensureCurrentRclone } from './current-rclone.js';
 import { capture, type MachineRunner } from './machine-runner.js';
 import { KEY_REFUSED, makerOffers, PackageKeyRefused, platformIn, sourceFor, type Platform } from './maker-sources.js';
 import { ownersVersionIn, patternOf, serversIn, singletonsOf } from './owners-packages.js';
-import { PackageOffers } from './package-offers.js';
 import { ASK_PACKAGES, fixedPartsOf, policyArguments, recipeOf, type PackageSettings } from './package-recipes.js';
 
 export const APT_GET: string = readScript(import.meta.url, 'scripts/apt-get.sh');
@@ -357,4 +356,15 @@ const compare = (one: string, other: string): number => {
 
 export const newestFirst = (versions: readonly string[]): string[] => [...new Set(versions)].sort((one, other) => compare(other, one));
 
-export { PackageOffers };
+/** Caches apt's package versions for identical machines, such as those from one image. */
+export class PackageOffers {
+  private known: Promise<string> | undefined;
+
+  /** @param ask runs `apt-cache policy`; called if nothing is cached or another caller's attempt failed */
+  async read(ask: () => Promise<string>): Promise<string> {
+    const told = this.known === undefined ? undefined : await this.known.catch(() => undefined);
+    if (told !== undefined) return told;
+    this.known = ask();
+    return this.known;
+  }
+}

@@ -63,14 +63,9 @@ export const policyArguments = (recipes: readonly PackageRecipe[]): [names: stri
   recipes.flatMap(({ needsFile }) => needsFile?.replace('#', '[0-9]*') ?? []).join(' '),
 ];
 
-export const policyCommand = (recipes: readonly PackageRecipe[]): [string, ...string[]] => [
-  'sh',
-  '-c',
-  ASK_PACKAGES,
-  'sh',
-  'policy',
-  ...policyArguments(recipes),
-];
+export const policyCommand = (recipes: readonly PackageRecipe[]): [string, ...string[]] => {
+  return ['sh', '-c', ASK_PACKAGES, 'sh', 'policy', ...policyArguments(recipes)];
+};
 
 /** The pid files of each service. Several engines may use one name for a service. */
 export const pidFilesIn = (recipes: readonly PackageRecipe[]): ReadonlyMap<string, readonly string[]> => {

@@ -5,7 +5,6 @@ import { JAVA_VERSIONS } from '../../toolchain/java.js';
 import { pinnedUpdate, whyBuildIsLost } from '../../toolchain/pinned-update.js';
 import { APT_GET, offeredPackages, withoutCredentials, type DebianSoftware } from './debian-software.js';
 import { JAVA_RECIPE } from './java-recipe.js';
-import { RAISE_LIMITS, whyLimitsAreTooLow } from './kernel-limits.js';
 import { capture, type Job, type MachineRunner, type ShortJob } from './machine-runner.js';
 import { artifactPolicy, ASK_PACKAGES, policyArguments, recipeOf } from './package-recipes.js';
 import { installThroughMaven } from './through-maven.js';
@@ -28,6 +27,7 @@ done`;
 const READ_CHOICE = 'readlink "$1/chosen" || exit 0; [ -d "$1/chosen" ] || echo lost';
 const CHOOSE = readScript(import.meta.url, 'scripts/choose-build.sh');
 const FIND_JAVA = readScript(import.meta.url, 'scripts/find-java.sh');
+const RAISE_LIMITS = readScript(import.meta.url, 'scripts/raise-limits.sh');
 const SURVEY = `for link in ${SOFTWARE}/*/chosen; do [ ! -L "$link" ] || echo "$link=$(readlink "$link")"; done
 grep -ohs '${SOFTWARE}/[a-z0-9.-]*/[0-9.-]*' /etc/systemd/system/holdfast-*.service | sort -u`;
 
@@ -161,3 +161,18 @@ export class PinnedSoftware {
     return stdout.trim();
   }
 }
+
+/** @param answer the output of RAISE_LIMITS */
+const whyLimitsAreTooLow = ({ mapCount, openFiles, areRequired }: PinnedBuild['limits'], answer: string): string | undefined => {
+  const [maps = 0, files = 0] = answer.split(' ').map(Number);
+  const reasons: string[] = [];
+  if (maps < mapCount) {
+    reasons.push(`It needs vm.max_map_count of at least ${mapCount}, but that is ${maps}, and cannot be changed from within this machine.`);
+    reasons.push(`On the computer that runs it, run sysctl -w vm.max_map_count=${mapCount}, and add the setting to /etc/sysctl.d.`);
+  }
+  if (files < openFiles) {
+    reasons.push(`It needs ${openFiles} open files, but the hard limit is ${files}, which even root cannot raise there.`);
+    reasons.push("Raise the container's limit nofile; with Docker, in default-ulimits of daemon.json.");
+  }
+  return areRequired && reasons.length > 0 ? reasons.join(' ') : undefined;
+};

@@ -5,8 +5,8 @@ import { MachineUnreachable } from '@holdfast/domain';
 import { exclusively, StillBusy } from '../debian/exclusively.js';
 import { tokenRefusal } from '../debian/fencing.js';
 import {
-  COMMANDS_FOLDER, holdersOf, identifyProcess, isAlive, parseIdentity, replaceFile, signalProcess, waitUntilGone, type IsMarker, type MachinePlace,
-  type ProcessIdentity,
+  COMMANDS_FOLDER, holdersOf, identifyProcess, isAlive, parseIdentity, replaceFile, signalProcess, unlessMissing, waitUntilGone, type IsMarker,
+  type MachinePlace, type ProcessIdentity,
 } from './machine-directory.js';
 
 const TOKEN_FILE = 'fencing-token';
@@ -92,12 +92,7 @@ export class Fence {
   }
 
   private highest(): bigint {
-    try {
-      return BigInt(readFileSync(join(this.place.directory, TOKEN_FILE), 'utf8'));
-    } catch (problem) {
-      if ((problem as NodeJS.ErrnoException).code !== 'ENOENT') throw problem;
-      return NO_TOKEN;
-    }
+    return unlessMissing(() => BigInt(readFileSync(join(this.place.directory, TOKEN_FILE), 'utf8'))) ?? NO_TOKEN;
   }
 
   private async record(token: bigint): Promise<void> {
@@ -169,13 +164,6 @@ export const isCommandMarker = (place: MachinePlace): IsMarker => {
   return (path, holderPid) => dirname(path) === folder && parseIdentity(basename(path))?.pid !== holderPid;
 };
 
-const readFolder = (folder: string): string[] => {
-  try {
-    return readdirSync(folder);
-  } catch (problem) {
-    if ((problem as NodeJS.ErrnoException).code !== 'ENOENT') throw problem;
-    return [];
-  }
-};
+const readFolder = (folder: string): string[] => unlessMissing(() => readdirSync(folder)) ?? [];
 
 export const makeCommandsFolder = (place: MachinePlace): void => void mkdirSync(join(place.directory, COMMANDS_FOLDER), { recursive: true, mode: 0o755 });

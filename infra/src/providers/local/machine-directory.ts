@@ -76,14 +76,8 @@ export const markQuarantined = (directory: string, at: Date): Promise<void> => r
 export const QUARANTINE_MARK_FILE = QUARANTINE_MARK;
 
 /** Names of the machines' directories in a folder; empty when there is no such folder. */
-export const machineIdsIn = (folder: string): string[] => {
-  try {
-    return readdirSync(folder, { withFileTypes: true }).filter((entry) => entry.isDirectory()).map((entry) => entry.name);
-  } catch (problem) {
-    if ((problem as NodeJS.ErrnoException).code !== 'ENOENT') throw problem;
-    return [];
-  }
-};
+export const machineIdsIn = (folder: string): string[] =>
+  (unlessMissing(() => readdirSync(folder, { withFileTypes: true })) ?? []).filter((entry) => entry.isDirectory()).map((entry) => entry.name);
 
 /** Undefined when it was removed meanwhile. One that is half made has only an id and the time of its directory. */
 export const listingOf = (folder: string, machineId: string, state: MachineListing['state']): MachineListing | undefined => {
@@ -106,9 +100,12 @@ export const listingOf = (folder: string, machineId: string, state: MachineListi
 
 const birthOf = (directory: string): Date | undefined => statSync(directory, { throwIfNoEntry: false })?.birthtime;
 
-const read = (path: string): string | undefined => {
+const read = (path: string): string | undefined => unlessMissing(() => readFileSync(path, 'utf8'));
+
+/** Returns undefined if the file or folder does not exist. */
+export const unlessMissing = <T>(access: () => T): T | undefined => {
   try {
-    return readFileSync(path, 'utf8');
+    return access();
   } catch (problem) {
     if ((problem as NodeJS.ErrnoException).code !== 'ENOENT') throw problem;
     return undefined;

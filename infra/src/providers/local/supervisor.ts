@@ -8,8 +8,8 @@ import { REMOVE_STALE_PID_FILES } from '../../machine-files/index.js';
 import { argumentsOf } from '../../processes/index.js';
 import { readScript, withArguments } from '../../scripts/index.js';
 import {
-  baseEnvironment, identifyProcess, isAlive, killGroup, parseIdentity, programName, replaceFile, SERVICES_FOLDER, waitUntilGone, type MachinePlace,
-  type ProcessIdentity,
+  baseEnvironment, identifyProcess, isAlive, killGroup, parseIdentity, programName, replaceFile, SERVICES_FOLDER, unlessMissing, waitUntilGone,
+  type MachinePlace, type ProcessIdentity,
 } from './machine-directory.js';
 
 const SUPERVISOR_SCRIPT = readScript(import.meta.url, 'supervise.sh');
@@ -183,12 +183,7 @@ export class ServiceFiles {
   }
 
   private read(file: string): string | undefined {
-    try {
-      return readFileSync(this.path(file), 'utf8');
-    } catch (problem) {
-      if ((problem as NodeJS.ErrnoException).code === 'ENOENT') return undefined;
-      throw problem;
-    }
+    return unlessMissing(() => readFileSync(this.path(file), 'utf8'));
   }
 }
 
@@ -209,13 +204,8 @@ const linesOf = (path: string): string[] => {
 };
 
 const endOf = (path: string): string => {
-  let file: number;
-  try {
-    file = openSync(path, 'r');
-  } catch (problem) {
-    if ((problem as NodeJS.ErrnoException).code === 'ENOENT') return '';
-    throw problem;
-  }
+  const file = unlessMissing(() => openSync(path, 'r'));
+  if (file === undefined) return '';
   try {
     const { size } = fstatSync(file);
     const from = Math.max(0, size - READ_BYTES_MAX);
