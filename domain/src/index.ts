@@ -137,3 +137,4 @@ export * from './resize/resize.state.js';
 export * from './ports/statement-planner.js';
 export * from './upgrade/rehearsal.js';
 export * from './cluster/peers.rules.js';
+export { DAY_MS, GIB, HOUR_MS, KIB, MIB, MINUTE_MS } from './grammar/quantities.js';

@@ -5,6 +5,10 @@ export const MINUTE_MS = 60 * SECOND_MS;
 export const HOUR_MS = 60 * MINUTE_MS;
 export const DAY_MS = 24 * HOUR_MS;
 
+export const KIB = 1024;
+export const MIB = 1024 * KIB;
+export const GIB = 1024 * MIB;
+
 /** A comma is a decimal sign only before one or two digits: `1,500` could also be fifteen hundred. */
 const NUMBER = String.raw`(?:\d+(?:\.\d*|,\d{1,2}(?!\d))?|\.\d+)(?:e[+-]?\d+)?`;
 const BARE_NUMBER = new RegExp(`^${NUMBER}$`);
