@@ -153,7 +153,7 @@ const restart = ({ cluster, forwardStep }: Given, turn: Turn, moved: Switchover 
 };
 
 /** Catches an activity that makes way for a failover. Its step would otherwise end with a mere notice, and the operation succeed. */
-const yielded = (error: { readonly cause?: { readonly type?: string; readonly message: string } }): Yielded => {
+const yielded = (error: Error & { readonly cause?: { readonly type?: string; readonly message: string } }): Yielded => {
   if (error.cause?.type !== PRIMARY_LOST) throw error;
   return { notice: error.cause.message, hasYielded: true };
 };
