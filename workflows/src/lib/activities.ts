@@ -7,6 +7,7 @@ import {
 import { FINAL_FAILURES } from '../contracts/activity-context.js';
 import type { AnswerInRun, JournalActivities, StepContext } from '../contracts/index.js';
 import type { StepTools } from './operation.js';
+import { HOST_AWAY } from './step-rules.js';
 import { activityTools, CLUSTER_TIMEOUTS } from './timeouts.js';
 import { pacedTimeout } from './cloud-pace.js';
 
@@ -69,9 +70,6 @@ export const isUnheard = (error: unknown): boolean => {
 
 /** If no worker on the machines' computer picks up a call within this time, an operator is notified and the call is retried. */
 const TAKEN_UP_WITHIN = '1m';
-
-/** Problem code for that timeout. The computer may be permanently lost, so an operator may abort the operation at any step. */
-export const HOST_AWAY = 'host-away';
 
 const unbound = proxyActivities<Record<string, (...args: unknown[]) => Promise<unknown>>>({ startToCloseTimeout: '1m' });
 

@@ -11,9 +11,9 @@ import {
 } from '@temporalio/workflow';
 import type { ChainActivities, ChainEnd, ChainJournalActivities, ChainOrder, StepContext } from '../contracts/index.js';
 import { contextFor, expectAnswer, problemOf } from './activities.js';
-import type { JournalEntry } from './journal.js';
 import type { OperationRun } from './operation-run.js';
 import type { ListedStep } from './plan-operation.js';
+import type { Runbook } from './runbook.js';
 import type { ChainOfRun, StepWork } from './step-work.js';
 
 /** No deadline is watched while a chain is open, so it is closed after this long. A failover waits up to 2.6 s for a lease. */
@@ -35,11 +35,11 @@ const local = proxyLocalActivities<ChainJournalActivities>({
 });
 
 /** Returns the chained steps from this one on, or none if a chain would save nothing. Steps that an earlier run began are not chained. */
-const chainFrom = (run: OperationRun, first: PlannedStep, listed: readonly ListedStep[]): PlannedStep[] => {
+const chainFrom = (run: OperationRun, first: PlannedStep, runbook: Runbook): PlannedStep[] => {
   const { plan, cluster, acceptedVersion } = run.input;
   const rest = plan.steps.slice(plan.steps.indexOf(first));
   const isChained = ({ name }: PlannedStep): boolean => {
-    const step = listed.find(({ planned }) => planned.name === name);
+    const step = runbook.steps.get(name);
     if (step?.isChained !== true || run.before?.steps.some((begun) => begun.name === name) === true) return false;
     return step.chainedSince === undefined || patched(step.chainedSince);
   };
@@ -49,20 +49,13 @@ const chainFrom = (run: OperationRun, first: PlannedStep, listed: readonly Liste
   return isPossible && !run.history.isNear && patched('steps-chained') ? steps : [];
 };
 
-interface Runbook {
-  readonly steps: readonly ListedStep[];
-  readonly results: ReadonlyMap<string, unknown>;
-  /** Facts that belong to the first step's beginning. */
-  readonly entries: readonly JournalEntry[];
-}
-
 /** Runs the chain that begins with this step, if there is one. Returns when it begins no further step. */
-export const startChain = async (run: OperationRun, first: PlannedStep, { steps, results, entries }: Runbook): Promise<void> => {
-  const chained = chainFrom(run, first, steps);
+export const startChain = async (run: OperationRun, first: PlannedStep, runbook: Runbook, commits: boolean): Promise<void> => {
+  const chained = chainFrom(run, first, runbook);
   if (chained.length === 0) return;
   const chain = new Chain(run, chained);
   run.chain = chain;
-  await chain.start(entries, results);
+  await chain.start(commits, runbook.results);
 };
 
 /**
@@ -101,11 +94,11 @@ export class Chain implements ChainOfRun {
     await condition(() => this.isFollowed);
   }
 
-  async start(entries: readonly JournalEntry[], results: ReadonlyMap<string, unknown>): Promise<void> {
+  async start(commits: boolean, results: ReadonlyMap<string, unknown>): Promise<void> {
     const { run, steps } = this;
     const [first] = steps as [PlannedStep];
     run.notices.stepStarted(first, 1);
-    const journalling = run.append(first.name, ...entries, this.started(first));
+    const journalling = run.append(first.name, ...run.entriesOf(first.name).started(commits));
     // Finding the host only reads, so it need not wait for the journal.
     await (run.isUnplaced && patched('chains-placed-early') ? Promise.all([journalling, run.place()]) : journalling);
     const { context, taskQueue } = await run.reserveAttempts(first.name, steps.length);
@@ -125,22 +118,23 @@ export class Chain implements ChainOfRun {
     this.begun = journalled.length;
   }
 
-  /** The result of the next step, if the chain has journalled all of its steps: nothing is left to attempt or to write then. */
-  takeJournalled(entries: readonly JournalEntry[]): { readonly result: unknown } | undefined {
+  /** Takes in the next step's events and returns true, if the chain has journalled all of its steps: nothing is left to attempt or to write then. */
+  takeJournalled(commits: boolean): boolean {
     const { run } = this;
     const [step, done] = [this.steps[this.reached], this.done[this.reached]];
-    if (!this.isJournalled || step === undefined || done === undefined) return undefined;
+    if (!this.isJournalled || step === undefined || done === undefined) return false;
     this.reached += 1;
     if (this.isFollowed) run.notices.stepStarted(step, 1);
-    const completed = run.entry(`${step.name}/1/completed`, 'StepCompleted', { step: step.name, durationMs: 0, ...done });
-    run.journal.noteStored([...entries, this.started(step), completed]);
-    return { result: done.result };
+    const entries = run.entriesOf(step.name);
+    run.journal.noteStored([...entries.started(commits), entries.completed(done.durationMs ?? 0, done.result)]);
+    return true;
   }
 
   /** The work of the next step that the chain has begun: its first attempt is the chain's. */
   follow(listed: ListedStep): StepWork {
     const index = this.reached;
     return {
+      planned: listed.planned,
       skippable: listed.skippable,
       ...(patched('chained-starts-not-repeated') && { begunByChain: index + 1 === this.begun ? 'last' : 'earlier' }),
       chainedMs: () => (this.end !== undefined && 'done' in this.end ? this.end.done[index]?.durationMs : undefined),
@@ -151,10 +145,6 @@ export class Chain implements ChainOfRun {
         return outcome === undefined ? listed.do(tools) : outcome.result;
       },
     };
-  }
-
-  private started({ name }: PlannedStep): JournalEntry {
-    return this.run.entry(`${name}/1/started`, 'StepStarted', { step: name, attempt: 1 });
   }
 
   /** Waits for the step in which the chain ends. Returns undefined if it has to be repeated. */
@@ -189,7 +179,7 @@ export class Chain implements ChainOfRun {
   private async closeInJournal(context: StepContext): Promise<OperationJournal> {
     const { run } = this;
     const above = Number(context.fencingToken) + this.steps.length - 1;
-    await run.append(context.step, run.entry(`fencing/${above}`, 'FencingTokenRaised', { step: context.step, above }));
+    await run.append(context.step, run.entriesOf(context.step).tokenRaised(above));
     try {
       return expectAnswer('readJournal', context, await local.readJournal(contextFor('readJournal', context))) as OperationJournal;
     } catch (error) {

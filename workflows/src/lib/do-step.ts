@@ -1,34 +1,24 @@
-import { SUCCESSOR_GONE, type OperatorVerb, type PlannedStep, type StepProblem } from '@holdfast/domain';
+import type { PlannedStep, StepProblem } from '@holdfast/domain';
 import { patched } from '@temporalio/workflow';
-import { PRIMARY_LOST } from '../contracts/activity-context.js';
-import type { OpenQuestion, Progress, StepProgress } from '../contracts/continuation.js';
-import { HOST_AWAY } from './activities.js';
+import type { OpenQuestion, Progress, StepProgress, StopReason } from '../contracts/continuation.js';
 import type { StepWork } from './step-work.js';
-import { now, spokenDuration, type JournalEntry } from './journal.js';
-import { HOST_ANSWERS, type AttemptEnd, type OperationRun } from './operation-run.js';
-import { givenUp, type StopReason } from './run-rules.js';
-
-/** How many failed rounds are always journalled. Later rounds are journalled only if the problem changes. */
-const ROUNDS_JOURNALLED_MAX = 3;
-
-/** A stuck step is also retried automatically, since the cause may be temporary. */
-const PAUSE_MS_MIN = 60_000;
-const PAUSE_MS_MAX = 15 * 60_000;
-
-/** How a step ended: with its result, or with the reason why the operation stops. */
-export type StepEnd = { readonly result: unknown } | { readonly stop: StopReason };
+import { now, spokenDuration } from './journal.js';
+import type { AttemptEnd, AttemptLimit, OperationRun } from './operation-run.js';
+import type { StepEntries } from './step-entries.js';
+import { afterAnswer, afterAttempt, HOST_ANSWERS, HOST_AWAY, isJournalled, longerPause, questionOf, RETRIES, stopsAtDeadline } from './step-rules.js';
+import type { StepAction } from './step-rules.js';
 
 /**
- * Runs one step until it completes, is skipped, or the operation stops. Before the point of no return, a permanent failure stops the operation; after it,
- * the step is retried while an operator is asked. An overdue step continues and an operator is notified, unless the plan says to undo.
+ * Runs one step on Temporal until it completes or is skipped. Otherwise returns why the operation stops.
+ * Histories record the order of commands, and a further `await` can change it.
  */
-export const doStep = (run: OperationRun, planned: PlannedStep, listed: StepWork, entries: readonly JournalEntry[]): Promise<StepEnd> => new StepRun(run, planned, listed).run(entries);
+export const doStep = (run: OperationRun, work: StepWork, commits: boolean): Promise<StopReason | undefined> =>
+  new StepRun(run, work.planned, work).run(commits);
 
 class StepRun {
   private lastProblem: StepProblem | undefined;
   private roundsFailed = 0;
-  /** Number of the latest attempt, counted across workflow runs. */
-  private attempt: number;
+  private readonly entries: StepEntries;
   /** Undefined while nothing is asked. */
   private asked: OpenQuestion | undefined;
   private questions = 0;
@@ -39,50 +29,45 @@ class StepRun {
     private readonly step: PlannedStep,
     private readonly listed: StepWork,
   ) {
-    this.attempt = operation.before?.steps.find(({ name }) => name === step.name)?.attempt ?? 0;
+    this.entries = operation.entriesOf(step.name, operation.before?.steps.find(({ name }) => name === step.name)?.attempt ?? 0);
   }
 
-  /** @param entries facts that belong to the step's beginning */
-  async run(entries: readonly JournalEntry[]): Promise<StepEnd> {
-    const { operation, step } = this;
-    let before = entries;
+  async run(commits: boolean): Promise<StopReason | undefined> {
+    const { operation, step, entries } = this;
     let continued = this.takeUp();
-    for (let pauseMs = continued?.pauseMs ?? PAUSE_MS_MIN; ; pauseMs = Math.min(pauseMs * 2, PAUSE_MS_MAX)) {
-      if (operation.answers.cancelledBy !== undefined) return this.cancelled();
-      if (this.asked === undefined && continued === undefined) await this.begin(before);
-      before = [];
+    for (let pauseMs = continued?.pauseMs ?? RETRIES.workflow.pauseMsMin, isFirst = true; ; pauseMs = longerPause('workflow', pauseMs), isFirst = false) {
+      if (operation.answers.cancelledBy !== undefined) return { outcome: 'cancelled', step: step.name };
+      if (this.asked === undefined && continued === undefined) await this.begin(commits && isFirst);
       const startedAt = continued?.startedAtMs ?? now();
       continued = undefined;
       const watch = { summary: step.title, roundFailed: (problem: StepProblem) => this.roundFailed(problem), progress: () => this.progress(startedAt, pauseMs) };
       const work = (tools: Parameters<StepWork['do']>[0]): Promise<unknown> => this.listed.do(tools, watch.roundFailed);
       const end: AttemptEnd<unknown> = this.isAnsweredEarly() ? { ended: 'stopped' } : await operation.try(step.name, work, this.limit(), watch);
-      const result = end.ended === 'done' ? end.result : (this.givingUp(end) ?? this.withoutPrimary(end));
-      if (end.ended === 'done' || result !== undefined) {
-        if (this.asked !== undefined) operation.notices.answered(step.name);
-        operation.answers.withdraw();
-        const told = result === undefined ? {} : { result };
-        const durationMs = this.listed.chainedMs?.() ?? now() - startedAt;
-        operation.journal.hold(operation.entry(this.key('completed'), 'StepCompleted', { step: step.name, durationMs, ...told }));
-        return { result };
+      let action = this.actionAfter(end);
+      if (action.do === 'retry') {
+        if (action.problem !== undefined) await this.ask(action.problem);
+        // Once the host has responded, do not retry automatically: only an operator may give it up.
+        action = await this.answer(this.asked?.problem.code === HOST_ANSWERS ? undefined : pauseMs);
       }
-      if (operation.answers.cancelledBy !== undefined) return this.cancelled();
-      if (end.ended !== 'stopped') {
-        const problem = end.ended === 'failed' ? end.problem : this.overdueProblem();
-        if (problem.code === SUCCESSOR_GONE) {
-          operation.committed = false;
-          // An attempt records one failure, and this one must be in the journal.
-          if (this.asked !== undefined) await this.begin([]);
-        }
-        if (!operation.committed && (end.ended === 'failed' || step.whenOverdue === 'undo')) {
+      switch (action.do) {
+        case 'complete':
+          if (this.asked !== undefined) operation.notices.answered(step.name);
           operation.answers.withdraw();
-          await operation.append(step.name, this.failed(problem));
-          return { stop: { outcome: 'failed', step: step.name, problem } };
-        }
-        await this.ask(problem);
+          operation.journal.hold(entries.completed(this.listed.chainedMs?.() ?? now() - startedAt, action.result));
+          return undefined;
+        case 'fail':
+          if (action.uncommits) operation.committed = false;
+          // An attempt records one failure, and this one must be in the journal.
+          if (action.uncommits && this.asked !== undefined) await this.begin(false);
+          operation.answers.withdraw();
+          await operation.append(step.name, entries.failed(action.problem));
+          return { outcome: 'failed', step: step.name, problem: action.problem };
+        case 'skip':
+          return undefined;
+        case 'stop':
+          return action.reason;
+        case 'retry':
       }
-      // Once the host has responded, do not retry automatically: only an operator may give it up.
-      const answered = await this.answer(this.asked?.problem.code === HOST_ANSWERS ? undefined : pauseMs);
-      if (answered !== undefined) return answered;
     }
   }
 
@@ -100,57 +85,40 @@ class StepRun {
     this.lastProblem = progress.lastProblem;
     if (progress.question === undefined) {
       this.offerSkip();
-      this.operation.notices.stepStarted(this.step, this.attempt);
+      this.operation.notices.stepStarted(this.step, this.entries.attempt);
     } else {
       this.open(progress.question);
     }
     return progress;
   }
 
-  private givingUp(end: AttemptEnd<unknown>): object | undefined {
-    const { givesUp } = this.listed;
-    return end.ended === 'failed' && givesUp !== undefined && patched('steps-give-up') ? givenUp(end.problem, givesUp) : undefined;
+  private actionAfter(end: AttemptEnd<unknown>): StepAction {
+    const { cancelledBy } = this.operation.answers;
+    const givesUp = end.ended === 'failed' && this.listed.givesUp !== undefined && patched('steps-give-up') ? this.listed.givesUp : undefined;
+    return afterAttempt({ ...this.listed, givesUp }, end, this.overdueProblem(), cancelledBy && afterAnswer(this.step.name, { ...cancelledBy, verb: 'cancel' }));
   }
 
-  /** Returns a notice if the step is skipped because the new primary is lost, so that a failover can start. Otherwise returns undefined. */
-  private withoutPrimary(end: AttemptEnd<unknown>): { notice: string } | undefined {
-    const isLost = end.ended === 'failed' && end.problem.code === PRIMARY_LOST;
-    return isLost && this.operation.committed && this.listed.skippable ? { notice: end.problem.message } : undefined;
-  }
-
-  /** Returns undefined when the step is to be tried again. */
-  private async answer(pauseMs: number | undefined): Promise<StepEnd | undefined> {
+  /** Waits for an answer or the end of the pause. A skip is journalled before this returns. */
+  private async answer(pauseMs: number | undefined): Promise<StepAction> {
     const { operation, step } = this;
     const answer = await operation.answers.answer(operation.isNew ? pauseMs : undefined);
-    if (answer === undefined) return undefined;
+    if (answer === undefined) return { do: 'retry' };
     this.asked = undefined;
     operation.notices.answered(step.name);
-    switch (answer.verb) {
-      case 'skip':
-        await operation.append(step.name, operation.entry(this.key('skipped'), 'StepSkipped', { step: step.name, actor: answer.actor }));
-        return { result: undefined };
-      case 'abort':
-        return { stop: { outcome: 'undone', step: step.name, cause: `${answer.actor} aborted it.${answer.reason === undefined ? '' : ` ${answer.reason}`}` } };
-      case 'cancel':
-        return this.cancelled();
-      case 'retry':
-        return undefined;
-    }
+    const action = afterAnswer(step.name, answer);
+    if (action.do === 'skip') await operation.append(step.name, this.entries.skipped(action.actor));
+    return action;
   }
 
-  private cancelled(): StepEnd {
-    return { stop: { outcome: 'cancelled', step: this.step.name } };
-  }
-
-  private async begin(entries: readonly JournalEntry[]): Promise<void> {
-    this.attempt += 1;
+  private async begin(commits: boolean): Promise<void> {
+    this.entries.attempt += 1;
     this.roundsFailed = 0;
     this.lastProblem = undefined;
     this.offerSkip();
-    const begunByChain = this.attempt === 1 ? this.listed.begunByChain : undefined;
-    if (begunByChain !== 'earlier') this.operation.notices.stepStarted(this.step, this.attempt);
-    if (begunByChain === undefined) await this.operation.append(this.step.name, ...entries, this.started());
-    else this.operation.journal.noteStored([...entries, this.started()]);
+    const begunByChain = this.entries.attempt === 1 ? this.listed.begunByChain : undefined;
+    if (begunByChain !== 'earlier') this.operation.notices.stepStarted(this.step, this.entries.attempt);
+    if (begunByChain === undefined) await this.operation.append(this.step.name, ...this.entries.started(commits));
+    else this.operation.journal.noteStored(this.entries.started(commits));
   }
 
   /** A dispensable step can be skipped although it is not stuck. */
@@ -163,10 +131,14 @@ class StepRun {
     return this.step.dispensable === true && !this.operation.answers.isOpen(this.step.name);
   }
 
-  private limit(): { deadlineMs: number; timerSummary: string; onLate?: () => Promise<void> } {
-    const { deadlineMs, name, whenOverdue } = this.step;
-    const goesOn = this.operation.isNew && whenOverdue === 'ask';
-    return { deadlineMs, timerSummary: `Deadline of ${name}`, ...(goesOn ? { onLate: () => this.ask(this.overdueProblem()) } : {}) };
+  /** Before version 0.2 every step was stopped at its deadline. */
+  private get goesOnWhenLate(): boolean {
+    return this.operation.isNew && !stopsAtDeadline(this.listed);
+  }
+
+  private limit(): AttemptLimit {
+    const { deadlineMs, name } = this.step;
+    return { deadlineMs, timerSummary: `Deadline of ${name}`, ...(this.goesOnWhenLate ? { onLate: () => this.ask(this.overdueProblem()) } : {}) };
   }
 
   /** Asks a person, once for each sort of problem until it is answered. */
@@ -174,15 +146,10 @@ class StepRun {
     const { operation, step } = this;
     if (this.asked?.problem.code === problem.code || this.isAnsweredEarly()) return;
     this.questions += 1;
-    const leaves: OperatorVerb[] = operation.committed ? [] : ['abort', 'cancel'];
-    const isAway = operation.committed && [problem, this.lastProblem].some((known) => known?.code === HOST_AWAY);
-    // If the host that was declared gone responds, nothing has been destroyed yet, so an abort is safe.
-    if (isAway || (operation.committed && problem.code === HOST_ANSWERS)) leaves.push('abort');
-    const answers: OperatorVerb[] = ['retry', ...(this.listed.skippable || !operation.isNew ? ['skip' as const] : []), ...leaves];
+    const question = questionOf({ planned: step, skippable: this.listed.skippable || !operation.isNew }, problem, this.lastProblem);
     // Accept answers before the fact is written, since a reader of the fact may answer immediately.
-    this.open({ problem, answers, isAway });
-    const key = this.key(this.questions === 1 ? 'stuck' : `stuck/${this.questions}`);
-    await operation.append(step.name, this.failed(problem), operation.entry(key, 'OperationStuck', { step: step.name, undoing: false, problem, answers }));
+    this.open(question);
+    await operation.append(step.name, this.entries.failed(problem), this.entries.stuck(question, this.questions));
   }
 
   private open(question: OpenQuestion): void {
@@ -208,9 +175,9 @@ class StepRun {
     if (asked.code !== HOST_AWAY) return this.ask(asked.code === 'deadline-exceeded' ? this.overdueProblem() : asked);
     operation.answers.withdraw();
     this.offerSkip();
-    this.attempt += 1;
-    operation.notices.stepStarted(step, this.attempt);
-    await operation.append(step.name, this.started());
+    this.entries.attempt += 1;
+    operation.notices.stepStarted(step, this.entries.attempt);
+    await operation.append(step.name, ...this.entries.started());
   }
 
   /** Makes a failure visible at once, and the next round an attempt of its own. */
@@ -220,29 +187,15 @@ class StepRun {
     this.roundsFailed += 1;
     this.operation.notices.stepHindered(this.step, problem);
     if (problem.code === HOST_AWAY) return this.ask(problem);
-    if (this.asked !== undefined || (this.roundsFailed > ROUNDS_JOURNALLED_MAX && !isNews)) return;
-    const failed = this.failed(problem);
-    this.attempt += 1;
-    await this.operation.append(this.step.name, failed, this.started());
+    if (!isJournalled('workflow', this.roundsFailed, { isNews, isStuck: this.asked !== undefined })) return;
+    await this.operation.append(this.step.name, ...this.entries.retried(problem));
   }
 
   private overdueProblem(): StepProblem {
-    const goesOn = this.operation.isNew && this.step.whenOverdue === 'ask';
+    const goesOn = this.goesOnWhenLate;
     const late = `The step ${goesOn ? 'is taking' : 'took'} longer than its deadline of ${spokenDuration(this.step.deadlineMs)}${goesOn ? ', and is still running' : ''}.`;
     const blocker = this.lastProblem;
     if (blocker === undefined) return { code: 'deadline-exceeded', message: late };
     return { ...blocker, code: 'deadline-exceeded', message: `${late} Its last problem (${blocker.code}): ${blocker.message}` };
-  }
-
-  private started(): JournalEntry {
-    return this.operation.entry(this.key('started'), 'StepStarted', { step: this.step.name, attempt: this.attempt });
-  }
-
-  private failed(problem: StepProblem): JournalEntry {
-    return this.operation.entry(this.key('failed'), 'StepFailed', { step: this.step.name, attempt: this.attempt, problem });
-  }
-
-  private key(what: string): string {
-    return `${this.step.name}/${this.attempt}/${what}`;
   }
 }

@@ -1,16 +1,11 @@
-import { evolveJournal, type OperationEvent, type OperationJournal, type OperationPlan, type OperatorVerb, type PlannedStep, type StepProblem } from '@holdfast/domain';
+import { evolveJournal, type OperationJournal, type OperationPlan, type OperatorVerb, type PlannedStep, type StepProblem } from '@holdfast/domain';
 import { defineSearchAttributeKey, SearchAttributeType } from '@temporalio/common';
 import {
   ApplicationFailure, patched, proxyActivities, proxyLocalActivities, setCurrentDetails, sleep, upsertSearchAttributes, type CancellationScope,
 } from '@temporalio/workflow';
 import { asPlainText, SEARCH_ATTRIBUTES, type JournalActivities, type StepContext } from '../contracts/index.js';
 import { contextFor, expectAnswer, isFinal, problemOf } from './activities.js';
-
-export interface JournalEntry {
-  /** Unique within the operation, over all its runs, and the same when the workflow is replayed. */
-  readonly key: string;
-  readonly event: OperationEvent;
-}
+import type { JournalEntry } from './step-entries.js';
 
 type EndEvent = Parameters<JournalActivities['endOperation']>[1];
 
@@ -55,9 +50,9 @@ export class Journal {
     private folded: OperationJournal,
   ) {}
 
-  /** The journal with every entry passed to `append`. */
+  /** The journal with every entry passed to `append` or `hold`. */
   get state(): OperationJournal {
-    return this.folded;
+    return this.held.reduce((journal, { event }) => evolveJournal(journal, event), this.folded);
   }
 
   /** Whether every entry is stored. */

@@ -11,16 +11,15 @@ import { CHANGES_OF_VERSION, clusterOf } from './before-version-0.2.js';
 import { contextFor, isUnheard, problemOf, toolsFor, type StepWatch } from './activities.js';
 import type { ChainOfRun } from './step-work.js';
 import { HistoryLimit } from './history-limit.js';
-import { Journal, Notices, now, spokenDuration, type JournalEntry } from './journal.js';
+import { Journal, Notices, now, spokenDuration } from './journal.js';
 import { withNodeNames } from './node-names.js';
 import type { StepTools } from './operation.js';
 import { OperatorAnswers } from './operator-answers.js';
 import { fencingTokenOf, TokenRaises } from './run-rules.js';
+import { StepEntries, type JournalEntry } from './step-entries.js';
+import { HOST_ANSWERS, type AttemptOutcome } from './step-rules.js';
 
 type DataOf<T extends OperationEvent['type']> = Omit<Extract<OperationEvent, { type: T }>['data'], 'operationId' | 'clusterId'>;
-
-/** Problem code: a computer that was declared gone is responding. */
-export const HOST_ANSWERS = 'host-answers';
 
 /** A computer counts as offline when none of its workers has watched the cluster for this long. Watcher leases expire within seconds. */
 const AWAY_MS_MIN = 30_000;
@@ -104,6 +103,10 @@ export class OperationRun {
   entry<T extends OperationEvent['type']>(key: string, type: T, data: DataOf<T>): JournalEntry {
     const { operationId, clusterId } = this.input;
     return { key, event: { type, data: { operationId, clusterId, ...data } } as unknown as OperationEvent };
+  }
+
+  entriesOf(step: string, attempt?: number): StepEntries {
+    return new StepEntries(this.contextOf(step), attempt);
   }
 
   append(step: string, ...entries: readonly JournalEntry[]): Promise<void> {
@@ -266,14 +269,8 @@ export interface AttemptLimit {
 const pauseAfter = (unheard: number): number => (unheard < 3 ? 0 : Math.min(1_000 * 2 ** unheard, UNHEARD_PAUSE_MS_MAX));
 const UNHEARD_PAUSE_MS_MAX = 60_000;
 
-export type AttemptEnd<R> =
-  | { readonly ended: 'done'; readonly result: R }
-  /** `highestToken`: a machine refused the attempt's fencing token, and has seen this one. `isUnheard`: the outcome of a call is unknown. */
-  | { readonly ended: 'failed'; readonly problem: StepProblem; readonly highestToken?: number; readonly isUnheard?: boolean }
-  /** The deadline passed, and the work was cancelled and has stopped. */
-  | { readonly ended: 'overdue' }
-  /** A person's answer stopped it. */
-  | { readonly ended: 'stopped' };
+/** `highestToken`: a machine refused the attempt's fencing token, and has seen this one. `isUnheard`: the outcome of a call is unknown. */
+export type AttemptEnd<R> = AttemptOutcome<R> & { readonly highestToken?: number; readonly isUnheard?: boolean };
 
 class Attempt {
   private readonly scope = new CancellationScope();

@@ -1,4 +1,4 @@
-// Rules shared by workflows and direct runs. Imports nothing from Temporal.
+// Rules about a whole run: its fencing tokens, its direction and its outcome. Imports nothing from Temporal.
 import { NODES_MAX, type OperationJournal, type StepProblem } from '@holdfast/domain';
 import type { StopReason } from '../contracts/continuation.js';
 import type { OperationEnd, OperationWorkflowInput } from '../contracts/operation-workflow.js';
@@ -39,21 +39,12 @@ export class TokenRaises {
   }
 }
 
-/** What the event of an undo records: the undo's notice, or the problem for which it was left unfinished. */
-export const undoneWith = (end: { readonly result: unknown } | { readonly problem: StepProblem }): { readonly result?: { readonly notice: string } } => {
-  if ('problem' in end) return { result: { notice: `The undo was not completed. ${end.problem.message}` } };
-  const notice = (end.result as { readonly notice?: unknown } | null | undefined)?.notice;
-  return typeof notice === 'string' ? { result: { notice } } : {};
-};
-
-export type { StopReason };
-
 /** For an operation that was accepted in the last moment of its window. */
 const START_GRACE_MS = 60_000;
 
 /** Returns the failure of a scheduled operation that has begun no step in its maintenance window. */
-export const lateStart = ({ windowEndsAt, plan }: OperationWorkflowInput, journal: OperationJournal | undefined, nowMs: number): StopReason | undefined => {
-  if (windowEndsAt === undefined || (journal?.steps.length ?? 0) > 0 || nowMs < Date.parse(windowEndsAt) + START_GRACE_MS) return undefined;
+export const lateStart = ({ windowEndsAt, plan }: Pick<OperationWorkflowInput, 'windowEndsAt' | 'plan'>, journal: OperationJournal, nowMs: number): StopReason | undefined => {
+  if (windowEndsAt === undefined || journal.steps.length > 0 || nowMs < Date.parse(windowEndsAt) + START_GRACE_MS) return undefined;
   const message =
     `The maintenance window closed at ${windowEndsAt}, before the operation could begin. Nothing was changed. ` +
     'Check that Temporal and a worker are running, and run or schedule it again.';
@@ -65,7 +56,7 @@ export const givenUp = (problem: StepProblem, what: true | 'operation'): object 
   what === true ? { gaveUp: problem, notice: problem.message } : { failsWith: problem };
 
 /** Returns the failure with which a step's result ends the operation, if any. */
-export const reportedFailure = (results: ReadonlyMap<string, unknown>): StopReason | undefined => {
+export const reportedFailure = (results: Iterable<readonly [string, unknown]>): StopReason | undefined => {
   for (const [step, result] of results) {
     const problem = (result as { readonly failsWith?: StepProblem } | null | undefined)?.failsWith;
     if (problem !== undefined) return { outcome: 'failed', step, problem };
@@ -74,7 +65,7 @@ export const reportedFailure = (results: ReadonlyMap<string, unknown>): StopReas
 };
 
 /** Reports whether this run must undo. A step that failed before the point of no return and is not stuck means that an undo was under way. */
-export const isUndoing = ({ resume }: OperationWorkflowInput): boolean => {
+export const isUndoing = ({ resume }: Pick<OperationWorkflowInput, 'resume'>): boolean => {
   if (resume === undefined || resume.journal.pointOfNoReturnPassed) return false;
   const { undoing, answers, steps, stuck } = resume.journal;
   const failed = stuck === undefined && steps.some(({ status }) => status === 'failed');
@@ -82,7 +73,7 @@ export const isUndoing = ({ resume }: OperationWorkflowInput): boolean => {
 };
 
 /** Returns the outcome after a resumed undo: the one that the interrupted run would have had, if the journal shows it. */
-export const interruptedReason = ({ resume }: OperationWorkflowInput, step: string): StopReason => {
+export const interruptedReason = ({ resume }: Pick<OperationWorkflowInput, 'resume'>, step: string): StopReason => {
   const { direction = 'undo', journal, cause = '' } = resume ?? {};
   const { answers = [], steps = [] }: Partial<OperationJournal> = journal ?? {};
   if (direction === 'undo') return { outcome: 'undone', step, cause };

@@ -1,10 +1,9 @@
 import type { StepProblem } from '@holdfast/domain';
-import type { JournalEntry } from './journal.js';
 import type { StepTools } from './operation.js';
 import type { ListedStep } from './plan-operation.js';
 
 /** A step as `doStep` runs it. */
-export interface StepWork extends Pick<ListedStep, 'skippable' | 'givesUp'> {
+export interface StepWork extends Pick<ListedStep, 'planned' | 'skippable' | 'givesUp'> {
   /** Set if a chain has journalled the start of its first attempt, and all before that. `last`: it began no step after this one. */
   readonly begunByChain?: 'earlier' | 'last';
   /** How long the chain took, if it has done the step. */
@@ -17,6 +16,6 @@ export interface ChainOfRun {
   readonly isFollowed: boolean;
   readonly isOver: boolean;
   close(): Promise<void>;
-  takeJournalled(entries: readonly JournalEntry[]): { readonly result: unknown } | undefined;
+  takeJournalled(commits: boolean): boolean;
   follow(listed: ListedStep): StepWork;
 }

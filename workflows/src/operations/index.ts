@@ -65,9 +65,10 @@ import { makePlan, type PlanResult } from '../lib/plan-operation.js';
 
 export { SEARCH_ATTRIBUTES, workflowIdOf } from '../contracts/operation-workflow.js';
 export { givenOf, isAboutNode, nameToConfirm, readRunbook, type ListedStep, type PlanResult } from '../lib/plan-operation.js';
-export {
-  endOf, fencingTokenOf, givenUp, interruptedReason, isUndoing, lateStart, RAISES_MAX, reportedFailure, TokenRaises, undoneWith,
-} from '../lib/run-rules.js';
+export { endOf, fencingTokenOf, givenUp, RAISES_MAX, reportedFailure, TokenRaises } from '../lib/run-rules.js';
+export { Runbook } from '../lib/runbook.js';
+export * from '../lib/step-entries.js';
+export * from '../lib/step-rules.js';
 export { activityTools } from '../lib/timeouts.js';
 export { backUpCluster } from './backups/back-up-cluster.js';
 export { backupWarningsOf } from './shared/default-backups.js';
@@ -81,7 +82,6 @@ export { renewCertificates } from './security/renew-certificates.js';
 export { repairCluster } from './failover/repair-cluster.js';
 export { restrictAccess } from './security/restrict-access.js';
 export { replaceEndpoint } from './endpoints/replace-endpoint.js';
-export { formerStep } from '../lib/before-version-0.2.js';
 export type { Field, NeededPermission, Operation, StepTools } from '../lib/operation.js';
 export { retireCredentials } from './security/retire-credentials.js';
 export { cancelMigration, disableCdc, removeNode };

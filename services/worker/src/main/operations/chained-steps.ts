@@ -1,5 +1,5 @@
 import { CALL_TIMED_OUT, callInside, cancelledBy, currentCancellation, toApplicationFailure } from '@holdfast/activities';
-import type { OperationEvent } from '@holdfast/domain';
+import { EMPTY_JOURNAL, evolveJournal, type OperationJournal } from '@holdfast/domain';
 import {
   FINAL_FAILURES,
   type ChainActivities,
@@ -9,10 +9,10 @@ import {
   type FailureDetail,
   type StepContext,
 } from '@holdfast/workflows/contracts';
-import { activityTools, givenOf, operationNamed, readRunbook, type ListedStep, type StepTools } from '@holdfast/workflows/operations';
-import { ApplicationFailure, CancelledFailure, msToNumber, type Duration } from '@temporalio/common';
+import { StepEntries, type Action, type JournalEntry, type ListedStep, type StepTools } from '@holdfast/workflows/operations';
+import { ApplicationFailure, CancelledFailure } from '@temporalio/common';
+import { runbookOf, toolsInProcess } from './in-process.js';
 
-type Entry = Parameters<ChainJournalActivities['continueJournal']>[2][number];
 type Activity = (...args: unknown[]) => Promise<unknown>;
 
 /** The activity that runs several steps in a row. See docs/explanation/chained-steps.md. @param activities all others */
@@ -21,29 +21,32 @@ export const chainActivities = (activities: ChainJournalActivities): ChainActivi
 });
 
 const runSteps = async (activities: ChainJournalActivities, first: StepContext, order: ChainOrder): Promise<ChainEnd> => {
-  const results = new Map(order.results.map(({ step, result }) => [step, result]));
-  const steps = stepsOf(order, results);
+  const { plan } = order.operation;
+  const runbook = runbookOf(order.operation, order.steps);
+  let journal = journalAtStart(order);
+  const stepAfter = (...entries: JournalEntry[]): Extract<Action, { do: 'step' }> | undefined => {
+    journal = entries.reduce((folded, { event }) => evolveJournal(folded, event), journal);
+    const action = runbook.next({ plan: { ...plan, steps: plan.steps.filter(({ name }) => order.steps.includes(name)) }, journal, nowMs: Date.now() });
+    return action.do === 'step' ? action : undefined;
+  };
   const done: ChainEnd['done'][number][] = [];
-  for (const [index, step] of steps.entries()) {
-    const { name, afterPointOfNoReturn } = step.planned;
-    const context = { ...first, step: name, fencingToken: Number(first.fencingToken) + index };
+  for (let next = stepAfter(); next !== undefined;) {
+    const context = { ...first, step: next.step.planned.name, fencingToken: Number(first.fencingToken) + done.length };
     const begunAt = performance.now();
-    const end = await new ChainedStep(activities, context).run(step);
+    const end = await new ChainedStep(activities, context).run(next.step);
     if ('begun' in end) return { done, ...end };
-    const told = { durationMs: Math.round(performance.now() - begunAt), ...(end.result !== undefined && end) };
-    done.push(told);
-    results.set(name, end.result);
-    const entries = [entryOf(context, `${name}/1/completed`, 'StepCompleted', told)];
-    const next = steps[index + 1]?.planned;
+    const durationMs = Math.round(performance.now() - begunAt);
+    done.push({ durationMs, ...(end.result !== undefined && end) });
+    const own = new StepEntries(context);
+    const entries = [own.completed(durationMs, end.result)];
+    next = stepAfter(...own.started(next.commits), ...entries);
     if (next !== undefined) {
       if (isWorkerStopping()) return { done };
       currentCancellation().throwIfAborted();
-      const following = { ...context, step: next.name };
-      if (next.afterPointOfNoReturn && !afterPointOfNoReturn) entries.push(entryOf(following, 'point-of-no-return', 'PointOfNoReturnPassed'));
-      entries.push(entryOf(following, `${next.name}/1/started`, 'StepStarted', { attempt: 1 }));
+      entries.push(...new StepEntries({ ...context, step: next.step.planned.name }).started(next.commits));
     }
     // Any other fact in between ends the chain: the workflow goes on from here.
-    if (!(await activities.continueJournal(context, `${name}/1/started`, entries))) return { done };
+    if (!(await activities.continueJournal(context, own.key('started'), entries))) return { done };
   }
   return { done, isJournalled: true };
 };
@@ -54,21 +57,11 @@ const isWorkerStopping = (): boolean => {
   return reason instanceof CancelledFailure && reason.message === 'WORKER_SHUTDOWN';
 };
 
-const entryOf = ({ operationId, clusterId, step }: StepContext, key: string, type: OperationEvent['type'], data: object = {}): Entry => ({
-  key,
-  event: { type, data: { operationId, clusterId, step, ...data } } as OperationEvent,
+/** The earlier steps, as far as the rules need them: reading the journal would cost a round trip. */
+const journalAtStart = ({ results }: ChainOrder): OperationJournal => ({
+  ...EMPTY_JOURNAL,
+  steps: results.map(({ step, result }) => ({ name: step, status: 'completed', attempt: 1, result })),
 });
-
-/** What the runbook does in each step, with the accepted plan's entry for it. */
-const stepsOf = ({ operation: { kind, cluster, input, plan }, steps }: ChainOrder, results: ReadonlyMap<string, unknown>): ListedStep[] => {
-  const operation = operationNamed(kind);
-  const listed = cluster === undefined ? [] : readRunbook(operation, givenOf(operation, cluster, input, plan), results).steps;
-  return steps.map((name) => {
-    const [step, planned] = [listed.find((each) => each.planned.name === name), plan.steps.find((each) => each.name === name)];
-    if (step === undefined || planned === undefined) throw new Error(`The runbook of ${kind} has no step ${name}.`);
-    return { ...step, planned };
-  });
-};
 
 /** The first attempt of a step. It retries nothing. */
 class ChainedStep {
@@ -96,19 +89,7 @@ class ChainedStep {
 
   private tools(): StepTools {
     return {
-      ...activityTools(this.context.clusterId, (name, timeout, args, side) =>
-        this.call(name, msToNumber(timeout as Duration), [{ ...this.context, ...side }, ...args]),
-      ),
-      each: async (items, work) => {
-        const siblings = new AbortController();
-        const running = cancelledBy(siblings.signal, () => items.map(work));
-        return Promise.all(running).catch(async (error: unknown) => {
-          siblings.abort(new CancelledFailure('CANCELLED'));
-          await Promise.allSettled(running);
-          throw error;
-        });
-      },
-      patched: () => true,
+      ...toolsInProcess(this.context, (name, timeoutMs, args) => this.call(name, timeoutMs, args), cancelledBy),
       expectHostGone: () => Promise.reject(new Error('A chained step cannot ask whether its own host is gone.')),
     };
   }

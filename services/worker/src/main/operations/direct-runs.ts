@@ -1,16 +1,17 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { once } from 'node:events';
 import { outsideTemporal, toApplicationFailure, type AllActivities } from '@holdfast/activities';
-import { SUCCESSOR_GONE, type EventStore, type OperationEvent, type OperationJournal, type StepProblem } from '@holdfast/domain';
+import type { EventStore, OperationJournal } from '@holdfast/domain';
 import { checkTemporal, type TemporalClient } from '@holdfast/infra/temporal';
-import { PRIMARY_LOST, type FailureDetail, type OperationWorkflowInput, type StepContext } from '@holdfast/workflows/contracts';
+import type { FailureDetail, OperationWorkflowInput, StepContext } from '@holdfast/workflows/contracts';
 import {
-  activityTools, endOf, fencingTokenOf, formerStep, givenOf, interruptedReason, isUndoing, operationNamed, readRunbook, TokenRaises, undoneWith,
-  givenUp, lateStart, reportedFailure, type ListedStep, type StepTools,
+  afterAttempt, afterUndoAttempt, answeredIn, endOf, fencingTokenOf, isJournalled, isUndoStuck, longerPause, RETRIES, skipIn, StepEntries, stopsAtDeadline,
+  takesAnswers, TokenRaises, undoQuestionOf, type AttemptOutcome, type DueUndo, type JournalEntry, type ListedStep, type StepAction, type StepTools,
 } from '@holdfast/workflows/operations';
-import { ApplicationFailure, CancelledFailure, msToNumber, type Duration } from '@temporalio/common';
+import { ApplicationFailure, CancelledFailure } from '@temporalio/common';
 import type { Logger } from 'pino';
 import { changeRunner, readJournal, readOperation } from '../../shared/dispatch-table.js';
+import { runbookOf, toolsInProcess } from './in-process.js';
 import { lookAtRun, type OperationStarter } from './workflow-run.js';
 import { StalledRuns } from './stalled-runs.js';
 import { pause } from '../../shared/repeat.js';
@@ -126,12 +127,8 @@ export class DirectRuns {
 const hasPausedWrites = ({ plan }: OperationWorkflowInput, { steps }: OperationJournal): boolean =>
   plan.steps.some(({ name, writes }) => (writes === 'paused' || (writes === 'none' && plan.expectedWritePauseMs > 0)) && steps.some((step) => step.name === name));
 
-const RETRY_MS_MIN = 250;
-const RETRY_MS_MAX = 15_000;
 /** How often the journal is checked for a cancellation while a step runs. */
 const CANCEL_INTERVAL_MS = 250;
-/** After so many failures in a row an undo counts as stuck. */
-const UNDO_FAILURES_MAX = 3;
 
 export interface DirectRun {
   readonly activities: AllActivities;
@@ -148,10 +145,6 @@ export interface DirectRun {
  */
 export const runDirectly = (input: OperationWorkflowInput, parts: DirectRun): Promise<void> => new Run(input, parts).toEnd();
 
-type Attempt = { readonly result: unknown } | { readonly problem: StepProblem; readonly isFinal: boolean };
-/** The key, which is unique within the operation, the type and the data of a fact about a step. */
-type Entry = readonly [string, OperationEvent['type'], object?];
-
 /** What cancels the calls inside an `each`. A step may catch its failure and go on. */
 const scopes = new AsyncLocalStorage<AbortSignal>();
 
@@ -167,129 +160,112 @@ class Run {
   ) {}
 
   async toEnd(): Promise<void> {
-    const results = new Map<string, unknown>();
-    const steps = stepsOf(this.input, results);
+    const runbook = runbookOf(this.input);
     for (;;) {
       const journal = await this.parts.readJournal();
-      const done = journal.steps.filter(({ status }) => status === 'completed' || status === 'skipped');
-      for (const { name, result } of done) results.set(name, result);
-      const late = lateStart(this.input, journal, Date.now());
-      if (late !== undefined || isUndoing(this.inputAt(journal))) return this.undoAll(steps, journal, late);
-      const next = steps.find(({ planned }) => !results.has(planned.name));
-      const failure = reportedFailure(results);
-      if (next === undefined || failure !== undefined) return this.end(failure?.step ?? steps.at(-1)?.planned.name ?? '', failure, []);
-      await this.doStep(next, journal);
+      const resume = { direction: 'forward', journal, cause: this.input.resume?.cause ?? '' } as const;
+      const action = runbook.next({ ...this.input, resume, journal, nowMs: Date.now(), interruptedAt: journal.steps.at(-1)?.name });
+      if (action.do !== 'step') return this.end(action.at, action.reason, action.do === 'undo' ? await this.undoAll(action.at, action.undos) : []);
+      await this.doStep(action.step, action.commits, journal);
     }
   }
 
   /** Returns when the journal says that the step is completed or skipped, or that the operation is to be undone. */
-  private async doStep({ planned, skippable, givesUp, do: work }: ListedStep, journal: OperationJournal): Promise<void> {
-    const { name, afterPointOfNoReturn, whenOverdue, deadlineMs } = planned;
-    let attempt = (journal.steps.find((step) => step.name === name)?.attempt ?? 0) + 1;
-    const entry = (what: string, type: OperationEvent['type'], data: object): Entry => [`${name}/${attempt}/${what}`, type, data];
-    await this.append(name, ...(afterPointOfNoReturn ? [['point-of-no-return', 'PointOfNoReturnPassed'] as const] : []), entry('started', 'StepStarted', { attempt }));
+  private async doStep(step: ListedStep, commits: boolean, journal: OperationJournal): Promise<void> {
+    const { name, deadlineMs } = step.planned;
+    const entries = new StepEntries(this.contextOf(name), (journal.steps.find((state) => state.name === name)?.attempt ?? 0) + 1);
+    await this.append(name, ...entries.started(commits));
     const begunAt = Date.now();
-    const isOverdue = (): boolean => whenOverdue === 'undo' && Date.now() - begunAt >= deadlineMs;
-    const isCancelled = async (): Promise<boolean> => !afterPointOfNoReturn && isUndoing(this.inputAt(await this.parts.readJournal()));
-    const skippedBy = async (): Promise<string | undefined> => (skippable ? (await this.parts.readJournal()).answers.find(({ verb, step }) => verb === 'skip' && step === name)?.actor : undefined);
+    const isLate = (): boolean => Date.now() - begunAt >= deadlineMs;
+    const isOverdue = (): boolean => stopsAtDeadline(step) && isLate();
     const told = new Set<string>();
     const late = { code: 'deadline-exceeded', message: `The step took longer than its deadline of ${deadlineMs / 1000} s.` };
     let stuck: Promise<void> | undefined;
     // A step that is stuck is listed for people, and may be cancelled for a failover.
-    const mustStop = async (): Promise<boolean> => {
-      const problem = journal.stuck?.problem ?? (whenOverdue === 'ask' && Date.now() - begunAt >= deadlineMs ? late : undefined);
-      if (problem !== undefined) await (stuck ??= this.append(name, entry('stuck', 'OperationStuck', { undoing: false, problem, answers: [] })));
-      return isOverdue() || (await skippedBy()) !== undefined || isCancelled();
+    const reportStuck = async (): Promise<void> => {
+      const problem = journal.stuck?.problem ?? (!stopsAtDeadline(step) && isLate() ? late : undefined);
+      if (problem !== undefined) await (stuck ??= this.append(name, entries.stuck({ problem, answers: [] })));
     };
-    for (let failures = 0; ; failures += 1) {
-      const end = await this.attempt(name, work, mustStop);
+    const answer = async (): Promise<StepAction | undefined> => (takesAnswers(step) ? answeredIn(await this.parts.readJournal(), step) : undefined);
+    const mustStop = (): Promise<boolean> => reportStuck().then(async () => isOverdue() || (await answer()) !== undefined);
+    for (let failures = 1, pauseMs = RETRIES.direct.pauseMsMin; ; failures += 1, pauseMs = longerPause('direct', pauseMs)) {
+      const end = await this.attempt(name, step.do, mustStop);
       await stuck;
-      if ('result' in end || (givesUp && end.isFinal) || (end.problem.code === PRIMARY_LOST && afterPointOfNoReturn && skippable)) {
-        const result = 'result' in end ? end.result : givesUp ? givenUp(end.problem, givesUp) : { notice: end.problem.message };
-        return this.append(name, entry('completed', 'StepCompleted', { durationMs: Date.now() - begunAt, ...(result === undefined ? {} : { result }) }));
+      const action = end.ended === 'done' ? afterAttempt(step, end, late) : afterAttempt(step, isOverdue() ? { ended: 'overdue' } : end, late, await answer());
+      if (action.do !== 'complete') await reportStuck();
+      switch (action.do) {
+        case 'complete':
+          return this.append(name, entries.completed(Date.now() - begunAt, action.result));
+        case 'fail':
+          // For a stuck step, StepFailed alone does not mean that the operation is being undone.
+          return this.append(name, entries.failed(action.problem), ...(stuck === undefined ? [] : [entries.undoStarted()]));
+        case 'skip':
+          return this.append(name, entries.skipped(action.actor));
+        case 'stop':
+          return;
+        case 'retry':
+          if (action.problem !== undefined && isJournalled('direct', failures, { isNews: !told.has(action.problem.code), isStuck: stuck !== undefined })) {
+            told.add(action.problem.code);
+            await this.append(name, ...entries.retried(action.problem));
+          }
+          await pause(pauseMs, this.parts.signal);
       }
-      const mustEnd = await mustStop();
-      const actor = await skippedBy();
-      if (actor !== undefined) return this.append(name, entry('skipped', 'StepSkipped', { actor }));
-      if (mustEnd && !isOverdue()) return;
-      const problem = isOverdue() ? late : end.problem;
-      const failed = entry('failed', 'StepFailed', { attempt, problem });
-      if (problem.code === SUCCESSOR_GONE || (!afterPointOfNoReturn && (end.isFinal || isOverdue()))) {
-        // For a stuck step, StepFailed alone does not mean that the operation is being undone.
-        return this.append(name, failed, ...(stuck === undefined ? [] : [['undo-started', 'UndoStarted'] as const]));
-      }
-      if (stuck === undefined && !told.has(problem.code)) {
-        told.add(problem.code);
-        attempt += 1;
-        await this.append(name, failed, entry('started', 'StepStarted', { attempt }));
-      }
-      await this.pauseAfter(failures);
     }
   }
 
-  private async undoAll(steps: readonly ListedStep[], journal: OperationJournal, reason: Parameters<typeof endOf>[1]): Promise<void> {
-    const last = journal.steps.at(-1)?.name ?? steps[0]?.planned.name ?? '';
-    const hasUndo = steps.some(({ planned, undo }) => undo?.always ?? (undo !== undefined && journal.steps.some(({ name }) => name === planned.name)));
-    if (hasUndo) await this.append(last, ['undo-started', 'UndoStarted']);
+  /** Returns the names of the steps that were undone. */
+  private async undoAll(at: string, undos: readonly DueUndo[]): Promise<string[]> {
+    if (undos.length > 0) await this.append(at, new StepEntries(this.contextOf(at)).undoStarted());
     const undone: string[] = [];
-    for (const { planned, undo } of steps.toReversed()) {
-      const status = journal.steps.find(({ name }) => name === planned.name)?.status;
-      if (undo === undefined || (status === undefined && undo.always !== true)) continue;
-      if (status === 'undone' || (await this.undoStep(planned.name, undo))) undone.push(planned.name);
-    }
-    await this.end(last, reason ?? interruptedReason(this.inputAt(journal), last), undone);
+    for (const due of undos) if (due.isDone || (await this.undoStep(due))) undone.push(due.step);
+    return undone;
   }
 
   /** Returns false when the undo was skipped, which the watcher orders before a failover. */
-  private async undoStep(name: string, undo: NonNullable<ListedStep['undo']>): Promise<boolean> {
-    for (let failures = 0; ; failures += 1) {
-      const end = await this.attempt(name, undo.do, async () => false);
-      if ('result' in end || end.problem.code === PRIMARY_LOST) {
-        await this.append(name, [`${name}/undone`, 'StepUndone', undoneWith(end)]);
+  private async undoStep({ step, undo }: DueUndo): Promise<boolean> {
+    const entries = new StepEntries(this.contextOf(step));
+    let stuck: Promise<void> | undefined;
+    for (let failures = 1, pauseMs = RETRIES.direct.pauseMsMin; ; failures += 1, pauseMs = longerPause('direct', pauseMs)) {
+      const action = afterUndoAttempt(await this.attempt(step, undo.do, async () => false));
+      if (action.do === 'complete') {
+        await this.append(step, entries.undone(action.notice));
         return true;
       }
-      if (undo.skippable === true && (await this.parts.readJournal()).answers.some(({ verb, step }) => verb === 'skip' && step === name)) return false;
-      const stuck = { undoing: true, problem: end.problem, answers: undo.skippable === true ? ['retry', 'skip'] : ['retry'] };
-      if (failures + 1 === UNDO_FAILURES_MAX) await this.append(name, [`${name}/undo/${this.begunAt}/stuck`, 'OperationStuck', stuck]);
-      await this.pauseAfter(failures);
+      if (undo.skippable === true && skipIn(await this.parts.readJournal(), step) !== undefined) return false;
+      if (action.problem !== undefined && isUndoStuck('direct', failures, action.problem)) {
+        await (stuck ??= this.append(step, entries.undoStuck(undoQuestionOf(undo.skippable === true, action.problem), String(this.begunAt))));
+      }
+      await pause(pauseMs, this.parts.signal);
     }
   }
 
   /** One attempt, with a fencing token of its own. Once `mustStop` says so, its activities are cancelled and waited for. */
-  private async attempt(step: string, work: (tools: StepTools) => Promise<unknown>, mustStop: () => Promise<boolean>, raises = 0): Promise<Attempt> {
+  private async attempt(step: string, work: (tools: StepTools) => Promise<unknown>, mustStop: () => Promise<boolean>, raises = 0): Promise<AttemptOutcome> {
     this.attempts += 1;
     const context = { ...this.contextOf(step), fencingToken: fencingTokenOf(this.begunAt, this.highestToken, this.attempts) };
     const scope = new AbortController();
     const cancel = (): void => scope.abort(new CancelledFailure('CANCELLED'));
     const look = (): Promise<unknown> => mustStop().then((must) => must && cancel(), (error: unknown) => this.parts.logger.debug({ err: error }, 'The journal cannot be read.'));
     const looking = setInterval(() => void look(), CANCEL_INTERVAL_MS);
+    const cancelled = (): AbortSignal => scopes.getStore() ?? scope.signal;
+    const cancelledBy = <R>(signal: AbortSignal, calls: () => R): R => scopes.run(AbortSignal.any([cancelled(), signal]), calls);
     try {
       const result = await work({
-        ...activityTools(context.clusterId, (name, timeout, args, side) => this.call(name, msToNumber(timeout as Duration), [{ ...context, ...side }, ...args], scopes.getStore() ?? scope.signal)),
-        each: async (items, each) => {
-          const siblings = new AbortController();
-          const running = scopes.run(AbortSignal.any([scopes.getStore() ?? scope.signal, siblings.signal]), () => items.map(each));
-          return Promise.all(running).catch(async (error: unknown) => {
-            siblings.abort(new CancelledFailure('CANCELLED'));
-            await Promise.allSettled(running);
-            throw error;
-          });
-        },
-        patched: () => true,
+        ...toolsInProcess(context, (name, timeoutMs, args) => this.call(name, timeoutMs, args, cancelled()), cancelledBy),
         expectHostGone: () => Promise.reject(ApplicationFailure.nonRetryable('A Holdfast worker is running on the host that has the machines.', 'host-answers')),
       });
-      return { result };
+      return { ended: 'done', result };
     } catch (error) {
       this.parts.signal.throwIfAborted();
       const { type, message, nonRetryable, details } = toApplicationFailure(error);
       if (type === 'lock-not-held') throw error;
       const { highestToken, ...where } = (details?.[0] ?? {}) as FailureDetail;
       const problem = { code: type ?? 'unexpected-error', message, ...where };
-      if (highestToken === undefined) return { problem, isFinal: nonRetryable === true };
+      if (highestToken === undefined) return { ended: 'failed', problem, mayPass: nonRetryable !== true };
       const refusal = this.raises.refusal(problem, highestToken, raises, Date.now());
-      if (refusal !== undefined) return { problem: refusal, isFinal: true };
+      if (refusal !== undefined) return { ended: 'failed', problem: refusal };
       // This computer's clock is behind Temporal's. A run that was superseded cannot write this, and ends.
-      await this.append(step, [`fencing/${highestToken}`, 'FencingTokenRaised', { above: highestToken }]);
+      await this.append(step, new StepEntries(context).tokenRaised(highestToken));
       this.highestToken = highestToken;
     } finally {
       clearInterval(looking);
@@ -317,38 +293,18 @@ class Run {
     }
   }
 
-  private async pauseAfter(failures: number): Promise<void> {
-    await pause(Math.min(RETRY_MS_MIN * 2 ** failures, RETRY_MS_MAX), this.parts.signal);
-  }
-
   private end(step: string, reason: Parameters<typeof endOf>[1], undone: readonly string[]): Promise<void> {
     const end = endOf(this.input, reason, undone, Math.max(0, Date.now() - Date.parse(this.parts.acceptedAt)));
     end.data.withoutTemporal = true;
     return this.parts.activities.endOperation(this.contextOf(step), end);
   }
 
-  private append(step: string, ...entries: readonly Entry[]): Promise<void> {
-    const { operationId, clusterId } = this.input;
-    return this.parts.activities.appendJournal(this.contextOf(step), entries.map(([key, type, data]) => ({ key, event: { type, data: { operationId, clusterId, step, ...data } } as OperationEvent })));
+  private append(step: string, ...entries: readonly JournalEntry[]): Promise<void> {
+    return this.parts.activities.appendJournal(this.contextOf(step), entries);
   }
 
   private contextOf(step: string): StepContext {
     const { operationId, clusterId, actor, reason, resume } = this.input;
     return { operationId, clusterId, step, actor, epoch: resume?.journal.runner?.epoch ?? 0, ...(reason === undefined ? {} : { reason }) };
   }
-
-  private inputAt(journal: OperationJournal): OperationWorkflowInput {
-    return { ...this.input, resume: { direction: 'forward', journal, cause: this.input.resume?.cause ?? '' } };
-  }
 }
-
-/** The steps of the plan that was agreed to, with what the runbook does in each. */
-const stepsOf = ({ kind, cluster, input, plan }: OperationWorkflowInput, results: ReadonlyMap<string, unknown>): ListedStep[] => {
-  const operation = operationNamed(kind);
-  const listed = cluster === undefined ? [] : readRunbook(operation, givenOf(operation, cluster, input, plan), results).steps;
-  return plan.steps.map((planned) => {
-    const step = listed.find((each) => each.planned.name === planned.name) ?? (cluster && formerStep(planned, cluster, results));
-    if (step === undefined) throw new Error(`The runbook of ${kind} has no step ${planned.name}.`);
-    return { ...step, planned };
-  });
-};
