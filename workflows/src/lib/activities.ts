@@ -7,6 +7,7 @@ import {
 import { FINAL_FAILURES } from '../contracts/activity-context.js';
 import type { AnswerInRun, JournalActivities, StepContext } from '../contracts/index.js';
 import type { StepTools } from './operation.js';
+import { detailOf } from './step-entries.js';
 import { HOST_AWAY } from './step-rules.js';
 import { activityTools, CLUSTER_TIMEOUTS } from './timeouts.js';
 import { pacedTimeout } from './cloud-pace.js';
@@ -152,7 +153,7 @@ export const problemOf = (error: unknown): StepProblem => {
   const cause = causeOf(error);
   if (cause instanceof ApplicationFailure) {
     const code = cause.type != null && CODE_PATTERN.test(cause.type) ? cause.type : 'unexpected-error';
-    return { code, message: cause.message, ...detailOf(cause) };
+    return { code, message: cause.message, ...detailOf(cause.details?.[0]) };
   }
   if (cause instanceof TimeoutFailure) return timeoutProblem(error, cause);
   return { code: 'internal-error', message: cause instanceof Error ? cause.message : String(cause) };
@@ -166,12 +167,6 @@ export const isFinal = (error: unknown): boolean => {
 };
 
 const causeOf = (error: unknown): unknown => (error instanceof ActivityFailure ? (error.cause ?? error) : error);
-
-const detailOf = (failure: ApplicationFailure): Partial<StepProblem> => {
-  const [detail] = failure.details ?? [];
-  if (typeof detail !== 'object' || detail === null) return {};
-  return Object.fromEntries(Object.entries(detail).filter(([name, value]) => ['node', 'command', 'outputTail'].includes(name) && typeof value === 'string'));
-};
 
 const timeoutProblem = (error: unknown, timeout: TimeoutFailure): StepProblem => {
   const activity = error instanceof ActivityFailure ? error.activityType : 'The activity';

@@ -73,3 +73,9 @@ export class StepEntries {
     return { key, event: { type, data: { operationId, clusterId, step, ...data } } as unknown as OperationEvent };
   }
 }
+
+/** The part of a failure's detail that may be journalled. */
+export const detailOf = (detail: unknown): Partial<StepProblem> => {
+  if (typeof detail !== 'object' || detail === null) return {};
+  return Object.fromEntries(Object.entries(detail).filter(([name, value]) => ['node', 'command', 'outputTail'].includes(name) && typeof value === 'string'));
+};

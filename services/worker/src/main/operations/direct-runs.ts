@@ -5,8 +5,9 @@ import type { EventStore, OperationJournal } from '@holdfast/domain';
 import { checkTemporal, type TemporalClient } from '@holdfast/infra/temporal';
 import type { FailureDetail, OperationWorkflowInput, StepContext } from '@holdfast/workflows/contracts';
 import {
-  afterAttempt, afterUndoAttempt, answeredIn, endOf, fencingTokenOf, isJournalled, isUndoStuck, longerPause, RETRIES, skipIn, StepEntries, stopsAtDeadline,
-  takesAnswers, TokenRaises, undoQuestionOf, type AttemptOutcome, type DueUndo, type JournalEntry, type ListedStep, type StepAction, type StepTools,
+  afterAttempt, afterUndoAttempt, answeredIn, detailOf, endOf, fencingTokenOf, isJournalled, isUndoStuck, longerPause, RETRIES, skipIn, StepEntries,
+  stopsAtDeadline, takesAnswers, TokenRaises, undoQuestionOf,
+  type AttemptOutcome, type DueUndo, type JournalEntry, type ListedStep, type StepAction, type StepTools,
 } from '@holdfast/workflows/operations';
 import { ApplicationFailure, CancelledFailure } from '@temporalio/common';
 import type { Logger } from 'pino';
@@ -260,7 +261,7 @@ class Run {
       const { type, message, nonRetryable, details } = toApplicationFailure(error);
       if (type === 'lock-not-held') throw error;
       const { highestToken, ...where } = (details?.[0] ?? {}) as FailureDetail;
-      const problem = { code: type ?? 'unexpected-error', message, ...where };
+      const problem = { code: type ?? 'unexpected-error', message, ...detailOf(where) };
       if (highestToken === undefined) return { ended: 'failed', problem, mayPass: nonRetryable !== true };
       const refusal = this.raises.refusal(problem, highestToken, raises, Date.now());
       if (refusal !== undefined) return { ended: 'failed', problem: refusal };
