@@ -13,7 +13,7 @@ export const GATE = {
   core: [
     ...['check', 'unit', 'unit/tooling', 'simulation', 'model/leases'],
     ...of('workflow', 'chain', 'histories', 'history-limit', 'host-away', 'late-start', 'lost-primary', 'operator-answers', 'rolling-change'),
-    ...of('workflow', 'run-operation', 'runbooks.flags', 'toy-operations', 'undoing', 'web-ui', 'without-temporal'),
+    ...of('workflow', 'run-operation', 'runbooks.flags', 'runners', 'toy-operations', 'undoing', 'web-ui', 'without-temporal'),
     ...of('contract', 'activities', 'dispatcher', 'watcher', 'takeover', 'temporal-access', 'alerts', 'notifications', 'windows', 'backup-keeper'),
     ...of('contract', 'event-store', 'event-store-postgres', 'event-store-kurrentdb', 'projections', 'secrets', 'audit'),
   ],
