@@ -107,13 +107,10 @@ function describeRecording(): void {
     return started;
   });
 
-  // The first history of each is older than the shorter chains.
   const shards = requestFor('deploy-cluster', peersShape('clickhouse', 3, 'sharded'));
-  for (const age of ['', ' shortened']) {
-    record(`deploy-cluster of sharded peers${age}`, () => harness.start(shards));
-    for (const step of ['form-cluster', 'verify']) {
-      record(`deploy-cluster of sharded peers ${step} retried${age}`, () => harness.start(shards, { behaviour: faltering(nthOf(step, 1)) }));
-    }
+  record('deploy-cluster of sharded peers shortened', () => harness.start(shards));
+  for (const step of ['form-cluster', 'verify']) {
+    record(`deploy-cluster of sharded peers ${step} retried shortened`, () => harness.start(shards, { behaviour: faltering(nthOf(step, 1)) }));
   }
 
   // The ways in which a workflow takes over from a chain.

@@ -18,7 +18,6 @@ export interface StepWatch {
   readonly summary: string;
   /** Called after each failed round of attempts. Throwing prevents further rounds. */
   readonly roundFailed: (problem: StepProblem) => Promise<void>;
-  readonly patched: (change: string) => boolean;
   /** See HistoryLimit. */
   readonly history: { callsRunning: number; readonly isNear: boolean; leave(): Promise<void> };
   /** Absent: any worker will do. */
@@ -35,7 +34,7 @@ export const toolsFor = (context: StepContext, watch: StepWatch): StepTools => {
         name in CLUSTER_TIMEOUTS || name === 'retainBackups' ? anywhere : watch)),
     expectHostGone: () => expectNobodyAt(watch, context),
     each: inParallel,
-    patched: watch.patched,
+    patched,
   };
 };
 

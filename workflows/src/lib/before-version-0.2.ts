@@ -43,6 +43,3 @@ export const formerStep = (planned: PlannedStep, cluster: ClusterShape, results:
   if (planned.name !== 'wait-for-log' || candidate === undefined) return undefined;
   return { planned, skippable: false, do: ({ engine }) => engine.waitForLogPosition(candidate.id, (results.get('fence-primary') as { logPosition: string }).logPosition) };
 };
-
-/** Changes of runbooks that came with version 0.2: its operations have them without a patch of their own in their history. */
-export const CHANGES_OF_VERSION: readonly string[] = ['endpoint-installed-with-nodes'];

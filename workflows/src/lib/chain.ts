@@ -5,6 +5,7 @@ import {
   CancellationScope,
   CancelledFailure,
   condition,
+  deprecatePatch,
   patched,
   proxyActivities,
   proxyLocalActivities,
@@ -99,8 +100,9 @@ export class Chain implements ChainOfRun {
     const [first] = steps as [PlannedStep];
     run.notices.stepStarted(first, 1);
     const journalling = run.append(first.name, ...run.entriesOf(first.name).started(commits));
+    if (run.isUnplaced) deprecatePatch('chains-placed-early');
     // Finding the host only reads, so it need not wait for the journal.
-    await (run.isUnplaced && patched('chains-placed-early') ? Promise.all([journalling, run.place()]) : journalling);
+    await (run.isUnplaced ? Promise.all([journalling, run.place()]) : journalling);
     const { context, taskQueue } = await run.reserveAttempts(first.name, steps.length);
     const { kind, cluster, input, plan } = run.input;
     const order = { operation: { kind, input, plan, ...(cluster && { cluster }) }, steps: steps.map(({ name }) => name) };
@@ -110,7 +112,8 @@ export class Chain implements ChainOfRun {
     if (this.end !== undefined && 'done' in this.end) {
       this.done = this.end.done;
       this.begun = this.done.length + (this.end.begun === undefined ? 0 : 1);
-      this.isJournalled = this.end.isJournalled === true && patched('journalled-chains-taken-whole');
+      this.isJournalled = this.end.isJournalled === true;
+      if (this.isJournalled) deprecatePatch('journalled-chains-taken-whole');
       return;
     }
     const journalled = (await this.closeInJournal(context)).steps.filter(({ name }) => order.steps.includes(name));
@@ -132,11 +135,12 @@ export class Chain implements ChainOfRun {
 
   /** The work of the next step that the chain has begun: its first attempt is the chain's. */
   follow(listed: ListedStep): StepWork {
+    deprecatePatch('chained-starts-not-repeated');
     const index = this.reached;
     return {
       planned: listed.planned,
       skippable: listed.skippable,
-      ...(patched('chained-starts-not-repeated') && { begunByChain: index + 1 === this.begun ? 'last' : 'earlier' }),
+      begunByChain: index + 1 === this.begun ? 'last' : 'earlier',
       chainedMs: () => (this.end !== undefined && 'done' in this.end ? this.end.done[index]?.durationMs : undefined),
       do: async (tools, roundFailed) => {
         if (this.reached > index) return listed.do(tools);

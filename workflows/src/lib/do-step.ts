@@ -1,5 +1,5 @@
 import type { PlannedStep, StepProblem } from '@holdfast/domain';
-import { patched } from '@temporalio/workflow';
+import { deprecatePatch, patched } from '@temporalio/workflow';
 import type { OpenQuestion, Progress, StepProgress, StopReason } from '../contracts/continuation.js';
 import type { StepWork } from './step-work.js';
 import { now, spokenDuration } from './journal.js';
@@ -158,12 +158,13 @@ class StepRun {
     this.asked = question;
     operation.answers.ask(step.name, answers, isAway ? () => operation.whyHostIsThere() : undefined);
     operation.notices.stuck(step.name, false, problem, answers);
-    if (isAway && !this.awaitsHost && patched('host-awaited')) void this.withdrawWhenHostAnswers();
+    if (isAway && !this.awaitsHost) void this.withdrawWhenHostAnswers();
   }
 
   /** Withdraws the option to abort once the host picks up calls again, so that the step is not left half done. */
   private async withdrawWhenHostAnswers(): Promise<void> {
     const { operation, step } = this;
+    deprecatePatch('host-awaited');
     this.awaitsHost = true;
     await operation.untilHostAnswers();
     this.awaitsHost = false;

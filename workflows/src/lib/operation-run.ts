@@ -1,13 +1,13 @@
 import { EMPTY_JOURNAL, type OperationEvent, type OperationJournal, type StepProblem } from '@holdfast/domain';
 import {
-  ActivityFailure, allHandlersFinished, ApplicationFailure, CancellationScope, isCancellation, log, patched, proxyActivities, sleep, TemporalFailure,
-  workflowInfo,
+  ActivityFailure, allHandlersFinished, ApplicationFailure, CancellationScope, deprecatePatch, isCancellation, log, patched, proxyActivities, sleep,
+  TemporalFailure, workflowInfo,
 } from '@temporalio/workflow';
 import type { JournalActivities, OperationWorkflowInput, OperatorAnswer, StepContext } from '../contracts/index.js';
 import type { FailureDetail } from '../contracts/activity-context.js';
 import type { AttemptTimes, Continuation, Progress } from '../contracts/continuation.js';
 import { answerKey, taskQueueOf } from '../contracts/operation-workflow.js';
-import { CHANGES_OF_VERSION, clusterOf } from './before-version-0.2.js';
+import { clusterOf } from './before-version-0.2.js';
 import { contextFor, isUnheard, problemOf, toolsFor, type StepWatch } from './activities.js';
 import type { ChainOfRun } from './step-work.js';
 import { HistoryLimit } from './history-limit.js';
@@ -142,7 +142,8 @@ export class OperationRun {
         unheard += 1;
         continue;
       }
-      if (end.ended !== 'failed' || end.highestToken === undefined || !patched('fencing-token-raised')) return end;
+      if (end.ended !== 'failed' || end.highestToken === undefined) return end;
+      deprecatePatch('fencing-token-raised');
       const refusal = this.raises.refusal(end.problem, end.highestToken, raises, now());
       if (refusal !== undefined && patched('fencing-token-checked')) return { ended: 'failed', problem: refusal };
       raises += 1;
@@ -161,8 +162,9 @@ export class OperationRun {
     const context = { ...this.contextOf(step), ...this.fencing() };
     const roundFailed = (problem: StepProblem): Promise<void> => watch.roundFailed(this.withNames(problem));
     const toolsOn = (queue: Pick<StepWatch, 'taskQueue'>): StepTools => {
-      const hasChange = (change: string): boolean => (this.isNew && CHANGES_OF_VERSION.includes(change)) || patched(change);
-      const tools = toolsFor(context, { ...watch, ...queue, roundFailed, history: this.history, patched: hasChange });
+      // Deployments before version 0.2 have this marker in their history.
+      if (!this.isNew && this.input.kind === 'deploy-cluster' && step === 'install-engine') deprecatePatch('endpoint-installed-with-nodes');
+      const tools = toolsFor(context, { ...watch, ...queue, roundFailed, history: this.history });
       const expectHostGone = async (): Promise<void> => {
         await tools.expectHostGone();
         const why = await this.whyHostIsThere(GONE_MS_MIN);
@@ -224,8 +226,7 @@ export class OperationRun {
 
   /** Returns evidence that the machines' computer is up although it takes no calls (its worker may be busy). Returns undefined after `silentMsMin` without a watch. */
   async whyHostIsThere(silentMsMin = AWAY_MS_MIN): Promise<string | undefined> {
-    // Operations of earlier versions asked Temporal only.
-    if (!patched('host-watches')) return undefined;
+    deprecatePatch('host-watches');
     const { msAgo } = await this.journal.lastWatched(this.contextOf(this.currentStep));
     return msAgo === undefined || msAgo >= silentMsMin ? undefined : `The cluster's host is still up: its worker watched the cluster ${Math.round(msAgo / 1000)} s ago.`;
   }

@@ -85,9 +85,8 @@ export const makeNodes = (
     nodes,
     deadline: '20m',
     ...unlessQuick,
-    do: ({ engine, endpoint: { installEndpoint }, each, patched }) =>
-      // Operations of earlier versions install the endpoint's program when they open it.
-      each([...(endpoint && patched('endpoint-installed-with-nodes') ? [undefined] : []), ...nodes], (node) => (node === undefined ? installEndpoint() : engine.installEngine(node.id))),
+    do: ({ engine, endpoint: { installEndpoint }, each }) =>
+      each([...(endpoint ? [undefined] : []), ...nodes], (node) => (node === undefined ? installEndpoint() : engine.installEngine(node.id))),
     noUndo: GOES_WITH_THE_MACHINE,
   });
   // Servers that place the data are restored once their cluster has formed.
