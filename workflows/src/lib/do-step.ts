@@ -95,7 +95,8 @@ class StepRun {
   private actionAfter(end: AttemptEnd<unknown>): StepAction {
     const { cancelledBy } = this.operation.answers;
     const givesUp = end.ended === 'failed' && this.listed.givesUp !== undefined && patched('steps-give-up') ? this.listed.givesUp : undefined;
-    return afterAttempt({ ...this.listed, givesUp }, end, this.overdueProblem(), cancelledBy && afterAnswer(this.step.name, { ...cancelledBy, verb: 'cancel' }));
+    const cancelled = cancelledBy && afterAnswer(this.step.name, { ...cancelledBy, verb: 'cancel' });
+    return afterAttempt({ ...this.listed, givesUp }, end, this.overdueProblem(), cancelled);
   }
 
   /** Waits for an answer or the end of the pause. A skip is journalled before this returns. */

@@ -43,7 +43,9 @@ export class TokenRaises {
 const START_GRACE_MS = 60_000;
 
 /** Returns the failure of a scheduled operation that has begun no step in its maintenance window. */
-export const lateStart = ({ windowEndsAt, plan }: Pick<OperationWorkflowInput, 'windowEndsAt' | 'plan'>, journal: OperationJournal, nowMs: number): StopReason | undefined => {
+export const lateStart = (
+  { windowEndsAt, plan }: Pick<OperationWorkflowInput, 'windowEndsAt' | 'plan'>, journal: OperationJournal, nowMs: number,
+): StopReason | undefined => {
   if (windowEndsAt === undefined || journal.steps.length > 0 || nowMs < Date.parse(windowEndsAt) + START_GRACE_MS) return undefined;
   const message =
     `The maintenance window closed at ${windowEndsAt}, before the operation could begin. Nothing was changed. ` +
