@@ -179,6 +179,9 @@ export interface Machine {
   readonly firewall?: Firewall;
 }
 
+/** For messages. An argument that is a whole program is shown by its first comment. */
+export const commandLineOf = (argv: readonly string[]): string => argv.map((word) => word.replace(/^#!.*?\n# ([^\n]*).*/s, '[$1]')).join(' ');
+
 /** A command exited with a non-zero code or was killed. `argv` never contains secrets, so it is safe to show. */
 export class CommandFailed extends Error {
   override readonly name = 'CommandFailed';
@@ -189,7 +192,7 @@ export class CommandFailed extends Error {
     /** The last lines of what it printed. */
     readonly outputTail: string,
   ) {
-    super(`On ${machineId}: ${argv.join(' ')} ended with ${exitCode}. ${outputTail}`.trim());
+    super(`On ${machineId}: ${commandLineOf(argv)} ended with ${exitCode}. ${outputTail}`.trim());
   }
 }
 

@@ -79,3 +79,8 @@ describe('errors of the ports say what happened, as a sentence', () => {
 });
 
 it('each project has a stream of its own for its audit', () => expect(auditStream('shop')).toBe('audit-shop'));
+
+it('shows a failed program by its first comment, so that its text is not taken for the cause', () => {
+  const program = '#!/bin/sh\n# sh copy.sh FILE\n# Fails with: No space left on device\ncp "$1" .\n';
+  expect(new CommandFailed('m', ['sh', '-c', program, 'sh', 'a'], 1, 'Denied.').message).toBe('On m: sh -c [sh copy.sh FILE] sh a ended with 1. Denied.');
+});

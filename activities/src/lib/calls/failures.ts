@@ -2,6 +2,7 @@ import {
   CloudRefused,
   CloudUnavailable,
   CommandFailed,
+  commandLineOf,
   ControlPlaneSuperseded,
   DuplicateFact,
   EventStoreUnavailable,
@@ -126,7 +127,7 @@ const isEngineError = (error: unknown): error is EngineError => error instanceof
 
 const detailOf = (error: unknown): FailureDetail => {
   if (error instanceof CommandFailed) {
-    return { node: error.machineId, command: presentable(error.argv.join(' ')), ...tail(error.outputTail) };
+    return { node: error.machineId, command: presentable(commandLineOf(error.argv)), ...tail(error.outputTail) };
   }
   return isEngineError(error) ? { node: error.nodeName, ...tail(error.logTail.join('\n')) } : {};
 };

@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto';
 import { StringDecoder } from 'node:string_decoder';
-import { CommandFailed, MachineUnreachable, type Command, type CommandResult, type PackageRecipe } from '@holdfast/domain';
+import { CommandFailed, commandLineOf, MachineUnreachable, type Command, type CommandResult, type PackageRecipe } from '@holdfast/domain';
 import { ACCOUNT, BASE_ENVIRONMENT, DATA_DIRECTORY, OutputTail, TransportFailed, type Transport } from './transport.js';
 import { STALE_TOKEN_WORDS, TOKEN_PATH, tokenRefusal } from './fencing.js';
 import { OWN_CODE_LINE, preparation, RUNNER_EXIT_CODES, RUNNER_PATH } from './machine-scripts.js';
@@ -62,7 +62,7 @@ export class MachineRunner {
     const errors = new OutputTail(ERRORS_BYTES_MAX);
     const code = await this.follow(job, errors);
     if (job.fencingToken !== undefined && (code === RUNNER_EXIT_CODES.notStarted || code === KILLED)) await this.requireNewest(job.fencingToken);
-    if (code === RUNNER_EXIT_CODES.unheard && !errors.text().includes(OWN_CODE_LINE)) throw new MachineUnreachable(`The connection to machine ${this.machineId} was lost while running ${job.argv[0]}, which was killed.`, { command: job.argv.join(' ') });
+    if (code === RUNNER_EXIT_CODES.unheard && !errors.text().includes(OWN_CODE_LINE)) throw new MachineUnreachable(`The connection to machine ${this.machineId} was lost while running ${job.argv[0]}, which was killed.`, { command: commandLineOf(job.argv) });
     const [, why] = code === RUNNER_EXIT_CODES.notStarted ? (/^holdfast-runner: (.*)$/m.exec(errors.text()) ?? []) : [];
     if (why !== undefined) throw new MachineUnreachable(`Machine ${this.machineId} cannot run commands: ${why}. ${errors.text().split('\n')[0] ?? ''}`);
     return code;
@@ -115,7 +115,7 @@ export class MachineRunner {
       }
     };
     try {
-      const command = job.argv.join(' ');
+      const command = commandLineOf(job.argv);
       const code =
         'isShort' in job
           ? await this.reach(command, () => this.short.run(shortCommand(job, onOutput), over.signal), job.fencingToken)
