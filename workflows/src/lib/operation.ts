@@ -11,7 +11,7 @@ import type { EngineActivities, GroupActivities, MigrationActivities, ShardActiv
  * by the workflow, to run it. Its route, permission, command and tests are derived from it.
  */
 export interface Operation<F extends Fields = Fields, I extends object = object> {
-  /** Lower-case words with hyphens: the name of the file, of the workflow type, and of its section in `docs/reference/operations`. */
+  /** Lower-case words with hyphens: the name of the file and of the workflow type. */
   readonly name: string;
   /** One sentence, for the API's description and the command line's help. */
   readonly summary: string;

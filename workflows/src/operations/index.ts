@@ -87,7 +87,7 @@ export { retireCredentials } from './security/retire-credentials.js';
 export { cancelMigration, disableCdc, removeNode };
 export * from './comparison/index.js';
 
-/** Every operation. A new one is a file in this folder, a line here, and a section in `docs/reference/operations`. */
+/** Every operation. A new one is a file in its subject's folder, a line here, and a command in a guide. */
 export const OPERATIONS: readonly Operation[] = [
   ...[deployCluster, addNode, promoteNode, removeNode, drainNode, undrainNode, rebootNode, inspectNode, endInspection, resyncCluster],
   ...[enablePool, disablePool],
