@@ -3,6 +3,7 @@ import { ANSWER_UPDATE, operationStart, workflowIdOf, type OperationWorkflowInpu
 import { Logger } from '@nestjs/common';
 import { isGrpcServiceError, ServiceError, WorkflowNotFoundError, WorkflowUpdateFailedError, WorkflowUpdateRPCTimeoutOrCancelledError, type Client } from '@temporalio/client';
 import { ApplicationFailure } from '@temporalio/common';
+import pLimit from 'p-limit';
 
 /** A payload as Temporal's remote codecs exchange it: protobuf JSON, bytes in base64. */
 export interface PayloadJson {
@@ -130,8 +131,7 @@ const PAUSE_MS = 1_000;
  */
 export class OperationStarter {
   private readonly log = new Logger('OperationStarter');
-  private waiting: OperationWorkflowInput[] = [];
-  private running = 0;
+  private readonly limit = pLimit(CONCURRENT_MAX);
   private pausedUntil = 0;
 
   constructor(
@@ -141,27 +141,15 @@ export class OperationStarter {
 
   /** Returns at once. */
   offer(input: OperationWorkflowInput): void {
-    if (this.waiting.length >= WAITING_MAX || this.now() < this.pausedUntil) return;
-    this.waiting.push(input);
-    setImmediate(() => this.startNext());
-  }
-
-  private startNext(): void {
-    if (this.running >= CONCURRENT_MAX) return;
-    const input = this.waiting.shift();
-    if (input === undefined) return;
-    this.running += 1;
-    this.start(input)
-      .catch((error: unknown) => this.pause(error, input))
-      .finally(() => {
-        this.running -= 1;
-        this.startNext();
-      });
+    setImmediate(() => {
+      if (this.limit.pendingCount >= WAITING_MAX || this.now() < this.pausedUntil) return;
+      void this.limit(() => this.start(input).catch((error: unknown) => this.pause(error, input)));
+    });
   }
 
   private pause(error: unknown, { operationId }: OperationWorkflowInput): void {
     this.pausedUntil = this.now() + PAUSE_MS;
-    this.waiting = [];
+    this.limit.clearQueue();
     this.log.warn({ err: error, operationId }, 'The workflow was not started directly; the dispatcher will start it.');
   }
 }
