@@ -4,6 +4,7 @@ import {
   backupKeyReference,
   backupSecretPrefix,
   currentRepository,
+  DAY_MS,
   decideRepository,
   eraOf,
   findBackup,
@@ -53,8 +54,6 @@ import { takeWithVersion } from './lib/nodes/running-version.js';
 import { checkExtensions } from './lib/backups/extensions.js';
 import { ConditionNotMet, Refused } from './lib/calls/failures.js';
 import { admitPeerClients } from './lib/peers/peer-clients.js';
-
-const DAY_MS = 24 * 60 * 60_000;
 
 /** Takes, verifies, restores and deletes backups. */
 export class BackupActivitiesOnRepositories implements Omit<BackupActivities, keyof BackupInspectionActivities | keyof InheritanceActivities |

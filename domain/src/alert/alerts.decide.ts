@@ -3,6 +3,7 @@ import { isCloudProvider } from '../catalogue/providers.js';
 import { ADDITION, FAILOVER, type ExistingCluster } from '../cluster/cluster.state.js';
 import { holderOf } from '../cluster/endpoint-roles.js';
 import { maintenanceOf } from '../cluster/settings.decide.js';
+import { DAY_MS } from '../grammar/quantities.js';
 import { faultsOf, healthOfCluster } from '../health/cluster-health.js';
 import { lostEndpoint } from '../health/endpoint-health.js';
 import { primaryWithoutLeases } from '../health/endpoint-loss.js';
@@ -71,7 +72,6 @@ interface AlertFinding extends AlertDescription {
   readonly isUnmeasured?: boolean;
 }
 
-const DAY_MS = 86_400_000;
 /** A failed operation that nobody repeats or acknowledges is forgotten after this time. */
 export const SIGNAL_MS_MAX = DAY_MS;
 /** An alert on a value ends only below this share of its limit. */

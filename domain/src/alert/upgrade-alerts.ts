@@ -1,4 +1,5 @@
 import type { ExistingCluster } from '../cluster/cluster.state.js';
+import { DAY_MS } from '../grammar/quantities.js';
 import { nextUpgradeStep } from '../upgrade/next-step.js';
 import { ruleIn, type AlertSettings } from './alert-settings.js';
 import type { AlertDescription } from './alerts.state.js';
@@ -9,8 +10,6 @@ interface Subject {
   readonly isUpgradeStalled?: boolean;
   readonly now: Date;
 }
-
-const DAY_MS = 86_400_000;
 
 /** A live upgrade that does not replicate, or that nobody has finished. */
 export const upgradeTroublesOf = ({ cluster, settings, isUpgradeStalled, now }: Subject): (AlertDescription & { readonly cause: string })[] => {

@@ -4,6 +4,7 @@ import { traitsOfProvider } from '../catalogue/providers.js';
 import { topologyOf } from '../cluster/topology.js';
 import type { ClusterShape } from '../cluster/cluster.shape.js';
 import type { ExistingCluster } from '../cluster/cluster.state.js';
+import { DAY_MS, HOUR_MS } from '../grammar/quantities.js';
 import { isObjectName } from './object-name.js';
 import type { DeployClusterInput } from '../cluster/deployment.rules.js';
 import { localeChoiceOf } from '../cluster/locale.js';
@@ -15,9 +16,6 @@ import {
   chainOf, currentRepository, findBackup, isStale, loginTraitsOf, MANIFEST, repositoryOf, retires, timeOf, trustedBackups, type Backup, type BackupEvent,
   type BackupInspection, type BackupReading, type BackupSchedule, type ClusterBackups, type Proof, type Repository,
 } from './backups.state.js';
-
-const HOUR_MS = 3_600_000;
-const DAY_MS = 24 * HOUR_MS;
 
 /** Retention of scheduled backups by support level: days for remote backups, a count for local ones (snapshots). */
 export const RETENTION = { 1: { days: 7, snapshots: 0 }, 2: { days: 14, snapshots: 2 }, 3: { days: 30, snapshots: 4 } } as const;

@@ -1,3 +1,5 @@
+import { GIB } from '../grammar/quantities.js';
+
 /** What the core may ask about a provider. Nothing is optional, so a new provider must answer each. */
 export interface ProviderTraits {
   /** The servers run beside Holdfast: they see its files, and report its computer's processors and memory. */
@@ -71,8 +73,6 @@ export interface CataloguePlan {
   readonly memoryBytes: number;
   readonly diskBytes: number;
 }
-
-const GIB = 1024 ** 3;
 
 /** Hours in a month for prices, as the product's documents reckon ("based on 730 hours"). */
 export const HOURS_PER_MONTH = 730;

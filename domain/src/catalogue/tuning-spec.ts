@@ -1,3 +1,4 @@
+import { MIB } from '../grammar/quantities.js';
 import type { Topology } from './topology-name.js';
 
 /** What a machine has for a database, as measured on it. */
@@ -44,8 +45,6 @@ export interface TuningSpec {
   /** Returns why a machine with this much memory cannot run with these values. Absent if only the server can tell. */
   whyTooLarge?(values: Values, memoryBytes: number): string | undefined;
 }
-
-const MIB = 1024 ** 2;
 
 /** The part of a machine's memory that a server is tuned for. The rest is for the system, the proxy, the pool and backup programs. */
 export const memoryForServer = (memoryBytes: number): number => Math.floor(memoryBytes - Math.min(memoryBytes / 4, 256 * MIB + memoryBytes / 50));

@@ -1,11 +1,10 @@
 import { DEFAULT_PLAN, findPlan, type CataloguePlan } from '../catalogue/providers.js';
-import { readSize } from '../grammar/quantities.js';
+import { GIB, readSize } from '../grammar/quantities.js';
 import type { Fault } from '../kernel/decision.js';
 import type { Charge, CloudChoice, CloudMachine } from './cloud-machine.js';
 import { priceTimes, showMoney } from './money.js';
 import type { CloudSize, Dated, Price, RegionOffer } from './offer.js';
 
-const GIB = 1024 ** 3;
 const SMALLEST = findPlan(DEFAULT_PLAN) as CataloguePlan;
 const DISK_GIB_MAX = 16_384;
 const SUGGESTIONS_MAX = 5;

@@ -112,7 +112,7 @@ const requested = (data: Extract<ClusterLifeEvent, { type: 'ClusterRequested' }>
   return { ...rest, id: clusterId, status: 'deploying', ...SETTINGS, nodes: [], nodesEverReserved: nodesBefore, operations: {} };
 };
 
-const isBoundary = (event: ClusterEvent): event is OperationBoundaryEvent => event.type === 'OperationAccepted' || event.type in OUTCOMES;
+const isBoundary = (event: ClusterEvent): event is OperationBoundaryEvent => event.type === 'OperationAccepted' || event.type in OPERATION_OUTCOMES;
 const isMigrationEvent = (event: ClusterEvent): event is MigrationEvent => event.type.startsWith('Migration');
 const isNodeEvent = (event: ClusterEvent): event is ClusterNodeEvent =>
   'nodeId' in event.data || event.type.startsWith('Endpoint') || ['SlotsSpread', 'MachineAddressChanged'].includes(event.type);
@@ -190,7 +190,7 @@ const evolveLife = (cluster: ExistingCluster, event: Told<ClusterLifeEvent>): Ex
 const maintenanceWithout = ({ id, nodes, maintenance = {} }: ExistingCluster, subjectId: string): Record<string, Maintenance> =>
   Object.fromEntries(Object.entries(maintenance).filter(([subject]) => subject !== subjectId && (subject === id || nodes.some((node) => node.id === subject))));
 
-const OUTCOMES = {
+export const OPERATION_OUTCOMES = {
   OperationSucceeded: 'succeeded',
   OperationFailed: 'failed',
   OperationCancelled: 'cancelled',
@@ -227,7 +227,7 @@ const evolveBoundary = (cluster: ExistingCluster, event: OperationBoundaryEvent)
   }
   const { operationId } = event.data;
   const ended = cluster.operations[operationId];
-  const after = ended === undefined ? cluster : { ...cluster, operations: { ...cluster.operations, [operationId]: { ...ended, outcome: OUTCOMES[event.type] } } };
+  const after = ended === undefined ? cluster : { ...cluster, operations: { ...cluster.operations, [operationId]: { ...ended, outcome: OPERATION_OUTCOMES[event.type] } } };
   // Only the operation that holds the lock releases it.
   if (cluster.busyWith?.operationId !== operationId) return after;
   const { busyWith: _, ...free } = after;

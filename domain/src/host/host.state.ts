@@ -1,3 +1,4 @@
+import { GIB } from '../grammar/quantities.js';
 import type { StateFold } from '../ports/event-store.js';
 import type { HostPlace } from './host-place.js';
 
@@ -228,7 +229,6 @@ export const SHARED_ACCOUNT = {
   remedy: 'Give Holdfast its own account: see docs/how-to/add-servers.md.',
 } as const;
 
-const GIB = 1024 ** 3;
 /** The smallest plan's disk is 10 GiB; a system and an engine's packages take about half of what is left below it. */
 export const HOST_DISK_FREE_BYTES_MIN = 5 * GIB;
 

@@ -2,9 +2,9 @@
 import type { CloudMachine } from '../cloud/cloud-machine.js';
 import type { Dated, RegionOffer } from '../cloud/offer.js';
 import { chooseMachine, type SizeChoice, type SizeWish } from '../cloud/size-choice.js';
+import { GIB } from '../grammar/quantities.js';
 import { hasSeparateDisk } from './resize.rules.js';
 
-const GIB = 1024 ** 3;
 /** Large steps, since a cloud may allow only a few a day. */
 const GROWTH_RATIO = 1.5;
 

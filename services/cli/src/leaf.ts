@@ -2,7 +2,7 @@ import { cleanName } from '@holdfast/domain/grammar';
 import { Option, type Command } from 'commander';
 import { CliContext, LOCAL_COMMANDS, type CommonOptions, type Streams } from './context.js';
 import { commonOptions } from './grammar/common-options.js';
-import { CliFailure, EXIT, type ExitCode } from './problem.js';
+import { EXIT, malformed, type ExitCode } from './problem.js';
 
 /** A command such as `holdfast clusters list`. */
 export interface Leaf<Options> {
@@ -43,15 +43,10 @@ export const addLeaf = <Options>(parent: Command, running: Running, leaf: Leaf<O
     const options = { ...own, ...running.leading, ...Object.fromEntries(typed), ...(running.project !== undefined && { project: running.project }) };
     running.context = options.context;
     const isLocal = LOCAL_COMMANDS.includes(parent.parent === null ? command.name() : parent.name());
-    if (isLocal && options.context !== undefined) throw onlyLocal();
+    if (isLocal && options.context !== undefined) throw malformed('This command acts on this computer only: leave out --context, or run it on the server.');
     const given = command.processedArgs.flat().filter((value) => value !== undefined).map(String);
     running.exitCode = (await leaf.run(new CliContext(running.streams, { ...options, isLocal }), given, options)) ?? EXIT.ok;
   });
-};
-
-const onlyLocal = (): CliFailure => {
-  const detail = 'This command acts on this computer only: leave out --context, or run it on the server.';
-  return new CliFailure(EXIT.refused, { title: 'The command is malformed', code: 'malformed-command', detail });
 };
 
 /** Lets an option's choices be written in any case. */

@@ -32,3 +32,5 @@ export class CliFailure extends Error {
     super(problem.detail ?? problem.title);
   }
 }
+
+export const malformed = (detail: string): CliFailure => new CliFailure(EXIT.refused, { title: 'The command is malformed', code: 'malformed-command', detail });

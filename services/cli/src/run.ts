@@ -7,7 +7,7 @@ import { commonOptions, splitLeadingOptions } from './grammar/common-options.js'
 import { addOverview, arrangeHelp, isInOverview } from './grammar/help-sections.js';
 import { addLeaf, type Leaf, type Running } from './leaf.js';
 import { escapeLine, escapeLines, toSafeJson } from './output/format.js';
-import { CliFailure, EXIT, type ExitCode, type Problem } from './problem.js';
+import { CliFailure, EXIT, malformed, type ExitCode, type Problem } from './problem.js';
 import { refuseUnavailable } from './system/availability.js';
 import { commandName } from './system/command-name.js';
 
@@ -73,8 +73,7 @@ const withoutAlias = (argv: readonly string[]): string[] => {
 /** Help and version are not failures; everything else that commander throws is a malformed command. */
 const fromCommander = (error: CommanderError, complaints: readonly string[]): CliFailure | undefined => {
   if (error.exitCode === 0) return undefined;
-  const detail = complaints.join('').replace(/^error: /, '').trim();
-  return new CliFailure(EXIT.refused, { title: 'The command is malformed', code: 'malformed-command', detail });
+  return malformed(complaints.join('').replace(/^error: /, '').trim());
 };
 
 /** `verb`: the second word of the command line. */

@@ -1,5 +1,5 @@
 import type { Pool, PoolClient } from 'pg';
-import { EventStoreUnavailable, type EventStore, type Position, type RecordedFact } from '@holdfast/domain';
+import { EventStoreUnavailable, messageOf, type EventStore, type Position, type RecordedFact } from '@holdfast/domain';
 import { DatabaseTooNew } from '@holdfast/infra/migrations';
 import { HOST_UNREACHABLE_CODES } from '@holdfast/infra/networks';
 import { LIVE_SCHEMA, READ_MODELS_VERSION, type ReadModelName } from '@holdfast/infra/read-models';
@@ -142,7 +142,7 @@ class CannotApply extends Error {
     cause: unknown,
   ) {
     const [first] = facts;
-    super(`${first?.type} at ${first?.position} could not be applied: ${cause instanceof Error ? cause.message : String(cause)}`, { cause });
+    super(`${first?.type} at ${first?.position} could not be applied: ${messageOf(cause)}`, { cause });
   }
 }
 

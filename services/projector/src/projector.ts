@@ -1,5 +1,5 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import { POSITION_START, PositionLost, type EventStore, type Position } from '@holdfast/domain';
+import { messageOf, POSITION_START, PositionLost, type EventStore, type Position } from '@holdfast/domain';
 import { checkTables, DatabaseTooNew, migrate } from '@holdfast/infra/migrations';
 import { createRegistry, type Monitored } from '@holdfast/infra/monitoring';
 import { within } from '@holdfast/infra/networks';
@@ -87,7 +87,7 @@ const untilDone = async <T>({ logger, signal }: Running, work: () => Promise<T>)
       return await work();
     } catch (error) {
       if (error instanceof DatabaseTooNew) throw error;
-      logger.warn({ problem: error instanceof Error ? error.message : String(error) }, 'read models cannot be kept up to date; retrying');
+      logger.warn({ problem: messageOf(error) }, 'read models cannot be kept up to date; retrying');
       await delay(RETRY_MS, undefined, { signal }).catch(() => undefined); // Only the signal ends it early.
     }
   }

@@ -1,5 +1,5 @@
 import {
-  grantorCandidates, grantorIdOf, grantorOf, LEASE_QUIET_MS, LeaseHeld, MachineUnreachable, portsOfEndpoint, portsOfNode, StaleFencingToken,
+  grantorCandidates, grantorIdOf, grantorOf, LEASE_QUIET_MS, LeaseHeld, MachineUnreachable, messageOf, portsOfEndpoint, portsOfNode, StaleFencingToken,
   type EngineNode, type Machine,
 } from '@holdfast/domain';
 import { specOf, traitsOf } from '@holdfast/engines/specs';
@@ -104,7 +104,7 @@ const enforce = async (open: OpenCluster, primaryId: string, grantor: Machine, k
   } catch (error) {
     if (error instanceof StaleFencingToken) throw error;
     if (error instanceof MachineUnreachable) return undefined;
-    const why = error instanceof Error ? error.message : String(error);
+    const why = messageOf(error);
     return { isLeased: false, notice: `${withoutLeases(open, primaryId)} ${why} Fix that, then repair the cluster.` };
   }
 };

@@ -4,6 +4,7 @@ import {
   authorityReference,
   CERTIFICATE_DAYS,
   certificateNames,
+  DAY_MS,
   identityIn,
   type CertificateIssuer,
   type Clock,
@@ -15,7 +16,6 @@ import {
 } from '@holdfast/domain';
 import { claimedNode, findAuthority, memberOf, type ClusterAccess, type OpenCluster } from '../cluster/cluster-access.js';
 
-const DAY_MS = 24 * 60 * 60_000;
 const daysAfter = (date: Date, days: number): Date => new Date(date.getTime() + days * DAY_MS);
 
 interface Certifying {

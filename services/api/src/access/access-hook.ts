@@ -3,6 +3,7 @@ import '@fastify/cookie';
 import '@fastify/rate-limit';
 import { hash } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
+import { MINUTE_MS } from '@holdfast/domain';
 import type { AuthenticatedToken } from '@holdfast/infra/access';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import type { ApiDependencies, RateLimits } from '../api-dependencies.js';
@@ -15,7 +16,6 @@ export const PROJECT_HEADER = 'holdfast-project';
 type Access = Pick<ApiDependencies, 'tokens' | 'sessions' | 'members' | 'publicUrl' | 'rateLimits'>;
 
 export const RATE_LIMITS: RateLimits = { perToken: 20_000, perAddress: 40_000, failures: 100 };
-const MINUTE_MS = 60_000;
 
 /**
  * Checks every request before its body is read. A hook of Fastify and not a guard of Nest, so that it also covers routes that no controller

@@ -9,7 +9,7 @@ import { Body, Controller, Delete, Get, Inject, Param, Post, Put, Query } from '
 import { ApiTags } from '@nestjs/swagger';
 import { z } from 'zod';
 import { API_DEPENDENCIES, type ApiDependencies } from '../api-dependencies.js';
-import { Answers, Context, factOf, reason, type RequestContext } from '../http/requests.js';
+import { Answers, Context, factOf, reason, reasonQuery, type RequestContext } from '../http/requests.js';
 import { asDuration, asList, asName, trimmed } from '../http/values.js';
 import { notFound, Problem, refused } from '../problems/problem.js';
 
@@ -23,7 +23,6 @@ const ruleView = z
   .meta({ id: 'AlertRule' });
 const ruleList = z.object({ items: z.array(ruleView) }).meta({ id: 'AlertRuleList' });
 const ruleBody = z.strictObject({ ...setting, forSeconds: asDuration(setting.forSeconds, 1_000), reason }).partial().meta({ id: 'AlertRuleBody' });
-const reasonQuery = z.strictObject({ reason });
 
 const urlOf = (pattern: RegExp, expected: string) => trimmed(z.string().max(2000).refine((text) => pattern.test(text) && URL.canParse(text), expected));
 const channelName = asName(z.string().regex(/^[a-z0-9][a-z0-9._-]{0,62}$/, 'Expected 1 to 63 letters, digits, dots, hyphens and underscores.'));

@@ -18,6 +18,7 @@ import {
   DEFAULT_SCHEDULE,
   DELETION,
   deploymentFaults,
+  HOUR_MS,
   importedBelongings,
   loginTraitsOf,
   MANIFEST,
@@ -60,7 +61,6 @@ import { DefaultRepositoriesController } from './default-repositories.controller
 import { location, login, refuseBorrowedRole, text } from './repository-input.js';
 import { savedBelongings } from './saved-belongings.js';
 
-const HOUR_MS = 3_600_000;
 const MANIFESTS_LENGTH_MAX = 32 * 2 ** 20;
 const identifier = z.string().regex(/^[a-z0-9][a-z0-9-]{0,63}$/);
 

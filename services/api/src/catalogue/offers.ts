@@ -1,5 +1,5 @@
 import { findEngine, specOf } from '@holdfast/engines/specs';
-import { portsOfCluster, scopeOfLoading, type DeployClusterInput, type MachineSupply, type Offer, type SupplyScope } from '@holdfast/domain';
+import { messageOf, portsOfCluster, scopeOfLoading, type DeployClusterInput, type MachineSupply, type Offer, type SupplyScope } from '@holdfast/domain';
 import { unavailable } from '../problems/problem.js';
 
 /** Asks one provider for the versions of a software that its machines can get, newest first. */
@@ -72,7 +72,7 @@ export class Offers {
     try {
       return { machines: await ask(ports, scope) };
     } catch (error) {
-      throw unavailable('provider-unavailable', `Provider ${provider} could not list its machines: ${error instanceof Error ? error.message : String(error)}`);
+      throw unavailable('provider-unavailable', `Provider ${provider} could not list its machines: ${messageOf(error)}`);
     }
   }
 
@@ -105,7 +105,7 @@ export class Offers {
       this.failures.delete(`${provider}/${software}`);
       return versions;
     } catch (error) {
-      const cause = error instanceof Error ? error.message : String(error);
+      const cause = messageOf(error);
       this.failures.set(`${provider}/${software}`, cause);
       throw unavailable('provider-unavailable', `Provider ${provider} could not list its versions: ${cause}`);
     }

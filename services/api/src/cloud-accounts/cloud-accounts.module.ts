@@ -18,20 +18,9 @@ import { cleanCloudCredentials, cleanName } from '@holdfast/domain/grammar';
 import { Body, Controller, Delete, Get, Inject, Module, Param, Post, Query } from '@nestjs/common';
 import { ApiTags } from '@nestjs/swagger';
 import { API_DEPENDENCIES, type ApiDependencies } from '../api-dependencies.js';
-import { Answers, Context, metaOf, type InProject, type RequestContext } from '../http/requests.js';
+import { Answers, Context, metaOf, reasonQuery, type InProject, type RequestContext } from '../http/requests.js';
 import { notFound, Problem } from '../problems/problem.js';
-import {
-  accountDetail,
-  accountList,
-  accountView,
-  addBody,
-  deleteResourceBody,
-  offerView,
-  reasonQuery,
-  regionList,
-  resourceList,
-  rotateBody,
-} from './schemas.js';
+import { accountDetail, accountList, accountView, addBody, deleteResourceBody, offerView, regionList, resourceList, rotateBody } from './schemas.js';
 import type { AccountDetail, AccountView, AddBody, DeleteResourceBody, ResourceView, RotateBody } from './schemas.js';
 import { Rationed } from './rationed.js';
 

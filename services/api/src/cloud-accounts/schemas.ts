@@ -23,8 +23,6 @@ export type AddBody = z.infer<typeof addBody>;
 export const rotateBody = z.strictObject({ credentials, reason }).meta({ id: 'RotateCloudAccountBody' });
 export type RotateBody = z.infer<typeof rotateBody>;
 
-export const reasonQuery = z.strictObject({ reason });
-
 export const deleteResourceBody = z
   .strictObject({ confirm: z.string().meta({ description: 'The resource’s name, as confirmation.' }), reason })
   .meta({ id: 'DeleteCloudResourceBody' });

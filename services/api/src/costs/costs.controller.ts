@@ -3,7 +3,7 @@ import { Body, Controller, Delete, Get, Inject, Param, Put, Query } from '@nestj
 import { ApiTags } from '@nestjs/swagger';
 import { z } from 'zod';
 import { EVENT_STORE } from '../api-dependencies.js';
-import { Answers, Context, factOf, reason, type RequestContext } from '../http/requests.js';
+import { Answers, Context, factOf, reason, reasonQuery, type RequestContext } from '../http/requests.js';
 import { notFound } from '../problems/problem.js';
 import { amountView, costView } from '../views/cost.view.js';
 import { cloudClustersOf } from './monthly-limits.js';
@@ -26,7 +26,6 @@ const costsView = z
 type CostsView = z.infer<typeof costsView>;
 
 const limitBody = z.strictObject({ perMonthMicros: z.int().min(0).meta({ description: 'In millionths of the currency’s unit.' }), reason });
-const reasonQuery = z.strictObject({ reason });
 
 const currencyOf = (text: string): string => {
   const currency = text.trim().toUpperCase();

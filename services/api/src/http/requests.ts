@@ -169,6 +169,7 @@ export const pageOf = (query: { limit?: number | undefined; cursor?: string | un
 /** An optional field of every request that changes something. */
 const REASON_MAX = 500;
 export const reason = z.string().max(REASON_MAX).optional().meta({ description: 'The reason, recorded in the events.' });
+export const reasonQuery = z.strictObject({ reason });
 
 /** `a,b` → ['a', 'b']. */
 export const commaList = z

@@ -1,6 +1,6 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import {
-  LOG_LEVELS, matchesLog, NODE_METRICS, TERMINAL_IDLE_MS, traitsOfProvider, type ClusterNode, type ExistingCluster, type LogLine, type LogPlace,
+  HOUR_MS, LOG_LEVELS, matchesLog, NODE_METRICS, TERMINAL_IDLE_MS, traitsOfProvider, type ClusterNode, type ExistingCluster, type LogLine, type LogPlace,
   type NodeMetric,
 } from '@holdfast/domain';
 import { traitsOf } from '@holdfast/engines/specs';
@@ -20,7 +20,6 @@ import { LocalesController } from './locales.controller.js';
 import { NodeGateway, type FoundNode } from './node-gateway.js';
 import { Terminals } from './terminals.js';
 
-const HOUR_MS = 3600_000;
 const POINTS_MAX = 1_000;
 const POINTS_DEFAULT = 360;
 /** What a node of provider `local` shares with everything else on its computer. */

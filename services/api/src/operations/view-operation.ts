@@ -1,5 +1,5 @@
 import {
-  CLUSTER_FOLD, confirmsCommits, EMPTY_JOURNAL, evolveJournal, never, operationStream, projectOfCluster, type ClusterEvent, type ClusterNode, type EventStore,
+  CLUSTER_FOLD, confirmsCommits, EMPTY_JOURNAL, evolveJournal, never, OPERATION_OUTCOMES, operationStream, projectOfCluster, type ClusterEvent, type ClusterNode, type EventStore,
   type FailoverCandidate, type FailoverFindings, type FailoverTrigger, type FencingMethod, type NodeReading, type OperationEvent, type OperationJournal,
   type OperatorVerb, type PlannedStep, type RecordedFact,
 } from '@holdfast/domain';
@@ -97,17 +97,10 @@ export const viewOperation = (history: OperationHistory): OperationView => {
 };
 
 export const stateOf = ({ end, journal }: OperationHistory): OperationView['state'] => {
-  if (end !== undefined) return OUTCOMES[end.type];
+  if (end !== undefined) return OPERATION_OUTCOMES[end.type];
   if (journal.stuck !== undefined) return 'stuck';
   return journal.steps.length === 0 ? 'accepted' : 'running';
 };
-
-const OUTCOMES = {
-  OperationSucceeded: 'succeeded',
-  OperationFailed: 'failed',
-  OperationCancelled: 'cancelled',
-  OperationUndone: 'undone',
-} as const satisfies Record<EndFact['type'], OperationView['state']>;
 
 /** Returns the answers that are currently allowed. The workflow makes the final decision. */
 export const allowedAnswers = ({ end, journal }: OperationHistory): readonly OperatorVerb[] => {

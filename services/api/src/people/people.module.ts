@@ -7,7 +7,7 @@ import { z } from 'zod';
 import { originOf } from '../access/access-hook.js';
 import { allows, permissionsOf } from '../access/permissions.js';
 import { API_DEPENDENCIES, type ApiDependencies } from '../api-dependencies.js';
-import { Answers, Context, metaOf, reason, type RequestContext } from '../http/requests.js';
+import { Answers, Context, metaOf, reason, reasonQuery, type RequestContext } from '../http/requests.js';
 import { asName } from '../http/values.js';
 import { Problem, refused } from '../problems/problem.js';
 import { DeviceLoginsController } from './device-logins.controller.js';
@@ -31,7 +31,6 @@ const memberBody = z
   })
   .meta({ id: 'MemberBody' });
 const roleBody = z.strictObject({ role, reason }).meta({ id: 'RoleBody' });
-const reasonQuery = z.strictObject({ reason });
 
 const memberView = z
   .object({

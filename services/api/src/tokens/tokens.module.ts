@@ -1,4 +1,4 @@
-import { AGENT_PERMISSIONS, DEFAULT_PROJECT, mayManage, type MemberKind } from '@holdfast/domain';
+import { AGENT_PERMISSIONS, DAY_MS, DEFAULT_PROJECT, mayManage, type MemberKind } from '@holdfast/domain';
 import { ApiTokens, type AuthenticatedToken, type TokenListing } from '@holdfast/infra/access';
 import { digestOf } from '@holdfast/infra/digest';
 import { Body, Controller, Delete, Get, Inject, Injectable, Module, Param, Post, Query, Req } from '@nestjs/common';
@@ -8,7 +8,7 @@ import { z } from 'zod';
 import { secretIn } from '../access/access-hook.js';
 import { ALL_PERMISSIONS, allows, permissionsOf, requirePermission, type Rights } from '../access/permissions.js';
 import { API_DEPENDENCIES, type ApiDependencies } from '../api-dependencies.js';
-import { Answers, Context, metaOf, reason, type RequestContext } from '../http/requests.js';
+import { Answers, Context, metaOf, reason, reasonQuery, type RequestContext } from '../http/requests.js';
 import { asList, asName, deadline } from '../http/values.js';
 import { notFound, Problem } from '../problems/problem.js';
 
@@ -29,7 +29,6 @@ export interface Caller {
 
 /** A member's token ends by itself, also when nobody remembers it or the person has lost their account at the OpenID provider. */
 export const LIFE_DAYS_MAX: Readonly<Record<MemberKind, number>> = { person: 90, 'service-account': 365 };
-const DAY_MS = 86_400_000;
 
 /** Creates, rotates and revokes API tokens. A token can give at most its own permissions, until its own expiry. */
 @Injectable()
@@ -185,7 +184,6 @@ const tokenList = z.object({ items: z.array(tokenView) }).meta({ id: 'TokenList'
 const createdToken = z.object({ id: z.string(), token: z.string().meta({ description: 'Shown only once.' }) }).meta({ id: 'CreatedToken' });
 const rotatedToken = createdToken.extend({ name: z.string() }).meta({ id: 'RotatedToken' });
 const rotateBody = z.strictObject({ reason }).meta({ id: 'RotateTokenBody' }).optional();
-const revokeQuery = z.strictObject({ reason });
 
 @ApiTags('tokens')
 @Controller('v1/tokens')
@@ -219,7 +217,7 @@ class TokensController {
 
   @Delete(':token')
   @Answers(204, 'Revokes a token, by its id or name: it is refused from now on.')
-  async revoke(@Context() context: RequestContext, @Param('token') token: string, @Query({ schema: revokeQuery }) query: z.infer<typeof revokeQuery>): Promise<void> {
+  async revoke(@Context() context: RequestContext, @Param('token') token: string, @Query({ schema: reasonQuery }) query: z.infer<typeof reasonQuery>): Promise<void> {
     await this.tokens.revoke(context, context.token, token, query.reason);
   }
 }

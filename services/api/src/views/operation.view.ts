@@ -99,14 +99,18 @@ export type StepView = z.infer<typeof stepView>;
 
 const givenAnswer = z.object({ verb: operatorVerb, step: z.string(), actor: z.string(), reason: z.string().optional(), at: z.iso.datetime() });
 
+const operationFields = {
+  id: z.string(),
+  kind: operationKind,
+  state: operationState,
+  cluster: z.object({ id: z.string(), name: z.string() }),
+  actor: z.string(),
+  reason: z.string().optional(),
+};
+
 export const operationView = z
   .object({
-    id: z.string(),
-    kind: operationKind,
-    state: operationState,
-    cluster: z.object({ id: z.string(), name: z.string() }),
-    actor: z.string(),
-    reason: z.string().optional(),
+    ...operationFields,
     acceptedAt: z.iso.datetime(),
     endedAt: z.iso.datetime().optional(),
     durationMs: z.int().optional(),
@@ -144,12 +148,7 @@ export const workflowView = z
 /** An operation in a list. */
 export const operationRow = z
   .object({
-    id: z.string(),
-    kind: operationKind,
-    state: operationState,
-    cluster: z.object({ id: z.string(), name: z.string() }),
-    actor: z.string(),
-    reason: z.string().optional(),
+    ...operationFields,
     step: z.string().optional().meta({ description: 'The current step, or the one at which it ended.' }),
     acceptedAt: z.iso.datetime(),
     endedAt: z.iso.datetime().optional(),

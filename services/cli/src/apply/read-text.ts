@@ -1,7 +1,5 @@
 import { createReadStream } from 'node:fs';
-import { readTextFile, type Reading } from '@holdfast/domain/grammar';
-
-const MIB = 1024 ** 2;
+import { MIB, readTextFile, type Reading } from '@holdfast/domain/grammar';
 
 const REASONS: Readonly<Record<string, string>> = {
   ENOENT: 'It does not exist.',

@@ -7,7 +7,7 @@ import type { CliContext } from '../context.js';
 import { reasonOption, type Leaf, type Running } from '../leaf.js';
 import { addWithOperations } from '../operations/add-with-operations.js';
 import { escapeLine, millisecondsOf, showBytes, showDuration, type Column } from '../output/format.js';
-import { CliFailure, EXIT } from '../problem.js';
+import { CliFailure, malformed } from '../problem.js';
 import { setDefault, showDefaults, unsetDefault } from './defaults.js';
 import { awaitFirstBackup } from './first-backup.js';
 import { ROLE_OPTIONS, roleOf, s3Login, type RoleOptions } from './s3-login.js';
@@ -250,8 +250,6 @@ const inspectionLines = ({ cluster, inspection }: Backups): string[] => {
     `              ${searched}`,
   ];
 };
-
-const malformed = (detail: string): CliFailure => new CliFailure(EXIT.refused, { title: 'The command is malformed', code: 'malformed-command', detail });
 
 /** A syntax error is not quoted, since it may show a secret. */
 const withFile = <R>(file: string, work: () => R): R => {

@@ -1,6 +1,6 @@
 import { Option } from 'commander';
 import type { CliContext } from '../context.js';
-import { CliFailure, EXIT } from '../problem.js';
+import { malformed } from '../problem.js';
 
 export interface RoleOptions {
   readonly machineRole?: true;
@@ -25,8 +25,6 @@ export const roleOf = ({ machineRole, metadataEndpoint, roleArn, externalId, sts
   externalId,
   stsEndpoint,
 });
-
-const malformed = (detail: string): CliFailure => new CliFailure(EXIT.refused, { title: 'The command is malformed', code: 'malformed-command', detail });
 
 export const s3Login = ({ env }: CliContext, options: RoleOptions): object => {
   if (options.machineRole) return roleOf(options);

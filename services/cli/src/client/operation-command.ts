@@ -4,7 +4,7 @@ import { reasonOption } from '../leaf.js';
 import { escapeLine, showDuration, showTime } from '../output/format.js';
 import { showCost } from '../output/render-cost.js';
 import { paintState, progressText, renderOperation, renderPlan } from '../output/render-operation.js';
-import { CliFailure, EXIT, type ExitCode } from '../problem.js';
+import { CliFailure, EXIT, malformed, type ExitCode } from '../problem.js';
 import { commandName } from '../system/command-name.js';
 import { secondsOf } from './arguments.js';
 import type { AcceptedOperation, HoldfastApi, OperationView, PlanAnswer } from './holdfast-api.js';
@@ -54,8 +54,7 @@ export const operationOptions = (dangerous?: string): Option[] => [
 /** Plans, asks, submits and waits, as the options say. Returns the exit code. */
 export const requestOperation = async (context: CliContext, api: HoldfastApi, request: OperationRequest, options: OperationOptions): Promise<ExitCode> => {
   if (options.inWindow === true && options.wait === true) {
-    const detail = 'A window may be a week away, so --wait cannot be used with --in-window.';
-    throw new CliFailure(EXIT.refused, { title: 'The command is malformed', code: 'malformed-command', detail });
+    throw malformed('A window may be a week away, so --wait cannot be used with --in-window.');
   }
   if (options.planOnly === true) {
     const answer = await request.plan();

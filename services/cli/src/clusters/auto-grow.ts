@@ -1,9 +1,7 @@
-import { readSize } from '@holdfast/domain/grammar';
+import { GIB, readSize } from '@holdfast/domain/grammar';
 import { HoldfastApi } from '../client/holdfast-api.js';
 import { reasonOption, type Leaf } from '../leaf.js';
-import { CliFailure, EXIT } from '../problem.js';
-
-const GIB = 1024 ** 3;
+import { malformed } from '../problem.js';
 
 export const autoGrow: Leaf<{ reason?: string }> = {
   usage: 'auto-grow <cluster> <limit>',
@@ -25,6 +23,5 @@ export const growthText = (limitBytes: number): string => (limitBytes === 0 ? 'o
 const limitOf = (limit: string): number => {
   const bytes = limit.trim().toLowerCase() === 'off' ? 0 : readSize(limit, GIB).value;
   if (bytes !== undefined) return bytes;
-  const detail = `${JSON.stringify(limit)} is not a disk limit. Give a size such as 500GB or 1TB, or off.`;
-  throw new CliFailure(EXIT.refused, { title: 'The command is malformed', code: 'malformed-command', detail });
+  throw malformed(`${JSON.stringify(limit)} is not a disk limit. Give a size such as 500GB or 1TB, or off.`);
 };

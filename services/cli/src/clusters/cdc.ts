@@ -1,3 +1,4 @@
+import { HOUR_MS } from '@holdfast/domain/grammar';
 import type { Command } from 'commander';
 import type { components } from '@holdfast/client';
 import { HoldfastApi } from '../client/holdfast-api.js';
@@ -6,8 +7,6 @@ import { escapeLine, showBytes } from '../output/format.js';
 
 type Capture = components['schemas']['ChangeCapture'];
 type Row = readonly [what: string, value: string];
-
-const HOUR_MS = 3_600_000;
 
 /** The operations add the group's other commands. */
 export const addCaptureCommands = (clusters: Command, running: Running): void => {

@@ -2,7 +2,7 @@ import { Option } from 'commander';
 import { HoldfastApi } from '../client/holdfast-api.js';
 import type { Leaf } from '../leaf.js';
 import { escapeLine, toSafeJson } from '../output/format.js';
-import { CliFailure, EXIT } from '../problem.js';
+import { malformed } from '../problem.js';
 
 /** Reading a cluster's users and databases asks its servers. */
 const READS_AT_ONCE = 8;
@@ -14,7 +14,7 @@ export const exportClusters: Leaf<{ all?: boolean }> = {
   options: [new Option('--all', 'every cluster of the project')],
   run: async (context, given, { all = false }) => {
     if (all === given.length > 0) {
-      throw new CliFailure(EXIT.refused, { title: 'The command is malformed', code: 'malformed-command', detail: 'Give either names of clusters or --all.' });
+      throw malformed('Give either names of clusters or --all.');
     }
     const api = new HoldfastApi(context);
     const read = (cluster: string) => api.answer(api.http.GET('/v1/clusters/{cluster}/document', { params: { path: { cluster } } }));

@@ -8,7 +8,7 @@ import { showLogs, showMetrics } from '../nodes/index.js';
 import { addWithOperations } from '../operations/add-with-operations.js';
 import { escapeLine, millisecondsOf, renderTable, showBytes, showTime, type Column } from '../output/format.js';
 import { cloudColumnsOf, showCost } from '../output/render-cost.js';
-import { CliFailure, EXIT } from '../problem.js';
+import { CliFailure, EXIT, malformed } from '../problem.js';
 import { addCaptureCommands } from './cdc.js';
 import { showCredentials } from './credentials.js';
 import { endpointLines } from './endpoint-lines.js';
@@ -269,7 +269,7 @@ const renderCluster = async (cluster: ClusterView, context: CliContext, at: stri
 const onOrOff = (name: string, word: string): boolean => {
   const isOn = switchOf(word);
   if (isOn !== undefined) return isOn;
-  throw new CliFailure(EXIT.refused, { title: 'The command is malformed', code: 'malformed-command', detail: `${name} is on or off, not ${JSON.stringify(word)}.` });
+  throw malformed(`${name} is on or off, not ${JSON.stringify(word)}.`);
 };
 
 /** Undefined settings are not sent and remain unchanged. */

@@ -1,7 +1,7 @@
 import { millisecondsOf } from '../client/arguments.js';
 import { HoldfastApi, type ClusterView } from '../client/holdfast-api.js';
 import { reasonOption, type Leaf } from '../leaf.js';
-import { CliFailure, EXIT } from '../problem.js';
+import { malformed } from '../problem.js';
 
 export const maxLag: Leaf<{ reason?: string }> = {
   usage: 'max-lag <cluster> <duration>',
@@ -20,8 +20,7 @@ const limitOf = (duration: string): number => {
   try {
     return millisecondsOf(duration);
   } catch (error) {
-    const detail = `${JSON.stringify(duration)} is not a lag limit. ${(error as Error).message}`;
-    throw new CliFailure(EXIT.refused, { title: 'The command is malformed', code: 'malformed-command', detail });
+    throw malformed(`${JSON.stringify(duration)} is not a lag limit. ${(error as Error).message}`);
   }
 };
 

@@ -1,7 +1,7 @@
 import { InvalidArgumentError, Option } from 'commander';
 import { HoldfastApi } from '../client/holdfast-api.js';
 import { reasonOption, type Leaf } from '../leaf.js';
-import { CliFailure, EXIT } from '../problem.js';
+import { malformed } from '../problem.js';
 
 type Labels = Readonly<Record<string, string>>;
 
@@ -41,8 +41,7 @@ export const setHost: Leaf<SetOptions> = {
   ],
   run: async (context, [host = ''], { zone, unsetZone, label, unsetLabel, reason }) => {
     if ((zone ?? unsetZone ?? label ?? unsetLabel) === undefined) {
-      const detail = 'Give --zone, --unset-zone, --label or --unset-label.';
-      throw new CliFailure(EXIT.refused, { title: 'The command is malformed', code: 'malformed-command', detail });
+      throw malformed('Give --zone, --unset-zone, --label or --unset-label.');
     }
     const api = new HoldfastApi(context);
     const labels = { ...Object.fromEntries((unsetLabel ?? []).map((name) => [name, null])), ...label };

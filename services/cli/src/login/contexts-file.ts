@@ -3,7 +3,7 @@ import { randomUUID } from 'node:crypto';
 import { mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { dirname, isAbsolute, join } from 'node:path';
-import { CliFailure, EXIT } from '../problem.js';
+import { CliFailure, EXIT, malformed } from '../problem.js';
 
 export interface Login {
   readonly token: string;
@@ -92,8 +92,7 @@ const CONTEXT_NAME = /^[a-z0-9][a-z0-9._-]{0,99}$/;
 export const contextNameOf = (typed: string): string => {
   const name = typed.trim().toLowerCase();
   if (CONTEXT_NAME.test(name)) return name;
-  const detail = `${JSON.stringify(typed)} is not a valid context name: use up to 100 letters, digits, dots, hyphens and underscores.`;
-  throw new CliFailure(EXIT.refused, { title: 'The command is malformed', code: 'malformed-command', detail });
+  throw malformed(`${JSON.stringify(typed)} is not a valid context name: use up to 100 letters, digits, dots, hyphens and underscores.`);
 };
 
 const isContexts = (content: unknown): content is Contexts => {

@@ -1,4 +1,4 @@
-import { CliFailure, EXIT } from '../problem.js';
+import { malformed } from '../problem.js';
 
 export const isLoopback = ({ hostname }: URL): boolean => /^(?:localhost|127(?:\.\d+){3}|\[::1\])$/.test(hostname);
 
@@ -15,5 +15,3 @@ export const serverUrlOf = (typed: string): string => {
   const { origin, pathname } = !hasScheme && isLoopback(url) ? new URL(`http://${text}`) : url;
   return `${origin}${pathname.replace(/\/+$/, '')}`;
 };
-
-const malformed = (detail: string): CliFailure => new CliFailure(EXIT.refused, { title: 'The command is malformed', code: 'malformed-command', detail });

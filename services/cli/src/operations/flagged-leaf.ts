@@ -1,10 +1,8 @@
 import { Option } from 'commander';
 import type { Leaf } from '../leaf.js';
-import { CliFailure, EXIT } from '../problem.js';
+import { malformed } from '../problem.js';
 
 type Values = Readonly<Record<string, unknown>>;
-
-const malformed = (detail: string): CliFailure => new CliFailure(EXIT.refused, { title: 'The command is malformed', code: 'malformed-command', detail });
 
 /** One command for several operations: a flag selects one of `flagged`, and without any it is `usual`. */
 export const withFlagged = <V extends Values>(usual: Leaf<V>, flagged: ReadonlyMap<string, Leaf<V>>): Leaf<V> => {

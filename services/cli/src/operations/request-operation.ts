@@ -7,7 +7,7 @@ import { operationOptions, requestOperation, type OperationOptions } from '../cl
 import type { CliContext } from '../context.js';
 import { addLeaf, type Leaf, type Running } from '../leaf.js';
 import { escapeLine } from '../output/format.js';
-import { CliFailure, EXIT } from '../problem.js';
+import { malformed } from '../problem.js';
 import { withFlagged } from './flagged-leaf.js';
 
 /** Adds the operation commands of a command group, such as `promote <node>` to `nodes`. */
@@ -101,7 +101,7 @@ const fromFiles = (context: CliContext, fields: readonly (readonly [string, Fiel
       const [typed, read] = [options[name] as string | undefined, options[file.attributeName()]];
       if (mayHoldPassword(typed ?? '')) context.say(`Other users of this computer can see the password in the process list. ${file.long} avoids that.`);
       if (field.required !== true || (typed ?? read) !== undefined) return [[name, typed ?? read]];
-      throw new CliFailure(EXIT.refused, { title: 'The command is malformed', code: 'malformed-command', detail: `Give --${name} or ${file.long}.` });
+      throw malformed(`Give --${name} or ${file.long}.`);
     }),
   );
 

@@ -5,7 +5,7 @@ import { HoldfastApi } from '../client/holdfast-api.js';
 import { insist, type CliContext } from '../context.js';
 import { addLeaf, reasonOption, type Leaf, type Running } from '../leaf.js';
 import { escapeLine, showTime } from '../output/format.js';
-import { CliFailure, EXIT } from '../problem.js';
+import { malformed } from '../problem.js';
 
 type Member = components['schemas']['Member'];
 type Why = { reason?: string };
@@ -149,7 +149,7 @@ const endSessions: Leaf<{ all?: true }> = {
   examples: ['./holdfast sessions end 9b0e6f2b8f8e7a11', './holdfast sessions end --all'],
   options: [new Option('--all', 'sign yourself out everywhere')],
   run: async (context, [session], { all }) => {
-    if ((session === undefined) === (all === undefined)) throw new CliFailure(EXIT.refused, { title: 'The command is malformed', code: 'malformed-command', detail: 'Give either a session’s id or --all.' });
+    if ((session === undefined) === (all === undefined)) throw malformed('Give either a session’s id or --all.');
     const api = new HoldfastApi(context);
     if (session !== undefined) await api.answer(api.http.DELETE('/v1/sessions/{session}', { params: { path: { session } } }));
     const { ended } = session === undefined ? await api.answer(api.http.DELETE('/v1/sessions')) : { ended: 1 };

@@ -105,6 +105,10 @@ export abstract class Part {
   private alone<T>(work: () => Promise<T>): Promise<T> {
     return runAlone(`${this.name} in ${this.home}`, LOCK_MS, work);
   }
+
+  protected notReady(problem: string): PartNotReady {
+    return new PartNotReady(this.name, problem, this.logFile, tailLog(this.logFile, TAIL_LINES));
+  }
 }
 
 export interface ProcessPartSpec {
@@ -193,10 +197,6 @@ export class ProcessPart extends Part {
   protected async endByForce(identity: ProcessIdentity): Promise<void> {
     signalProcess(identity, 'SIGKILL');
     if (!(await isGone(identity, KILL_MS))) throw new Error(`${this.name} (pid ${identity.pid}) did not exit, even after SIGKILL.`);
-  }
-
-  private notReady(problem: string): PartNotReady {
-    return new PartNotReady(this.name, problem, this.logFile, tailLog(this.logFile, TAIL_LINES));
   }
 }
 

@@ -4,7 +4,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { ConfigurationError, embeddedStoreDirectory } from '@holdfast/infra/configuration';
 import { WORKER_NODE_OPTIONS } from '@holdfast/infra/processes';
 import { EmbeddedPostgres, locatePostgres, locateTemporal, pythonDirectory, ToolInstallFailed, unprivilegedUser } from '@holdfast/infra/toolchain';
-import { checkPorts, markStart, Part, PartNotReady, ProcessPart, tailLog, type PartName, type PartStatus, type ProcessPartSpec } from './part.js';
+import { checkPorts, markStart, Part, ProcessPart, tailLog, type PartName, type PartStatus, type ProcessPartSpec } from './part.js';
 import { accepts, answersOk } from './probes.js';
 import { ageMs, identifyProcess, type ProcessIdentity } from './processes.js';
 import type { StackPlaces } from './stack-places.js';
@@ -95,10 +95,6 @@ export class EventStorePart extends Part {
         await delay(RETRY_MS);
       }
     }
-  }
-
-  private notReady(problem: string): PartNotReady {
-    return new PartNotReady(EVENT_STORE, problem, this.logFile, tailLog(this.logFile, TAIL_LINES));
   }
 
   /** Undefined while its programs are not installed. */

@@ -2,7 +2,7 @@ import { accessSync, constants, existsSync, statfsSync, statSync } from 'node:fs
 import { freemem } from 'node:os';
 import { dirname, join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { messageOf } from '@holdfast/domain';
+import { GIB, messageOf } from '@holdfast/domain';
 import { firstClosedFolder, readConfiguration, refuseWhileRecovering } from '@holdfast/infra/configuration';
 import { locateHaproxy, locatePostgres, locateTemporal, originOf, runProgram } from '@holdfast/infra/toolchain';
 import { HoldfastApi } from '../client/holdfast-api.js';
@@ -122,7 +122,6 @@ const good = (what: string, found: string): Finding => ({ what, verdict: 'good',
 const note = (what: string, found: string, advice: string): Finding => ({ what, verdict: 'note', found, advice });
 const bad = (what: string, found: string, advice: string): Finding => ({ what, verdict: 'bad', found, advice });
 
-const GIB = 1024 ** 3;
 /** The programs and three small nodes take about 1 GiB; write-ahead logs need room to grow. */
 const DISK_FREE_BYTES_MIN = 2 * GIB;
 const MEMORY_FREE_BYTES_MIN = 1 * GIB;
@@ -280,7 +279,7 @@ const checkToken = async (context: CliContext, { configuration: { tokenFile } }:
     await api.answer(api.http.GET('/v1/clusters', { params: { query: { limit: '1' } } }));
     return good('token', `the API accepts the token in ${tokenFile}`);
   } catch (problem) {
-    return bad('token', problem instanceof Error ? problem.message : String(problem), 'Run: ./holdfast up, which creates a new token if needed.');
+    return bad('token', messageOf(problem), 'Run: ./holdfast up, which creates a new token if needed.');
   }
 };
 
@@ -340,7 +339,7 @@ const checkReaders = async ({ env, repository }: StackPlaces, parts: readonly Pa
     ];
   } catch (problem) {
     // Otherwise the finding of the part `event-store` tells why.
-    return isApart ? [bad('facts', problem instanceof Error ? problem.message : String(problem), 'See docs/how-to/change-the-event-store.md')] : [];
+    return isApart ? [bad('facts', messageOf(problem), 'See docs/how-to/change-the-event-store.md')] : [];
   } finally {
     await storage.close();
   }
@@ -358,7 +357,7 @@ const checkOrphans = async (places: StackPlaces, parts: readonly PartStatus[]): 
     return orphans.map(checkOrphan);
   } catch (problem) {
     // Such as an event store that was started and never got its tables, since `up` found another port taken.
-    return [bad('machines', `not checked: ${problem instanceof Error ? problem.message : String(problem)}`, 'Run: ./holdfast up')];
+    return [bad('machines', `not checked: ${messageOf(problem)}`, 'Run: ./holdfast up')];
   }
 };
 

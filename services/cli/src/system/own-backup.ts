@@ -1,6 +1,6 @@
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import { messageOf } from '@holdfast/domain';
+import { HOUR_MS, messageOf } from '@holdfast/domain';
 import { readConfiguration, refuseWhileRecovering } from '@holdfast/infra/configuration';
 import { findSoftware, runProgram } from '@holdfast/infra/toolchain';
 import { InvalidArgumentError, Option, type Command } from 'commander';
@@ -35,7 +35,6 @@ interface Schedule extends Target {
 /** Format 2 is written when the facts are not in Holdfast's database. */
 export const FORMATS = { together: 1, apart: 2 };
 export const FACTS_FILE = 'facts.jsonl';
-const HOUR_MS = 3_600_000;
 const RETRY_MS = 60_000;
 /** How long a backup may be overdue before the schedule counts as failing. */
 const LATE_MS = 10 * 60_000;

@@ -1,3 +1,4 @@
+import { HOUR_MS } from '@holdfast/domain/grammar';
 import { Group, NativeSelect, PasswordInput, Text, Textarea, TextInput } from '@mantine/core';
 import { useState, type ComponentProps, type ReactNode } from 'react';
 import { answer, api, faultOf, type Cluster, type Schemas } from '../api/client.js';
@@ -39,7 +40,6 @@ const describe = ({ isRetired, schedule, archivesLog, hasObjectLock }: Repositor
     hasObjectLock && 'Objects are locked against deletion.',
   ].filter(Boolean).join(' ');
 
-const HOUR_MS = 3_600_000;
 const INTERVALS = [1, 2, 3, 4, 6, 8, 12, 24, 48, 72, 168, 0].map((hours) => ({ value: String(hours * HOUR_MS), label: hours === 0 ? 'Never' : `Every ${showDuration(hours * HOUR_MS)}` }));
 
 const Schedule = ({ cluster, kind }: { cluster: Cluster; kind: Kind }): ReactNode => {

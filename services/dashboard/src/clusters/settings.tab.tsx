@@ -1,3 +1,4 @@
+import { MIB, MINUTE_MS } from '@holdfast/domain/grammar';
 import { Code, NativeSelect, NumberInput, Text, TextInput } from '@mantine/core';
 import type { ReactNode } from 'react';
 import { answer, api, type Cluster, type Schemas } from '../api/client.js';
@@ -19,8 +20,6 @@ import { AutoFailoverRow, ProtectionRow, SupportRow, useSettings } from './setti
 import { Tuning } from './tuning.js';
 import { offersOf } from './wishes.js';
 
-const MIB = 1024 ** 2;
-const MINUTE_MS = 60_000;
 const FINAL_BACKUP = 'A final backup is taken, from which you can undelete the cluster for 15 days.';
 
 export const SettingsTab = (): ReactNode => {

@@ -1,3 +1,4 @@
+import { DAY_MS, GIB } from '@holdfast/domain/grammar';
 import { Text, TextInput } from '@mantine/core';
 import type { ReactNode } from 'react';
 import { answer, api, type Cluster } from '../api/client.js';
@@ -12,9 +13,6 @@ import { readDuration, readSize, valueOrText } from '../parts/grammar.js';
 import { DataTable, Row, Section } from '../parts/page.js';
 import { RehearsalReport, Upgrade } from './upgrade.js';
 import { WeeklyWindow } from './weekly-window.js';
-
-const GIB = 1024 ** 3;
-const DAY_MS = 86_400_000;
 
 export const MaintenanceTab = (): ReactNode => {
   const cluster = useCluster();

@@ -1,3 +1,4 @@
+import { HOUR_MS } from '@holdfast/domain/grammar';
 import 'uplot/dist/uPlot.min.css';
 import { Box, Button, Group, NativeSelect, SimpleGrid, Stack, Text, Title, useComputedColorScheme } from '@mantine/core';
 import { useElementSize } from '@mantine/hooks';
@@ -9,7 +10,6 @@ import { showBytes, showTime } from '../parts/format.js';
 import { DataTable, Loaded, Section, useUrlState } from '../parts/page.js';
 import { LIVE_RANGE_MS, showPercent, showSeconds, useSamples, type Metric, type Round, type Samples } from './samples.js';
 
-const HOUR_MS = 3_600_000;
 const RANGES: Readonly<Record<string, readonly [label: string, ms: number]>> = {
   '15m': ['15 minutes', LIVE_RANGE_MS], '1h': ['1 hour', HOUR_MS], '6h': ['6 hours', 6 * HOUR_MS], '24h': ['24 hours', 24 * HOUR_MS], '7d': ['7 days', 168 * HOUR_MS], '30d': ['30 days', 720 * HOUR_MS],
 };

@@ -1,3 +1,4 @@
+import { MINUTE_MS } from '@holdfast/domain/grammar';
 import { Checkbox, NativeSelect, NumberInput, Textarea, TextInput } from '@mantine/core';
 import type { ReactNode } from 'react';
 import { answer, api } from '../api/client.js';
@@ -10,8 +11,6 @@ import { readDuration } from '../parts/grammar.js';
 import { ReadInput } from '../parts/read-input.js';
 import type { WishCluster } from './declarations.js';
 import { errorAt, type ShownField } from './fields.js';
-
-const MINUTE_MS = 60_000;
 
 export interface FieldProps {
   readonly field: ShownField;

@@ -1,4 +1,5 @@
 // What people and programs sign in with: tokens, and the sessions of browsers.
+import { DAY_MS } from '@holdfast/domain/grammar';
 import { Alert, Button, Checkbox, MultiSelect, NativeSelect, Text, TextInput } from '@mantine/core';
 import { useState, type ReactNode } from 'react';
 import { answer, api, faultOf, sessionEvents, type Schemas } from '../api/client.js';
@@ -14,7 +15,6 @@ type TokenBody = Schemas['TokenBody'];
 
 const TOKENS = ['tokens'];
 const SESSIONS = ['sessions'];
-const DAY_MS = 86_400_000;
 const LIFETIMES = [{ value: '7', label: 'In 7 days' }, { value: '30', label: 'In 30 days' }, { value: '90', label: 'In 90 days' }, { value: '', label: 'The maximum allowed' }];
 
 const isValid = ({ revokedAt, expiresAt }: Token): boolean => revokedAt === undefined && (expiresAt === undefined || Date.parse(expiresAt) > Date.now());

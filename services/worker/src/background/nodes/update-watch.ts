@@ -4,6 +4,7 @@ import {
   machinesToUpdate,
   MachineUnreachable,
   messageOf,
+  MINUTE_MS,
   pendingInWords,
   watchedNodes,
   type Clock,
@@ -15,7 +16,6 @@ import { serverAndLogin } from '../../shared/node-probe.js';
 import { repeat } from '../../shared/repeat.js';
 import type { SamplerParts } from './sampler.js';
 
-const MINUTE_MS = 60_000;
 const VERSION_MS = 10 * MINUTE_MS;
 export const CHECK_MS = 360 * MINUTE_MS;
 /** For a new machine, which has just been installed, and for one with a finding, which somebody may have dealt with by hand. */

@@ -1,7 +1,7 @@
 import { randomUUID } from 'node:crypto';
 import { ClusterLedger, deterministicUuid } from '@holdfast/activities';
 import {
-  acceptanceFacts, ADDITION, byTopology, SHOWN_LOGINS, CLUSTER_FOLD, clusterStream, decideOperation, decideSettings, failoverTrigger,
+  acceptanceFacts, ADDITION, byTopology, HOUR_MS, SHOWN_LOGINS, CLUSTER_FOLD, clusterStream, decideOperation, decideSettings, failoverTrigger,
   DISK_FAILOVER_INTERVAL_MS, maintenanceOf,
   healthWithoutAdvice, healthStream, loginsToRetire, lostEndpoint, neededFailover, neededRepair, neededReplacement, needsCertificates,
   holderOf, neededPeerReplacement, needsEndpointMoved, needsEndpointTidied, operationIdOf, primaryOf,
@@ -28,7 +28,6 @@ import { offerForRemedy } from './replacement-hosts.js';
 import type { OperationStarter } from '../operations/workflow-run.js';
 
 const ACTOR = 'system:watcher';
-const HOUR_MS = 60 * 60_000;
 /** When the endpoint has been lost for this long, a running operation is cancelled: clients and leases depend on the endpoint. A restart takes less time. */
 const ENDPOINT_LOST_MS = 30_000;
 /** Minimum interval between attempts to cancel the operation that holds the lock. */

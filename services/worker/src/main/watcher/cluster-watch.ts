@@ -1,6 +1,6 @@
 import { factId, findDriver, type ProviderRegistry } from '@holdfast/activities';
 import {
-  allowForMigration, certificateWarning, grantorOf, healthStream, HEALTHY, holderOf, ignoringLag, isExpected, standbyHolderOf, statusWord, traitsOfProvider,
+  allowForMigration, certificateWarning, grantorOf, healthStream, HEALTHY, holderOf, ignoringLag, isExpected, messageOf, standbyHolderOf, statusWord, traitsOfProvider,
   watchedNodes, type ClusterEvent, type ClusterNode, type EngineRegistry, type ExistingCluster, type HealthEvent, type NodeCondition, type NodeFinding,
   type ReaderGate, type RecordedFact, type RunningOperation, type Secrets,
 } from '@holdfast/domain';
@@ -301,7 +301,7 @@ export class ClusterWatch {
       this.servers.get(node.id)?.close();
       // The next check reads the password again.
       this.servers.delete(node.id);
-      return { condition: 'unknown', evidence: `${node.name}: it cannot be probed: ${error instanceof Error ? error.message : String(error)}` };
+      return { condition: 'unknown', evidence: `${node.name}: it cannot be probed: ${messageOf(error)}` };
     }
   }
 

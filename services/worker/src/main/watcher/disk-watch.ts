@@ -5,6 +5,7 @@ import {
   isDueToGrow,
   judgeDisk,
   MachineUnreachable,
+  MINUTE_MS,
   statusWord,
   type ClusterNode,
   type DiskContents,
@@ -21,7 +22,6 @@ import type { ProviderRegistry } from '@holdfast/activities';
 import type { Logger } from 'pino';
 import { asEvidence } from '../../shared/node-probe.js';
 
-const MINUTE_MS = 60_000;
 /** Each reading runs a command on the machine. It is repeated before so fast a writer could use up half of what is free. */
 const FAST_BYTES_PER_MS = 100_000;
 const READ_MS = { min: 5_000, max: MINUTE_MS };

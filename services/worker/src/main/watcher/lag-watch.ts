@@ -4,6 +4,7 @@ import {
   judgeLag,
   lagMsOf,
   maxLagMsOf,
+  messageOf,
   nextStanding,
   NO_BACKLOG,
   upstreamsOf,
@@ -132,7 +133,7 @@ export class LagWatch {
       if (diagnosis.position !== undefined) advance(follower, diagnosis.position, gauge);
       follower.diagnosis = diagnosis;
     } catch (error) {
-      follower.diagnosis = { reason: `the server did not say why (${error instanceof Error ? error.message : String(error)})` };
+      follower.diagnosis = { reason: `the server did not say why (${messageOf(error)})` };
     }
     follower.diagnosisDueAtMs = performance.now() + DIAGNOSIS_INTERVAL_MS;
   }
