@@ -13,10 +13,10 @@ type Schemas = components['schemas'];
 const timeOf = (context: CliContext, at: string | undefined): string | undefined => at && showTime(at, context.atTerminal);
 
 const accountOf = (api: HoldfastApi, account: string): Promise<Schemas['CloudAccountDetail']> =>
-  api.answer(api.http.GET('/v1/cloud-accounts/{account}', { params: { path: { account } } }));
+  api.GET('/v1/cloud-accounts/{account}', { params: { path: { account } } });
 
 const resourcesOf = (api: HoldfastApi, account: string): Promise<Schemas['CloudResourceList']> =>
-  api.answer(api.http.GET('/v1/cloud-accounts/{account}/resources', { params: { path: { account } } }));
+  api.GET('/v1/cloud-accounts/{account}/resources', { params: { path: { account } } });
 
 const add: Leaf<CredentialOptions & { provider: CloudProviderId; reason?: string }> = {
   usage: 'add <name>',
@@ -26,7 +26,7 @@ const add: Leaf<CredentialOptions & { provider: CloudProviderId; reason?: string
   run: async (context, [name = ''], { provider, reason, ...options }) => {
     const api = cloudApi(context);
     const credentials = await readCredentials(context, provider, options);
-    const added = await api.answer(api.http.POST('/v1/cloud-accounts', { body: { name, provider, credentials, reason } }));
+    const added = await api.POST('/v1/cloud-accounts', { body: { name, provider, credentials, reason } });
     context.document(added);
     context.print(`Cloud account ${added.name} is added to project ${added.project}.\nIts regions: ./holdfast catalogue regions --account ${added.name}\n`);
   },
@@ -37,8 +37,7 @@ const list: Leaf<object> = {
   summary: 'List the project’s cloud accounts',
   examples: ['./holdfast accounts list', './holdfast accounts list --json'],
   run: async (context) => {
-    const api = new HoldfastApi(context);
-    const page = await api.answer(api.http.GET('/v1/cloud-accounts'));
+    const page = await new HoldfastApi(context).GET('/v1/cloud-accounts');
     context.rows(
       page.items,
       [
@@ -80,7 +79,7 @@ const rotate: Leaf<CredentialOptions & { reason?: string }> = {
   run: async (context, [account = ''], { reason, ...options }) => {
     const api = cloudApi(context);
     const credentials = await readCredentials(context, (await accountOf(api, account)).provider, options);
-    const rotated = await api.answer(api.http.POST('/v1/cloud-accounts/{account}/rotate', { params: { path: { account } }, body: { credentials, reason } }));
+    const rotated = await api.POST('/v1/cloud-accounts/{account}/rotate', { params: { path: { account } }, body: { credentials, reason } });
     context.document(rotated);
     context.print(`Cloud account ${rotated.name} uses the new credentials. Now revoke the old ones in the cloud’s console.\n`);
   },
@@ -92,8 +91,7 @@ const remove: Leaf<{ reason?: string }> = {
   examples: ['./holdfast accounts remove main'],
   options: [reasonOption()],
   run: async (context, [account = ''], { reason }) => {
-    const api = new HoldfastApi(context);
-    await api.answer(api.http.DELETE('/v1/cloud-accounts/{account}', { params: { path: { account }, query: { reason } } }));
+    await new HoldfastApi(context).DELETE('/v1/cloud-accounts/{account}', { params: { path: { account }, query: { reason } } });
     context.document({ removed: account });
     context.print(`Cloud account ${escapeLine(account)} is removed. Nothing was changed at the cloud: revoke its credentials there.\n`);
   },
@@ -133,7 +131,7 @@ const deleteResource: Leaf<{ confirm?: string; reason?: string }> = {
     const listed = confirm === undefined ? (await resourcesOf(api, account)).items.find((each) => each.kind === kind && each.id === resource) : undefined;
     // The API says why any other cannot be deleted.
     const body = { confirm: listed?.standing === 'unknown' ? await confirmName(context, kind, escapeLine(listed.name), undefined) : (confirm ?? ''), reason };
-    await api.answer(api.http.DELETE('/v1/cloud-accounts/{account}/resources/{kind}/{resource}', { params: { path: { account, kind, resource } }, body }));
+    await api.DELETE('/v1/cloud-accounts/{account}/resources/{kind}/{resource}', { params: { path: { account, kind, resource } }, body });
     context.document({ deleted: { kind, id: resource } });
     context.print(`The ${kind} ${escapeLine(body.confirm)} is deleted.\n`);
   },

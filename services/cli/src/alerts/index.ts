@@ -28,7 +28,7 @@ const listAlerts: Leaf<{ state?: Alert['state']; cluster?: string; cursor?: stri
   ],
   run: async (context, _args, { state = 'open' as const, cluster, cursor }) => {
     const api = new HoldfastApi(context);
-    const page = await api.answer(api.http.GET('/v1/alerts', { params: { query: { state, ...(cluster === undefined ? {} : { cluster }), ...(cursor === undefined ? {} : { cursor }) } } }));
+    const page = await api.GET('/v1/alerts', { params: { query: { state, ...(cluster === undefined ? {} : { cluster }), ...(cursor === undefined ? {} : { cursor }) } } });
     context.rows(
       page.items,
       [
@@ -70,7 +70,7 @@ const showAlert: Leaf<object> = {
   examples: [`./holdfast alerts show ${EXAMPLE_ID}`, `./holdfast alerts show ${EXAMPLE_ID} --json`],
   run: async (context, [alert = '']) => {
     const api = new HoldfastApi(context);
-    printAlert(context, await api.answer(api.http.GET('/v1/alerts/{alert}', { params: { path: { alert } } })));
+    printAlert(context, await api.GET('/v1/alerts/{alert}', { params: { path: { alert } } }));
   },
 };
 
@@ -81,7 +81,7 @@ const answerAlert = (verb: 'acknowledge' | 'unmute', summary: string): Leaf<Beca
   options: [reasonOption()],
   run: async (context, [alert = ''], options) => {
     const api = new HoldfastApi(context);
-    printAlert(context, await api.answer(api.http.POST(`/v1/alerts/{alert}/${verb}`, { params: { path: { alert } }, body: because(options) })));
+    printAlert(context, await api.POST(`/v1/alerts/{alert}/${verb}`, { params: { path: { alert } }, body: because(options) }));
   },
 });
 
@@ -92,7 +92,7 @@ const muteAlert: Leaf<Because & { for: number }> = {
   options: [new Option('--for <duration>', 'how long, such as 30m or 8h').argParser(millisecondsOf).default(3_600_000, '1h'), reasonOption()],
   run: async (context, [alert = ''], options) => {
     const api = new HoldfastApi(context);
-    printAlert(context, await api.answer(api.http.POST('/v1/alerts/{alert}/mute', { params: { path: { alert } }, body: { until: new Date(Date.now() + options.for).toISOString(), ...because(options) } })));
+    printAlert(context, await api.POST('/v1/alerts/{alert}/mute', { params: { path: { alert } }, body: { until: new Date(Date.now() + options.for).toISOString(), ...because(options) } }));
   },
 };
 
@@ -115,7 +115,7 @@ const listRules: Leaf<object> = {
   examples: ['./holdfast alerts rules list', './holdfast alerts rules list --json'],
   run: async (context) => {
     const api = new HoldfastApi(context);
-    printRules(context, (await api.answer(api.http.GET('/v1/alert-rules'))).items);
+    printRules(context, (await api.GET('/v1/alert-rules')).items);
   },
 };
 
@@ -136,8 +136,8 @@ const setRule: Leaf<Because & { limit?: number; for?: number; on?: true; off?: t
     const { limit, for: forMs, on, off } = options;
     const body = { ...(limit !== undefined && { limit }), ...(forMs !== undefined && { forSeconds: Math.round(forMs / 1000) }), ...((on ?? off) && { enabled: on === true }), ...because(options) };
     const path = { rule };
-    const call = options.default ? api.http.DELETE('/v1/alert-rules/{rule}', { params: { path, query: because(options) } }) : api.http.PUT('/v1/alert-rules/{rule}', { params: { path }, body });
-    printRules(context, [await api.answer(call)]);
+    const call = options.default ? api.DELETE('/v1/alert-rules/{rule}', { params: { path, query: because(options) } }) : api.PUT('/v1/alert-rules/{rule}', { params: { path }, body });
+    printRules(context, [await call]);
   },
 };
 
@@ -146,8 +146,7 @@ const listChannels: Leaf<object> = {
   summary: "List the project's notification channels and their delivery status",
   examples: ['./holdfast alerts channels list', './holdfast alerts channels list --json'],
   run: async (context) => {
-    const api = new HoldfastApi(context);
-    const page = await api.answer(api.http.GET('/v1/alert-channels'));
+    const page = await new HoldfastApi(context).GET('/v1/alert-channels');
     context.rows(
       page.items,
       [
@@ -190,7 +189,7 @@ const testChannel: Leaf<object> = {
   examples: ['./holdfast alerts channels test pager', './holdfast alerts channels test on-call --json'],
   run: async (context, [channel = '']) => {
     const api = new HoldfastApi(context, TEST_MS);
-    const result = await api.answer(api.http.POST('/v1/alert-channels/{channel}/test', { params: { path: { channel } } }));
+    const result = await api.POST('/v1/alert-channels/{channel}/test', { params: { path: { channel } } });
     if (!result.delivered) throw new CliFailure(EXIT.failed, { title: 'The test message was not delivered', code: 'not-delivered', detail: `The test message was not delivered: ${result.problem}` });
     context.document(result);
     context.print('The receiver has accepted the test message.\n');
@@ -203,8 +202,7 @@ const removeChannel: Leaf<Because> = {
   examples: ['./holdfast alerts channels remove pager', './holdfast alerts channels remove pager --reason "its secret has leaked"'],
   options: [reasonOption()],
   run: async (context, [channel = ''], options) => {
-    const api = new HoldfastApi(context);
-    await api.answer(api.http.DELETE('/v1/alert-channels/{channel}', { params: { path: { channel }, query: because(options) } }));
+    await new HoldfastApi(context).DELETE('/v1/alert-channels/{channel}', { params: { path: { channel }, query: because(options) } });
     context.document({ removed: channel });
     context.print(`Channel ${escapeLine(channel)} was removed.\n`);
   },

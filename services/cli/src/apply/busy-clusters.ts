@@ -54,10 +54,10 @@ export const isRoutine = async ({ kind }: OperationView): Promise<boolean> => {
 };
 
 const readOperation = (api: HoldfastApi, operation: string): Promise<OperationView> =>
-  api.answer(api.http.GET('/v1/operations/{operation}', { params: { path: { operation } } }));
+  api.GET('/v1/operations/{operation}', { params: { path: { operation } } });
 
 const isOfEarlierRun = async (api: HoldfastApi, wanted: WantedCluster, operation: OperationView): Promise<boolean> =>
-  (await mayComeFrom(wanted, operation)) && operation.actor === (await api.answer(api.http.GET('/v1/session'))).actor;
+  (await mayComeFrom(wanted, operation)) && operation.actor === (await api.GET('/v1/session')).actor;
 
 /** The fields of a document that can start an operation, by its route below the cluster. */
 const CAUSES: Readonly<Record<string, readonly string[]>> = {

@@ -20,7 +20,7 @@ export const showDefaults: Leaf<object> = {
   examples: ['./holdfast backups defaults'],
   run: async (context) => {
     const api = new HoldfastApi(context);
-    print(context, await api.answer(api.http.GET('/v1/default-repositories')));
+    print(context, await api.GET('/v1/default-repositories'));
   },
 };
 

@@ -33,6 +33,6 @@ export const awaitFirstBackup = async (context: CliContext, api: HoldfastApi, ki
       throw new CliFailure(EXIT.failed, { title: 'No first backup', code: 'wait-timeout', detail }, `See: ./holdfast backups show ${after.cluster.name}`);
     }
     await delay(POLL_MS);
-    view = await api.answer(api.http.GET('/v1/clusters/{cluster}/backups', { params: { path: { cluster } } }));
+    view = await api.GET('/v1/clusters/{cluster}/backups', { params: { path: { cluster } } });
   }
 };

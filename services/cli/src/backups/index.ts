@@ -174,7 +174,7 @@ const download: Leaf<{ backup: string }> = {
   options: [new Option('--backup <backup>', 'its id').makeOptionMandatory()],
   run: async (context, [cluster = ''], { backup }) => {
     const api = new HoldfastApi(context, REPOSITORY_TIMEOUT_MS);
-    const answer = await api.answer(api.http.POST('/v1/clusters/{cluster}/backups/{backup}/download', { params: { path: { cluster, backup } } }));
+    const answer = await api.POST('/v1/clusters/{cluster}/backups/{backup}/download', { params: { path: { cluster, backup } } });
     context.document(answer);
     const lines = answer.items.map(({ name, command }) => `${command} > ${name.replaceAll(/[^\w.-]/g, '-')}\n`);
     context.print(`#!/bin/bash\n# Needs the key: jq -r .key RECOVERY_FILE > backup.key\nset -euo pipefail\numask 077\n${lines.join('')}`);
@@ -214,8 +214,7 @@ const loginFor = (context: CliContext, kind: string | undefined, sshKey: string 
 const pathOf = (cluster: string): string => `/v1/clusters/${encodeURIComponent(cluster)}`;
 
 const read = (context: CliContext, cluster: string): Promise<Backups> => {
-  const api = new HoldfastApi(context);
-  return api.answer(api.http.GET('/v1/clusters/{cluster}/backups', { params: { path: { cluster } } }));
+  return new HoldfastApi(context).GET('/v1/clusters/{cluster}/backups', { params: { path: { cluster } } });
 };
 
 const print = (context: CliContext, view: Backups): void => {

@@ -12,7 +12,7 @@ export const accountOption = (): Option => new Option('--account <account>', 'th
 
 export const printCloudRegions = async (context: CliContext, account: string, filter: Filter): Promise<void> => {
   const api = cloudApi(context);
-  const { items: all, fetchedAt } = await api.answer(api.http.GET('/v1/cloud-accounts/{account}/regions', { params: { path: { account } } }));
+  const { items: all, fetchedAt } = await api.GET('/v1/cloud-accounts/{account}/regions', { params: { path: { account } } });
   const items = filter(all);
   context.rows(
     items,
@@ -33,7 +33,7 @@ const monthlyOf = ({ price }: Size): number => price?.perMonthMicros ?? Number.M
 export const printCloudSizes = async (context: CliContext, path: { readonly account: string; readonly region: string }, filter: Filter): Promise<void> => {
   const { showMoney, showPrice } = await import('@holdfast/domain');
   const api = cloudApi(context);
-  const { sizes, ...offer } = await api.answer(api.http.GET('/v1/cloud-accounts/{account}/regions/{region}', { params: { path } }));
+  const { sizes, ...offer } = await api.GET('/v1/cloud-accounts/{account}/regions/{region}', { params: { path } });
   const { currency } = offer;
   const items = filter(sizes).toSorted((one, other) => monthlyOf(one) - monthlyOf(other) || one.memoryBytes - other.memoryBytes);
   const bytes = (count: number | undefined): string | number | undefined => (context.atTerminal && count !== undefined ? showBytes(count) : count);

@@ -10,7 +10,6 @@ interface SearchOptions {
   readonly search?: string;
 }
 
-
 const searchOption = (): Option => new Option('--search <text>', 'only rows containing this text');
 
 /** Rows that hold the text anywhere, in any case. */
@@ -58,7 +57,7 @@ const ENGINES_MS = 90_000;
 
 const printEngines: Leaf<SearchOptions & EngineSearch>['run'] = async (context, _args, options) => {
   const api = new HoldfastApi(context, ENGINES_MS);
-  const { items } = await api.answer(api.http.GET('/v1/catalogue/engines'));
+  const { items } = await api.GET('/v1/catalogue/engines');
   const inOtherFields = searchEngines(matching(items, options), { category: options.category });
   context.rows([...new Set([...searchEngines(items, options), ...inOtherFields])], [
     { header: 'engine', cell: (row) => row.id },
@@ -83,8 +82,7 @@ const engines: Leaf<SearchOptions & EngineSearch> = {
 };
 
 const plans = leaf('plans', 'Machine sizes', async (context, _args, options) => {
-  const api = new HoldfastApi(context);
-  const { items } = await api.answer(api.http.GET('/v1/catalogue/plans'));
+  const { items } = await new HoldfastApi(context).GET('/v1/catalogue/plans');
   context.rows(matching(items, options), [
     { header: 'plan', cell: (row) => row.id },
     { header: 'cpus', cell: (row) => row.cpuCount },
@@ -94,8 +92,7 @@ const plans = leaf('plans', 'Machine sizes', async (context, _args, options) => 
 });
 
 const providers = leaf('providers', 'Machine providers', async (context, _args, options) => {
-  const api = new HoldfastApi(context);
-  const { items } = await api.answer(api.http.GET('/v1/catalogue/providers'));
+  const { items } = await new HoldfastApi(context).GET('/v1/catalogue/providers');
   context.rows(matching(items, options), [
     { header: 'provider', cell: (row) => row.id },
     { header: 'title', cell: (row) => row.title },
@@ -106,8 +103,7 @@ const providers = leaf('providers', 'Machine providers', async (context, _args, 
 });
 
 const allRegions = leaf('regions', 'Regions of every provider', async (context, _args, options) => {
-  const api = new HoldfastApi(context);
-  const { items } = await api.answer(api.http.GET('/v1/catalogue/providers'));
+  const { items } = await new HoldfastApi(context).GET('/v1/catalogue/providers');
   const rows = items.flatMap((provider) => provider.regions.map((region) => ({ provider: provider.id, region, title: provider.title })));
   context.rows(matching(rows, options), [
     { header: 'region', cell: (row) => row.region },

@@ -1,17 +1,12 @@
 import { Readable } from 'node:stream';
 import { InvalidArgumentError, Option } from 'commander';
-import type { Client } from 'openapi-fetch';
-import { HoldfastClient, HoldfastError, type paths, type Schemas, type Transport, type WaitOptions } from '@holdfast/client';
+import { HoldfastClient, HoldfastError, type Schemas, type Transport, type WaitOptions } from '@holdfast/client';
 import type { CliContext } from '../context.js';
 import { CliFailure, EXIT, type ExitCode, type Problem } from '../problem.js';
 import { NotConnected, nodeTransport } from './node-transport.js';
 import { logInTo, targetOf, type Target } from './target.js';
 import { unknownOutcome, withNote, type WaitNote } from './unanswered.js';
 import { cliVersion, versionIn, versionWarning } from './version.js';
-
-/** The routes of the OpenAPI description with the types of their parameters, bodies and answers, as openapi-fetch has them. */
-type Routes = Pick<Client<paths>, 'GET' | 'POST' | 'PUT' | 'DELETE'>;
-type Called<Data> = Promise<{ data?: Data; error?: unknown; response: { readonly ok: boolean; readonly status: number } }>;
 
 interface Call {
   readonly params?: { readonly path?: Readonly<Record<string, string>>; readonly query?: Readonly<Record<string, string | undefined>> };
@@ -22,7 +17,10 @@ interface Call {
 /** The client library as commands use it. Every call has a timeout, and ends with a response or a CliFailure. */
 export class HoldfastApi {
   readonly url: string;
-  readonly http: Routes;
+  readonly GET: HoldfastClient['GET'] = this.route('GET');
+  readonly POST: HoldfastClient['POST'] = this.route('POST');
+  readonly PUT: HoldfastClient['PUT'] = this.route('PUT');
+  readonly DELETE: HoldfastClient['DELETE'] = this.route('DELETE');
   /** Yields the items of all pages. Throws CliFailure. */
   readonly list: HoldfastClient['list'];
   private readonly client: HoldfastClient;
@@ -50,8 +48,6 @@ export class HoldfastApi {
     const project = fixed === undefined ? (context.project ?? this.target.context?.project) : fixed.project;
     // A person is waiting, so an API that is down or busy is reported at once.
     this.client = new HoldfastClient({ url: this.url, token, project, timeoutMs, retryMs: 0, transport: this.transport });
-    const route = (method: string) => (path: string, call?: Call) => this.call(method, path, call);
-    this.http = { GET: route('GET'), POST: route('POST'), PUT: route('PUT'), DELETE: route('DELETE') } as unknown as Routes;
     this.list = (path, ...options) => this.explaining(this.client.list(path, ...options));
   }
 
@@ -63,11 +59,13 @@ export class HoldfastApi {
     }
   }
 
-  /** Returns the body of a successful response. Throws CliFailure otherwise. */
-  async answer<Data>(call: Called<Data>): Promise<Data> {
-    const { data, error, response } = await call;
-    if (response.ok) return data as Data;
-    throw this.refused(response.status, error as Problem);
+  private route<Method extends 'GET' | 'POST' | 'PUT' | 'DELETE'>(method: Method): HoldfastClient[Method] {
+    return ((path: string, call?: Call) => this.call(method, path, call)) as HoldfastClient[Method];
+  }
+
+  /** Returns undefined if the API responds with an error, for callers that can do without the cluster. */
+  findCluster(cluster: string): Promise<ClusterView | undefined> {
+    return this.call('GET', '/v1/clusters/{cluster}', { params: { path: { cluster } } }, { isOptional: true }) as Promise<ClusterView | undefined>;
   }
 
   private refused(status: number, problem: Problem): CliFailure {
@@ -99,7 +97,7 @@ export class HoldfastApi {
 
   /** A request whose route follows from an operation's declaration. */
   send<Data>(method: string, path: string, body: object, headers?: Readonly<Record<string, string>>): Promise<Data> {
-    return this.answer(this.call(method, path, { body, headers }) as Called<Data>);
+    return this.call(method, path, { body, headers }) as Promise<Data>;
   }
 
   /** Runs one request for an operation or a proposal. If its outcome stays unknown, the failure says how to find the operation. */
@@ -131,17 +129,16 @@ export class HoldfastApi {
     return response;
   }
 
-  /** A refusal is returned for `answer` to report, so that callers can also do without the data. */
-  private async call(method: string, path: string, call: Call = {}): Called<unknown> {
+  private async call(method: string, path: string, call: Call = {}, { isOptional = false } = {}): Promise<unknown> {
     const timeoutMs = method === 'GET' || this.timeoutMs !== READ_MS ? this.timeoutMs : CHANGE_MS;
     const idempotencyKey = this.operation?.key ?? this.context.options.idempotencyKey;
     try {
-      const data = await withNote(this.context, this.note, this.client.request(method, path, { ...call, timeoutMs, idempotencyKey }));
-      return { data, response: { ok: true, status: 200 } };
+      return await withNote(this.context, this.note, this.client.request(method, path, { ...call, timeoutMs, idempotencyKey }));
     } catch (error) {
       if (!(error instanceof HoldfastError)) throw error;
       if (method !== 'GET' || error.status === undefined) throw this.failureOf(error);
-      return { error: error.problem, response: { ok: false, status: error.status } };
+      if (isOptional) return undefined;
+      throw this.refused(error.status, error.problem);
     }
   }
 
@@ -225,5 +222,3 @@ export const unreachable = (apiUrl: string, why: string): CliFailure =>
     { title: 'The API cannot be reached', code: 'api-unreachable', detail: `The API at ${apiUrl} cannot be reached: ${why}.` },
     START_IT,
   );
-
-/** The token of the command line; undefined when its file does not exist. */

@@ -11,7 +11,7 @@ export const autoGrow: Leaf<{ reason?: string }> = {
   run: async (context, [cluster = '', limit = ''], { reason }) => {
     const api = new HoldfastApi(context);
     const body = { diskLimitBytes: limitOf(limit), ...(reason === undefined ? {} : { reason }) };
-    context.document(await api.answer(api.http.PUT('/v1/clusters/{cluster}/settings', { params: { path: { cluster } }, body })));
+    context.document(await api.PUT('/v1/clusters/{cluster}/settings', { params: { path: { cluster } }, body }));
     context.print(`Automatic disk growth of ${cluster}: ${growthText(body.diskLimitBytes)}.\n`);
     if (body.diskLimitBytes === 0) return;
     context.say('Where the disk comes with the machine type, growth restarts the nodes. It waits for any maintenance window, unless a disk is nearly full.');

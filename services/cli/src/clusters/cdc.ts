@@ -19,8 +19,7 @@ const showCapture: Leaf<object> = {
   summary: 'Show the user and address for capture tools, and the publications and slots or the binary log',
   examples: ['./holdfast clusters cdc show shop', './holdfast clusters cdc show shop --json'],
   run: async (context, [cluster = '']) => {
-    const api = new HoldfastApi(context);
-    const capture = await api.answer(api.http.GET('/v1/clusters/{cluster}/cdc', { params: { path: { cluster } } }));
+    const capture = await new HoldfastApi(context).GET('/v1/clusters/{cluster}/cdc', { params: { path: { cluster } } });
     context.document(capture);
     const rows: Row[] = [['Capture', capture.enabled ? 'on' : 'off'], ...(capture.enabled ? rowsOf(capture) : [])];
     context.print(rows.map(([what, value]) => `${what.padEnd(14)}${escapeLine(value)}\n`).join(''));

@@ -40,7 +40,7 @@ export type Credentials = Shown & Shown['readWrite'] & { readonly authorityFile?
 export const readCredentials = async (context: CliContext, cluster: string, { administrator, cdc, readOnly, direct, pooled }: Whose): Promise<Credentials> => {
   const api = new HoldfastApi(context);
   const query = administrator === true ? { login: 'administrator' as const } : cdc === true ? { login: 'cdc' as const } : {};
-  const credentials = await api.answer(api.http.GET('/v1/clusters/{cluster}/credentials', { params: { path: { cluster }, query } }));
+  const credentials = await api.GET('/v1/clusters/{cluster}/credentials', { params: { path: { cluster }, query } });
   if (direct === true && credentials.direct === undefined) {
     const detail = `Clients of ${credentials.engine} cannot find the primary of ${cluster} on their own. Omit --direct.`;
     throw new CliFailure(EXIT.refused, { title: 'No direct address', code: 'no-direct-address', detail });

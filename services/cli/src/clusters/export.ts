@@ -17,7 +17,7 @@ export const exportClusters: Leaf<{ all?: boolean }> = {
       throw malformed('Give either names of clusters or --all.');
     }
     const api = new HoldfastApi(context);
-    const read = (cluster: string) => api.answer(api.http.GET('/v1/clusters/{cluster}/document', { params: { path: { cluster } } }));
+    const read = (cluster: string) => api.GET('/v1/clusters/{cluster}/document', { params: { path: { cluster } } });
     const names = all ? await allNames(api) : given;
     const found = new Map<string, Awaited<ReturnType<typeof read>>>();
     for (let from = 0; from < names.length; from += READS_AT_ONCE) {
@@ -45,6 +45,6 @@ export const showSchema: Leaf<object> = {
   examples: ['./holdfast clusters schema > cluster-file.schema.json'],
   run: async (context) => {
     const api = new HoldfastApi(context);
-    context.streams.out.write(`${toSafeJson(await api.answer(api.http.GET('/v1/cluster-file-schema')))}\n`);
+    context.streams.out.write(`${toSafeJson(await api.GET('/v1/cluster-file-schema'))}\n`);
   },
 };

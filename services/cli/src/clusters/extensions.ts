@@ -7,8 +7,7 @@ const listExtensions: Leaf<object> = {
   summary: 'List the extensions that a cluster has, and those that can be added',
   examples: ['./holdfast clusters extensions list shop', './holdfast clusters extensions list shop --json'],
   run: async (context, [cluster = '']) => {
-    const api = new HoldfastApi(context);
-    const answer = await api.answer(api.http.GET('/v1/clusters/{cluster}/extensions', { params: { path: { cluster } } }));
+    const answer = await new HoldfastApi(context).GET('/v1/clusters/{cluster}/extensions', { params: { path: { cluster } } });
     context.rows(
       answer.items,
       [

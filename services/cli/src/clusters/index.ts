@@ -45,7 +45,7 @@ const listClusters: Leaf<ListOptions & { status?: string; deleted?: boolean }> =
   run: async (context, _args, options) => {
     const api = new HoldfastApi(context);
     const query = { ...pageQuery(options), ...(options.status === undefined ? {} : { status: options.status }), ...(options.deleted === true ? { deleted: 'true' } : {}) };
-    const page = await api.answer(api.http.GET('/v1/clusters', { params: { query: query as never } }));
+    const page = await api.GET('/v1/clusters', { params: { query: query as never } });
     context.rows(
       page.items,
       [
@@ -73,7 +73,7 @@ const showCluster: Leaf<{ at?: string }> = {
   run: async (context, [cluster = ''], { at }) => {
     const api = new HoldfastApi(context);
     const query = at === undefined ? {} : { at };
-    const view = await api.answer(api.http.GET('/v1/clusters/{cluster}', { params: { path: { cluster }, query } }));
+    const view = await api.GET('/v1/clusters/{cluster}', { params: { path: { cluster }, query } });
     context.document(view);
     context.print(await renderCluster(view, context, at));
   },
@@ -87,10 +87,10 @@ const showFailoverReport: Leaf<{ operation?: string }> = {
   run: async (context, [cluster = ''], options) => {
     const api = new HoldfastApi(context);
     const operation = options.operation ?? (await newestFailover(api, cluster));
-    const report = await api.answer(api.http.GET('/v1/operations/{operation}/failover-report', { params: { path: { operation } } }));
+    const report = await api.GET('/v1/operations/{operation}/failover-report', { params: { path: { operation } } });
     if (![report.cluster.id, report.cluster.name].includes(cluster)) throw new CliFailure(EXIT.refused, { title: 'Another cluster', code: 'other-cluster', detail: `${operation} is a failover of ${report.cluster.name}, not of ${cluster}.` });
     // The report is shown also when the cluster is gone, or this token may not read it.
-    const current = report.kept && (await api.http.GET('/v1/clusters/{cluster}', { params: { path: { cluster: report.cluster.id } } })).data;
+    const current = report.kept && (await api.findCluster(report.cluster.id));
     context.document(report);
     context.print(renderReport(report, current && (await commandToRead(current, report))));
   },
@@ -99,7 +99,7 @@ const showFailoverReport: Leaf<{ operation?: string }> = {
 const newestFailover = async (api: HoldfastApi, cluster: string, cursor?: string): Promise<string> => {
   // Loaded late: the other commands of `clusters` start faster without it.
   const { FAILOVER } = await import('@holdfast/domain');
-  const { items, nextCursor } = await api.answer(api.http.GET('/v1/operations', { params: { query: { cluster, ...(cursor === undefined ? {} : { cursor }) } } }));
+  const { items, nextCursor } = await api.GET('/v1/operations', { params: { query: { cluster, ...(cursor === undefined ? {} : { cursor }) } } });
   const found = items.find(({ kind }) => kind === FAILOVER);
   if (found !== undefined) return found.id;
   if (nextCursor !== undefined) return newestFailover(api, cluster, nextCursor);
@@ -150,8 +150,7 @@ const listNodes: Leaf<object> = {
   summary: "List a cluster's nodes",
   examples: ['./holdfast nodes list shop', './holdfast nodes list shop --json'],
   run: async (context, [cluster = '']) => {
-    const api = new HoldfastApi(context);
-    const answer = await api.answer(api.http.GET('/v1/clusters/{cluster}/nodes', { params: { path: { cluster } } }));
+    const answer = await new HoldfastApi(context).GET('/v1/clusters/{cluster}/nodes', { params: { path: { cluster } } });
     context.rows(answer.items, nodeColumnsOf(answer.items), answer);
   },
 };
@@ -275,7 +274,7 @@ const onOrOff = (name: string, word: string): boolean => {
 /** Undefined settings are not sent and remain unchanged. */
 const change = async (context: CliContext, cluster: string, settings: Readonly<Record<string, unknown>>): Promise<void> => {
   const api = new HoldfastApi(context);
-  context.document(await api.answer(api.http.PUT('/v1/clusters/{cluster}/settings', { params: { path: { cluster } }, body: settings })));
+  context.document(await api.PUT('/v1/clusters/{cluster}/settings', { params: { path: { cluster } }, body: settings }));
 };
 
 const protectCluster: Leaf<{ reason?: string }> = {
@@ -327,7 +326,7 @@ const alternativeNames: Leaf<{ reason?: string }> = {
   run: async (context, [cluster = '', ...given], { reason }) => {
     const names = splitLists(given);
     // A token that may not read the cluster may still set its names.
-    const { data: before } = await new HoldfastApi(context).http.GET('/v1/clusters/{cluster}', { params: { path: { cluster } } });
+    const before = await new HoldfastApi(context).findCluster(cluster);
     await change(context, cluster, { alternativeNames: names, reason });
     const gone = before?.alternativeNames.filter((name) => !names.includes(name)) ?? [];
     if (gone.length > 0) context.say(`Removed: ${escapeLine(gone.join(', '))}. New certificates will not include them.`);
@@ -349,7 +348,7 @@ const maintain = async (context: CliContext, { cluster, node }: { readonly clust
   const isOn = onOrOff('Maintenance', word);
   const api = new HoldfastApi(context);
   const body = { forMs: isOn ? forMs : 0, ...(node === undefined ? {} : { node }), ...(reason === undefined ? {} : { reason }) };
-  const view = await api.answer(api.http.PUT('/v1/clusters/{cluster}/maintenance', { params: { path: { cluster } }, body }));
+  const view = await api.PUT('/v1/clusters/{cluster}/maintenance', { params: { path: { cluster } }, body });
   context.document(view);
   const subject = node === undefined ? view : view.nodes.find(({ id, name }) => id === node || name === node);
   context.print(
@@ -373,8 +372,7 @@ const maintainNode: Leaf<Options & { readonly cluster?: string }> = {
   examples: ['./holdfast nodes maintenance shop-2 on --for 30m --reason "new disk"', './holdfast nodes maintenance shop-2 off'],
   options: options(),
   run: async (context, [node = '', word = ''], given) => {
-    const api = new HoldfastApi(context);
-    const found = await api.answer(api.http.GET('/v1/nodes/{node}', { params: { path: { node } } }));
+    const found = await new HoldfastApi(context).GET('/v1/nodes/{node}', { params: { path: { node } } });
     await maintain(context, { cluster: found.cluster.id, node }, word, given);
   },
 };

@@ -11,7 +11,7 @@ export const maxLag: Leaf<{ reason?: string }> = {
   run: async (context, [cluster = '', duration = ''], { reason }) => {
     const api = new HoldfastApi(context);
     const body = { maxLagMs: limitOf(duration), ...(reason === undefined ? {} : { reason }) };
-    context.document(await api.answer(api.http.PUT('/v1/clusters/{cluster}/settings', { params: { path: { cluster } }, body })));
+    context.document(await api.PUT('/v1/clusters/{cluster}/settings', { params: { path: { cluster } }, body }));
     context.print(`Replicas of ${cluster} may be up to ${body.maxLagMs / 1000} s behind.\n`);
   },
 };

@@ -19,8 +19,7 @@ export const showRehearsal: Leaf<object> = {
   summary: 'Show the report of the newest rehearsal of an upgrade',
   examples: ['./holdfast clusters rehearsal shop', './holdfast clusters rehearsal shop --json'],
   run: async (context, [cluster = '']) => {
-    const api = new HoldfastApi(context);
-    const report = await api.answer(api.http.GET('/v1/clusters/{cluster}/upgrade/rehearsal', { params: { path: { cluster } } }));
+    const report = await new HoldfastApi(context).GET('/v1/clusters/{cluster}/upgrade/rehearsal', { params: { path: { cluster } } });
     const { from, to, method, state, startedAt, failure, phases, statements } = report;
     const lines = [
       `Rehearsal  ${from} to ${to}, ${method}: ${state}`,

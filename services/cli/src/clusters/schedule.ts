@@ -33,8 +33,7 @@ const showWindow: Leaf<object> = {
   summary: "Show a cluster's maintenance window and its scheduled operations",
   examples: ['./holdfast clusters window show shop', './holdfast clusters window show shop --json'],
   run: async (context, [cluster = '']) => {
-    const api = new HoldfastApi(context);
-    const schedule = await api.answer(api.http.GET('/v1/clusters/{cluster}/schedule', { params: { path: { cluster } } }));
+    const schedule = await new HoldfastApi(context).GET('/v1/clusters/{cluster}/schedule', { params: { path: { cluster } } });
     if (schedule.window === undefined) context.say(`${escapeLine(cluster)} has no maintenance window. To set one: ./holdfast clusters window set --help`);
     printLines(context, schedule);
     context.rows(
@@ -79,7 +78,7 @@ const removeWindow: Leaf<Reasoned> = {
   options: [reasonOption()],
   run: async (context, [cluster = ''], { reason }) => {
     const api = new HoldfastApi(context);
-    context.document(await api.answer(api.http.DELETE('/v1/clusters/{cluster}/window', { params: { path: { cluster }, query: { reason } } })));
+    context.document(await api.DELETE('/v1/clusters/{cluster}/window', { params: { path: { cluster }, query: { reason } } }));
     context.print(`${cluster} has no maintenance window.\n`);
   },
 };
@@ -103,7 +102,7 @@ const deleteAfter: Leaf<Reasoned> = {
   run: async (context, [cluster = '', period = ''], { reason }) => {
     const api = new HoldfastApi(context);
     const schedule = /^(?:never|off)$/i.test(period)
-      ? await api.answer(api.http.DELETE('/v1/clusters/{cluster}/expiry', { params: { path: { cluster }, query: { reason } } }))
+      ? await api.DELETE('/v1/clusters/{cluster}/expiry', { params: { path: { cluster }, query: { reason } } })
       : await api.send<Schedule>('PUT', pathOf(cluster, 'expiry'), { deleteAfterMs: period, reason });
     context.document(schedule);
     printLines(context, schedule);

@@ -7,8 +7,7 @@ export const showTuning: Leaf<object> = {
   summary: 'List the settings tuned to each node’s size, and what `clusters retune` would change',
   examples: ['./holdfast clusters tuning shop', './holdfast clusters tuning shop --json'],
   run: async (context, [cluster = '']) => {
-    const api = new HoldfastApi(context);
-    const answer = await api.answer(api.http.GET('/v1/clusters/{cluster}/tuning', { params: { path: { cluster } } }));
+    const answer = await new HoldfastApi(context).GET('/v1/clusters/{cluster}/tuning', { params: { path: { cluster } } });
     context.rows(
       answer.items.flatMap(({ node, plan, notMeasured, settings }) => settings.map((setting) => ({ node, plan, notMeasured, ...setting }))),
       [

@@ -7,15 +7,15 @@ import { CliFailure } from '../problem.js';
 /** A person is waiting at the prompt. */
 const PATIENCE_MS = 1_000;
 
-const clustersOf = async (api: HoldfastApi) => (await api.answer(api.http.GET('/v1/clusters', { params: { query: { limit: '500' } } }))).items;
+const clustersOf = async (api: HoldfastApi) => (await api.GET('/v1/clusters', { params: { query: { limit: '500' } } })).items;
 
 const FROM_API: Readonly<Record<string, (api: HoldfastApi, cluster: string | undefined) => Promise<readonly string[]>>> = {
   cluster: async (api) => (await clustersOf(api)).map(({ name }) => name),
   node: async (api, cluster) =>
     (await clustersOf(api)).filter(({ id, name }) => [undefined, id, name].includes(cluster)).flatMap(({ nodes }) => nodes.map(({ name }) => name)),
-  project: async (api) => (await api.answer(api.http.GET('/v1/projects'))).items.map(({ name }) => name),
-  operation: async (api) => (await api.answer(api.http.GET('/v1/operations', { params: { query: { limit: '20' } } }))).items.map(({ id }) => id),
-  engine: async (api) => (await api.answer(api.http.GET('/v1/catalogue/engines'))).items.map(({ id }) => id),
+  project: async (api) => (await api.GET('/v1/projects')).items.map(({ name }) => name),
+  operation: async (api) => (await api.GET('/v1/operations', { params: { query: { limit: '20' } } })).items.map(({ id }) => id),
+  engine: async (api) => (await api.GET('/v1/catalogue/engines')).items.map(({ id }) => id),
 };
 
 /** Returns no names if the API does not answer at once, or refuses: the command itself will say why. */

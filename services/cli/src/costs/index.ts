@@ -39,7 +39,7 @@ const show: Leaf<object> = {
   examples: ['./holdfast costs show', './holdfast costs show --json'],
   run: async (context) => {
     const api = new HoldfastApi(context);
-    report(context, await api.answer(api.http.GET('/v1/costs')));
+    report(context, await api.GET('/v1/costs'));
   },
 };
 
@@ -58,7 +58,7 @@ const setLimit: Leaf<{ reason?: string }> = {
       });
     const api = new HoldfastApi(context);
     const body = { perMonthMicros: Math.round(value * 1e6), reason };
-    report(context, await api.answer(api.http.PUT('/v1/costs/limits/{currency}', { params: { path: { currency } }, body })));
+    report(context, await api.PUT('/v1/costs/limits/{currency}', { params: { path: { currency } }, body }));
   },
 };
 
@@ -69,7 +69,7 @@ const removeLimit: Leaf<{ reason?: string }> = {
   options: [reasonOption()],
   run: async (context, [currency = ''], { reason }) => {
     const api = new HoldfastApi(context);
-    report(context, await api.answer(api.http.DELETE('/v1/costs/limits/{currency}', { params: { path: { currency }, query: { reason } } })));
+    report(context, await api.DELETE('/v1/costs/limits/{currency}', { params: { path: { currency }, query: { reason } } }));
   },
 };
 

@@ -64,11 +64,11 @@ const targetOptions = (): Option[] => [
 const inspectionAddress = async (context: CliContext, cluster: string, node: string): Promise<{ host: string; port: number }> => {
   const api = new HoldfastApi(context);
   if (node === 'backup') {
-    const { inspection } = await api.answer(api.http.GET('/v1/clusters/{cluster}/backups', { params: { path: { cluster } } }));
+    const { inspection } = await api.GET('/v1/clusters/{cluster}/backups', { params: { path: { cluster } } });
     if (inspection !== undefined) return { host: inspection.host, port: inspection.port };
     throw new CliFailure(EXIT.refused, { title: 'No inspection', code: 'no-inspection', detail: `No backup of ${cluster} is being inspected.` }, `./holdfast backups inspect ${cluster} --at TIME --wait`);
   }
-  const { nodes } = await api.answer(api.http.GET('/v1/clusters/{cluster}', { params: { path: { cluster } } }));
+  const { nodes } = await api.GET('/v1/clusters/{cluster}', { params: { path: { cluster } } });
   const { address: host, inspectionPort: port } = nodes.find(({ id, name }) => id === node || name === node) ?? {};
   if (host !== undefined && port !== undefined) return { host, port };
   throw new CliFailure(EXIT.refused, { title: 'No inspection', code: 'no-inspection', detail: `Cluster ${cluster} has no inspection on ${node}.` }, `./holdfast nodes inspect ${node} --wait`);

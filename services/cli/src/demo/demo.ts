@@ -57,7 +57,7 @@ const FACT_COLUMNS: readonly Column<FactView>[] = [
 ];
 
 const tell = async (context: CliContext, api: HoldfastApi, stack: Stack, { clusterId, added, promoted, report }: Outcome): Promise<void> => {
-  const view = await api.answer(api.http.GET('/v1/clusters/{cluster}', { params: { path: { cluster: clusterId } } }));
+  const view = await api.GET('/v1/clusters/{cluster}', { params: { path: { cluster: clusterId } } });
   const facts = (await readStream(api, `cluster-${clusterId}`)).filter(({ meta }) => meta.actor !== 'system:backups').slice(-FACTS_SHOWN);
   const { acknowledgedCount, brokenCount, longestGapMs, longestGapAt, missingIds } = report;
   context.document({ cluster: view, added, promoted, writes: { acknowledgedCount, brokenCount, longestGapMs, longestGapAt, missingCount: missingIds.length }, facts });
@@ -100,7 +100,7 @@ const ensureDemoCluster = async (context: CliContext, api: HoldfastApi): Promise
     return settled;
   }
   const body = { name: DEMO_CLUSTER, engine: 'postgresql', nodes: NODES, reason: 'demo' };
-  await run(context, api, await api.answer(api.http.POST('/v1/clusters', { body })));
+  await run(context, api, await api.POST('/v1/clusters', { body }));
   return showCluster(api, DEMO_CLUSTER);
 };
 
@@ -110,9 +110,9 @@ const growDemoCluster = async (context: CliContext, api: HoldfastApi, cluster: s
   const last = replicasOf(before).at(-1);
   if (before.nodes.length >= NODES_MAX && last !== undefined) {
     const path = { cluster, node: last.id };
-    await run(context, api, await api.answer(api.http.DELETE('/v1/clusters/{cluster}/nodes/{node}', { params: { path }, body: { confirm: last.name, reason: 'demo' } })));
+    await run(context, api, await api.DELETE('/v1/clusters/{cluster}/nodes/{node}', { params: { path }, body: { confirm: last.name, reason: 'demo' } }));
   }
-  await run(context, api, await api.answer(api.http.POST('/v1/clusters/{cluster}/nodes', { params: { path: { cluster } }, body: { reason: 'demo' } })));
+  await run(context, api, await api.POST('/v1/clusters/{cluster}/nodes', { params: { path: { cluster } }, body: { reason: 'demo' } }));
   const after = await showCluster(api, cluster);
   return after.nodes.find((node) => !before.nodes.some(({ id }) => id === node.id))?.name ?? 'a node';
 };
@@ -122,13 +122,13 @@ const promoteReplica = async (context: CliContext, api: HoldfastApi, cluster: st
   const [candidate] = replicasOf(await showCluster(api, cluster));
   if (candidate === undefined) throw new CliFailure(EXIT.failed, { title: 'No replica', code: 'no-replica', detail: `Cluster ${DEMO_CLUSTER} has no replica that could be promoted.` });
   const path = { cluster, node: candidate.id };
-  await run(context, api, await api.answer(api.http.POST('/v1/clusters/{cluster}/nodes/{node}/promote', { params: { path }, body: { confirm: candidate.name, reason: 'demo' } })));
+  await run(context, api, await api.POST('/v1/clusters/{cluster}/nodes/{node}/promote', { params: { path }, body: { confirm: candidate.name, reason: 'demo' } }));
   return candidate.name;
 };
 
 const replicasOf = (cluster: ClusterView): readonly NodeView[] => cluster.nodes.filter((node) => node.role === 'replica' && node.status === 'active');
 
-const showCluster = (api: HoldfastApi, cluster: string): Promise<ClusterView> => api.answer(api.http.GET('/v1/clusters/{cluster}', { params: { path: { cluster } } }));
+const showCluster = (api: HoldfastApi, cluster: string): Promise<ClusterView> => api.GET('/v1/clusters/{cluster}', { params: { path: { cluster } } });
 
 const findCluster = async (api: HoldfastApi): Promise<ClusterView | undefined> => {
   try {

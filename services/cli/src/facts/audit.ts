@@ -32,8 +32,7 @@ const showAudit: Leaf<ListOptions & Filter> = {
   examples: ['./holdfast audit --cluster shop', './holdfast audit --actor token:admin --since 2h', './holdfast audit --text "disk full"', './holdfast audit --type NodePromoted --json'],
   options: [...filterOptions(), ...listOptions()],
   run: async (context, _args, options) => {
-    const api = new HoldfastApi(context);
-    const page = await api.answer(api.http.GET('/v1/audit', { params: { query: { ...pageQuery(options), ...filterOf(options) } } }));
+    const page = await new HoldfastApi(context).GET('/v1/audit', { params: { query: { ...pageQuery(options), ...filterOf(options) } } });
     context.rows(
       page.items,
       [
@@ -76,7 +75,7 @@ const showCheckpoint: Leaf<object> = {
   examples: ['./holdfast audit checkpoint >> checkpoints.jsonl'],
   run: async (context) => {
     const api = new HoldfastApi(context);
-    context.streams.out.write(`${toSafeJsonLine(await api.answer(api.http.GET('/v1/audit/checkpoint')))}\n`);
+    context.streams.out.write(`${toSafeJsonLine(await api.GET('/v1/audit/checkpoint'))}\n`);
   },
 };
 

@@ -24,8 +24,7 @@ const listHosts: Leaf<object> = {
   summary: 'List your servers with their state and problems',
   examples: ['./holdfast hosts list', './holdfast hosts list --json'],
   run: async (context) => {
-    const api = new HoldfastApi(context);
-    const answer = await api.answer(api.http.GET('/v1/hosts'));
+    const answer = await new HoldfastApi(context).GET('/v1/hosts');
     context.rows(answer.items, hostColumns(context), answer, 'There are no hosts. To add one: ./holdfast hosts add --help');
   },
 };
@@ -73,8 +72,8 @@ const addHost: Leaf<AddOptions> = {
       ...(port === undefined ? {} : { port }),
       ...(reason === undefined ? {} : { reason }),
     };
-    const added = await api.answer(api.http.POST('/v1/hosts', { body }));
-    const host = await api.answer(api.http.POST('/v1/hosts/{host}/check', { params: { path: { host: added.id } }, body: {} }));
+    const added = await api.POST('/v1/hosts', { body });
+    const host = await api.POST('/v1/hosts/{host}/check', { params: { path: { host: added.id } }, body: {} });
     context.document(host);
     sayFindings(context, host);
     return host.problems.length === 0 ? EXIT.ok : EXIT.failed;
@@ -115,7 +114,7 @@ const checkHost: Leaf<{ acceptKey?: string; reason?: string }> = {
   ],
   run: async (context, [host = ''], options): Promise<ExitCode> => {
     const api = new HoldfastApi(context);
-    const found = await api.answer(api.http.POST('/v1/hosts/{host}/check', { params: { path: { host } }, body: { acceptKey: options.acceptKey, reason: options.reason } }));
+    const found = await api.POST('/v1/hosts/{host}/check', { params: { path: { host } }, body: { acceptKey: options.acceptKey, reason: options.reason } });
     context.document(found);
     sayFindings(context, found);
     return found.problems.length === 0 ? EXIT.ok : EXIT.failed;
@@ -129,7 +128,7 @@ const removeHost: Leaf<{ lost?: boolean; reason?: string }> = {
   options: [new Option('--lost', 'the server is permanently lost: abandon its data, after its node is removed'), reasonOption()],
   run: async (context, [host = ''], { lost, reason }) => {
     const api = new HoldfastApi(context);
-    await api.answer(api.http.DELETE('/v1/hosts/{host}', { params: { path: { host }, query: { ...(lost === true ? { lost: 'true' as const } : {}), ...(reason === undefined ? {} : { reason }) } } }));
+    await api.DELETE('/v1/hosts/{host}', { params: { path: { host }, query: { ...(lost === true ? { lost: 'true' as const } : {}), ...(reason === undefined ? {} : { reason }) } } });
     context.document({ removed: host });
     context.print(`${host} was removed.\n`);
   },
@@ -182,8 +181,7 @@ const listMachines: Leaf<{ all?: boolean }> = {
   examples: ['./holdfast machines list', './holdfast machines list --all --json'],
   options: [new Option('--all', 'include kept and released machines')],
   run: async (context, _, { all }) => {
-    const api = new HoldfastApi(context);
-    const answer = await api.answer(api.http.GET('/v1/machines', { params: { query: all === true ? { all: 'true' } : {} } }));
+    const answer = await new HoldfastApi(context).GET('/v1/machines', { params: { query: all === true ? { all: 'true' } : {} } });
     context.rows(answer.items, COLUMNS, answer, 'There are no orphaned machines.');
   },
 };
@@ -195,7 +193,7 @@ const keepMachine: Leaf<{ reason?: string }> = {
   options: [reasonOption()],
   run: async (context, [machine = ''], { reason }) => {
     const api = new HoldfastApi(context);
-    context.document(await api.answer(api.http.POST('/v1/machines/{machine}/keep', { params: { path: { machine } }, body: reason === undefined ? {} : { reason } })));
+    context.document(await api.POST('/v1/machines/{machine}/keep', { params: { path: { machine } }, body: reason === undefined ? {} : { reason } }));
     context.print(`${machine} stays as it is, without failover and backups. To move its data into a new cluster, see docs/how-to/recover-from-a-disaster.md.\n`);
   },
 };
@@ -208,7 +206,7 @@ const releaseMachine: Leaf<{ confirm: string; reason?: string }> = {
   run: async (context, [machine = ''], { confirm, reason }) => {
     const api = new HoldfastApi(context);
     const body = { confirm, ...(reason === undefined ? {} : { reason }) };
-    context.document(await api.answer(api.http.POST('/v1/machines/{machine}/release', { params: { path: { machine } }, body })));
+    context.document(await api.POST('/v1/machines/{machine}/release', { params: { path: { machine } }, body }));
     context.print(`${machine} is released. To undo that before it is deleted: ./holdfast machines keep ${machine}\n`);
   },
 };

@@ -46,7 +46,7 @@ export const setHost: Leaf<SetOptions> = {
     const api = new HoldfastApi(context);
     const labels = { ...Object.fromEntries((unsetLabel ?? []).map((name) => [name, null])), ...label };
     const body = { zone: unsetZone === true ? null : zone, labels, reason };
-    const changed = await api.answer(api.http.PUT('/v1/hosts/{host}/settings', { params: { path: { host } }, body }));
+    const changed = await api.PUT('/v1/hosts/{host}/settings', { params: { path: { host } }, body });
     context.document(changed);
     context.print(`${changed.id}: zone ${changed.zone ?? 'none'}, labels ${showLabels(changed.labels) || 'none'}.\n`);
   },

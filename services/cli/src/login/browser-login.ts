@@ -20,7 +20,7 @@ export const logInByBrowser = async (context: CliContext, api: HoldfastApi, mayO
   for (let waitMs = Math.max(interval || 0, 1) * 1000; performance.now() < deadline;) {
     await delay(waitMs);
     try {
-      return await api.answer(api.http.POST('/v1/device-logins/token', { body: { deviceCode } }));
+      return await api.POST('/v1/device-logins/token', { body: { deviceCode } });
     } catch (failure) {
       if (!(failure instanceof CliFailure)) throw failure;
       if (failure.problem.code === 'authorization-pending') continue;
@@ -41,7 +41,7 @@ const start = async (api: HoldfastApi): Promise<Schemas['DeviceLogin']> => {
     hostname()
       .replaceAll(/[^\w.-]/g, '-')
       .slice(0, 63) || 'unknown';
-  const login = await api.answer(api.http.POST('/v1/device-logins', { body: { device } })).catch((failure: unknown) => {
+  const login = await api.POST('/v1/device-logins', { body: { device } }).catch((failure: unknown) => {
     if (!(failure instanceof CliFailure) || failure.problem.code !== 'unknown-route') throw failure;
     const detail = `The server at ${api.url} is too old for a browser login: upgrade it, or use ./holdfast login --with-token.`;
     throw new CliFailure(EXIT.refused, { ...failure.problem, detail });

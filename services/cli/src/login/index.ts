@@ -76,7 +76,7 @@ const serverOf = (context: CliContext, typed: string | undefined): NamedContext 
 const identify = async (context: CliContext, server: NamedContext, token: string, isIssued: boolean) => {
   const api = HoldfastApi.of(context, { url: server.url, token }, server.project);
   try {
-    const caller = await api.answer(api.http.GET('/v1/session'));
+    const caller = await api.GET('/v1/session');
     if (typeof caller?.actor !== 'string') throw notHoldfast(server.url);
     return caller;
   } catch (failure) {
@@ -91,7 +91,7 @@ export const revokeOrWarn = async (context: CliContext, named: NamedContext): Pr
   const api = HoldfastApi.of(context, targetOfContext(named));
   const id = named.login.token.split('_')[2] ?? '';
   try {
-    await api.answer(api.http.DELETE('/v1/tokens/{token}', { params: { path: { token: id }, query: { reason: 'CLI logout' } } }));
+    await api.DELETE('/v1/tokens/{token}', { params: { path: { token: id }, query: { reason: 'CLI logout' } } });
     return true;
   } catch (failure) {
     if (!(failure instanceof CliFailure)) throw failure;
@@ -131,7 +131,7 @@ const whoami: Leaf<object> = {
   examples: ['./holdfast whoami', './holdfast whoami --context prod --json'],
   run: async (context) => {
     const api = new HoldfastApi(context);
-    const caller = await api.answer(api.http.GET('/v1/session'));
+    const caller = await api.GET('/v1/session');
     const name = chosenContext(context)?.name;
     const { url, tokenFile } = api.target;
     context.document({ ...caller, url, context: name, tokenFile, serverVersion: api.serverVersion });

@@ -16,7 +16,7 @@ export interface Session {
  */
 export const openSession = async (context: CliContext, target: Target, project: string | undefined): Promise<Session> => {
   const api = HoldfastApi.of(context, target, project);
-  const caller = await api.answer(api.http.GET('/v1/session'));
+  const caller = await api.GET('/v1/session');
   if (caller.permissions.every((name) => (AGENT_PERMISSIONS as readonly string[]).includes(name))) return { api, project: caller.project };
   const detail = `An agent needs a token that can only read and propose, and that of ${caller.actor} can do more.`;
   const server = target.context === undefined ? '' : `, and HOLDFAST_API_URL to ${target.url}`;

@@ -42,9 +42,9 @@ const planOperation = tool({
   run: async ({ api }, { operation, cluster, input }) => {
     checkRequest(operationNamed(operation), cluster, input);
     const body = { operation, input } as never;
-    const { plan, ...rest } = await api.answer(
-      cluster === undefined ? api.http.POST('/v1/plans', { body }) : api.http.POST('/v1/clusters/{cluster}/plans', { params: { path: { cluster } }, body }),
-    );
+    const { plan, ...rest } = await (cluster === undefined
+      ? api.POST('/v1/plans', { body })
+      : api.POST('/v1/clusters/{cluster}/plans', { params: { path: { cluster } }, body }));
     return { ...rest, plan: compactPlan(plan) };
   },
 });
@@ -65,7 +65,7 @@ const proposeOperation = tool({
     const { api } = session;
     checkRequest(operationNamed(wish.operation), wish.cluster, wish.input);
     const body = { ...wish, ...(inWindow === true && { inWindow }), reuse: true } as Schemas['ProposalBody'];
-    return viewProposal(session, await api.answer(api.http.POST('/v1/proposals', { body })));
+    return viewProposal(session, await api.POST('/v1/proposals', { body }));
   },
 });
 
@@ -85,7 +85,7 @@ const listProposals = tool({
   name: 'list_proposals',
   description: 'Lists the open proposals and the last hundred others, newest first.',
   input: z.strictObject({ state: z.enum(['open', 'approved', 'rejected', 'withdrawn', 'expired', 'interrupted']).optional(), ...PAGE }),
-  run: async ({ api }, { state, ...page }) => pageOf((await api.answer(api.http.GET('/v1/proposals', { params: { query: { state } } }))).items, page),
+  run: async ({ api }, { state, ...page }) => pageOf((await api.GET('/v1/proposals', { params: { query: { state } } })).items, page),
 });
 
 const getProposal = tool({
@@ -93,7 +93,7 @@ const getProposal = tool({
   description: 'Shows a proposal, its plan and the decision. Once it is approved, follow `decision.operationId` with get_operation.',
   input: z.strictObject({ proposalId: PROPOSAL_ID }),
   run: async (session, { proposalId: proposal }) =>
-    viewProposal(session, await session.api.answer(session.api.http.GET('/v1/proposals/{proposal}', { params: { path: { proposal } } }))),
+    viewProposal(session, await session.api.GET('/v1/proposals/{proposal}', { params: { path: { proposal } } })),
 });
 
 const withdrawProposal = tool({
@@ -102,7 +102,7 @@ const withdrawProposal = tool({
   effect: 'removes',
   input: z.strictObject({ proposalId: PROPOSAL_ID, reason: REASON.optional() }),
   run: async ({ api }, { proposalId: proposal, reason }) => {
-    const { id, state } = await api.answer(api.http.POST('/v1/proposals/{proposal}/withdraw', { params: { path: { proposal } }, body: { reason } }));
+    const { id, state } = await api.POST('/v1/proposals/{proposal}/withdraw', { params: { path: { proposal } }, body: { reason } });
     return { id, state };
   },
 });

@@ -11,9 +11,7 @@ const listClusters = tool({
   description: 'Lists the clusters by name, with engine, status, health, nodes and any running operation.',
   input: z.strictObject({ deleted: z.boolean().optional().describe('Include deleted clusters.'), ...PAGE }),
   run: ({ api }, { deleted, limit, cursor }) =>
-    fittingPage(limit, (rows) =>
-      api.answer(api.http.GET('/v1/clusters', { params: { query: { limit: rows, cursor, deleted: deleted === true ? 'true' : undefined } } })),
-    ),
+    fittingPage(limit, (rows) => api.GET('/v1/clusters', { params: { query: { limit: rows, cursor, deleted: deleted === true ? 'true' : undefined } } })),
 });
 
 const getCluster = tool({
@@ -24,8 +22,8 @@ const getCluster = tool({
   input: z.strictObject({ cluster: CLUSTER, view: z.enum(['state', 'schedule']).default('state') }),
   run: ({ api }, { cluster, view }) => {
     const params = { path: { cluster } };
-    if (view === 'schedule') return api.answer(api.http.GET('/v1/clusters/{cluster}/schedule', { params }));
-    return api.answer(api.http.GET('/v1/clusters/{cluster}', { params }));
+    if (view === 'schedule') return api.GET('/v1/clusters/{cluster}/schedule', { params });
+    return api.GET('/v1/clusters/{cluster}', { params });
   },
 });
 
@@ -64,11 +62,9 @@ const getMetrics = tool({
   }),
   run: async ({ api }, { cluster, node, series, from, to, points, ...page }) => {
     const query = { from, to, points: String(points) };
-    const { nodes, ofComputer, ...steps } = await api.answer(
-      node === undefined
-        ? api.http.GET('/v1/clusters/{cluster}/metrics', { params: { path: { cluster }, query } })
-        : api.http.GET('/v1/clusters/{cluster}/nodes/{node}/metrics', { params: { path: { cluster, node }, query } }),
-    );
+    const { nodes, ofComputer, ...steps } = await (node === undefined
+      ? api.GET('/v1/clusters/{cluster}/metrics', { params: { path: { cluster }, query } })
+      : api.GET('/v1/clusters/{cluster}/nodes/{node}/metrics', { params: { path: { cluster, node }, query } }));
     const rows = nodes.map((each) => compactMetrics(each, series));
     return pageOf(rows, page, (some) => ({ ...(series.length > 0 && steps), ofComputer, nodes: some }));
   },
@@ -82,7 +78,7 @@ const listAlerts = tool({
     state: z.enum(['open', 'firing', 'acknowledged', 'muted', 'resolved']).default('open').describe('`open` is all but the resolved ones.'),
     ...PAGE,
   }),
-  run: ({ api }, { limit, ...query }) => fittingPage(limit, (rows) => api.answer(api.http.GET('/v1/alerts', { params: { query: { ...query, limit: rows } } }))),
+  run: ({ api }, { limit, ...query }) => fittingPage(limit, (rows) => api.GET('/v1/alerts', { params: { query: { ...query, limit: rows } } })),
 });
 
 const listBackups = tool({
@@ -90,7 +86,7 @@ const listBackups = tool({
   description: 'Shows a cluster’s backups and their verifications, the times that can be restored, its repositories and their schedules.',
   input: z.strictObject({ cluster: CLUSTER, ...PAGE }),
   run: async ({ api }, { cluster, ...page }) => {
-    const { items, ...rest } = await api.answer(api.http.GET('/v1/clusters/{cluster}/backups', { params: { path: { cluster } } }));
+    const { items, ...rest } = await api.GET('/v1/clusters/{cluster}/backups', { params: { path: { cluster } } });
     return pageOf(items, page, (some) => ({ ...rest, items: some }));
   },
 });
@@ -100,7 +96,7 @@ const getCosts = tool({
   description: 'Shows what the clusters on clouds cost, with sums and monthly limits by currency. Amounts are in millionths of the currency.',
   input: z.strictObject(PAGE),
   run: async ({ api }, page) => {
-    const { items, totals } = await api.answer(api.http.GET('/v1/costs'));
+    const { items, totals } = await api.GET('/v1/costs');
     return pageOf(items, page, (some) => ({ totals, items: some }));
   },
 });
@@ -116,17 +112,17 @@ const catalogueInput = z.strictObject({
 /** Returns the rows as `items`, and what applies to all of them. */
 const readCatalogue = async (api: HoldfastApi, { section, search, account, region }: z.infer<typeof catalogueInput>): Promise<{ items: readonly object[] }> => {
   const params = { query: { search } };
-  if (section === 'plans') return api.answer(api.http.GET('/v1/catalogue/plans', { params }));
-  if (section === 'providers') return api.answer(api.http.GET('/v1/catalogue/providers', { params }));
+  if (section === 'plans') return api.GET('/v1/catalogue/plans', { params });
+  if (section === 'providers') return api.GET('/v1/catalogue/providers', { params });
   if (section === 'engines') {
-    const { items } = await api.answer(api.http.GET('/v1/catalogue/engines', { params }));
+    const { items } = await api.GET('/v1/catalogue/engines', { params });
     return {
       items: search === undefined ? items.map(({ id, description, versions, modes, deployable }) => ({ id, description, versions, modes, deployable })) : items,
     };
   }
-  if (account === undefined) return api.answer(api.http.GET('/v1/cloud-accounts'));
-  if (region === undefined) return api.answer(api.http.GET('/v1/cloud-accounts/{account}/regions', { params: { path: { account } } }));
-  const { sizes, ...offer } = await api.answer(api.http.GET('/v1/cloud-accounts/{account}/regions/{region}', { params: { path: { account, region } } }));
+  if (account === undefined) return api.GET('/v1/cloud-accounts');
+  if (region === undefined) return api.GET('/v1/cloud-accounts/{account}/regions', { params: { path: { account } } });
+  const { sizes, ...offer } = await api.GET('/v1/cloud-accounts/{account}/regions/{region}', { params: { path: { account, region } } });
   return { ...offer, items: sizes };
 };
 

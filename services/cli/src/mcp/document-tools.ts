@@ -9,9 +9,7 @@ const getDocument = tool({
   description: 'Returns a cluster’s settings as a document for compare_documents. Without `cluster`, returns the JSON Schema of a list of documents.',
   input: z.strictObject({ cluster: CLUSTER.optional() }),
   run: ({ api }, { cluster }) =>
-    cluster === undefined
-      ? api.answer(api.http.GET('/v1/cluster-file-schema'))
-      : api.answer(api.http.GET('/v1/clusters/{cluster}/document', { params: { path: { cluster } } })),
+    cluster === undefined ? api.GET('/v1/cluster-file-schema') : api.GET('/v1/clusters/{cluster}/document', { params: { path: { cluster } } }),
 });
 
 /** An agent cannot send the request. Later changes get no proposal, since they were planned for a state that does not exist yet. */
@@ -34,7 +32,7 @@ const compareDocuments = tool({
     allow: z.array(z.enum(CONSENTS)).optional().describe('Show changes with these consequences instead of refusing them.'),
   }),
   run: async ({ api }, body) => {
-    const { items } = await api.answer(api.http.POST('/v1/comparisons', { body }));
+    const { items } = await api.POST('/v1/comparisons', { body });
     return { items: items.map(({ changes, hash: _hash, ...rest }) => ({ ...rest, changes: changes.map(viewChange) })) };
   },
 });

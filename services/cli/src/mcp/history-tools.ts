@@ -13,8 +13,7 @@ const listOperations = tool({
     state: z.enum(['accepted', 'running', 'stuck', 'succeeded', 'failed', 'cancelled', 'undone']).optional(),
     ...PAGE,
   }),
-  run: ({ api }, { limit, ...query }) =>
-    fittingPage(limit, (rows) => api.answer(api.http.GET('/v1/operations', { params: { query: { ...query, limit: rows } } }))),
+  run: ({ api }, { limit, ...query }) => fittingPage(limit, (rows) => api.GET('/v1/operations', { params: { query: { ...query, limit: rows } } })),
 });
 
 const getOperation = tool({
@@ -22,7 +21,7 @@ const getOperation = tool({
   description: 'Shows an operation: its state, input, problem, and a page of its steps. Only a person can answer a stuck one.',
   input: z.strictObject({ operationId: OPERATION_ID, ...PAGE }),
   run: async ({ api }, { operationId, ...page }) => {
-    const { steps, plan, ...rest } = await api.answer(api.http.GET('/v1/operations/{operation}', { params: { path: { operation: operationId } } }));
+    const { steps, plan, ...rest } = await api.GET('/v1/operations/{operation}', { params: { path: { operation: operationId } } });
     // The plan's steps only repeat the operation's.
     return pageOf(steps, page, (some) => ({ ...rest, plan: { ...plan, steps: undefined }, steps: some }));
   },
@@ -32,7 +31,7 @@ const getFailoverReport = tool({
   name: 'get_failover_report',
   description: 'Explains a failover, even a refused one: probe results, the rule that applied, candidates, fencing, possible loss, and the time of each phase.',
   input: z.strictObject({ operationId: OPERATION_ID }),
-  run: ({ api }, { operationId }) => api.answer(api.http.GET('/v1/operations/{operation}/failover-report', { params: { path: { operation: operationId } } })),
+  run: ({ api }, { operationId }) => api.GET('/v1/operations/{operation}/failover-report', { params: { path: { operation: operationId } } }),
 });
 
 const getRehearsalReport = tool({
@@ -42,7 +41,7 @@ const getRehearsalReport = tool({
     'The statements’ texts and query plans are withheld.',
   input: z.strictObject({ cluster: CLUSTER, ...PAGE }),
   run: async ({ api }, { cluster, ...page }) => {
-    const { statements, ...rest } = await api.answer(api.http.GET('/v1/clusters/{cluster}/upgrade/rehearsal', { params: { path: { cluster } } }));
+    const { statements, ...rest } = await api.GET('/v1/clusters/{cluster}/upgrade/rehearsal', { params: { path: { cluster } } });
     // A query plan repeats the conditions of its query.
     const rows = statements.map(({ verdict, database, user, calls, totalMs }) => ({ verdict, database, user, calls, totalMs }));
     return pageOf(rows, page, (some) => ({ ...rest, statements: some }));
@@ -65,7 +64,7 @@ const searchAudit = tool({
   }),
   run: ({ api }, { limit, operationId, ...query }) =>
     fittingPage(limit, async (rows) => {
-      const { items, nextCursor } = await api.answer(api.http.GET('/v1/audit', { params: { query: { ...query, operation: operationId, limit: rows } } }));
+      const { items, nextCursor } = await api.GET('/v1/audit', { params: { query: { ...query, operation: operationId, limit: rows } } });
       // An event's data is left out: it holds whatever a step has returned.
       return {
         items: items.map(({ at, type, sentence, cluster, meta }) => ({ at, type, sentence, cluster: cluster?.name, actor: meta.actor, reason: meta.reason })),

@@ -26,8 +26,7 @@ const show: Leaf<object> = {
   summary: "Show a migration's checks, progress, lag, differences and next step",
   examples: ['./holdfast migrations show shop'],
   run: async (context, [cluster = '']) => {
-    const api = new HoldfastApi(context);
-    const view = await api.answer(api.http.GET('/v1/clusters/{cluster}/migrations/current', { params: { path: { cluster } } }));
+    const view = await new HoldfastApi(context).GET('/v1/clusters/{cluster}/migrations/current', { params: { path: { cluster } } });
     context.document(view);
     for (const [label, ...lines] of [...(view.migration === undefined ? [] : sectionsOf(view.migration)), ['Next', view.next] as const]) {
       const shown = lines.flatMap((line) => (typeof line === 'string' ? line.split('\n') : []));
@@ -77,7 +76,7 @@ const logs: Leaf<{ follow?: boolean }> = {
   run: async (context, [cluster = ''], { follow }) => {
     const api = new HoldfastApi(context);
     for (let after = 0; ; await delay(LOGS_INTERVAL_MS)) {
-      const page = await api.answer(api.http.GET('/v1/clusters/{cluster}/migrations/current/logs', { params: { path: { cluster }, query: { after, limit: 5_000 } } }));
+      const page = await api.GET('/v1/clusters/{cluster}/migrations/current/logs', { params: { path: { cluster }, query: { after, limit: 5_000 } } });
       for (const { at, side, level, text } of page.items) context.printData(`${escapeLine(at)} ${side} ${level}: ${text.split('\n').map(escapeLine).join('\n    ')}\n`);
       after = page.items.at(-1)?.id ?? after;
       if (follow !== true) return context.document(page);

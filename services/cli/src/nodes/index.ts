@@ -10,7 +10,7 @@ type Metric = components['schemas']['NodeMetrics']['ofComputer'][number];
 type LogLine = components['schemas']['LogLine'];
 
 const pathOf = async (api: HoldfastApi, node: string): Promise<{ cluster: string; node: string }> => {
-  const found = await api.answer(api.http.GET('/v1/nodes/{node}', { params: { path: { node } } }));
+  const found = await api.GET('/v1/nodes/{node}', { params: { path: { node } } });
   return { cluster: found.cluster.id, node };
 };
 
@@ -39,7 +39,7 @@ export const showMetrics: Leaf<{ from: string; to?: string; points: string }> = 
   ],
   run: async (context, [node = ''], { from, to, points }) => {
     const api = new HoldfastApi(context);
-    const answer = await api.answer(api.http.GET('/v1/clusters/{cluster}/nodes/{node}/metrics', { params: { path: await pathOf(api, node), query: { from, to, points } } }));
+    const answer = await api.GET('/v1/clusters/{cluster}/nodes/{node}/metrics', { params: { path: await pathOf(api, node), query: { from, to, points } } });
     const valueOf = (metric: Metric, step: number): number | undefined => answer.nodes[0]?.series[metric]?.[step] ?? undefined;
     const steps = [...answer.times.keys()];
     // In a terminal the table begins with the first sample, since the node may be younger than the range.
@@ -82,7 +82,7 @@ export const showLogs: Leaf<{ level?: LogLine['level']; contains?: string; after
     const api = new HoldfastApi(context, ANSWER_MS_MAX);
     const path = await pathOf(api, node);
     const read = (query: { after?: string; before?: string; limit: string; follow?: 'true' }) =>
-      api.answer(api.http.GET('/v1/clusters/{cluster}/nodes/{node}/logs', { params: { path, query: { level, contains, ...query } } }));
+      api.GET('/v1/clusters/{cluster}/nodes/{node}/logs', { params: { path, query: { level, contains, ...query } } });
     let page = await read({ after, before, limit: lines });
     if (follow !== true) {
       context.document(page);

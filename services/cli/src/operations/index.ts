@@ -34,7 +34,7 @@ const listOperations: Leaf<ListOptions & { stuck?: boolean; cluster?: string; st
       ...(options.cluster === undefined ? {} : { cluster: options.cluster }),
       ...(options.state === undefined ? {} : { state: options.state }),
     };
-    const page = await api.answer(api.http.GET('/v1/operations', { params: { query: query as never } }));
+    const page = await api.GET('/v1/operations', { params: { query: query as never } });
     context.rows(
       page.items,
       [
@@ -57,8 +57,7 @@ const showOperation: Leaf<object> = {
   summary: "Show an operation's steps, what blocks it, and how to resolve that",
   examples: ['./holdfast operations show promote-node.shop.4f1c…', './holdfast operations show promote-node.shop.4f1c… --json'],
   run: async (context, [operation = '']) => {
-    const api = new HoldfastApi(context);
-    const view = await api.answer(api.http.GET('/v1/operations/{operation}', { params: { path: { operation } } }));
+    const view = await new HoldfastApi(context).GET('/v1/operations/{operation}', { params: { path: { operation } } });
     context.document(view);
     const page = await temporalPage(context, view.id);
     context.print(`${renderOperation(view, context)}${page === undefined ? '' : `In Temporal ${page}\n`}`);
@@ -111,7 +110,7 @@ const answerOperation = (verb: Verb): Leaf<{ step?: string; reason?: string; wai
     // A cancel is meant for the whole operation, everything else for the step that the person has seen.
     const step = given ?? (verb === 'cancel' ? undefined : await showStuckStep(context, api, operation));
     const body = { ...(reason === undefined ? {} : { reason }), ...(step === undefined ? {} : { step }) };
-    const answer = await api.answer(api.http.POST(`/v1/operations/{operation}/${verb}`, { params: { path: { operation } }, body }));
+    const answer = await api.POST(`/v1/operations/{operation}/${verb}`, { params: { path: { operation } }, body });
     context.say(`Sent ${verb} to the operation.`);
     if (wait === true) return awaitOperation(context, api, operation);
     context.document(answer);
@@ -122,7 +121,7 @@ const answerOperation = (verb: Verb): Leaf<{ step?: string; reason?: string; wai
 
 /** Prints the stuck step's problem, if any, and returns the name of the current step. */
 const showStuckStep = async (context: CliContext, api: HoldfastApi, operation: string): Promise<string | undefined> => {
-  const { stuck, steps } = await api.answer(api.http.GET('/v1/operations/{operation}', { params: { path: { operation } } }));
+  const { stuck, steps } = await api.GET('/v1/operations/{operation}', { params: { path: { operation } } });
   const step = stuck?.step ?? steps.findLast(({ status }) => status !== 'pending')?.name;
   if (stuck !== undefined) context.say(`${escapeLine(stuck.step)}${stuck.undoing ? ' (rolling back)' : ''}: ${escapeLine(stuck.problem.message)}`);
   return step;

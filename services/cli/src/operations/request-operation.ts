@@ -124,7 +124,7 @@ const pairOf = (text: string): Record<string, string> => {
 /** The cluster that is named, else the one that the node belongs to. Throws CliFailure when there is no such node. */
 const clusterOfNode = async (api: HoldfastApi, node: string, given: string | undefined): Promise<string> => {
   if (given !== undefined) return given;
-  const found = await api.answer(api.http.GET('/v1/nodes/{node}', { params: { path: { node } } }));
+  const found = await api.GET('/v1/nodes/{node}', { params: { path: { node } } });
   return found.cluster.id;
 };
 
@@ -133,8 +133,7 @@ const listAllowed: Leaf<object> = {
   summary: 'List the addresses and ranges that may connect to a cluster, one per line',
   examples: ['./holdfast access list shop', './holdfast access list shop --json'],
   run: async (context, [cluster = '']) => {
-    const api = new HoldfastApi(context);
-    const answer = await api.answer(api.http.GET('/v1/clusters/{cluster}/allowlist', { params: { path: { cluster } } }));
+    const answer = await new HoldfastApi(context).GET('/v1/clusters/{cluster}/allowlist', { params: { path: { cluster } } });
     const { allow, you, youMayConnect, notYetOn } = answer;
     context.document(answer);
     context.print(allow.map((network) => `${network}\n`).join(''));

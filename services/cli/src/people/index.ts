@@ -25,7 +25,7 @@ const listProjects: Leaf<object> = {
   examples: ['./holdfast projects list', './holdfast clusters list --project shop'],
   run: async (context) => {
     const api = new HoldfastApi(context);
-    const [page, { project }] = await Promise.all([api.answer(api.http.GET('/v1/projects')), api.answer(api.http.GET('/v1/session'))]);
+    const [page, { project }] = await Promise.all([api.GET('/v1/projects'), api.GET('/v1/session')]);
     context.rows(page.items, [{ header: 'name', cell: (row) => row.name }, { header: 'role', cell: (row) => row.role ?? 'installation' }, { header: 'chosen', cell: (row) => (row.name === project ? 'yes' : 'no') }], page);
   },
 };
@@ -36,7 +36,7 @@ const createProject: Leaf<Why> = {
   examples: ['./holdfast projects create shop'],
   options: [reasonOption()],
   run: async (context, [name = ''], { reason }) => {
-    await report(context, (api) => api.answer(api.http.POST('/v1/projects', { body: { name, reason } })), { name }, `Project ${name} was created.`);
+    await report(context, (api) => api.POST('/v1/projects', { body: { name, reason } }), { name }, `Project ${name} was created.`);
     context.say(`Next: ./holdfast members invite NAME --role owner --project ${name}`);
   },
 };
@@ -51,8 +51,7 @@ const listing = (noun: 'members' | 'service-accounts', summary: string): Leaf<ob
   summary,
   examples: [`./holdfast ${noun} list`, `./holdfast ${noun} list --project shop --json`],
   run: async (context) => {
-    const api = new HoldfastApi(context);
-    const page = await api.answer(api.http.GET(`/v1/${noun}`));
+    const page = await new HoldfastApi(context).GET(`/v1/${noun}`);
     context.rows(
       page.items,
       [
@@ -74,8 +73,7 @@ const invite: Leaf<Why & { role: Role }> = {
   examples: ['./holdfast members invite alice@example.org --role operator', './holdfast members invite bob --role owner --project shop'],
   options: [roleOption(), reasonOption()],
   run: async (context, [name = ''], { role, reason }) => {
-    const api = new HoldfastApi(context);
-    const invitation = await api.answer(api.http.POST('/v1/members', { body: { name, role, reason } }));
+    const invitation = await new HoldfastApi(context).POST('/v1/members', { body: { name, role, reason } });
     context.document(invitation);
     context.print(`${escapeLine(invitation.url)}\n`);
     context.say(`Send this link only to ${name}: whoever opens it first becomes the member.`);
@@ -90,7 +88,7 @@ const createServiceAccount: Leaf<Why & { role: Role }> = {
   run: async (context, [name = ''], { role, reason }) => {
     await report(
       context,
-      (api) => api.answer(api.http.POST('/v1/service-accounts', { body: { name, role, reason } })),
+      (api) => api.POST('/v1/service-accounts', { body: { name, role, reason } }),
       { name, role },
       `Service account ${name} was created.`,
     );
@@ -115,7 +113,7 @@ const removing = (noun: 'members' | 'service-accounts', summary: string): Leaf<W
     await insist(context, `Remove ${escapeLine(name)}, and revoke their tokens?`);
     const query = { reason };
     const remove = (api: HoldfastApi): Promise<unknown> =>
-      api.answer(noun === 'members' ? api.http.DELETE('/v1/members/{member}', { params: { path: { member: name }, query } }) : api.http.DELETE('/v1/service-accounts/{account}', { params: { path: { account: name }, query } }));
+      noun === 'members' ? api.DELETE('/v1/members/{member}', { params: { path: { member: name }, query } }) : api.DELETE('/v1/service-accounts/{account}', { params: { path: { account: name }, query } });
     await report(context, remove, { removed: name }, `${name} was removed.`);
   },
 });
@@ -125,8 +123,7 @@ const listSessions: Leaf<object> = {
   summary: 'List signed-in browsers: yours, and those of the project if you manage its members',
   examples: ['./holdfast sessions list'],
   run: async (context) => {
-    const api = new HoldfastApi(context);
-    const page = await api.answer(api.http.GET('/v1/sessions'));
+    const page = await new HoldfastApi(context).GET('/v1/sessions');
     context.rows(
       page.items,
       [
@@ -151,8 +148,8 @@ const endSessions: Leaf<{ all?: true }> = {
   run: async (context, [session], { all }) => {
     if ((session === undefined) === (all === undefined)) throw malformed('Give either a session’s id or --all.');
     const api = new HoldfastApi(context);
-    if (session !== undefined) await api.answer(api.http.DELETE('/v1/sessions/{session}', { params: { path: { session } } }));
-    const { ended } = session === undefined ? await api.answer(api.http.DELETE('/v1/sessions')) : { ended: 1 };
+    if (session !== undefined) await api.DELETE('/v1/sessions/{session}', { params: { path: { session } } });
+    const { ended } = session === undefined ? await api.DELETE('/v1/sessions') : { ended: 1 };
     context.document({ ended });
     context.print(`Sessions ended: ${ended}.\n`);
   },
@@ -163,8 +160,7 @@ const signInLink: Leaf<object> = {
   summary: 'Print a link that signs a browser in with your token; it works once, within 10 minutes',
   examples: ['./holdfast sessions link', './holdfast sessions link --project shop'],
   run: async (context) => {
-    const api = new HoldfastApi(context);
-    const link = await api.answer(api.http.POST('/v1/sign-in-links'));
+    const link = await new HoldfastApi(context).POST('/v1/sign-in-links');
     context.document(link);
     context.print(`${escapeLine(link.url)}\n`);
   },

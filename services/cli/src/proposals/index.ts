@@ -11,7 +11,7 @@ import { CliFailure, EXIT } from '../problem.js';
 type Proposal = components['schemas']['Proposal'];
 
 const subjectOf = ({ node, cluster }: Pick<Proposal, 'node' | 'cluster'>): string => (node === undefined ? cluster.name : `${node} of ${cluster.name}`);
-const read = (api: HoldfastApi, proposal: string): Promise<Proposal> => api.answer(api.http.GET('/v1/proposals/{proposal}', { params: { path: { proposal } } }));
+const read = (api: HoldfastApi, proposal: string): Promise<Proposal> => api.GET('/v1/proposals/{proposal}', { params: { path: { proposal } } });
 
 const listProposals: Leaf<{ state?: Proposal['state'] }> = {
   usage: 'list',
@@ -19,8 +19,7 @@ const listProposals: Leaf<{ state?: Proposal['state'] }> = {
   examples: ['./holdfast proposals list', './holdfast proposals list --state open --json'],
   options: [new Option('--state <state>', 'only those in this state').choices(['open', 'approved', 'rejected', 'withdrawn', 'expired', 'interrupted'])],
   run: async (context, _args, { state }) => {
-    const api = new HoldfastApi(context);
-    const page = await api.answer(api.http.GET('/v1/proposals', { params: { query: { state } } }));
+    const page = await new HoldfastApi(context).GET('/v1/proposals', { params: { query: { state } } });
     context.rows(
       page.items,
       [
@@ -89,7 +88,7 @@ const approve: Leaf<OperationOptions> = {
     const { nameToType, node } = proposal;
     const what = node === undefined ? (nameToType === proposal.cluster.name ? 'cluster' : 'database or user') : 'node';
     const confirm = nameToType === undefined || isHopeless ? options.confirm : await confirmName(context, what, nameToType, options.confirm);
-    const accepted = await api.answer(api.http.POST('/v1/proposals/{proposal}/approve', { params: { path: { proposal: id } }, body: { planHash, confirm, reason: options.reason } }));
+    const accepted = await api.POST('/v1/proposals/{proposal}/approve', { params: { path: { proposal: id } }, body: { planHash, confirm, reason: options.reason } });
     return reportAccepted(context, api, accepted, options);
   },
 };
@@ -112,8 +111,7 @@ const closing = (verb: 'reject' | 'withdraw', summary: string): Leaf<{ reason?: 
   examples: [`./holdfast proposals ${verb} pr-4f1c9a7be2d0c355 --reason "not before the release"`],
   options: [reasonOption()],
   run: async (context, [proposal = ''], { reason }) => {
-    const api = new HoldfastApi(context);
-    const closed = await api.answer(api.http.POST(`/v1/proposals/{proposal}/${verb}`, { params: { path: { proposal } }, body: { reason } }));
+    const closed = await new HoldfastApi(context).POST(`/v1/proposals/{proposal}/${verb}`, { params: { path: { proposal } }, body: { reason } });
     context.document(closed);
     context.print(`Proposal ${closed.id} is ${closed.state}.\n`);
   },
@@ -126,7 +124,7 @@ const fourEyes: Leaf<{ reason?: string }> = {
   options: [reasonOption()],
   run: async (context, [setting], { reason }) => {
     const api = new HoldfastApi(context);
-    const state = await api.answer(setting === undefined ? api.http.GET('/v1/four-eyes') : api.http.PUT('/v1/four-eyes', { body: { enabled: setting === 'on', reason } }));
+    const state = await (setting === undefined ? api.GET('/v1/four-eyes') : api.PUT('/v1/four-eyes', { body: { enabled: setting === 'on', reason } }));
     context.document(state);
     const ending = state.endsAt === undefined ? '' : ` until ${state.endsAt}, or until a second owner besides ${escapeLine(state.endedBy ?? '')} turns it off`;
     context.print(`The four-eyes rule is ${state.enabled ? 'on' : 'off'}${ending}.\n`);

@@ -21,10 +21,10 @@ const allPages = async <Item>(read: (cursor?: string) => Promise<{ items: readon
 
 /** The clusters of other self-tests. A name alone proves nothing: the latest operation that created it must have the self-test's reason. */
 export const findTestClusters = async (api: HoldfastApi, provider: string): Promise<string[]> => {
-  const clusters = await allPages((cursor) => api.answer(api.http.GET('/v1/clusters', { params: { query: { cursor } } })));
+  const clusters = await allPages((cursor) => api.GET('/v1/clusters', { params: { query: { cursor } } }));
   const names: string[] = [];
   for (const { id, name } of clusters.filter((each) => each.provider === provider && NAME.test(each.name))) {
-    const operations = await allPages((cursor) => api.answer(api.http.GET('/v1/operations', { params: { query: { cluster: id, cursor } } })));
+    const operations = await allPages((cursor) => api.GET('/v1/operations', { params: { query: { cluster: id, cursor } } }));
     const [latest] = operations.filter(({ kind }) => makesCluster(kind)).sort((one, other) => other.acceptedAt.localeCompare(one.acceptedAt));
     if (latest?.reason === REASON) names.push(name);
   }
@@ -78,7 +78,7 @@ export const removeClusters = async (session: Session, names: readonly string[],
 export const expectNoResources = (session: Session, account: string, names: readonly string[]): Promise<void> => {
   const { api } = session;
   const look = async (): Promise<void> => {
-    const { items } = await api.answer(api.http.GET('/v1/cloud-accounts/{account}/resources', { params: { path: { account } } }));
+    const { items } = await api.GET('/v1/cloud-accounts/{account}/resources', { params: { path: { account } } });
     const left = items.filter(({ cluster }) => names.includes(cluster?.name ?? '')).map(({ kind, name }) => `${kind} ${name}`);
     if (left.length > 0) throw new NotYet(`The account still holds ${left.join(', ')}. See: ./holdfast accounts resources ${account}`);
   };

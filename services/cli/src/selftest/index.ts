@@ -49,7 +49,7 @@ const prepareTest = async (session: Session, options: Options, others: readonly 
 
 const prepareCleanUp = async ({ context, api }: Session, { provider }: Options, clusters: readonly string[]): Promise<Work> => {
   if (clusters.length > 0) await insist(context, `Delete ${clusters.join(', ')} and all backups? A self-test that is still running will fail.`);
-  const { items } = isCloudProvider(provider) && clusters.length > 0 ? await api.answer(api.http.GET('/v1/cloud-accounts')) : { items: [] };
+  const { items } = isCloudProvider(provider) && clusters.length > 0 ? await api.GET('/v1/cloud-accounts') : { items: [] };
   const accounts = items.filter((account) => account.provider === provider).map(({ name }) => name);
   return { setup: { clusters: clusters.join(', ') || 'none found' }, checks: [], clusters, accounts };
 };

@@ -25,15 +25,15 @@ export const refused = (detail: string): CliFailure => new CliFailure(EXIT.refus
 
 /** Somebody who may deploy but not delete would be left with the bill. */
 export const requireRightToCleanUp = async (api: HoldfastApi): Promise<void> => {
-  const { permissions } = await api.answer(api.http.GET('/v1/session'));
+  const { permissions } = await api.GET('/v1/session');
   const lacking = ['cluster.delete', 'backup.destroy'].filter((needed) => !permissions.includes(needed));
   if (lacking.length > 0) throw refused(`The self-test could not delete its cluster: you lack ${lacking.join(' and ')}. Run it as an owner.`);
-  const { enabled } = await api.answer(api.http.GET('/v1/four-eyes'));
+  const { enabled } = await api.GET('/v1/four-eyes');
   if (enabled) throw refused('This project requires four eyes, so the self-test could not delete its cluster. Use another one: --project');
 };
 
 export const planTest = async (api: HoldfastApi, { provider, account, region, size, plan, address, ...wanted }: Choices): Promise<Planned> => {
-  const engines = (await api.answer(api.http.GET('/v1/catalogue/engines'))).items.filter(({ deployable }) => deployable);
+  const engines = (await api.GET('/v1/catalogue/engines')).items.filter(({ deployable }) => deployable);
   const engine = engines.find(({ id }) => id === cleanName(wanted.engine ?? id));
   if (engine === undefined) throw refused(`Engine ${wanted.engine} cannot be deployed. Choose one of: ${engines.map(({ id }) => id).join(', ')}.`);
   if (!hasManagedFailover({ engine: engine.id, mode: 'primary-replica' })) {

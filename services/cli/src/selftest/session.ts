@@ -61,11 +61,11 @@ export class Session {
   }
 
   cluster(cluster: string): Promise<ClusterView> {
-    return this.api.answer(this.api.http.GET('/v1/clusters/{cluster}', { params: { path: { cluster } } }));
+    return this.api.GET('/v1/clusters/{cluster}', { params: { path: { cluster } } });
   }
 
   operation(operation: string): Promise<OperationView> {
-    return this.api.answer(this.api.http.GET('/v1/operations/{operation}', { params: { path: { operation } } }));
+    return this.api.GET('/v1/operations/{operation}', { params: { path: { operation } } });
   }
 
   healthy(name: string): Promise<ClusterView> {

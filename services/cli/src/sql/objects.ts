@@ -21,8 +21,7 @@ const listDatabases: Leaf<PageOptions> = {
   examples: ['./holdfast databases list shop', './holdfast databases list shop --search tenant --json'],
   options: pageOptions(),
   run: async (context, [cluster = ''], { search, limit, cursor }) => {
-    const api = new HoldfastApi(context);
-    const answer = await api.answer(api.http.GET('/v1/clusters/{cluster}/databases', { params: { path: { cluster }, query: { search, limit, cursor } } }));
+    const answer = await new HoldfastApi(context).GET('/v1/clusters/{cluster}/databases', { params: { path: { cluster }, query: { search, limit, cursor } } });
     context.rows(
       answer.items,
       [
@@ -42,8 +41,7 @@ const listUsers: Leaf<PageOptions> = {
   examples: ['./holdfast users list shop', './holdfast users list shop --search report --json'],
   options: pageOptions(),
   run: async (context, [cluster = ''], { search, limit, cursor }) => {
-    const api = new HoldfastApi(context);
-    const answer = await api.answer(api.http.GET('/v1/clusters/{cluster}/users', { params: { path: { cluster }, query: { search, limit, cursor } } }));
+    const answer = await new HoldfastApi(context).GET('/v1/clusters/{cluster}/users', { params: { path: { cluster }, query: { search, limit, cursor } } });
     context.rows(
       answer.items,
       [
@@ -60,8 +58,7 @@ const showPassword: Leaf<object> = {
   summary: 'Show the password that Holdfast last gave a user; the audit log records who has seen it',
   examples: ['./holdfast users password shop reports'],
   run: async (context, [cluster = '', user = '']) => {
-    const api = new HoldfastApi(context);
-    const answer = await api.answer(api.http.GET('/v1/clusters/{cluster}/users/password', { params: { path: { cluster }, query: { user } } }));
+    const answer = await new HoldfastApi(context).GET('/v1/clusters/{cluster}/users/password', { params: { path: { cluster }, query: { user } } });
     context.document(answer);
     context.print(`${answer.password}\n`);
   },

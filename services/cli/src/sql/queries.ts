@@ -26,8 +26,7 @@ const listQueries: Leaf<ListOptions> = {
   examples: ['./holdfast queries list shop', './holdfast queries list shop --node shop-2 --json'],
   options: [new Option('--node <node>', 'only on this node (default: all)'), new Option('--limit <number>', 'at most this many rows (default: 100)')],
   run: async (context, [cluster = ''], { node, limit }) => {
-    const api = new HoldfastApi(context);
-    const answer = await api.answer(api.http.GET('/v1/clusters/{cluster}/queries', { params: { path: { cluster }, query: { node, limit } } }));
+    const answer = await new HoldfastApi(context).GET('/v1/clusters/{cluster}/queries', { params: { path: { cluster }, query: { node, limit } } });
     context.rows(
       answer.items,
       [
@@ -56,8 +55,7 @@ const topStatements: Leaf<ListOptions & { readonly order?: 'total' | 'mean' | 'c
     new Option('--limit <number>', 'at most this many rows (default: 20)'),
   ],
   run: async (context, [cluster = ''], { node, order, limit }) => {
-    const api = new HoldfastApi(context);
-    const answer = await api.answer(api.http.GET('/v1/clusters/{cluster}/queries/top', { params: { path: { cluster }, query: { node, order, limit } } }));
+    const answer = await new HoldfastApi(context).GET('/v1/clusters/{cluster}/queries/top', { params: { path: { cluster }, query: { node, order, limit } } });
     if (answer.howToEnable !== undefined) {
       context.document(answer);
       context.say(escapeLine(answer.howToEnable));
@@ -85,8 +83,7 @@ const cancelQuery: Leaf<{ readonly reason?: string }> = {
   examples: ['./holdfast queries cancel shop shop-2:4711-1798368000000000 --reason "blocks checkout"'],
   options: [reasonOption()],
   run: async (context, [cluster = '', id = ''], { reason }) => {
-    const api = new HoldfastApi(context);
-    const answer = await api.answer(api.http.POST('/v1/clusters/{cluster}/queries/cancel', { params: { path: { cluster } }, body: { id, reason } }));
+    const answer = await new HoldfastApi(context).POST('/v1/clusters/{cluster}/queries/cancel', { params: { path: { cluster } }, body: { id, reason } });
     context.document(answer);
     context.print(answer.cancelled ? 'The query was cancelled.\n' : 'Nothing was cancelled: the query has ended, or cannot be cancelled.\n');
   },

@@ -21,7 +21,7 @@ const failureOf = (thrown: unknown): CliFailure => {
 export const checkClouds = async (context: CliContext): Promise<Finding[]> => {
   try {
     const api = new HoldfastApi(context);
-    const projects = context.project === undefined ? (await api.answer(api.http.GET('/v1/projects'))).items.map(({ name }) => name) : [context.project];
+    const projects = context.project === undefined ? (await api.GET('/v1/projects')).items.map(({ name }) => name) : [context.project];
     return (await Promise.all(projects.map((project) => checkProject(context, project)))).flat();
   } catch (thrown) {
     const { problem, message, next } = failureOf(thrown);
@@ -32,7 +32,7 @@ export const checkClouds = async (context: CliContext): Promise<Finding[]> => {
 
 const checkProject = async ({ streams, options }: CliContext, project: string): Promise<Finding[]> => {
   const api = new HoldfastApi(new CliContext(streams, { ...options, project }), CLOUD_MS);
-  const { items } = await api.answer(api.http.GET('/v1/cloud-accounts'));
+  const { items } = await api.GET('/v1/cloud-accounts');
   const findings = (await Promise.all(items.map((account) => checkAccount(api, account)))).flat();
   if (project === 'default') return findings;
   return findings.map(({ what, advice, ...rest }) => ({ what: `${what} of project ${project}`, ...rest, advice: advice && withCommandsIn(project, advice) }));
@@ -41,7 +41,7 @@ const checkProject = async ({ streams, options }: CliContext, project: string): 
 const checkAccount = async (api: HoldfastApi, { name }: Account): Promise<Finding[]> => {
   const what = `cloud account ${name}`;
   try {
-    const { items } = await api.answer(api.http.GET('/v1/cloud-accounts/{account}/resources', { params: { path: { account: name } } }));
+    const { items } = await api.GET('/v1/cloud-accounts/{account}/resources', { params: { path: { account: name } } });
     const unused = items.filter(({ standing }) => standing !== 'in-use');
     if (unused.length > 0) return unused.map((resource) => ({ what, ...judge(name, resource) }));
     return [{ what, verdict: 'good', found: `the credentials work; resources: ${items.length}, none left over` }];

@@ -16,7 +16,7 @@ export const checkLocales = async (
   if (!traitsOf(engine).hasLocales || status !== 'running' || health !== 'healthy') return [];
   const what = `locales of ${name}`;
   try {
-    const { items } = await api.answer(api.http.GET('/v1/clusters/{cluster}/locales', { params: { path: { cluster: name } } }));
+    const { items } = await api.GET('/v1/clusters/{cluster}/locales', { params: { path: { cluster: name } } });
     const names = items.filter(({ asciiOnly }) => asciiOnly).map(({ database }) => database);
     if (names.length === 0) return [];
     const listed = names.slice(0, NAMES_SHOWN).join(', ') + (names.length > NAMES_SHOWN ? ` and ${names.length - NAMES_SHOWN} more` : '');

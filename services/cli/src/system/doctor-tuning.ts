@@ -14,7 +14,7 @@ export const checkTuning = async (
   const what = `tuning of ${name}`;
   const notChecked = (why: string): Finding[] => [{ what, verdict: 'note', found: `not checked: ${why}`, advice: `See: ./holdfast clusters show ${name}` }];
   try {
-    const { items } = await api.answer(api.http.GET('/v1/clusters/{cluster}/tuning', { params: { path: { cluster: name } } }));
+    const { items } = await api.GET('/v1/clusters/{cluster}/tuning', { params: { path: { cluster: name } } });
     const { notMeasured } = items.find((item) => item.notMeasured !== undefined) ?? {};
     if (notMeasured !== undefined) return notChecked(notMeasured);
     const [first, ...others] = items.filter(({ settings }) => settings.some(({ afterRetuning }) => afterRetuning !== undefined));

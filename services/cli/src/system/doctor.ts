@@ -102,10 +102,10 @@ const checkReadiness = async ({ places }: Stack): Promise<readonly Finding[]> =>
 const checkOperations = async (context: CliContext): Promise<readonly Finding[]> => {
   try {
     const api = new HoldfastApi(context);
-    const lists = await Promise.all((['stuck', 'running'] as const).map((state) => api.answer(api.http.GET('/v1/operations', { params: { query: { state, limit: '20' } } }))));
+    const lists = await Promise.all((['stuck', 'running'] as const).map((state) => api.GET('/v1/operations', { params: { query: { state, limit: '20' } } })));
     const findings: Finding[] = [];
     for (const { id, cluster } of lists.flatMap(({ items }) => items)) {
-      const { stuck, steps } = await api.answer(api.http.GET('/v1/operations/{operation}', { params: { path: { operation: id } } }));
+      const { stuck, steps } = await api.GET('/v1/operations/{operation}', { params: { path: { operation: id } } });
       const page = await temporalPage(context, id);
       const [what, advice] = [`${id} of ${cluster.name}`, `See: ./holdfast operations show ${id}${page === undefined ? '' : `, or ${page}`}`];
       const running = steps.find(({ status }) => status === 'running');
@@ -275,8 +275,7 @@ const checkToken = async (context: CliContext, { configuration: { tokenFile } }:
   if (!existsSync(tokenFile)) return note('token', `${tokenFile} does not exist`, 'Run: ./holdfast up, or set HOLDFAST_TOKEN_FILE.');
   if (!isUp('api', parts)) return good('token', `${tokenFile} (not checked: the API is not running)`);
   try {
-    const api = new HoldfastApi(context);
-    await api.answer(api.http.GET('/v1/clusters', { params: { query: { limit: '1' } } }));
+    await new HoldfastApi(context).GET('/v1/clusters', { params: { query: { limit: '1' } } });
     return good('token', `the API accepts the token in ${tokenFile}`);
   } catch (problem) {
     return bad('token', messageOf(problem), 'Run: ./holdfast up, which creates a new token if needed.');
@@ -304,12 +303,12 @@ const checkClusters = async (context: CliContext, parts: readonly PartStatus[]):
 };
 
 const checkBackups = async (api: HoldfastApi, cluster: string): Promise<Finding[]> => {
-  const { backups } = await api.answer(api.http.GET('/v1/clusters/{cluster}', { params: { path: { cluster } } }));
+  const { backups } = await api.GET('/v1/clusters/{cluster}', { params: { path: { cluster } } });
   return backups?.failingSince === undefined ? [] : [bad(`backups of ${cluster}`, `failing since ${backups.failingSince}; ${backups.summary}`, `See: ./holdfast backups show ${cluster}`)];
 };
 
 const checkCluster = async (api: HoldfastApi, cluster: string): Promise<Finding> => {
-  const { health } = await api.answer(api.http.GET('/v1/clusters/{cluster}', { params: { path: { cluster } } }));
+  const { health } = await api.GET('/v1/clusters/{cluster}', { params: { path: { cluster } } });
   const advice = health?.advice ?? `See: ./holdfast clusters show ${cluster}`;
   const found = `${health?.state ?? 'deleted'}${health?.since === undefined ? '' : ` since ${health.since}`}${health?.evidence === undefined ? '' : `: ${health.evidence}`}`;
   return health?.state === 'degraded' ? bad(`cluster ${cluster}`, found, advice) : note(`cluster ${cluster}`, found, advice);

@@ -29,7 +29,7 @@ const createToken: Leaf<{ permission?: Permission[]; proposeOnly?: true; agent?:
     const permissions = permission ?? (proposeOnly && [...PROPOSE_ONLY]);
     const api = new HoldfastApi(context);
     const body = { name, serviceAccount, agent, permissions, expiresAt, reason };
-    const created = await api.answer(api.http.POST('/v1/tokens', { body }));
+    const created = await api.POST('/v1/tokens', { body });
     context.document(created);
     context.print(`${created.token}\n`);
     context.say('Save it now: it cannot be shown again.');
@@ -46,8 +46,7 @@ const listTokens: Leaf<object> = {
   summary: 'List tokens with their permissions, creator and expiry',
   examples: ['./holdfast tokens list', './holdfast tokens list --json'],
   run: async (context) => {
-    const api = new HoldfastApi(context);
-    const page = await api.answer(api.http.GET('/v1/tokens'));
+    const page = await new HoldfastApi(context).GET('/v1/tokens');
     const time = (at: string | undefined): string | undefined => (at === undefined ? undefined : showTime(at, context.atTerminal));
     context.rows(
       page.items,
@@ -73,8 +72,7 @@ const rotateToken: Leaf<{ reason?: string }> = {
   examples: ['./holdfast tokens rotate ci', './holdfast tokens rotate ci --reason "it was in a log" > new-token'],
   options: [reasonOption()],
   run: async (context, [token = ''], { reason }) => {
-    const api = new HoldfastApi(context);
-    const created = await api.answer(api.http.POST('/v1/tokens/{token}/rotate', { params: { path: { token } }, body: { reason } }));
+    const created = await new HoldfastApi(context).POST('/v1/tokens/{token}/rotate', { params: { path: { token } }, body: { reason } });
     context.document(created);
     context.print(`${created.token}\n`);
     context.say(`Token ${token} is revoked, and this is its replacement, ${created.name}. Save it now: it cannot be shown again.`);
@@ -89,9 +87,9 @@ const revokeToken: Leaf<{ reason?: string }> = {
   options: [reasonOption()],
   run: async (context, [token = ''], { reason }) => {
     const api = new HoldfastApi(context);
-    const { items } = await api.answer(api.http.GET('/v1/tokens'));
+    const { items } = await api.GET('/v1/tokens');
     const actor = items.find(({ id, name }) => id === token || name === token)?.actor;
-    await api.answer(api.http.DELETE('/v1/tokens/{token}', { params: { path: { token }, query: reason === undefined ? {} : { reason } } }));
+    await api.DELETE('/v1/tokens/{token}', { params: { path: { token }, query: reason === undefined ? {} : { reason } } });
     const heirs = items.filter((other) => actor !== undefined && other.createdBy === actor && stateOf(other) === 'valid').map(({ name }) => name);
     context.document({ revoked: token, stillValid: heirs });
     context.print(`Token ${escapeLine(token)} is revoked.\n`);
