@@ -1,7 +1,7 @@
 // Asks servers for their status, and waits for it to change.
 import { PROBE_TIMEOUT_MS, type PasswordLogin, type PeerAddress, type PeerNode, type Peers, type PeerWait, type ServerAddress } from '@holdfast/domain';
 import { KeptProbe, PROBE_CONNECT_MS } from '../kit/kept-probe.js';
-import { NodeNotAnswering, WrongNodeState } from '../kit/node-errors.js';
+import { NodeNotAnswering, unlessSilent, WrongNodeState } from '../kit/node-errors.js';
 import { awaitPeers } from '../kit/peer-wait.js';
 import { SERVICE } from './layout.js';
 import { addressOf, entryOf, everyMember, whyShutOut, type Status } from './ring.js';
@@ -31,11 +31,7 @@ export const oldestOf = ({ members: [oldest], clusterName }: Peers): PeerNode =>
 };
 
 /** Undefined if the server does not answer. */
-export const statusIfUp = (node: ServerAddress, peers: Peers): Promise<Status | undefined> =>
-  statusOf(node, peers).catch((error: unknown) => {
-    if (error instanceof NodeNotAnswering) return undefined;
-    throw error;
-  });
+export const statusIfUp = (node: ServerAddress, peers: Peers): Promise<Status | undefined> => statusOf(node, peers).catch(unlessSilent);
 
 /** The view of the oldest member that answers. */
 export const anyStatus = async (peers: Peers): Promise<Status> => {

@@ -1,5 +1,5 @@
 import { randomUUID } from 'node:crypto';
-import type { BackupJob, EngineBackups, PeerNode, Peers, PeerWait, RestoreJob } from '@holdfast/domain';
+import { type BackupJob, type EngineBackups, MIB, type PeerNode, type Peers, type PeerWait, type RestoreJob } from '@holdfast/domain';
 import { accountsOf } from '../kit/accounts.js';
 import { clusterOf } from '../kit/backup-cluster.js';
 import {
@@ -15,7 +15,7 @@ import {
   WORKSPACE,
   WORKSPACE_DATA,
 } from '../kit/backup-workspace.js';
-import { LOG_TAIL_LINES } from '../kit/node-errors.js';
+import { LOG_TAIL_LINES, unlessSilent } from '../kit/node-errors.js';
 import { downloadJson } from '../kit/node-output.js';
 import { inheritRights } from './accounts.js';
 import { withCluster, type Cluster } from './cluster.js';
@@ -25,11 +25,10 @@ import { LAYOUT, SERVICE } from './layout.js';
 import { formatCommand, javaCommand } from './server.js';
 import { SANDBOX_PORT } from './spec/ports.js';
 import { brokersOf, counted, unfenced } from './view.js';
-import { unlessSilent, withSession } from './wire/session.js';
+import { withSession } from './wire/session.js';
 
 const OBJECT = 'definitions.json';
 const FILE = `${WORKSPACE}/${OBJECT}`;
-const MIB = 1024 ** 2;
 const SANDBOX_START_MS = 180_000;
 const STALLED_MS = 120_000;
 /** The sandbox starts empty, so nothing in its log shows a damaged backup. */

@@ -1,9 +1,9 @@
 import type { PeerAddress, Peers, PeerWait } from '@holdfast/domain';
-import { NodeNotAnswering } from '../kit/node-errors.js';
+import { NodeNotAnswering, unlessSilent } from '../kit/node-errors.js';
 import { awaitPeers } from '../kit/peer-wait.js';
 import { controllerOf, everyMember, SERVICE } from './layout.js';
 import { quorumOf } from './view.js';
-import { Session, unlessSilent } from './wire/session.js';
+import { Session } from './wire/session.js';
 
 /** Holdfast's connections to a cluster's members during one call. Broken ones are opened again. */
 export class Cluster {

@@ -1,10 +1,11 @@
 // Kafka cannot ban a broker, nor cordon one that is down. So every node's file cordons it, and a setting in the cluster's metadata lifts that for members.
 // That setting can be removed while the broker is down, so a node that returns after it was replaced gets no partitions.
+import { unlessSilent } from '../kit/node-errors.js';
 import type { Cluster } from './cluster.js';
 import { CORDON } from './configuration.js';
 import { alterSettings, BROKER, brokerSettings, SOURCES } from './settings.js';
 import { CODES, CREATE_TOPICS } from './wire/requests.js';
-import { REQUEST_MS, unlessSilent, type Session } from './wire/session.js';
+import { REQUEST_MS, type Session } from './wire/session.js';
 
 /** The broker must be registered. */
 export const setCordon = async (cluster: Cluster, id: number, isCordoned: boolean): Promise<void> => {

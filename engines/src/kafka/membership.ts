@@ -1,4 +1,5 @@
 import type { PeerAddress, PeerNode, Peers, PeerStart, PeerWait } from '@holdfast/domain';
+import { unlessSilent } from '../kit/node-errors.js';
 import { ensureAccounts, restoreRetiredUsers } from './accounts.js';
 import { withCluster, type Cluster } from './cluster.js';
 import { membershipSettings, updateServerFile } from './configuration.js';
@@ -10,7 +11,7 @@ import { halt, isFormatted, start } from './server.js';
 import { brokersOf, catchUp, inWords, movesOf, partitionsOf, quorumOf, unfenced } from './view.js';
 import { settleVoters } from './voters.js';
 import { CODES, DESCRIBE_CLUSTER, ELECT_LEADERS, FIND_COORDINATORS, UNREGISTER_BROKER, UNREGISTER_CONTROLLER } from './wire/requests.js';
-import { REQUEST_MS, unlessSilent, type Session } from './wire/session.js';
+import { REQUEST_MS, type Session } from './wire/session.js';
 
 /** A key for each type of coordinator: of groups, transactions and share groups. */
 const COORDINATED = ['holdfast', 'holdfast', 'holdfast:AAAAAAAAAAAAAAAAAAAAAQ:0'];

@@ -1,6 +1,6 @@
 // Carries out reassignments in throttled batches. Each is planned from the cluster's present state, so any call can be interrupted.
 import { bytesInWords, type PeerWait, type ServerParameters } from '@holdfast/domain';
-import { WrongNodeState } from '../kit/node-errors.js';
+import { unlessSilent, WrongNodeState } from '../kit/node-errors.js';
 import { MoveStalled } from '../kit/peer-wait.js';
 import type { Cluster } from './cluster.js';
 import { openBrokers } from './cordon.js';
@@ -10,7 +10,7 @@ import type { Goal, Move } from './placement.js';
 import { planWithinRoom, roomOf } from './room.js';
 import { brokersOf, byTopic, catchUp, diskOf, inWords, keyOf, movesOf, partitionsOf, unfenced, type RunningMove } from './view.js';
 import { CODES, REASSIGN } from './wire/requests.js';
-import { REQUEST_MS, unlessSilent, type Session } from './wire/session.js';
+import { REQUEST_MS, type Session } from './wire/session.js';
 
 const BATCH = 50;
 /** A batch that gains nothing on its producers for this long loses its throttle. */

@@ -10,12 +10,13 @@ import {
   type ServerAddress,
 } from '@holdfast/domain';
 import { KeptProbe, PROBE_CONNECT_MS } from '../kit/kept-probe.js';
+import { unlessSilent } from '../kit/node-errors.js';
 import { DEFAULT_COPIES, RELEASE, type Settings } from './configuration.js';
 import { verdictOn, warningsOn, type Observed } from './health.js';
 import { controllerOf, copiesFor, SERVICE } from './layout.js';
 import { brokerSettings } from './settings.js';
 import { brokersOf, endOffsetsOf, minimumsOf, movesOf, ownIdOf, partitionsOf, quorumOf, unfenced } from './view.js';
-import { Session, unlessSilent, withSession } from './wire/session.js';
+import { Session, withSession } from './wire/session.js';
 
 /** An election is over sooner. */
 const NO_QUORUM_MS = 10_000;

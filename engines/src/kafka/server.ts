@@ -14,7 +14,7 @@ import {
 import { readIfThere } from '@holdfast/infra/machine-files';
 import { CERTIFICATE_FILES, ServerNotProven } from '../kit/connection-checks.js';
 import { javaOf } from '../kit/java.js';
-import { EngineNodeError, LOG_TAIL_LINES, StopTimedOut, WrongNodeState } from '../kit/node-errors.js';
+import { EngineNodeError, LOG_TAIL_LINES, StopTimedOut, unlessSilent, WrongNodeState } from '../kit/node-errors.js';
 import { restartForChange } from '../kit/restart-for-change.js';
 import {
   clientSettings,
@@ -33,7 +33,7 @@ import { alterSettings, BROKER } from './settings.js';
 import { listenersAt } from './spec/ports.js';
 import { heapFor } from './spec/tuning.js';
 import { ownIdOf, quorumOf } from './view.js';
-import { unlessSilent, withSession } from './wire/session.js';
+import { withSession } from './wire/session.js';
 
 const TOOL_MS = 300_000;
 /** Longer than an election. */

@@ -1,6 +1,6 @@
 import type { EngineNode, Inspection, KeptData, Machine, MachineMetrics, ServiceSpec } from '@holdfast/domain';
 import { readScript } from '@holdfast/infra/scripts';
-import { EngineNodeError, LOG_TAIL_LINES, NodeNotAnswering } from './node-errors.js';
+import { EngineNodeError, LOG_TAIL_LINES, unlessSilent } from './node-errors.js';
 import { LONGEST_MS, runWhileWriting, waitFor } from '@holdfast/infra/waiting';
 
 /** Folder in a machine's data directory; each entry is one piece of former data, named after the time when it was moved there. */
@@ -139,10 +139,7 @@ export const serveInspection = async ({ node: { machine, name }, port, signal, f
   await machine.ensureService({ name: folder, ...service, ...(launcher && { argv: [...launcher, ...service.argv], stopSignal: 'SIGTERM' }) });
   const failure = async (what: string): Promise<Error> => new CannotInspect(name, `the server on port ${port} ${what}.`, await machine.serviceLog(folder, LOG_TAIL_LINES));
   const look = (): Promise<boolean | undefined> =>
-    isReadOnly().catch((error: unknown) => {
-      if (error instanceof NodeNotAnswering) return undefined;
-      throw error;
-    });
+    isReadOnly().catch(unlessSilent);
   if (!(await waitFor(look, { timeoutMs: START_TIMEOUT_MS, intervalMs: START_POLL_MS, signal, onTimeout: () => failure('did not start') }))) throw await failure('is not read-only');
 };
 

@@ -1,10 +1,13 @@
 import { type EngineNode, peerAddressOf, type ServerAddress } from '@holdfast/domain';
 import { WrongNodeState } from './node-errors.js';
 
-interface Address {
+export interface Address {
   readonly host: string;
   readonly port: number;
 }
+
+/** Where Holdfast reaches a server. */
+export const addressOf = (node: ServerAddress): Address => ({ host: node.machine.address, port: node.port });
 
 /** Where the other nodes reach a server, and what they report about it. Holdfast may be unable to connect there. */
 export const peerOf = ({ machine, port }: ServerAddress): Address => ({ host: peerAddressOf(machine), port });

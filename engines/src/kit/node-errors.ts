@@ -1,4 +1,4 @@
-import type { SyncPolicy } from '@holdfast/domain';
+import { GIB, type SyncPolicy } from '@holdfast/domain';
 
 /** Number of server log lines to include in an error. */
 export const LOG_TAIL_LINES = 12;
@@ -60,7 +60,6 @@ export class SettingNotInForce extends EngineNodeError {
   override readonly name = 'SettingNotInForce';
 }
 
-const GIB = 1024 ** 3;
 const gib = (bytes: number): string => `${(bytes / GIB).toFixed(1)} GiB`;
 
 /** Thrown before a copy is begun that does not fit on the node's disk. Waiting does not help, hence the system's code for a full disk. */
@@ -107,4 +106,16 @@ export class NotASyncPolicy extends Error {
 export const fieldOf = (error: unknown, field: 'message' | 'code'): string => {
   const value: unknown = typeof error === 'object' && error !== null ? (error as Record<string, unknown>)[field] : undefined;
   return typeof value === 'string' ? value : '';
+};
+
+/** For `catch`: a server that does not answer gives undefined. */
+export const unlessSilent = (error: unknown): undefined => {
+  if (error instanceof NodeNotAnswering) return undefined;
+  throw error;
+};
+
+/** For `catch`: the health of a server that does not answer. */
+export const asUnreachable = (error: unknown): { readonly reachable: false; readonly problem: string } => {
+  if (!(error instanceof NodeNotAnswering)) throw error;
+  return { reachable: false, problem: error.message };
 };

@@ -1,10 +1,6 @@
-import type { AcceptedLogins, CopyProgress, EngineCredentials, EngineNode, SyncPolicy } from '@holdfast/domain';
-import type { Address, Role } from './layout.js';
-
-export interface Login {
-  readonly user: string;
-  readonly password: string;
-}
+import type { AcceptedLogins, CopyProgress, EngineCredentials, EngineNode, PasswordLogin, SyncPolicy } from '@holdfast/domain';
+import type { Address } from '../kit/members.js';
+import type { Role } from './layout.js';
 
 export type Row = Readonly<Record<string, string | null>>;
 
@@ -89,13 +85,13 @@ export interface Dialect {
   initialise(server: Programs, node: EngineNode): Promise<void>;
 
   /** Returns the clause that sets an account's password by its hash. */
-  identifiedBy(login: Login, credentials: EngineCredentials): string;
+  identifiedBy(login: PasswordLogin, credentials: EngineCredentials): string;
   /** The clause for an account without a password. */
   readonly noPassword: string;
   /** Returns the statement that removes an account's password, also on replicas. @param name the account, quoted */
   clearPassword(name: string): string;
   readonly passwords: {
-    hashOf(login: Login, credentials: EngineCredentials, saltedLike?: string): string;
+    hashOf(login: PasswordLogin, credentials: EngineCredentials, saltedLike?: string): string;
     /** Returns one hash for each password that the account accepts. */
     storedHashes(session: Session, user: string): Promise<readonly string[]>;
     /** Ends of ALTER USER statements that, in this order, leave an account with exactly these passwords. */

@@ -1,4 +1,5 @@
-import { type EngineNode, type KeptData, type ServerAddress } from '@holdfast/domain';
+import type { EngineNode, KeptData } from '@holdfast/domain';
+import type { Address } from '../kit/members.js';
 import { MYSQL_TRAITS } from './spec.js';
 import { CERTIFICATE_FILES } from '../kit/connection-checks.js';
 import { readIfThere } from '@holdfast/infra/machine-files';
@@ -58,11 +59,6 @@ const { serverPort, adminPort = serverPort } = MYSQL_TRAITS;
 /** The port for the driver when clients have used up all connections. It is an offset from `port`, because tests use other ports. */
 export const adminPortOf = (port: number): number => port + adminPort - serverPort;
 
-export interface Address {
-  readonly host: string;
-  readonly port: number;
-}
-
 /** A node's role, which persists across restarts. */
 export interface Role {
   /** `fenced`: a primary that refuses writes until it is told otherwise. */
@@ -110,8 +106,6 @@ export const roleOf = async ({ machine }: EngineNode): Promise<Role | undefined>
   const text = await readIfThere(machine, LAYOUT.role);
   return text === undefined ? undefined : (JSON.parse(text) as Role);
 };
-
-export const addressOf = (node: ServerAddress): Address => ({ host: node.machine.address, port: node.port });
 
 /** Each replica has its own account, by which the upstream identifies it and can revoke its access. */
 export const REPLICA_PREFIX = 'replica:';

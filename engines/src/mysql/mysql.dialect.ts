@@ -1,17 +1,16 @@
 import { createHash, createHmac } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { type EngineCredentials } from '@holdfast/domain';
+import { type EngineCredentials, GIB, type PasswordLogin } from '@holdfast/domain';
 import { MYSQL_REPLICA_CHECK } from './spec/checks.js';
 import { escape } from 'mysql2';
 import { NotASyncPolicy, WrongNodeState } from '../kit/node-errors.js';
 import { mysqlAdministration, renderCheckAccount } from './accounts.js';
-import { OWN_SQL_MODE, OWN_VARIABLES, type Dialect, type Login, type Row, type Session, type Setting } from './dialect.js';
+import { OWN_SQL_MODE, OWN_VARIABLES, type Dialect, type Row, type Session, type Setting } from './dialect.js';
 import { pathsOf } from './layout.js';
 import { prepareCompletion } from './complete-clone.js';
 import { copyByClone } from './mysql-copy.js';
 import { unappliedBytes } from './state.js';
 
-const GIB = 1024 ** 3;
 /** 49 days, so that a commit is effectively never acknowledged without its replicas. */
 const ACK_TIMEOUT_MS = 4_294_967_295;
 const INITIALISE_TIMEOUT_MS = 120_000;
@@ -26,11 +25,11 @@ const COMMIT_LOOK_MS = 50;
 const SETTLED = ['Waiting for source to send event', 'Queueing source event to the relay log', 'Waiting for the replica SQL thread to free relay log space'];
 
 /** Deterministic per account and cluster, so that a repeated call changes nothing. Unpredictable without the cluster's secret. */
-const saltOf = ({ user }: Login, { replication }: EngineCredentials): string =>
+const saltOf = ({ user }: PasswordLogin, { replication }: EngineCredentials): string =>
   createHmac('sha256', replication.password).update(`holdfast salt ${user}`).digest('base64url').replaceAll(/[-_]/g, '.').slice(0, SALT_CHARACTERS);
 
 /** @param saltedLike a stored hash. In restored data, it has the salt of another cluster. */
-const hashOf = (login: Login, credentials: EngineCredentials, saltedLike?: string): string =>
+const hashOf = (login: PasswordLogin, credentials: EngineCredentials, saltedLike?: string): string =>
   cachingSha2(login.password, saltedLike?.slice('$A$005$'.length).slice(0, SALT_CHARACTERS) ?? saltOf(login, credentials));
 
 const identifiedBy: Dialect['identifiedBy'] = (login, credentials) => `IDENTIFIED WITH caching_sha2_password AS ${escape(hashOf(login, credentials))}`;

@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
 import {
-  CommandFailed, isDigestName, type Configured, type EngineCredentials, type EngineNode, type LoginWithOwnPassword, type NodeSettings, type ServerSize,
+  CommandFailed, isDigestName, type Configured, type EngineCredentials, type EngineNode, type LoginWithOwnPassword, MIB, type NodeSettings, type ServerSize,
 } from '@holdfast/domain';
 import { escape } from 'mysql2';
 import { checkRestored } from '../kit/backup-workspace.js';
@@ -236,7 +236,6 @@ const isLetIn = async (dialect: Dialect, node: EngineNode, { user, password }: L
   }
 };
 
-const MIB = 1024 * 1024;
 /** Binary log retention, for replicas that are down. */
 export const LOG_DAYS = 3;
 /** The largest value of `max_allowed_packet`. A primary has it while a migration writes to it, since a row takes up to three times its size in a statement. */

@@ -1,14 +1,15 @@
 import { createHmac } from 'node:crypto';
 import { createConnection as createSocket, type Socket } from 'node:net';
-import type { ServerAddress } from '@holdfast/domain';
+import type { PasswordLogin, ServerAddress } from '@holdfast/domain';
 import { type Connection, type ConnectionOptions, createConnection, type RowDataPacket } from 'mysql2/promise';
 import { requireOwnListener, unprovenOr, withAnswerLimit } from '../kit/connection-checks.js';
+import { type Address, addressOf } from '../kit/members.js';
 import { fieldOf, NodeNotAnswering } from '../kit/node-errors.js';
 import { ADDRESS_UNREACHABLE_CODES } from '@holdfast/infra/networks';
-import type { Dialect, Login, Row, Session } from './dialect.js';
-import { type Address, addressOf, adminPortOf } from './layout.js';
+import type { Dialect, Row, Session } from './dialect.js';
+import { adminPortOf } from './layout.js';
 
-export type { Login, Row, Session } from './dialect.js';
+export type { PasswordLogin, Row, Session } from './dialect.js';
 
 /** Timeouts of a single attempt; polling loops have their own deadlines. */
 const CONNECT_TIMEOUT_MS = 3_000;
@@ -29,11 +30,11 @@ export interface SessionOptions {
  *
  * @throws NodeNotAnswering when the server is not listening, does not accept connections yet, or the connection breaks.
  */
-export const withSession = <T>(dialect: Dialect, node: ServerAddress, login: Login, work: (session: Session) => Promise<T>, options: SessionOptions = {}): Promise<T> =>
+export const withSession = <T>(dialect: Dialect, node: ServerAddress, login: PasswordLogin, work: (session: Session) => Promise<T>, options: SessionOptions = {}): Promise<T> =>
   withSessionAt(dialect, node.name, addressOf(node), login, work, { authority: node.authority, ...options });
 
 /** As `withSession`, for a server that is known by its address alone. */
-export const withSessionAt = async <T>(dialect: Dialect, name: string, address: Address, login: Login, work: (session: Session) => Promise<T>, options: SessionOptions = {}): Promise<T> => {
+export const withSessionAt = async <T>(dialect: Dialect, name: string, address: Address, login: PasswordLogin, work: (session: Session) => Promise<T>, options: SessionOptions = {}): Promise<T> => {
   const { host, port } = address;
   const { authority } = options;
   const at = { name, port, machine: { address: host }, ...(authority === undefined ? {} : { authority }) };
@@ -56,10 +57,10 @@ export const withSessionAt = async <T>(dialect: Dialect, name: string, address: 
 };
 
 /** Lock names are limited to 64 characters. */
-const lockNameOf = ({ password }: Login): string => `holdfast-${createHmac('sha256', password).update('holdfast lock').digest('base64url')}`;
+const lockNameOf = ({ password }: PasswordLogin): string => `holdfast-${createHmac('sha256', password).update('holdfast lock').digest('base64url')}`;
 
 /** Falls back to the admin port when all connections are taken. For a server started without that port, throws the original error. */
-const connect = async ({ host, port }: Address, login: Login, connectTimeout: number, authority: string | undefined): Promise<Connection> => {
+const connect = async ({ host, port }: Address, login: PasswordLogin, connectTimeout: number, authority: string | undefined): Promise<Connection> => {
   const to = (at: number): Promise<Connection> => createConnection({ host, port: at, ...login, ...encrypted(host, at, authority), connectTimeout, supportBigNumbers: true, bigNumberStrings: true, dateStrings: true, ...TEXT_ONLY });
   try {
     return await to(port);

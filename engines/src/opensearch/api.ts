@@ -68,9 +68,3 @@ export const unlessStatus =
     if (error instanceof RequestRefused && error.status === status) return undefined;
     throw error;
   };
-
-/** For `catch`: turns a server's silence into undefined. */
-export const unlessSilent = (error: unknown): undefined => {
-  if (error instanceof NodeNotAnswering) return undefined;
-  throw error;
-};

@@ -1,10 +1,10 @@
 // The steps by which members join, restart and leave.
 import type { EngineNode, PeerAddress, PeerNode, Peers, PeerWait } from '@holdfast/domain';
 import { allEnded } from '@holdfast/infra/waiting';
-import { WrongNodeState } from '../kit/node-errors.js';
+import { unlessSilent, WrongNodeState } from '../kit/node-errors.js';
 import { awaitPeers } from '../kit/peer-wait.js';
 import { ensureAccounts } from './accounts.js';
-import { unlessSilent, type Api } from './api.js';
+import type { Api } from './api.js';
 import { ALLOCATION, changeSettings, EXCLUDED, MEMBERS, namesIn, setParameters, settingsOn } from './cluster-settings.js';
 import { allOf, holdersIn, joinedMember, requireJoined, viewOn, withCluster } from './cluster-view.js';
 import { LAYOUT, SERVICE } from './layout.js';

@@ -1,7 +1,8 @@
 // What a stop or a removal would cost.
 import { bytesInWords, type PeerAddress, type PeerNode, type Peers } from '@holdfast/domain';
 import { isOnLoopback } from '../kit/connection-checks.js';
-import { unlessSilent, type Api } from './api.js';
+import { unlessSilent } from '../kit/node-errors.js';
+import type { Api } from './api.js';
 import { allOf, counted, holdersIn, viewOn, withCluster, type ClusterView, type Member, type Shard } from './cluster-view.js';
 import { isRunning } from './server.js';
 

@@ -1,11 +1,8 @@
-import { LOG_BYTES_MIN, LOG_SHARE_OF_ROOM, type DiskSpace, type EngineCredentials, type ServerSize, type SyncPolicy } from '@holdfast/domain';
+import { GIB, LOG_BYTES_MIN, LOG_SHARE_OF_ROOM, type DiskSpace, type EngineCredentials, MIB, type ServerSize, type SyncPolicy } from '@holdfast/domain';
+import { clamp } from '../kit/spec/values.js';
 import { POSTGRESQL_CHECK } from './spec/check.js';
 import { memoryOfPlan, settingsFor, workerProcessesFor } from './spec/tuning.js';
 import { NotASyncPolicy } from '../kit/node-errors.js';
-
-const KIB = 1024;
-const MIB = 1024 * KIB;
-const GIB = 1024 * MIB;
 
 /** A value in postgresql.conf: quotes are doubled; backslashes too, because the parser reads escapes. */
 export const quoteSetting = (value: string): string => `'${value.replaceAll('\\', '\\\\').replaceAll("'", "''")}'`;
@@ -16,7 +13,6 @@ export const quoteConninfo = (value: string): string => `'${value.replaceAll('\\
 /** A field of a passfile: `:` and `\` are escaped. */
 export const quotePassfile = (value: string): string => value.replace(/[\\:]/g, (found) => `\\${found}`);
 
-const clamp = (value: number, least: number, most: number): number => Math.floor(Math.min(Math.max(value, least), most));
 const megabytes = (bytes: number): string => `${Math.floor(bytes / MIB)}MB`;
 
 /**

@@ -1,5 +1,5 @@
 // Keeps max_slot_wal_keep_size in step with the disk. The main configuration has the value that was right when it was written.
-import type { DiskKeeper, LogBounding } from '@holdfast/domain';
+import { type DiskKeeper, type LogBounding, MIB } from '@holdfast/domain';
 import { readIfThere } from '@holdfast/infra/machine-files';
 import { surveyOf } from '../kit/disk-survey.js';
 import { SEGMENT_BYTES } from './archived-log.js';
@@ -15,7 +15,6 @@ const BOUND_CONFIG = 'log-bound.conf';
 const FIRST_UNSHIPPED = 'archiving/next';
 /** A smaller difference is not worth a reload. */
 const TOLERANCE = 0.2;
-const MIB = 1024 ** 2;
 
 interface Retention extends Record<string, unknown> {
   readonly isReplica: boolean;

@@ -1,8 +1,8 @@
-import {
-  type ChangeCapture, type Configured, type CopyProgress, type Divergence, type EngineBackups, type EngineCredentials, type EngineExtensions,
-  type EngineNode, type EngineTuning, type InPlaceUpgrader, type Inspection,
-  type LocalTable, type LogPosition, type Migrator, type NodeHealth, type NodeProbe, type NodeSettings, type OwnHealth, type Rejoined, type ReplicatedEngine,
-  type RowComparison, type ServerAddress, type ServerIdentity, type SyncPolicy,
+import type {
+  ChangeCapture, Configured, CopyProgress, EngineBackups, EngineCredentials, EngineExtensions,
+  EngineNode, EngineTuning, InPlaceUpgrader, Inspection,
+  LogPosition, Migrator, NodeProbe, NodeSettings, OwnHealth, Rejoined, ReplicatedEngine,
+  RowComparison, ServerAddress, ServerIdentity,
 } from '@holdfast/domain';
 import { copyForInspection, endInspection } from '../kit/kept-data.js';
 import { postgresqlBackups } from './backups.js';
@@ -58,6 +58,20 @@ export class PostgresqlEngine implements ReplicatedEngine {
   readonly tuning: EngineTuning;
   readonly inPlace: InPlaceUpgrader;
   readonly slots = POSTGRESQL_SLOTS;
+  readonly reserveReplica = reserveReplica;
+  readonly releaseIdle = releaseIdle;
+  readonly releaseReplica = releaseReplica;
+  readonly setSyncPolicy = setSyncPolicy;
+  readonly health = health;
+  readonly prepareRestart = prepareRestart;
+  readonly tablesLostBySwitchover = tablesLostBySwitchover;
+  readonly admitPool = admitPool;
+  readonly dismissPool = dismissPool;
+  readonly waitForPosition = waitForPosition;
+  readonly hasMore = hasMore;
+  readonly findDivergence = findDivergence;
+  readonly requireRoomForCopy = requireRoomForCopy;
+  readonly condemnData = condemnData;
   private readonly server: Server;
   private readonly editions: Editions | undefined;
 
@@ -91,18 +105,6 @@ export class PostgresqlEngine implements ReplicatedEngine {
     return told;
   }
 
-  reserveReplica(upstream: EngineNode, replicaName: string, credentials: EngineCredentials): Promise<void> {
-    return reserveReplica(upstream, replicaName, credentials);
-  }
-
-  releaseIdle(...given: Parameters<typeof releaseIdle>): Promise<void> {
-    return releaseIdle(...given);
-  }
-
-  releaseReplica(upstream: EngineNode, replicaName: string, credentials: EngineCredentials): Promise<void> {
-    return releaseReplica(upstream, replicaName, credentials);
-  }
-
   async cloneFrom(node: EngineNode, upstream: EngineNode, credentials: EngineCredentials, signal: AbortSignal, onProgress?: OnProgress): Promise<void> {
     await this.editions?.match(node, upstream);
     await this.editions?.requireLibraries(node, upstream, credentials);
@@ -117,33 +119,9 @@ export class PostgresqlEngine implements ReplicatedEngine {
     return waitUntilCaughtUp(this.server, node, upstream, credentials, signal);
   }
 
-  setSyncPolicy(node: EngineNode, policy: SyncPolicy, credentials: EngineCredentials): Promise<void> {
-    return setSyncPolicy(node, policy, credentials);
-  }
-
-  health(node: EngineNode, credentials: EngineCredentials, patienceMs?: number): Promise<NodeHealth> {
-    return health(node, credentials, patienceMs);
-  }
-
   async configure(node: EngineNode, settings: NodeSettings, credentials: EngineCredentials): Promise<Configured> {
     refuseUnlimitedSlots(node, settings);
     return configure(this.server, node, settings, credentials);
-  }
-
-  prepareRestart(node: EngineNode, credentials: EngineCredentials): Promise<void> {
-    return prepareRestart(node, credentials);
-  }
-
-  tablesLostBySwitchover(primary: EngineNode, credentials: EngineCredentials): Promise<readonly LocalTable[]> {
-    return tablesLostBySwitchover(primary, credentials);
-  }
-
-  admitPool(primary: EngineNode, password: string, credentials: EngineCredentials): Promise<void> {
-    return admitPool(primary, password, credentials);
-  }
-
-  dismissPool(primary: EngineNode, credentials: EngineCredentials): Promise<void> {
-    return dismissPool(primary, credentials);
   }
 
   probe(node: ServerAddress, superuser: EngineCredentials['superuser'], onBroken?: () => void): NodeProbe<OwnHealth> {
@@ -168,14 +146,6 @@ export class PostgresqlEngine implements ReplicatedEngine {
     await this.fence(node, credentials, timeoutMs);
   }
 
-  waitForPosition(node: EngineNode, position: LogPosition, credentials: EngineCredentials, timeoutMs: number): Promise<void> {
-    return waitForPosition(node, position, credentials, timeoutMs);
-  }
-
-  hasMore(replica: EngineNode, other: EngineNode, credentials: EngineCredentials): Promise<boolean> {
-    return hasMore(replica, other, credentials);
-  }
-
   async startInspection(inspection: Inspection): Promise<{ readonly statements?: string }> {
     await serveReadOnly(this.server, await copyForInspection(inspection, LAYOUT.data));
     return {};
@@ -193,20 +163,8 @@ export class PostgresqlEngine implements ReplicatedEngine {
     return this.server.start(node, credentials);
   }
 
-  findDivergence(node: EngineNode, primary: EngineNode, credentials: EngineCredentials): Promise<Divergence | undefined> {
-    return findDivergence(node, primary, credentials);
-  }
-
   compareRows(node: EngineNode, primary: EngineNode, credentials: EngineCredentials, signal: AbortSignal): Promise<RowComparison> {
     return compareRows({ server: this.server, node, upstream: primary, credentials, signal });
-  }
-
-  requireRoomForCopy(node: EngineNode, primary: EngineNode, credentials: EngineCredentials): Promise<void> {
-    return requireRoomForCopy(node, primary, credentials);
-  }
-
-  condemnData(node: EngineNode): Promise<void> {
-    return condemnData(node);
   }
 
   async hasCompleteData({ machine }: EngineNode): Promise<boolean> {

@@ -1,4 +1,4 @@
-import { CLIENT_LOGINS, CommandFailed, type EngineCredentials, POOL_LOOKUP, type RestoreJob, type ServerBackup, type StoredObject } from '@holdfast/domain';
+import { CLIENT_LOGINS, CommandFailed, type EngineCredentials, MIB, POOL_LOOKUP, type RestoreJob, type ServerBackup, type StoredObject } from '@holdfast/domain';
 import { readScript } from '@holdfast/infra/scripts';
 import { POSTGRESQL_CHECK } from './spec/check.js';
 import { BackupDamaged, BackupRefused, requireWitness, withinRoom } from '../kit/backup-workspace.js';
@@ -24,7 +24,6 @@ import type { Server } from './server.js';
 import { quoteLiteral, type Session } from './sql.js';
 import { ensureUsers, resetPassword, userOf } from './users.js';
 
-const MIB = 1024 ** 2;
 const SANDBOX_MEMORY_BYTES = 256 * MIB;
 const REPLAYED_LOG_BYTES = 512 * MIB;
 /** The source's limit may have been raised after the backup. */

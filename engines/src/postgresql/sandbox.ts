@@ -1,4 +1,4 @@
-import { type EngineNode, type JobPlace, type RestoreJob, WorkerStopping } from '@holdfast/domain';
+import { type EngineNode, type JobPlace, MIB, type RestoreJob, WorkerStopping } from '@holdfast/domain';
 import { readScript } from '@holdfast/infra/scripts';
 import { EXEC_AS_SANDBOX, throwIfDamaged } from '../kit/backup-workspace.js';
 import { COPY_TIMEOUT_MS } from '../kit/kept-data.js';
@@ -43,7 +43,6 @@ const ISOLATED = {
   log_min_error_statement: 'panic',
 };
 
-const MIB = 1024 ** 2;
 const WAL_BYTES_MIN = 256 * MIB;
 
 /**

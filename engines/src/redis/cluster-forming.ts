@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { EngineCredentials, EngineNode, Shard } from '@holdfast/domain';
 import { peerOf, requireMember } from '../kit/members.js';
-import { NodeNotAnswering, PromotionTimedOut, ReplicaNotReady, WrongNodeState } from '../kit/node-errors.js';
+import { PromotionTimedOut, ReplicaNotReady, unlessSilent, WrongNodeState } from '../kit/node-errors.js';
 import { readIfThere } from '@holdfast/infra/machine-files';
 import { waitFor } from '@holdfast/infra/waiting';
 import { parseInfo } from './info.js';
@@ -221,11 +221,7 @@ const waitUntilQuiet = async (session: Session): Promise<void> => {
 };
 
 const resetUnlessAway = async (node: EngineNode, credentials: EngineCredentials): Promise<void> => {
-  try {
-    await on(node, { credentials }, (session) => session.ask('CLUSTER', 'RESET', 'HARD'));
-  } catch (error) {
-    if (!(error instanceof NodeNotAnswering)) throw error;
-  }
+  await on(node, { credentials }, (session) => session.ask('CLUSTER', 'RESET', 'HARD')).catch(unlessSilent);
 };
 
 /**

@@ -1,9 +1,9 @@
 import type { EngineCredentials, EngineNode, NodeProbe, ServerAddress, ShardNodeHealth } from '@holdfast/domain';
 import { KeptProbe } from '../kit/kept-probe.js';
-import { peerOf, requireMember } from '../kit/members.js';
-import { NodeNotAnswering } from '../kit/node-errors.js';
+import { type Address, peerOf, requireMember } from '../kit/members.js';
+import { asUnreachable } from '../kit/node-errors.js';
 import { parseInfo, positionOf, PROBE_LIMITS, readState } from './info.js';
-import { type Address, type Session, withSession, withSessionAt } from './session.js';
+import { type Session, withSession, withSessionAt } from './session.js';
 
 /** Fixed by the protocol: https://valkey.io/topics/cluster-spec/ */
 export const SLOT_COUNT = 16_384;
@@ -111,14 +111,8 @@ export const addressIn = ({ host, port }: Pick<ClusterMember, 'host' | 'port'>):
 export const addressTextOf = (node: EngineNode): string => addressIn(peerOf(node));
 
 /** The node's state, and the cluster as this node sees it. A node that does not answer is a result, not an error. */
-export const shardHealth = async (node: EngineNode, credentials: EngineCredentials): Promise<ShardNodeHealth> => {
-  try {
-    return await withSession(node, credentials.superuser, lookAt, PROBE);
-  } catch (error) {
-    if (!(error instanceof NodeNotAnswering)) throw error;
-    return { reachable: false, problem: error.message };
-  }
-};
+export const shardHealth = async (node: EngineNode, credentials: EngineCredentials): Promise<ShardNodeHealth> =>
+  withSession(node, credentials.superuser, lookAt, PROBE).catch(asUnreachable);
 
 export const probe = (node: ServerAddress, superuser: EngineCredentials['superuser']): NodeProbe<ShardNodeHealth> =>
   new KeptProbe((work) => withSession(node, superuser, work, PROBE_LIMITS), lookAt, { server: node });

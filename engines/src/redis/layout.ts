@@ -1,8 +1,7 @@
 import type { EngineNode, EngineTraits, LogPosition } from '@holdfast/domain';
 import { readIfThere } from '@holdfast/infra/machine-files';
-import { peerOf } from '../kit/members.js';
+import { type Address, peerOf } from '../kit/members.js';
 import { quoteWord } from './configuration.js';
-import type { Address } from './session.js';
 import { oldestReaderOf } from './spec/formats.js';
 
 /** One family: its servers speak the same protocol. See dialect.ts for what differs. */

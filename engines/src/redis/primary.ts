@@ -1,12 +1,12 @@
 import type { EngineCredentials, EngineNode, LogPosition, ServerAddress, SyncPolicy } from '@holdfast/domain';
 import { NodeNotAnswering, ReplicaNotReady, StopTimedOut, WrongNodeState } from '../kit/node-errors.js';
-import { amongMembers } from '../kit/members.js';
+import { type Address, amongMembers } from '../kit/members.js';
 import { waitFor } from '@holdfast/infra/waiting';
 import { renderRequired, renderSync, replicasRequired, syncSettings } from './configuration.js';
 import { type ConnectedReplica, hasReached, isClosed, parseClients, positionOf, readState } from './info.js';
 import { LAYOUT, NOBODY, replicaOf, roleOf, saveRole, saveTerm, termOf } from './layout.js';
 import type { Server } from './server.js';
-import { type Address, isConnectionProblem, type Session, withSession, withSessionAt } from './session.js';
+import { isConnectionProblem, type Session, withSession, withSessionAt } from './session.js';
 
 /** Throws for a closed primary: if it were promoted, its replicas would discard their newer data. */
 const requireNotClosed = async (node: EngineNode, session: Session): Promise<void> => {

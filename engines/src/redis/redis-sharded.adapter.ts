@@ -1,5 +1,4 @@
-import type { Configured, EngineCredentials, EngineNode, KeptData, MoveOptions, NodeProbe, NodeSettings, RowComparison, ServerAddress, ServerIdentity, Shard, ShardedEngine, ShardNodeHealth } from '@holdfast/domain';
-import type { SyncPolicy } from '@holdfast/domain';
+import type { Configured, EngineCredentials, EngineNode, KeptData, MoveOptions, NodeSettings, RowComparison, ServerIdentity, Shard, ShardedEngine } from '@holdfast/domain';
 import { RedisBackups } from './backups.js';
 import { announceAddress, certify } from './settings.js';
 import { attachReplica, failOverWithinShard, forgetLostNodes, forgetNode, formCluster, joinCluster, replaceLostPrimary } from './cluster-forming.js';
@@ -22,6 +21,13 @@ import { adoptUsers } from './users.js';
  */
 export class RedisShardedEngine implements ShardedEngine {
   readonly backups: RedisBackups;
+  readonly setSyncPolicy = setSyncPolicy;
+  readonly shardHealth = shardHealth;
+  readonly requireRoomForCopy = requireRoomForCopy;
+  readonly forgetLostNodes = forgetLostNodes;
+  readonly probe = probe;
+  readonly replaceLostPrimary = replaceLostPrimary;
+  readonly findRival = findRival;
   private readonly server: Server;
 
   constructor(private readonly flavour: RedisFlavour) {
@@ -53,10 +59,6 @@ export class RedisShardedEngine implements ShardedEngine {
     if (member !== undefined) await adoptUsers(node, member, credentials);
   }
 
-  setSyncPolicy(node: EngineNode, policy: SyncPolicy, credentials: EngineCredentials): Promise<void> {
-    return setSyncPolicy(node, policy, credentials);
-  }
-
   formCluster(shards: readonly Shard[], credentials: EngineCredentials, signal: AbortSignal): Promise<void> {
     return formCluster(shards, { server: this.server, credentials, signal });
   }
@@ -85,24 +87,12 @@ export class RedisShardedEngine implements ShardedEngine {
     return moveToEvenShares({ primaries, takesPart: () => true, credentials, options, together: this.movesTogether(primaries[0]) });
   }
 
-  shardHealth(node: EngineNode, credentials: EngineCredentials): Promise<ShardNodeHealth> {
-    return shardHealth(node, credentials);
-  }
-
   compareRows(node: EngineNode, primary: EngineNode, credentials: EngineCredentials, signal: AbortSignal): Promise<RowComparison> {
     return compareRows({ server: this.server, node, upstream: primary, credentials, signal }, 'sharded');
   }
 
-  requireRoomForCopy(node: EngineNode, primary: EngineNode, credentials: EngineCredentials): Promise<void> {
-    return requireRoomForCopy(node, primary, credentials);
-  }
-
   discardData(node: EngineNode, primary: EngineNode, credentials: EngineCredentials): Promise<KeptData | undefined> {
     return discardShardData({ server: this.server, node, upstream: primary, credentials });
-  }
-
-  forgetLostNodes(members: readonly EngineNode[], addresses: readonly string[], credentials: EngineCredentials): Promise<void> {
-    return forgetLostNodes(members, addresses, credentials);
   }
 
   async configure(node: EngineNode, settings: NodeSettings, credentials: EngineCredentials): Promise<Configured> {
@@ -110,23 +100,11 @@ export class RedisShardedEngine implements ShardedEngine {
     return configure(node, settings, credentials);
   }
 
-  probe(node: ServerAddress, superuser: EngineCredentials['superuser']): NodeProbe<ShardNodeHealth> {
-    return probe(node, superuser);
-  }
-
   async failOverWithinShard(replica: EngineNode, primary: EngineNode, credentials: EngineCredentials, timeoutMs: number): Promise<void> {
     const before = await shardHealth(replica, credentials);
     await failOverWithinShard(replica, primary, credentials, timeoutMs);
     // An ordered takeover leaves no write behind, unlike an election that has preceded this call.
     if (before.reachable && before.streaming) await primary.machine.removePath(LAYOUT.held);
-  }
-
-  replaceLostPrimary(lost: EngineNode | undefined, replicas: readonly EngineNode[], credentials: EngineCredentials): Promise<string> {
-    return replaceLostPrimary(lost, replicas, credentials);
-  }
-
-  findRival(replicas: readonly EngineNode[], credentials: EngineCredentials): Promise<string | undefined> {
-    return findRival(replicas, credentials);
   }
 
   stop(node: EngineNode, credentials: EngineCredentials, timeoutMs: number): Promise<void> {

@@ -1,6 +1,6 @@
 import type {
-  Configured, CopyProgress, Divergence, EngineCredentials, EngineNode, LogPosition, NodeHealth, NodeProbe, NodeSettings, OwnHealth,
-  Rejoined, Reopened, ReopenOptions, ReplicatedEngine, RowComparison, ServerAddress, ServerIdentity, SyncPolicy,
+  Configured, CopyProgress, EngineCredentials, EngineNode, LogPosition, NodeSettings,
+  Rejoined, Reopened, ReopenOptions, ReplicatedEngine, RowComparison, ServerAddress, ServerIdentity,
 } from '@holdfast/domain';
 import { readScript } from '@holdfast/infra/scripts';
 import { DEFAULT_USER_PARAMETER, setDefaultUser } from './application-user.js';
@@ -39,6 +39,20 @@ export class RedisEngine implements ReplicatedEngine {
   readonly passwords = PASSWORDS;
   readonly backups: RedisBackups;
   readonly migrator: RedisMigrator;
+  readonly reserveReplica = reserveReplica;
+  readonly releaseReplica = releaseReplica;
+  readonly setSyncPolicy = setSyncPolicy;
+  readonly health = health;
+  readonly probe = probe;
+  readonly configure = configure;
+  readonly prepareSwitchover = prepareSwitchover;
+  readonly waitForPosition = waitForPosition;
+  readonly hasMore = hasMore;
+  readonly findRival = findRival;
+  readonly findDivergence = findDivergence;
+  readonly requireRoomForCopy = requireRoomForCopy;
+  readonly condemnData = condemnData;
+  readonly promote = promote;
   private readonly server: Server;
 
   constructor(flavour: RedisFlavour) {
@@ -59,14 +73,6 @@ export class RedisEngine implements ReplicatedEngine {
     return startAsPrimary(this.server, node, credentials);
   }
 
-  reserveReplica(upstream: EngineNode, replicaName: string, credentials: EngineCredentials): Promise<void> {
-    return reserveReplica(upstream, replicaName, credentials);
-  }
-
-  releaseReplica(upstream: EngineNode, replicaName: string, credentials: EngineCredentials): Promise<void> {
-    return releaseReplica(upstream, replicaName, credentials);
-  }
-
   cloneFrom(node: EngineNode, upstream: EngineNode, credentials: EngineCredentials, signal: AbortSignal, onProgress?: OnProgress): Promise<void> {
     return cloneFrom({ server: this.server, node, upstream, credentials, signal, onProgress });
   }
@@ -79,26 +85,6 @@ export class RedisEngine implements ReplicatedEngine {
     return waitUntilCaughtUp({ server: this.server, node, upstream, credentials, signal });
   }
 
-  setSyncPolicy(node: EngineNode, policy: SyncPolicy, credentials: EngineCredentials): Promise<void> {
-    return setSyncPolicy(node, policy, credentials);
-  }
-
-  health(node: EngineNode, credentials: EngineCredentials, patienceMs?: number): Promise<NodeHealth> {
-    return health(node, credentials, patienceMs);
-  }
-
-  probe(node: ServerAddress, superuser: EngineCredentials['superuser'], onBroken?: () => void): NodeProbe<OwnHealth> {
-    return probe(node, superuser, onBroken);
-  }
-
-  configure(node: EngineNode, settings: NodeSettings, credentials: EngineCredentials): Promise<Configured> {
-    return configure(node, settings, credentials);
-  }
-
-  prepareSwitchover(primary: EngineNode, candidate: EngineNode, credentials: EngineCredentials, others?: readonly ServerAddress[]): Promise<void> {
-    return prepareSwitchover(primary, candidate, credentials, others);
-  }
-
   fence(node: EngineNode, credentials: EngineCredentials, timeoutMs: number, members?: readonly ServerAddress[]): Promise<LogPosition> {
     return fence(this.server, node, credentials, timeoutMs, members);
   }
@@ -107,20 +93,8 @@ export class RedisEngine implements ReplicatedEngine {
     return unfence(this.server, node, credentials);
   }
 
-  waitForPosition(node: EngineNode, position: LogPosition, credentials: EngineCredentials, timeoutMs: number): Promise<void> {
-    return waitForPosition(node, position, credentials, timeoutMs);
-  }
-
   stop(node: EngineNode, credentials: EngineCredentials, timeoutMs: number): Promise<void> {
     return this.server.stopCleanly(node, credentials, timeoutMs);
-  }
-
-  hasMore(replica: EngineNode, other: EngineNode, credentials: EngineCredentials): Promise<boolean> {
-    return hasMore(replica, other, credentials);
-  }
-
-  findRival(replicas: readonly EngineNode[], credentials: EngineCredentials): Promise<string | undefined> {
-    return findRival(replicas, credentials);
   }
 
   halt(node: EngineNode): Promise<void> {
@@ -135,28 +109,12 @@ export class RedisEngine implements ReplicatedEngine {
     return reopenPrimary(this.server, node, replicas, credentials, options);
   }
 
-  findDivergence(node: EngineNode, primary: EngineNode, credentials: EngineCredentials): Promise<Divergence | undefined> {
-    return findDivergence(node, primary, credentials);
-  }
-
   compareRows(node: EngineNode, primary: EngineNode, credentials: EngineCredentials, signal: AbortSignal): Promise<RowComparison> {
     return compareRows({ server: this.server, node, upstream: primary, credentials, signal });
   }
 
-  requireRoomForCopy(node: EngineNode, primary: EngineNode, credentials: EngineCredentials): Promise<void> {
-    return requireRoomForCopy(node, primary, credentials);
-  }
-
-  condemnData(node: EngineNode, primary: EngineNode, credentials: EngineCredentials): Promise<void> {
-    return condemnData(node, primary, credentials);
-  }
-
   async hasCompleteData({ machine }: EngineNode): Promise<boolean> {
     return (await machine.fileExists(LAYOUT.data)) && !(await machine.fileExists(LAYOUT.unfinished));
-  }
-
-  promote(node: EngineNode, credentials: EngineCredentials): Promise<void> {
-    return promote(node, credentials);
   }
 
   rejoinAsReplica(node: EngineNode, upstream: EngineNode, credentials: EngineCredentials, signal: AbortSignal, onProgress?: OnProgress): Promise<Rejoined> {

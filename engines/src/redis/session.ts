@@ -1,6 +1,7 @@
 import { ClientClosedError, ClientOfflineError, ConnectionTimeoutError, DisconnectsClientError, RedisClient, RESP_TYPES, SocketClosedUnexpectedlyError } from '@redis/client';
-import type { ServerAddress } from '@holdfast/domain';
+import type { PasswordLogin, ServerAddress } from '@holdfast/domain';
 import { requireOwnListener, tlsTo, unprovenOr } from '../kit/connection-checks.js';
+import { type Address, addressOf } from '../kit/members.js';
 import { fieldOf, NodeNotAnswering } from '../kit/node-errors.js';
 import { ADDRESS_UNREACHABLE_CODES, NoAnswer, within } from '@holdfast/infra/networks';
 
@@ -12,17 +13,6 @@ const PROTOCOL = { RESP: 2 } as const;
 const AS_BYTES = { typeMapping: { [RESP_TYPES.BLOB_STRING]: Buffer } };
 /** The library's own `createClient` builds a class with every command for each new address: probes of a few stopped servers would keep the worker busy. */
 const createClient = RedisClient.factory(PROTOCOL);
-
-export interface Login {
-  readonly user: string;
-  readonly password: string;
-}
-
-/** Host and port of a server. */
-export interface Address {
-  readonly host: string;
-  readonly port: number;
-}
 
 export interface SessionOptions {
   readonly connectTimeoutMs?: number;
@@ -45,18 +35,16 @@ export interface Session {
   text(...command: readonly string[]): Promise<string>;
 }
 
-export const addressOf = (node: ServerAddress): Address => ({ host: node.machine.address, port: node.port });
-
 /**
  * Connects to the node, lets `work` use the connection, and closes it whatever happens. Passwords are only sent in the protocol.
  *
  * @throws NodeNotAnswering when the server is not listening, does not accept connections yet, or the connection breaks.
  */
-export const withSession = <T>(node: ServerAddress, login: Login, work: (session: Session) => Promise<T>, options: SessionOptions = {}): Promise<T> =>
+export const withSession = <T>(node: ServerAddress, login: PasswordLogin, work: (session: Session) => Promise<T>, options: SessionOptions = {}): Promise<T> =>
   withSessionAt(node.name, addressOf(node), login, work, { authority: node.authority, ...options });
 
 /** As `withSession`, for a server that is known by its address alone. */
-export const withSessionAt = async <T>(name: string, { host, port }: Address, login: Login, work: (session: Session) => Promise<T>, options: SessionOptions = {}): Promise<T> => {
+export const withSessionAt = async <T>(name: string, { host, port }: Address, login: PasswordLogin, work: (session: Session) => Promise<T>, options: SessionOptions = {}): Promise<T> => {
   const connectTimeout = options.connectTimeoutMs ?? CONNECT_TIMEOUT_MS;
   const { authority } = options;
   const at = { name, port, machine: { address: host }, ...(authority === undefined ? {} : { authority }) };

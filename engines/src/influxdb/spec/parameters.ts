@@ -1,8 +1,7 @@
-import { ruleAmong, whyMemoryIsShort, whyNotOpen, type ParameterSpec, type TuningSpec } from '@holdfast/domain';
+import { MIB, ruleAmong, whyMemoryIsShort, whyNotOpen, type ParameterSpec, type TuningSpec } from '@holdfast/domain';
 import { powerOf, quantityOf, wholeNumber, type ValueRule } from '@holdfast/domain/value-rules';
 import { flag } from '../../kit/spec/values.js';
 
-const MIB = 1024 ** 2;
 const CACHE = 'cache-max-memory-size';
 const MILLISECONDS: Readonly<Record<string, number>> = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000 };
 

@@ -1,8 +1,7 @@
-import { ruleAmong, whyNotOpen, type ParameterSpec } from '@holdfast/domain';
+import { MIB, ruleAmong, whyNotOpen, type ParameterSpec } from '@holdfast/domain';
 import { matching, wholeNumber, type ValueRule } from '@holdfast/domain/value-rules';
 import { flag } from '../../kit/spec/values.js';
 
-const MIB = 1024 ** 2;
 const INT_MAX = 2 ** 31 - 1;
 const long = (least: number): ValueRule => wholeNumber(least, Number.MAX_SAFE_INTEGER);
 /** Kafka minds the case. */

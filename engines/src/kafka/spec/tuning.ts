@@ -1,6 +1,5 @@
-import type { ServerSize, TunedSettings, TuningSpec } from '@holdfast/domain';
+import { MIB, type ServerSize, type TunedSettings, type TuningSpec } from '@holdfast/domain';
 
-const MIB = 1024 ** 2;
 const within = (least: number, value: number, most: number): number => Math.floor(Math.min(Math.max(value, least), most));
 
 /** Messages are served from the page cache, so most memory is left to the system. */

@@ -21,12 +21,6 @@ export class KafkaRefused extends WrongNodeState {
   }
 }
 
-/** For `catch`: a server that does not answer gives undefined. */
-export const unlessSilent = (error: unknown): undefined => {
-  if (error instanceof NodeNotAnswering) return undefined;
-  throw error;
-};
-
 /** Finds the first error code at any depth of a response. */
 const failureIn = (value: unknown, tolerated: readonly number[], within?: string): { code: number; reason: string } | undefined => {
   if (typeof value !== 'object' || value === null || Buffer.isBuffer(value)) return undefined;

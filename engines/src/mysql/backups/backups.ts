@@ -1,4 +1,4 @@
-import type { BackupInspector, BackupJob, EngineBackups, EngineNode, LogArchiving, RestoreJob, ServerBackup } from '@holdfast/domain';
+import { type BackupInspector, type BackupJob, type EngineBackups, type EngineNode, type LogArchiving, MIB, type RestoreJob, type ServerBackup } from '@holdfast/domain';
 import { readIfThere } from '@holdfast/infra/machine-files';
 import { escape, escapeId } from 'mysql2';
 import { backupFor, BackupRefused, inResumedWorkspace, restoreOnce, runFor, stopSandbox, timeOn, withinRoom } from '../../kit/backup-workspace.js';
@@ -17,7 +17,6 @@ import { forgetMigrations } from '../migration/accounts.js';
 import { REMOVE_NOTES, Sandbox } from './sandbox.js';
 import { cleanUp, takeBackup } from './take.js';
 
-const MIB = 1024 ** 2;
 const VERIFY_BUFFER_BYTES = 64 * MIB;
 const VERIFY_MEMORY_BYTES = 320 * MIB;
 /** Tables with the source's group and allowed addresses. Galera recreates them. */

@@ -1,7 +1,8 @@
 // What `mysqldump` and `mariadb-dump` would stop at, or write wrongly.
 import { Transform } from 'node:stream';
 import { escape, escapeId } from 'mysql2';
-import type { Dialect, Login, Row } from '../dialect.js';
+import type { PasswordLogin } from '@holdfast/domain';
+import type { Dialect, Row } from '../dialect.js';
 import { isUserDatabase } from '../migration/catalog.js';
 import { type Ask, type ExactColumn, PRINTED_MEMBER, readExactColumns } from '../migration/exact-columns.js';
 import { INVALID_VIEW } from '../migration/difference-checks.js';
@@ -17,7 +18,7 @@ export interface DumpSurvey {
 
 const QUERY_TIMEOUT_MS = 120_000;
 
-type Access = Login & { readonly host: string; readonly port: number; readonly authority?: string | undefined };
+type Access = PasswordLogin & { readonly host: string; readonly port: number; readonly authority?: string | undefined };
 
 /** Looks at the users' databases that `isDumped` chooses. */
 export const surveyForDump = (

@@ -1,13 +1,12 @@
 import { createHash } from 'node:crypto';
-import type { EngineCredentials } from '@holdfast/domain';
+import type { EngineCredentials, PasswordLogin } from '@holdfast/domain';
 import { escape } from 'mysql2';
 import { accountsOf } from '../../kit/accounts.js';
 import { renderAccounts } from '../accounts.js';
-import type { Login } from '../dialect.js';
 import { MARIADB } from '../mariadb.dialect.js';
 
 /** With it, ColumnStore reads the InnoDB tables of a join. Its statements contain names that users choose, so it must not read passwords. */
-export const joinLogin = ({ replication }: EngineCredentials): Login => ({
+export const joinLogin = ({ replication }: EngineCredentials): PasswordLogin => ({
   user: 'holdfast_join',
   password: createHash('sha256').update(`holdfast join ${replication.password}`).digest('hex'),
 });
@@ -43,5 +42,5 @@ export const renderStartStatements = (credentials: EngineCredentials, isRestored
 };
 
 /** An option file for MariaDB's programs on the node. @param socket relative, because a socket's path is limited to 107 bytes */
-export const renderClientOptions = ({ user, password }: Login, socket: string): string =>
+export const renderClientOptions = ({ user, password }: PasswordLogin, socket: string): string =>
   `[client]\nprotocol=socket\nsocket=${socket}\ndefault-character-set=utf8mb4\nuser=${user}\npassword=${JSON.stringify(password)}\n`;

@@ -1,5 +1,4 @@
-import type { TunedSettings } from '@holdfast/domain';
-import type { Login } from '../dialect.js';
+import type { PasswordLogin, TunedSettings } from '@holdfast/domain';
 import { mysqlBytesOf } from '../spec/variables.js';
 import { PORTS } from './layout.js';
 
@@ -12,7 +11,7 @@ export interface EngineConfigSource {
   /** The values of all `START_SETTINGS`. */
   readonly settings: TunedSettings;
   readonly temporary: string;
-  readonly join: Login;
+  readonly join: PasswordLogin;
   /** Files with which joins encrypt their connection to a MariaDB that requires it. */
   readonly tls: { readonly authority: string; readonly identity: string } | undefined;
 }

@@ -4,7 +4,7 @@ import {
 import { GALERA_CHECK } from '../spec/checks.js';
 import { readIfThere } from '@holdfast/infra/machine-files';
 import { KeptProbe } from '../../kit/kept-probe.js';
-import { NodeNotAnswering, ServerDidNotStart, StopTimedOut, WrongNodeState } from '../../kit/node-errors.js';
+import { asUnreachable, ServerDidNotStart, StopTimedOut, WrongNodeState } from '../../kit/node-errors.js';
 import { runWhileWriting, waitFor, whileWriting } from '@holdfast/infra/waiting';
 import { renderAccounts, renderCheckAccount } from '../accounts.js';
 import { LAYOUT, pathOn, pathsOf, SERVICE } from '../layout.js';
@@ -178,14 +178,8 @@ export const forgetHistory = ({ machine }: EngineNode): Promise<void> => machine
 const PROBE = { timeoutMs: 2_000 };
 
 /** Returns the member's own view of its state. An unreachable member, such as one receiving a state transfer, is not an error. */
-export const memberHealth = async (node: EngineNode, credentials: EngineCredentials): Promise<MemberHealth> => {
-  try {
-    return await withSession(MARIADB, node, credentials.superuser, lookAt, PROBE);
-  } catch (error) {
-    if (!(error instanceof NodeNotAnswering)) throw error;
-    return { reachable: false, problem: error.message };
-  }
-};
+export const memberHealth = async (node: EngineNode, credentials: EngineCredentials): Promise<MemberHealth> =>
+  withSession(MARIADB, node, credentials.superuser, lookAt, PROBE).catch(asUnreachable);
 
 export const probe = (node: ServerAddress, superuser: EngineCredentials['superuser']): NodeProbe<MemberHealth> =>
   new KeptProbe((work) => withSession(MARIADB, node, superuser, work, PROBE_LIMITS), lookAt, { server: node });

@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto';
-import { type EngineCredentials, type EngineNode } from '@holdfast/domain';
+import { type EngineCredentials, type EngineNode, MIB } from '@holdfast/domain';
 import { GROUP_REPLICATION_CHECK } from '../spec/checks.js';
 import { escape } from 'mysql2';
 import { backupLogin, renderAccounts, renderCheckAccount } from '../accounts.js';
@@ -64,7 +64,6 @@ export const groupName = ({ identity }: Pick<Membership, 'identity'>, { replicat
   return [digest.slice(0, 8), digest.slice(8, 12), `8${digest.slice(13, 16)}`, `8${digest.slice(17, 20)}`, digest.slice(20, 32)].join('-');
 };
 
-const MIB = 1024 * 1024;
 /** Binary log retention. A member that is down for longer needs a full copy. */
 export const LOG_DAYS = 3;
 /** Size limits of the message cache for briefly disconnected members. The maximum is the plugin's default. */

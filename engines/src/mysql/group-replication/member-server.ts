@@ -1,6 +1,6 @@
 import { CommandFailed, type EngineCredentials, type EngineNode, type MemberHealth, type NodeProbe, type ServerAddress } from '@holdfast/domain';
 import { KeptProbe } from '../../kit/kept-probe.js';
-import { NodeNotAnswering, ServerDidNotStart, StopTimedOut } from '../../kit/node-errors.js';
+import { asUnreachable, ServerDidNotStart, StopTimedOut } from '../../kit/node-errors.js';
 import { waitFor, whileWriting } from '@holdfast/infra/waiting';
 import { LAYOUT, pathOn, pathsOf, SERVICE } from '../layout.js';
 import { MYSQL } from '../mysql.dialect.js';
@@ -146,8 +146,7 @@ export const memberHealth = async (node: EngineNode, credentials: EngineCredenti
     const seen = await withSession(MYSQL, node, credentials.superuser, readState, limits);
     return healthIn(seen, (await membershipOf(node))?.members ?? []);
   } catch (error) {
-    if (!(error instanceof NodeNotAnswering)) throw error;
-    return { reachable: false, problem: error.message };
+    return asUnreachable(error);
   }
 };
 

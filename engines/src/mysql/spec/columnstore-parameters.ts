@@ -1,9 +1,8 @@
-import { memoryForServer, whyMemoryIsShort, whyNotOpen, type ParameterSpec, type TunedSettings, type TuningSpec } from '@holdfast/domain';
+import { memoryForServer, MIB, whyMemoryIsShort, whyNotOpen, type ParameterSpec, type TunedSettings, type TuningSpec } from '@holdfast/domain';
 import { powerOf, quantityOf, switchOf, type ValueRule } from '@holdfast/domain/value-rules';
 import { parametersOf } from './parameters.js';
 import { MARIADB_VARIABLES, MYSQL_OPEN_IN_SQL, mysqlBytesOf } from './variables.js';
 
-const MIB = 1024 ** 2;
 const SIZES = ['block_cache_size', 'total_um_memory', 'innodb_buffer_pool_size'];
 
 const size: ValueRule = (text) => {

@@ -1,8 +1,7 @@
-import { whyMemoryIsShort, type ServerSize, type Topology, type TunedSettings, type TuningSpec } from '@holdfast/domain';
+import { GIB, MIB, whyMemoryIsShort, type ServerSize, type Topology, type TunedSettings, type TuningSpec } from '@holdfast/domain';
+import { clamp } from '../../kit/spec/values.js';
 import { mysqlBytesOf } from './variables.js';
 
-const MIB = 1024 ** 2;
-const GIB = 1024 * MIB;
 /** MySQL rounds the buffer pool up to a multiple of this for each of its instances. */
 const CHUNK_BYTES = 128 * MIB;
 /** The largest redo log that every version accepts: MySQL before 8.0.34 has this limit. */
@@ -13,7 +12,6 @@ const APPLIERS_MAX = 1024;
 /** MariaDB applies optimistically: on rows that many transactions change, more threads only roll back more. */
 const OPTIMISTIC_APPLIERS_MAX = 16;
 
-const clamp = (value: number, least: number, most = Infinity): number => Math.floor(Math.min(Math.max(value, least), most));
 const megabytes = (bytes: number): string => `${Math.floor(bytes / MIB)}M`;
 
 /** Half of the memory, as the rest goes to connections and the system (https://mariadb.com/kb/en/innodb-buffer-pool/ gives up to 80 % to a dedicated server). */

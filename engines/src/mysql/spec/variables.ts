@@ -1,7 +1,6 @@
 import { anyText, choice, either, matching, powerOf, quantityOf, rangeOf, switchOf, wholeNumber, type ValueRule } from '@holdfast/domain/value-rules';
+import { GIB, KIB } from '@holdfast/domain';
 
-const KIB = 1024;
-const GIB = KIB ** 3;
 const UINT_MAX = 4_294_967_295;
 const YEAR_SECONDS = 31_536_000;
 

@@ -5,8 +5,9 @@ import { waitFor } from '@holdfast/infra/waiting';
 import { clusterOf } from '../../kit/backup-cluster.js';
 import { clearWorkspace, inResumedWorkspace, marked, NoRoomForBackup, requireResources } from '../../kit/backup-workspace.js';
 import { isOnLoopback } from '../../kit/connection-checks.js';
+import { unlessSilent } from '../../kit/node-errors.js';
 import { nextJob, removeReadBack } from '../../kit/resumable.js';
-import { unlessSilent, unlessStatus, withAdminCertificate, type Api } from '../api.js';
+import { unlessStatus, withAdminCertificate, type Api } from '../api.js';
 import { ownViewOn } from '../cluster-view.js';
 import { LAYOUT } from '../layout.js';
 

@@ -1,5 +1,15 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import type { EngineCredentials, EngineNode, PasswordLogin, ServerAddress, SlotKeeper, SlotReading, SlotServers, SlotTending } from '@holdfast/domain';
+import {
+  DAY_MS,
+  type EngineCredentials,
+  type EngineNode,
+  type PasswordLogin,
+  type ServerAddress,
+  type SlotKeeper,
+  type SlotReading,
+  type SlotServers,
+  type SlotTending,
+} from '@holdfast/domain';
 import { slotNameOf } from '../layout.js';
 import { isInRecovery } from '../server.js';
 import { errorCode, quoteIdentifier, quoteLiteral, SQLSTATE, withReplicationSession, withSession, type Session } from '../sql.js';
@@ -14,7 +24,6 @@ const HURRY_INTERVAL_MS = 4_000;
 /** Within the deadline of a switchover's preflight. */
 const READY_TIMEOUT_MS = 20_000;
 const READY_INTERVAL_MS = 1_000;
-const DAY_MS = 86_400_000;
 /** The last two: feature_not_supported, object_not_in_prerequisite_state. */
 const NOT_ALTERABLE = [SQLSTATE.undefinedObject, SQLSTATE.objectInUse, '0A000', '55000'];
 

@@ -138,3 +138,5 @@ export const differingDefinitions = async (links: readonly [Link, Link]): Promis
 const NAMES_SHOWN = 10;
 export const firstFew = <T>(names: readonly T[]): T[] => names.slice(0, NAMES_SHOWN);
 export const inWords = (names: readonly string[]): string => firstFew(names).join(', ') + (names.length > NAMES_SHOWN ? ` and ${names.length - NAMES_SHOWN} more` : '');
+
+export const relations = (condition: string): string => `select ${QUOTED_NAME} from ${RELATIONS} and ${condition}`;

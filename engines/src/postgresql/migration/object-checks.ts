@@ -1,6 +1,6 @@
 // The prechecks that look for objects in each database of the source. All are asked in one query.
 import type { MigrationMethod } from '@holdfast/domain';
-import { belongsToExtension, FUNCTIONS, isExcluded, IS_USER_SCHEMA, LACKS_IDENTITY, PLAIN_NAME, QUOTED_NAME, RELATIONS, replicatedTables } from './catalog.js';
+import { belongsToExtension, FUNCTIONS, isExcluded, IS_USER_SCHEMA, LACKS_IDENTITY, PLAIN_NAME, QUOTED_NAME, RELATIONS, relations, replicatedTables } from './catalog.js';
 import type { Job } from './links.js';
 
 export interface ObjectCheck {
@@ -20,7 +20,6 @@ export interface ObjectCheck {
   readonly statement?: (subject: string, user: string) => string;
 }
 
-const relations = (condition: string): string => `select ${QUOTED_NAME} from ${RELATIONS} and ${condition}`;
 /** Objects of initdb have lower IDs. */
 const addedTo = (catalog: string, kind: string, name: string, condition = 'true'): string =>
   `select '${kind} ' || ${name} from ${catalog} o where o.oid >= 16384 and not ${belongsToExtension(catalog, 'o.oid')} and ${condition}`;

@@ -1,6 +1,6 @@
 // The prechecks. The source is asked a few large questions, and nothing is changed there.
 import { z } from 'zod';
-import type { MigrationMethod, Precheck, Validation } from '@holdfast/domain';
+import { MIB, type MigrationMethod, type Precheck, type Validation } from '@holdfast/domain';
 import { majorOf } from '../layout.js';
 import { type Server, TOOL_TIMEOUT_MS } from '../server.js';
 import { quoteIdentifier, quoteLiteral } from '../sql.js';
@@ -13,7 +13,6 @@ import { databaseOn, type Job, type Link, nameOf, onSource, onTarget, SideFailed
 import { inventory, objectChecks } from './object-checks.js';
 import { databasesInUse, HARMLESS_ROLES, localeFor, reservedRoles, UNTRUSTED_EXTENSIONS, verifiersOf } from './target.js';
 
-const MIB = 1024 ** 2;
 const OLDEST_SOURCE = 13;
 /** In older versions, the owner of a subscription can point it at the node's own passfile. */
 const OLDEST_LIVE_TARGET = 16;

@@ -1,5 +1,5 @@
 // The job that copies one database on the node: definitions without indexes, then rows, then indexes and constraints, all from one snapshot of the source.
-import { type CommandResult, type MigrationJob, MigrationRefused } from '@holdfast/domain';
+import { type CommandResult, MIB, type MigrationJob, MigrationRefused } from '@holdfast/domain';
 import type { JobCommand } from '@holdfast/infra/node-jobs';
 import { readScript } from '@holdfast/infra/scripts';
 import { CERTIFICATE_FILES, isOnLoopback } from '../../kit/connection-checks.js';
@@ -11,7 +11,6 @@ import { quoteIdentifier } from '../sql.js';
 import { quotedName, type Table } from './catalog.js';
 import { conninfo, databaseOn, FILES, nameOf, plpgsql, sourceConninfo, withoutPasswords } from './links.js';
 
-const MIB = 1024 ** 2;
 /** A table of this size gets a stream of its own. The others share one pg_dump, which saves two connections for each. */
 const OWN_STREAM_BYTES = 4 * MIB;
 /** Each is an argument of pg_dump. */

@@ -1,10 +1,7 @@
-import { whyMemoryIsShort, type ServerSize, type TunedFor, type TunedSettings, type TuningSpec } from '@holdfast/domain';
+import { GIB, MIB, whyMemoryIsShort, type ServerSize, type TunedFor, type TunedSettings, type TuningSpec } from '@holdfast/domain';
 import { powerOf, quantityOf } from '@holdfast/domain/value-rules';
+import { clamp } from '../../kit/spec/values.js';
 
-const MIB = 1024 ** 2;
-const GIB = 1024 * MIB;
-
-const clamp = (value: number, least: number, most = Infinity): number => Math.floor(Math.min(Math.max(value, least), most));
 const kilobytes = (bytes: number): string => `${Math.floor(bytes / 1024)}kB`;
 const megabytes = (bytes: number): string => `${Math.floor(bytes / MIB)}MB`;
 

@@ -2,7 +2,7 @@
 import { z } from 'zod';
 import type { Precheck, UpgradeFindings } from '@holdfast/domain';
 import { versionsOn } from '../extensions/overlay.js';
-import { belongsToExtension, FUNCTIONS, QUOTED_NAME, RELATIONS } from '../migration/catalog.js';
+import { belongsToExtension, FUNCTIONS, relations } from '../migration/catalog.js';
 import { check, noneOf } from '../migration/checks.js';
 import { onSource, SideFailed, sourceConninfo, withLink } from '../migration/links.js';
 import { objectChecks } from '../migration/object-checks.js';
@@ -21,7 +21,6 @@ export const ORDINARY_ROLES = `
     select from pg_roles s where (s.rolsuper or s.rolreplication or s.rolname ~ '^pg_.*_server_') and pg_has_role(r.oid, s.oid, 'member'))`;
 
 const orOffline = (fix: string): string => `${fix}, or upgrade with --offline.`;
-const relations = (condition: string): string => `select ${QUOTED_NAME} from ${RELATIONS} and ${condition}`;
 
 type ObjectRule = readonly [id: string, level: 'red' | 'amber', found: string, fix: string, sql: string];
 

@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import {
-  type MigrationComparison, type MigrationJob, type MigrationMethod, MigrationRefused, type Migrator, type OnTables, type ReplicationReading, type Side, type Validation,
+  type MigrationJob, MigrationRefused, type Migrator, type OnTables, type ReplicationReading, type Side,
 } from '@holdfast/domain';
 import { readIfThere } from '@holdfast/infra/machine-files';
 import { POLL_INTERVAL_MS, waitFor } from '@holdfast/infra/waiting';
@@ -30,11 +30,10 @@ const RECONNECT_POLL_MS = 200;
  * replica of an address where nothing listens. It then refuses writes without a time limit, and neither expires nor evicts keys, so its offset stands still.
  */
 export class RedisMigrator implements Migrator {
-  constructor(private readonly server: Server) {}
+  readonly validate = validate;
+  readonly compare = compare;
 
-  validate(job: Job, wanted: MigrationMethod | undefined): Promise<Validation> {
-    return validate(job, wanted);
-  }
+  constructor(private readonly server: Server) {}
 
   copy(job: MigrationJob, onTables: OnTables): Promise<void> {
     return copy(this.server, job, onTables);
@@ -50,10 +49,6 @@ export class RedisMigrator implements Migrator {
       job.signal.throwIfAborted();
       return { problem: messageOf(error), messages: [] };
     }
-  }
-
-  compare(job: MigrationJob, writer: Side, onTables: OnTables): Promise<MigrationComparison> {
-    return compare(job, writer, onTables);
   }
 
   async prepare(job: MigrationJob, from: Side, { reverse }: { readonly reverse: boolean }): Promise<void> {

@@ -1,6 +1,13 @@
-import { bytesInWords, memoryForServer, whyMemoryIsShort, type ServerParameters, type ServerSize, type TunedSettings, type TuningSpec } from '@holdfast/domain';
-
-const MIB = 1024 ** 2;
+import {
+  bytesInWords,
+  memoryForServer,
+  MIB,
+  whyMemoryIsShort,
+  type ServerParameters,
+  type ServerSize,
+  type TunedSettings,
+  type TuningSpec,
+} from '@holdfast/domain';
 
 /** To the server `1m` is 1,000,000 bytes and `1mb` is 1,048,576. */
 export const redisBytesOf = (value: string): number => {

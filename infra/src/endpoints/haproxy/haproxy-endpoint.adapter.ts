@@ -1,9 +1,9 @@
-import { setTimeout as delay } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
 import type { Backend, EndpointDriver, Machine, MemberCheck, ReaderGate, RouteOptions, Routing } from '@holdfast/domain';
 import { readIfThere } from '../../machine-files/index.js';
 import { inNetworks, SOCKET_UNREACHABLE_CODES } from '../../networks/index.js';
 import { readScript } from '../../scripts/index.js';
+import { waitFor } from '../../waiting/index.js';
 import {
   asksReplicas, CLIENTS_FILE, CONFIG_FILE, listensAt, NOWHERE, planSlots, PRIMARY_SLOT, READ_ONLY, READ_STALE, READ_WRITE, readState, renderConfig, replicaSlot,
   REVISION, rulesOf, sameServer, SOCKET_FILE, WAIT_SCRIPT_FILE, type Ports, type RoutingState,
@@ -118,13 +118,8 @@ export class HaproxyEndpoint implements EndpointDriver, ReaderGate {
 
   private async start(machine: Machine, program?: string): Promise<ServerState[]> {
     await machine.ensureService({ name: SERVICE, argv: [program ?? (await installedProgram(machine)), '-db', '-f', CONFIG_FILE], stopSignal: 'SIGTERM' });
-    const deadline = performance.now() + START_TIMEOUT_MS;
-    for (;;) {
-      const servers = await this.runningServers(machine);
-      if (servers) return servers;
-      if (performance.now() > deadline) throw new EndpointNotServing(`HAProxy on ${machine.id} did not start. ${(await machine.serviceLog(SERVICE, LOG_LINES)).join('\n')}`);
-      await delay(START_LOOK_MS);
-    }
+    const onTimeout = async (): Promise<Error> => new EndpointNotServing(`HAProxy on ${machine.id} did not start. ${(await machine.serviceLog(SERVICE, LOG_LINES)).join('\n')}`);
+    return waitFor(() => this.runningServers(machine), { timeoutMs: START_TIMEOUT_MS, intervalMs: START_LOOK_MS, onTimeout });
   }
 
   /** Brings the running program to the wanted state, and checks the result. */
