@@ -1,4 +1,4 @@
-import { type EngineNode, type ParameterSpec, type ServerParameters } from '@holdfast/domain';
+import { type EngineNode, messageOf, type ParameterSpec, type ServerParameters } from '@holdfast/domain';
 import { ParameterRefused } from './node-errors.js';
 import { readIfThere } from '@holdfast/infra/machine-files';
 
@@ -55,7 +55,7 @@ export const changeParameters = async (node: EngineNode, changes: ServerParamete
       await tell(name, value ?? before);
     } catch (error) {
       if (isConnectionProblem(error)) throw error;
-      throw new ParameterRefused(node.name, `the server rejected ${name} = ${value ?? before}: ${error instanceof Error ? error.message : String(error)}`);
+      throw new ParameterRefused(node.name, `the server rejected ${name} = ${value ?? before}: ${messageOf(error)}`);
     }
     known.set(name, value === null ? { before } : { value, before });
   }

@@ -1,11 +1,11 @@
 import { createHash } from 'node:crypto';
-import { type EngineCredentials, type EngineNode, type MemberCheck } from '@holdfast/domain';
+import { type EngineCredentials, type EngineNode, type MemberCheck, type PasswordLogin } from '@holdfast/domain';
 import { MYSQL_OPEN_IN_SQL as MYSQL_OPEN } from './spec/variables.js';
 import { MYSQL_REPLICA_CHECK } from './spec/checks.js';
 import { escape, escapeId } from 'mysql2';
 import type { Dialect } from './dialect.js';
 import { REPLICA_PREFIX, replicaAccount } from './layout.js';
-import { withSession, type Login, type Session } from './session.js';
+import { withSession, type Session } from './session.js';
 import { killConnection, listConnections } from './state.js';
 
 /**
@@ -15,10 +15,10 @@ import { killConnection, listConnections } from './state.js';
 export const toolPassword = ({ replication }: EngineCredentials): string => createHash('sha256').update(`holdfast ${replication.password}`).digest('base64url').slice(0, 32);
 
 /** The account that copies are made with. */
-export const backupLogin = (credentials: EngineCredentials): Login => ({ user: credentials.replication.user, password: toolPassword(credentials) });
+export const backupLogin = (credentials: EngineCredentials): PasswordLogin => ({ user: credentials.replication.user, password: toolPassword(credentials) });
 
 /** Returns statements that create or update one of the driver's accounts. */
-const account = (dialect: Dialect, login: Login, credentials: EngineCredentials, rights: readonly string[]): string[] => {
+const account = (dialect: Dialect, login: PasswordLogin, credentials: EngineCredentials, rights: readonly string[]): string[] => {
   const name = `${escape(login.user)}@'%'`;
   const by = dialect.identifiedBy(login, credentials);
   const { protection } = dialect;

@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
 import {
-  CommandFailed, isDigestName, type Configured, type EngineCredentials, type EngineNode, type LoginWithOwnPassword, MIB, type NodeSettings, type ServerSize,
+  CommandFailed, isDigestName, type Configured, type EngineCredentials, type EngineNode, type LoginWithOwnPassword, MIB, type NodeSettings, type PasswordLogin, type ServerSize,
 } from '@holdfast/domain';
 import { escape } from 'mysql2';
 import { checkRestored } from '../kit/backup-workspace.js';
@@ -12,7 +12,7 @@ import type { Dialect, Setting } from './dialect.js';
 import { adminPortOf, KEPT_DEFAULTS_FILE, LAYOUT, pathOn, pathsOf, roleOf, SERVICE, type Role, type ServerPaths } from './layout.js';
 import { DEFAULTS, setParameters } from './parameters.js';
 import { applyBeforeStop } from './relay-log.js';
-import { errorCode, isConnectionProblem, withSession, type Login, type Session } from './session.js';
+import { errorCode, isConnectionProblem, withSession, type Session } from './session.js';
 import { AFTER_SLOW_STOP, shutDown, timeSince } from './shutdown.js';
 import { renderTuning } from './sizes.js';
 import { bufferPoolBytes } from './spec/tuning.js';
@@ -221,12 +221,12 @@ export const prepareForUsers = async (session: Session, credentials: EngineCrede
   await ensureUsers(session, credentials);
 };
 
-export const loginsOf = ({ application, administrator }: EngineCredentials): (readonly [LoginWithOwnPassword, Login])[] => [
+export const loginsOf = ({ application, administrator }: EngineCredentials): (readonly [LoginWithOwnPassword, PasswordLogin])[] => [
   ['application', application],
   ...(administrator === undefined ? [] : [['administrator', { user: administrator.username, password: administrator.password }] as const]),
 ];
 
-const isLetIn = async (dialect: Dialect, node: EngineNode, { user, password }: Login): Promise<boolean> => {
+const isLetIn = async (dialect: Dialect, node: EngineNode, { user, password }: PasswordLogin): Promise<boolean> => {
   try {
     await withSession(dialect, node, { user, password }, (session) => session.query('SELECT 1'));
     return true;

@@ -9,7 +9,7 @@ import { ADDRESS_UNREACHABLE_CODES } from '@holdfast/infra/networks';
 import type { Dialect, Row, Session } from './dialect.js';
 import { adminPortOf } from './layout.js';
 
-export type { PasswordLogin, Row, Session } from './dialect.js';
+export type { Row, Session } from './dialect.js';
 
 /** Timeouts of a single attempt; polling loops have their own deadlines. */
 const CONNECT_TIMEOUT_MS = 3_000;

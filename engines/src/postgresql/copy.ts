@@ -1,5 +1,4 @@
-import type { CopyProgress, EngineCredentials, EngineNode } from '@holdfast/domain';
-import { CommandFailed } from '@holdfast/domain';
+import { CommandFailed, type CopyProgress, type EngineCredentials, type EngineNode } from '@holdfast/domain';
 import { readScript } from '@holdfast/infra/scripts';
 import { LOG_TAIL_LINES, NodeNotAnswering, NotEnoughDisk, ReplicaNotReady } from '../kit/node-errors.js';
 import { isInterruption } from '../kit/resumable.js';

@@ -1,5 +1,4 @@
-import type { Divergence, EngineCredentials, EngineNode, KeptData, LogPosition, Rejoined } from '@holdfast/domain';
-import { CommandFailed } from '@holdfast/domain';
+import { CommandFailed, type Divergence, type EngineCredentials, type EngineNode, type KeptData, type LogPosition, type Rejoined } from '@holdfast/domain';
 import { copyToKept, freeBytesBesideKept, hasRoomBesideKept, moveToKept, planToKeep, sizeOnDisk } from '../kit/kept-data.js';
 import { readIfThere, removeStalePidFiles } from '@holdfast/infra/machine-files';
 import { NoRoomForFormerData, NotEnoughDisk, ServerDidNotStart, WrongNodeState } from '../kit/node-errors.js';

@@ -1,6 +1,6 @@
 import { X509Certificate } from 'node:crypto';
 import {
-  type Configured, type EngineCredentials, type EngineNode, type NodeSettings, type ServerIdentity, type SyncPolicy,
+  type Configured, type EngineCredentials, type EngineNode, messageOf, type NodeSettings, type ServerIdentity, type SyncPolicy,
 } from '@holdfast/domain';
 import { isOfOtherVersions } from './spec/parameters.js';
 import { namesIn } from './spec/parameter-values.js';
@@ -124,7 +124,7 @@ const setParameter = async (node: EngineNode, session: Session, name: string, va
     await session.query(value === null ? `alter system reset ${quoteIdentifier(name)}` : `alter system set ${quoteIdentifier(name)} = ${literalsOf(name, value)}`);
   } catch (error) {
     if (isConnectionProblem(error)) throw error;
-    throw new ParameterRefused(node.name, `PostgreSQL rejected ${name} = ${value ?? 'default'}: ${error instanceof Error ? error.message : String(error)}`);
+    throw new ParameterRefused(node.name, `PostgreSQL rejected ${name} = ${value ?? 'default'}: ${messageOf(error)}`);
   }
 };
 

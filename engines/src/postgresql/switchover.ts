@@ -1,5 +1,4 @@
-import type { EngineCredentials, EngineNode, LogPosition, ServerAddress } from '@holdfast/domain';
-import { CommandFailed } from '@holdfast/domain';
+import { CommandFailed, type EngineCredentials, type EngineNode, type LogPosition, type ServerAddress } from '@holdfast/domain';
 import { ServerNotProven } from '../kit/connection-checks.js';
 import { PromotionTimedOut, ReplicaNotReady, StopTimedOut, WrongNodeState } from '../kit/node-errors.js';
 import { awaitReservedReplicas, synchronizesSlots } from './change-capture/awaited-replicas.js';

@@ -2,7 +2,7 @@ import type { EngineCredentials, EngineNode, NodeProbe, ServerAddress, ShardNode
 import { KeptProbe } from '../kit/kept-probe.js';
 import { type Address, peerOf, requireMember } from '../kit/members.js';
 import { asUnreachable } from '../kit/node-errors.js';
-import { parseInfo, positionOf, PROBE_LIMITS, readState } from './info.js';
+import { parseInfo, positionOf, PROBE, PROBE_LIMITS, readState } from './info.js';
 import { type Session, withSession, withSessionAt } from './session.js';
 
 /** Fixed by the protocol: https://valkey.io/topics/cluster-spec/ */
@@ -103,9 +103,6 @@ export const rangesOf = (slots: readonly number[]): (readonly [number, number])[
   }
   return ranges;
 };
-
-/** A probe runs each second for each node: it must not hang on one that is frozen. */
-const PROBE = { connectTimeoutMs: 2_000, commandTimeoutMs: 2_000 };
 
 export const addressIn = ({ host, port }: Pick<ClusterMember, 'host' | 'port'>): string => `${host}:${port}`;
 export const addressTextOf = (node: EngineNode): string => addressIn(peerOf(node));

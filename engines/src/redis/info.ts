@@ -121,7 +121,7 @@ export const parseClients = (text: string): ReadonlyMap<string, string>[] =>
     .map((line) => new Map(line.split(' ').map((field): [string, string] => [field.slice(0, field.indexOf('=')), field.slice(field.indexOf('=') + 1)])));
 
 /** A probe runs each second for each node: it must not hang on one that is frozen. */
-const PROBE = { connectTimeoutMs: 2_000, commandTimeoutMs: 2_000 };
+export const PROBE = { connectTimeoutMs: 2_000, commandTimeoutMs: 2_000 };
 
 /** The node's own state and, on a primary, its replicas. A node that does not answer is a result, not an error. */
 export const health = async (node: EngineNode, credentials: EngineCredentials, patienceMs?: number): Promise<NodeHealth> => {

@@ -1,10 +1,10 @@
 import { createHmac } from 'node:crypto';
-import { LOGINS, QUERY_CHARACTERS_MAX, type RunningQuery, type SqlAdministration, type StatementOrder } from '@holdfast/domain';
+import { LOGINS, type PasswordLogin, QUERY_CHARACTERS_MAX, type RunningQuery, type SqlAdministration, type StatementOrder } from '@holdfast/domain';
 import { escape } from 'mysql2';
 import { SERVERS_OWN } from '../accounts.js';
 import type { Dialect } from '../dialect.js';
 import { REPLICA_PREFIX } from '../layout.js';
-import { errorCode, withSession, type Login, type Row, type Session } from '../session.js';
+import { errorCode, withSession, type Row, type Session } from '../session.js';
 
 /** Shorter than the API waits for a worker. */
 export const REPORT = { timeoutMs: 5_000 } as const;
@@ -24,9 +24,10 @@ const processes = ({ software }: Dialect, rest: string): string => `
   FROM information_schema.PROCESSLIST WHERE ${OF_CLIENTS} ${rest}`;
 
 /** Keyed, since ids are also shown to those who may not see the text. */
-const markOf = (row: Row, { password }: Login): string => createHmac('sha256', password).update(`${row['user']} ${row['text']}`).digest('hex').slice(0, 8);
+const markOf = (row: Row, { password }: PasswordLogin): string =>
+  createHmac('sha256', password).update(`${row['user']} ${row['text']}`).digest('hex').slice(0, 8);
 
-const queryOf = ({ software }: Dialect, row: Row, superuser: Login): RunningQuery => ({
+const queryOf = ({ software }: Dialect, row: Row, superuser: PasswordLogin): RunningQuery => ({
   id: [row['session'], row['run'], ...(software === 'mariadb' ? [] : [markOf(row, superuser)])].join('-'),
   user: row['user'] ?? '',
   database: row['db'] ?? undefined,
@@ -37,7 +38,7 @@ const queryOf = ({ software }: Dialect, row: Row, superuser: Login): RunningQuer
   text: row['text'] ?? '',
 });
 
-const cancel = async (session: Session, superuser: Login, queryId: string): Promise<boolean> => {
+const cancel = async (session: Session, superuser: PasswordLogin, queryId: string): Promise<boolean> => {
   const [, id, run, mark] = /^(\d+)-(\d+)(?:-(\w+))?$/.exec(queryId) ?? [];
   const [row] = id === undefined ? [] : await session.query(processes(session.dialect, `AND ID = ${id}`));
   if (row === undefined) return false;

@@ -1,7 +1,6 @@
 // The folders on the members through which snapshots pass on their way to and from the cluster's repository.
 import { bytesInWords, type BackupJob, type Command, type EngineNode, type StoredObject, type TransferOptions } from '@holdfast/domain';
-import { allEnded } from '@holdfast/infra/waiting';
-import { waitFor } from '@holdfast/infra/waiting';
+import { allEnded, waitFor } from '@holdfast/infra/waiting';
 import { clusterOf } from '../../kit/backup-cluster.js';
 import { clearWorkspace, inResumedWorkspace, marked, NoRoomForBackup, requireResources } from '../../kit/backup-workspace.js';
 import { isOnLoopback } from '../../kit/connection-checks.js';

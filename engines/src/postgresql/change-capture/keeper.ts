@@ -1,15 +1,6 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import {
-  DAY_MS,
-  type EngineCredentials,
-  type EngineNode,
-  type PasswordLogin,
-  type ServerAddress,
-  type SlotKeeper,
-  type SlotReading,
-  type SlotServers,
-  type SlotTending,
-} from '@holdfast/domain';
+import type { EngineCredentials, EngineNode, PasswordLogin, ServerAddress, SlotKeeper, SlotReading, SlotServers, SlotTending } from '@holdfast/domain';
+import { DAY_MS } from '@holdfast/domain/grammar';
 import { slotNameOf } from '../layout.js';
 import { isInRecovery } from '../server.js';
 import { errorCode, quoteIdentifier, quoteLiteral, SQLSTATE, withReplicationSession, withSession, type Session } from '../sql.js';

@@ -41,7 +41,7 @@ const SETTINGS: Readonly<Record<string, Differs>> = {
 const OPTIONAL = ['client|setinfo', 'client|capa', 'client|maint_notifications'];
 const OBJECTS_MAX = 30;
 
-const green = (id: string, found: string): Precheck => ({ id, level: 'green', found });
+export const green = (id: string, found: string): Precheck => ({ id, level: 'green', found });
 const amber = (id: string, found: string, fix: string, objects: readonly string[] = []): Precheck => ({
   ...{ id, level: 'amber', found, fix },
   ...(objects.length > 0 && { objects: objects.slice(0, OBJECTS_MAX).map(shown) }),

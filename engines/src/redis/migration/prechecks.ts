@@ -1,6 +1,6 @@
 import { type MigrationMethod, MigrationRefused, type Precheck, type Validation } from '@holdfast/domain';
 import { shown } from './compare.js';
-import { differenceChecks } from './differences.js';
+import { differenceChecks, green } from './differences.js';
 import { bufferFix, evictionFix, grant, readFix, renumberFix } from './fixes.js';
 import { relayFor } from './links.js';
 import {
@@ -31,7 +31,6 @@ const isAllowed = (probe: keyof typeof PROBES, reply: Reply | undefined): boolea
 /** Reports whether the source lets its user run REPLICAOF. Changes nothing. */
 export const mayFence = async (job: Job): Promise<boolean> => isAllowed('replicaof', (await tryOnSource(job, [PROBES.replicaof[0]]))[0]);
 
-const green = (id: string, found: string): Precheck => ({ id, level: 'green', found });
 const check = (id: string, level: Precheck['level'], found: string, fix: string, objects: readonly string[] = []): Precheck =>
   level === 'green' ? green(id, found) : { id, level, found, fix, ...(objects.length === 0 ? {} : { objects: objects.slice(0, OBJECTS_MAX).map(shown) }) };
 const redIf = (isBad: boolean): Precheck['level'] => (isBad ? 'red' : 'green');

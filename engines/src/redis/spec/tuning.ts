@@ -1,13 +1,5 @@
-import {
-  bytesInWords,
-  memoryForServer,
-  MIB,
-  whyMemoryIsShort,
-  type ServerParameters,
-  type ServerSize,
-  type TunedSettings,
-  type TuningSpec,
-} from '@holdfast/domain';
+import { bytesInWords, memoryForServer, whyMemoryIsShort, type ServerParameters, type ServerSize, type TunedSettings, type TuningSpec } from '@holdfast/domain';
+import { MIB } from '@holdfast/domain/grammar';
 
 /** To the server `1m` is 1,000,000 bytes and `1mb` is 1,048,576. */
 export const redisBytesOf = (value: string): number => {
