@@ -5,6 +5,7 @@ import {
 } from '@holdfast/domain';
 import type { Pool, PoolClient } from 'pg';
 import { StreamStates, type EventStoreAdapter } from '../event-store-support/index.js';
+import { inTransaction } from '../event-store-support/transaction.js';
 import { migrate } from '../migrations/index.js';
 import { Announcer, POLL_MS, WakeUp } from './announcements.js';
 import { append, appendWithin, importFacts } from './append.js';
@@ -75,20 +76,7 @@ export class PostgresEventStore implements EventStoreAdapter {
    * must be a fact. The work is short: an open transaction holds back every reader of the global order.
    */
   async transaction<T>(work: (client: PoolClient, appendFacts: (stream: string, facts: readonly NewFact[]) => Promise<void>) => Promise<T>): Promise<T> {
-    const result = await this.guard(async () => {
-      const client = await this.pool.connect();
-      let failed = true;
-      try {
-        await client.query('begin');
-        const answer = await work(client, (stream, facts) => appendWithin(client, stream, facts));
-        await client.query('commit');
-        failed = false;
-        return answer;
-      } finally {
-        // A failed transaction ends with its connection.
-        client.release(failed);
-      }
-    });
+    const result = await this.guard(() => inTransaction(this.pool, (client) => work(client, (stream, facts) => appendWithin(client, stream, facts))));
     this.announcer.announce();
     return result;
   }

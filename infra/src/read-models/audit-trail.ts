@@ -2,6 +2,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { ownerOfFact, type Position, type RecordedFact } from '@holdfast/domain';
 import type { Pool, PoolClient } from 'pg';
+import { inTransaction } from '../event-store-support/transaction.js';
 import { sentenceOf } from './fact-sentences.js';
 import { decodeCursor, LIVE_SCHEMA, pageOf, READ_MODELS_VERSION, readModelsVersion, type Page, type PageRequest } from './read-models-postgres.js';
 
@@ -141,18 +142,9 @@ export class AuditTrail {
     };
   }
 
-  private async byIndexOfTerms(text: string, values: unknown[]): Promise<RecordedFact[]> {
-    const client = await this.pool.connect();
-    let isBroken = true;
-    try {
-      await client.query('begin read only; set local enable_seqscan = off; set local jit = off');
-      const facts = await factsOf(client, text, values);
-      await client.query('commit');
-      isBroken = false;
-      return facts;
-    } finally {
-      client.release(isBroken);
-    }
+  private byIndexOfTerms(text: string, values: unknown[]): Promise<RecordedFact[]> {
+    const begin = 'begin read only; set local enable_seqscan = off; set local jit = off';
+    return inTransaction(this.pool, (client) => factsOf(client, text, values), begin);
   }
 }
 

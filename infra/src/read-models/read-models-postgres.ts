@@ -3,6 +3,7 @@ import {
   type ClusterStatusWord, type ExistingCluster, type Position, type UpdateReport,
 } from '@holdfast/domain';
 import type { Pool } from 'pg';
+import { inTransaction } from '../event-store-support/transaction.js';
 import { NodeReadings } from './node-readings.js';
 import { UpdateReports } from './update-reports.js';
 
@@ -300,20 +301,11 @@ export const createTables = (schema: string): string => `
 `;
 
 /** Creates the live tables if they do not exist. Part of `migrate`, which is what processes call. */
-export const migrateReadModels = async (pool: Pool): Promise<void> => {
-  const client = await pool.connect();
-  try {
-    await client.query('begin');
+export const migrateReadModels = (pool: Pool): Promise<void> =>
+  inTransaction(pool, async (client) => {
     await client.query('select pg_advisory_xact_lock($1)', [TABLES_LOCK]);
     if (!(await exists(client, 'checkpoints'))) await client.query(createTables(LIVE_SCHEMA));
-    await client.query('commit');
-    client.release();
-  } catch (error) {
-    // The transaction ends with its connection.
-    client.release(true);
-    throw error;
-  }
-};
+  });
 
 /** The version of the live tables; 0 if they are from before there were versions. */
 export const readModelsVersion = async (pool: Pick<Pool, 'query'>): Promise<number> => {

@@ -1,6 +1,7 @@
 import { createCipheriv, createDecipheriv, createHash, createSecretKey, randomBytes, randomInt } from 'node:crypto';
 import { SecretNotFound, type Secrets } from '@holdfast/domain';
 import type { Pool, PoolClient } from 'pg';
+import { inTransaction } from '../event-store-support/transaction.js';
 
 export { KeyFileError, loadOrCreateKeyFile } from '../configuration/index.js';
 
@@ -87,22 +88,13 @@ export class PostgresSecrets implements Secrets {
   }
 
   /** One change of a reference at a time: the version is sealed in, so it must not change meanwhile. */
-  private async change<T>(reference: string, work: (client: PoolClient, row: SecretRow | undefined) => Promise<T>): Promise<T> {
-    const client = await this.pool.connect();
-    try {
-      await client.query('begin');
+  private change<T>(reference: string, work: (client: PoolClient, row: SecretRow | undefined) => Promise<T>): Promise<T> {
+    return inTransaction(this.pool, async (client) => {
       await client.query('select pg_advisory_xact_lock(hashtextextended($1, 7400003))', [reference]);
       await this.checkKey(client);
       const { rows } = await client.query<SecretRow>('select * from secrets.secrets where reference = $1', [reference]);
-      const result = await work(client, rows[0]);
-      await client.query('commit');
-      client.release();
-      return result;
-    } catch (error) {
-      // The transaction ends with its connection.
-      client.release(true);
-      throw error;
-    }
+      return work(client, rows[0]);
+    });
   }
 
   /** A new secret beside those of another key would be lost when the right key file is restored. */
