@@ -160,7 +160,7 @@ class Repository implements BackupRepository {
     }
     const decode = 'age -d -i backup.key | zstd -d';
     if (this.isBucket) return `curl -fsS ${quoteForShell([await this.inBucket('Signing a URL', (bucket) => bucket.sign(name))])} | ${decode}`;
-    return `${ssh ? `ssh -p ${ssh.port} ${ssh.user}@${ssh.host} ` : ''}cat ${quoteForShell([`${this.folder}/${name}`])} | ${decode}`;
+    return `${ssh ? `ssh -p ${quoteForShell([ssh.port, `${ssh.user}@${ssh.host}`])} ` : ''}cat ${quoteForShell([`${this.folder}/${name}`])} | ${decode}`;
   }
 
   async attach(machine: Machine): Promise<AttachedRepository> {

@@ -7,6 +7,7 @@ import {
   type EventStore, type ExistingCluster, type Machine, type ServiceLogLine, type TerminalEnd, type TerminalEvent, type TerminalKey, type TerminalOutput, type TerminalSize,
 } from '@holdfast/domain';
 import { serveCalls, type CallHandlers, type RequestOf } from '@holdfast/infra/relay';
+import { quoteForShell } from '@holdfast/infra/scripts';
 import type { Pool } from 'pg';
 import { CaptureReader } from './capture-reader.js';
 import { serverAndLogin } from '../../shared/node-probe.js';
@@ -266,10 +267,10 @@ class Terminal {
   private async runShell(startup: Promise<string>): Promise<unknown> {
     this.input.unshift(Buffer.from(`exec 3<&-\n[ ! -f ~/.bashrc ] || . ~/.bashrc\n${await startup}\0`));
     if (!this.isOpen) return undefined;
-    const { rows, columns } = this.size;
+    const size = quoteForShell(['rows', String(this.size.rows), 'cols', String(this.size.columns)]);
     try {
       await this.machine.exec({
-        argv: ['bash', '--norc', '-c', LAUNCH, 'bash', `tty; stty rows ${rows} cols ${columns}; exec bash --rcfile /dev/fd/3`],
+        argv: ['bash', '--norc', '-c', LAUNCH, 'bash', `tty; stty ${size}; exec bash --rcfile /dev/fd/3`],
         // A history would keep passwords that were typed, and show them to the next person.
         env: { TERM: 'xterm-256color', SHELL: '/bin/bash', HISTFILE: '/dev/null' },
         stdin: this.input,
