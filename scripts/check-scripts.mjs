@@ -48,6 +48,6 @@ const compiles = (file) => {
 };
 
 const named = process.argv.slice(2);
-const files = (named.length > 0 ? named : projectFiles().filter((path) => path.includes('/src/'))).map((path) => resolve(root, path));
+const files = (named.length > 0 ? named : projectFiles().filter((path) => !path.startsWith('test/'))).map((path) => resolve(root, path));
 const results = [await passShellCheck(files.filter((file) => file.endsWith('.sh'))), ...files.filter((file) => file.endsWith('.pl')).map(compiles)];
 process.exit(results.includes(false) ? 1 : 0);

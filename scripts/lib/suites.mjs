@@ -142,7 +142,7 @@ const BY_HAND = {
 /** What else `./holdfast test` runs. Keep it short: the goal is ten minutes on two cores, with the installation. */
 const FIRST = ['check', 'unit', 'workflow/histories', 'contract/api.accept', 'contract/event-store-postgres', 'e2e/failover-and-restore'];
 /** Tests of the checks and of the runner itself. They start compilers and linters, so they are not part of `unit`. */
-export const TOOLING_TESTS = ['compatibility', 'import-rules', 'lint-rules', 'test-gate', 'test-runner'].map((name) => `test/${name}.test.ts`);
+export const TOOLING_TESTS = ['compatibility', 'import-rules', 'lint-rules', 'script-checks', 'test-gate', 'test-runner'].map((name) => `test/${name}.test.ts`);
 /** Each file is a suite, except that contract files with the same prefix, such as `api.…`, form one. Those of engines and three of the API stay separate. */
 const FOLDERS = {
   simulation: ['test/simulation', /^(.+)\.test\.ts$/],
