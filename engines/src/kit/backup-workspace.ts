@@ -159,7 +159,7 @@ export const backupFor = ({ chain: [backup], node }: RestoreJob, engine: string)
 };
 
 /** The recorded size of the backup's objects before compression. No file in them is larger, whereas `dataBytes` may count the blocks of a compressing disk. */
-export const recordedBytes = ({ chain: [{ objects }] }: RestoreJob): number => objects.reduce((sum, { bytes }) => sum + bytes, 0);
+export const recordedBytes = ({ chain: [{ objects }] }: RestoreJob): number => bytesOf(objects);
 
 /** Pipes the backup into a command that fills WORKSPACE_DATA. */
 export const unpack = async (job: RestoreJob, consumer: Command['argv']): Promise<void> => {
@@ -219,3 +219,5 @@ export const stopSandbox = ({ machine }: EngineNode): Promise<void> => machine.s
 /** Milliseconds since 1970 by the node's clock. */
 export const timeOn = async ({ machine }: EngineNode): Promise<number> =>
   Number((await machine.run({ argv: ['date', '+%s%N'], timeoutMs: TOOL_TIMEOUT_MS })).stdout.trim().slice(0, -6));
+
+export const bytesOf = (parts: readonly { readonly bytes: number }[]): number => parts.reduce((sum, { bytes }) => sum + bytes, 0);

@@ -1,7 +1,7 @@
 import { readFile } from 'node:fs/promises';
 import type { Socket } from 'node:net';
 import { type ConnectionOptions, createSecureContext, type SecureContext } from 'node:tls';
-import type { ServerAddress } from '@holdfast/domain';
+import type { EngineNode, ServerAddress, ServerIdentity } from '@holdfast/domain';
 import { EngineNodeError } from './node-errors.js';
 
 /** Kept outside the server's data, so that a copy or rewind cannot bring in another node's files. */
@@ -98,4 +98,11 @@ export const withAnswerLimit = async <T>(nodeName: string, socket: Pick<Socket, 
   } finally {
     clearInterval(timer);
   }
+};
+
+/** Writes key and certificates to the machine. Returns the node as it is once its server uses them. */
+export const writeIdentity = async (node: EngineNode, { key, certificate, authority, onlyEncrypted }: ServerIdentity): Promise<EngineNode> => {
+  await node.machine.writeFile(CERTIFICATE_FILES.authority, authority);
+  await node.machine.writeFile(CERTIFICATE_FILES.identity, key + certificate, { mode: 0o600 });
+  return { ...node, authority, onlyEncrypted };
 };

@@ -5,9 +5,10 @@ import { format } from 'mysql2';
 import { LOG_TAIL_LINES, ServerDidNotStart } from '../kit/node-errors.js';
 import { STALL_MS, waitFor, whileWriting } from '@holdfast/infra/waiting';
 import { COPY_SERVICE } from './data-directory.js';
-import type { Copying, Row, Session } from './dialect.js';
+import type { Copying, Session } from './dialect.js';
 import { LAYOUT, pathOn } from './layout.js';
 import { bufferPoolBytes } from './server.js';
+import { rowsIn } from './session.js';
 
 export type CloneServer = Pick<Session, 'query'>;
 
@@ -22,16 +23,6 @@ const OPTIONS = [
 ];
 /** The server is not started again after a crash or a reboot. */
 const START_ONCE = `[ -e ${LAYOUT.scratch}/started ] || { : > ${LAYOUT.scratch}/started; "$@"; }\n: > ${ENDED}\nexec sleep infinity`;
-const ESCAPES: Readonly<Record<string, string>> = { n: '\n', t: '\t', 0: '\0' };
-
-const rowsIn = (output: string): Row[] => {
-  const unescape = (text: string): string => text.replaceAll(/\\(.)/g, (_, letter: string) => ESCAPES[letter] ?? letter);
-  const [names = [], ...rows] = output
-    .split('\n')
-    .slice(0, -1)
-    .map((line) => line.split('\t').map(unescape));
-  return rows.map((row) => Object.fromEntries(names.map((name, at) => [name, row[at] ?? null])));
-};
 
 /** Starts the server as the copy's service, lets `work` use it, and shuts it down cleanly. The caller removes the service. */
 export const withCloneServer = async (copying: Copying, work: (server: CloneServer) => Promise<void>): Promise<void> => {

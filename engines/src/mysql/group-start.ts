@@ -113,3 +113,5 @@ const greets = async ({ machine }: EngineNode): Promise<boolean> => {
     return false; // Nobody listens.
   }
 };
+
+export const named = (identity: string | undefined): { readonly identity?: string } => (identity === undefined ? {} : { identity });

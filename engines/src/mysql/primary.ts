@@ -2,7 +2,7 @@ import { X509Certificate } from 'node:crypto';
 import type { EngineCredentials, EngineNode, LogPosition, ServerAddress, ServerIdentity, SyncPolicy, Told } from '@holdfast/domain';
 import { escape, escapeId } from 'mysql2';
 import { checkRestored } from '../kit/backup-workspace.js';
-import { CERTIFICATE_FILES, isOnLoopback } from '../kit/connection-checks.js';
+import { CERTIFICATE_FILES, isOnLoopback, writeIdentity } from '../kit/connection-checks.js';
 import { readIfThere } from '@holdfast/infra/machine-files';
 import { PromotionTimedOut, ReplicaNotReady, SettingNotInForce, StopTimedOut, WrongNodeState } from '../kit/node-errors.js';
 import { type Address, addressOf, amongMembers } from '../kit/members.js';
@@ -344,13 +344,6 @@ export const certify = async (server: Server, node: EngineNode, identity: Server
   if (role.isStandby) return true;
   if (role.role === 'primary') await withSession(dialect, certified, credentials.superuser, (session) => refuseClear(session, certified, credentials));
   return true;
-};
-
-/** Writes key and certificates to the machine. Returns the node as it is once its server uses them. */
-export const writeIdentity = async (node: EngineNode, { key, certificate, authority, onlyEncrypted }: ServerIdentity): Promise<EngineNode> => {
-  await node.machine.writeFile(CERTIFICATE_FILES.authority, authority);
-  await node.machine.writeFile(CERTIFICATE_FILES.identity, key + certificate, { mode: 0o600 });
-  return { ...node, authority, onlyEncrypted };
 };
 
 /** Has the running server read those files, and waits until it shows the certificate. */

@@ -107,3 +107,12 @@ const BROKEN_HANDSHAKE = /disconnected before secure TLS connection|ECONNRESET|E
 
 /** Reports whether the error is a transient connection failure. Wrong passwords and rejected statements are not. */
 export const isConnectionProblem = (error: unknown): boolean => error instanceof NodeNotAnswering || PASSING.includes(errorCode(error)) || /closed state/.test(fieldOf(error, 'message')) || BROKEN_HANDSHAKE.test(fieldOf(error, 'message'));
+
+const ESCAPES: Readonly<Record<string, string>> = { n: '\n', t: '\t', 0: '\0' };
+
+/** Parses a result as the client prints it in batch mode. NULL is read as that word. */
+export const rowsIn = (result: string): Row[] => {
+  const unescape = (text: string): string => text.replaceAll(/\\(.)/g, (_, letter: string) => ESCAPES[letter] ?? letter);
+  const [names = [], ...rows] = result.split('\n').slice(0, -1).map((line) => line.split('\t').map(unescape));
+  return rows.map((row) => Object.fromEntries(names.map((name, at) => [name, row[at] ?? null])));
+};

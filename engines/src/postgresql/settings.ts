@@ -4,7 +4,7 @@ import {
 } from '@holdfast/domain';
 import { isOfOtherVersions } from './spec/parameters.js';
 import { namesIn } from './spec/parameter-values.js';
-import { CERTIFICATE_FILES, isOnLoopback, ServerNotProven } from '../kit/connection-checks.js';
+import { isOnLoopback, ServerNotProven, writeIdentity } from '../kit/connection-checks.js';
 import { ParameterRefused, SettingNotInForce } from '../kit/node-errors.js';
 import { waitFor } from '@holdfast/infra/waiting';
 import { renderSyncConfig, synchronousStandbyNames } from './configuration.js';
@@ -257,10 +257,8 @@ const turn = async (node: EngineNode, session: Session, value: 'on' | 'off'): Pr
 export const certify = async (server: Server, node: EngineNode, identity: ServerIdentity, credentials?: EngineCredentials): Promise<boolean> => {
   const { machine } = node;
   if (!(await canEncrypt(server, node))) return false;
-  await machine.writeFile(CERTIFICATE_FILES.authority, identity.authority);
-  await machine.writeFile(CERTIFICATE_FILES.identity, identity.key + identity.certificate, { mode: 0o600 });
+  const certified = await writeIdentity(node, identity);
   if (credentials === undefined || !(await server.isRunning(node))) return true;
-  const certified = { ...node, authority: identity.authority, onlyEncrypted: identity.onlyEncrypted };
   await server.writeConfiguration(certified, credentials);
   await machine.reloadService(SERVICE);
   await waitUntilShown(certified, identity, credentials);

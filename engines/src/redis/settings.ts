@@ -1,7 +1,7 @@
 import { X509Certificate } from 'node:crypto';
 import { connect } from 'node:tls';
 import type { EngineCredentials, EngineNode, ServerIdentity, ServerParameters } from '@holdfast/domain';
-import { CERTIFICATE_FILES, tlsTo } from '../kit/connection-checks.js';
+import { CERTIFICATE_FILES, tlsTo, writeIdentity } from '../kit/connection-checks.js';
 import { ParameterRefused, SettingNotInForce, WrongNodeState } from '../kit/node-errors.js';
 import { changeParameters, peoplesParametersOf } from '../kit/own-parameters.js';
 import { readIfThere } from '@holdfast/infra/machine-files';
@@ -67,8 +67,7 @@ export const certify = async (server: Server, node: EngineNode, identity: Server
   const { machine } = node;
   if (credentials !== undefined && node.authority === undefined) return false;
   if (!(await canEncrypt(server, node))) return false;
-  await machine.writeFile(CERTIFICATE_FILES.authority, identity.authority);
-  await machine.writeFile(CERTIFICATE_FILES.identity, identity.key + identity.certificate, { mode: 0o600 });
+  await writeIdentity(node, identity);
   if (credentials === undefined || !(await server.isRunning(node))) return true;
   const [own, authority] = [CERTIFICATE_FILES.identity, CERTIFICATE_FILES.authority].map((file) => pathOn(node, file)) as [string, string];
   const { user, password } = credentials.superuser;

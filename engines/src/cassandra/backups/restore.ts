@@ -1,10 +1,11 @@
 // Reading a backup into a running cluster of any size, or into a sandbox.
-import type { Peers, PeerWait, RestoreJob, StoredObject } from '@holdfast/domain';
+import { MIB, type Peers, type PeerWait, type RestoreJob, type StoredObject } from '@holdfast/domain';
 import { execIn, requireSuccess } from '@holdfast/infra/node-jobs';
 import { allEnded } from '@holdfast/infra/waiting';
 import { clusterOf } from '../../kit/backup-cluster.js';
 import {
   backupFor,
+  bytesOf,
   EXEC_AS_SANDBOX,
   expecting,
   inResumedWorkspace,
@@ -32,7 +33,6 @@ import { awaitSchema } from '../status.js';
 import { restoreAccess, schemaFor, settingGrace, type Manifest } from './manifest.js';
 import { MANIFEST } from './take.js';
 
-const MIB = 1024 ** 2;
 /** Archives that are larger together are unpacked one at a time. */
 const BATCH_BYTES_MAX = 1024 * MIB;
 const BATCH = `${WORKSPACE}/batch`;
@@ -41,8 +41,6 @@ const SCHEMA = `${WORKSPACE}/schema`;
 /** Until all archives are loaded, compaction must keep old tombstones: a later archive may come from a replica that had missed the deletion. */
 const LOADING_GRACE_SECONDS = 20 * 365 * 86_400;
 const DAMAGE = /CorruptSSTableException|CorruptBlockException|Invalid SSTable/;
-
-const bytesOf = (objects: readonly StoredObject[]): number => objects.reduce((sum, { bytes }) => sum + bytes, 0);
 
 export const fetchManifest = async (job: RestoreJob): Promise<Manifest> => {
   const object = backupFor(job, SOFTWARE).objects[0] as StoredObject;

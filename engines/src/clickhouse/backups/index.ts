@@ -6,6 +6,7 @@ import { clusterOf } from '../../kit/backup-cluster.js';
 import {
   backupFor,
   BackupRefused,
+  bytesOf,
   clearWorkspace,
   endMarked,
   inResumedWorkspace,
@@ -25,7 +26,7 @@ import { whyNotAllAnswer } from '../shards.js';
 import { sqlOn } from '../sql.js';
 import { admitClients, finishClosing } from './closing.js';
 import { emptyFolder, PIECE, readContents, runAll, takeFolder, writeContents } from './folder.js';
-import { backupStatement, bytesOf, piecesOf, requireSameTables, restoreStatements, shapesOn, slicesOn, type Piece } from './pieces.js';
+import { backupStatement, piecesOf, requireSameTables, restoreStatements, shapesOn, slicesOn, type Piece } from './pieces.js';
 import { checkPiece, checkSchema, SANDBOX_MEMORY_BYTES } from './sandbox.js';
 import { saveSchema, schemaStatements } from './schema.js';
 

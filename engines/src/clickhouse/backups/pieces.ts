@@ -1,6 +1,6 @@
 // Rows are backed up in pieces of whole partitions, so that a node needs room for one piece and not for a second copy of its data.
 import type { EngineNode } from '@holdfast/domain';
-import { BackupRefused } from '../../kit/backup-workspace.js';
+import { BackupRefused, bytesOf } from '../../kit/backup-workspace.js';
 import { literal, qualified, type Sql, type TableName } from '../sql.js';
 import { columnsOn, isInner, isMergeTree, mayHaveRows, tablesOn } from '../tables.js';
 import { placeOf } from './folder.js';
@@ -16,8 +16,6 @@ export interface Slice extends TableName {
 }
 
 export type Piece = readonly Slice[];
-
-export const bytesOf = (slices: readonly { readonly bytes: number }[]): number => slices.reduce((sum, { bytes }) => sum + bytes, 0);
 
 /** @param withReplicated false where another node saves those */
 export const slicesOn = async (sql: Sql, withReplicated: boolean): Promise<Slice[]> => {

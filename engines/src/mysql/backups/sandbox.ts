@@ -14,6 +14,7 @@ import { installComponents } from '../components.js';
 import type { Dialect, Row, Session, Setting } from '../dialect.js';
 import { pathOn } from '../layout.js';
 import { notedPosition } from '../mariadb-copy.js';
+import { rowsIn } from '../session.js';
 import { countHoles, countTransactions, planReplay, type ReplayStep, restorableUntil, witnessesOf } from './archive.js';
 import { restoreOtherEngines } from './other-engines.js';
 import { listForReplay } from './replay-listing.js';
@@ -44,8 +45,6 @@ WHERE TABLE_TYPE IN ('BASE TABLE', 'SYSTEM VERSIONED') AND TABLE_SCHEMA NOT IN (
   AND COALESCE(ENGINE, '') <> 'MRG_MyISAM' AND COALESCE(TABLE_COMMENT, '') NOT LIKE 'Unable to open underlying table%'`;
 const STOPPED_AT = 'The check stopped at table';
 const CHECK_TABLES = readScript(import.meta.url, 'scripts/check-tables.sh');
-
-const ESCAPES: Readonly<Record<string, string>> = { n: '\n', t: '\t', 0: '\0' };
 
 /** A server on the data of a backup, without network, binary log, replication and scheduled events. Each query has a connection of its own. */
 export class Sandbox implements Session {
@@ -99,9 +98,7 @@ export class Sandbox implements Session {
 
   async query(sql: string, values: readonly unknown[] = []): Promise<readonly Row[]> {
     const output = await runFor(this.job, await this.client(), { env: this.clientEnvironment, stdin: format(sql, [...values] as string[]) });
-    const unescape = (text: string): string => text.replaceAll(/\\(.)/g, (_, letter: string) => ESCAPES[letter] ?? letter);
-    const [names = [], ...rows] = output.split('\n').slice(0, -1).map((line) => line.split('\t').map(unescape));
-    return rows.map((row) => Object.fromEntries(names.map((name, at) => [name, row[at] ?? null])));
+    return rowsIn(output);
   }
 
   /** In binary mode a client runs no commands of its own. */

@@ -1,10 +1,11 @@
 import { randomUUID } from 'node:crypto';
 import type { EngineCredentials, EngineNode, GroupStart, GroupStartOptions, KeptData, MultiPrimaryEngine, ServerIdentity } from '@holdfast/domain';
+import { writeIdentity } from '../../kit/connection-checks.js';
 import { WrongNodeState } from '../../kit/node-errors.js';
-import { refuseClear, reloadCertificate, writeIdentity } from '../primary.js';
+import { refuseClear, reloadCertificate } from '../primary.js';
 import { clearForCopy, condemnData, discardData } from '../data-directory.js';
 import { GroupEngine, type MemberCall } from '../group-engine.js';
-import { findGroup, isFull, isInGroup, type SeenMember } from '../group-start.js';
+import { findGroup, isFull, isInGroup, named, type SeenMember } from '../group-start.js';
 import { LAYOUT } from '../layout.js';
 import { MARIADB } from '../mariadb.dialect.js';
 import { prepareForUsers } from '../server.js';
@@ -81,8 +82,6 @@ const beginWith = async ({ server, node, members, credentials }: Joining, identi
   }
   await server.waitUntilSynced(node, credentials);
 };
-
-const named = (identity: string | undefined): Pick<Membership, 'identity'> => (identity === undefined ? {} : { identity });
 
 /** Clears the bootstrap flag, so that the node rejoins after a restart, and restricts the allowlist to the members. */
 const endBeginning = async ({ server, node, members, credentials }: Joining): Promise<void> => {

@@ -1,12 +1,13 @@
 import { randomUUID } from 'node:crypto';
 import type { EngineCredentials, EngineNode, GroupStart, GroupStartOptions, JobServer, KeptData, MultiPrimaryEngine, ServerIdentity } from '@holdfast/domain';
+import { writeIdentity } from '../../kit/connection-checks.js';
 import { ServerDidNotStart, WrongNodeState } from '../../kit/node-errors.js';
 import { waitFor, whileWriting } from '@holdfast/infra/waiting';
-import { refuseClear, reloadCertificate, writeIdentity } from '../primary.js';
+import { refuseClear, reloadCertificate } from '../primary.js';
 import { clearForCopy, condemnData, discardData } from '../data-directory.js';
 import { reclaimEvents, tendGroup } from '../events/keeper.js';
 import { GroupEngine, type MemberCall } from '../group-engine.js';
-import { findGroup, isFull, isInGroup, type SeenMember } from '../group-start.js';
+import { findGroup, isFull, isInGroup, named, type SeenMember } from '../group-start.js';
 import { LAYOUT } from '../layout.js';
 import { copyByClone } from '../mysql-copy.js';
 import { missingIn, MYSQL } from '../mysql.dialect.js';
@@ -82,8 +83,6 @@ const bootstrapGroup = async (joining: Joining): Promise<void> => {
     await refuseClear(session, node, credentials);
   });
 };
-
-const named = (identity: string | undefined): Pick<Membership, 'identity'> => (identity === undefined ? {} : { identity });
 
 /** Bootstraps the group. No other member may be running or have newer data. */
 const beginWith = async ({ server, node, members, credentials }: Joining, as: Omit<Membership, 'members'>): Promise<void> => {

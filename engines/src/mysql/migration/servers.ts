@@ -5,7 +5,7 @@ import { readIfThere } from '@holdfast/infra/machine-files';
 import type { Dialect, Row, Session } from '../dialect.js';
 import { LAYOUT, pathOn } from '../layout.js';
 import type { Server } from '../server.js';
-import { errorCode, withSession } from '../session.js';
+import { errorCode, rowsIn, withSession } from '../session.js';
 
 export type Job = Omit<MigrationJob, 'method'>;
 
@@ -148,12 +148,3 @@ export class Servers {
     return results.map(rowsIn);
   }
 }
-
-const ESCAPES: Readonly<Record<string, string>> = { n: '\n', t: '\t', 0: '\0' };
-
-/** Parses a result as the client prints it in batch mode. NULL is read as that word. */
-const rowsIn = (result: string): Row[] => {
-  const unescape = (text: string): string => text.replaceAll(/\\(.)/g, (_, letter: string) => ESCAPES[letter] ?? letter);
-  const [names = [], ...rows] = result.split('\n').slice(0, -1).map((line) => line.split('\t').map(unescape));
-  return rows.map((row) => Object.fromEntries(names.map((name, at) => [name, row[at] ?? null])));
-};

@@ -1,6 +1,6 @@
 // Before an upgrade changes anything, an empty private server of the new version gets all definitions.
 import { randomBytes } from 'node:crypto';
-import type { EngineNode, Precheck } from '@holdfast/domain';
+import { type EngineNode, MIB, type Precheck } from '@holdfast/domain';
 import { readScript } from '@holdfast/infra/scripts';
 import { STALL_MS } from '@holdfast/infra/waiting';
 import { escape, escapeId } from 'mysql2';
@@ -11,7 +11,6 @@ import { pathOn } from '../layout.js';
 import { type Definition, readDefinitions } from './definitions.js';
 
 export const TRIAL_FOLDER = 'upgrade-trial';
-const MIB = 1024 ** 2;
 const MEMORY_BYTES = 320 * MIB;
 
 /** Users wrote the definitions, and another version may parse them differently. A superuser could write any of the node's files. */

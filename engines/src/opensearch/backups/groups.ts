@@ -1,5 +1,6 @@
 // A backup has one snapshot for each group of indexes, so that no node needs room for a copy of everything.
 import type { ServerBackup, StoredObject } from '@holdfast/domain';
+import { bytesOf } from '../../kit/backup-workspace.js';
 import type { Api } from '../api.js';
 import { SECURITY_INDEX } from '../layout.js';
 
@@ -14,8 +15,6 @@ export interface Primary {
   readonly node: string | null;
   readonly bytes: number;
 }
-
-export const bytesOf = (parts: readonly { readonly bytes: number }[]): number => parts.reduce((sum, { bytes }) => sum + bytes, 0);
 
 export const primariesOn = async (api: Api): Promise<Primary[]> => {
   const rows = await api<{ index: string; prirep: string; store: string | null; node: string | null }[]>(

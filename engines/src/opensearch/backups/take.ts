@@ -4,13 +4,13 @@ import { randomBytes } from 'node:crypto';
 import { bytesInWords, type BackupJob, type EngineNode, type ServerBackup, type StoredObject } from '@holdfast/domain';
 import { allEnded } from '@holdfast/infra/waiting';
 import { clusterOf } from '../../kit/backup-cluster.js';
-import { BackupRefused, marked, timeOn, whileChecking } from '../../kit/backup-workspace.js';
+import { BackupRefused, bytesOf, marked, timeOn, whileChecking } from '../../kit/backup-workspace.js';
 import { once } from '../../kit/resumable.js';
 import { unlessStatus, type Api } from '../api.js';
 import { changeSettings, WARNINGS } from '../cluster-settings.js';
 import { SERVICE, TOOL_TIMEOUT_MS } from '../layout.js';
 import { saveAliases } from './aliases.js';
-import { bytesOf, groupsOf, partName, primariesOn, restoreBytesOf, type Primary } from './groups.js';
+import { groupsOf, partName, primariesOn, restoreBytesOf, type Primary } from './groups.js';
 import { saveSecurity } from './security.js';
 import {
   adminApi,

@@ -1,5 +1,5 @@
 import type { RestoreJob, StoredObject } from '@holdfast/domain';
-import { backupFor, inResumedWorkspace, marked, whileChecking, withinRoom, WORKSPACE } from '../../kit/backup-workspace.js';
+import { backupFor, bytesOf, inResumedWorkspace, marked, whileChecking, withinRoom, WORKSPACE } from '../../kit/backup-workspace.js';
 import { once } from '../../kit/resumable.js';
 import type { Api } from '../api.js';
 import { changeSettings } from '../cluster-settings.js';
@@ -8,7 +8,7 @@ import { SERVICE } from '../layout.js';
 import { heapMibOf, JAVA_OWN_MIB } from '../spec/tuning.js';
 import { ALIASES } from './aliases.js';
 import { fetchDocument } from './documents.js';
-import { bytesOf, partsOf } from './groups.js';
+import { partsOf } from './groups.js';
 import { deleteIndexes, loadGlobalState, loadIndexes, openSnapshot, repositoryOf } from './load.js';
 import { openSandbox } from './sandbox.js';
 import { restoreSecurity } from './security.js';
