@@ -113,3 +113,13 @@ it('keeps a machine from starting an empty Keeper by itself', async () => {
   expect([withFolder, boot()]).toEqual([0, 1]);
   rmSync(cwd, { recursive: true });
 });
+
+it('keeps the command of a running server of an earlier release until that has stopped', async () => {
+  const node = withData(1);
+  const { ensureService } = Object.assign(node.machine, { ensureService: jest.fn() });
+  for (const state of ['running', 'running', 'stopped', 'running']) {
+    Object.assign(node.machine, { serviceStatus: async () => ({ state }) });
+    await driver.start(node, peersOf([node]), 'restart', WAIT);
+  }
+  expect(ensureService.mock.calls.map(([{ argv }]) => argv[0])).toEqual(['/clickhouse', '/clickhouse', 'sh', 'sh']);
+});

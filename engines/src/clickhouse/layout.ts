@@ -7,6 +7,8 @@ export const FILES = {
   data: 'data',
   /** Made before Keeper first starts. */
   keeper: 'data/coordination',
+  /** Exists once the service checks for Keeper's folder, which that of an earlier release does not. */
+  guarded: 'guarded-start',
   config: 'etc/config.xml',
   members: 'etc/config.d/members.xml',
   tuning: 'etc/config.d/tuning.xml',
