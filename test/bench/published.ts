@@ -1,6 +1,6 @@
 /** The benchmarks of docs/reference/benchmarks.md in the order of `--published`, each with its number of runs. */
 export const PUBLISHED_RUNS: Readonly<Record<string, number>> = {
-  'add-node': 9,
+  'add-node': 5,
   deploy: 5,
   promote: 5,
   endpoint: 5,
