@@ -24,6 +24,12 @@ const SCENES = [
   { name: 'a successor that is gone', request: failover, behaviour: failing(first('promote'), 'successor-gone'), shows: 'StepUndone stop-primary' },
   { name: 'a lost primary', request: switchover, behaviour: failing(first('repoint-replicas'), 'primary-lost'), shows: 'OperationSucceeded' },
   {
+    name: 'a reboot that makes way for a failover',
+    request: requestFor('reboot-node', { nodes: 3 }),
+    behaviour: failing(first('restart-machine'), 'primary-lost'),
+    shows: 'OperationFailed',
+  },
+  {
     name: 'an undo on a lost primary',
     request: switchover,
     behaviour: both(failing(first('promote')), failing(undoOf('fence-primary'), 'primary-lost')),

@@ -11,6 +11,7 @@ import type { Given, Steps } from './rolling-work.js';
 
 /** A `problem` fails the operation only in its last step, so that the node is not left out of the endpoint. */
 type Started = { readonly runs: boolean; readonly problem?: StepProblem; readonly failsWith?: StepProblem } | undefined;
+type Failure = Error & { readonly type?: string; readonly cause?: Failure };
 type Yielded = { readonly notice: string; readonly hasYielded: true };
 
 export const cureSteps: Steps = (roll) => {
@@ -153,7 +154,9 @@ const restart = ({ cluster, forwardStep }: Given, turn: Turn, moved: Switchover 
 };
 
 /** Catches an activity that makes way for a failover. Its step would otherwise end with a mere notice, and the operation succeed. */
-const yielded = (error: Error & { readonly cause?: { readonly type?: string; readonly message: string } }): Yielded => {
-  if (error.cause?.type !== PRIMARY_LOST) throw error;
-  return { notice: error.cause.message, hasYielded: true };
+const yielded = (error: Failure): Yielded => {
+  // Temporal wraps an activity's failure, and a direct run does not.
+  const lost = [error, error.cause].find((each) => each?.type === PRIMARY_LOST);
+  if (lost === undefined) throw error;
+  return { notice: lost.message, hasYielded: true };
 };
