@@ -24,12 +24,14 @@ export const readAtMost = async (stream: AsyncIterable<Buffer>, bytesMax: number
 };
 
 export const REQUESTS_AT_ONCE = 16;
+/** A queued request takes about 1 KB of memory, and there may be NAMES_MAX. */
+const REQUESTS_QUEUED_MAX = 1_000;
 const PAGES_AT_ONCE = 3;
 
 /** Drops the waiting requests when one fails. */
 export const requestEach = async <T>(items: readonly T[], request: (item: T) => Promise<unknown>): Promise<void> => {
   const limit = pLimit(REQUESTS_AT_ONCE);
-  await limit.map(items, request).finally(limit.clearQueue);
+  for (let at = 0; at < items.length; at += REQUESTS_QUEUED_MAX) await limit.map(items.slice(at, at + REQUESTS_QUEUED_MAX), request).finally(limit.clearQueue);
 };
 
 /** Works on a few pages while the next is read. No work goes on after it has thrown. */
