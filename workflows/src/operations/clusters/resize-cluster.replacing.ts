@@ -81,7 +81,7 @@ export const replaceNodes = (given: Given, resizes: readonly NodeResize[]): Part
     // No old node holds the endpoint by now, but any old replica may grant the leases.
     const roles = cluster.endpointOnNodes && { machineId: successor.id, ...(node.role === 'replica' && { grantorId: node.id, leasedNodeId: successor.id }) };
     const endpoint = cluster.endpoint && { ...cluster.endpoint, ...roles };
-    removeNode.runbook({ cluster: { ...cluster, endpoint }, node, input: {}, ...parts.next(String(node.ordinal)) });
+    removeNode.runbook({ cluster: { ...cluster, endpoint }, node, input: {}, plan: given.plan, ...parts.next(String(node.ordinal)) });
     cluster = { ...cluster, nodes: cluster.nodes.filter((other) => other !== node) };
   }
   parts.finish();

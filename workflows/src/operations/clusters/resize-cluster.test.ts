@@ -82,3 +82,12 @@ it.each<[string, ExistingCluster, object]>([
   ['cluster-stopped', { ...LOCAL, status: 'stopped' }, { plan, newNodes: true }],
   ['too-many-nodes', existing(...servingCluster({ nodes: NODES_MAX })), { plan, newNodes: true }],
 ])('refuses with %s', (code, cluster, input) => expect(() => planned(cluster, input)).toThrow(code));
+
+it('passes over a lost primary in a removal only if its plan says so, since its history may show that it waited', () => {
+  const input = { plan, newNodes: true };
+  const current = planned(LOCAL, input);
+  const former = { ...current, steps: current.steps.map(({ dispensable: _, ...step }) => step) };
+  const isSkippable = (stored: OperationPlan) =>
+    readRunbook(resizeCluster, givenOf(resizeCluster, LOCAL, input, stored)).steps.find((step) => step.planned.name === 'release-replica-2')?.skippable;
+  expect([current, former].map(isSkippable)).toEqual([true, false]);
+});

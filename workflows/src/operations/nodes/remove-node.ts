@@ -128,7 +128,7 @@ const removeReplica = ({ cluster, node, plan, step, forwardStep }: RunbookGiven,
     deadline: '2m',
     do: ({ engine }) => engine.releaseReplicas(primary.id, [node.id]),
     // A repair does the same. Under a plan without this flag, the history may show a wait for a lost primary, and must still replay.
-    ...(plan?.steps.some(({ name, dispensable }) => name === 'release-replica' && !dispensable) !== true && { skippable: 'by-watcher' as const }),
+    ...(plan?.steps.some(({ name, dispensable }) => name.startsWith('release-replica') && !dispensable) !== true && { skippable: 'by-watcher' as const }),
   });
   destroyNodes({ cluster, forwardStep }, [node]);
   return {
