@@ -94,9 +94,10 @@ class StepRun {
 
   private actionAfter(end: AttemptEnd<unknown>): StepAction {
     const { cancelledBy } = this.operation.answers;
-    const givesUp = end.ended === 'failed' && this.listed.givesUp !== undefined && patched('steps-give-up') ? this.listed.givesUp : undefined;
+    // Before this patch such a step waited for a person after any failure, even that of a lost primary.
+    const waits = end.ended === 'failed' && this.listed.givesUp !== undefined && !patched('steps-give-up');
     const cancelled = cancelledBy && afterAnswer(this.step.name, { ...cancelledBy, verb: 'cancel' });
-    return afterAttempt({ ...this.listed, givesUp }, end, this.overdueProblem(), cancelled);
+    return afterAttempt(waits ? { planned: this.step, skippable: false } : this.listed, end, this.overdueProblem(), cancelled);
   }
 
   /** Waits for an answer or the end of the pause. A skip is journalled before this returns. */
