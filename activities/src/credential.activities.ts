@@ -3,6 +3,7 @@ import {
 } from '@holdfast/domain';
 import type { CredentialCalls, Rotation, StepContext } from '@holdfast/workflows/contracts';
 import { Context } from '@temporalio/activity';
+import { readUntil } from './lib/calls/poll.js';
 import { tolerating } from './lib/backups/backup-checks.js';
 import { closeInspection } from './lib/backups/backup-inspection.js';
 import { accessFor, type Ports } from './lib/backups/backup-jobs.js';
@@ -123,20 +124,10 @@ const enforce = async ({ open, name, nodes, writers, credentials }: Account, log
   const set = (node: EngineNode): Promise<void> => passwords.set(node, name, logins, credentials);
   if (!passwords.areReplicated) return problemsOn(open, nodes, set);
   const waitUntilApplied = async (node: EngineNode): Promise<void> => {
-    const deadline = performance.now() + APPLIED_MS;
-    for (;;) {
-      const { hasAll, hasOthers } = await passwords.compare(node, name, logins, credentials);
-      if (hasAll && !hasOthers) return;
-      if (performance.now() >= deadline) {
-        throw new ConditionNotMet(
-          'password-not-applied',
-          `${node.name} has not applied the change within ${APPLIED_MS / 1000} s: it is lagging or not replicating.`,
-          node.name,
-          false,
-        );
-      }
-      await Context.current().sleep(LOOK_INTERVAL_MS);
-    }
+    const isApplied = (): Promise<boolean> => passwords.compare(node, name, logins, credentials).then(({ hasAll, hasOthers }) => hasAll && !hasOthers);
+    if (await readUntil(isApplied, Boolean, { timeoutMs: APPLIED_MS, intervalMs: LOOK_INTERVAL_MS })) return;
+    const sentence = `${node.name} has not applied the change within ${APPLIED_MS / 1000} s: it is lagging or not replicating.`;
+    throw new ConditionNotMet('password-not-applied', sentence, node.name, false);
   };
   const problems: string[] = [];
   // In a group, use the first member that succeeds.

@@ -3,7 +3,6 @@ import {
   NOBODY, type ConversionActivities, type EndpointActivities, type EndpointMove, type MachineActivities, type PoolActivities, type RoutingChange,
   type StepContext,
 } from '@holdfast/workflows/contracts';
-import { Context } from '@temporalio/activity';
 import type { Certifier } from './lib/security/certifier.js';
 import { awaitAddress, hasCloudAddress, isRecovering, sendAddress } from './lib/endpoints/cloud-address.js';
 import { endpointIdOf, endpointMachine, isGone, type ClusterAccess, type OpenCluster } from './lib/cluster/cluster-access.js';
@@ -15,7 +14,7 @@ import { unlessHung } from './lib/failover/hung-calls.js';
 import { isLeftToCloud, whileEndpointLives } from './lib/failover/lost-node.js';
 import { endSessionsOfLostHolders } from './lib/endpoints/lost-proxy.js';
 import { expectNoLostSwitch } from './lib/copies/lost-switch.js';
-import { forAll } from './lib/calls/poll.js';
+import { readUntil, forAll } from './lib/calls/poll.js';
 import { PAUSE_NOTICES, restorePool, startPoolAhead, withPool } from './lib/endpoints/pool.js';
 import { backendOf, orderFor, recordedOrder, recordPending, recordRouting, routingOf, type RoutingOrder } from './lib/endpoints/routing.js';
 import { firstAnswering, unlessSilent } from './lib/failover/silence.js';
@@ -138,11 +137,9 @@ export class EndpointActivitiesOnDriver implements Omit<EndpointActivities, keyo
     await unlessHung(open, async () => endpoint.route(machine, await routingOf(this.clusters, open, order), { leaving: backend }));
     await recordRouting(this.clusters, context, open, order, 'as-needed');
     const deadline = await waitDeadline(this.clusters.ledger, context, graceMs, { after: 'EndpointRouted' });
-    for (; ; await Context.current().sleep(DRAIN_LOOK_EVERY_MS)) {
-      const left = await unlessHung(open, () => endpoint.connectionsTo(machine, backend));
-      if (left === 0) return {};
-      if (performance.now() >= deadline) return { notice: `${left} connections to ${backend.name} were still open after ${Math.round(graceMs / 1000)} s, and were closed.` };
-    }
+    const count = (): Promise<number> => unlessHung(open, () => endpoint.connectionsTo(machine, backend));
+    const left = await readUntil(count, (found) => found === 0, { timeoutMs: deadline - performance.now(), intervalMs: DRAIN_LOOK_EVERY_MS });
+    return left === 0 ? {} : { notice: `${left} connections to ${backend.name} were still open after ${Math.round(graceMs / 1000)} s, and were closed.` };
   }
 
   async closeEndpoint(context: StepContext): Promise<void> {

@@ -1,12 +1,11 @@
 import type { EngineNode, MemberHealth, Told } from '@holdfast/domain';
 import type { GroupActivities, StepContext } from '@holdfast/workflows/contracts';
-import { Context } from '@temporalio/activity';
 import { engineNode, engineNodes, hasServed, isGone, memberOf, nodesInReach, type ClusterAccess } from './lib/cluster/cluster-access.js';
 import { ConditionNotMet } from './lib/calls/failures.js';
 import { updateFormerRules } from './lib/security/firewall.js';
 import { groupOf, joinAmong, lookAtMember, rememberAmong, type OpenGroup, type SeenMember } from './lib/cluster/group-access.js';
 import { expectMachineSilent, expectRoutedByFacts } from './lib/failover/lost-node.js';
-import { cancellationSignal, forAll, untilContent } from './lib/calls/poll.js';
+import { readUntil, cancellationSignal, forAll, untilContent } from './lib/calls/poll.js';
 import { adoptParameters } from './lib/nodes/restarts.js';
 import { expectNoSecondGroup, noteGivenUp, readmitReturned } from './lib/failover/split-group.js';
 import type { WatchRecord } from './lib/cluster/watch-record.js';
@@ -156,13 +155,9 @@ const VERIFY_LIMITS = { timeoutMs: 30_000, intervalMs: 250 };
 
 /** Another member must say so: silence may be the fault of this worker's network, and the joining node is outside the group anyway. */
 const staysWithoutQuorum = async (group: OpenGroup, joining: EngineNode, memberIds: readonly string[]): Promise<boolean> => {
-  const deadline = performance.now() + VERIFY_LIMITS.timeoutMs;
-  for (;;) {
-    const seen = await Promise.all(memberIds.map((id) => lookAtMember(group, id)));
-    if (seen.some(({ health }) => health.reachable && health.hasQuorum)) return false;
-    if (performance.now() >= deadline) return seen.some(({ name, health }) => health.reachable && name !== joining.name);
-    await Context.current().sleep(VERIFY_LIMITS.intervalMs);
-  }
+  const hasQuorum = ({ health }: Awaited<ReturnType<typeof lookAtMember>>): boolean => health.reachable && health.hasQuorum;
+  const seen = await readUntil(() => Promise.all(memberIds.map((id) => lookAtMember(group, id))), (all) => all.some(hasQuorum), VERIFY_LIMITS);
+  return !seen.some(hasQuorum) && seen.some(({ name, health }) => health.reachable && name !== joining.name);
 };
 
 /**

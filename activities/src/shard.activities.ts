@@ -7,7 +7,7 @@ import { Context } from '@temporalio/activity';
 import { serverAs } from './lib/cluster/engine-drivers.js';
 import { expectSilent } from './lib/failover/leases.js';
 import { expectMachineSilent, expectNoRival } from './lib/failover/lost-node.js';
-import { cancellationSignal, untilContent } from './lib/calls/poll.js';
+import { readUntil, cancellationSignal, untilContent } from './lib/calls/poll.js';
 import { ConditionNotMet } from './lib/calls/failures.js';
 import { claimedNode, engineNode, engineNodes, isGone, memberOf, nodesInReach, type ClusterAccess, type OpenCluster } from './lib/cluster/cluster-access.js';
 import { adoptParameters } from './lib/nodes/restarts.js';
@@ -191,10 +191,7 @@ export class ShardActivitiesOnDriver implements ShardActivities {
 const awaitFailed = async ({ driver, credentials }: OpenShards, members: readonly EngineNode[], addresses: readonly string[]): Promise<void> => {
   const countsOne = (seen: ShardNodeHealth): boolean =>
     seen.reachable && addresses.some((address) => seen.knownAddresses.includes(address) && seen.failedAddresses?.includes(address) !== true);
-  const deadline = performance.now() + VERIFY_LIMITS.timeoutMs;
-  while (performance.now() < deadline && (await Promise.all(members.map((node) => driver.shardHealth(node, credentials)))).some(countsOne)) {
-    await Context.current().sleep(VERIFY_LIMITS.intervalMs);
-  }
+  await readUntil(() => Promise.all(members.map((node) => driver.shardHealth(node, credentials))), (all) => !all.some(countsOne), VERIFY_LIMITS);
 };
 
 /** Reports whether the replica's shard may need it: it may have data, and its primary is not seen to serve. */

@@ -118,6 +118,7 @@ export * from './ports/upgrader.js';
 export * from './upgrade/next-step.js';
 export * from './upgrade/upgrade-method.js';
 export * from './upgrade/upgrade-path.js';
+export * from './kernel/shared-runs.js';
 export * from './kernel/waiting.js';
 export * from './ports/machine-updates.js';
 export * from './update/exact-versions.js';

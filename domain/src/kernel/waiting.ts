@@ -4,38 +4,35 @@ export interface Timer {
   readonly sleep: (ms: number) => Promise<unknown>;
 }
 
-export interface WaitLimit {
-  readonly timeoutMs: number;
+export interface Polling {
+  /** No limit if absent. */
+  readonly timeoutMs?: number;
+  readonly intervalMs?: number | ((waitedMs: number) => number) | undefined;
+  readonly signal?: AbortSignal;
   /** Called at the timeout. If the work has made progress, the timeout starts again. */
   readonly hasProgressed?: () => Promise<boolean> | boolean;
-  /** Creates the timeout error; may inspect the node first. */
-  readonly onTimeout: () => Promise<Error> | Error;
 }
 
-export type WaitOptions = (WaitLimit | { readonly timeoutMs?: never }) & {
-  readonly intervalMs?: number | ((waitedMs: number) => number);
-  readonly signal?: AbortSignal;
-};
-
 /** Short, because writes are paused during every wait of a switchover. One query takes well under 1 ms. */
-export const POLL_INTERVAL_MS = 5;
+const POLL_INTERVAL_MS = 5;
 
 /**
- * Polls `look` and returns its first result other than undefined. A look is never abandoned, as polling libraries do at their timeout: an undo may follow.
- *
- * @throws the error from `onTimeout`, the signal's reason when it is aborted, or any error from `look` or the timer.
+ * Reads until the result is as wanted or the time is over, and returns the last result. Throws the signal's reason when it is aborted.
+ * A read is never abandoned, as polling libraries do at their timeout: an undo may follow.
  */
-export const waitOn = async <T>({ nowMs, sleep }: Timer, look: () => Promise<T | undefined>, options: WaitOptions): Promise<T> => {
-  const { intervalMs = POLL_INTERVAL_MS, signal } = options;
+export const pollOn = async <T>({ nowMs, sleep }: Timer, read: () => Promise<T> | T, isWanted: (result: T) => boolean, polling: Polling): Promise<T> => {
+  const { timeoutMs = Infinity, intervalMs = POLL_INTERVAL_MS, signal, hasProgressed } = polling;
   const begunAt = nowMs();
+  let result: T;
   for (let progressedAt = begunAt; ;) {
     signal?.throwIfAborted();
-    const seen = await look();
-    if (seen !== undefined) return seen;
-    if (options.timeoutMs !== undefined && nowMs() - progressedAt >= options.timeoutMs) {
-      if ((await options.hasProgressed?.()) !== true) throw await options.onTimeout();
+    result = await read();
+    if (isWanted(result)) break;
+    if (nowMs() - progressedAt >= timeoutMs) {
+      if ((await hasProgressed?.()) !== true) break;
       progressedAt = nowMs();
     }
     await sleep(typeof intervalMs === 'number' ? intervalMs : intervalMs(nowMs() - begunAt));
   }
+  return result;
 };

@@ -1,5 +1,5 @@
 import type { EngineNode, PeerWait } from '@holdfast/domain';
-import { waitFor } from '@holdfast/infra/waiting';
+import { readUntil } from '@holdfast/infra/waiting';
 import { EngineNodeError, LOG_TAIL_LINES, NodeNotAnswering, ServerDidNotStart } from './node-errors.js';
 
 const CHECK_SERVICES_MS = 3_000;
@@ -27,7 +27,7 @@ export interface Watched {
 export const awaitPeers = async (wait: PeerWait, awaited: () => Promise<string | undefined>, watched?: Watched): Promise<void> => {
   let checkedAt = performance.now();
   const checks = watched?.nodes.map((node) => exitCheck(node, watched.service)) ?? [];
-  const look = async (): Promise<true | undefined> => {
+  const look = async (): Promise<boolean> => {
     wait.signal.throwIfAborted();
     const missing = await awaited().catch((error: unknown) => {
       if (error instanceof NodeNotAnswering) return error.message;
@@ -39,9 +39,9 @@ export const awaitPeers = async (wait: PeerWait, awaited: () => Promise<string |
       await Promise.all(checks.map((check) => check()));
       checkedAt = performance.now();
     }
-    return undefined;
+    return false;
   };
-  await waitFor(look, { intervalMs: (waitedMs) => Math.min(Math.max(50, waitedMs / 40), 3_000) });
+  await readUntil(look, Boolean, { intervalMs: (waitedMs) => Math.min(Math.max(50, waitedMs / 40), 3_000) });
 };
 
 const exitCheck = ({ name, machine }: EngineNode, service: string): (() => Promise<void>) => {

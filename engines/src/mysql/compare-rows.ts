@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { EngineCredentials, EngineNode, RowComparison } from '@holdfast/domain';
 import { escapeId } from 'mysql2';
-import { LONGEST_MS, POLL_INTERVAL_MS, unlessAborted } from '@holdfast/infra/waiting';
+import { readUntil, LONGEST_MS, unlessAborted } from '@holdfast/infra/waiting';
 import type { Dialect, Row } from './dialect.js';
 import { isVisible, waitUntilCaughtUp } from './replica.js';
 import { errorCode, type Session, withSession } from './session.js';
@@ -164,11 +164,8 @@ const whileAtRest = async <T>(locker: Session, replica: Session, table: string, 
   await locker.query(`SET wait_timeout = ${IDLE_SECONDS}`);
   await locker.query(`LOCK TABLES ${table} READ`);
   const goal = (await readState(locker)).position;
-  const deadline = performance.now() + LOCK_SECONDS * 1000;
-  while (!replica.dialect.hasReached((await readState(replica)).applied, goal) || !(await isVisible(replica, goal))) {
-    if (performance.now() > deadline) return undefined;
-    await sleep(POLL_INTERVAL_MS);
-  }
+  const isLevel = async (): Promise<boolean> => replica.dialect.hasReached((await readState(replica)).applied, goal) && isVisible(replica, goal);
+  if (!(await readUntil(isLevel, Boolean, { timeoutMs: LOCK_SECONDS * 1000 }))) return undefined;
   const result = await work();
   // Fails if the session, and so the lock, has ended early.
   await locker.query('UNLOCK TABLES');

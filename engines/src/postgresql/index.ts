@@ -1,6 +1,5 @@
 export { PostgresqlEngine, type PostgresqlOptions } from './postgresql.adapter.js';
 export type { PostgresqlFlavour } from './layout.js';
-export type { ClientNetworks } from './server.js';
 export { POSTGRESQL_MONITOR } from './streaming.js';
 export { POSTGRESQL_LAG } from './lag.js';
 export { POSTGRESQL_CHECK } from './spec/check.js';

@@ -8,7 +8,7 @@ import { withExtensions } from './extensions/overlay.js';
 import { LAYOUT, pathOn } from './layout.js';
 import { PREPARED_TRANSACTIONS_MIN, prepareReplay, recoverUnpacked, refuseIfImpossible, replayTo, roomForPrepared, unpack } from './restore.js';
 import { inResumedFolder, Sandbox } from './sandbox.js';
-import { isInRecovery, type Server } from './server.js';
+import { defaultClientNetworks, isInRecovery, type Server } from './server.js';
 import { shareParameters } from './settings-inspected.js';
 import { isGarbled, quoteIdentifier, quoteLiteral, TAKES_CONNECTIONS, withSession } from './sql.js';
 import { clientUserOf, scramVerifier, userOf } from './users.js';
@@ -37,7 +37,7 @@ export const serveReadOnly = async (server: Server, inspection: SecondServer, se
   });
   const logins = [...inspectorsOf(inspection), ...alternates];
   const users = logins.map(({ user }) => quoteIdentifier(user)).join(',');
-  const rules = server.clientNetworks(node).map((network) => `${node.onlyEncrypted === true && !network.startsWith('127.') ? 'hostssl' : 'host'} all ${users} ${network} scram-sha-256\n`);
+  const rules = defaultClientNetworks(node).map((network) => `${node.onlyEncrypted === true && !network.startsWith('127.') ? 'hostssl' : 'host'} all ${users} ${network} scram-sha-256\n`);
   await machine.writeFile(hba, rules.join(''), { mode: 0o600 });
 
   const postgres = await withExtensions(node, await server.program(node, 'postgres'));

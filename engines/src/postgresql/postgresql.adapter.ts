@@ -25,7 +25,7 @@ import { postgresqlMigrator } from './migration/index.js';
 import { admitPool, dismissPool, PASSWORDS } from './passwords.js';
 import { followUpstream, startAsPrimary, waitUntilCaughtUp } from './start.js';
 import { condemnData, findDivergence, rejoinAsReplica, requireRoomForCopy } from './rejoin.js';
-import { defaultClientNetworks, Server, type ClientNetworks } from './server.js';
+import { Server } from './server.js';
 import { hasMore, prepareSwitchover, promote, stopCleanly, waitForPosition } from './switchover.js';
 import { postgresqlTuning } from './tuning.js';
 import { postgresqlUpgrader } from './upgrade/index.js';
@@ -38,8 +38,6 @@ const HALT_TIMEOUT_MS = 10_000;
 export interface PostgresqlOptions {
   /** Default: PostgreSQL itself. */
   readonly flavour?: PostgresqlFlavour;
-  /** Who may connect to a node, by network; default: loopback for nodes on it, else all. */
-  readonly clientNetworks?: ClientNetworks;
   /** A copy fails after this long without progress. */
   readonly copyStallTimeoutMs?: number;
 }
@@ -76,7 +74,7 @@ export class PostgresqlEngine implements ReplicatedEngine {
   private readonly editions: Editions | undefined;
 
   constructor(options: PostgresqlOptions = {}) {
-    this.server = new Server(FLAVOURS[options.flavour ?? 'postgresql'], options.clientNetworks ?? defaultClientNetworks, options.copyStallTimeoutMs ?? COPY_STALL_TIMEOUT_MS);
+    this.server = new Server(FLAVOURS[options.flavour ?? 'postgresql'], options.copyStallTimeoutMs ?? COPY_STALL_TIMEOUT_MS);
     this.editions = this.server.flavour.hasEditions && new Editions(this.server);
     const backups = postgresqlBackups(this.server);
     this.backups = this.editions?.around(backups) ?? backups;

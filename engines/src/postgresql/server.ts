@@ -31,11 +31,8 @@ const LOOKS_PER_LOG_CHECK = 20;
 export const RESERVES_CONNECTIONS_SINCE = 16;
 export const TOOL_TIMEOUT_MS = 60_000;
 
-/** Which networks may connect to a node; entries as in pg_hba.conf: CIDR, `samenet`, `all`. */
-export type ClientNetworks = (node: EngineNode) => readonly string[];
-
 /** Loopback addresses for a node on one, else all: nodes, endpoint and workers may be in different subnets. The packet filter enforces the allowlist. */
-export const defaultClientNetworks: ClientNetworks = (node) =>
+export const defaultClientNetworks = (node: EngineNode): readonly string[] =>
   node.machine.address.startsWith('127.') || node.machine.address === '::1' ? ['127.0.0.0/8'] : ['all'];
 
 /** The server of one node: its programs, files and service. Knows nothing of replication. */
@@ -45,7 +42,6 @@ export class Server {
 
   constructor(
     readonly flavour: Flavour,
-    readonly clientNetworks: ClientNetworks,
     readonly copyStallTimeoutMs: number,
   ) {}
 
@@ -92,7 +88,7 @@ export class Server {
     });
     await Promise.all([
       machine.writeFile(LAYOUT.config, config, { mode: 0o600 }),
-      machine.writeFile(LAYOUT.hba, renderHba(credentials, this.clientNetworks(node), node.onlyEncrypted), { mode: 0o600 }),
+      machine.writeFile(LAYOUT.hba, renderHba(credentials, defaultClientNetworks(node), node.onlyEncrypted), { mode: 0o600 }),
       machine.writeFile(LAYOUT.ident, '', { mode: 0o600 }),
       machine.writeFile(LAYOUT.passfile, renderPassfile(credentials.replication), { mode: 0o600 }),
       machine.writeFile(LAYOUT.standbyConfig, isStandby ? STANDBY_CONFIG : '', { mode: 0o600 }),

@@ -3,7 +3,7 @@ import type { EngineCredentials, EngineNode, Shard } from '@holdfast/domain';
 import { peerOf, requireMember } from '../kit/members.js';
 import { PromotionTimedOut, ReplicaNotReady, unlessSilent, WrongNodeState } from '../kit/node-errors.js';
 import { readIfThere } from '@holdfast/infra/machine-files';
-import { waitFor } from '@holdfast/infra/waiting';
+import { readUntil, waitFor } from '@holdfast/infra/waiting';
 import { parseInfo } from './info.js';
 import { addressIn, addressTextOf, rangesOf, shardHealth, SLOT_COUNT, slotsIn, viewOf, whyNotAllSlots } from './cluster-view.js';
 import { LAYOUT } from './layout.js';
@@ -269,13 +269,11 @@ const waitUntilKnown = (replica: EngineNode, primary: EngineNode, forming: Pick<
   );
 
 const isDoneIn = async (timeoutMs: number, replica: EngineNode, primary: EngineNode, credentials: EngineCredentials): Promise<boolean> => {
-  const deadline = performance.now() + timeoutMs;
-  for (;;) {
+  const isDone = async (): Promise<boolean> => {
     const [taker, giver] = [await shardHealth(replica, credentials), await shardHealth(primary, credentials)];
-    if (taker.reachable && taker.role === 'primary' && giver.reachable && giver.role === 'replica' && giver.streaming) return true;
-    if (performance.now() > deadline) return false;
-    await sleep(POLL_MS);
-  }
+    return taker.reachable && taker.role === 'primary' && giver.reachable && giver.role === 'replica' && giver.streaming;
+  };
+  return readUntil(isDone, Boolean, { timeoutMs, intervalMs: POLL_MS });
 };
 
 const TAKEOVER_TIMEOUT_MS = 10_000;

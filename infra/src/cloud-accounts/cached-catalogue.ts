@@ -1,5 +1,6 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import {
+  SharedRuns,
   CloudRefused,
   CloudUnavailable,
   type Cloud,
@@ -22,7 +23,7 @@ type Ask<T> = (cloud: Cloud) => Promise<T>;
 
 /** Keeps the clouds' answers in Holdfast's database. It asks a cloud only when it is asked itself. */
 export class CachedCloudCatalogue implements CloudCatalogue {
-  private readonly reading = new Map<string, Promise<unknown>>();
+  private readonly reading = new SharedRuns();
 
   constructor(
     private readonly pool: Pool,
@@ -53,13 +54,7 @@ export class CachedCloudCatalogue implements CloudCatalogue {
 
   /** Concurrent callers share one read, so that many deployments at once ask the cloud once. */
   private shared<T>(key: Key, ask: Ask<T>): Promise<Dated<T>> {
-    const name = key.join('/');
-    if (!this.reading.has(name))
-      this.reading.set(
-        name,
-        this.read(key, ask).finally(() => this.reading.delete(name)),
-      );
-    return this.reading.get(name) as Promise<Dated<T>>;
+    return this.reading.run(key.join('/'), () => this.read(key, ask));
   }
 
   private async read<T>(key: Key, ask: Ask<T>): Promise<Dated<T>> {

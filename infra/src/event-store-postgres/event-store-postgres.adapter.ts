@@ -1,9 +1,9 @@
-import { setTimeout as delay } from 'node:timers/promises';
 import {
   EventStoreUnavailable, POSITION_START, type AppendResult, type ExpectedVersion, type FactPage, type NewFact, type Position,
   type ReadAllOptions, type RecordedFact, type StateFold, type StreamState, type SubscribeOptions,
 } from '@holdfast/domain';
 import type { Pool, PoolClient } from 'pg';
+import { readUntil } from '../waiting/index.js';
 import { StreamStates, type EventStoreAdapter } from '../event-store-support/index.js';
 import { inTransaction } from '../event-store-support/transaction.js';
 import { migrate } from '../migrations/index.js';
@@ -114,10 +114,8 @@ export class PostgresEventStore implements EventStoreAdapter {
 
   async settledHead(): Promise<Position> {
     const newest = await this.guard(() => readNewest(this.pool));
-    for (const end = performance.now() + SETTLE_MS_MAX; performance.now() < end; await delay(POLL_MS)) {
-      const head = await this.head();
-      if (head >= newest) return head;
-    }
+    const head = await readUntil(() => this.head(), (found) => found >= newest, { timeoutMs: SETTLE_MS_MAX, intervalMs: POLL_MS });
+    if (head >= newest) return head;
     throw new EventStoreUnavailable("An open transaction in the event store's database keeps its newest events from being read. See: ./holdfast doctor");
   }
 

@@ -1,20 +1,31 @@
 import { addAbortListener } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Command, CommandResult, Machine } from '@holdfast/domain';
-import { CommandFailed, waitOn, type WaitLimit, type WaitOptions } from '@holdfast/domain';
-
-export { POLL_INTERVAL_MS } from '@holdfast/domain';
+import { CommandFailed, pollOn, type Polling } from '@holdfast/domain';
 
 /** Work whose time grows with the data is given up when it has shown no progress for this long. See engines/README.md. */
 export const STALL_MS = 60 * 60_000;
 /** For commands whose time grows with the data: 24 days, about the longest timer that Node has. */
 export const LONGEST_MS = 24 * 24 * 60 * 60_000;
 
-/** `waitOn` with the clock of this process. The signal also ends a pause. */
-export const waitFor = <T>(look: () => Promise<T | undefined>, options: WaitOptions): Promise<T> =>
-  waitOn({ nowMs: () => performance.now(), sleep: (ms) => sleep(ms, undefined, options.signal ? { signal: options.signal } : {}) }, look, options);
+/** `pollOn` with the clock of this process. The signal also ends a pause. */
+export const readUntil = <T>(read: () => Promise<T> | T, isWanted: (result: T) => boolean, polling: Polling): Promise<T> =>
+  pollOn({ nowMs: () => performance.now(), sleep: (ms) => sleep(ms, undefined, { signal: polling.signal }) }, read, isWanted, polling);
 
-type Limit = Required<Pick<WaitLimit, 'timeoutMs' | 'hasProgressed'>>;
+export interface WaitOptions extends Polling {
+  readonly timeoutMs: number;
+  /** Creates the timeout error; may inspect the node first. */
+  readonly onTimeout: () => Promise<Error> | Error;
+}
+
+/** Returns the first result of `look` other than undefined. */
+export const waitFor = async <T>(look: () => Promise<T | undefined>, options: WaitOptions): Promise<T> => {
+  const seen = await readUntil(look, (result) => result !== undefined, options);
+  if (seen === undefined) throw await options.onTimeout();
+  return seen;
+};
+
+type Limit = Required<Pick<Polling, 'timeoutMs' | 'hasProgressed'>>;
 
 /** A limit for work that counts its progress. */
 export const whileChanging = (read: () => Promise<unknown>, timeoutMs = STALL_MS): Limit => {

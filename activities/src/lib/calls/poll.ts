@@ -1,4 +1,4 @@
-import { waitOn, WorkerStopping, type CopyProgress, type EngineNode } from '@holdfast/domain';
+import { pollOn, WorkerStopping, type Polling, type CopyProgress, type EngineNode } from '@holdfast/domain';
 import { CancelledFailure, Context } from '@temporalio/activity';
 import { toApplicationFailure } from './failures.js';
 
@@ -24,14 +24,16 @@ export const showProgress = (): ((progress: CopyProgress) => void) => {
   return (progress) => heartbeat(progress);
 };
 
+/** `pollOn` within an activity. Ends if that is cancelled. */
+export const readUntil = <T>(read: () => Promise<T>, isWanted: (result: T) => boolean, polling: Polling): Promise<T> =>
+  pollOn({ nowMs: () => performance.now(), sleep: (ms) => Context.current().sleep(ms) }, read, isWanted, polling);
+
 /**
  * Polls until `look` returns no error. Throws the last error on timeout. Ends if the activity is cancelled.
  */
 export const untilContent = async (look: () => Promise<Error | undefined>, limits: { readonly timeoutMs: number; readonly intervalMs: number }): Promise<void> => {
-  let complaint: Error | undefined;
-  const isContent = async (): Promise<true | undefined> => ((complaint = await look()) ? undefined : true);
-  const timer = { nowMs: () => performance.now(), sleep: (ms: number) => Context.current().sleep(ms) };
-  await waitOn(timer, isContent, { ...limits, timeoutMs: limits.timeoutMs - limits.intervalMs, onTimeout: () => complaint as Error });
+  const complaint = await readUntil(look, (error) => error === undefined, { ...limits, timeoutMs: limits.timeoutMs - limits.intervalMs });
+  if (complaint !== undefined) throw complaint;
 };
 
 /** Does the work for all at once, and waits for all of them when one fails: an undo must not begin while the others still act. */

@@ -1,6 +1,6 @@
-import { setTimeout as delay } from 'node:timers/promises';
 import { isOwnUser, LOGINS, SHOWN_ACCOUNTS, SqlChangeRefused, type NamePage, type SqlAdministration, type SqlChange, type SqlTarget } from '@holdfast/domain';
 import { escape } from 'mysql2';
+import { readUntil } from '@holdfast/infra/waiting';
 import { SQL_REFUSALS } from '../../kit/sql-refusals.js';
 import { SERVERS_OWN, SYSTEM_SCHEMAS } from '../accounts.js';
 import type { Dialect } from '../dialect.js';
@@ -96,11 +96,9 @@ const changing = async <R>(dialect: Dialect, { server, credentials }: SqlTarget,
 /** The server goes on with a statement whose client has left. Galera has no named locks with which to wait for it. */
 const awaitDrops = async (session: Session, { server, credentials }: SqlTarget): Promise<void> => {
   const sql = "SELECT 1 FROM information_schema.PROCESSLIST WHERE USER = ? AND (INFO LIKE 'DROP DATABASE %' OR INFO LIKE 'DROP USER %')";
-  const deadline = performance.now() + CHANGE_MS;
-  while ((await session.query(sql, [credentials.superuser.user])).length > 0) {
-    if (performance.now() > deadline) throw new Error(`${server.name} is still running the drop. Check its process list.`);
-    await delay(DROP_LOOK_MS);
-  }
+  const hasEnded = async (): Promise<boolean> => (await session.query(sql, [credentials.superuser.user])).length === 0;
+  if (await readUntil(hasEnded, Boolean, { timeoutMs: CHANGE_MS, intervalMs: DROP_LOOK_MS })) return;
+  throw new Error(`${server.name} is still running the drop. Check its process list.`);
 };
 
 const check = async (session: Session, change: SqlChange): Promise<void> => {

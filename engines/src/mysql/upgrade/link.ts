@@ -1,15 +1,6 @@
 // The servers' own replication between the two primaries, which share one history of GTIDs.
-import {
-  type EngineNode,
-  MigrationRefused,
-  type ReplicationReading,
-  type UpgradeCall,
-  type UpgradeJob,
-  type UpgradeSide,
-  type WaitLimit,
-  type WaitOptions,
-} from '@holdfast/domain';
-import { waitFor } from '@holdfast/infra/waiting';
+import { type EngineNode, MigrationRefused, type ReplicationReading, type UpgradeCall, type UpgradeJob, type UpgradeSide } from '@holdfast/domain';
+import { waitFor, type WaitOptions } from '@holdfast/infra/waiting';
 import { CERTIFICATE_FILES } from '../../kit/connection-checks.js';
 import { opposite } from '../../kit/upgrade-sides.js';
 import { toolPassword } from '../accounts.js';
@@ -74,7 +65,7 @@ const whyStopped = ({ nodeName }: Session, { upstream }: ReplicationState): stri
     ? undefined
     : `${nodeName} is not replicating (error ${upstream.receiveError}). Check that it can reach ${upstream.host}:${upstream.port}.`;
 
-export type Patience = Omit<WaitOptions & WaitLimit, 'onTimeout'> & { readonly onLook?: () => void };
+export type Patience = Omit<WaitOptions, 'onTimeout'> & { readonly onLook?: () => void };
 
 /** Waits until the standby's readers see all that the writer has now. With `isLast`, the link may have ended already. */
 export const waitUntilLevel = async (writing: Session, standby: Session, patience: Patience, { isLast = false } = {}): Promise<void> => {

@@ -1,6 +1,6 @@
 // The folders on the members through which snapshots pass on their way to and from the cluster's repository.
 import { bytesInWords, type BackupJob, type Command, type EngineNode, type StoredObject, type TransferOptions } from '@holdfast/domain';
-import { allEnded, waitFor } from '@holdfast/infra/waiting';
+import { allEnded, readUntil } from '@holdfast/infra/waiting';
 import { clusterOf } from '../../kit/backup-cluster.js';
 import { clearWorkspace, inResumedWorkspace, marked, NoRoomForBackup, requireResources } from '../../kit/backup-workspace.js';
 import { isOnLoopback } from '../../kit/connection-checks.js';
@@ -34,11 +34,11 @@ export const adminApi =
 
 /** Unlike a wait for peers, it ends when the server stops answering, so that a later attempt takes over. */
 export const pollUntil = async ({ signal }: BackupJob, isDone: () => Promise<boolean>): Promise<void> => {
-  const look = async (): Promise<true | undefined> => {
+  const look = async (): Promise<boolean> => {
     signal.throwIfAborted();
-    return (await isDone()) || undefined;
+    return isDone();
   };
-  await waitFor(look, { intervalMs: (waitedMs) => Math.min(100 + waitedMs / 5, 3_000) });
+  await readUntil(look, Boolean, { intervalMs: (waitedMs) => Math.min(100 + waitedMs / 5, 3_000) });
 };
 
 export const requireRoom = async (node: EngineNode, bytes: number): Promise<void> => {

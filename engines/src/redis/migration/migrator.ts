@@ -1,9 +1,8 @@
-import { setTimeout as sleep } from 'node:timers/promises';
 import {
   type MigrationJob, MigrationRefused, type Migrator, type OnTables, type ReplicationReading, type Side,
 } from '@holdfast/domain';
 import { readIfThere } from '@holdfast/infra/machine-files';
-import { POLL_INTERVAL_MS, waitFor } from '@holdfast/infra/waiting';
+import { readUntil, waitFor } from '@holdfast/infra/waiting';
 import { removeCopyJob } from '../../kit/migration-copy.js';
 import { isClosed, positionOf } from '../info.js';
 import { LAYOUT, NOBODY, replicaOf, roleOf, saveRole } from '../layout.js';
@@ -43,7 +42,7 @@ export class RedisMigrator implements Migrator {
     // Each promotion interrupts replication for a moment.
     const isSettled = ({ problem, states: { reader } }: Link): boolean => problem === undefined || reader.role === 'primary' || reader.linkDownSeconds > 1;
     try {
-      const { states, ...reading } = await readUntil(job, () => readLink(job, writer), isSettled, RECONNECT_POLL_MS);
+      const { states, ...reading } = await readPatiently(job, () => readLink(job, writer), isSettled, RECONNECT_POLL_MS);
       return reading;
     } catch (error) {
       job.signal.throwIfAborted();
@@ -102,7 +101,7 @@ export class RedisMigrator implements Migrator {
     const changes = await Promise.allSettled([mustEnd && point(job, writer, 'nobody'), replicate ? point(job, reader, 'relay') : reader === 'target' && point(job, reader, 'nobody')]);
     for (const change of changes) if (change.status === 'rejected') throw change.reason;
     // Only the way back crosses a network that has not been tried yet.
-    if (!replicate || reader === 'target' || (await readUntil(job, () => stateOf(job, reader), ({ linkUp }) => linkUp)).linkUp) return;
+    if (!replicate || reader === 'target' || (await readPatiently(job, () => stateOf(job, reader), ({ linkUp }) => linkUp)).linkUp) return;
     const refusal = (await relayMessages(job, reader)).at(-1);
     throw new MigrationRefused(refusal?.level === 'error' ? refusal.text : unconnected(job, reader));
   }
@@ -173,7 +172,7 @@ export class RedisMigrator implements Migrator {
     const connected = (state: SideState): number => state.number('min_slaves_good_slaves');
     // The promotion has disconnected the replicas, without which a synchronous cluster refuses writes.
     const awaited = Math.max(required, before.role === 'primary' ? 0 : before.replicas.length);
-    const found = connected(await readUntil(job, read, (state) => connected(state) >= awaited));
+    const found = connected(await readPatiently(job, read, (state) => connected(state) >= awaited));
     if (found >= required) return undefined;
     const text =
       `${target.name} refuses writes for now: the cluster is synchronous, and ${found} of the ${required} replicas that it needs are connected. ` +
@@ -184,12 +183,8 @@ export class RedisMigrator implements Migrator {
 }
 
 /** Reads until the result is as wanted, or for as long as a replica needs to connect. Returns the last result. */
-const readUntil = async <T>({ signal }: Job, read: () => Promise<T>, isWanted: (result: T) => boolean, intervalMs = POLL_INTERVAL_MS): Promise<T> => {
-  for (const deadline = performance.now() + CONNECT_MS; ; await sleep(intervalMs, undefined, { signal })) {
-    const result = await read();
-    if (isWanted(result) || performance.now() > deadline) return result;
-  }
-};
+const readPatiently = <T>({ signal }: Job, read: () => Promise<T>, isWanted: (result: T) => boolean, intervalMs?: number): Promise<T> =>
+  readUntil(read, isWanted, { timeoutMs: CONNECT_MS, intervalMs, signal });
 
 const point = (job: Job, side: Side, upstream: 'relay' | 'nobody'): Promise<void> =>
   side === 'target' ? closeTarget(job, upstream) : changeSource(job, [replicaOf(upstream === 'relay' ? relayFor(job, side) : NOBODY)]);

@@ -1,4 +1,4 @@
-import { CloudRefused, INSTALLATION_LABEL, type CloudSite, type SiteOrder } from '@holdfast/domain';
+import { SharedRuns, CloudRefused, INSTALLATION_LABEL, type CloudSite, type SiteOrder } from '@holdfast/domain';
 import { poll } from '../cloud/reading.js';
 import { LAG_MS, type AwsApi } from './aws-api.js';
 import { NOT_FOUND, required, tolerate } from './errors.js';
@@ -13,12 +13,13 @@ const LOST_RACE = /\.(?:Duplicate|Conflict)$|^RouteAlreadyExists$/;
 
 /** A site's ids are `image`, `rootDevice`, and a subnet under the name of each zone. */
 export class Sites {
-  private readonly running = new Map<string, Promise<unknown>>();
+  /** Clusters that are deployed at once share one run. */
+  private readonly shared = new SharedRuns();
 
   constructor(private readonly api: AwsApi) {}
 
   async ensure(order: SiteOrder): Promise<CloudSite> {
-    const image = await this.shared(`image ${order.region} ${order.debianRelease}`, () => this.newestImage(order));
+    const image = await this.shared.run(`image ${order.region} ${order.debianRelease}`, () => this.newestImage(order));
     const polling = { what: `the network and security group of ${order.name}`, patienceMs: LAG_MS + REMOVER_LEASE_MS, firstPauseMs: 250 };
     const site = await poll(this.api.time, polling, () => this.advance(order).catch(tolerate(NOT_FOUND, LOST_RACE)));
     return { ...site, ids: { ...site.ids, ...image } };
@@ -34,14 +35,14 @@ export class Sites {
     const groups = await api.list(region, 'DescribeSecurityGroups', where({ 'group-name': name }, labels), (page) => page.SecurityGroups);
     const [group] = groups.sort((a, b) => String(a.VpcId).localeCompare(String(b.VpcId)));
     if (group === undefined) {
-      const VpcId = await this.shared(`vpc ${region} ${installation}`, () => network.elect());
+      const VpcId = await this.shared.run(`vpc ${region} ${installation}`, () => network.elect());
       const wanted = { VpcId, GroupName: name, Description: 'A database cluster of Holdfast', ...tagged(name, labels, 'security-group') };
       if (VpcId !== undefined) await api.call(region, 'CreateSecurityGroup', wanted);
       return undefined;
     }
     const vpcId = required(group.VpcId, 'VPC of the security group');
     if (!(await network.isUsable(vpcId))) return undefined;
-    const subnets = await this.shared(vpcId, () => network.complete(vpcId));
+    const subnets = await this.shared.run(vpcId, () => network.complete(vpcId));
     if (subnets === undefined) return undefined;
     await setPorts(api, group, order);
     return { firewall: { kind: 'firewall', region, id: required(group.GroupId, 'id of the security group') }, zones: Object.keys(subnets), ids: subnets };
@@ -54,14 +55,5 @@ export class Sites {
     if (image !== undefined) return { image: required(image.ImageId, 'id of the image'), rootDevice: required(image.RootDeviceName, 'root device') };
     const remedy = `Choose another region or HOLDFAST_CLOUD_DEBIAN, or add the owner ${DEBIAN_ACCOUNT} to the account's allowed AMIs.`;
     throw new CloudRefused('cloud-request-refused', `AWS shows no image of Debian ${debianRelease} in ${region}. ${remedy}`);
-  }
-
-  /** Clusters that are deployed at once share one run. */
-  private shared<T>(key: string, work: () => Promise<T>): Promise<T> {
-    if (!this.running.has(key)) {
-      const run = work().finally(() => this.running.delete(key));
-      this.running.set(key, run);
-    }
-    return this.running.get(key) as Promise<T>;
   }
 }

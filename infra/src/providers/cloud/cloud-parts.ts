@@ -21,14 +21,3 @@ export const timestamp = (time: CloudTime): string => new Date(time.now()).toISO
 /** Waits until `ms` have passed since a recorded time, and no longer than `ms` if that was by a clock that is ahead. */
 export const waitSince = (time: CloudTime, since: string, ms: number): Promise<void> =>
   time.sleep(Math.max(0, Math.min(ms, Date.parse(since) + ms - time.now())));
-
-/** Lets concurrent callers with the same key share one run. */
-export class SharedRuns<T> {
-  private readonly running = new Map<string, Promise<T>>();
-
-  run(key: string, work: () => Promise<T>): Promise<T> {
-    const run = this.running.get(key) ?? work().finally(() => this.running.delete(key));
-    this.running.set(key, run);
-    return run;
-  }
-}

@@ -1,4 +1,5 @@
 import {
+  SharedRuns,
   CloudRefused,
   CloudUnavailable,
   clusterIdOfMachine,
@@ -25,7 +26,7 @@ import { IncompleteList, type ListGap } from '../incomplete-list.js';
 import { reaching, restartHost, tellHost } from '../ssh/hosts.js';
 import { END_EVERYTHING } from '../ssh/release-scripts.js';
 import { unlessAbandoned } from './abandoning.js';
-import { SharedRuns, timestamp, type CloudParts } from './cloud-parts.js';
+import { timestamp, type CloudParts } from './cloud-parts.js';
 import { FloatingAddresses } from './floating-addresses.js';
 import { about, HoldingsLedger } from './holdings-ledger.js';
 import { requireOurs } from './labels.js';
@@ -64,7 +65,7 @@ export class CloudProvider implements Provider {
   private readonly removals: Removals;
   private readonly looks: PresenceLooks;
   private readonly unknown: UnknownServers;
-  private readonly creating = new SharedRuns<void>();
+  private readonly creating = new SharedRuns();
   /** The accounts that existed at the first sweep, until each was searched. */
   private unsearched: Set<string> | undefined;
 

@@ -1,7 +1,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import { CloudRefused, CloudUnavailable, clusterIdOfMachine, isWanted, MachineGone, type Holdings, type MachineOrder } from '@holdfast/domain';
+import { SharedRuns, CloudRefused, CloudUnavailable, clusterIdOfMachine, isWanted, MachineGone, type Holdings, type MachineOrder } from '@holdfast/domain';
 import { unlessAbandoned } from './abandoning.js';
-import { SharedRuns, timestamp, waitSince, type CloudParts } from './cloud-parts.js';
+import { timestamp, waitSince, type CloudParts } from './cloud-parts.js';
 import { about } from './holdings-ledger.js';
 import { siteName } from './labels.js';
 
@@ -16,7 +16,7 @@ interface Move {
 
 /** Orders each cluster's floating address, moves it, and releases one that never served. */
 export class FloatingAddresses {
-  private readonly reserving = new SharedRuns<string>();
+  private readonly reserving = new SharedRuns();
   /** The last move of each cluster, while it runs. */
   private readonly moves = new Map<string, Move>();
 

@@ -1,5 +1,5 @@
 // Reading from a cloud that changes meanwhile: polls and paged lists.
-import { CloudUnavailable, waitOn } from '@holdfast/domain';
+import { CloudUnavailable, pollOn } from '@holdfast/domain';
 import type { CloudTime } from './cloud-access.js';
 
 export interface Polling {
@@ -15,11 +15,11 @@ export interface Polling {
 export const poll = async <T>(time: CloudTime, polling: Polling, look: () => Promise<T | undefined>): Promise<T> => {
   const { what, patienceMs, firstPauseMs = 1000, longestPauseMs = 10_000 } = polling;
   let pausedMs = 0;
-  return waitOn({ nowMs: () => pausedMs, sleep: (ms) => time.sleep(ms).then(() => (pausedMs += ms)) }, look, {
-    timeoutMs: patienceMs,
-    intervalMs: (waitedMs) => Math.min(firstPauseMs + waitedMs / 2, longestPauseMs),
-    onTimeout: () => new CloudUnavailable(`Gave up waiting for ${what} after ${Math.round(patienceMs / 1000)} s.`),
-  });
+  const timer = { nowMs: () => pausedMs, sleep: (ms: number) => time.sleep(ms).then(() => (pausedMs += ms)) };
+  const intervalMs = (waitedMs: number): number => Math.min(firstPauseMs + waitedMs / 2, longestPauseMs);
+  const found = await pollOn(timer, look, (result) => result !== undefined, { timeoutMs: patienceMs, intervalMs });
+  if (found === undefined) throw new CloudUnavailable(`Gave up waiting for ${what} after ${Math.round(patienceMs / 1000)} s.`);
+  return found;
 };
 
 export interface Page<T> {

@@ -1,5 +1,6 @@
 import { randomBytes } from 'node:crypto';
 import {
+  SharedRuns,
   CloudRefused,
   CloudUnavailable,
   clusterIdOfMachine,
@@ -18,7 +19,7 @@ import {
 } from '@holdfast/domain';
 import { LEASE_PORT } from '../debian/debian-leases.js';
 import { withAlternatives } from './alternatives.js';
-import { SharedRuns, timestamp, type CloudParts } from './cloud-parts.js';
+import { timestamp, type CloudParts } from './cloud-parts.js';
 import { about } from './holdings-ledger.js';
 import { machineLabels, ORDER_LABEL, orderLabels, siteName } from './labels.js';
 import { ensureKey, loginKeyReference, userDataOf } from './machine-keys.js';
@@ -28,7 +29,7 @@ const LOOK_EVERY_MS = 5_000;
 
 /** Gets exactly one server for a machine, whichever call is interrupted or repeated. */
 export class ServerOrders {
-  private readonly sites = new SharedRuns<CloudSite>();
+  private readonly sites = new SharedRuns();
 
   constructor(private readonly parts: CloudParts) {}
 

@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
 import { createServer, type Server } from 'node:net';
-import { setTimeout as delay } from 'node:timers/promises';
+import { waitFor } from '../../waiting/index.js';
 
 const RETRY_FIRST_MS = 1;
 const RETRY_MAX_MS = 25;
@@ -29,13 +29,8 @@ export const exclusively = async <T>(name: string, waitMs: number, work: () => P
 
 const take = async (name: string, waitMs: number): Promise<Server> => {
   const address = `\0holdfast-${createHash('sha256').update(name).digest('hex')}`;
-  const deadline = performance.now() + waitMs;
-  for (let pauseMs = RETRY_FIRST_MS; ; pauseMs = Math.min(pauseMs * 2, RETRY_MAX_MS)) {
-    const lock = await listenAt(address);
-    if (lock) return lock;
-    if (performance.now() > deadline) throw new StillBusy(`Another process has been changing ${name} for more than ${waitMs} ms.`);
-    await delay(pauseMs);
-  }
+  const onTimeout = (): Error => new StillBusy(`Another process has been changing ${name} for more than ${waitMs} ms.`);
+  return waitFor(() => listenAt(address), { timeoutMs: waitMs, intervalMs: (waitedMs) => Math.min(RETRY_FIRST_MS + waitedMs, RETRY_MAX_MS), onTimeout });
 };
 
 const listenAt = (address: string): Promise<Server | undefined> =>

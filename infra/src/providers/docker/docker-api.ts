@@ -1,8 +1,8 @@
 import type { Duplex } from 'node:stream';
-import { setTimeout as delay } from 'node:timers/promises';
 import { stripVTControlCharacters } from 'node:util';
 import { MachineUnreachable } from '@holdfast/domain';
 import Docker from 'dockerode';
+import { waitFor } from '../../waiting/index.js';
 import { ToolInstallFailed } from '../../toolchain/command.js';
 import { withoutCredentials } from '../debian/debian-software.js';
 import { TransportFailed, type Transport, type TransportCommand } from '../debian/transport.js';
@@ -133,13 +133,9 @@ export class DockerTransport implements Transport {
   }
 
   private async exitCode(exec: Docker.Exec): Promise<number> {
-    const deadline = performance.now() + END_KNOWN_MS;
-    for (;;) {
-      const { Running: isRunning, ExitCode: code } = await exec.inspect();
-      if (!isRunning && code !== null) return code;
-      if (performance.now() > deadline) throw new TransportFailed(`The connection to a program on ${this.machineId} was lost.`);
-      await delay(LOOK_EVERY_MS);
-    }
+    const look = (): Promise<number | undefined> => exec.inspect().then(({ Running, ExitCode }) => (Running ? undefined : (ExitCode ?? undefined)));
+    const onTimeout = (): Error => new TransportFailed(`The connection to a program on ${this.machineId} was lost.`);
+    return waitFor(look, { timeoutMs: END_KNOWN_MS, intervalMs: LOOK_EVERY_MS, onTimeout });
   }
 }
 

@@ -1,4 +1,4 @@
-import type { MachineListing } from '@holdfast/domain';
+import { commandLineOf, type MachineListing } from '@holdfast/domain';
 import type Docker from 'dockerode';
 import { askDocker, unlessStatus } from './docker-api.js';
 
@@ -142,7 +142,7 @@ export const runErrand = async (docker: Docker, installation: string, errand: { 
     await askDocker(() => container.start());
     const { StatusCode: code } = (await askDocker(() => container.wait({ abortSignal: AbortSignal.timeout(ERRAND_MS) }))) as { StatusCode: number };
     const output = (await askDocker(() => container.logs({ stdout: true, stderr: true, follow: false }))).toString('utf8').replaceAll('\r\n', '\n');
-    if (code !== 0) throw new Error(`${errand.argv.join(' ')} in a container of ${errand.image} exited with ${code}: ${output.slice(-1000)}`);
+    if (code !== 0) throw new Error(`${commandLineOf(errand.argv)} in a container of ${errand.image} exited with ${code}: ${output.slice(-1000)}`);
     return output;
   } finally {
     await unlessStatus([404, 409], () => container.remove({ force: true }));

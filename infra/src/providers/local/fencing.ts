@@ -1,7 +1,7 @@
 import { existsSync, mkdirSync, openSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
-import { setTimeout as delay } from 'node:timers/promises';
 import { MachineUnreachable } from '@holdfast/domain';
+import { readUntil } from '../../waiting/index.js';
 import { exclusively, StillBusy } from '../debian/exclusively.js';
 import { tokenRefusal } from '../debian/fencing.js';
 import {
@@ -112,13 +112,9 @@ export class Fence {
   }
 
   private async waitForChange(marker: string, giver: ProcessIdentity | undefined): Promise<void> {
-    const deadline = performance.now() + OLDER_CHANGE_WAIT_MS;
-    while (giver && isAlive(giver) && existsSync(marker)) {
-      if (performance.now() > deadline) {
-        throw new StillBusy(`Process ${giver.pid} has not finished an earlier change to machine ${this.place.machineId}. If it is paused, kill it or resume it with: kill -CONT ${giver.pid}`);
-      }
-      await delay(LOOK_EVERY_MS);
-    }
+    if (!giver) return;
+    if (await readUntil(() => !isAlive(giver) || !existsSync(marker), Boolean, { timeoutMs: OLDER_CHANGE_WAIT_MS, intervalMs: LOOK_EVERY_MS })) return;
+    throw new StillBusy(`Process ${giver.pid} has not finished an earlier change to machine ${this.place.machineId}. If it is paused, kill it or resume it with: kill -CONT ${giver.pid}`);
   }
 }
 

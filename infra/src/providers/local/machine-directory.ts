@@ -2,8 +2,8 @@ import { randomBytes } from 'node:crypto';
 import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { open, rename } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { setTimeout as delay } from 'node:timers/promises';
 import type { MachineListing } from '@holdfast/domain';
+import { readUntil } from '../../waiting/index.js';
 import { openFiles, processIds, processTable, readProc, sendSignal, type ProcessIdentity } from '../../processes/index.js';
 
 /** The directories of one machine, and the user that runs its programs. */
@@ -155,12 +155,8 @@ export const killGroup = (leaderPid: number): void => void sendSignal(-leaderPid
 
 /** Returns false if a process is still alive at the timeout, or if `isGivenUp` returns true. */
 export const waitUntilGone = async (identities: readonly ProcessIdentity[], timeoutMs: number, isGivenUp = (): boolean => false): Promise<boolean> => {
-  const deadline = performance.now() + timeoutMs;
-  while (identities.some(isAlive)) {
-    if (performance.now() > deadline || isGivenUp()) return false;
-    await delay(LOOK_EVERY_MS);
-  }
-  return true;
+  const areGone = (): boolean => !identities.some(isAlive);
+  return readUntil(areGone, (gone) => gone || isGivenUp(), { timeoutMs, intervalMs: LOOK_EVERY_MS });
 };
 
 /**

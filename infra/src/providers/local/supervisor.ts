@@ -2,8 +2,8 @@ import { spawn } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { chownSync, closeSync, existsSync, fstatSync, mkdirSync, openSync, readdirSync, readFileSync, readSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { setTimeout as delay } from 'node:timers/promises';
 import { CommandFailed, type ServiceSpec } from '@holdfast/domain';
+import { readUntil } from '../../waiting/index.js';
 import { REMOVE_STALE_PID_FILES } from '../../machine-files/index.js';
 import { argumentsOf } from '../../processes/index.js';
 import { readScript, withArguments } from '../../scripts/index.js';
@@ -44,13 +44,9 @@ export const startSupervisor = async (place: MachinePlace, files: ServiceFiles, 
 
 /** Returns when the program was started. Whether it serves is for the caller to check. */
 const waitForProgram = async (place: MachinePlace, files: ServiceFiles, spec: ServiceSpec, token: string): Promise<void> => {
-  const deadline = performance.now() + START_TIMEOUT_MS;
-  while ((files.childToken() !== token && !isSupervised(files)) || isBecomingProgram(files, token)) {
-    if (performance.now() > deadline) {
-      throw new CommandFailed(place.machineId, spec.argv, 'timeout', newestLines(files.directory, FAILURE_LOG_LINES).join('\n'));
-    }
-    await delay(LOOK_EVERY_MS);
-  }
+  const hasStarted = (): boolean => (files.childToken() === token || isSupervised(files)) && !isBecomingProgram(files, token);
+  if (await readUntil(hasStarted, Boolean, { timeoutMs: START_TIMEOUT_MS, intervalMs: LOOK_EVERY_MS })) return;
+  throw new CommandFailed(place.machineId, spec.argv, 'timeout', newestLines(files.directory, FAILURE_LOG_LINES).join('\n'));
 };
 
 /** Reports whether the shell has written its PID but not yet exec'd the program. A signal at that point would abort the start. */

@@ -4,7 +4,7 @@ import { scopeOfBackup } from './supply-scope.js';
 
 it('judges the hosts of a clone by the running primary, which may be newer than the last backup', () => {
   const cluster = { engine: 'redis', version: '8', nodes: [{ id: 'n1', role: 'primary', status: 'active' }] };
-  const backups = { backups: [{ id: 'b', shape: { version: '8' }, parts: [{ dataBytes: 1, serverVersion: '8.0.2' }] }] };
+  const backups = { backups: [{ id: 'b', shape: { version: '8', mode: 'single' }, parts: [{ dataBytes: 1, serverVersion: '8.0.2' }] }] };
   const originOf = (source) => scopeOfBackup({ cluster, backups }, { source }).loads?.from;
   expect(originOf({ backupId: 'b' })).toEqual({ versions: ['8.0.2'] });
   expect(originOf({ backupId: 'b', isPresent: true })).toEqual({ machineIds: ['n1'] });

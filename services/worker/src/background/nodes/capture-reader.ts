@@ -1,19 +1,17 @@
 import { findDriver } from '@holdfast/activities';
-import { findNode, replicasOf, type CaptureStatus, type ExistingCluster } from '@holdfast/domain';
+import { SharedRuns, findNode, replicasOf, type CaptureStatus, type ExistingCluster } from '@holdfast/domain';
 import { serverAndLogin } from '../../shared/node-probe.js';
 import type { SamplerParts } from './sampler.js';
 
 /** Asks primaries for the state of change data capture. Callers share a read that is under way, so that they cannot use up a server's connections. */
 export class CaptureReader {
   /** By node id. */
-  private readonly reads = new Map<string, Promise<CaptureStatus>>();
+  private readonly reads = new SharedRuns();
 
   constructor(private readonly parts: Pick<SamplerParts, 'engines' | 'secrets'>) {}
 
   read(cluster: ExistingCluster, primaryId: string): Promise<CaptureStatus> {
-    const read = this.reads.get(primaryId) ?? this.ask(cluster, primaryId).finally(() => this.reads.delete(primaryId));
-    this.reads.set(primaryId, read);
-    return read;
+    return this.reads.run(primaryId, () => this.ask(cluster, primaryId));
   }
 
   private async ask(cluster: ExistingCluster, primaryId: string): Promise<CaptureStatus> {

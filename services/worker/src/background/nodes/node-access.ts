@@ -1,8 +1,9 @@
 import { EventEmitter, once } from 'node:events';
 import { PassThrough } from 'node:stream';
 import { setTimeout as delay } from 'node:timers/promises';
-import { findDriver, presentable } from '@holdfast/activities';
+import { Queues, findDriver, presentable } from '@holdfast/activities';
 import {
+  SharedRuns,
   credentialsStream, findNode, machineSizeOf, messageOf, TERMINAL_IDLE_MS, type DatabaseLocale,
   type EventStore, type ExistingCluster, type Machine, type ServiceLogLine, type TerminalEnd, type TerminalEvent, type TerminalKey, type TerminalOutput, type TerminalSize,
 } from '@holdfast/domain';
@@ -39,9 +40,9 @@ export interface NodeAccessParts extends Pick<SamplerParts, 'clusters' | 'engine
 export class NodeAccess {
   private readonly terminals = new Map<string, Terminal>();
   /** By node id: the reads of its log that run or wait, oldest first. */
-  private readonly logReads = new Map<string, Set<Promise<unknown>>>();
+  private readonly logReads = new Queues();
   /** By node id. */
-  private readonly localeReads = new Map<string, Promise<readonly DatabaseLocale[]>>();
+  private readonly localeReads = new SharedRuns();
 
   constructor(private readonly parts: NodeAccessParts) {}
 
@@ -100,27 +101,16 @@ export class NodeAccess {
 
   /** Reads one at a time on each machine, so that readers cannot crowd out the commands of an operation. */
   private async readLog(cluster: ExistingCluster, { nodeId, place }: RequestOf<'readLog'>): Promise<readonly ServiceLogLine[]> {
-    const reads = this.logReads.get(nodeId) ?? new Set();
-    if (reads.size >= LOG_READERS_PER_NODE_MAX) throw new Error('Too many requests are waiting for its log. Try again.');
+    if (this.logReads.lengthOf(nodeId) >= LOG_READERS_PER_NODE_MAX) throw new Error('Too many requests are waiting for its log. Try again.');
     const service = findDriver(this.parts.engines, cluster)?.monitor?.service ?? '';
-    const read = Promise.allSettled(reads).then(async () => (await this.machineOf(cluster, nodeId)).readServiceLog(service, place));
-    this.logReads.set(nodeId, reads.add(read));
-    try {
-      return await read;
-    } finally {
-      reads.delete(read);
-      if (reads.size === 0) this.logReads.delete(nodeId);
-    }
+    return this.logReads.run(nodeId, async () => (await this.machineOf(cluster, nodeId)).readServiceLog(service, place));
   }
 
   /** Callers share a read that is under way, so that they cannot use up the connections that the server reserves for Holdfast. */
   private async readLocales(cluster: ExistingCluster, { nodeId }: RequestOf<'readLocales'>): Promise<readonly DatabaseLocale[]> {
     const [node, locales] = [findNode(cluster, nodeId), findDriver(this.parts.engines, cluster)?.monitor?.locales];
     if (node === undefined || locales === undefined) throw new Error('This worker cannot read its locales.');
-    const begin = (): Promise<readonly DatabaseLocale[]> => serverAndLogin(this.parts.secrets, cluster, node).then((login) => locales(...login));
-    const read = this.localeReads.get(nodeId) ?? begin().finally(() => this.localeReads.delete(nodeId));
-    this.localeReads.set(nodeId, read);
-    return read;
+    return this.localeReads.run(nodeId, async () => locales(...(await serverAndLogin(this.parts.secrets, cluster, node))));
   }
 
   private async open(cluster: ExistingCluster, request: RequestOf<'openTerminal'>): Promise<null> {
