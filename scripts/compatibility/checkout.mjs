@@ -51,7 +51,7 @@ export const linkPackages = (repository, folder) => {
   for (const name of readdirSync(join(repository, 'node_modules/@holdfast'))) {
     symlinkSync(readlinkSync(join(repository, 'node_modules/@holdfast', name)), join(folder, 'node_modules/@holdfast', name));
   }
-  for (const path of globSync(['node_modules/*', '{infra,services/*}/node_modules'], { cwd: repository })) {
+  for (const path of globSync(['node_modules/*', '{activities,engines,infra,services/*}/node_modules'], { cwd: repository })) {
     if (existsSync(join(folder, path, '..')) && !existsSync(join(folder, path))) symlinkSync(join(repository, path), join(folder, path));
   }
 };
