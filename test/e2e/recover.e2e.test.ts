@@ -143,7 +143,8 @@ describe('a recovery from a backup that misses a new node and a switchover', () 
     expect(await succeeds(env, 'nodes', 'list', 'rescued')).toMatch(new RegExp(`${second.name}\\s.*primary`));
     expect(await succeeds(env, 'psql', 'rescued', '--', '-c', 'update kept set note = note returning note')).toContain('after the backup');
     expect(await succeeds(env, 'audit', '--type', 'ControlPlaneRecovered')).toContain('system:recovery');
-    expect(JSON.parse(await succeeds(env, 'audit', 'verify', '--json'))).toMatchObject({ verdict: 'intact', recoveries: [{}] });
+    const audit = await eventually('the last events of the backup are sealed', PATIENCE_MS, () => succeeds(env, 'audit', 'verify', '--json'));
+    expect(JSON.parse(audit)).toMatchObject({ verdict: 'intact', recoveries: [{}] });
   }, TEST_MS);
 
   it('can be rehearsed and discarded, and reports nothing about nodes that agree with the facts', async () => {

@@ -218,6 +218,7 @@ describe(`an installation of ${FROM}`, () => {
     const { confirmation } = JSON.parse(await shell(`./holdfast recover '${controlPlaneBackup}' --identity identity --json`, recovered)) as { confirmation: string };
     await shell(`./holdfast recover --confirm ${confirmation} && ./holdfast up --yes`, recovered);
     expect(await sql(GROWING, 'table kept', recovered)).toBe('7');
-    expect(JSON.parse(await shell('./holdfast audit verify --json', recovered))).toMatchObject({ verdict: 'intact' });
+    const audit = await eventually('the last events of the backup are sealed', 120_000, () => shell('./holdfast audit verify --json', recovered));
+    expect(JSON.parse(audit)).toMatchObject({ verdict: 'intact' });
   }, LIMIT_MS);
 });
