@@ -121,5 +121,5 @@ it('keeps the command of a running server of an earlier release until that has s
     Object.assign(node.machine, { serviceStatus: async () => ({ state }) });
     await driver.start(node, peersOf([node]), 'restart', WAIT);
   }
-  expect(ensureService.mock.calls.map(([{ argv }]) => argv[0])).toEqual(['/clickhouse', '/clickhouse', 'sh', 'sh']);
+  expect(ensureService.mock.calls.map(([{ argv }]) => argv[0])).toEqual(['sh', 'sh']);
 });

@@ -36,8 +36,8 @@ export const launch = async (node: EngineNode, hasKeeper: boolean = false): Prom
   if (hasKeeper) await node.machine.run({ argv: ['mkdir', '-p', FILES.keeper], timeoutMs: TOOL_MS });
   // Another command would restart a running server, and a repair launches all members at once.
   if (hasKeeper && (await node.machine.serviceStatus(SERVICE)).state !== 'running') await node.machine.writeFile(FILES.guarded, '');
-  const isGuarded = hasKeeper && (await node.machine.fileExists(FILES.guarded));
-  await node.machine.ensureService({ name: SERVICE, argv: isGuarded ? [...UNLESS_EMPTY, ...argv] : argv, env: ENVIRONMENT, stopSignal: 'SIGTERM' });
+  if (hasKeeper && !(await node.machine.fileExists(FILES.guarded))) return;
+  await node.machine.ensureService({ name: SERVICE, argv: hasKeeper ? [...UNLESS_EMPTY, ...argv] : argv, env: ENVIRONMENT, stopSignal: 'SIGTERM' });
 };
 
 export const stop = async ({ machine, name }: EngineNode, timeoutMs: number): Promise<void> => {
