@@ -112,12 +112,15 @@ it('tries the insert triggers of tables with deferrable keys, also where the mad
      create trigger final before delete on ranks for each row execute function refuse();
      create table ledger (id int primary key, place int unique deferrable);
      create trigger due before insert on ledger for each row execute function due();
-     create trigger final before delete on ledger for each row execute function refuse()`,
+     create trigger final before delete on ledger for each row execute function refuse();
+     create table journal (id int primary key);
+     create trigger due after insert on journal for each row execute function due();
+     create trigger final before delete or truncate on journal execute function refuse()`,
   );
   const found = await inPlace.check(job);
-  await run(node, app, 'drop table seats, ranks, ledger; drop function due');
+  await run(node, app, 'drop table seats, ranks, ledger, journal; drop function due');
   expect(found?.risks?.flatMap(({ objects }) => objects).sort()).toEqual(
-    ['ledger', 'ranks', 'seats'].map((table) => expect.stringContaining(`triggers of public.${table} on insert: invalid input`)),
+    ['journal', 'ledger', 'ranks', 'seats'].map((table) => expect.stringContaining(`triggers of public.${table} on insert: invalid input`)),
   );
 });
 

@@ -75,11 +75,6 @@ const onEach = (statement: string, kinds: string): string =>
 const INSERTS = `select relation::regclass::text, format('insert into %s (%s) overriding system value select %2$s from %s', relation::regclass, written, source)
   from holdfast_trial.rows where written is not null`;
 
-/** The row is still there if its deletion has failed. `on conflict` would fail on a table with a deferrable key. */
-const REPEATED_INSERTS = `select object,
-    format('do %L', format('begin execute %L; exception when unique_violation or exclusion_violation then null; end', statement))
-  from (${INSERTS}) as inserts(object, statement)`;
-
 const UPDATES = `select relation::regclass::text, format('update only %s set %s = %2$s', relation::regclass, updated)
   from holdfast_trial.rows where updated is not null`;
 
@@ -87,8 +82,9 @@ const UPDATES = `select relation::regclass::text, format('update only %s set %s 
 const TRIGGERS = `pg_trigger where tgenabled <> 'D' and tgparentid = 0 and not tginitdeferred
   and tgrelid in (select relation from holdfast_trial.rows) and tgfoid in (select p.oid from ${FUNCTIONS})`;
 
-/** Foreign keys stay off. */
-const ENABLE_TRIGGERS = String.raw`select format('alter table %s enable always trigger %I', tgrelid::regclass, tgname) from ${TRIGGERS} \gexec`;
+/** The session acts as a replica, so only `always` makes them fire. Foreign keys stay off. */
+const enableTriggers = (when: 'always' | ''): string =>
+  String.raw`select format('alter table %s enable ${when} trigger %I', tgrelid::regclass, tgname) from ${TRIGGERS} \gexec`;
 
 const firing = (event: string, statements: string): string =>
   `select object || ' on ${event}', statement from (${statements}) as each(object, statement) where object::regclass in (select tgrelid from ${TRIGGERS})`;
@@ -124,10 +120,14 @@ export const PROBES = [
   probe('reindex', INDEXED, MAINTENANCE_PATH),
   probe('refresh', onEach('refresh materialized view %s', 'm')),
   probe('read', onEach('table %s limit 1', 'v')),
-  ENABLE_TRIGGERS,
+  enableTriggers('always'),
   probe('triggers of', firing('update', UPDATES)),
   probe('triggers of', firing('delete', onEach('delete from only %s', 'r'))),
-  probe('triggers of', firing('insert', REPEATED_INSERTS)),
+  // A row whose deletion has failed would keep the next one out.
+  enableTriggers(''),
+  probe('triggers of', firing('truncate', onEach('truncate only %s cascade', 'r'))),
+  enableTriggers('always'),
+  probe('triggers of', firing('insert', INSERTS)),
   String.raw`\o`,
   String.raw`select concat_ws(E'\t', kind, translate(object, E'\t\n', '  '), state, translate(left(reason, 200), E'\t\n', '  '))
     from holdfast_trial.failures order by number;`,
