@@ -56,6 +56,14 @@ export const linkPackages = (repository, folder) => {
   }
 };
 
+/** @param {string} folder sources whose CLI may import packages that are no longer installed */
+const installFormerPackages = (folder) => {
+  const { dependencies } = JSON.parse(readFileSync(join(folder, 'services/cli/package.json'), 'utf8'));
+  const isInstalled = (name) => ['.', 'services/cli'].some((place) => existsSync(join(folder, place, 'node_modules', name)));
+  const missing = Object.entries(dependencies).flatMap(([name, version]) => (isInstalled(name) ? [] : `${name}@${version}`));
+  if (missing.length > 0) execFileSync('npm', ['install', '--no-save', '--ignore-scripts', '--prefix', join(folder, 'services'), ...missing]);
+};
+
 /**
  * @param {string} repository a clone that has the commit
  * @param {string} commit
@@ -66,6 +74,7 @@ export const interfaceOfCommit = (repository, commit) => {
   try {
     execFileSync('tar', ['-x', '-C', folder], { input: execFileSync('git', ['archive', commit], { cwd: repository, maxBuffer: OUTPUT_BYTES_MAX }) });
     linkPackages(repository, folder);
+    installFormerPackages(folder);
     return interfaceOf(folder);
   } finally {
     rmSync(folder, { recursive: true, force: true });
