@@ -38,7 +38,10 @@ describe('the doctor', () => {
   }, 60_000);
 
   it.each([
-    ['After a change: ./holdfast down, then ./holdfast up. See docs/how-to/run-in-production.md#your-own-temporal', 'After a change: docker compose up --detach. See docs/how-to/run-in-production.md#your-own-temporal'],
+    [
+      'After a change: ./holdfast down, then ./holdfast up. See docs/how-to/run-in-production.md#your-own-temporal',
+      'After a change: docker compose up --detach. See docs/how-to/run-in-production.md#your-own-temporal',
+    ],
     ['See: ./holdfast logs supervisor', 'See: docker compose logs admin'],
     ['./holdfast projections rebuild, then ./holdfast logs projector', 'docker compose exec admin holdfast projections rebuild, then docker compose logs projector'],
   ])('gives advice that works with Compose: %s', (advice, expected) => {
