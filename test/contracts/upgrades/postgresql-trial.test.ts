@@ -100,6 +100,22 @@ it('names every object that works in the old version and fails in the new one', 
   });
 });
 
+it('tries the part of an insert trigger that needs a row of a referencing table', async () => {
+  await run(
+    node,
+    app,
+    `create table halls (id int primary key);
+     create table bookings (hall int references halls);
+     create function booked() returns trigger language plpgsql as $$begin
+       if exists (table bookings) then perform '1 day ago ago'::interval; end if; return new;
+     end$$;
+     create trigger booked after insert on halls for each row execute function booked()`,
+  );
+  const found = await inPlace.check(job);
+  await run(node, app, 'drop table bookings, halls; drop function booked');
+  expect(found?.risks?.flatMap(({ objects }) => objects)).toEqual([expect.stringContaining('triggers of public.halls on insert: invalid input')]);
+});
+
 it('tries the insert triggers of tables with deferrable keys, also where the made-up row cannot be deleted', async () => {
   await run(
     node,

@@ -78,6 +78,8 @@ const INSERTS = `select relation::regclass::text, format('insert into %s (%s) ov
 const UPDATES = `select relation::regclass::text, format('update only %s set %s = %2$s', relation::regclass, updated)
   from holdfast_trial.rows where updated is not null`;
 
+const DELETES = onEach('delete from only %s', 'r');
+
 /** Versions differ in who may enable a partition's copy of a trigger. A deferred one would fail outside its attempt. */
 const TRIGGERS = `pg_trigger where tgenabled <> 'D' and tgparentid = 0 and not tginitdeferred
   and tgrelid in (select relation from holdfast_trial.rows) and tgfoid in (select p.oid from ${FUNCTIONS})`;
@@ -122,10 +124,10 @@ export const PROBES = [
   probe('read', onEach('table %s limit 1', 'v')),
   enableTriggers('always'),
   probe('triggers of', firing('update', UPDATES)),
-  probe('triggers of', firing('delete', onEach('delete from only %s', 'r'))),
+  probe('triggers of', firing('delete', DELETES)),
   // A row whose deletion has failed would keep the next one out.
   enableTriggers(''),
-  probe('triggers of', firing('truncate', onEach('truncate only %s cascade', 'r'))),
+  probe('triggers of', firing('delete', DELETES)),
   enableTriggers('always'),
   probe('triggers of', firing('insert', INSERTS)),
   String.raw`\o`,
