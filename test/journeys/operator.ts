@@ -90,7 +90,9 @@ export class Operator {
     for (; ; await delay(POLL_MS)) {
       const { status, body } = await this.stack.api.get(`/operations/${operationId}`);
       if (status !== 200) throw new Error(`${operationId} cannot be read: ${JSON.stringify(body)}`);
-      if (body.endedAt !== undefined || body.state === 'stuck') return body;
+      // A step that cannot be undone goes on past its deadline, which the restart of a killed worker may have used up.
+      const isLateByKill = body.stuck?.problem.code === 'deadline-exceeded' && this.kills.hasInterrupted(operationId);
+      if (body.endedAt !== undefined || (body.state === 'stuck' && !isLateByKill)) return body;
       const isFailing = body.steps.some((step) => step.endedAt === undefined && step.problem !== undefined && step.problem.code !== 'worker-lost');
       const now = `${body.steps.filter((step) => step.endedAt !== undefined).length} ${isFailing}`;
       if (now !== progress) [progress, deadline] = [now, performance.now() + (isFailing ? FAILING_MS : STEP_MS)];
