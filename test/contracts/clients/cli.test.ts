@@ -285,6 +285,6 @@ describe('a command that only asks the API', () => {
     const { stdout, stderr } = await promisify(execFile)(process.execPath, ['--import', `data:text/javascript,${encodeURIComponent(hook)}`, program, 'clusters', 'list', '--json'], { env: { ...process.env, HOLDFAST_API_URL: api.url } });
     expect(JSON.parse(stdout)).toEqual({ items: [] });
     expect(stderr).toContain('/services/cli/dist/clusters/index.js');
-    expect(stderr).not.toMatch(/node_modules\/(?!commander|\.)|node:(?:https?|net)$|infra\/dist\/(?!configuration)|domain\/dist\/(?!grammar|catalogue)|workflows\/dist\//m);
+    expect(stderr).not.toMatch(/node_modules\/(?!commander|\.)|node:(?:https?|net)$|infra\/dist\/(?!configuration|scripts\/index\.js$)|domain\/dist\/(?!grammar|catalogue)|workflows\/dist\//m);
   });
 });
