@@ -115,7 +115,8 @@ export type ClusterLifeEvent =
   | { type: 'ClusterDeleted'; data: { clusterId: string; left?: readonly string[] } };
 
 export type ClusterNodeEvent =
-  | { type: 'NodeReserved'; data: NodeData & { name: string; ordinal: number; role: NodeRole; plan: string; shard?: number } & Pick<ClusterNode, 'version' | 'cloud'> }
+  | { type: 'NodeReserved'; data: NodeData & Pick<ClusterNode, 'name' | 'ordinal' | 'role' | 'plan' | 'shard' | 'version' | 'cloud' | 'priority'> }
+  | { type: 'NodePriorityChanged'; data: NodeData & Pick<ClusterNode, 'priority'> }
   /** A node's reservation was undone, with everything created for it. */
   | { type: 'NodeReleased'; data: NodeData }
   | { type: 'NodeProvisioned'; data: NodeData & ProvisionedMachine & { port: number } }

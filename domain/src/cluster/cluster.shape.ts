@@ -67,6 +67,8 @@ export interface ClusterNode {
   readonly port?: number;
   /** Clients are routed to other nodes until this one is undrained. */
   readonly drained?: true;
+  /** Absent for the normal one: see `priorityOf`. */
+  readonly priority?: 'preferred' | 'never';
   /** It is fenced or has not joined yet, but its server may be confirming commits: a failover has to ask it. */
   readonly returning?: true;
   /** Divergence that a resync found and has not fixed: `data` must be copied again, or the server accepts `writes`. A failover skips this node. */

@@ -275,6 +275,8 @@ const evolveNode = (cluster: ExistingCluster, event: ClusterNodeEvent): Existing
       return patchNode(cluster, event.data.nodeId, { ...(event.data.isNew !== true && { status: 'fenced' }), returning: true });
     case 'NodeCompared':
       return patchNode(cluster, event.data.nodeId, { ...(event.data.differs && { differs: event.data.differs }) }, 'differs');
+    case 'NodePriorityChanged':
+      return patchNode(cluster, event.data.nodeId, { ...(event.data.priority && { priority: event.data.priority }) }, 'priority');
     case 'NodeDrained':
       return patchNode(cluster, event.data.nodeId, { drained: true });
     case 'NodeUndrained':
@@ -296,7 +298,7 @@ const evolveNode = (cluster: ExistingCluster, event: ClusterNodeEvent): Existing
 
 const onWorkerHost = (cluster: ExistingCluster, workerHost: string | undefined): ExistingCluster => (workerHost === undefined ? cluster : { ...cluster, workerHost });
 
-const patchNode = (cluster: ExistingCluster, nodeId: string, patch: Partial<ClusterNode>, ...cleared: ('drained' | 'returning' | 'differs' | 'inspectionPort')[]): ExistingCluster => ({
+const patchNode = (cluster: ExistingCluster, nodeId: string, patch: Partial<ClusterNode>, ...cleared: (keyof ClusterNode)[]): ExistingCluster => ({
   ...cluster,
   nodes: cluster.nodes.map((node) => {
     if (node.id !== nodeId) return node;

@@ -137,6 +137,7 @@ const OF_NODES: Sentences = {
   NodePromoted: ({ demotedId }, { node, of }) => `${node} became the primary in place of ${of(demotedId)}`,
   NodeRejoined: ({ upstreamId, way }, { node, of }) => `${node} rejoined as a replica of ${of(upstreamId)}, ${REJOINED[way]}`,
   NodeDrained: (_, { node }) => `Clients are no longer routed to ${node}`,
+  NodePriorityChanged: ({ priority = 'normal' }, { node }) => `The priority of ${node} is now ${priority}`,
   NodeUndrained: (_, { node }) => `Clients are routed to ${node} again`,
   MachineAddressChanged: ({ machineId, address }, { cluster, of }) =>
     `${machineId.endsWith('-endpoint') ? `The endpoint of ${cluster}` : of(machineId)} has the new address ${address}`,

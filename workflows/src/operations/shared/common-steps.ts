@@ -12,7 +12,7 @@ import { restartReplicas, restartsOf } from './rolling/restart-steps.js';
 import { settleOnCloud } from './cloud-steps.js';
 import { inheritSteps } from './copies/inheritance.js';
 
-type Place = { readonly role: NodeRole } & Partial<Pick<ClusterNode, 'shard' | 'plan' | 'cloud'>>;
+type Place = { readonly role: NodeRole } & Partial<Pick<ClusterNode, 'shard' | 'plan' | 'cloud' | 'priority'>>;
 
 /** A node that an operation makes: its names follow from the cluster, so the plan and the workflow agree on them. */
 export const newNodes = (cluster: ClusterShape, places: readonly Place[], plan: string): ClusterNode[] =>

@@ -1,0 +1,19 @@
+import type { ClusterNode } from './cluster.shape.js';
+
+/** How much a node is wanted as the primary, most first. */
+export const PRIORITIES = ['preferred', 'normal', 'never'] as const;
+export type Priority = (typeof PRIORITIES)[number];
+
+type Ranked = { readonly priority?: Priority | undefined };
+
+export const priorityOf = ({ priority = 'normal' }: Ranked): Priority => priority;
+
+export const mayBePromoted = ({ priority }: Ranked): boolean => priority !== 'never';
+
+/** Sorts preferred nodes first, and those that are never promoted last. */
+export const byPriority = (one: Ranked, other: Ranked): number => PRIORITIES.indexOf(priorityOf(one)) - PRIORITIES.indexOf(priorityOf(other));
+
+/** The field for a node that takes this one's place. */
+export const inheritedPriority = ({ priority = 'normal' }: Ranked): Pick<ClusterNode, 'priority'> => (priority === 'normal' ? {} : { priority });
+
+export const howToAllowPromotion = (name: string): string => `./holdfast nodes set-priority ${name} --to normal`;
