@@ -164,11 +164,13 @@ export type ClusterNodeEvent =
   | { type: 'EndpointReleased'; data: { clusterId: string; machineId: string } }
   /**
    * `leasedNodeId`: the primary, if it can serve only while it holds a lease from `grantorId`, or else from the endpoint's machine. See `MachineLeases`.
+   * With `secondGrantorId` it is implied and left out, so that earlier releases read "no lease": they would end the grants of only one grantor.
    * `isPending`: the machine was lost and does not have this routing yet.
    */
   | {
       type: 'EndpointRouted';
-      data: { clusterId: string; readWriteNodeId: string } & Pick<ClusterEndpoint, 'readOnlyNodeIds' | 'leasedNodeId' | 'grantorId' | 'leaseToken' | 'isPending'>;
+      data: { clusterId: string; readWriteNodeId: string } &
+        Pick<ClusterEndpoint, 'readOnlyNodeIds' | 'leasedNodeId' | 'grantorId' | 'secondGrantorId' | 'leaseToken' | 'isPending'>;
     }
   | { type: 'EndpointClosed'; data: { clusterId: string } };
 

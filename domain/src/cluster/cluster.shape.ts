@@ -89,6 +89,8 @@ export interface EndpointOnNodes {
   readonly dnsName?: string;
   /** `address` is a floating address of the cloud. It is absent until the deployment has reserved it. */
   readonly isFromCloud?: true;
+  /** The address follows the primary, which has two grantors. Otherwise it stays on a replica. */
+  readonly addressOn?: 'primary' | 'primary-by-default';
 }
 
 export interface ClusterEndpoint {
@@ -105,8 +107,10 @@ export interface ClusterEndpoint {
   readonly readOnlyNodeIds: readonly string[];
   /** The node that needs a lease to serve, if any. The lease allows a failover while the node's machine is unreachable. */
   readonly leasedNodeId?: string;
-  /** The machine that grants these leases; `machineId` if absent. See `grantorIdOf`. */
+  /** The machine that grants these leases; `machineId` if absent. See `grantorIdsOf`. */
   readonly grantorId?: string;
+  /** A lease from either grantor lets the primary serve. */
+  readonly secondGrantorId?: string;
   /** On nodes: the fencing token of the last attempt of the running operation that has changed the leases. See `whyNotRouted`. */
   readonly leaseToken?: number;
   /** Machines that may still run the proxy or have the address, since they did not answer when it moved. */

@@ -12,12 +12,25 @@ const nodeWithId = ({ nodes, aside }: Roles, machineId: string | undefined): Clu
 /** The node that has the cluster's address, and runs the proxy and the pool. Undefined if the endpoint has a machine of its own. */
 export const holderOf = (cluster: Roles): ClusterNode | undefined => nodeWithId(cluster, cluster.endpoint?.machineId);
 
-/** The machine that grants the leases on which the primary depends, if it depends on any. */
-export const grantorIdOf = ({ endpoint }: Pick<ClusterShape, 'endpoint'>): string | undefined =>
-  endpoint?.leasedNodeId === undefined ? undefined : (endpoint.grantorId ?? endpoint.machineId);
+/** The machines that grant the leases on which the primary depends. A lease from one suffices, so a failover must end the grants of all. */
+export const grantorIdsOf = ({ endpoint }: Pick<ClusterShape, 'endpoint'>): string[] =>
+  endpoint?.leasedNodeId === undefined ? [] : [endpoint.grantorId ?? endpoint.machineId, endpoint.secondGrantorId ?? []].flat();
 
-/** The node that grants leases. Undefined without leases, or if the endpoint's own machine grants them. */
-export const grantorOf = (cluster: Roles): ClusterNode | undefined => nodeWithId(cluster, grantorIdOf(cluster));
+/** The nodes that grant leases. Empty without leases, or if the endpoint's own machine grants them. */
+export const grantorsOf = (cluster: Roles): ClusterNode[] => grantorIdsOf(cluster).flatMap((id) => nodeWithId(cluster, id) ?? []);
+
+/** The first of `grantorIdsOf`. */
+export const grantorIdOf = (cluster: Pick<ClusterShape, 'endpoint'>): string | undefined => grantorIdsOf(cluster)[0];
+
+/** The first of `grantorsOf`. */
+export const grantorOf = (cluster: Roles): ClusterNode | undefined => grantorsOf(cluster)[0];
+
+/** Where clients depend on a replica for the address anyway, a second grantor would only be one more machine that a failover needs. */
+export const grantorsWanted = ({ endpointOnNodes }: Pick<ClusterShape, 'endpointOnNodes'>): number => (endpointOnNodes?.addressOn === undefined ? 1 : 2);
+
+/** The nodes other than the primary whose loss alone stops writes until Holdfast reacts: the holder, and an only grantor. */
+export const neededReplicas = (cluster: Roles): ClusterNode[] =>
+  cluster.nodes.filter(({ id, role }) => role !== 'primary' && (id === cluster.endpoint?.machineId || id === grantorIdsOf(cluster).join()));
 
 /** The ports of the two addresses, for an engine whose endpoint usually has `usual`. */
 export const endpointPortsOf = (
@@ -34,22 +47,22 @@ export const portsOfEndpoint = (usual: { readonly readWrite: number; readonly re
   POOL_PORT,
 ];
 
-/** The nodes that may take the address, best first: the grantor, other replicas, the primary, and drained nodes last. */
+/** The nodes that may take the address, best first: grantors, other replicas, the primary, and drained nodes last. */
 export const holderCandidates = (cluster: Roles, without: readonly string[] = []): ClusterNode[] => {
   const rank = ({ id, role, drained }: ClusterNode): number => {
     if (drained === true) return 3;
-    if (id === grantorIdOf(cluster)) return 0;
+    if (grantorIdsOf(cluster).includes(id)) return 0;
     return role === 'primary' ? 2 : 1;
   };
   return cluster.nodes.filter(({ id, status }) => status === 'active' && !without.includes(id)).sort((a, b) => rank(a) - rank(b));
 };
 
-/** The nodes that may grant leases to this primary, best first: the holder, the present grantor, other replicas, and drained ones last. */
+/** The nodes that may grant leases to this primary, best first: the holder, present grantors, other replicas, and drained ones last. */
 export const grantorCandidates = (cluster: Roles, primaryId: string, without: readonly string[] = []): ClusterNode[] => {
   const rank = ({ id, drained }: ClusterNode): number => {
     if (id === cluster.endpoint?.machineId) return 0;
     if (drained === true) return 3;
-    return id === grantorIdOf(cluster) ? 1 : 2;
+    return grantorIdsOf(cluster).includes(id) ? 1 : 2;
   };
   return cluster.nodes
     .filter(({ id, role, status }) => id !== primaryId && role === 'replica' && status === 'active' && !without.includes(id))

@@ -3,6 +3,7 @@ import type { ClusterEndpoint, ClusterShape } from './cluster.shape.js';
 import { grantorIdOf } from './endpoint-roles.js';
 
 export type EndpointEvent = Extract<ClusterNodeEvent, { type: `Endpoint${string}` }>;
+type Routed = Extract<EndpointEvent, { type: 'EndpointRouted' }>;
 
 /** Folds a fact about the endpoint into the cluster. */
 export const evolveEndpoint = <C extends ClusterShape>(cluster: C, event: EndpointEvent): C => {
@@ -27,8 +28,8 @@ export const evolveEndpoint = <C extends ClusterShape>(cluster: C, event: Endpoi
 const changed = (endpoint: ClusterEndpoint, event: EndpointEvent): ClusterEndpoint => {
   switch (event.type) {
     case 'EndpointRouted': {
-      const { leasedNodeId: _, grantorId: __, isPending: ___, ...kept } = endpoint;
-      const { clusterId: ____, ...routed } = event.data;
+      const { leasedNodeId: _, grantorId: __, secondGrantorId: ___, isPending: ____, ...kept } = endpoint;
+      const { clusterId: _____, ...routed } = routingIn(event);
       return { ...kept, ...routed };
     }
     case 'EndpointMoved': {
@@ -45,6 +46,9 @@ const changed = (endpoint: ClusterEndpoint, event: EndpointEvent): ClusterEndpoi
       return endpoint;
   }
 };
+
+/** Adds what an event with two grantors leaves out. */
+const routingIn = ({ data }: Routed): Routed['data'] => (data.secondGrantorId === undefined ? data : { ...data, leasedNodeId: data.readWriteNodeId });
 
 const withFormer = ({ formerHolderIds: _, ...endpoint }: ClusterEndpoint, ids: readonly string[], except: string): ClusterEndpoint => {
   const formerHolderIds = [...new Set(ids)].filter((id) => id !== except);
@@ -73,7 +77,7 @@ export const isEndpointRecorded = ({ endpoint, endpointOnNodes }: ClusterShape, 
   switch (event.type) {
     case 'EndpointChosen': {
       const { onNodes } = event.data;
-      const isSame = onNodes?.address === endpointOnNodes?.address && onNodes?.dnsName === endpointOnNodes?.dnsName;
+      const isSame = (['address', 'dnsName', 'addressOn'] as const).every((field) => onNodes?.[field] === endpointOnNodes?.[field]);
       return isSame && (onNodes === undefined) === (endpointOnNodes === undefined);
     }
     case 'EndpointProvisioned':
@@ -81,10 +85,12 @@ export const isEndpointRecorded = ({ endpoint, endpointOnNodes }: ClusterShape, 
       return (['machineId', 'address', 'readWritePort', 'readOnlyPort'] as const).every((field) => endpoint?.[field] === event.data[field]);
     case 'EndpointRouted':
       return (
-        (['readWriteNodeId', 'leasedNodeId', 'grantorId', 'isPending'] as const).every((field) => endpoint?.[field] === event.data[field]) &&
+        (['readWriteNodeId', 'leasedNodeId', 'grantorId', 'secondGrantorId', 'isPending'] as const).every(
+          (field) => endpoint?.[field] === routingIn(event)[field],
+        ) &&
         endpoint?.readOnlyNodeIds.join() === event.data.readOnlyNodeIds.join() &&
         // That an attempt is about to change the leases must be recorded, although there are none.
-        (event.data.leasedNodeId !== undefined || (event.data.leaseToken ?? endpoint.leaseToken) === endpoint.leaseToken)
+        (routingIn(event).leasedNodeId !== undefined || (event.data.leaseToken ?? endpoint.leaseToken) === endpoint.leaseToken)
       );
     case 'EndpointReleased':
       return endpoint?.formerHolderIds?.includes(event.data.machineId) !== true;
@@ -97,10 +103,11 @@ export const isEndpointRecorded = ({ endpoint, endpointOnNodes }: ClusterShape, 
  * Keeps a paused worker from recording a grantor on which the primary no longer depends. Leases are turned on only by the attempt that
  * has turned them off last. test/model/leases.pml checks this rule.
  */
-export const whyNotRouted = (cluster: ClusterShape, { data }: Extract<EndpointEvent, { type: 'EndpointRouted' }>): string | undefined => {
-  const { endpoint } = cluster;
+export const whyNotRouted = (cluster: ClusterShape, event: Routed): string | undefined => {
+  const [{ endpoint }, data] = [cluster, routingIn(event)];
   const isOlder = data.leaseToken !== undefined && data.leaseToken < (endpoint?.leaseToken ?? 0);
-  const turnsOn = data.grantorId !== undefined && (data.leasedNodeId !== endpoint?.leasedNodeId || data.grantorId !== grantorIdOf(cluster));
+  const keepsGrantors = data.grantorId === grantorIdOf(cluster) && data.secondGrantorId === endpoint?.secondGrantorId;
+  const turnsOn = data.grantorId !== undefined && (data.leasedNodeId !== endpoint?.leasedNodeId || !keepsGrantors);
   const isOwn = data.leaseToken !== undefined && data.leaseToken === endpoint?.leaseToken;
   return isOlder || (turnsOn && !isOwn) ? 'Another attempt has since changed the leases.' : undefined;
 };

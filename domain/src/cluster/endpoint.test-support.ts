@@ -25,3 +25,14 @@ export const onNodes = (holder = 2, grantor = holder): ClusterEvent[] => [
   heldBy(holder, 'EndpointProvisioned'),
   routed(grantor),
 ];
+
+/** The first node may serve under leases from either of the others. */
+export const routedByBoth = (leaseToken?: number): ClusterEvent =>
+  ({ type: 'EndpointRouted', data: { ...routed(undefined, leaseToken).data, grantorId: idOf(2), secondGrantorId: idOf(3) } }) as ClusterEvent;
+
+/** As `onNodes`, with the address on the primary. */
+export const onPrimary = (): ClusterEvent[] => [
+  { type: 'EndpointChosen', data: { clusterId: CLUSTER_ID, onNodes: { address: MOVING, addressOn: 'primary' } } },
+  heldBy(1, 'EndpointProvisioned'),
+  routedByBoth(),
+];

@@ -1,7 +1,7 @@
 import { isCloudProvider } from '../catalogue/providers.js';
 import type { ExistingCluster } from '../cluster/cluster.state.js';
 import { confirmsCommits } from '../cluster/sync-policy.js';
-import { lostEndpoint } from './endpoint-health.js';
+import { lostEndpoint, lostGrantor } from './endpoint-health.js';
 import type { NodeReading } from './node-reading.js';
 
 /** A power-off turns a short network fault into a lost machine, so it waits longer than other fences. */
@@ -12,6 +12,6 @@ export const needsPowerOff = (provider: string, isSilent: boolean | undefined): 
 
 /** Whether a failover has to wait for a lost holder or grantor. A cloud can do without the grantor, unless that may have the last commits. */
 export const waitsForEndpoint = (cluster: ExistingCluster, readings: readonly NodeReading[], primary: NodeReading): boolean => {
-  const lost = lostEndpoint(cluster, readings);
+  const lost = lostEndpoint(cluster, readings) ?? lostGrantor(cluster, readings);
   return lost !== undefined && (!needsPowerOff(cluster.provider, primary.isSilent) || confirmsCommits(cluster) || lost.nodeId === cluster.endpoint?.machineId);
 };

@@ -1,6 +1,6 @@
 import type { ClusterShape } from '../cluster/cluster.shape.js';
 import type { ExistingCluster } from '../cluster/cluster.state.js';
-import { grantorIdOf, holderOf } from '../cluster/endpoint-roles.js';
+import { grantorIdsOf, holderOf } from '../cluster/endpoint-roles.js';
 import { maintenanceOf } from '../cluster/settings.decide.js';
 import type { NodeReading } from './node-health.js';
 
@@ -12,10 +12,10 @@ const isLost = ({ nodes }: Roles, readings: readonly NodeReading[], machineId: s
     ({ nodeId, condition, isSilent }) => nodeId === machineId && condition === 'unreachable' && (isSilent === true || nodes.every(({ id }) => id !== nodeId)),
   );
 
-/** The primary, if it has closed itself since the grantor of its leases is lost, and nothing shows that it is lost too. */
+/** The primary, if it has closed itself since every grantor of its leases is lost, and nothing shows that it is lost too. */
 export const primaryWithoutLeases = (cluster: Roles, readings: readonly NodeReading[]): string | undefined => {
   const primaryId = cluster.endpoint?.leasedNodeId;
-  return isLost(cluster, readings, grantorIdOf(cluster)) && !isLost(cluster, readings, primaryId) ? primaryId : undefined;
+  return grantorIdsOf(cluster).every((id) => isLost(cluster, readings, id)) && !isLost(cluster, readings, primaryId) ? primaryId : undefined;
 };
 
 /** Says what the machines that are lost mean for the address and the leases. */
@@ -25,7 +25,8 @@ export const endpointLosses = (cluster: Roles, readings: readonly NodeReading[])
   const nameOf = (machineId: string | undefined): string => nodes.find(({ id }) => id === machineId)?.name ?? "The endpoint's machine";
   const holder = holderOf(cluster);
   const closedId = primaryWithoutLeases(cluster, readings);
-  const closed = `${nameOf(grantorIdOf(cluster))} grants the leases, so the primary ${nameOf(closedId)} is closed to all clients, and may only seem to be down.`;
+  const grantors = grantorIdsOf(cluster).map(nameOf).join(' or ');
+  const closed = `${grantors} grants the leases, so the primary ${nameOf(closedId)} is closed to all clients, and may only seem to be down.`;
   const formers = nodes.filter(({ id }) => endpoint.formerHolderIds?.includes(id) === true && isLost(cluster, readings, id));
   return [
     ...(holder && isLost(cluster, readings, holder.id) ? [`${holder.name} holds the cluster's address, which does not work until it has moved.`] : []),
