@@ -61,6 +61,10 @@ export const unpackWithoutNeeds = (names: readonly string[], folder: string, scr
 export const unpackFromSource = (source: string, names: readonly string[], folder: string, scratch: string, report: Report): Promise<readonly string[]> =>
   unpack(names, { folder, scratch, report, status: '', source });
 
+/** Like `unpackFromSource`, from this computer's own sources: for programs that are to run on another system. */
+export const unpackWithCLibrary = (names: readonly string[], folder: string, scratch: string, report: Report): Promise<readonly string[]> =>
+  unpack(names, { folder, scratch, report, status: '' });
+
 interface Unpacking {
   readonly folder: string;
   readonly scratch: string;

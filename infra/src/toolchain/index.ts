@@ -5,6 +5,8 @@ export * from './conda.js';
 export * from './install-folder.js';
 export * from './local-software.js';
 export * from './maven.js';
+export * from './member-pins.js';
+export * from './member-programs.js';
 export * from './origins.js';
 export * from './pinned-programs.js';
 export * from './postgres-server.js';

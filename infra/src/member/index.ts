@@ -1,0 +1,3 @@
+export * from './configuration.js';
+export * from './layout.js';
+export * from './status.js';
