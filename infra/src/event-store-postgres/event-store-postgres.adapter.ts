@@ -11,6 +11,7 @@ import { Announcer, POLL_MS, WakeUp } from './announcements.js';
 import { append, appendWithin, importFacts } from './append.js';
 import { createPool, sqlOn, toPortError } from './pool.js';
 import { expectReached, listStreams, readAll, readHead, readNewest, readOperationBounds, readStream, type Upcasters } from './read.js';
+import { ReplicatedFacts } from './replicated-facts.js';
 
 const RECONNECT_DELAY_MS = 250;
 const DEFAULT_BATCH = 500;
@@ -26,12 +27,16 @@ const SETTLE_MS_MAX = 30_000;
 export class PostgresEventStore implements EventStoreAdapter {
   private readonly announcer: Announcer;
   private readonly states: StreamStates;
+  private readonly replicated: ReplicatedFacts;
 
   constructor(
     /** Also for read models and checkpoints that share a transaction. */
     readonly pool: Pool,
     private readonly upcasters: Upcasters = {},
+    /** Streams and states are returned only once a failover of the server cannot lose them. */
+    private readonly readsReplicated = false,
   ) {
+    this.replicated = new ReplicatedFacts(pool);
     this.announcer = new Announcer(pool);
     this.states = new StreamStates(sqlOn(pool), (stream, options) => readStream(pool, upcasters, stream, options));
   }
@@ -39,9 +44,9 @@ export class PostgresEventStore implements EventStoreAdapter {
   /** Connects lazily; `migrate` or the first call finds out whether the server answers. */
   static connect(
     url: string,
-    options: { readonly upcasters?: Upcasters; readonly maxConnections?: number; readonly queryTimeoutMs?: number } = {},
+    options: { readonly upcasters?: Upcasters; readonly maxConnections?: number; readonly queryTimeoutMs?: number; readonly readsReplicated?: boolean } = {},
   ): PostgresEventStore {
-    return new PostgresEventStore(createPool(url, options.maxConnections, options.queryTimeoutMs), options.upcasters);
+    return new PostgresEventStore(createPool(url, options.maxConnections, options.queryTimeoutMs), options.upcasters, options.readsReplicated);
   }
 
   /** Migrates all tables of this database. Throws DatabaseTooNew, and EventStoreUnavailable also for facts that were brought from another server. */
@@ -51,20 +56,22 @@ export class PostgresEventStore implements EventStoreAdapter {
 
   async append(stream: string, expected: ExpectedVersion, facts: readonly NewFact[]): Promise<AppendResult> {
     const result = await this.guard(() => append(this.pool, stream, expected, facts));
+    if (result.deduplicated) await this.guard(() => this.replicated.waitFor(facts.at(-1)));
+    for (const { id } of facts) this.replicated.note(id);
     if (!result.deduplicated) this.announcer.announce({ stream, types: facts.map(({ type }) => type), position: result.position });
     return result;
   }
 
   readStream(stream: string, options: { fromVersion?: number; limit?: number } = {}): Promise<RecordedFact[]> {
-    return this.guard(() => readStream(this.pool, this.upcasters, stream, options));
+    return this.read(() => readStream(this.pool, this.upcasters, stream, options), (facts) => facts.at(-1));
   }
 
   readState<S>(stream: string, fold: StateFold<S>, options: { at?: Date } = {}): Promise<StreamState<S> | undefined> {
-    return this.guard(() => this.states.read(stream, fold, options.at));
+    return this.read(() => this.states.read(stream, fold, options.at), (state) => state?.last);
   }
 
   readOperationBounds(operationId: string): Promise<RecordedFact[]> {
-    return this.guard(() => readOperationBounds(this.pool, this.upcasters, operationId));
+    return this.read(() => readOperationBounds(this.pool, this.upcasters, operationId), (facts) => facts.at(-1));
   }
 
   listStreams(prefix: string): Promise<string[]> {
@@ -149,6 +156,12 @@ export class PostgresEventStore implements EventStoreAdapter {
       }
     }
     return undefined;
+  }
+
+  private async read<T>(work: () => Promise<T>, lastIn: (found: T) => { readonly id: string } | undefined): Promise<T> {
+    const found = await this.guard(work);
+    if (this.readsReplicated) await this.guard(() => this.replicated.waitFor(lastIn(found)));
+    return found;
   }
 
   private async guard<T>(work: () => Promise<T>): Promise<T> {

@@ -40,17 +40,25 @@ export const createPool = (url: string, maxConnections = 16, queryTimeoutMs = NO
   return pool;
 };
 
-/** Like `pool.query`, but keeps the connection after a unique violation, which is an expected result here. */
+/**
+ * Like `pool.query`, but keeps the connection after a unique violation, which is an expected result here. Throws EventStoreUnavailable if the wait
+ * for a standby was cancelled, which the server reports as a success with a warning.
+ */
 export const query = async <Row extends QueryResultRow>(pool: Pool, config: QueryConfig): Promise<Row[]> => {
   const client = await pool.connect();
   let broken = false;
+  let isUnreplicated = false;
+  const onNotice = ({ routine }: { readonly routine: string | undefined }): void => void (isUnreplicated ||= routine === 'SyncRepWaitForLSN');
+  client.on('notice', onNotice);
   try {
-    return (await client.query<Row>(config)).rows;
+    const { rows } = await client.query<Row>(config);
+    if (isUnreplicated) throw new EventStoreUnavailable('No standby of the event store has confirmed the commit.');
+    return rows;
   } catch (error) {
     broken = codeOf(error) !== UNIQUE_VIOLATION;
     throw error;
   } finally {
-    client.release(broken);
+    client.off('notice', onNotice).release(broken);
   }
 };
 

@@ -46,6 +46,8 @@ export interface StorageOptions {
   readonly ownConnections?: number;
   /** After this time a server that hangs counts as unavailable. */
   readonly queryTimeoutMs?: number;
+  /** For a process that acts on what it reads: a read waits until PostgreSQL's synchronous standby has its events. */
+  readonly readsReplicated?: boolean;
 }
 
 /** Connections for the binding and for KurrentDB's index. Callers may hold every connection of `pool` while they wait for the store. */

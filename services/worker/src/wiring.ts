@@ -58,7 +58,7 @@ export interface Wiring {
 /** Connects activities to adapters; a new provider is one line here. Opens no connection yet. */
 export const wire = (configuration: Configuration, logger?: Pick<Logger, 'warn'>, connections?: StorageOptions): Wiring => {
   const { keys, temporal } = configuration;
-  const storage = openStorage(configuration, connections ?? { maxConnections: DATABASE_CONNECTIONS });
+  const storage = openStorage(configuration, { maxConnections: DATABASE_CONNECTIONS, ...connections, readsReplicated: true });
   const { store, pool } = storage;
   const secrets = new PostgresSecrets(pool, loadOrCreateKeyFile(keys.secrets));
   const dataConverter = createDataConverter(keys.codec, temporal.encrypt);
