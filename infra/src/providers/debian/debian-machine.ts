@@ -203,8 +203,8 @@ export class DebianMachine implements Machine {
     const argv = ['sh', '-c', METRICS, 'sh', DATA_DIRECTORY] as const;
     const { exitCode, stdout, stderr } = await capture(this.runner, { argv, as: 'account', isShort: true, timeoutMs: ASK_MS });
     const lines = stdout.trim().split('\n');
-    if (exitCode !== 0 || lines.length !== 10) throw new CommandFailed(this.id, ['metrics'], exitCode, stderr || stdout);
-    return metricsFrom(lines);
+    if (exitCode !== 0 || lines.length !== 11) throw new CommandFailed(this.id, ['metrics'], exitCode, stderr || stdout);
+    return withoutReserve(metricsFrom(lines), Number(lines[10]));
   }
 
   async usage(): Promise<MachineUsage> {
@@ -214,6 +214,12 @@ export class DebianMachine implements Machine {
     return usageFrom(stdout);
   }
 }
+
+/** Servers are sized for what a member of the control plane leaves them when it leads, as it may at any time. Usage is that of the whole machine. */
+export const withoutReserve = (metrics: MachineMetrics, reservedBytes: number): MachineMetrics => {
+  const memoryTotalBytes = Math.max(0, metrics.memoryTotalBytes - reservedBytes);
+  return { ...metrics, memoryTotalBytes, memoryAvailableBytes: Math.min(metrics.memoryAvailableBytes, memoryTotalBytes) };
+};
 
 export const usageFrom = (output: string): MachineUsage => {
   const lines = output.trim().split('\n');

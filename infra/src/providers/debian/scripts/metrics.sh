@@ -1,5 +1,5 @@
 #!/bin/sh
-# Prints ten lines of numbers. A container sees the memory and the processors of its host in /proc: the limits of its control group
+# Prints eleven lines of numbers. A container sees the memory and the processors of its host in /proc: the limits of its control group
 # are looked at as well (cgroup v2 and v1), from its own point of view and from the host's.
 # sh metrics.sh DATA-DIRECTORY [usage]
 lowest() { for file in "$@"; do [ -r "$file" ] && { cat "$file"; return; }; done; echo max; }
@@ -17,7 +17,8 @@ quota=$(lowest "$g/cpu$cpu/cpu.cfs_quota_us" "$g$v2/cpu.max")
 period=$(lowest "$g/cpu$cpu/cpu.cfs_period_us")
 echo "$quota $period"
 cut -d ' ' -f 1 /proc/loadavg || exit
-[ "${2:-}" = usage ] || exit 0
+# The memory that is set aside for a member of the control plane on this server.
+[ "${2:-}" = usage ] || { cat /opt/holdfastcp/reserved-memory 2> /dev/null || echo 0; exit 0; }
 # The processor seconds of the control group or else of the computer, then the counters of the network interfaces.
 if [ -r "$g/cpuacct$(of '[^:]*cpuacct[^:]*')/cpuacct.usage" ]; then awk '{ printf "%.3f\n", $1 / 1e9 }' "$g/cpuacct$(of '[^:]*cpuacct[^:]*')/cpuacct.usage"
 elif [ -r "$g$v2/cpu.stat" ]; then awk '/^usage_usec/ { printf "%.3f\n", $2 / 1e6 }' "$g$v2/cpu.stat"

@@ -32,6 +32,8 @@ group() { sed -n "s|/init.scope$||; s/^[0-9]*:$1://p" /proc/1/cgroup 2> /dev/nul
 for limit in $(cat "/sys/fs/cgroup$(group '')/memory.max" "/sys/fs/cgroup/memory$(group memory)/memory.limit_in_bytes" 2> /dev/null); do
   if [ "$limit" != max ] && [ $((limit / 1024)) -lt "$memory" ]; then memory=$((limit / 1024)); fi
 done
-echo "memory=$memory"
+# A node does not get what is set aside for a member of the control plane.
+reserved=$(cat /opt/holdfastcp/reserved-memory 2> /dev/null)
+echo "memory=$((memory - ${reserved:-0} / 1024))"
 echo "boot=$(cat /proc/sys/kernel/random/boot_id) $(sed 's/.*) //' /proc/1/stat | cut -d " " -f 20)"
 if [ -e /var/lib/holdfast/machine.json ]; then echo "marker=$(cat /var/lib/holdfast/machine.json)"; fi
