@@ -1,4 +1,5 @@
 // One attempt at a request: its address, its time limit, and its response or failure.
+import { addressesIn } from './addresses.js';
 import { HoldfastError, type Problem } from './holdfast-error.js';
 import type { Call } from './routes.js';
 import { TimeLimit } from './time.js';
@@ -10,9 +11,11 @@ export interface Server {
   readonly transport: Transport;
   readonly timeoutMs: number;
   readonly retryMs: number;
+  /** How much longer than `retryMs` a request is repeated after this failure. */
+  readonly moveMsAfter: (failure: HoldfastError) => number;
 }
 
-export interface HttpRequest {
+export interface HttpRequest extends Pick<Server, 'moveMsAfter'> {
   readonly method: string;
   /** With the query. */
   readonly path: string;
@@ -48,6 +51,7 @@ export const requestOf = (server: Server, method: string, route: string, call: C
     body: body === undefined ? undefined : JSON.stringify(body),
     timeoutMs,
     retryMs,
+    moveMsAfter: server.moveMsAfter,
     signal,
   };
 };
@@ -89,7 +93,7 @@ export async function* stream(server: Server, request: HttpRequest): AsyncGenera
 
 const open = async ({ url, transport }: Server, { method, path, headers, body }: HttpRequest, signal: AbortSignal): Promise<HttpResponse> => {
   signal.throwIfAborted();
-  const response = await transport({ method, url: `${url.replace(/\/$/, '')}${path}`, headers, body, signal });
+  const response = await transport({ method, url: `${addressesIn(url)[0]}${path}`, headers, body, signal });
   const { status } = response;
   const isSuccess = status >= 200 && status < 300;
   if (isSuccess && response.header('content-type')?.startsWith('text/html') !== true) return response;

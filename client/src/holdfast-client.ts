@@ -1,13 +1,14 @@
+import { addressesIn, amongAddresses } from './addresses.js';
 import { followEvents, type EventOptions, type ServerEvent } from './events.js';
 import { malformed, requestOf, stream, type Server } from './exchange.js';
-import { send, untilRead } from './retries.js';
+import { isOfMove, send, untilRead } from './retries.js';
 import type { ArgumentsOf, Call, ItemOf, ListPath, PathWith, ResultOf, Schemas } from './routes.js';
 import type { paths } from './schema.generated.js';
 import { fetchTransport, type Transport } from './transport.js';
 import { waitForOperation, type WaitOptions } from './waiting.js';
 
 export interface ClientOptions {
-  /** The server's address without `/v1`, such as `http://127.0.0.1:7400`. */
+  /** The server's address without `/v1`, such as `http://127.0.0.1:7400`. Separate several addresses of one installation with commas. */
   readonly url: string;
   /** Without one, a browser sends the cookie of its session. */
   readonly token?: string | undefined;
@@ -17,6 +18,8 @@ export interface ClientOptions {
   readonly timeoutMs?: number | undefined;
   /** How long to repeat a request while the API is unreachable or asks to wait. 30 s by default. */
   readonly retryMs?: number | undefined;
+  /** How much longer to repeat it while another member of the control plane takes over. By default the same as `retryMs`. */
+  readonly moveMs?: number | undefined;
   /** Replaces `fetch`. */
   readonly transport?: Transport | undefined;
 }
@@ -26,16 +29,19 @@ export class HoldfastClient {
   /** A function, so that the token does not appear when the client is logged. */
   private readonly server: () => Server;
 
-  constructor({ url, token, project, timeoutMs = 60_000, retryMs = 30_000, transport = fetchTransport }: ClientOptions) {
+  constructor({ url, token, project, timeoutMs = 60_000, retryMs = 30_000, moveMs = retryMs, transport = fetchTransport }: ClientOptions) {
+    const addresses = addressesIn(String(url));
     // The URL is not quoted, because it may hold a password.
-    if (transport === fetchTransport && !/^https?:\/\/[^/@]+(?:\/|$)/i.test(url)) {
+    if (transport === fetchTransport && !addresses.every((address) => /^https?:\/\/[^/@,]+(?:\/|$)/i.test(address))) {
       throw malformed("The option url must be the server's address without a user or password, such as http://127.0.0.1:7400.");
     }
     const headers = {
       ...(token === undefined ? {} : { authorization: `Bearer ${token.trim()}` }),
       ...(project === undefined ? {} : { 'holdfast-project': project }),
     };
-    this.server = () => ({ url, headers, transport, timeoutMs, retryMs });
+    const moveMsAfter: Server['moveMsAfter'] = (failure) => (isOfMove(failure, addresses.length > 1) ? moveMs : 0);
+    const server = { url, headers, transport: amongAddresses(addresses, transport), timeoutMs, retryMs, moveMsAfter };
+    this.server = () => server;
   }
 
   GET<Path extends PathWith<'get'>>(path: Path, ...[options]: ArgumentsOf<paths[Path]['get']>): Promise<ResultOf<paths[Path]['get']>> {

@@ -7,6 +7,7 @@ const READ_ATTEMPTS = 3;
 const READ_PAUSE_MS = 300;
 const CHANGE_ATTEMPTS = 4;
 const CHANGE_PAUSE_MS = 1_000;
+const MOVE_PAUSE_MS = 1_000;
 /** How long to go on asking after the first attempt at a change has ended without a result. It also limits each further attempt. */
 const ASK_AGAIN_MS = 60_000;
 
@@ -27,7 +28,7 @@ export const send = (server: Server, request: HttpRequest): Promise<unknown> => 
 /** Repeats an attempt that has changed nothing. */
 export const untilRead = async <T>(
   attempt: () => Promise<T>,
-  { retryMs, signal }: HttpRequest,
+  { retryMs, signal, moveMsAfter }: HttpRequest,
   mayHaveChanged?: (failure: HoldfastError) => boolean,
 ): Promise<T> => {
   const deadline = performance.now() + retryMs;
@@ -38,19 +39,23 @@ export const untilRead = async <T>(
       if (!(failure instanceof HoldfastError) || mayHaveChanged?.(failure) === true) throw failure;
       // A server may close an idle connection at any time, so a broken one is replaced even if `retryMs` is 0.
       const isBroken = failure instanceof NoResponse && failure.kind === 'broken' && failures < READ_ATTEMPTS;
-      const pauseMs = isBroken ? READ_PAUSE_MS : pauseBefore(deadline, failure, failures);
+      const pauseMs = isBroken ? READ_PAUSE_MS : pauseBefore(deadline, failure, failures, moveMsAfter(failure));
       if (pauseMs === undefined) throw failure;
       await pause(pauseMs, signal);
     }
   }
 };
 
+/** Reports whether another member of the control plane may be taking over. Before the gateways say so, requests break off or find no store. */
+export const isOfMove = (failure: HoldfastError, hasSeveralAddresses: boolean): boolean =>
+  failure.code === 'control-plane-moving' || (hasSeveralAddresses && isInDoubt(failure));
+
 /** Returns undefined if the failure is final, or the next attempt would be too late. */
-const pauseBefore = (deadline: number, failure: HoldfastError, failures: number): number | undefined => {
+const pauseBefore = (deadline: number, failure: HoldfastError, failures: number, moveMs: number): number | undefined => {
   if (!isTransient(failure)) return undefined;
-  const leftMs = deadline - performance.now();
+  const leftMs = deadline + moveMs - performance.now();
   const askedMs = failure.retryAfterMs ?? 0;
-  return askedMs < leftMs ? Math.max(askedMs, Math.min(backoffMs(failures), leftMs)) : undefined;
+  return askedMs < leftMs ? Math.max(askedMs, Math.min(moveMs > 0 ? MOVE_PAUSE_MS : backoffMs(failures), leftMs)) : undefined;
 };
 
 /**
@@ -70,7 +75,7 @@ const untilAnswered = async (server: Server, request: HttpRequest): Promise<unkn
       return await exchange(server, doubt === undefined ? keyed : { ...keyed, timeoutMs: Math.min(timeoutMs, ASK_AGAIN_MS) });
     } catch (failure) {
       if (!(failure instanceof HoldfastError) || failure === signal?.reason) throw unknownOutcome(aborted(failure), key);
-      let pauseMs = pauseBefore(deadline, failure, failures);
+      let pauseMs = pauseBefore(deadline, failure, failures, request.moveMsAfter(failure));
       if (isInDoubt(failure)) doubt = failure;
       else if (doubt !== undefined && pauseMs === undefined && (failure.status === 429 || !isTransient(failure))) {
         throw unknownOutcome(doubt, key, ` A retry was refused: ${failure.message}`);

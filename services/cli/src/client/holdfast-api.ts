@@ -27,6 +27,8 @@ export class HoldfastApi {
   readonly target: Target;
   /** Known after the first response, unless the server is too old to name it. */
   serverVersion: string | undefined;
+  /** The one of its addresses that has answered last. */
+  answeredAt: string | undefined;
   /** Set during `atMostOnce`. */
   private operation: { readonly key: string | undefined } | undefined;
 
@@ -46,8 +48,9 @@ export class HoldfastApi {
     this.url = this.target.url;
     const { token } = this.target;
     const project = fixed === undefined ? (context.project ?? this.target.context?.project) : fixed.project;
-    // A person is waiting, so an API that is down or busy is reported at once.
-    this.client = new HoldfastClient({ url: this.url, token, project, timeoutMs, retryMs: 0, transport: this.transport });
+    // A person is waiting, so an API that is down or busy is reported at once. One that moves to another member is waited for, except by completions.
+    const moveMs = timeoutMs < READ_MS ? 0 : MOVE_MS;
+    this.client = new HoldfastClient({ url: this.url, token, project, timeoutMs, retryMs: 0, moveMs, transport: this.transport });
     this.list = (path, ...options) => this.explaining(this.client.list(path, ...options));
   }
 
@@ -152,7 +155,8 @@ export class HoldfastApi {
   }
 
   private readonly transport: Transport = async (request) => {
-    const response = await nodeTransport(request);
+    const response = await nodeTransport(request, this.target.authority);
+    this.answeredAt = /^(.*?)\/v1\//.exec(request.url)?.[1] ?? this.answeredAt;
     this.serverVersion = versionIn(response.header('holdfast-version'));
     if (this.serverVersion !== undefined && this.serverVersion !== cliVersion()) this.context.sayOnce(versionWarning(this.target, this.serverVersion));
     return response;
@@ -206,6 +210,7 @@ export const pageQuery = ({ limit, cursor }: ListOptions): { limit?: string; cur
 const READ_MS = 10_000;
 /** Before it accepts an operation, the API may wait for a scheduled backup to be cancelled. */
 const CHANGE_MS = 60_000;
+const MOVE_MS = 60_000;
 const SLOW_API: WaitNote = { text: 'Waiting for the API …', afterMs: 15_000 };
 const START_IT = 'Start it: ./holdfast up   Check: ./holdfast status';
 

@@ -7,8 +7,11 @@ export class NotConnected extends Error {
   readonly notSent = true;
 }
 
-/** Uses node:http instead of fetch: loading fetch takes longer than most commands run. Gives up after CONNECT_MS without a connection. */
-export const nodeTransport: Transport = ({ method, url: address, headers, body, signal }) => {
+/**
+ * Uses node:http instead of fetch: loading fetch takes longer than most commands run. Gives up after CONNECT_MS without a connection.
+ * @param authority the only CA to trust, as PEM
+ */
+export const nodeTransport = ({ method, url: address, headers, body, signal }: Parameters<Transport>[0], authority?: string): ReturnType<Transport> => {
   const url = new URL(address);
   // An import would evaluate every export, including WebSocket, which loads the implementation of fetch.
   const { request } = url.protocol === 'https:' ? process.getBuiltinModule('node:https') : process.getBuiltinModule('node:http');
@@ -16,7 +19,7 @@ export const nodeTransport: Transport = ({ method, url: address, headers, body, 
     let isConnected = false;
     // Node itself gives no length for the body of a DELETE, and the server would not read it.
     const length = body === undefined ? {} : { 'content-length': String(Buffer.byteLength(body)) };
-    const sent = request(url, { method, headers: { ...headers, ...length }, signal });
+    const sent = request(url, { method, headers: { ...headers, ...length }, signal, ...(authority !== undefined && { ca: authority }) });
     const timer = setTimeout(() => {
       if (isConnected) return;
       reject(new NotConnected(`no connection within ${CONNECT_MS / 1000} s`));

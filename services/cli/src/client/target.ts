@@ -2,12 +2,14 @@
 import { statSync } from 'node:fs';
 import { ConfigurationError, isInstalledPackage, readHomeFile, type Configuration } from '@holdfast/infra/configuration';
 import type { CliContext } from '../context.js';
-import { findContext, readContexts, type NamedContext } from '../login/contexts-file.js';
+import { findContext, readContexts, urlsOf, type NamedContext } from '../login/contexts-file.js';
 import { escapeLine } from '../output/format.js';
 import { CliFailure, EXIT } from '../problem.js';
 
 export interface Target {
+  /** One address, or several with commas between them. */
   readonly url: string;
+  readonly authority?: string | undefined;
   readonly token?: string | undefined;
   /** Set for the environment's server, or this computer's. */
   readonly tokenFile?: string;
@@ -79,7 +81,10 @@ const isInstalled = ({ tokenFile }: Configuration): boolean => {
   }
 };
 
-export const targetOfContext = (named: NamedContext): Target => ({ url: named.url, token: named.login?.token, context: named });
+/** The context's server, without its login. */
+export const serverOfContext = (named: NamedContext): Target => ({ url: urlsOf(named).join(','), authority: named.authority });
+
+export const targetOfContext = (named: NamedContext): Target => ({ ...serverOfContext(named), token: named.login?.token, context: named });
 
 /** Throws ConfigurationError or CliFailure. */
 export const targetOf = (context: CliContext): Target => {

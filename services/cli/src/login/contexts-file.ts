@@ -16,9 +16,15 @@ export interface Login {
 export interface NamedContext {
   readonly name: string;
   readonly url: string;
+  /** Further addresses of the same installation. Earlier releases use only `url`. */
+  readonly otherUrls?: readonly string[] | undefined;
+  /** The only CA that is trusted for this server, as PEM. */
+  readonly authority?: string | undefined;
   readonly project?: string | undefined;
   readonly login?: Login | undefined;
 }
+
+export const urlsOf = ({ url, otherUrls = [] }: NamedContext): string[] => [url, ...otherUrls];
 
 export interface Contexts {
   readonly current?: string | undefined;
@@ -101,8 +107,9 @@ const isContexts = (content: unknown): content is Contexts => {
 };
 
 const isContext = (content: unknown): boolean => {
-  const { name, url, login } = (content ?? {}) as { name?: unknown; url?: unknown; login?: { token?: unknown } | null };
-  return typeof name === 'string' && typeof url === 'string' && URL.canParse(url) && (login === undefined || typeof login?.token === 'string');
+  const { name, url, otherUrls = [], authority = '', login } = (content ?? {}) as Record<string, unknown> & { login?: { token?: unknown } | null };
+  const hasUrls = Array.isArray(otherUrls) && [url, ...(otherUrls as unknown[])].every((each) => typeof each === 'string' && URL.canParse(each));
+  return typeof name === 'string' && hasUrls && typeof authority === 'string' && (login === undefined || typeof login?.token === 'string');
 };
 
 const unusable = (detail: string): CliFailure => new CliFailure(EXIT.failed, { title: 'The contexts cannot be used', code: 'contexts-unusable', detail });

@@ -1,38 +1,40 @@
 import { Option, type Command } from 'commander';
 import { HoldfastApi, notHoldfast } from '../client/holdfast-api.js';
-import { chosenContext, overrider, targetOfContext } from '../client/target.js';
+import { chosenContext, overrider, serverOfContext, targetOfContext } from '../client/target.js';
 import type { CliContext } from '../context.js';
 import { addLeaf, type Leaf, type Running } from '../leaf.js';
 import { escapeLine } from '../output/format.js';
 import { CliFailure, EXIT } from '../problem.js';
 import { logInByBrowser } from './browser-login.js';
-import { changeContexts, contextNameOf, findContext, readContexts, withContext, type Login, type NamedContext } from './contexts-file.js';
+import { changeContexts, contextNameOf, findContext, readContexts, urlsOf, withContext, type Login, type NamedContext } from './contexts-file.js';
 import { readToken } from './read-token.js';
-import { isLoopback, serverUrlOf } from './server-url.js';
+import { isLoopback, readAuthority, serverUrlsOf } from './server-url.js';
 
 export const addLoginCommands = (program: Command, running: Running): void => {
   for (const leaf of [login, logout, whoami]) addLeaf(program, running, leaf);
 };
 
-const login: Leaf<{ withToken?: boolean; browser?: boolean }> = {
+const login: Leaf<{ withToken?: boolean; browser?: boolean; caFile?: string }> = {
   usage: 'login [url]',
   summary: 'Log in to a server, in a browser or with a token',
   examples: [
     './holdfast login https://holdfast.example.org',
     './holdfast login https://holdfast.example.org --context prod --with-token < token-file',
+    './holdfast login 10.0.0.1:7443,10.0.0.2:7443,10.0.0.3:7443 --ca-file ca.crt',
     './holdfast login --context prod     # again, when the login has expired',
   ],
   options: [
     new Option('--with-token', 'read a token from a prompt or from standard input'),
+    new Option('--ca-file <file>', "the server's private CA, which is saved in the context"),
     new Option('--no-browser', "print the approval page's URL without opening it"),
   ],
-  run: async (context, [typed], { withToken, browser }) => {
-    const server = serverOf(context, typed);
-    const url = new URL(server.url);
-    if (url.protocol === 'http:' && !isLoopback(url)) context.say(`Warning: ${server.url} is not HTTPS, so your token crosses the network unencrypted.`);
+  run: async (context, [typed], { withToken, browser, caFile }) => {
+    const server = { ...serverOf(context, typed), ...(caFile !== undefined && { authority: readAuthority(caFile) }) };
+    const plain = urlsOf(server).find((url) => url.startsWith('http:') && !isLoopback(new URL(url)));
+    if (plain !== undefined) context.say(`Warning: ${plain} is not HTTPS, so your token crosses the network unencrypted.`);
     // A folder that cannot be written must be found before a token is issued.
     changeContexts(context.env, (all) => all);
-    const issued = withToken === true ? undefined : await logInByBrowser(context, HoldfastApi.of(context, { url: server.url }), browser !== false);
+    const issued = withToken === true ? undefined : await logInByBrowser(context, HoldfastApi.of(context, serverOfContext(server)), browser !== false);
     const token = issued?.token ?? (await readToken(context));
     const wanted = { ...server, project: context.project ?? server.project ?? issued?.project };
     const { actor, project, expiresAt } = await identify(context, wanted, token, issued !== undefined);
@@ -61,20 +63,23 @@ const serverOf = (context: CliContext, typed: string | undefined): NamedContext 
     const { login: _, ...server } = findContext(all, name);
     return server;
   }
-  const url = serverUrlOf(typed);
+  const [url = '', ...otherUrls] = serverUrlsOf(typed);
+  // One shared address is enough, since members are replaced.
+  const isSame = (known: NamedContext): boolean => urlsOf(known).some((each) => each === url || otherUrls.includes(each));
   const ofHost = new URL(url).host
     .replaceAll(/[^a-z0-9.]+/g, '-')
     .replace(/^-/, '')
     .slice(0, 100);
-  const name = contextNameOf(named ?? all.contexts.find((each) => each.url === url)?.name ?? ofHost);
+  const name = contextNameOf(named ?? all.contexts.find(isSame)?.name ?? ofHost);
   const former = all.contexts.find((each) => each.name === name);
-  if (former === undefined || former.url === url) return { name, url, project: former?.project };
+  if (former === undefined || isSame(former))
+    return { name, url, ...(otherUrls.length > 0 && { otherUrls }), authority: former?.authority, project: former?.project };
   throw refused('context-in-use', `Context ${name} belongs to ${former.url}: choose another name with --context, or run ./holdfast context delete ${name}.`);
 };
 
 /** Asks the server whose token it is. A token that was issued for a login that fails here is not left valid. */
 const identify = async (context: CliContext, server: NamedContext, token: string, isIssued: boolean) => {
-  const api = HoldfastApi.of(context, { url: server.url, token }, server.project);
+  const api = HoldfastApi.of(context, { ...serverOfContext(server), token }, server.project);
   try {
     const caller = await api.GET('/v1/session');
     if (typeof caller?.actor !== 'string') throw notHoldfast(server.url);

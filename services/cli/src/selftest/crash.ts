@@ -21,7 +21,7 @@ export const crashUntilReplaced = async (session: Session, cluster: ClusterView,
   const { api, context } = session;
   const project = context.project ?? api.target.context?.project;
   const headers = { authorization: `Bearer ${api.target.token}`, ...(project !== undefined && { 'holdfast-project': project }) };
-  const socket = new WebSocket(`${api.url.replace(/\/$/, '')}/v1/clusters/${cluster.id}/nodes/${primary.id}/terminal`, { headers });
+  const socket = new WebSocket(`${api.answeredAt ?? api.url}/v1/clusters/${cluster.id}/nodes/${primary.id}/terminal`, { headers, ca: api.target.authority });
   let failure: Error | undefined;
   const fail = (error: Error): void => void (failure ??= error);
   let last = '';
