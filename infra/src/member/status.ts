@@ -22,6 +22,7 @@ interface StoreState {
   readonly quorum_standby?: boolean;
   readonly watchdog_failed?: boolean;
   readonly pause?: boolean;
+  readonly xlog?: { readonly replayed_location?: number };
 }
 
 /** Asks each member itself, so it works without a majority. Takes at most 3 s, and never throws. */
@@ -61,6 +62,21 @@ export const leadsStore = async (configuration: MemberConfiguration): Promise<bo
   const answer = await askMember({ address: memberNamed(configuration, configuration.name).address, part: 'patroni', path: '/leader' });
   return answer.status === 0 ? undefined : storeOf(answer) === 'leader';
 };
+
+/**
+ * Returns how far this member's copy has replayed if it does not stream although the two others are in order, which then have every commit.
+ * A position that stays means that the leader no longer has the log that this copy needs.
+ */
+export const strandedAt = async (configuration: MemberConfiguration, ask: Ask = askMember): Promise<number | undefined> => {
+  const own = jsonOf<StoreState>(await ask({ address: memberNamed(configuration, configuration.name).address, part: 'patroni', path: '/leader' }));
+  if (own?.role !== 'replica' || own.replication_state === 'streaming' || own.pause === true || !/^(?:running|start)/.test(own.state)) return undefined;
+  const others = (await memberStatuses(configuration, ask)).filter(({ name }) => name !== configuration.name).map(({ store }) => store);
+  return others.includes('leader') && others.includes('standby') ? (own.xlog?.replayed_location ?? 0) : undefined;
+};
+
+/** Asks Patroni to replace this member's copy with a new one, which it refuses on the leader. Returns its answer. */
+export const copyStoreAgain = async (configuration: MemberConfiguration): Promise<string> =>
+  (await askMember({ address: memberNamed(configuration, configuration.name).address, part: 'patroni', path: '/reinitialize', body: {} })).text;
 
 /** Patroni itself waits 20 s for the result. */
 const MOVE_MS = 60_000;

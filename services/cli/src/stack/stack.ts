@@ -35,6 +35,7 @@ export class Stack {
 
   /** Starts the parts that are not running, and waits until all are ready. Throws PortInUse, PartNotReady or ToolInstallFailed. */
   async start(): Promise<void> {
+    refuseOnMember(this.places);
     if (this.isService) {
       await upgradeService(this.places, this.report);
       await startService();
@@ -53,6 +54,7 @@ export class Stack {
 
   /** Stops the parts in reverse order. Clusters keep running. */
   async stop(): Promise<void> {
+    refuseOnMember(this.places);
     if (this.isService) return stopService();
     const owner = ownerOfHome(this.places.home);
     if (owner !== undefined) return stopAs(owner, this.places);
@@ -132,6 +134,12 @@ export class Stack {
     if ((await part?.stop()) === 'stopped') this.report(`${name} stopped`);
   }
 }
+
+/** Throws ConfigurationError on a member of a highly available control plane. */
+export const refuseOnMember = ({ env }: StackPlaces): void => {
+  if (!env['HOLDFAST_MEMBER']) return;
+  throw new ConfigurationError('On a member, the services start and stop with the leader of the store. To move them: ./holdfast control-plane move');
+};
 
 /** Servers run as another user and must be able to traverse the home. Keys have a private directory. */
 export const makeHome = ({ home }: StackPlaces): void => {

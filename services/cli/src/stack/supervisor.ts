@@ -2,7 +2,7 @@ import { spawn } from 'node:child_process';
 import { closeSync, existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { boundLog, isGone, lastErrorIn, openLog, PART_NAMES, PartNotReady, type PartName } from './part.js';
+import { boundLog, isGone, lastErrorIn, openLog, PART_NAMES, PartNotReady, type Part, type PartName } from './part.js';
 import { findProcesses, PartRecord, signalProcess, type ProcessIdentity } from './processes.js';
 import { scheduleFile, SUPERVISOR_PROGRAM, supervisorCommand, type StackPlaces } from './stack-places.js';
 
@@ -50,8 +50,11 @@ export const endSupervisors = async (places: StackPlaces): Promise<void> => {
   }
 };
 
-/** Watches all parts until the home is removed. `report` takes one line for each event. */
-export const supervise = async (places: StackPlaces, report: (line: string) => void): Promise<void> => {
+/**
+ * Watches all parts until the home is removed. `report` takes one line for each event.
+ * @param ofMember the parts of an active member. They end with this process, so it has no standby.
+ */
+export const supervise = async (places: StackPlaces, report: (line: string) => void, ofMember?: readonly Part[]): Promise<void> => {
   const every = async (ms: number, work: () => Promise<void> | void): Promise<void> => {
     for (; existsSync(join(places.home, 'run')); await delay(ms)) {
       try {
@@ -65,7 +68,7 @@ export const supervise = async (places: StackPlaces, report: (line: string) => v
   const refusals = new Map<PartName, string>();
   const healPart = async (name: PartName): Promise<void> => {
     try {
-      await heal(name, places, refusals.get(name), report);
+      await heal(name, places, refusals.get(name), report, ofMember?.find((part) => part.name === name));
       refusals.delete(name);
     } catch (problem) {
       if (problem instanceof PartNotReady) refusals.delete(name);
@@ -76,18 +79,18 @@ export const supervise = async (places: StackPlaces, report: (line: string) => v
   const logs = [...PART_NAMES, 'supervisor'].map((name) => join(places.home, 'log', `${name}.log`));
   await Promise.all([
     ...PART_NAMES.map((name) => every(LOOK_EVERY_MS, () => healPart(name))),
-    every(STANDBY_EVERY_MS, () => (findSupervisors(places).length < 2 ? startSupervisor(places) : undefined)),
+    every(STANDBY_EVERY_MS, () => (ofMember === undefined && findSupervisors(places).length < 2 ? startSupervisor(places) : undefined)),
     every(LOGS_EVERY_MS, () => logs.forEach(boundLog)),
     every(SCHEDULE_EVERY_MS, async () => (existsSync(scheduleFile(places)) ? (await import('../system/own-backup.js')).backUpIfDue(places) : undefined)),
   ]);
 };
 
 /** Restarts a crashed part: immediately the first time, then with exponential backoff. */
-const heal = async (name: PartName, places: StackPlaces, refusal: string | undefined, report: (line: string) => void): Promise<void> => {
+const heal = async (name: PartName, places: StackPlaces, refusal: string | undefined, report: (line: string) => void, given?: Part): Promise<void> => {
   if (!new PartRecord(places.home, name).hasDied()) return;
   // Loaded when it is needed: the supervisor runs all the time, and the drivers behind it take 20 MB.
   const { partNamed } = await import('./parts.js');
-  const part = partNamed(name, places);
+  const part = given ?? partNamed(name, places);
   const death = await part?.noteDeath(refusal ?? lastErrorIn(join(places.home, 'log', `${name}.log`)));
   if (part === undefined || death === undefined) return;
   const { count, reason } = death;

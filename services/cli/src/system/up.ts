@@ -14,7 +14,7 @@ import { startMachines } from '../stack/machines.js';
 import { runsHere } from '../stack/parts.js';
 import { checkService, installService, ownerOfTools, refuseHomeAsRoot, SERVICE, uninstallService } from '../stack/service.js';
 import { stackPlaces, type StackPlaces } from '../stack/stack-places.js';
-import { checkHomeIsWritable, Stack } from '../stack/stack.js';
+import { checkHomeIsWritable, refuseOnMember, Stack } from '../stack/stack.js';
 import { warnOfUnwatched } from './down-warning.js';
 import { warnOfSharedAccount } from './shared-account.js';
 import { isOwnTokenFile, noteOwnToken, writeOwnToken } from './token-file.js';
@@ -47,6 +47,7 @@ export const bringUp = async (context: CliContext): Promise<Stack> => {
   const { places } = stack;
   refuseWhileRecovering(places.home);
   refuseDowngrade(places);
+  refuseOnMember(places);
   const { home, moved } = resolveHome(context.repository);
   if (moved !== undefined && places.home === home) context.say(moved);
   if (stack.isService) {

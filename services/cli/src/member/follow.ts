@@ -1,0 +1,50 @@
+// The main process of the unit `services`. It waits until this member's store leads, runs the services, and exits when the store no longer leads.
+// systemd then kills the services, whose steps the next leader repeats, and starts this process again.
+import { setTimeout as delay } from 'node:timers/promises';
+import { copyStoreAgain, leadsStore, readMemberFile, strandedAt, type MemberConfiguration } from '@holdfast/infra/member';
+import { LEADER_TTL_SECONDS } from './store-settings.js';
+
+const LOOK_MS = 500;
+/** With the time of one look, this ends before the leader's key can expire. So the services stop in time without a watchdog too. */
+const SILENCE_MS = (LEADER_TTL_SECONDS * 1000) / 2;
+const STRANDED_LOOK_MS = 10_000;
+const STRANDED_LOOKS = 6;
+
+const report = (line: string): void => void process.stdout.write(`${line}\n`);
+
+export const followLeader = async (member: MemberConfiguration, repository: string): Promise<never> => {
+  report('Standing by until the store leads here.');
+  const promoted = new AbortController();
+  void repairCopy(promoted.signal);
+  while ((await leadsStore(member)) !== true) await delay(LOOK_MS);
+  promoted.abort();
+  report('The store leads here, so the services are started.');
+  // Loaded only now, to save memory on the other members.
+  const { runServices } = await import('./services.js');
+  await Promise.race([runServices(member, repository, report), untilDemoted(member).then(report)]);
+  process.exit(0);
+};
+
+/** Patroni itself leaves a standby that was away for too long waiting for its log. */
+const repairCopy = async (signal: AbortSignal): Promise<void> => {
+  let last: number | undefined;
+  for (let looks = 0; !signal.aborted; await delay(STRANDED_LOOK_MS)) {
+    const member = readMemberFile();
+    const position = await strandedAt(member);
+    looks = position !== undefined && position === last ? looks + 1 : 0;
+    last = position;
+    if (looks < STRANDED_LOOKS) continue;
+    report(`The store cannot catch up here, so it is copied again. Patroni reports: ${await copyStoreAgain(member)}`);
+    looks = 0;
+  }
+};
+
+/** Returns the reason. */
+const untilDemoted = async (member: MemberConfiguration): Promise<string> => {
+  for (let confirmedAt = performance.now(); performance.now() - confirmedAt < SILENCE_MS; await delay(LOOK_MS)) {
+    const leads = await leadsStore(member);
+    if (leads === false) return 'The store no longer leads here, so the services are stopped.';
+    if (leads === true) confirmedAt = performance.now();
+  }
+  return 'Patroni does not answer, so the services are stopped.';
+};
