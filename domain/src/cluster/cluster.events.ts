@@ -12,7 +12,7 @@ import type { VersionEvent } from '../upgrade/version.state.js';
 import type { ResizeEvent } from '../resize/resize.state.js';
 import type { CaptureObjects } from './change-capture.js';
 import type {
-  ClusterEndpoint, ClusterNode, ClusterPool, ClusterSettings, ClusterShape, EndpointOnNodes, KeptData, NodeCertificate, NodeRole, ServerParameters,
+  ClusterEndpoint, ClusterNode, ClusterPool, ClusterSettings, ClusterShape, EndpointOnNodes, KeptData, NodeCertificate, ServerParameters,
 } from './cluster.shape.js';
 import type { ClientLogin, ShownLogin } from './logins.js';
 
