@@ -20,6 +20,7 @@ import {
   shardPrimariesOf,
   successorOf,
   timeOf,
+  fullNodeCountOf,
   topologyOf,
   type Backup,
   type ClusterBackups,
@@ -57,7 +58,7 @@ import { admitPeerClients } from './lib/peers/peer-clients.js';
 
 /** Takes, verifies, restores and deletes backups. */
 export class BackupActivitiesOnRepositories implements Omit<BackupActivities, keyof BackupInspectionActivities | keyof InheritanceActivities |
-  'captureSource' | 'shutOutClients' | 'adoptSettings' | 'endArchiving' | 'stopReplaced' | 'expectUnrouted'> {
+  'captureSource' | 'shutOutClients' | 'adoptSettings' | 'endArchiving' | 'stopReplaced' | 'expectUnrouted' | 'hasNode' | 'areNodesUp'> {
   constructor(
     private readonly clusters: ClusterAccess,
     private readonly ports: Ports,
@@ -329,7 +330,7 @@ const take = async (clusters: ClusterAccess, { ports, context, access, work }: A
   const version = sources.find((node) => aheadIds.includes(node.id))?.version ?? cluster.version;
   const backup: TakenBackup = {
     ...{ id, repositoryId: target.id, origin: order.origin, startedAt, durationMs: Math.round(performance.now() - began), parts },
-    shape: { version, mode, supportLevel, nodes: cluster.nodes.length, ...(topologyOf(cluster).hasShardPrimaries && { shards: parts.length }) },
+    shape: { version, mode, supportLevel, nodes: fullNodeCountOf(cluster), ...(topologyOf(cluster).hasShardPrimaries && { shards: parts.length }) },
     ...(era > 0 && { era }),
     ...(order.forCopy && { forCopy: true }),
     ...(order.origin === 'scheduled' && target.schedule && { schedule: target.schedule }),

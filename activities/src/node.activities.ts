@@ -213,11 +213,28 @@ export class InspectionActivities implements Pick<EngineActivities, 'startInspec
 }
 
 /** What the nodes aside need just before and just after a swap. */
-export class SwapActivities implements Pick<BackupActivities, 'shutOutClients' | 'adoptSettings' | 'endArchiving' | 'stopReplaced' | 'expectUnrouted'> {
+export class SwapActivities implements Pick<BackupActivities,
+  'shutOutClients' | 'adoptSettings' | 'endArchiving' | 'stopReplaced' | 'expectUnrouted' | 'hasNode' | 'areNodesUp'> {
   constructor(
     private readonly clusters: ClusterAccess,
     private readonly store: EventStore,
   ) {}
+
+  async hasNode(context: StepContext, nodeId: string): Promise<boolean> {
+    return (await this.clusters.ledger.held(context)).nodes.some(({ id }) => id === nodeId);
+  }
+
+  async areNodesUp(context: StepContext, nodeIds: readonly string[]): Promise<boolean> {
+    const open = await this.clusters.open(context);
+    const credentials = await this.clusters.credentials(context);
+    const areUp = await forAll(nodeIds, async (id) => {
+      if (open.engine.topology !== 'group') return !(await isLost(open, id, credentials));
+      if (await isLost(open, id)) return false;
+      const health = await open.engine.server.memberHealth(await engineNode(open, id), credentials);
+      return health.reachable && health.hasQuorum;
+    });
+    return areUp.every(Boolean);
+  }
 
   async shutOutClients(context: StepContext): Promise<void> {
     await admitOnlyPeers(await this.clusters.open(context));

@@ -3833,6 +3833,8 @@ export interface components {
             endpointSoftware?: components["schemas"]["MachineSoftware"];
             engine: string;
             failoversPerHour?: number;
+            /** @description While servers are borrowed for a restore or an upgrade: the number of nodes that it returns to. */
+            fullNodeCount?: number;
             /** @description Counts the clusters that have had this name. */
             generation: number;
             /** @description The servers’ state as of a second ago. `degraded`: at least one is not working as expected, and no running operation explains it. Absent with `at`. */
@@ -4657,6 +4659,11 @@ export interface components {
                  */
                 allowDowntime?: true;
                 /**
+                 * @description Use the servers of the cluster’s replicas instead of spare ones. The cluster has fewer nodes meanwhile.
+                 * @enum {boolean}
+                 */
+                borrowServers?: true;
+                /**
                  * @description For an upgrade on the same machines: only fetch the new version, check the data and measure. No server stops.
                  * @enum {boolean}
                  */
@@ -4711,6 +4718,11 @@ export interface components {
                 at?: string;
                 /** @description The backup’s id. Without an id or a time, the latest data is restored. */
                 backup?: string;
+                /**
+                 * @description Use the servers of the cluster’s replicas instead of spare ones. The cluster has fewer nodes meanwhile.
+                 * @enum {boolean}
+                 */
+                borrowServers?: true;
                 /** @description Clouds: the disk size, such as 200GB or 1TB. Where the disk comes with the machine type, it is a minimum. */
                 disk?: string;
                 /** @description Provider ssh: a label that the hosts must have. Default: the cluster’s labels. */
@@ -8245,6 +8257,11 @@ export interface components {
                  */
                 allowDowntime?: true;
                 /**
+                 * @description Use the servers of the cluster’s replicas instead of spare ones. The cluster has fewer nodes meanwhile.
+                 * @enum {boolean}
+                 */
+                borrowServers?: true;
+                /**
                  * @description For an upgrade on the same machines: only fetch the new version, check the data and measure. No server stops.
                  * @enum {boolean}
                  */
@@ -8329,6 +8346,11 @@ export interface components {
                 at?: string;
                 /** @description The backup’s id. Without an id or a time, the latest data is restored. */
                 backup?: string;
+                /**
+                 * @description Use the servers of the cluster’s replicas instead of spare ones. The cluster has fewer nodes meanwhile.
+                 * @enum {boolean}
+                 */
+                borrowServers?: true;
                 /** @description Clouds: the disk size, such as 200GB or 1TB. Where the disk comes with the machine type, it is a minimum. */
                 disk?: string;
                 /** @description Provider ssh: a label that the hosts must have. Default: the cluster’s labels. */
@@ -9608,6 +9630,11 @@ export interface components {
             at?: string;
             /** @description The backup’s id. Without an id or a time, the latest data is restored. */
             backup?: string;
+            /**
+             * @description Use the servers of the cluster’s replicas instead of spare ones. The cluster has fewer nodes meanwhile.
+             * @enum {boolean}
+             */
+            borrowServers?: true;
             /** @description The name of the target, typed as confirmation. */
             confirm: string;
             /** @description Clouds: the disk size, such as 200GB or 1TB. Where the disk comes with the machine type, it is a minimum. */
@@ -10205,6 +10232,11 @@ export interface components {
              * @enum {boolean}
              */
             allowDowntime?: true;
+            /**
+             * @description Use the servers of the cluster’s replicas instead of spare ones. The cluster has fewer nodes meanwhile.
+             * @enum {boolean}
+             */
+            borrowServers?: true;
             /**
              * @description For an upgrade on the same machines: only fetch the new version, check the data and measure. No server stops.
              * @enum {boolean}

@@ -18,6 +18,7 @@ export * from './catalogue/engine-traits.js';
 export * from './catalogue/engines.js';
 export * from './catalogue/evidence.js';
 export * from './catalogue/support.js';
+export * from './cluster/borrowing.js';
 export * from './cluster/preview.rules.js';
 export * from './catalogue/client-spec.js';
 export * from './catalogue/member-checks.js';

@@ -105,6 +105,8 @@ const CHOICES = {
   'e2e/backup-faults': { setting: 'HOLDFAST_TEST_BACKUP_FAULTS', usual: ['mixed'], further: ['outage'] },
   'e2e/every-engine': { setting: 'HOLDFAST_TEST_ENGINES', first: ['postgresql'], further: ['postgresql 14'] },
   'e2e/major-upgrade': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['postgresql'], further: ['redis', 'mariadb'] },
+  'e2e/borrowed-servers': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['valkey'], further: ['mariadb', 'mysql', 'mariadb-group', 'mysql-group'] },
+  'machines/borrowed-servers.ssh': { setting: 'HOLDFAST_TEST_VARIANT', usual: ['restore'], further: ['upgrade', 'failover'] },
   'e2e/major-upgrade-faults': { setting: 'HOLDFAST_TEST_UPGRADE_FAULTS', usual: ['serving'], further: ['standby'] },
   'e2e/migration': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['postgresql'], further: ['mariadb', 'valkey', 'mysql'] },
   'e2e/migration-faults': { setting: 'HOLDFAST_TEST_MIGRATION_FAULTS', usual: ['network'], further: ['disks'] },

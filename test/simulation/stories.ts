@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { randomUUID } from 'node:crypto';
 import { clusterStream, CONTROL_PLANE_STREAM, primaryOf, type NodeReading } from '@holdfast/domain';
 import { ServerDidNotStart } from '../../engines/src/kit/node-errors.js';
+import { BORROWED_SERVERS } from './borrowed-servers.js';
 import { playCase, type Played } from './case.js';
 import { REPLICATED_CLUSTERS } from './scenes/replicated.js';
 import type { Fields } from './scenes/scene.js';
@@ -43,6 +44,7 @@ const STORIES: Readonly<Record<string, readonly [cluster: Fields, story: Story]>
   ],
   ...UNFINISHED_WORK,
   ...WAITS,
+  ...BORROWED_SERVERS,
   'larger-replica-takes-over': [
     floating,
     async (simulation, primary, second) => {

@@ -64,7 +64,7 @@ type Shape =
 /** What Holdfast has observed or is doing. Nobody has chosen it, and it holds only for these machines. */
 type Bookkeeping =
   | ('status' | 'busyWith' | 'backupWork' | 'operations' | 'settingsChanged' | 'autoFailoverSince' | 'isRepairRequested' | 'requestedRepairId')
-  | ('unconfirmed' | 'hasSoleCopy' | 'restricted' | 'withFormerRules' | 'aside' | 'swaps' | 'nodesEverReserved' | 'numbersNodes' | 'endpoint')
+  | ('unconfirmed' | 'hasSoleCopy' | 'restricted' | 'withFormerRules' | 'aside' | 'borrowing' | 'swaps' | 'nodesEverReserved' | 'numbersNodes' | 'endpoint')
   | ('migration' | 'upgrade' | 'measuredUpgrade' | 'lastStoppedId' | 'repairAwaitsIds');
 
 /** A new field of a cluster does not compile until it is in `BELONGINGS`, or in one of the two lists above. */

@@ -74,6 +74,8 @@ export type ClusterLifeEvent =
   | { type: 'ParametersChanged'; data: { clusterId: string; parameters: ServerParameters } }
   /** Every node is tuned for its host, and nodes that are added get this plan. */
   | { type: 'ClusterRetuned'; data: { clusterId: string; plan: string } }
+  /** Nodes are about to give their servers to a copy. The watcher brings the cluster back to so many. */
+  | { type: 'ServersBorrowed'; data: { clusterId: string; nodes: number } }
   /** All extensions that the nodes have from now on. */
   | { type: 'ExtensionsChanged'; data: { clusterId: string; extensions: readonly string[] } }
   /** Clients are given this login from now on. */

@@ -217,6 +217,8 @@ export interface ClusterShape extends ClusterSettings, PlacementRules {
   readonly nodes: readonly ClusterNode[];
   /** The copy that a restore in place or a live upgrade builds; after a swap, the nodes that it has replaced. */
   readonly aside?: NodeSet;
+  /** From when the two sets begin to share the cluster's servers until one set has all its `nodes` again. See borrowing.ts. */
+  readonly borrowing?: { readonly nodes: number; readonly servers: readonly Pick<ClusterNode, 'address' | 'priority'>[] };
   /** When `nodes` and `aside` changed places, oldest first. */
   readonly swaps?: readonly { readonly at: string; readonly replacedIds: readonly string[] }[];
   /** How many nodes were ever reserved: names are never used again. */

@@ -6,6 +6,7 @@ import { evolveSchedule, isScheduleEvent, withExpiry, withNothingWaiting, withSt
 import { evolveUpgrade, isUpgradeEvent, upgradeAfterPromotion } from '../upgrade/upgrade.state.js';
 import { evolveVersion, isVersionEvent } from '../upgrade/version.state.js';
 import { evolveResize, isResizeEvent } from '../resize/resize.state.js';
+import { fullNodeCountOf, priorityOnServer, withBorrowing, withBorrowingSettled } from './borrowing.js';
 import { withoutChangeCapture } from './change-capture.js';
 import { withinAside, type ClusterEvent, type ClusterLifeEvent, type ClusterNodeEvent, type OperationBoundaryEvent } from './cluster.events.js';
 import { exchangeNodes, withVersionOfSet, type ChangeNote, type ClusterNode, type ClusterSettings, type ClusterShape } from './cluster.shape.js';
@@ -148,6 +149,8 @@ const evolveLife = (cluster: ExistingCluster, event: Told<ClusterLifeEvent>): Ex
     }
     case 'ParametersChanged':
       return { ...cluster, parameters: { ...cluster.parameters, ...event.data.parameters } };
+    case 'ServersBorrowed':
+      return withBorrowing(cluster, event.data.nodes);
     case 'ClusterRetuned':
       return { ...cluster, plan: event.data.plan };
     case 'ExtensionsChanged':
@@ -231,7 +234,7 @@ const evolveBoundary = (cluster: ExistingCluster, event: OperationBoundaryEvent)
   // Only the operation that holds the lock releases it.
   if (cluster.busyWith?.operationId !== operationId) return after;
   const { busyWith: _, ...free } = after;
-  return withoutLeaseToken(free);
+  return withBorrowingSettled(withoutLeaseToken(free), event.data.kind, event.type === 'OperationSucceeded');
 };
 
 const evolveNode = (cluster: ExistingCluster, event: ClusterNodeEvent): ExistingCluster => {
@@ -247,7 +250,7 @@ const evolveNode = (cluster: ExistingCluster, event: ClusterNodeEvent): Existing
       return withoutFormerHolder(withMode({ ...cluster, nodes: cluster.nodes.filter((node) => node.id !== event.data.nodeId) }), event.data.nodeId);
     case 'NodeProvisioned': {
       const { clusterId: _, nodeId, workerHost, ...machine } = event.data;
-      return patchNode(onWorkerHost(cluster, workerHost), nodeId, { status: 'provisioned', ...machine });
+      return patchNode(onWorkerHost(cluster, workerHost), nodeId, { status: 'provisioned', ...machine, ...priorityOnServer(cluster, machine.address) });
     }
     case 'MachineAddressChanged':
       return withChangedAddress(cluster, event.data);
@@ -337,7 +340,7 @@ const handSlots = (cluster: ExistingCluster, from: string, to: string): Existing
 const withMode = (cluster: ExistingCluster, node?: 'reserved'): ExistingCluster => {
   // A second peer counts as soon as it is reserved, since its machine and server need the ports and settings of the new mode.
   const changes = byTopology(cluster, { 'primary-replica': node !== 'reserved', group: false, slots: false, peers: cluster.status === 'running' });
-  return changes ? { ...cluster, mode: modeWithNodes(cluster, cluster.nodes.length) } : cluster;
+  return changes ? { ...cluster, mode: modeWithNodes(cluster, fullNodeCountOf(cluster)) } : cluster;
 };
 
 type NamedNodes = Pick<ClusterShape, 'name' | 'nodes'>;

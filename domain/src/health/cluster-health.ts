@@ -6,7 +6,7 @@ import { maintenanceOf, replaceAfterMsOf } from '../cluster/settings.decide.js';
 import { confirmsCommits } from '../cluster/sync-policy.js';
 import { nextStepOf, writerOf } from '../migration/migration.state.js';
 import { needsPowerOff, POWER_OFF_MS, waitsForEndpoint } from './cloud-health.js';
-import { whyPending, whyUnconfirmed } from './cluster-warnings.js';
+import { whyPending, whyShortOfNodes, whyUnconfirmed } from './cluster-warnings.js';
 import { ADVICE_FOR_FULL_DISK, adviceForDisk, hasFullDisk, isStoppedByDisk, waitsForDisk, whyDiskHoldsFailover } from './disk-health.js';
 import { hasWorkLeft, lostEndpoint } from './endpoint-health.js';
 import { adviceForEndpoint, canMoveEndpoint, endpointLosses } from './endpoint-loss.js';
@@ -70,7 +70,7 @@ const judge = (cluster: ExistingCluster, readings: ClusterReadings, advise: (fau
     };
   }
   const warnings = [...found.flatMap(({ evidence }) => evidence ?? []), ...whyPending(cluster), ...whyUnconfirmed(cluster), ...whyDiffering(cluster)];
-  warnings.push(...peerWarnings(cluster, readings.nodes.map(withoutPeerRisks)));
+  warnings.push(...whyShortOfNodes(cluster), ...peerWarnings(cluster, readings.nodes.map(withoutPeerRisks)));
   if (warnings.length === 0) return { state: 'healthy' };
   return { state: 'degraded', evidence: warnings.join(' '), ...(readings.nodes.some(hasFullDisk) && { advice: ADVICE_FOR_FULL_DISK }) };
 };

@@ -21,6 +21,8 @@ export interface FreeHost extends HostPlace {
   readonly memoryBytes: number;
   readonly cpuCount: number;
   readonly diskFreeBytes: number;
+  /** It is a borrowed server of the cluster that asks. */
+  readonly isKept?: true;
   /** Why a node on it could not load the data. It can still be an endpoint. */
   readonly whyUnfit?: string;
   /** For a plan that puts a node on it. */
@@ -57,6 +59,8 @@ export interface SupplyScope {
   /** The cluster's moving address, which must be in a network of each host. */
   readonly address?: string | undefined;
   readonly isNewCluster?: boolean;
+  /** The cluster's id, if hosts may be kept for it. */
+  readonly borrowerId?: string;
   /** The machines that have the data which the new node will copy. */
   readonly copies?: { readonly machineIds: readonly string[]; readonly files: DataFiles };
   /** The size of the backup that the new nodes are filled from. */
@@ -80,6 +84,8 @@ export interface PlannedHost {
   /** The node's name, or `endpoint`. */
   readonly name: string;
   readonly hostId: string;
+  /** A node of the cluster has it until the operation removes that node, so it is not reserved. */
+  readonly isBorrowed?: true;
   readonly zone?: string;
 }
 

@@ -83,6 +83,10 @@ export interface RegisteredHost extends HostSetup {
   /** The deepest mount point on which a check has found `dataDirectory`. */
   readonly dataMount?: string;
   readonly reservation?: HostReservation;
+  /** The cluster of the last machine that it was freed of. */
+  readonly formerClusterId?: string | undefined;
+  /** Only in a listing: that cluster has borrowed it, and no other may take it. */
+  readonly keptFor?: string;
   /** Absent until the first check. */
   readonly check?: HostCheck;
   /** The machine it serves. */
@@ -128,8 +132,8 @@ export const evolveHost = (host: Host, event: HostEvent): Host => {
       return { ...withoutReservation(host), assignment };
     }
     case 'HostFreed': {
-      const { assignment: _, ...free } = host;
-      return free;
+      const { assignment, ...free } = host;
+      return { ...free, formerClusterId: assignment?.clusterId };
     }
     case 'HostRemoved':
       return { status: 'removed', id: host.id, keyReference: host.keyReference };
@@ -149,7 +153,7 @@ export const foldHost = (events: Iterable<HostEvent>): Host => {
 /** Raise `shape` when a stored event is folded differently. */
 export const HOST_FOLD: StateFold<Host> = {
   name: 'host',
-  shape: 2,
+  shape: 3,
   initial: ABSENT_HOST,
   evolve: (host, fact) => evolveHost(host, fact as unknown as HostEvent),
 };

@@ -135,6 +135,10 @@ describe('the data that a new node gets', () => {
     expect(scopeOfAddition(spec, cluster, { shard: 1 }).copies?.machineIds).toEqual([node(1).nodeId, node(2).nodeId]);
     expect(scopeOfAddition(spec, { ...cluster, endpointOnNodes: { address: '10.0.0.9' } }, { newShard: true })).toEqual({ address: '10.0.0.9' });
   });
+  it('may go to a host that is kept for the cluster', () => {
+    const cluster = { ...existing(...servingCluster()), borrowing: { nodes: 4, servers: [] } };
+    expect(scopeOfAddition(spec, cluster, {}).borrowerId).toBe(cluster.id);
+  });
   it('is the largest part of a backup', () => {
     const backup = { parts: [{ dataBytes: 5 }, { dataBytes: 9 }] } as never;
     expect(scopeOfRestore(spec, backup)).toEqual({ restores: { bytes: 9, isInMemory: true } });

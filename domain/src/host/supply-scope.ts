@@ -21,7 +21,8 @@ export const scopeOfAddition = (spec: EngineSpec, cluster: ClusterShape, { shard
   const files = newShard === true ? undefined : spec.traits.dataFiles;
   const writers = (sources.length > 0 ? sources : cluster.nodes).filter(({ role }) => !role.endsWith('replica'));
   const origin = version === undefined && scopeOfLoading(spec, cluster.version, { machineIds: writers.map(({ id }) => id) });
-  return { address: cluster.endpointOnNodes?.address, ...origin, ...(files && { copies: { machineIds: sources.map(({ id }) => id), files } }) };
+  const borrower = cluster.borrowing && { borrowerId: cluster.id };
+  return { address: cluster.endpointOnNodes?.address, ...origin, ...borrower, ...(files && { copies: { machineIds: sources.map(({ id }) => id), files } }) };
 };
 
 /** A backup has one part for each shard. Any host may get the largest. */

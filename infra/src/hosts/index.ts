@@ -4,7 +4,7 @@ import {
   type FactMetadata, type HostAssignment, type HostCheck, type HostRegistry, type RegisteredHost, type Secrets,
 } from '@holdfast/domain';
 import { HostLedger } from './host-ledger.js';
-import { isReservationHeld } from './reservations.js';
+import { isReservationHeld, withKeeper } from './reservations.js';
 
 export { HostLedger, type HostHistory } from './host-ledger.js';
 export { HostTaken, isReservationHeld, withHostsReserved } from './reservations.js';
@@ -32,7 +32,7 @@ export class EventStoreHostRegistry implements HostRegistry {
     const hosts: RegisteredHost[] = [];
     for (const host of await this.ledger.registered()) {
       const hasLapsed = host.reservation !== undefined && !(await isReservationHeld(this.store, host.reservation));
-      hosts.push(hasLapsed ? withoutReservation(host) : host);
+      hosts.push(await withKeeper(this.store, hasLapsed ? withoutReservation(host) : host));
     }
     return hosts;
   }

@@ -1,8 +1,12 @@
 import {
+  CLUSTER_FOLD,
+  clusterStream,
   decideEndReservation,
   decideReserveHost,
   HostRefused,
   hostStream,
+  ipAddressOf,
+  keepsServer,
   VersionConflict,
   type EventStore,
   type FactMetadata,
@@ -10,6 +14,7 @@ import {
   type NewFact,
   type OperationAcceptedData,
   type PlannedHost,
+  type RegisteredHost,
 } from '@holdfast/domain';
 import pLimit from 'p-limit';
 import { HostLedger } from './host-ledger.js';
@@ -31,6 +36,13 @@ export const isReservationHeld = async (store: EventStore, { operationId, reserv
   return bounds.length === 0 ? (await store.now()).getTime() - Date.parse(reservedAt) < ACCEPTANCE_MS : bounds.length === 1;
 };
 
+/** A borrowed server is kept from one operation to the next. That follows from its cluster's state, so nothing has to end it either. */
+export const withKeeper = async (store: EventStore, host: RegisteredHost): Promise<RegisteredHost> => {
+  if (host.assignment !== undefined || host.formerClusterId === undefined) return host;
+  const cluster = (await store.readState(clusterStream(host.formerClusterId), CLUSTER_FOLD))?.state ?? CLUSTER_FOLD.initial;
+  return cluster.status !== 'absent' && keepsServer(cluster, ipAddressOf(host)) ? { ...host, keptFor: cluster.id } : host;
+};
+
 /** One at a time in a process: two operations that each got some of their hosts would both have to plan again. */
 const inTurn = pLimit(1);
 
@@ -41,7 +53,7 @@ const inTurn = pLimit(1);
 export const withHostsReserved = <T>(store: EventStore, facts: readonly NewFact[], append: () => Promise<T>): Promise<T> => {
   const accepted = facts.find(({ type }) => type === 'OperationAccepted');
   const { operationId = '', plan } = (accepted?.data ?? {}) as Partial<OperationAcceptedData>;
-  const hosts = plan?.hosts;
+  const hosts = plan?.hosts?.filter(({ isBorrowed }) => isBorrowed !== true);
   if (accepted === undefined || hosts === undefined) return append();
   const ledger = new HostLedger(store);
   const work = async (): Promise<T> => {

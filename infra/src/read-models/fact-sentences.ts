@@ -69,6 +69,7 @@ const OF_CLUSTERS: Sentences = {
   ClusterResized: ({ plan, machine }, { cluster }) => `${cluster} was resized to ${machine?.size ?? plan}`,
   NodeResized: ({ nodeId, cloud }, { of }) => `${of(nodeId)} has the size ${cloud.size} and a disk of ${Math.round(cloud.diskBytes / 2 ** 30)} GiB`,
   NodeSuperseded: ({ nodeId, supersededBy }, { of }) => `${of(supersededBy)} was added to replace ${of(nodeId)}`,
+  ServersBorrowed: ({ nodes }, { cluster }) => `Servers of ${cluster} were borrowed for a copy; it returns to ${nodes} nodes afterwards`,
   ClusterRetuned: (_, { cluster }) => `The servers of ${cluster} were tuned for their hosts`,
   NodeTuned: ({ nodeId, plan, tunedFor }, { of }) => `${of(nodeId)} was tuned for ${tunedFor === undefined ? `plan ${plan}` : 'its host'}`,
   ExtensionsChanged: ({ extensions }, { cluster }) => `The extensions of ${cluster} are now: ${extensions.join(', ') || 'none'}`,

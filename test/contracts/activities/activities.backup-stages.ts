@@ -71,6 +71,8 @@ export const BACKUP_ACTIVITIES: readonly (readonly [keyof AllActivities, (scene:
   ['resumeDirectWrites', serving, (a, c) => a.resumeDirectWrites(c), []],
   ['endArchiving', withBucket, (a, c) => a.endArchiving(c), []],
   ['stopReplaced', inspected, (a, c, id) => a.stopReplaced(c, [id(1), id(2), id(3)]), []],
+  ['hasNode', serving, (a, c, id) => a.hasNode(c, id(2)), []],
+  ['areNodesUp', serving, (a, c, id) => a.areNodesUp(c, [id(1)]), []],
   ['expectUnrouted', serving, (a, c) => a.expectUnrouted(c), []],
   ['captureSource', archived, capture, []],
   ['claimBackup', restoring, (a, c) => a.claimBackup(c, sourceOf(c)), ['RestoreStarted']],

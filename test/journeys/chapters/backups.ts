@@ -87,7 +87,8 @@ export const BACKUPS: readonly Chapter[] = [
       }
       await life.capture.stop();
       const direct = await writeDirectly(life);
-      await life.compareCopy(NAME, await operator.run('restore-in-place', { backup }).finally(direct.stop), CAPTURE_ENDS);
+      const input = { backup, ...(journey.provider === 'ssh' && { borrowServers: true }) };
+      await life.compareCopy(NAME, await operator.run('restore-in-place', input).finally(direct.stop), CAPTURE_ENDS);
       const swappedAt = Date.parse((await life.cluster()).swaps!.at(-1)!.at);
       if (direct.lastSentAt > swappedAt) life.findings.push('restore-in-place: a replaced node has acknowledged a write after the swap');
       const latePassword = async () => (await life.stack.api.get(`/clusters/${NAME}/users/password?user=latecomer`)).status;

@@ -1,4 +1,4 @@
-import { allNodesOf, DELETION, secretPrefix, writerOf, type ExistingCluster } from '@holdfast/domain';
+import { allNodesOf, DELETION, isNodeOwed, secretPrefix, writerOf, type ExistingCluster } from '@holdfast/domain';
 import type { Simulation } from '../simulation.js';
 import { disagreements } from './agreement.js';
 import { Violation, type Invariant } from './violation.js';
@@ -21,6 +21,7 @@ export const findingsAtRest = async (simulation: Simulation): Promise<Finding[]>
     add('left-behind', leftovers(simulation, cluster), cluster);
     for (const [invariant, text] of simulation.engineChecks.findings(cluster)) add(invariant, [text], cluster);
     const mustServe = cluster.status === 'running' && writerOf(cluster) !== 'source';
+    if (mustServe && isNodeOwed(cluster)) add('left-behind', ['a borrowed server without a node'], cluster);
     if (mustServe && !simulation.client.write(cluster)) add('not-serving', [`${cluster.name} takes no writes`], cluster);
   }
   return findings;

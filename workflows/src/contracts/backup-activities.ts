@@ -71,6 +71,10 @@ export interface BackupActivities extends BackupInspectionActivities, Inheritanc
   endArchiving(context: StepContext): Promise<{ notice?: string }>;
   /** Stops them in this order. Those that cannot be stopped are named in the notice: trying on would hold up a failover of the nodes that serve. */
   stopReplaced(context: StepContext, nodeIds: readonly string[]): Promise<{ notice: string }>;
+  /** Whether the facts still list the node. */
+  hasNode(context: StepContext, nodeId: string): Promise<boolean>;
+  /** Whether each of these servers answers, and in a group belongs to the majority. It need not take writes. */
+  areNodesUp(context: StepContext, nodeIds: readonly string[]): Promise<boolean>;
   /** Fails if the running endpoint routes to a node that the facts list as set aside. */
   expectUnrouted(context: StepContext): Promise<void>;
   /** Configures the repositories and schedules of the source for this cluster, each with a folder of its own. */

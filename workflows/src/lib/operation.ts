@@ -208,6 +208,10 @@ export interface RunbookSummary {
   readonly resized?: readonly ClusterNode[];
   /** Nodes that keep their machines, but whose place the new nodes take. */
   readonly setsAside?: readonly ClusterNode[];
+  /** For each node that it makes, the destroyed node whose host that gets. */
+  readonly borrows?: readonly ClusterNode[];
+  /** A sentence for the refusal `not-enough-machines`. */
+  readonly ifTooFewMachines?: string;
   readonly makesEndpoint?: true;
   readonly destroysEndpoint?: boolean;
   /** A warning for clouds, about machines that stay although they no longer serve. */

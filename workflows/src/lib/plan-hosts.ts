@@ -7,6 +7,7 @@ import {
   placementFaults,
   type ClusterShape,
   type Fault,
+  type HostOffer,
   type MachineSupply,
   type OperationPlan,
   type PlacementOrder,
@@ -38,7 +39,13 @@ export const planHosts = (cluster: ClusterShape, input: object, summary: Runbook
   const [fault, ...faults] = placementFaults(order, machines?.hosts !== undefined);
   if (fault !== undefined) return { faults: [fault, ...faults] };
   if (machines?.hosts === undefined) return unchanged;
-  const placed = placeMachines(order, { ...machines, hosts: machines.hosts });
+  if (summary.borrows !== undefined) return withHosts(borrowedHosts(summary, machines.hosts), []);
+  // A node returns to the borrowed server, even if a larger host is free.
+  const kept = machines.hosts.free
+    .filter(({ isKept }) => isKept)
+    .slice(0, makes.length)
+    .map(({ id }) => id);
+  const placed = placeMachines({ ...order, request: { hosts: kept, ...input } }, { ...machines, hosts: machines.hosts });
   if ('refusal' in placed) return placed;
   const { hosts, warnings } = placed;
   const ofNodes = hosts.filter(({ machineId }) => machineId !== order.endpointId).map(({ hostId }) => hostId);
@@ -47,13 +54,22 @@ export const planHosts = (cluster: ClusterShape, input: object, summary: Runbook
   const refusal = mixedReleasesRefusal(specOf(cluster.engine), onHosts);
   if (refusal !== undefined) return { refusal };
   const ofHosts = free.flatMap(({ id, warning }) => (warning !== undefined && ofNodes.includes(id) ? `${id}: ${warning}` : []));
+  return withHosts(hosts, [...warnings, ...ofHosts]);
+};
+
+const borrowedHosts = ({ makes = [], borrows = [] }: RunbookSummary, { inUse }: HostOffer): PlannedHost[] =>
+  makes.flatMap(({ id: machineId, name }, at) =>
+    inUse.filter((host) => host.machineId === borrows[at]?.id).map(({ id, ...place }) => ({ ...place, machineId, name, hostId: id, isBorrowed: true })),
+  );
+
+const withHosts = (hosts: readonly PlannedHost[], warnings: readonly string[]): HostsOfPlan => {
   const title = `Use ${hosts.length === 1 ? 'the host' : 'the hosts'} ${hosts.map(describe).join(', ')}.`;
   return {
     addTo: (plan) => ({
       ...plan,
       hosts,
       steps: plan.steps.map((step) => (step.name === PROVISION ? { ...step, title } : step)),
-      warnings: [...plan.warnings, ...warnings, ...ofHosts],
+      warnings: [...plan.warnings, ...warnings],
     }),
   };
 };

@@ -31,16 +31,19 @@ export const makePlan = (operation: Operation, cluster: Cluster, request: Operat
     operation.refuse?.(Object.assign(givenOf(operation, given.cluster, request.input), { offer: context.offer, caller: context.caller })) ?? nameRefusal(operation, cluster);
   if (refusal !== undefined) return { planned: false, refusal };
   const { steps, summary } = readRunbook(operation, given);
-  const { makes = [], makesEndpoint = false } = summary;
+  const { makes = [], borrows = [], makesEndpoint = false } = summary;
   const misplaced = makes.length === 0 ? undefined : cloudFieldFault(given.cluster, request.input);
   if (misplaced !== undefined) return { planned: false, refusal: invalid(misplaced) };
   const { machines } = context.offer;
   const hosts = planHosts(given.cluster, request.input, summary, machines);
-  if (!('addTo' in hosts)) return { planned: false, refusal: 'faults' in hosts ? invalid(...hosts.faults) : hosts.refusal };
-  const missing = machines === undefined ? undefined : supplyRefusal({ nodes: makes.length, endpoint: makesEndpoint }, machines);
-  if (missing !== undefined) return { planned: false, refusal: missing };
+  if (!('addTo' in hosts)) return { planned: false, refusal: 'faults' in hosts ? invalid(...hosts.faults) : withAlternative(hosts.refusal, summary) };
+  const missing = machines === undefined ? undefined : supplyRefusal({ nodes: makes.length - borrows.length, endpoint: makesEndpoint }, machines);
+  if (missing !== undefined) return { planned: false, refusal: withAlternative(missing, summary) };
   return { planned: true, plan: withCosts(hosts.addTo(planOf(operation, steps.map((step) => step.planned), summary)), given.cluster, request.input, summary) };
 };
+
+const withAlternative = (refusal: Refusal, { ifTooFewMachines }: RunbookSummary): Refusal =>
+  refusal.code === 'not-enough-machines' && ifTooFewMachines !== undefined ? { ...refusal, detail: `${refusal.detail} ${ifTooFewMachines}` } : refusal;
 
 /** Whether the operation is about the node that its route names. */
 export const isAboutNode = ({ route }: Pick<Operation, 'route'>): boolean => route.includes('{node}');

@@ -23,7 +23,9 @@ export const admitOnlyPeers = async (open: OpenCluster): Promise<void> => {
     false,
     placesOf(open.cluster).filter(({ isEndpoint }) => !isEndpoint),
   );
-  await forAll(found, async ({ machine, ports }) => machine.firewall?.restrict(ports, addressesAmong([...found, ...silent])));
+  // During an upgrade, the other set is among the peers, and keeps its clients.
+  const own = found.filter(({ id }) => open.cluster.nodes.some((node) => node.id === id));
+  await forAll(own, async ({ machine, ports }) => machine.firewall?.restrict(ports, addressesAmong([...found, ...silent])));
 };
 
 /**

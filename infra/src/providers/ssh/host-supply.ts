@@ -31,7 +31,7 @@ export const supplyOf = async (hosts: SshHosts, ports: readonly number[], scope:
   const all = await hosts.registry.list();
   const idle = all.filter(({ assignment }) => assignment === undefined);
   const lookAt = async (host: RegisteredHost): Promise<Look> => {
-    const reason = whyReserved(host);
+    const reason = whyReserved(host, scope.borrowerId);
     return reason === undefined ? { host, ...(await hosts.lookNow(host, ports, LOOK_MS)) } : { host, measured: {}, reason };
   };
   const [seen, data] = await Promise.all([Promise.all(idle.map(lookAt)), scope.restores ?? dataOf(hosts, all, scope)]);
@@ -54,11 +54,14 @@ export const supplyOf = async (hosts: SshHosts, ports: readonly number[], scope:
 };
 
 /** Does not name the operation: its id has the name of a cluster, which may be another project's. */
-export const whyReserved = ({ reservation }: RegisteredHost, operationId?: string): string | undefined =>
-  reservation === undefined || reservation.operationId === operationId ? undefined : 'It is reserved for another operation.';
+export const whyReserved = ({ reservation, keptFor }: RegisteredHost, clusterId?: string, operationId?: string): string | undefined => {
+  if (keptFor !== undefined && keptFor !== clusterId) return 'It is reserved for the cluster that has borrowed it for a restore or an upgrade.';
+  return reservation === undefined || reservation.operationId === operationId ? undefined : 'It is reserved for another operation.';
+};
 
-const freeHostOf = ({ host: { id, zone, labels }, measured: { memoryBytes = 0, cpuCount = 0, diskFreeBytes = 0 } }: Look): FreeHost => ({
+const freeHostOf = ({ host: { id, zone, labels, keptFor }, measured: { memoryBytes = 0, cpuCount = 0, diskFreeBytes = 0 } }: Look): FreeHost => ({
   ...{ id, memoryBytes, cpuCount, diskFreeBytes },
+  ...(keptFor !== undefined && { isKept: true }),
   ...(zone !== undefined && { zone }),
   ...(labels && { labels }),
 });

@@ -170,7 +170,7 @@ export class SshProvider implements Provider {
     let squatted: PortTaken | undefined;
     const hosts = await this.options.registry.list();
     for (const listed of candidatesFor(request, hosts)) {
-      const reserved = whyReserved(listed, request.operationId);
+      const reserved = whyReserved(listed, request.clusterId, request.operationId);
       if (reserved !== undefined) {
         refused.set(listed.id, reserved);
         continue;

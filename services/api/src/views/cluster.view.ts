@@ -133,6 +133,7 @@ export const clusterView = z
     parameters: z.record(z.string(), z.string()).meta({ description: 'Parameters that users have set on every server, by the engine’s own names.' }),
     nodes: z.array(nodeView),
     endpointSoftware: softwareView.optional().meta({ description: 'Only for an endpoint on a dedicated machine.' }),
+    fullNodeCount: z.int().optional().meta({ description: 'While servers are borrowed for a restore or an upgrade: the number of nodes that it returns to.' }),
     aside: z
       .object({ nodes: z.array(z.string()), servedUntil: z.iso.datetime().optional() })
       .optional()
@@ -202,6 +203,7 @@ export const viewCluster = (history: ExistingHistory, seen?: ClusterReadings, no
     alternativeNames: [...(cluster.alternativeNames ?? [])],
     parameters: Object.fromEntries(Object.entries(cluster.parameters ?? {}).flatMap(([name, value]) => (value === null ? [] : [[name, value]]))),
     nodes: cluster.nodes.map((node) => viewNode(cluster, node, seen, now)),
+    ...(cluster.borrowing && { fullNodeCount: cluster.borrowing.nodes }),
     ...(cluster.aside && { aside: { nodes: cluster.aside.nodes.map(({ name }) => name), servedUntil: asideServedUntil(cluster) } }),
     ...migrationOf(cluster),
     ...viewUpgrade(cluster),

@@ -3,7 +3,8 @@ import { showLabels } from '../hosts/set-host.js';
 import type { Column } from '../output/format.js';
 
 /** What a cluster asks of the hosts of its nodes. */
-export const placementLines = ({ hostLabels, zones }: ClusterView): string[] => [
+export const placementLines = ({ hostLabels, zones, fullNodeCount }: ClusterView): string[] => [
+  ...(fullNodeCount === undefined ? [] : [`Servers       borrowed for a restore or an upgrade; the cluster returns to ${fullNodeCount} nodes`]),
   ...(hostLabels === undefined ? [] : [`Host labels   ${showLabels(hostLabels)}`]),
   ...(zones === undefined ? [] : [`Zones         at least ${zones}`]),
 ];

@@ -2,6 +2,7 @@ import { asideServedUntil, eraOf, restorableRanges } from '@holdfast/domain';
 import { operation } from '../../lib/operation.js';
 import { conflict, namesOf } from '../../lib/plan-operation.js';
 import { destroyNodes, ONLY_READS } from '../shared/common-steps.js';
+import { returnWarnings } from '../shared/copies/borrowing.js';
 import { onNodesAside } from './restore-in-place.js';
 
 /** Destroys the nodes that a restore in place, or its reversal, has set aside. The nodes that serve are not touched. */
@@ -37,7 +38,7 @@ export const acceptRestore = operation<Record<never, never>, { readonly restorab
       nodesTouched: nodes,
       destroys: nodes,
       dataAtRisk: `All data on ${namesOf(nodes).join(', ')}, which ${until === undefined ? 'no client has used' : `was served until ${until}. ${backedUp}`}.`,
-      warnings: isBackedUp === true ? [] : ['The current data has no backup yet.'],
+      warnings: [...(isBackedUp === true ? [] : ['The current data has no backup yet.']), ...returnWarnings(given.cluster)],
       undo: 'None. Its backups stay until they expire.',
     };
   },

@@ -4,6 +4,7 @@ import {
   repositoryRefusal,
   shardPrimariesOf,
   topologyOf,
+  fullNodeCountOf,
   writerOf,
   type BackupSubject,
   type DeployClusterInput,
@@ -58,12 +59,12 @@ const deploymentOfPresent = (subject: BackupSubject, asked: InputOf<typeof RESTO
   const refusal = whyNoPresent(subject);
   if (refusal !== undefined) return { refusal };
   const { cluster, backups } = subject;
-  const { version, mode, supportLevel, nodes } = cluster;
+  const { version, mode, supportLevel } = cluster;
   const shape = {
     version,
     mode,
     supportLevel,
-    nodes: nodes.length,
+    nodes: fullNodeCountOf(cluster),
     ...(topologyOf(cluster).hasShardPrimaries && { shards: shardPrimariesOf(cluster).length }),
   };
   // The newest backup tells how large the machines must be, and which extensions they need.

@@ -1,6 +1,6 @@
 import {
   chooseRestorePoint, eraOf, exchangeNodes, parameterRefusal, replicasOf, timeOf, topologyOf, type CloudChoice, type ClusterNode, type ClusterShape,
-  suspectWarnings, transferWarnings,
+  inheritedPriority, suspectWarnings, transferWarnings,
 } from '@holdfast/domain';
 import { specOf } from '@holdfast/engines/specs';
 import { NOBODY } from '../../contracts/activity-context.js';
@@ -10,16 +10,20 @@ import { conflict, namesOf } from '../../lib/plan-operation.js';
 import { SIZE_FIELDS } from '../shared/fields/cloud-fields.js';
 import { GOES_WITH_THE_MACHINE, makeNodes, newNodes, ONLY_READS } from '../shared/common-steps.js';
 import { joinReplicas } from '../clusters/deploy-cluster.js';
+import {
+  BORROW_FIELD, borrowServers, freeSurplus, hideCopy, keptAfterSwap, lendersOf, refuseBorrowing, stopSurplus, withLenders, withoutLenders, withSurplus,
+  type BorrowChoice,
+} from '../shared/copies/borrowing.js';
 import { stopDirectWrites } from '../shared/direct-writes.js';
 import { MOVE_PAUSE_MS } from '../shared/endpoint-steps.js';
 import { HOST_FIELDS } from '../shared/fields/placement-fields.js';
 import { RESTORE_POINT } from './restore-backup.js';
 import { refuseWhileInspected } from '../clusters/stop-cluster.js';
 
-const INPUT = { ...RESTORE_POINT, ...HOST_FIELDS, ...SIZE_FIELDS } as const;
+const INPUT = { ...RESTORE_POINT, ...BORROW_FIELD, ...HOST_FIELDS, ...SIZE_FIELDS } as const;
 
 /** `version` is the backup's, if the cluster has another by now. */
-type Input = CloudChoice & {
+type Input = CloudChoice & BorrowChoice & {
   readonly backup: string; readonly backupAt: string; readonly at?: string; readonly version?: string; readonly warnings?: readonly string[];
 };
 
@@ -46,28 +50,33 @@ export const restoreInPlace = operation<typeof INPUT, Input>({
     const warnings = [...suspectWarnings(subject, point.backup), ...transferWarnings(specOf(cluster.engine), 'restoreInPlace', cluster, point.backup)];
     return { input: { ...completed, warnings }, refusal: parameterRefusal(specOf(cluster.engine), cluster, version) };
   },
-  refuse: ({ cluster }) => {
+  refuse: ({ cluster, input }) => {
     const { name, mode, aside } = cluster;
     if (!topologyOf(cluster).hasEndpoint)
       return conflict(
         'no-endpoint',
         `Clients of the ${mode} cluster ${name} connect to its nodes, so its addresses cannot be kept. Restore it as a new cluster, with --name.`,
       );
-    return aside === undefined ? refuseWhileInspected(cluster) : conflict('restore-not-accepted', `Cluster ${name} has a restore in place that is not accepted. ./holdfast backups accept ${name} destroys the data that is set aside; to keep that data instead, first run ./holdfast backups revert ${name}.`);
+    if (aside === undefined) return refuseWhileInspected(cluster) ?? refuseBorrowing(cluster, input);
+    const advice =
+      `./holdfast backups accept ${name} destroys the data that is set aside; to keep that data instead, first run ./holdfast backups revert ${name}.`;
+    return conflict('restore-not-accepted', `Cluster ${name} has a restore in place that is not accepted. ${advice}`);
   },
   runbook: (given) => {
     const { cluster, input: { backup: backupId, backupAt, at, cloudOrder, version = cluster.version }, step, forwardStep } = given;
-    const models = writersFirst(cluster);
-    const places = models.map(({ id, role, plan, cloud }) => ({ role, plan, ...(cloud && { cloud: cloudOrder?.successors?.[id] ?? cloud }) }));
-    const nodes = newNodes({ ...cluster, version }, places, cluster.plan);
-    const aside = onNodesAside({ step, forwardStep, cluster: { ...cluster, aside: { nodes, mode: cluster.mode, version } } });
+    const lenders = lendersOf(cluster, given.input);
+    const nodes = nodesOfCopy({ ...cluster, version }, lenders, cloudOrder);
+    const both = { ...withoutLenders(cluster, lenders), aside: { nodes, mode: cluster.mode, version } };
+    const aside = onNodesAside({ step, forwardStep, cluster: both });
 
     const source = { clusterId: cluster.id, backupId, backupAt, ...(at !== undefined && { at }) };
-    makeNodes(aside, nodes, { endpoint: false, source });
+    makeNodes(aside, nodes, { endpoint: false, source, beforeMachines: () => borrowServers(given, lenders) });
+    if (lenders.length > 0) hideCopy(aside);
     startCopy(aside);
     adoptSettings(aside);
     const summary = swapNodes({ step, forwardStep, cluster: exchangeNodes(aside.cluster) }, source);
-    return {
+    const keeping = namesOf(writersFirst({ ...both, nodes: keptAfterSwap(both) })).join(', ');
+    return withLenders(cluster, lenders, `./holdfast backups accept ${cluster.name}`, {
       ...summary,
       nodesTouched: nodes,
       makes: nodes,
@@ -76,8 +85,9 @@ export const restoreInPlace = operation<typeof INPUT, Input>({
         topologyOf(cluster).startsTogether
           ? 'While the copy is built, a group that goes down is not repaired until you cancel the restore.'
           : 'While the copy is built, a lost primary cancels the restore, and a lost replica is not repaired.'],
-      dataAtRisk: `Clients lose everything that was written after ${at ?? backupAt}, also during this restore. It stays on ${namesOf(models).join(', ')} until the restore is accepted.`,
-    };
+      dataAtRisk:
+        `Clients lose everything that was written after ${at ?? backupAt}, also during this restore. It stays on ${keeping} until the restore is accepted.`,
+    });
   },
 });
 
@@ -94,6 +104,16 @@ export const onNodesAside = ({ cluster, step, forwardStep }: Given): Given => {
 };
 
 const writersFirst = (cluster: ClusterShape): ClusterNode[] => [...cluster.nodes.filter(({ role }) => role !== 'replica'), ...replicasOf(cluster)];
+
+/** A new node for each of the cluster's, or else for each lender, whose size and priority it takes. The first gets the data. */
+export const nodesOfCopy = (cluster: ClusterShape, lenders: readonly ClusterNode[], cloudOrder: CloudChoice['cloudOrder']): ClusterNode[] => {
+  const places = writersFirst(cluster).slice(0, lenders.length > 0 ? lenders.length : undefined).map((node, at) => {
+    const model = lenders[at] ?? node;
+    const cloud = node.cloud && (cloudOrder?.successors?.[node.id] ?? node.cloud);
+    return { role: node.role, plan: model.plan, ...(cloud && { cloud }), ...inheritedPriority(model) };
+  });
+  return newNodes(cluster, places, cluster.plan);
+};
 
 /** One after the other: replicas get all that their primary has, and so does the last member of a group. */
 export const stopServers = async ({ engine }: Pick<StepTools, 'engine'>, cluster: ClusterShape): Promise<void> => {
@@ -195,10 +215,12 @@ export const swapNodes = (
     title: isOnNodes ? `Put ${replaced} on standby.` : `Put ${replaced} on standby, and route both addresses to the other nodes.`,
     deadline: '1m',
     writes: 'paused',
-    do: async ({ record, endpoint }) => {
+    do: async ({ record, endpoint, machines }) => {
       const refused = adopted && adopted.hasEnded ? adopted.result?.refused : undefined;
       const checked = refused ? [{ type: 'UserPasswordsChecked' as const, refused }] : [];
       await record({ type: 'NodesSwapped', era: eraOf(cluster) + 1, replacedIds: nodes.map(({ id }) => id) }, ...checked);
+      // A copy on borrowed servers admits no clients before this fact.
+      if (cluster.borrowing !== undefined) await machines.enforceAllowlist();
       return isOnNodes ? undefined : endpoint.routeEndpoint();
     },
   });
@@ -219,8 +241,9 @@ export const swapNodes = (
     });
   }
   forwardStep('end-archiving', { title: 'Archive the rest of the log of the replaced nodes, if it is archived.', nodes, deadline: '5m', do: ({ aside }) => aside.backups.endArchiving(), skippable: 'by-watcher' });
+  const stopped = stopSurplus({ cluster, step, forwardStep }, 'stops');
   forwardStep('stop-replaced', {
-    title: `Stop ${replaced}. The data stays there.`,
+    title: `Stop ${namesOf(keptAfterSwap(cluster)).join(', ')}. The data stays there.`,
     nodes,
     deadline: '10m',
     do: ({ aside }) => aside.backups.stopReplaced(writersFirst(cluster).map(({ id }) => id)),
@@ -228,7 +251,8 @@ export const swapNodes = (
   });
   // The swap goes on without an endpoint that is lost, which may be back by now.
   forwardStep('confirm-routing', { title: 'Make sure that both addresses route to the nodes that are now active.', deadline: '1m', do: ({ endpoint }) => endpoint.routeEndpoint(), skippable: 'by-watcher' });
-  return {
+  freeSurplus({ cluster, step, forwardStep }, stopped);
+  return withSurplus(cluster, 'stops', {
     writePauseMs: SWAP_PAUSE_MS + (isOnNodes ? MOVE_PAUSE_MS : 0),
     warnings: [
       `Connections are closed at the swap. ${whereClientsGo(cluster)}, with the passwords that Holdfast shows. The direct URL, which lists the nodes, changes.`,
@@ -237,5 +261,5 @@ export const swapNodes = (
       'A full backup follows. Times between the swap and the end of that backup cannot be restored.',
     ],
     undo: `./holdfast backups revert ${name}, until ./holdfast backups accept ${name} is run.`,
-  };
+  });
 };

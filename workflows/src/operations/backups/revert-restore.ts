@@ -2,6 +2,7 @@ import { asideServedUntil, type ClusterShape } from '@holdfast/domain';
 import { traitsOf } from '@holdfast/engines/specs';
 import { operation } from '../../lib/operation.js';
 import { conflict, namesOf } from '../../lib/plan-operation.js';
+import { keptAfterSwap } from '../shared/copies/borrowing.js';
 import { certifyStandby } from '../shared/copies/standby-certificates.js';
 import { startServers } from '../failover/repair-cluster.js';
 import { adoptSettings, onNodesAside, stopServers, swapNodes } from './restore-in-place.js';
@@ -36,14 +37,24 @@ export const revertRestore = operation({
     aside.step('shut-out-clients', { title: `Block clients on ${names} while they start.`, nodes, deadline: '5m', do: ({ backups }) => backups.shutOutClients(), noUndo: 'Standby nodes have no clients.' });
     given.step('certify-standby', { ...certifyStandby(cluster), noUndo: 'They keep the new certificates.' });
     startServers({ ...aside, input }, { undo: { title: 'Stop the servers again.', skippable: true, do: (tools) => stopServers(tools, aside.cluster) } });
+    if (cluster.borrowing !== undefined && cluster.replication === 'sync' && nodes.length === 1) {
+      aside.step('set-sync-policy', {
+        title: `Let ${names} commit without a replica, until it has one again.`,
+        nodes,
+        deadline: '2m',
+        do: ({ engine }) => engine.applySyncPolicy(nodes.map(({ id }) => id)),
+        noUndo: 'Its server is stopped again.',
+      });
+    }
     adoptSettings(aside);
     aside.step('restrict-access', { title: `Apply the current allowlist on ${names}.`, nodes, deadline: '5m', do: ({ machines }) => machines.enforceAllowlist(), noUndo: 'Their servers are stopped again.' });
     const { warnings, ...summary } = swapNodes(given, { clusterId: cluster.id, at: String(asideServedUntil(cluster)) });
     const changes = [USERS_RETURN, ...(traitsOf(cluster.engine).changeCapture ? [CAPTURE_IS_OFF] : [])];
+    const keeping = namesOf(keptAfterSwap(cluster)).join(', ');
     return {
       ...summary,
       nodesTouched: nodes,
-      dataAtRisk: `Clients lose everything that was written after ${asideServedUntil(cluster)}. It stays on ${namesOf(cluster.nodes).join(', ')} until this is accepted.`,
+      dataAtRisk: `Clients lose everything that was written after ${asideServedUntil(cluster)}. It stays on ${keeping} until this is accepted.`,
       warnings: [...warnings, ...changes,
         ...(refusesClear(cluster) && !refusesClear(aside.cluster) ? ['These nodes still accept plaintext connections. Afterwards, renew the certificates with --refuse-clear.'] : [])],
     };

@@ -4,6 +4,7 @@ import {
   hasManagedFailover,
   hasSeparateDisk,
   maxLagMsOf,
+  fullNodeCountOf,
   modeWithNodes,
   replaceAfterMsOf,
   scheduleOf,
@@ -78,7 +79,7 @@ const shapeOf = (cluster: ExistingCluster, note: Note): Fields => {
   const mode = modeWithNodes(cluster, 1) === modeWithNodes(cluster, 2) ? cluster.mode : undefined;
   const replication = offersSync ? cluster.replication : undefined;
   if (cluster.busyWith !== undefined) note(`${cluster.busyWith.kind} is running, so the document may describe a state in between. Export it again afterwards.`);
-  if (!hasShardPrimaries) return { mode, nodes: cluster.nodes.length, replication };
+  if (!hasShardPrimaries) return { mode, nodes: fullNodeCountOf(cluster), replication };
   const counts = shardPrimariesOf(cluster).map(({ shard }) => cluster.nodes.filter((node) => node.shard === shard).length - 1);
   const replicasPerShard = onlyOf(counts) ?? note('The shards have different numbers of replicas, so replicasPerShard is left out.');
   return { mode, shards: counts.length, replicasPerShard, replication };

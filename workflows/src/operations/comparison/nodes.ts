@@ -58,7 +58,9 @@ export const addedNodes: Aspect = function* (wanted, { cluster }) {
   });
   if ('nodes' in target) {
     const count = cluster.nodes.length + 1;
-    if (count <= target.nodes) yield adding(`nodes:${count}`, fieldOf(wanted, 'nodes'), `Add a node, which makes ${count}.`);
+    // The watcher adds the nodes whose servers are borrowed.
+    const isOwed = target.nodes <= (cluster.borrowing?.nodes ?? 0);
+    if (count <= target.nodes && !isOwed) yield adding(`nodes:${count}`, fieldOf(wanted, 'nodes'), `Add a node, which makes ${count}.`);
     return;
   }
   const shards = shardsOf(cluster);

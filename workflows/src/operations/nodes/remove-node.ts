@@ -71,11 +71,40 @@ const othersOf = (nodes: readonly ClusterNode[], node: ClusterNode): ClusterNode
  */
 const removeReplica = ({ cluster, node, plan, step, forwardStep }: RunbookGiven, lost: boolean): RunbookSummary => {
   const primary = servingPrimaryOf(cluster);
+  const replicasLeft = cluster.nodes.length - 2;
+
+  detachReplica({ cluster, node, step, forwardStep }, lost);
+
+  // Point of no return: without its slot the node could not follow again.
+  forwardStep('release-replica', {
+    title: `Remove the replication state for ${node.name} from ${primary.name}.`,
+    nodes: [primary],
+    deadline: '2m',
+    do: ({ engine }) => engine.releaseReplicas(primary.id, [node.id]),
+    // A repair does the same. Under a plan without this flag, the history may show a wait for a lost primary, and must still replay.
+    ...(plan?.steps.some(({ name, dispensable }) => name.startsWith('release-replica') && !dispensable) !== true && { skippable: 'by-watcher' as const }),
+  });
+  destroyNodes({ cluster, forwardStep }, [node]);
+  return {
+    nodesTouched: [node, primary],
+    destroys: [node],
+    dataAtRisk: `The copy on ${node.name}; the others keep theirs.`,
+    warnings: [
+      ...(replicasLeft === 0 ? ['One node is left: if it is lost, its data is lost too.'] : []),
+      ...(replicasLeft === 1 && cluster.replication === 'sync' ? ['One synchronous replica is left: while it is unreachable, commits wait.'] : []),
+    ],
+    undo: 'Add a node: it gets a new name and a fresh copy.',
+  };
+};
+
+type Leaving = Pick<RunbookGiven, 'cluster' | 'node' | 'step' | 'forwardStep'>;
+
+/** Takes a replica out of service and stops it. Every step can be undone. */
+export const detachReplica = ({ cluster, node, step, forwardStep }: Leaving, lost = false): void => {
+  const primary = servingPrimaryOf(cluster);
   const rest = othersOf(cluster.nodes, node);
   const replicas = replicasOf(cluster);
   const restIds = [primary, ...othersOf(replicas, node)].map(({ id }) => id);
-  const replicasLeft = rest.length - 1;
-
   step('preflight', {
     title: `Check that the other nodes can serve without ${node.name}.`,
     nodes: rest,
@@ -120,27 +149,6 @@ const removeReplica = ({ cluster, node, plan, step, forwardStep }: RunbookGiven,
       undo: { title: `Start ${node.name} again.`, do: async ({ engine, patched }) => (node.status === 'fenced' && patched('fenced-stays-stopped') ? undefined : engine.startNode(node.id)) },
     });
   }
-
-  // Point of no return: without its slot the node could not follow again.
-  forwardStep('release-replica', {
-    title: `Remove the replication state for ${node.name} from ${primary.name}.`,
-    nodes: [primary],
-    deadline: '2m',
-    do: ({ engine }) => engine.releaseReplicas(primary.id, [node.id]),
-    // A repair does the same. Under a plan without this flag, the history may show a wait for a lost primary, and must still replay.
-    ...(plan?.steps.some(({ name, dispensable }) => name.startsWith('release-replica') && !dispensable) !== true && { skippable: 'by-watcher' as const }),
-  });
-  destroyNodes({ cluster, forwardStep }, [node]);
-  return {
-    nodesTouched: [node, primary],
-    destroys: [node],
-    dataAtRisk: `The copy on ${node.name}; the others keep theirs.`,
-    warnings: [
-      ...(replicasLeft === 0 ? ['One node is left: if it is lost, its data is lost too.'] : []),
-      ...(replicasLeft === 1 && cluster.replication === 'sync' ? ['One synchronous replica is left: while it is unreachable, commits wait.'] : []),
-    ],
-    undo: 'Add a node: it gets a new name and a fresh copy.',
-  };
 };
 
 /** The remaining members must have a quorum. The minimum group size does not apply to removing a lost member, which adds no redundancy. */
@@ -165,10 +173,35 @@ const refuseMemberRemoval = ({ cluster, node }: Given, lost: boolean): Refusal |
  * and take writes all the time. Until `forget-member` it can join again with what it has.
  */
 const removeMember = (given: RunbookGiven): RunbookSummary => {
-  const { cluster, node, step, forwardStep } = given;
+  const { cluster, node, forwardStep } = given;
   const rest = cluster.nodes.filter((other) => other.id !== node.id);
   const restIds = rest.map(({ id }) => id);
 
+  detachMember(given);
+
+  // Point of no return: its data is given up.
+  forwardStep('forget-member', {
+    title: `Remove ${node.name} from the other members' peer lists.`,
+    nodes: rest,
+    deadline: '5m',
+    do: ({ group }) => group.rememberMembers(restIds, restIds),
+  });
+  destroyNodes(given, [node]);
+  return {
+    nodesTouched: [node, ...rest],
+    destroys: [node],
+    writePauseMs: traitsOf(cluster.engine).groupChangePauseMs ?? 0,
+    dataAtRisk: `The copy on ${node.name}; the others keep theirs.`,
+    warnings: [`Connections to ${node.name} are closed; clients reconnect through the endpoint.`, ...evenGroupWarnings(rest.length)],
+    undo: 'Add a node: it gets a new name and a fresh copy.',
+  };
+};
+
+/** As `detachReplica`, for a member of a group. */
+export const detachMember = (given: Leaving): void => {
+  const { cluster, node, step } = given;
+  const rest = othersOf(cluster.nodes, node);
+  const restIds = rest.map(({ id }) => id);
   step('preflight', {
     title: `Check that the others have a quorum without ${node.name}.`,
     nodes: rest,
@@ -187,23 +220,6 @@ const removeMember = (given: RunbookGiven): RunbookSummary => {
       do: ({ group }) => group.joinGroup(node.id, cluster.nodes.map(({ id }) => id), 'unless-group-is-down'),
     },
   });
-
-  // Point of no return: its data is given up.
-  forwardStep('forget-member', {
-    title: `Remove ${node.name} from the other members' peer lists.`,
-    nodes: rest,
-    deadline: '5m',
-    do: ({ group }) => group.rememberMembers(restIds, restIds),
-  });
-  destroyNodes(given, [node]);
-  return {
-    nodesTouched: [node, ...rest],
-    destroys: [node],
-    writePauseMs: traitsOf(cluster.engine).groupChangePauseMs ?? 0,
-    dataAtRisk: `The copy on ${node.name}; the others keep theirs.`,
-    warnings: [`Connections to ${node.name} are closed; clients reconnect through the endpoint.`, ...evenGroupWarnings(rest.length)],
-    undo: 'Add a node: it gets a new name and a fresh copy.',
-  };
 };
 
 /**
@@ -240,7 +256,7 @@ const removeLostMember = (given: RunbookGiven): RunbookSummary => {
   };
 };
 
-const leaveEndpoint = ({ cluster, node, step, forwardStep }: RunbookGiven): void => {
+const leaveEndpoint = ({ cluster, node, step, forwardStep }: Leaving): void => {
   moveEndpointAway({ cluster, step, forwardStep }, node);
   step('leave-endpoint', {
     title: `Stop routing new clients to ${node.name}.`,

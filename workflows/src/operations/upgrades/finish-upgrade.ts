@@ -4,6 +4,7 @@ import { namesOf } from '../../lib/plan-operation.js';
 import { destroyNodes, ONLY_READS } from '../shared/common-steps.js';
 import { isHolder, moveEndpointAway, withMove } from '../shared/endpoint-steps.js';
 import { onNodesAside } from '../backups/restore-in-place.js';
+import { returnWarnings } from '../shared/copies/borrowing.js';
 import { noUpgrade } from '../shared/copies/upgrade-switch.js';
 
 /** Keeps whichever version serves. It needs nothing of the other nodes, which may be lost. */
@@ -53,7 +54,7 @@ export const finishUpgrade = operation<Record<never, never>, { readonly isBacked
       dataAtRisk: mayDiffer
         ? `Writes that a failover has lost, if ${namesOf(nodes).join(', ')} received them.`
         : 'Only what an accepted check left out of the copy.',
-      warnings: input.isBackedUp === true ? [] : [`The data of version ${cluster.version} has no backup yet.`],
+      warnings: [...(input.isBackedUp === true ? [] : [`The data of version ${cluster.version} has no backup yet.`]), ...returnWarnings(cluster)],
       undo: 'None. Backups of both versions stay until they expire.',
     };
     return holder === undefined ? summary : withMove(cluster, holder, summary);

@@ -2,7 +2,8 @@ import { nextUpgradeStep, servingSideOf } from '@holdfast/domain';
 import { operation } from '../../lib/operation.js';
 import { conflict } from '../../lib/plan-operation.js';
 import { refuseWhileInspected } from '../clusters/stop-cluster.js';
-import { noUpgrade, refreshStandby, refuseUnlessFollowing, switchVersions } from '../shared/copies/upgrade-switch.js';
+import { noUpgrade, refreshStandby, refuseUnlessFollowing } from '../shared/copies/upgrade-switch.js';
+import { switchSets } from './upgrade-cluster.live.js';
 
 /** The switch of a live upgrade, in the other direction. The new nodes follow again, so upgrade-cluster needs no new copy. */
 export const rollBackUpgrade = operation({
@@ -26,6 +27,6 @@ export const rollBackUpgrade = operation({
   runbook: (given) => {
     const { name, version } = given.cluster;
     refreshStandby(given);
-    return { ...switchVersions(given, true), undo: `./holdfast clusters upgrade ${name} --version ${version}, which needs no new copy.` };
+    return { ...switchSets(given, true), undo: `./holdfast clusters upgrade ${name} --version ${version}, which needs no new copy.` };
   },
 });

@@ -1,14 +1,26 @@
 import { replicasOf, servingPrimaryOf, type CloudChoice, type ClusterNode, type UpgradePath } from '@holdfast/domain';
 import type { RunbookGiven, RunbookSummary, StepUndo } from '../../lib/operation.js';
 import { namesOf } from '../../lib/plan-operation.js';
-import { GOES_WITH_THE_MACHINE, makeNodes, newNodes, ONLY_READS } from '../shared/common-steps.js';
+import { GOES_WITH_THE_MACHINE, makeNodes, ONLY_READS } from '../shared/common-steps.js';
 import { joinReplicas } from '../clusters/deploy-cluster.js';
 import { certifyForEndpoint } from '../shared/endpoint-steps.js';
-import { adoptSettings, onNodesAside } from '../backups/restore-in-place.js';
+import { adoptSettings, nodesOfCopy, onNodesAside } from '../backups/restore-in-place.js';
+import {
+  borrowServers,
+  freeSurplus,
+  hideCopy,
+  keptAfterSwap,
+  lendersOf,
+  stopSurplus,
+  withLenders,
+  withoutLenders,
+  withSurplus,
+  type BorrowChoice,
+} from '../shared/copies/borrowing.js';
 import type { NamedSteps } from '../shared/copies/switch-to-copy.js';
 import { refreshStandby, switchVersions } from '../shared/copies/upgrade-switch.js';
 
-export interface LiveUpgradeInput extends CloudChoice {
+export interface LiveUpgradeInput extends CloudChoice, BorrowChoice {
   readonly version: string;
   readonly accept?: readonly string[];
   readonly oneWay?: true;
@@ -26,16 +38,16 @@ export const upgradeLive = ({ cluster, input, step, forwardStep }: Given, { noWa
     : `None: writes to version ${version} do not reach the old nodes. ${noWayBack ?? ''}`.trim();
   if (cluster.upgrade !== undefined) {
     refreshStandby({ cluster, step, forwardStep });
-    return { ...switchVersions({ cluster, step, forwardStep }, reverse), undo };
+    return { ...switchSets({ cluster, step, forwardStep }, reverse), undo };
   }
-  const models = [servingPrimaryOf(cluster), ...replicasOf(cluster)];
-  const places = models.map(({ id, role, plan, cloud }) => ({ role, plan, ...(cloud && { cloud: cloudOrder?.successors?.[id] ?? cloud }) }));
-  const nodes = newNodes({ ...cluster, version }, places, cluster.plan);
-  const given = { cluster: { ...cluster, aside: { nodes, mode, version } }, input, step, forwardStep };
+  const lenders = lendersOf(cluster, input);
+  const nodes = nodesOfCopy({ ...cluster, version }, lenders, cloudOrder);
+  const given = { cluster: { ...withoutLenders(cluster, lenders), aside: { nodes, mode, version } }, input, step, forwardStep };
   const keeping = { ...given, step: keepingCopy(step) };
-  buildCopy(keeping, keeping, nodes);
-  const summary = switchVersions(given, reverse);
-  return {
+  buildCopy(keeping, keeping, nodes, () => borrowServers({ cluster, step, forwardStep }, lenders));
+  const summary = switchSets(given, reverse);
+  const old = [servingPrimaryOf(cluster), ...replicasOf({ name, nodes: keptAfterSwap(given.cluster) })];
+  return withLenders(cluster, lenders, `./holdfast clusters upgrade ${name} --finish`, {
     ...summary,
     makes: nodes,
     setsAside: cluster.nodes,
@@ -45,10 +57,17 @@ export const upgradeLive = ({ cluster, input, step, forwardStep }: Given, { noWa
       ...caveats,
       ...summary.warnings,
       'While the copy is built, a lost primary cancels the upgrade, and a lost replica is not repaired.',
-      `The old nodes (${namesOf(models).join(', ')}) keep running${cluster.cloud ? ' and are billed' : ''}, and most operations are refused, ` +
+      `The old nodes (${namesOf(old).join(', ')}) keep running${cluster.cloud ? ' and are billed' : ''}, and most operations are refused, ` +
         `until ./holdfast clusters upgrade ${name} --finish.`,
     ],
-  };
+  });
+};
+
+/** Switches in either direction. On borrowed servers, the replaced set then makes room for the serving one. */
+export const switchSets = (given: Omit<Given, 'input'>, reverse: boolean): ReturnType<typeof switchVersions> => {
+  const summary = switchVersions(given, reverse);
+  freeSurplus(given, stopSurplus(given, 'follows'));
+  return withSurplus(given.cluster, 'follows', summary);
 };
 
 /** A copy may have taken days, and a switch can fail for one long transaction. */
@@ -65,7 +84,7 @@ const keepingCopy = (step: Given['step']): Given['step'] => {
 export type CopyStep = 'check' | 'begin' | 'check-new-nodes' | 'copy' | 'compare';
 
 /** @param given lists the steps that deploy the new nodes */
-export const buildCopy = ({ step }: NamedSteps<CopyStep>, given: Given, nodes: readonly ClusterNode[]): void => {
+export const buildCopy = ({ step }: NamedSteps<CopyStep>, given: Given, nodes: readonly ClusterNode[], afterCheck?: () => void): void => {
   const { cluster, input } = given;
   const { version, accept = [] } = input;
   const both = [...cluster.nodes, ...nodes];
@@ -75,13 +94,14 @@ export const buildCopy = ({ step }: NamedSteps<CopyStep>, given: Given, nodes: r
     do: ({ upgrade }) => upgrade.checkUpgrade(version, accept),
     noUndo: ONLY_READS,
   });
+  afterCheck?.();
   step('begin', {
     title: `Record the upgrade from ${cluster.version} to ${version}.`,
     deadline: '1m',
     do: ({ upgrade }) => upgrade.beginUpgrade(version),
     undo: { title: 'Record that the upgrade has ended.', do: ({ upgrade }) => upgrade.endUpgrade() },
   });
-  startEmpty(onNodesAside(given));
+  startEmpty(onNodesAside(given), input);
   // Without a floating address, clients may come through a node of either set.
   if (cluster.endpointOnNodes !== undefined && cluster.endpointOnNodes.address === undefined) certifyForEndpoint(given);
   step('check-new-nodes', {
@@ -104,14 +124,24 @@ export const buildCopy = ({ step }: NamedSteps<CopyStep>, given: Given, nodes: r
       },
     },
   });
+  if (input.borrowServers) {
+    given.step('restrict-access', {
+      title: 'Let clients reach the new nodes, which refuse their writes by now.',
+      nodes,
+      deadline: '5m',
+      do: ({ machines }) => machines.enforceAllowlist(),
+      noUndo: GOES_WITH_THE_MACHINE,
+    });
+  }
   step('compare', { title: 'Compare all data.', nodes: both, deadline: '168h', do: ({ upgrade }) => upgrade.compareForUpgrade(), noUndo: ONLY_READS });
 };
 
-const startEmpty = (aside: Omit<Given, 'input'>): void => {
+const startEmpty = (aside: Omit<Given, 'input'>, input: BorrowChoice): void => {
   const { cluster, step } = aside;
   const { nodes } = cluster;
   const primary = servingPrimaryOf(cluster);
   makeNodes(aside, nodes, { endpoint: false });
+  if (input.borrowServers) hideCopy(aside);
   step('start-primary', {
     title: `Start ${primary.name} as an empty primary. It gets no clients yet.`,
     nodes: [primary],

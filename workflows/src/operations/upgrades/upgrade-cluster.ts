@@ -23,6 +23,7 @@ import { ROLLING_INPUT } from '../shared/rolling/rolling-change.js';
 import { refuseWhileInspected } from '../clusters/stop-cluster.js';
 import { IN_PLACE_FIELDS, inPlaceWithBackups, refuseInPlace, upgradeInPlace } from './upgrade-cluster.in-place.js';
 import { upgradeLive } from './upgrade-cluster.live.js';
+import { BORROW_FIELD, borrowingAdvice, refuseBorrowing } from '../shared/copies/borrowing.js';
 import { refuseUnlessFollowing } from '../shared/copies/upgrade-switch.js';
 
 const FOR_NEW_NODES = { ...HOST_FIELDS, ...SIZE_FIELDS } as const;
@@ -33,6 +34,7 @@ const INPUT = {
   accept: { type: 'texts', option: '--accept <check>', description: 'The name of an amber check whose risk you accept.' },
   offline: { type: 'flag', description: 'Upgrade on the same machines, while the cluster is down.' },
   oneWay: { type: 'flag', description: 'Do not replicate back to the old nodes. You cannot roll back afterwards.' },
+  ...BORROW_FIELD,
   ...FOR_SAME_NODES,
   ...FOR_NEW_NODES,
 } as const;
@@ -63,7 +65,7 @@ export const upgradeCluster = operation<typeof INPUT, Input>({
     const common = refuseUnused(cluster, input, choice) ?? refuseWhileInspected(cluster);
     if (upgrade !== undefined) return common ?? refuseUnlessFollowing(cluster, upgrade);
     const unfit = common ?? refuseState(cluster) ?? parameterRefusal(specOf(cluster.engine), cluster, input.version);
-    return unfit ?? (choice.method === 'live' ? refuseLive(cluster, choice, offer) : refuseInPlace({ cluster, input }, choice.method));
+    return unfit ?? (choice.method === 'live' ? refuseLive(cluster, input, choice, offer) : refuseInPlace({ cluster, input }, choice.method));
   },
   runbook: (given) => {
     const choice = choose(given.cluster, given.input) as Choice;
@@ -96,9 +98,11 @@ export const choose = (cluster: ClusterShape, { version, offline }: Input): Choi
 
 const refuseUnused = ({ upgrade }: ClusterShape, input: Input, { method }: Choice): Refusal | undefined => {
   const isLive = method === 'live';
-  const field = Object.keys({ ...(isLive && FOR_SAME_NODES), ...((!isLive || upgrade !== undefined) && FOR_NEW_NODES) }).find((name) => name in input);
+  const field = Object.keys({ ...(isLive ? FOR_SAME_NODES : BORROW_FIELD), ...((!isLive || upgrade !== undefined) && FOR_NEW_NODES) }).find(
+    (name) => name in input,
+  );
   if (field === undefined) return undefined;
-  const why = field in FOR_NEW_NODES ? 'makes no machines' : 'is live, on new machines';
+  const why = field in FOR_SAME_NODES ? 'is live, on new machines' : 'makes no machines';
   const advice = isLive && input.checkOnly ? 'Try it on a copy with --rehearse, or add --offline to check an offline upgrade.' : 'Leave that out.';
   return invalid({ field, code: 'contradicting-options', detail: `This upgrade ${why}, so it cannot use ${field}. ${advice}` });
 };
@@ -109,7 +113,8 @@ const refuseState = (cluster: ClusterShape): Refusal | undefined => {
   return transferRefusal(specOf(engine), 'upgrade', cluster);
 };
 
-const refuseLive = ({ name, version, nodes, logins = {} }: ClusterShape, { methods }: UpgradePath, { machines }: Offer): Refusal | undefined => {
+const refuseLive = (cluster: ClusterShape, input: Input, { methods }: UpgradePath, { machines }: Offer): Refusal | undefined => {
+  const { name, version, nodes, logins = {} } = cluster;
   const odd = nodes.find((node) => node.status !== 'active' || (node.version ?? version) !== version);
   if (odd !== undefined) return conflict('node-not-active', `${odd.name} does not serve version ${version}. Repair the cluster, or remove the node.`);
   // The former password could not be retired in time.
@@ -119,6 +124,8 @@ const refuseLive = ({ name, version, nodes, logins = {} }: ClusterShape, { metho
       `A former password of ${name} is still valid. Wait until it expires, or run ./holdfast credentials retire ${name}`,
     );
   }
+  if (input.borrowServers) return refuseBorrowing(cluster, input);
   const missing = machines && supplyRefusal({ nodes: nodes.length, endpoint: false }, machines);
-  return missing && methods.includes('offline') ? { ...missing, detail: `${missing.detail} With --offline, it is upgraded on its own machines.` } : missing;
+  const offline = methods.includes('offline') ? ' With --offline, it is upgraded on its own machines.' : '';
+  return missing && { ...missing, detail: `${missing.detail} ${borrowingAdvice(cluster)}${offline}` };
 };

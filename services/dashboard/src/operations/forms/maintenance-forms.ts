@@ -1,5 +1,5 @@
 import type { FieldDesign, Form, Situation } from './form.js';
-import { CLOUD_SIZE, HOSTS, isOnCloud, SIZE, SWITCHOVER_LOSS } from './shared-fields.js';
+import { BORROW_SERVERS, CLOUD_SIZE, HOSTS, isOnCloud, SIZE, SWITCHOVER_LOSS } from './shared-fields.js';
 
 const ROLLING = {
   allowDowntime: { label: 'Accept downtime', hint: 'Needed where no other node can take over, as with a single node.' },
@@ -48,6 +48,7 @@ export const MAINTENANCE_FORMS: Readonly<Record<string, Form>> = {
       offline: OFFLINE,
       accept: { label: 'Accepted risks', hint: 'The names of amber checks, one per line.' },
       oneWay: { label: 'Do not replicate back', hint: 'You cannot roll back afterwards.', when: (now) => !keepsMachines(now) },
+      borrowServers: { ...BORROW_SERVERS, when: (now) => BORROW_SERVERS.when(now) && !keepsMachines(now) },
       withoutBackup: { label: 'Continue without a backup from the last hour', hint: 'There is then no way back.', when: keepsMachines },
       checkOnly: { label: 'Only check and measure', hint: 'No server stops.', when: keepsMachines },
       ...ROLLING,

@@ -43,6 +43,13 @@ export const CLOUD_SIZE = {
   disk: { ...ON_CLOUD, label: 'Disk size', fromCloud: 'disk', hint: 'For each new node, such as 200GB or 1TB. The plan shows the default.' },
 } satisfies Record<string, FieldDesign>;
 
+export const BORROW_SERVERS = {
+  label: 'Borrow the replicas’ servers',
+  hint: 'Needs no spare server. The plan says for how long the cluster has fewer nodes.',
+  when: (situation) => isOnHosts(situation) && !situation.mode.isSingleNode,
+  isMain: true,
+} satisfies FieldDesign;
+
 export const HOSTS = {
   hosts: { label: 'Hosts', hint: 'One per line, for the new nodes in order, the primary first.', fallback: 'chosen automatically', when: isOnHosts },
   hostLabels: { label: 'Required host labels', hint: 'One name=value per line.', example: 'disk=nvme', when: isOnHosts },

@@ -2,7 +2,7 @@ import { randomUUID } from 'node:crypto';
 import { ClusterLedger, deterministicUuid } from '@holdfast/activities';
 import {
   acceptanceFacts, ADDITION, byTopology, HOUR_MS, SHOWN_LOGINS, CLUSTER_FOLD, clusterStream, decideOperation, decideSettings, failoverTrigger,
-  DISK_FAILOVER_INTERVAL_MS, maintenanceOf,
+  DISK_FAILOVER_INTERVAL_MS, isNodeOwed, maintenanceOf,
   healthWithoutAdvice, healthStream, loginsToRetire, lostEndpoint, neededFailover, neededRepair, neededReplacement, needsCertificates,
   holderOf, neededPeerReplacement, needsEndpointMoved, needsEndpointTidied, operationIdOf, primaryOf,
   topologyOf, VersionConflict, type Clock, type ClusterEvent, type EventStore, type ExistingCluster, type FailoverTrigger,
@@ -23,6 +23,7 @@ import type { DirectRuns } from '../operations/direct-runs.js';
 import { DiskGrowth, type GrowthParts } from './disk-growth.js';
 import { readOperation } from '../../shared/dispatch-table.js';
 import { isFailoverRequested, makeWay } from './making-way.js';
+import { NodeReturn, RETURN_REASON } from './node-return.js';
 import { Remedy } from './remedy.js';
 import { offerForRemedy } from './replacement-hosts.js';
 import type { OperationStarter } from '../operations/workflow-run.js';
@@ -57,6 +58,7 @@ export class Remedies {
   readonly addresses: AddressChanges;
   private latest: { readonly operationId: string; readonly remedy: Remedy } | undefined;
   private readonly growth: DiskGrowth;
+  private readonly returning: NodeReturn;
   private answeredAt = -Infinity;
   /** While a failover waits for the lock. */
   private waiting: { readonly primaryId: string; readonly operationId: string } | undefined;
@@ -68,6 +70,7 @@ export class Remedies {
   constructor(private readonly parts: RemedyParts) {
     this.addresses = new AddressChanges(parts.logger);
     this.growth = new DiskGrowth(parts, ACTOR, (clusterId, request, why, id) => this.accept(clusterId, request, { engineVersions: [] }, why, undefined, id));
+    this.returning = new NodeReturn(parts, (clusterId, request, offer) => this.accept(clusterId, request, offer, RETURN_REASON));
     this.all = [
       // First, since such a machine only seems lost.
       new Remedy(repairCluster.name, (cluster) => this.addresses.neededRepair(cluster), { min: 15_000, max: HOUR_MS }),
@@ -113,6 +116,7 @@ export class Remedies {
     const isCalm = dueKind === undefined && !isUrgent;
     // Not awaited, since it asks the cloud for prices. A resize needs Temporal.
     if (isCalm && !this.parts.direct.isTemporalAway) this.aside(this.growth.beginIfDue(followed, readings, now));
+    if (isCalm && !this.parts.direct.isTemporalAway) this.aside(this.returning.beginIfDue(followed, readings, now));
     if (isCalm) return this.keepRunning(followed);
     // Read the state again: an open transaction in the event store can delay the subscription, and a stale state would repeat a completed failover.
     const cluster = (await this.parts.store.readState(clusterStream(clusterId), CLUSTER_FOLD))?.state;
@@ -248,7 +252,7 @@ export class Remedies {
     const { store } = this.parts;
     const since = Math.max((await store.now()).getTime() - 24 * HOUR_MS, new Date(settingsChanged?.replaceAfterMs?.at ?? 0).getTime());
     const accepted = await Promise.all(Object.values(operations).filter(({ kind }) => kind === ADDITION).map(async ({ id }) => (await store.readOperationBounds(id))[0]));
-    return accepted.filter((fact) => fact?.meta.actor === ACTOR && Date.parse(fact.at) > since).length;
+    return accepted.filter((fact) => fact?.meta.actor === ACTOR && fact.meta.reason !== RETURN_REASON && Date.parse(fact.at) > since).length;
   }
 
   /** Switches a remedy off that was needed too often. Shards choose their primaries themselves, as often as they must. */
@@ -274,6 +278,7 @@ export class Remedies {
   private async accept(clusterId: string, { kind, input }: OperationRequest, offer: Offer, reason: string, trigger?: FailoverTrigger, id?: string):
     Promise<string | undefined> {
     const accepted = await this.append(clusterId, (cluster) => {
+      if (reason === RETURN_REASON && !isNodeOwed(cluster)) return undefined;
       // The watcher supplies the confirmation that a user would type.
       const request = { kind, input: operationNamed(kind).confirm ? { ...input, confirm: cluster.name } : input };
       const context = { clusterId, generation: cluster.generation, offer };
