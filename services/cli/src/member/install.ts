@@ -11,7 +11,7 @@ import type { Program } from '../stack/upgrade.js';
 import { checkServer, UNIT_FOLDER } from './check.js';
 import { memberEnvironment } from './environment.js';
 import { GATEWAY_FILE, GATEWAY_IDENTITY, gatewaySettings } from './gateway-settings.js';
-import { ETCD_FILE, etcdFirstStart, etcdSettings, PATRONI_FILE, patroniSettings } from './store-settings.js';
+import { ETCD_FILE, etcdFirstStart, etcdSettings, FALLBACK_FILE, FALLBACK_SETTINGS, PATRONI_FILE, patroniSettings } from './store-settings.js';
 import { SERVER_NAME, TEMPORAL_DYNAMIC_FILE, TEMPORAL_DYNAMIC_SETTINGS, TEMPORAL_FILE, temporalSettings, UI_FILE, uiSettings } from './temporal-settings.js';
 import { mainCommand, PYTHON, UI_UNITS, unitsOf } from './units.js';
 
@@ -84,6 +84,7 @@ const writeSettings = (configuration: MemberConfiguration, gid: number): void =>
   const files = {
     [ETCD_FILE]: { ...etcdSettings(configuration), ...etcdFirstStart(configuration) },
     [PATRONI_FILE]: patroniSettings(configuration, statSync(configuration.watchdog, { throwIfNoEntry: false })?.isFIFO() === true),
+    [FALLBACK_FILE]: FALLBACK_SETTINGS,
     [TEMPORAL_FILE]: temporalSettings(configuration),
     [TEMPORAL_DYNAMIC_FILE]: TEMPORAL_DYNAMIC_SETTINGS,
     [UI_FILE]: uiSettings(configuration),

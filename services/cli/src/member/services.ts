@@ -14,7 +14,7 @@ import { runsTemporal } from './temporal-settings.js';
 const RETRY_MS = 2_000;
 /** The supervisor may begin with a backup, which would slow the start down. */
 const HEAD_START_MS = 20_000;
-/** They trade a little speed for memory, which a database may need. */
+/** They save memory, which a database may need. Others, such as --optimize-for-size, delay the start after a move by half. */
 const FRUGAL = { NODE_OPTIONS: '--max-semi-space-size=4', MALLOC_ARENA_MAX: '2' };
 
 /** Runs the active member's parts until SIGTERM. None waits for another: the worker fails a cluster over without Temporal. */

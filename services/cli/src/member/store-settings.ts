@@ -3,6 +3,10 @@ import { etcdPeerUrlOf, hostAndPort, MEMBER, MEMBER_PORTS, MEMBER_PROGRAMS, memb
 
 export const ETCD_FILE = `${MEMBER.settings}/etcd.yaml`;
 export const PATRONI_FILE = `${MEMBER.settings}/patroni.yaml`;
+export const FALLBACK_FILE = `${MEMBER.settings}/postgresql.conf`;
+
+/** Applies where Patroni sets nothing. Despite strict mode, Patroni 4.1.5 names no standby for a new leader that has none, such as after its restart. */
+export const FALLBACK_SETTINGS = "synchronous_standby_names = 'ANY 1 (*)'\n";
 
 /** The least that Patroni accepts. The watchdog resets a frozen leader after half of it. */
 export const LEADER_TTL_SECONDS = 20;
@@ -65,6 +69,7 @@ const PARAMETERS = {
   // Huge pages are reserved for the server's database.
   huge_pages: 'off',
   jit: 'off',
+  timezone: 'UTC',
   io_method: 'sync',
   wal_compression: 'lz4',
   // A clean shutdown waits this long for a lost standby.
@@ -108,6 +113,7 @@ export const patroniSettings = (configuration: MemberConfiguration, isPipe: bool
       bin_dir: `${MEMBER_PROGRAMS}/bin`,
       pgpass: `${MEMBER.state}/pgpass`,
       authentication: { superuser: login, replication: login },
+      custom_conf: FALLBACK_FILE,
       parameters: PARAMETERS,
       pg_hba: [
         `host all,replication ${STORE_USER} 127.0.0.1/32 scram-sha-256`,

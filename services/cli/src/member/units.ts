@@ -39,7 +39,12 @@ const watchdogLines = (watchdog: string): readonly string[] => {
   ];
 };
 
-export const mainCommand = ({ node, repository }: Program): readonly string[] => [node, '--disable-warning=ExperimentalWarning', join(repository, MEMBER_MAIN)];
+export const mainCommand = ({ node, repository }: Program): readonly string[] => [
+  node,
+  '--disable-warning=ExperimentalWarning',
+  '--max-semi-space-size=1',
+  join(repository, MEMBER_MAIN),
+];
 
 /** The text of each unit, by its name. At shutdown they stop in reverse order, so a leader hands over while its etcd still runs. */
 export const unitsOf = (program: Program, watchdog: string): Readonly<Record<string, string>> => ({
