@@ -25,12 +25,15 @@ const (
 	responseBytesMax = 32 << 20
 	// With doubling delays, a restart of the API may take about half a minute.
 	attemptsMax = 8
+	// One more doubles that, for another member of the control plane to take over.
+	attemptsInMoveMax = 9
 	// Reason is recorded in the events of every change.
 	Reason = "Applied with OpenTofu or Terraform."
 )
 
 // Settings say which API a client calls, and as whom.
 type Settings struct {
+	// URL is one address, or several of one installation with commas between them.
 	URL, Token, Project string
 	// Authorities holds PEM certificates that are trusted besides those of the system.
 	Authorities []byte
@@ -126,7 +129,7 @@ func (c *Client) repeat(ctx context.Context, request Request, key string, result
 		if key != "" && mayHaveWorked(err) {
 			isInDoubt, attemptCtx, pauseCtx = true, patient, patient
 		}
-		if isTransient(err) && attempt < attemptsMax && pause(pauseCtx, c.delay<<(attempt-1)) == nil {
+		if isTransient(err) && attempt < c.attemptsAfter(err) && pause(pauseCtx, c.delay<<(attempt-1)) == nil {
 			continue
 		}
 		if isInDoubt {
@@ -147,7 +150,11 @@ func outlasting(ctx context.Context, grace time.Duration) (context.Context, func
 }
 
 func (c *Client) attempt(ctx context.Context, request Request, key string, result any) error {
-	sent, err := c.build(ctx, request, key)
+	address, err := c.address(ctx)
+	if err != nil {
+		return &unanswered{c.settings.URL, err}
+	}
+	sent, err := c.build(ctx, address, request, key)
 	if err != nil {
 		return err
 	}
@@ -174,7 +181,7 @@ func (c *Client) attempt(ctx context.Context, request Request, key string, resul
 	return nil
 }
 
-func (c *Client) build(ctx context.Context, request Request, key string) (*http.Request, error) {
+func (c *Client) build(ctx context.Context, address string, request Request, key string) (*http.Request, error) {
 	var body []byte
 	if request.Body != nil {
 		var err error
@@ -182,7 +189,7 @@ func (c *Client) build(ctx context.Context, request Request, key string) (*http.
 			return nil, err
 		}
 	}
-	sent, err := http.NewRequestWithContext(ctx, request.Method, c.settings.URL+request.Path, bytes.NewReader(body))
+	sent, err := http.NewRequestWithContext(ctx, request.Method, address+request.Path, bytes.NewReader(body))
 	if err != nil {
 		return nil, err
 	}
@@ -219,7 +226,7 @@ func mayHaveWorked(err error) bool {
 		return isFromProxy || problem.Code == "event-store-unavailable" || problem.Code == "request-in-progress"
 	}
 	network, ok := errors.AsType[*net.OpError](err)
-	return !(ok && network.Op == "dial") && !isUntrusted(err)
+	return !(ok && network.Op == "dial") && !isUntrusted(err) && !errors.Is(err, errNoAddress)
 }
 
 func isUntrusted(err error) bool {

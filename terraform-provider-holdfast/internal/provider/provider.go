@@ -70,10 +70,13 @@ func (h *holdfast) Configure(ctx context.Context, req provider.ConfigureRequest,
 		resp.Diagnostics.AddAttributeError(path.Root(name), "Invalid "+name, detail)
 	}
 	settings := api.Settings{URL: setting(config.URL, "HOLDFAST_API_URL"), Project: setting(config.Project, "HOLDFAST_PROJECT")}
-	address, err := url.Parse(settings.URL)
-	if err != nil || address.Host == "" || address.User != nil || address.Scheme != "http" && address.Scheme != "https" {
-		invalid("url", "Set url or HOLDFAST_API_URL to the API's address, without a login, such as http://127.0.0.1:7400.")
+	for _, text := range api.Addresses(settings.URL) {
+		address, err := url.Parse(text)
+		if err != nil || address.Host == "" || address.User != nil || address.Scheme != "http" && address.Scheme != "https" {
+			invalid("url", "Set url or HOLDFAST_API_URL to the API's address, without a login, such as http://127.0.0.1:7400.")
+		}
 	}
+	var err error
 	if h.timeout, err = time.ParseDuration(cmp.Or(config.Timeout.ValueString(), "1h")); err != nil || h.timeout <= 0 {
 		invalid("timeout", "Expected a duration above zero, such as 90s, 30m or 2h.")
 	}
