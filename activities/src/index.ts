@@ -1,4 +1,4 @@
-import type { CertificateIssuer } from '@holdfast/domain';
+import type { CertificateIssuer, ControlPlaneMembers } from '@holdfast/domain';
 import type {
   BackupActivities, BackupInspectionActivities, ClusterActivities, EndpointActivities, EngineActivities, GroupActivities, JournalActivities, MachineActivities,
   ChainJournalActivities, ConversionActivities, MigrationActivities, PeersActivities, PoolActivities, RehearsalActivities, ShardActivities, UpgradeActivities,
@@ -22,6 +22,7 @@ import { ClusterActivitiesOnLedger, JournalActivitiesOnStore, type SignatureChec
 import type { BackupPorts } from './lib/backups/backup-access.js';
 import { Certifier } from './lib/security/certifier.js';
 import { updatingAddressesOnFailure } from './lib/machines/changed-addresses.js';
+import { sparingMembers } from './lib/machines/shared-servers.js';
 import { ClusterAccess } from './lib/cluster/cluster-access.js';
 import { DataBuckets } from './lib/peers/data-buckets.js';
 import { ClusterLedger } from './lib/cluster/cluster-ledger.js';
@@ -71,6 +72,8 @@ export interface ActivityPorts extends BackupPorts, UpdatePorts, Pick<MigrationP
   readonly certificates: CertificateIssuer;
   readonly signatures: SignatureCheck;
   readonly watches: WatchRecord;
+  /** Absent unless Holdfast runs on three servers. */
+  readonly controlPlane?: ControlPlaneMembers | undefined;
 }
 
 /** The activities as the worker registers them: plain functions by name. */
@@ -130,7 +133,7 @@ export const createActivities = (ports: ActivityPorts): AllActivities => {
     ...methodsOf<Pick<EngineActivities, keyof NodeResyncActivities>>(new NodeResyncActivities(clusters)),
     ...methodsOf<Pick<EngineActivities, keyof SwitchoverActivities>>(new SwitchoverActivities(clusters)),
   });
-  const all: AllActivities = yieldingToFailovers(clusters, plain);
+  const all: AllActivities = yieldingToFailovers(clusters, sparingMembers(ports.controlPlane, ledger, plain));
   return all;
 };
 

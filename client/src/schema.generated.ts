@@ -2073,6 +2073,23 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/v1/control-plane": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Shows the servers that run Holdfast, and whether the loss of any one server would be survived. */
+        get: operations["controlplane.show"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/v1/costs": {
         parameters: {
             query?: never;
@@ -5466,6 +5483,34 @@ export interface components {
         };
         /** @enum {string} */
         Consent: "downtime" | "data-loss" | "lockout" | "preview";
+        ControlPlane: {
+            /** @description Empty unless Holdfast was spread over three servers. */
+            members: {
+                address: string;
+                /** @description Holdfast’s services run here. */
+                isLeader: boolean;
+                name: string;
+                /** @description Absent if the member is healthy. */
+                problem?: string;
+                /** @description Where clients reach the API through this member. */
+                url: string;
+            }[];
+            risks: {
+                advice: string;
+                detail: string;
+                /** @description The cluster’s project. */
+                project?: string;
+                /**
+                 * @description outage: some loss would not be survived. caveat: it would, but slowly or on a condition.
+                 * @enum {string}
+                 */
+                severity: "outage" | "caveat";
+                /** @description The name of a cluster, or `control plane`. */
+                subject: string;
+            }[];
+            /** @description Holdfast and all clusters would recover from the loss of one server. Absent without members. */
+            survivesAnyLoss?: boolean;
+        };
         /** @description Only on a cloud. */
         Cost: {
             /** @description ISO 4217. */
@@ -9906,6 +9951,8 @@ export interface components {
              * @enum {string}
              */
             role?: "viewer" | "operator" | "admin" | "owner";
+            /** @description From GET, if Holdfast runs on three servers: the address of each. */
+            urls?: string[];
         };
         SessionList: {
             items: components["schemas"]["ListedSession"][];
@@ -15477,6 +15524,35 @@ export interface operations {
                 };
                 content: {
                     "application/json": components["schemas"]["ComparisonList"];
+                };
+            };
+            /** @description A problem. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    "controlplane.show": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Shows the servers that run Holdfast, and whether the loss of any one server would be survived. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["ControlPlane"];
                 };
             };
             /** @description A problem. */

@@ -1,6 +1,7 @@
 import type { AlertSettingsEvent } from './alert/alert-settings.js';
 import type { AlertEvent } from './alert/alerts.state.js';
 import type { ControlPlaneBackedUp } from './alert/control-plane-alert.js';
+import type { ControlPlaneMoveStarted } from './control-plane/members.js';
 import type { ProposalEvent } from './approval/proposals.js';
 import type { BackupEvent } from './backup/backups.state.js';
 import type { DefaultRepositoryEvent } from './backup/default-repository.js';
@@ -20,6 +21,7 @@ import type { ControlPlaneRecovered } from './ports/provider.js';
 import { SCHEDULE_FACT_TYPES } from './schedule/schedule.state.js';
 
 type FactType =
+  | ControlPlaneMoveStarted['type']
   | CostEvent['type'] | SqlAccessEvent['type'] | TerminalEvent['type'] | AlertEvent['type'] | AlertSettingsEvent['type'] | AuditEvent['type']
   | ProposalEvent['type'] | BackupEvent['type'] | ClusterEvent['type'] | CredentialsRevealed['type'] | OperationEvent['type'] | HostEvent['type']
   | HealthEvent['type'] | MachineEvent['type'] | TokenEvent['type'] | ControlPlaneRecovered['type'] | DnsNameReserved['type'] | ControlPlaneBackedUp['type'];
@@ -66,7 +68,7 @@ const TYPES: Readonly<Record<FactType | CloudAccountEvent['type'] | DnsEvent['ty
   ...{ TokenCreated: true, TokenRevoked: true },
   ...{ ProjectCreated: true, MemberInvited: true, InvitationAccepted: true, ServiceAccountCreated: true, MemberRoleChanged: true, MemberRemoved: true },
   ...{ SignInLinkCreated: true, SessionStarted: true, SessionSwitched: true, SessionEnded: true },
-  ...{ ControlPlaneRecovered: true, ControlPlaneBackedUp: true, FailoverRequested: true },
+  ...{ ControlPlaneRecovered: true, ControlPlaneBackedUp: true, ControlPlaneMoveStarted: true, FailoverRequested: true },
   ...SCHEDULE_FACT_TYPES,
 };
 

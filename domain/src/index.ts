@@ -22,6 +22,8 @@ export * from './cluster/borrowing.js';
 export * from './cluster/preview.rules.js';
 export * from './catalogue/client-spec.js';
 export * from './catalogue/member-checks.js';
+export * from './control-plane/members.js';
+export * from './control-plane/single-loss.js';
 export * from './catalogue/parameters/parameter-spec.js';
 export * from './catalogue/parameters/change.js';
 export * from './catalogue/providers.js';

@@ -1,3 +1,4 @@
 export * from './configuration.js';
+export * from './control-plane.js';
 export * from './layout.js';
 export * from './status.js';

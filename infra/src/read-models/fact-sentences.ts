@@ -1,5 +1,5 @@
 // What each fact means, as a sentence for the audit. Sentences are made when they are read, so their wording can change freely.
-import { showMoney, type ControlPlaneBackedUp, type CostEvent } from '@holdfast/domain';
+import { showMoney, type ControlPlaneBackedUp, type ControlPlaneMoveStarted, type CostEvent } from '@holdfast/domain';
 import type {
   AlertEvent, AlertSettingsEvent, AuditEvent, BackupEvent, ClusterEvent, ControlPlaneRecovered, CredentialsRevealed, DomainEvent, HealthEvent, HostEvent, MachineEvent, OperationEvent, ProjectEvent,
   CloudAccountEvent, DefaultRepositoryEvent, DnsEvent, DnsNameReserved, ProposalEvent, SessionEvent, SqlAccessEvent, TerminalEvent, TokenEvent,
@@ -8,7 +8,7 @@ import { OF_HOLDINGS } from './holdings-sentences.js';
 import { OF_SCHEDULES } from './schedule-sentences.js';
 
 type Known =
-  | ControlPlaneBackedUp
+  | ControlPlaneBackedUp | ControlPlaneMoveStarted
   | CostEvent
   | CloudAccountEvent
   | AlertEvent | AlertSettingsEvent | BackupEvent | ClusterEvent | ControlPlaneRecovered | CredentialsRevealed | HealthEvent | HostEvent | MachineEvent | OperationEvent
@@ -220,6 +220,7 @@ const OF_INSTALLATION: Sentences = {
   MachineReleased: ({ machineId }) => `The unknown machine ${machineId} was released for removal`,
   TokenCreated: ({ name, permissions }) => `Token ${name} was created with ${permissions === undefined ? 'no list of permissions' : `the permissions ${list(permissions)}`}`,
   TokenRevoked: ({ name }) => `Token ${name} was revoked`,
+  ControlPlaneMoveStarted: ({ from, to }) => `Holdfast began to move from ${from}, whose server a cluster needs, to ${to}`,
   ControlPlaneBackedUp: () => 'The control plane was backed up',
   ControlPlaneRecovered: ({ backupAt, differences }) => `The control plane was recovered from its backup of ${backupAt}, with ${count(differences.length, 'difference')}; later events were lost`,
   AuditVerificationFailed: ({ kinds }) => `Verification found that the audit log differs from what was sealed (${list(kinds)})`,

@@ -1,6 +1,6 @@
 import type {
   BackupReadings, BackupRepositories, CloudAccounts, CloudCatalogue, ClusterReadings, EventStore, FactMetadata, HostCheck, MigrationReadings, Position,
-  RegisteredHost, Secrets, UpdateReport,
+  ControlPlaneMembers, RegisteredHost, Secrets, UpdateReport,
 } from '@holdfast/domain';
 import type { ApiTokens, DeviceLogins, Members, RecordedResponses, Sessions } from '@holdfast/infra/access';
 import type { Checkpoint } from '@holdfast/infra/audit';
@@ -77,6 +77,8 @@ export interface ApiDependencies {
   /** The same, with what the routes of accounts need to change them. */
   readonly cloudAccounts: Clouds & { readonly inventory: CloudInventory };
   readonly hosts: HostGateway;
+  /** Absent unless Holdfast runs on three servers. */
+  readonly controlPlane?: ControlPlaneMembers | undefined;
   readonly hostAddresses?: HostAddresses;
   /** The only networks from which a cluster may get an address. Empty or absent: no such limit. */
   readonly addressNetworks?: readonly string[];

@@ -30,6 +30,7 @@ import { CONDITIONAL_ROUTES, IF_MATCH_PARAMETER } from './clusters/precondition.
 import { ComparisonsModule } from './comparisons/comparisons.module.js';
 import { EventFeed } from './facts/event-stream.js';
 import { FactsModule } from './facts/facts.module.js';
+import { ControlPlaneModule } from './system/control-plane.module.js';
 import { HostsModule } from './hosts/hosts.module.js';
 import { serveDashboard } from './http/dashboard.js';
 import { CORRELATION_HEADER, correlationIdOf, ValidationPipe, type OwnCheck } from './http/requests.js';
@@ -217,6 +218,7 @@ class ApiModule {
         ScheduleModule,
         ComparisonsModule,
         CloudAccountsModule,
+        ControlPlaneModule,
         ...[ClustersModule, OperationsModule, BackupsModule, MigrationsModule, HostsModule, MachinesModule, CatalogueModule, FactsModule, TokensModule, CodecModule, SystemModule],
       ],
       controllers: [...more],

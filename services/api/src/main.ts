@@ -8,6 +8,7 @@ import { ApiTokens, DeviceLogins, Members, RecordedResponses, Sessions } from '@
 import { openCloudAccounts } from '@holdfast/infra/cloud-accounts';
 import { readConfiguration, refuseWhileRecovering, type Configuration } from '@holdfast/infra/configuration';
 import { EventStoreHostRegistry } from '@holdfast/infra/hosts';
+import { openControlPlane, readMember } from '@holdfast/infra/member';
 import { checkTables, DatabaseTooNew } from '@holdfast/infra/migrations';
 import { stopOnSignals } from '@holdfast/infra/monitoring';
 import { ProjectChannels } from '@holdfast/infra/notifiers';
@@ -39,7 +40,9 @@ const configuration = readConfiguration(process.env, repository);
 refuseWhileRecovering(configuration.home);
 const stopping = stopOnSignals(configuration.shutdownGraceMs, logger);
 
-const storage = openStorage(configuration, { maxConnections: DATABASE_CONNECTIONS, queryTimeoutMs: DATABASE_TIMEOUT_MS });
+// A repeated request is answered from what its first attempt wrote. On a user's own server, reads must work while its standby is away.
+const readsReplicated = readMember(process.env) !== undefined;
+const storage = openStorage(configuration, { maxConnections: DATABASE_CONNECTIONS, queryTimeoutMs: DATABASE_TIMEOUT_MS, readsReplicated });
 const { store, pool } = storage;
 void storage.whenWrong().then(({ message }) => {
   logger.fatal(message);
@@ -49,7 +52,8 @@ const temporal = connectTemporal({ ...configuration.temporal, dataConverter: cre
 const secrets = new PostgresSecrets(pool, loadOrCreateKeyFile(configuration.keys.secrets));
 const dockerMachines = new DockerProvider({ recipes: PACKAGE_RECIPES, makerSources: configuration.makerSources, installation: configuration.installation });
 const packages = { recipes: PACKAGE_RECIPES, makerSources: configuration.makerSources };
-const sshHosts = new SshProvider({ ...packages, registry: new EventStoreHostRegistry(store, secrets, { actor: 'system:api', correlationId: 'ssh' }) });
+const registry = new EventStoreHostRegistry(store, secrets, { actor: 'system:api', correlationId: 'ssh' });
+const sshHosts = new SshProvider({ ...packages, registry });
 const clouds = openCloudAccounts(storage, secrets, configuration);
 const cloudVersions = async (software: string): Promise<string[]> => cloudSoftwareVersions(software, packages, configuration.clouds.debianRelease);
 const dependencies = dependenciesOf(configuration, temporal);
@@ -92,7 +96,8 @@ function dependenciesOf({ keys, tools, home, backupsDirectory, temporal: { ui } 
     oidc: configuration.oidc,
     addressNetworks: configuration.addressNetworks,
     dnsSuffixes: configuration.dns?.suffixes,
-    hostAddresses: new SshHostAddresses(new EventStoreHostRegistry(store, secrets, { actor: 'system:api', correlationId: 'ssh' })),
+    hostAddresses: new SshHostAddresses(registry),
+    controlPlane: openControlPlane(process.env, store, registry),
     clouds,
     cloudAccounts: { ...clouds, inventory: new CloudInventory(store, secrets) },
     versionSources: {

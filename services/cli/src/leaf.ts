@@ -9,6 +9,8 @@ export interface Leaf<Options> {
   /** Name and arguments, as commander reads them: `show <cluster>`. */
   readonly usage: string;
   readonly summary: string;
+  /** One of LOCAL_COMMANDS that takes `--context` all the same. */
+  readonly isAlsoRemote?: true;
   /** Whole command lines; the help begins with them. */
   readonly examples: readonly string[];
   /** Options besides the common ones. */
@@ -43,7 +45,9 @@ export const addLeaf = <Options>(parent: Command, running: Running, leaf: Leaf<O
     const options = { ...own, ...running.leading, ...Object.fromEntries(typed), ...(running.project !== undefined && { project: running.project }) };
     running.context = options.context;
     const isLocal = LOCAL_COMMANDS.includes(parent.parent === null ? command.name() : parent.name());
-    if (isLocal && options.context !== undefined) throw malformed('This command acts on this computer only: leave out --context, or run it on the server.');
+    if (isLocal && options.context !== undefined && leaf.isAlsoRemote !== true) {
+      throw malformed('This command acts on this computer only: leave out --context, or run it on the server.');
+    }
     const given = command.processedArgs.flat().filter((value) => value !== undefined).map(String);
     running.exitCode = (await leaf.run(new CliContext(running.streams, { ...options, isLocal }), given, options)) ?? EXIT.ok;
   });

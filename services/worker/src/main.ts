@@ -14,6 +14,7 @@ import { BackgroundProcess } from './main/background-process.js';
 import { DirectRuns } from './main/operations/direct-runs.js';
 import { Dispatching } from './main/operations/dispatching.js';
 import { DnsKeeper } from './main/dns-keeper.js';
+import { MemberWatch } from './main/member-watch.js';
 import { keepConnectionsOpen } from './main/open-connections.js';
 import { OperationStarter } from './main/operations/workflow-run.js';
 import { repeat } from './shared/repeat.js';
@@ -54,7 +55,11 @@ const buildId = configuration.temporal.versioning ? buildIdOf(repository) : unde
 const versions = new WorkerVersions({ pool, client, buildId, logger, isWorking: () => temporalProblem === undefined && !direct.isTemporalAway });
 const dispatching = new Dispatching({ store, pool, client, providers, versions, logger });
 const operations = new OperationStarter(client);
-const direct = new DirectRuns({ store, activities, operations, logger });
+const { controlPlane, clock } = ports;
+// A member starts Temporal together with its worker, and a primary may have been lost with the former leader.
+const isStarting = (): boolean => controlPlane !== undefined && temporalProblem !== undefined;
+const direct = new DirectRuns({ store, activities, operations, logger, isStarting });
+const readings = new NodeReadings(pool);
 const { engines } = ports.drivers;
 const background = new BackgroundProcess(new URL('background-main.js', import.meta.url), logger);
 const watcher = new Watcher({
@@ -65,10 +70,10 @@ const watcher = new Watcher({
   secrets,
   operations,
   direct,
-  readings: new NodeReadings(pool),
+  readings,
   engines,
   providers: ports.drivers.providers,
-  clock: ports.clock,
+  clock,
   logger,
   workerHost,
   onWatched: (clusterId, cluster) => background.setWatched(clusterId, cluster),
@@ -111,6 +116,7 @@ await Promise.all([
   new DnsKeeper({ ...observing, names: dnsNames, store }).run(stopping),
   keepConnectionsOpen(observing, stopping),
   background.run(stopping),
+  controlPlane && new MemberWatch({ ...observing, controlPlane, store, readings, clock }).run(stopping),
 ]);
 logger.info('The worker is stopping.');
 await close();

@@ -11,6 +11,7 @@ import { ProgramDnsHook } from '@holdfast/infra/dns';
 import { HaproxyEndpoint } from '@holdfast/infra/endpoints/haproxy';
 import { PgbouncerPool } from '@holdfast/infra/endpoints/pgbouncer';
 import { EventStoreHostRegistry } from '@holdfast/infra/hosts';
+import { openControlPlane } from '@holdfast/infra/member';
 import { sourceRule } from '@holdfast/infra/networks';
 import { inEpoch } from '@holdfast/infra/providers';
 import { CloudProvider, REAL_TIME } from '@holdfast/infra/providers/cloud';
@@ -64,7 +65,8 @@ export const wire = (configuration: Configuration, logger?: Pick<Logger, 'warn'>
   const dataConverter = createDataConverter(keys.codec, temporal.encrypt);
   const workerHost = workerHostOf(configuration);
   const packages = { recipes: PACKAGE_RECIPES, makerSources: configuration.makerSources };
-  const ssh = new SshProvider({ ...packages, registry: new EventStoreHostRegistry(store, secrets, SSH_PROVIDER) });
+  const registry = new EventStoreHostRegistry(store, secrets, SSH_PROVIDER);
+  const ssh = new SshProvider({ ...packages, registry });
   const { accounts, catalogue } = openCloudAccounts(storage, secrets, configuration);
   const warn = (err: unknown, message: string): void => logger?.warn({ err }, message);
   const ofClouds = { ...packages, store, secrets, accounts, warn, time: REAL_TIME, debianRelease: configuration.clouds.debianRelease };
@@ -87,7 +89,7 @@ export const wire = (configuration: Configuration, logger?: Pick<Logger, 'warn'>
     store, secrets: guardDeletedClusters(secrets, store), backups, migrations: new PostgresMigrationReadings(pool),
     whyNotSource: sourceRule(configuration.migrationNetworks, ownServices(configuration)), certificates: new X509Issuer(),
     clock: { now: () => new Date() }, signatures: new AnswerVerifier(keys.answerVerifying), drivers, watches: new NodeReadings(pool),
-    updateReports: new UpdateReports(pool),
+    updateReports: new UpdateReports(pool), controlPlane: openControlPlane(process.env, store, registry),
   };
   const client = connectTemporal({ ...temporal, dataConverter });
   return {

@@ -94,6 +94,7 @@ export const PERMISSIONS = {
   'GET /v1/cloud-accounts/{account}/resources': 'account.inspect',
   'DELETE /v1/cloud-accounts/{account}/resources/{kind}/{resource}': 'account.delete-resource',
   'GET /v1/hosts': 'host.read',
+  'GET /v1/control-plane': 'host.read',
   'POST /v1/hosts': 'host.write',
   'POST /v1/hosts/{host}/check': 'host.write',
   'PUT /v1/hosts/{host}/settings': 'host.write',

@@ -29,6 +29,7 @@ const callerView = z
     project: z.string(),
     permissions: z.array(z.string()).meta({ description: 'Everything that the caller may do now.' }),
     expiresAt: z.iso.datetime().optional().meta({ description: 'When the session expires, or else the token.' }),
+    urls: z.array(z.string()).optional().meta({ description: 'From GET, if Holdfast runs on three servers: the address of each.' }),
   })
   .meta({ id: 'Session' });
 type CallerView = z.infer<typeof callerView>;
@@ -82,7 +83,7 @@ export class SessionsController {
   @Get('session')
   @Answers(200, 'Shows who you are and what you may do; also for a token.', callerView)
   show(@Context() { token }: RequestContext): CallerView {
-    return viewCaller(token);
+    return { ...viewCaller(token), urls: this.ports.controlPlane?.addresses().map(({ url }) => url) };
   }
 
   @Put('session')

@@ -2,14 +2,15 @@ import { accessSync, constants, existsSync, statfsSync, statSync } from 'node:fs
 import { freemem } from 'node:os';
 import { dirname, join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
+import { Option } from 'commander';
 import { GIB, messageOf } from '@holdfast/domain';
 import { firstClosedFolder, readConfiguration, refuseWhileRecovering } from '@holdfast/infra/configuration';
 import { locateHaproxy, locatePostgres, locateTemporal, originOf, runProgram } from '@holdfast/infra/toolchain';
 import { HoldfastApi } from '../client/holdfast-api.js';
-import { temporalPage } from '../client/temporal-page.js';
-import type { CliContext } from '../context.js';
+import { chosenContext } from '../client/target.js';
+import { CliContext } from '../context.js';
 import type { Leaf } from '../leaf.js';
-import { EXIT } from '../problem.js';
+import { CliFailure, EXIT } from '../problem.js';
 import { findOrphanMachines, machineFolders, type OrphanMachine } from '../stack/machines.js';
 import type { PartName, PartStatus } from '../stack/part.js';
 import { findTemporalProblem, readiness, runsHere } from '../stack/parts.js';
@@ -20,25 +21,24 @@ import { Stack, withoutPassword } from '../stack/stack.js';
 import { findSupervisors } from '../stack/supervisor.js';
 import { checkClouds } from './doctor-clouds.js';
 import { checkDatabaseReplication } from './doctor-database.js';
-import { checkLocales } from './doctor-locales.js';
+import { checkMembers, checkMembersDirectly } from './doctor-members.js';
 import { checkOrigins, withOrigin } from './doctor-programs.js';
-import { checkTuning } from './doctor-tuning.js';
-import type { Finding } from './finding.js';
+import { checkClusters, checkOperations, checkThroughApi } from './doctor-remote.js';
+import { bad, good, note, type Finding } from './finding.js';
 import { scheduleStatus } from './own-backup.js';
 import { checkSharedAccount } from './shared-account.js';
 
-export const doctorCommand: Leaf<object> = {
+export const doctorCommand: Leaf<{ remote?: boolean }> = {
   usage: 'doctor',
   summary: 'Check what is installed, running and reachable, and suggest fixes',
-  examples: ['./holdfast doctor', './holdfast doctor --json'],
-  run: async (context) => {
-    const stack = new Stack(context.env, context.repository);
-    refuseWhileRecovering(stack.places.home);
-    const groups = await Promise.all([checkParts(context, stack), checkSupervision(stack), checkReadiness(stack), checkOperations(context), checkInstallation(stack.places)]);
+  examples: ['./holdfast doctor', './holdfast doctor --json', './holdfast doctor --context prod'],
+  options: [new Option('--remote', 'check the server that other commands use, through its API, instead of this computer')],
+  isAlsoRemote: true,
+  run: async (context, _, { remote }) => {
+    const afar = new CliContext(context.streams, { ...context.options, isLocal: false });
+    const found = await (remote === true || meansServer(afar) ? checkThroughApi(afar) : checkComputer(context));
     // Most urgent findings first.
-    const findings = [...groups.flat(), checkOwnBackup(stack.places)]
-      .map((finding) => (isInContainer(stack.places) ? forCompose(finding) : finding))
-      .toSorted((one, other) => URGENCY.indexOf(one.verdict) - URGENCY.indexOf(other.verdict));
+    const findings = found.toSorted((one, other) => URGENCY.indexOf(one.verdict) - URGENCY.indexOf(other.verdict));
     const isHealthy = findings.every((finding) => finding.verdict !== 'bad');
     context.rows<Finding>(
       findings,
@@ -52,6 +52,28 @@ export const doctorCommand: Leaf<object> = {
     );
     return isHealthy ? EXIT.ok : EXIT.failed;
   },
+};
+
+/** A login to one server does not change what `doctor` checks. One to the members of a control plane does. */
+const meansServer = (context: CliContext): boolean => {
+  if (process.platform !== 'linux' || context.options.context !== undefined) return true;
+  try {
+    return /,\s*https?:/.test(context.env['HOLDFAST_API_URL'] ?? '') || chosenContext(context)?.otherUrls !== undefined;
+  } catch (failure) {
+    // This computer can be checked without usable contexts.
+    if (failure instanceof CliFailure) return false;
+    throw failure;
+  }
+};
+
+const checkComputer = async (context: CliContext): Promise<readonly Finding[]> => {
+  const member = await checkMembersDirectly(context.env);
+  if (member !== undefined) return [...(member.hasApi ? await checkThroughApi(context) : member.findings), ...checkDisks([context.configuration().home])];
+  const stack = new Stack(context.env, context.repository);
+  const { places } = stack;
+  refuseWhileRecovering(places.home);
+  const checks = [checkParts(context, stack), checkSupervision(stack), checkReadiness(stack), checkOperations(context), checkInstallation(places)];
+  return [...(await Promise.all(checks)).flat(), checkOwnBackup(places)].map((finding) => (isInContainer(places) ? forCompose(finding) : finding));
 };
 
 const URGENCY: readonly Finding['verdict'][] = ['bad', 'note', 'good'];
@@ -97,30 +119,6 @@ const checkReadiness = async ({ places }: Stack): Promise<readonly Finding[]> =>
   });
   return temporal === undefined ? findings : [bad('access to Temporal', temporal.message, 'After changing settings: ./holdfast down, then ./holdfast up. See docs/how-to/run-in-production.md#your-own-temporal'), ...findings];
 };
-
-/** Operations that wait for a person or retry a step, with the reason. */
-const checkOperations = async (context: CliContext): Promise<readonly Finding[]> => {
-  try {
-    const api = new HoldfastApi(context);
-    const lists = await Promise.all((['stuck', 'running'] as const).map((state) => api.GET('/v1/operations', { params: { query: { state, limit: '20' } } })));
-    const findings: Finding[] = [];
-    for (const { id, cluster } of lists.flatMap(({ items }) => items)) {
-      const { stuck, steps } = await api.GET('/v1/operations/{operation}', { params: { path: { operation: id } } });
-      const page = await temporalPage(context, id);
-      const [what, advice] = [`${id} of ${cluster.name}`, `See: ./holdfast operations show ${id}${page === undefined ? '' : `, or ${page}`}`];
-      const running = steps.find(({ status }) => status === 'running');
-      if (stuck !== undefined) findings.push(bad(what, `stuck since ${stuck.since}, at ${stuck.step}: ${stuck.problem.message}`, advice));
-      else if (running?.problem !== undefined) findings.push(note(what, `is retrying ${running.name} after: ${running.problem.message}`, advice));
-    }
-    return findings.length === 0 ? [good('operations', 'none is stuck')] : findings;
-  } catch {
-    return []; // `checkParts` tells why the API does not answer, or refuses the token.
-  }
-};
-
-const good = (what: string, found: string): Finding => ({ what, verdict: 'good', found });
-const note = (what: string, found: string, advice: string): Finding => ({ what, verdict: 'note', found, advice });
-const bad = (what: string, found: string, advice: string): Finding => ({ what, verdict: 'bad', found, advice });
 
 /** The programs and three small nodes take about 1 GiB; write-ahead logs need room to grow. */
 const DISK_FREE_BYTES_MIN = 2 * GIB;
@@ -211,7 +209,9 @@ const checkParts = async (context: CliContext, stack: Stack): Promise<readonly F
   const parts = await stack.status();
   const states = await Promise.all(parts.map(async (part) => (part.name === 'worker' && part.state === 'elsewhere' ? checkOtherWorkers(places) : checkPart(part))));
   if (isUp('api', parts)) states.push(...(await checkClouds(context)));
-  return [...states, ...checkPorts(places, parts), await checkToken(context, places, parts), ...(await checkClusters(context, parts)), ...(await checkReaders(places, parts)), ...(await checkOrphans(places, parts))];
+  const ofClusters = isUp('api', parts) ? [...(await checkClusters(context)), ...(await checkMembers(context))] : [];
+  states.push(...checkPorts(places, parts), await checkToken(context, places, parts), ...ofClusters);
+  return [...states, ...(await checkReaders(places, parts)), ...(await checkOrphans(places, parts))];
 };
 
 /** A worker that has just started, or is short of processor time, needs a moment to report. */
@@ -280,38 +280,6 @@ const checkToken = async (context: CliContext, { configuration: { tokenFile } }:
   } catch (problem) {
     return bad('token', messageOf(problem), 'Run: ./holdfast up, which creates a new token if needed.');
   }
-};
-
-/** One finding for each cluster that is not healthy, or one for all. Returns nothing if the API is unavailable, which is reported separately. */
-const checkClusters = async (context: CliContext, parts: readonly PartStatus[]): Promise<readonly Finding[]> => {
-  if (!isUp('api', parts)) return [];
-  const api = new HoldfastApi(context);
-  const findings: Finding[] = [];
-  const notes: Finding[] = [];
-  let count = 0;
-  try {
-    for await (const cluster of api.list('/v1/clusters')) {
-      count += 1;
-      if (cluster.health === 'degraded' || cluster.health === 'unknown') findings.push(await checkCluster(api, cluster.name));
-      findings.push(...(await checkBackups(api, cluster.name)));
-      notes.push(...(await checkLocales(api, cluster)), ...(await checkTuning(api, cluster)));
-    }
-  } catch {
-    return []; // The token's finding tells why.
-  }
-  return [...(findings.length > 0 ? findings : [good('clusters', `${count}, none is degraded`)]), ...notes];
-};
-
-const checkBackups = async (api: HoldfastApi, cluster: string): Promise<Finding[]> => {
-  const { backups } = await api.GET('/v1/clusters/{cluster}', { params: { path: { cluster } } });
-  return backups?.failingSince === undefined ? [] : [bad(`backups of ${cluster}`, `failing since ${backups.failingSince}; ${backups.summary}`, `See: ./holdfast backups show ${cluster}`)];
-};
-
-const checkCluster = async (api: HoldfastApi, cluster: string): Promise<Finding> => {
-  const { health } = await api.GET('/v1/clusters/{cluster}', { params: { path: { cluster } } });
-  const advice = health?.advice ?? `See: ./holdfast clusters show ${cluster}`;
-  const found = `${health?.state ?? 'deleted'}${health?.since === undefined ? '' : ` since ${health.since}`}${health?.evidence === undefined ? '' : `: ${health.evidence}`}`;
-  return health?.state === 'degraded' ? bad(`cluster ${cluster}`, found, advice) : note(`cluster ${cluster}`, found, advice);
 };
 
 /** Every process follows the facts in their order, and waits for a transaction that may still write earlier ones. */

@@ -6,3 +6,7 @@ export interface Finding {
   /** What to do; absent when there is nothing to do. */
   readonly advice?: string;
 }
+
+export const good = (what: string, found: string): Finding => ({ what, verdict: 'good', found });
+export const note = (what: string, found: string, advice: string): Finding => ({ what, verdict: 'note', found, advice });
+export const bad = (what: string, found: string, advice: string): Finding => ({ what, verdict: 'bad', found, advice });

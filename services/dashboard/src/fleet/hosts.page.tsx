@@ -7,6 +7,7 @@ import { ActionButton, Copyable } from '../parts/controls.js';
 import { FormButton } from '../parts/form-button.js';
 import { inWords, plural, Sentence, showBytes, State, type Look } from '../parts/format.js';
 import { DataTable, Empty, Link, Loaded, Page, Problem, Section } from '../parts/page.js';
+import { ControlPlaneSection } from './control-plane.js';
 import { EditPlace, labelsIn, Place, PlaceFields } from './host-place.js';
 
 type Host = Schemas['Host'];
@@ -39,6 +40,7 @@ export const HostsPage = (): ReactNode => {
           )}
         </Loaded>
       </Section>
+      <ControlPlaneSection />
     </Page>
   );
 };

@@ -137,10 +137,17 @@ const Account = (): ReactNode => {
 
 const ConnectionBanner = (): ReactNode => {
   const connection = useConnection();
+  const others = useSession().urls?.filter((url) => url !== location.origin) ?? [];
   if (connection.word !== 'lost') return null;
   return (
     <Alert color="orange" icon={<IconPlugConnectedX />} py="xs">
       <b>Not live since {new Date(connection.since).toLocaleTimeString('en-GB')}.</b> What you see may be out of date. Reconnecting <span aria-hidden>({connection.attempts})</span>
+      {others.length > 0 && (
+        <Group gap="xs">
+          If this server is lost, sign in at another:
+          {others.map((url) => <a key={url} href={`${url}${location.pathname}`} style={{ color: 'inherit' }}>{new URL(url).host}</a>)}
+        </Group>
+      )}
     </Alert>
   );
 };

@@ -32,6 +32,8 @@ export interface DirectRunParts {
   readonly store: EventStore;
   readonly activities: AllActivities;
   readonly operations: Pick<OperationStarter, 'instead' | 'progressOf'>;
+  /** While this holds, no workflow can run, and nothing waits to find that out. */
+  readonly isStarting?: () => boolean;
   readonly logger: Pick<Logger, 'debug' | 'info' | 'warn'>;
 }
 
@@ -53,7 +55,7 @@ export class DirectRuns {
   constructor(private readonly parts: DirectRunParts) {}
 
   get isTemporalAway(): boolean {
-    return this.missed >= MISSED_INTERVALS_MAX;
+    return this.missed >= MISSED_INTERVALS_MAX || this.parts.isStarting?.() === true;
   }
 
   /** Probes Temporal until the signal is aborted. Looks up a nonexistent workflow, which also tests Temporal's database. */

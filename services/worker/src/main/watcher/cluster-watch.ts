@@ -283,11 +283,11 @@ export class ClusterWatch {
     const begun = performance.now();
     try {
       const server = await this.serverOf(cluster, node);
-      const isSilent = async (): Promise<boolean> => cluster.endpointOnNodes !== undefined && this.machines.isSilent(cluster.provider, node);
+      const isQuiet = (): Promise<boolean> => this.renewals.isQuiet(cluster, node.id);
+      const isSilent = async (): Promise<boolean> => cluster.endpointOnNodes !== undefined && this.machines.isSilent(cluster.provider, node, isQuiet);
       const wasSilent = isSilent();
       const finding = allowForMigration(cluster, node, await server.look(node, cluster.nodes));
       if (finding.condition !== 'unreachable') return finding;
-      const isQuiet = (): Promise<boolean> => this.renewals.isQuiet(cluster, node.id);
       // Asked twice, since a move breaks every client's connection.
       const isLost = finding.isDown !== true && (await wasSilent) && ((await isQuiet()) || (await isSilent()));
       if (!isLost) await this.parts.admission.ask(cluster, node);

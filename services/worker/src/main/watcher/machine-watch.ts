@@ -35,10 +35,13 @@ export class MachineWatch {
     return grantedMsAgo;
   }
 
-  /** Reports whether the machine answers nothing. The silence of a lease server that has never responded says nothing: it may be blocked from here. */
-  async isSilent(provider: string, machine: LeaseServer): Promise<boolean> {
+  /**
+   * Reports whether the machine answers nothing. The silence of a lease server that has never responded says nothing: it may be blocked from here.
+   * @param isQuiet whether its grantor no longer hears it either, which spares a new watcher the wait for the provider
+   */
+  async isSilent(provider: string, machine: LeaseServer, isQuiet?: () => Promise<boolean>): Promise<boolean> {
     if ((await this.look(machine)) !== undefined) return false;
-    return this.of(machine).hasAnswered || !(await this.answersProvider(provider, machine));
+    return this.of(machine).hasAnswered || (await isQuiet?.()) === true || !(await this.answersProvider(provider, machine));
   }
 
   /** Reports whether the machine is up although its lease server does not respond. */

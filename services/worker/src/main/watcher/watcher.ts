@@ -6,7 +6,8 @@ import { LEASE_MS, type NodeReadings } from '@holdfast/infra/read-models';
 import { Admission } from './admission.js';
 import { ClusterWatch, type WatchParts } from './cluster-watch.js';
 import type { RemedyParts } from '../remedies/remedies.js';
-import { pause, repeat } from '../../shared/repeat.js';
+import { Sleeper } from './sleeper.js';
+import { repeat } from '../../shared/repeat.js';
 
 const LEASE_INTERVAL_MS = 1_000;
 const RETRY_MS = 500;
@@ -60,16 +61,20 @@ export class Watcher {
     const { logger, readings, worker } = this.parts;
     // The release does not wait for the watches, which may be waiting for a silent node. If the database is down, the leases expire anyway.
     const handOver = (): Promise<unknown> => Promise.all([this.watchOnly(new Set()), readings.release(worker).catch(() => undefined)]);
-    await Promise.all([repeat({ name: 'Following clusters for the watcher', intervalMs: RETRY_MS, signal, logger }, () => this.follow(signal)), this.keepLeases(signal).then(handOver)]);
+    const sleeper = new Sleeper(signal);
+    const follow = (): Promise<void> => this.follow(signal, () => sleeper.wake());
+    const following = repeat({ name: 'Following clusters for the watcher', intervalMs: RETRY_MS, signal, logger }, follow);
+    await Promise.all([following, this.keepLeases(signal, sleeper).then(handOver)]);
   }
 
   /** Keeps `clusters` up to date with the facts. */
-  private async follow(signal: AbortSignal): Promise<void> {
+  private async follow(signal: AbortSignal, onLoaded: () => void): Promise<void> {
     const { store } = this.parts;
     const after = await store.head();
     const known = [...this.clusters.keys()].map((clusterId) => `${CLUSTER_STREAM_PREFIX}${clusterId}`);
     // Also reload known clusters, which may be gone if the store was restored.
     for (const stream of new Set([...(await store.listStreams(CLUSTER_STREAM_PREFIX)), ...known])) await this.load(stream);
+    onLoaded();
     for await (const { facts } of store.subscribe({ after, streamPrefix: CLUSTER_STREAM_PREFIX, signal })) {
       for (const stream of new Set(facts.map((fact) => fact.stream))) await this.load(stream);
     }
@@ -87,7 +92,7 @@ export class Watcher {
     }
   }
 
-  private async keepLeases(signal: AbortSignal): Promise<void> {
+  private async keepLeases(signal: AbortSignal, sleeper: Sleeper): Promise<void> {
     let heldUntil = 0;
     while (!signal.aborted) {
       const begun = performance.now();
@@ -98,7 +103,7 @@ export class Watcher {
         if (this.watches.size > 0) this.parts.logger.warn({ err: error }, 'The leases of watched clusters cannot be renewed; retrying.');
         if (performance.now() > heldUntil) await this.watchOnly(new Set());
       }
-      await pause(LEASE_INTERVAL_MS, signal);
+      await sleeper.sleep(LEASE_INTERVAL_MS);
     }
   }
 
