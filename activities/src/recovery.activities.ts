@@ -1,5 +1,5 @@
 import {
-  confirmsCommits, grantorOf, judgeDisk, MachineUnreachable, replicasOf, SUCCESSOR_GONE, syncPolicyOf, writerOf,
+  confirmsCommits, grantorIdsOf, grantorOf, judgeDisk, MachineUnreachable, replicasOf, SUCCESSOR_GONE, syncPolicyOf, writerOf,
   type EngineCredentials, type EngineNode, type FencingMethod, type Told,
 } from '@holdfast/domain';
 import type { EngineActivities, FailoverAllowances, FailoverCheck, Reported, StepContext } from '@holdfast/workflows/contracts';
@@ -80,8 +80,10 @@ export class RecoveryActivities implements Recovery {
   async unhaltPrimary(context: StepContext, nodeId: string, how?: 'power-on'): Promise<Told> {
     const open = await this.clusters.open(context);
     // Without a lease the primary serves nobody, until the endpoint's replacement grants one.
-    const [grantor, grant] = [grantorOf(open.cluster), (): Promise<void> => grantAgain(open, nodeId)];
-    await (grantor === undefined ? whileEndpointLives(open, grant) : ifAnswers(open, grantor.id, grant));
+    for (const id of grantorIdsOf(open.cluster)) {
+      const grant = (): Promise<void> => grantAgain(open, nodeId, id);
+      await (grantorOf(open.cluster) === undefined ? whileEndpointLives(open, grant) : ifAnswers(open, id, grant));
+    }
     if (await isGone(open.provider, nodeId)) return undefined;
     const [inReach] = await nodesInReach(open, [nodeId]);
     // A server that does not start must not keep the cluster locked: the next failover replaces it.

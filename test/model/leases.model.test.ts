@@ -32,7 +32,7 @@ describe('leases of primaries', () => {
   it.each([
     ['two nodes whose grantor moves', []],
     // A lease of one tick keeps the larger searches short.
-    ['three nodes whose grantor moves', ['-DN=3', '-DLEASE=1']],
+    ['three nodes with one grantor or two', ['-DN=3', '-DTWO', '-DLEASE=1']],
     ['two nodes whose endpoint has a machine and is converted', ['-DMACHINE', '-DCONVERTS', '-DLEASE=1']],
     ['three nodes whose endpoint has a machine', ['-DN=3', '-DMACHINE', '-DLEASE=1']],
     ['two nodes, of which the primary may be the grantor', ['-DANYWHERE', '-DLEASE=1']],
@@ -58,6 +58,11 @@ describe('leases of primaries', () => {
     ['LATE_WAIVER', 'a waiver comes after a requirement of the same token'],
     ['LATE_REQUIRE N=3 LEASE=1', 'a requirement that names another grantor comes after one of the same token'],
     ['LATE_FACT', 'a paused worker records a lease after a later attempt has given it up'],
+    ['ENDS_ONE TWO N=3 LEASE=1', 'a failover ends the grants of only one of two grantors'],
+    ['LAST_ANSWER TWO N=3 LEASE=1', 'a failover outlasts the lease of only one of two grantors'],
+    ['ADDS_LEASED TWO N=3 LEASE=1', 'the primary asks a second grantor before the facts change'],
+    ['DROPS_EARLY TWO N=3 LEASE=1', 'the facts drop a grantor that the primary still asks'],
+    ['LATE_SECOND TWO N=3 LEASE=1', 'a requirement that adds a grantor comes after one of the same token'],
     ['OPEN_PROXY', 'the gate lacks the proxy’s ports'],
     ['OPEN_POOL', 'the gate lacks the pool’s port'],
     ['CONVERTS_LEASED MACHINE CONVERTS', 'a proxy opens on a primary whose gate is from before the conversion'],
@@ -67,6 +72,14 @@ describe('leases of primaries', () => {
 
   it('find a primary that is shut out when a failover is undone, and it gets no leases', async () => {
     expect(await brokenRule(['-DLEFT_ENDED'])).toContain('grantee');
+  }, LIMIT_MS);
+
+  it('find a primary that depends on one of its two grantors after a failover is undone', async () => {
+    expect(await brokenRule(['-DLEFT_ONE_ENDED', '-DTWO', '-DN=3', '-DLEASE=1'])).toContain('grantee');
+  }, LIMIT_MS);
+
+  it('are tried far enough: a failover outlasts the leases of two grantors', async () => {
+    expect(await brokenRule(['-DREACHES_BOTH', '-DTWO', '-DN=3', '-DLEASE=1'])).toContain('ended');
   }, LIMIT_MS);
 
   it('have a known limit: a promotion over the database’s own protocol may be late', async () => {

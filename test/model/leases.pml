@@ -5,7 +5,8 @@
  * infra/src/providers/debian/scripts/lease.pl. Where one of them changes, this changes with it.
  *
  * GRANTOR   A replica grants the leases, and the role moves. With MACHINE the endpoint's own machine grants them, until a conversion.
- *           A former grantor goes on saying yes.
+ *           A former grantor goes on saying yes. With TWO and three nodes, the primary may also ask BOTH others, and one yes suffices.
+ *           Any routing may change between one grantor and two.
  * PROXY     Once the endpoint is on nodes, any node may run the proxy and the pool at any time: a former holder may not know that it is one.
  * LOCK      One operation runs at a time, by the cluster's stream. Each attempt of a step has a fencing token, higher than all before.
  *           All activities of the attempt share it, and so do their retries.
@@ -33,7 +34,12 @@
 #define WAIT LEASE
 #endif
 #define ENDPOINT N      /* among the machines */
-#define NOBODY (N + 1)
+#define BOTH (N + 1)    /* in place of one grantor */
+#define NOBODY (N + 2)
+/* The machines, as bits, that node i asks if its grantor is s. */
+#define machines(s, i) (s == BOTH -> 7 & ~(1 << i) : 1 << s)
+#define names(s, i, g) (machines(s, i) & (1 << g))
+#define for_grantors(s, action) for (j : 0 .. N) { if :: names(s, primary, j) -> action :: else fi }; skip
 
 /* ---------------------------------------------------------------- commands that are on their way, as bits */
 #define END 1
@@ -43,7 +49,7 @@
 #define GRANT(node) (16 << (node))
 #define ANY_GRANT (7 * 16)
 #define REQUIRE(grantor) (128 << (grantor))
-#define ANY_REQUIRE (15 * 128)
+#define ANY_REQUIRE (31 * 128)
 short late[N + 1];      /* to each machine, under earlier tokens */
 short present;          /* waivers and requirements to the primary, under the present token */
 
@@ -55,17 +61,18 @@ bit on_nodes = 0;
 #else
 bit on_nodes = 1;
 #endif
-mtype = { idle, halting, outlasting, promoting };
+mtype = { idle, halting, promoting };
 mtype phase = idle;
 byte required = NOBODY; /* the grantor whose `require` has succeeded under the present token; on the primary's disk */
 byte unrecorded = NOBODY;   /* the grantor that a paused worker is about to record */
+byte ended;             /* the grantors, as bits, that have answered `end` */
 byte rest;              /* ticks until the last lease is over, as `end` has answered */
 
 /* ---------------------------------------------------------------- nodes */
 bit runs[N] = 1;        /* the server; also after a restart of its machine */
 bit replaced[N + 1];    /* it takes writes although another was promoted after it: what it acknowledges is lost */
 byte asks[N] = NOBODY;  /* its grantor; on the disk. NOBODY: it needs no lease */
-bit has_key[N];         /* its key is the one that this grantor knows */
+byte keys[N];           /* the grantors, as bits, that know its key */
 bit gate[N];            /* loaded in the kernel */
 byte lease[N];          /* ticks left */
 bit first[N];           /* a new gate lets answers out without a lease; here for any time, until a lease replaces that */
@@ -74,7 +81,8 @@ bit yes[N];             /* the answer is on its way */
 
 /* ---------------------------------------------------------------- grantors: every machine */
 byte grantee[N + 1] = NOBODY;   /* whom it answers yes; on the disk */
-byte wait[N];           /* ticks until a node's last lease is surely over, as its grantor knows */
+byte waits[2 * N];      /* ticks until a node's last lease is surely over, as its first and its second grantor know */
+#define wait(i, g) waits[2 * i + (asks[i] == BOTH && g == (i + 2) % 3)]
 #ifdef NOTE_LATE        /* without the lock: it has decided to say yes, and `end` looks when the last one was before it is said */
 bit decided[N];
 #endif
@@ -99,6 +107,8 @@ bit decided[N];
 #define SETTLED ANY_REQUIRE
 #elif defined(LATE_REQUIRE) /* so do requirements that name different grantors */
 #define SETTLED WAIVE
+#elif defined(LATE_SECOND)  /* so does a requirement that only adds a grantor */
+#define SETTLED ((WAIVE | ANY_REQUIRE) & ~REQUIRE(BOTH))
 #else
 #define SETTLED (WAIVE | ANY_REQUIRE)
 #endif
@@ -138,15 +148,38 @@ bit decided[N];
 #ifdef ANYWHERE         /* the primary may grant its own leases. That is safe, but no failover can then do without its machine */
 #define may_grant(g) (on_nodes == (g != ENDPOINT))
 #else
-#define may_grant(g) (on_nodes == (g != ENDPOINT) && g != primary && !replaced[g])
+#define may_grant(g) (on_nodes == (g != ENDPOINT) && g != primary && !(g == BOTH -> has_former_primary : replaced[g % BOTH]))
+#endif
+
+#ifdef MOVES_LEASED     /* the grantor is changed while leases are counted on */
+#define is_change(g) 0
+#elif defined(ADDS_LEASED)  /* the primary asks a second grantor that the facts do not name yet */
+#define is_change(g) (g != grantor && g != BOTH)
+#else
+#define is_change(g) (g != grantor)
+#endif
+
+#ifdef ENDS_ONE         /* a failover ends the grants of one of two grantors, as an earlier release would if it read the fact as a lease */
+#define has_ended (ended != 0)
+#else
+#define has_ended (ended == machines(grantor, primary))
+#endif
+
+#ifdef LAST_ANSWER      /* a failover waits as long as the grantor says that answers last */
+#define longer(a, b) b
+#else
+#define longer(a, b) (a > b -> a : b)
 #endif
 
 /* ---------------------------------------------------------------- the checks */
 #define serves(i) (runs[i] && (!gate[i] || lease[i] > 0 || first[i] || (listening & ~gated(i))))
-#define is_granted(i) (has_key[i] && grantee[asks[i]] == i)
+#define grants(g, i) ((grantee[g] == i) << (g))
+#define granting(i) (grants(0, i) | grants(1, i) | grants(N - 1, i) | grants(N, i))
+#define is_granted(i) (keys[i] & granting(i))
+#define is_granted_by_all(i) (is_granted(i) == machines(asks[i], i))
 #define has_former_primary (replaced[0] || replaced[1] || replaced[N - 1])
 #define is_out(i) (replaced[i] && !runs[i] && !late[i])    /* stopped for good: its leases do not matter */
-hidden byte k;
+hidden byte j, k;
 
 /* Of two nodes that take writes, one was replaced. */
 inline inspect() { for (k : 0 .. N - 1) { assert(!(replaced[k] && serves(k))) } skip }
@@ -154,43 +187,47 @@ inline inspect() { for (k : 0 .. N - 1) { assert(!(replaced[k] && serves(k))) } 
 #ifdef REACHES          /* must fail: twice the grantor moves without a waiver, and then a failover outlasts its lease */
 byte story;
 #define tell(condition, parity) story = ((condition) && story % 2 == parity -> story + 1 : story); assert(story < 4)
+#elif defined(REACHES_BOTH) /* must fail: a failover outlasts the leases of two grantors */
+#define tell(condition, parity) assert(!(parity && grantor == BOTH && ended))
 #else
 #define tell(condition, parity) skip
 #endif
 
 /* ---------------------------------------------------------------- what machines do when told */
 inline forget_leases(i) { lease[i] = 0; first[i] = 0; asked[i] = 0; yes[i] = 0 }
+inline forget_waits(i) { waits[2 * i] = 0; waits[2 * i + 1] = 0 }
 inline sees_token(m) { late[m] = late[m] & NEVER_REFUSED }
 
 /* Only to shorten the search. A grantor that nobody asks or will ask is next used by a `grant` that is answered, which replaces all this. */
-#define uses(i) (asks[i] == k || (late[i] & REQUIRE(k)))
+#define requires(commands, i) ((commands & REQUIRE(k)) || ((commands & REQUIRE(BOTH)) && names(BOTH, (i), k)))
+#define uses(i) (names(asks[i], (i), k) || requires(late[i], i))
 inline forget_unused() {
   for (k : 0 .. N) {
     if
-    :: uses(0) || uses(1) || uses(N - 1) || (present & REQUIRE(k)) || grantor == k
+    :: uses(0) || uses(1) || uses(N - 1) || requires(present, primary) || names(grantor, primary, k)
     :: else -> grantee[k] = NOBODY; late[k] = late[k] & ~(END | ANY_GRANT)
     fi
   }
   skip
 }
 
-inline waive(i) { printf("node %d needs no lease\n", i); asks[i] = NOBODY; has_key[i] = 0; gate[i] = 0; wait[i] = 0; forget_leases(i); inspect(); forget_unused() }
+inline waive(i) { printf("node %d needs no lease\n", i); asks[i] = NOBODY; keys[i] = 0; gate[i] = 0; forget_waits(i); forget_leases(i); inspect(); forget_unused() }
 inline end_grants(g) { printf("machine %d grants no more leases\n", g); grantee[g] = NOBODY }
 inline grant(g, i) {
   printf("machine %d grants leases to node %d\n", g, i);
-  for (k : 0 .. N - 1) { has_key[k] = has_key[k] && (asks[k] != g || k == i) }
+  for (k : 0 .. N - 1) { keys[k] = (k == i -> keys[k] : keys[k] & ~(1 << g)) }
   grantee[g] = i
 }
 
 /* A requirement replaces the one before it, without a waiver between them. */
-#define may_load(i, g) (!(asks[i] == g && has_key[i]) && grantee[g] == i)
+#define may_load(i, g) (!(asks[i] == g && keys[i] == machines(g, i)) && (granting(i) & machines(g, i)))
 inline load_gate(i, g) {
   printf("node %d loads the gate, and asks machine %d\n", i, g);
   tell(asks[i] != NOBODY && asks[i] != g, 0);
-  asks[i] = g; has_key[i] = 1; gate[i] = 1; wait[i] = 0; forget_leases(i); first[i] = 1; inspect(); forget_unused()
+  asks[i] = g; keys[i] = machines(g, i); gate[i] = 1; forget_waits(i); forget_leases(i); first[i] = 1; inspect(); forget_unused()
 }
 
-#define is_done(g) (asks[primary] == g && is_granted(primary) && gate[primary] && is_required(primary))
+#define is_done(g) (asks[primary] == g && is_granted_by_all(primary) && gate[primary] && is_required(primary))
 inline settle(g) {
   printf("node %d serves during leases of machine %d alone\n", primary, g);
   sees_token(primary); required = g; present = present & ~(SETTLED | REQUIRE(g)); forget_unused()
@@ -205,9 +242,7 @@ inline node(i) {
        asked[i] = LEASE; yes[i] = 0 }
 #ifdef NOTE_LATE
   :: d_step { asked[i] > 0 && !yes[i] && !decided[i] && is_granted(i) -> decided[i] = 1 }
-  :: d_step { decided[i] -> decided[i] = 0; wait[i] = WAIT; yes[i] = (asked[i] > 0) }
-#else
-  :: d_step { asked[i] > 0 && !yes[i] && is_granted(i) -> printf("node %d is answered yes\n", i); wait[i] = WAIT; yes[i] = 1 }
+  :: d_step { decided[i] -> decided[i] = 0; waits[2 * i] = WAIT; yes[i] = (asked[i] > 0) }
 #endif
   :: d_step { yes[i] && in_time(i) ->
        printf("node %d has a lease\n", i);
@@ -215,28 +250,51 @@ inline node(i) {
   :: d_step { lease[i] > 0 || first[i] || asked[i] > 0 ->
        printf("node %d restarts\n", i);
        forget_leases(i); gate[i] = gate_at_boot(i); inspect() }
-  /* When no lease runs, this only makes a failover wait, which it may do anyway. */
-  :: d_step { wait[i] > 0 && wait[i] != WAIT_AT_BOOT -> printf("the grantor of node %d restarts\n", i); wait[i] = WAIT_AT_BOOT }
   :: d_step { (late[i] & WAIVE) -> waive(i) }
   :: d_step { (late[i] & START) -> printf("node %d is started\n", i); runs[i] = 1; inspect() }
   :: d_step { (late[i] & PROMOTE) && i != primary -> printf("node %d is promoted late\n", i); replaced[i] = 1; runs[i] = 1; inspect() }
   fi
 }
 
-inline late_command(i, g) {
+/* Between node i and machine g. */
+inline pair(i, g) {
   if
+#ifndef NOTE_LATE
+  :: d_step { asked[i] > 0 && (is_granted(i) & (1 << g)) && (!yes[i] || asks[i] == BOTH) ->
+       printf("machine %d answers yes to node %d\n", g, i); wait(i, g) = WAIT; yes[i] = 1 }
+#endif
+  /* When no lease runs, this only makes a failover wait, which it may do anyway. */
+  :: d_step { names(asks[i], i, g) && wait(i, g) > 0 && wait(i, g) != WAIT_AT_BOOT -> printf("machine %d restarts\n", g); wait(i, g) = WAIT_AT_BOOT }
   :: d_step { (late[g] & GRANT(i)) -> grant(g, i) }
-  :: d_step { (late[i] & REQUIRE(g)) && may_load(i, g) -> load_gate(i, g) }
   fi
 }
 
 inline machine(g) {
   if
   :: d_step { (late[g] & END) -> end_grants(g) }
-  :: late_command(0, g)
-  :: late_command(1, g)
+  :: pair(0, g)
+  :: pair(1, g)
 #if N > 2
-  :: late_command(2, g)
+  :: pair(2, g)
+#endif
+  /* A failover's `end` is answered. */
+  :: d_step { phase == halting && names(grantor, primary, g) && !(ended & (1 << g)) ->
+       sees_token(g); end_grants(g); ended = ended | (1 << g);
+       rest = longer(rest, (names(asks[primary], primary, g) -> wait(primary, g) : 0)) }
+  /* Grantors are chosen by whether `grant` succeeds, before the facts change. */
+  :: d_step { phase == idle && may_grant(g) -> sees_token(g); grant(g, primary); forget_unused() }
+  /* `grant` is not answered. That matters only where a failover may end the grants. */
+  :: d_step { phase == idle && names(grantor, primary, g) -> late[g] = late[g] | GRANT(primary) }
+  fi
+}
+
+#define late_requirement(i, g) d_step { (late[i] & REQUIRE(g)) && may_load(i, g) -> load_gate(i, g) }
+inline requirement(g) {
+  if
+  :: late_requirement(0, g)
+  :: late_requirement(1, g)
+#if N > 2
+  :: late_requirement(2, g)
 #endif
   :: d_step { (present & REQUIRE(g)) && may_load(primary, g) -> sees_token(primary); load_gate(primary, g) }
   :: d_step { (present & REQUIRE(g)) && is_done(g) -> settle(g) }
@@ -246,7 +304,7 @@ inline machine(g) {
 #define less(x) x = (x > 0 -> x - 1 : 0)
 inline tick() {
   printf("  tick\n");
-  for (k : 0 .. N - 1) { less(lease[k]); less(asked[k]); less(wait[k]); yes[k] = yes[k] && in_time(k) }
+  for (k : 0 .. N - 1) { less(lease[k]); less(asked[k]); less(waits[2 * k]); less(waits[2 * k + 1]); yes[k] = yes[k] && in_time(k) }
   less(rest)
 }
 
@@ -262,23 +320,23 @@ inline count_on_nobody() { printf("fact: no lease\n"); grantor = NOBODY }
 inline grant_leases(g) {
   if
   :: d_step { phase == idle && may_grant(g) ->
-#ifndef MOVES_LEASED    /* the grantor is changed while leases are counted on */
-       if :: g != grantor -> count_on_nobody() :: else fi;
+#ifdef DROPS_EARLY      /* a lost grantor is taken from the facts while the primary still asks it */
+       grantor = (grantor == BOTH -> g : grantor);
 #endif
-       sees_token(g); grant(g, primary); send(REQUIRE(g));
+       if :: is_change(g) -> count_on_nobody() :: else fi;
+       for_grantors(g, sees_token(j); grant(j, primary)); send(REQUIRE(g));
 #ifdef FACT_FIRST       /* a failover counts on leases before the machine has said that it needs them */
        grantor = g;
 #endif
        forget_unused() }
   /* `require` is answered in time. Where it changes the gate, the step above has done that part. */
   :: d_step { phase == idle && may_grant(g) && is_done(g) && (required == NOBODY || required == g) ->
-       sees_token(g); settle(g); printf("fact: machine %d grants\n", g); grantor = g }
+       for_grantors(g, sees_token(j)); settle(g); printf("fact: machine %d grants\n", g); grantor = g }
 #ifdef LATE_FACT        /* the stream accepts a lease from a paused worker, although a later attempt has recorded that there is none */
   :: d_step { phase == idle && may_grant(g) && is_done(g) && required == NOBODY -> settle(g); unrecorded = g; next_token() }
   :: d_step { phase == idle && unrecorded == g -> printf("late fact: machine %d grants\n", g); grantor = g; unrecorded = NOBODY }
 #endif
-  /* `grant` is not answered. That matters only where a failover may end the grants. */
-  :: d_step { phase == idle && g == grantor -> late[g] = late[g] | GRANT(primary) }
+  :: requirement(g)
   fi
 }
 
@@ -300,7 +358,7 @@ inline promote(i) {
   d_step { phase == promoting && i != primary && !replaced[i] ->
     printf("node %d is promoted\n", i);
     sees_token(i); replaced[primary] = 1;
-    if :: is_out(primary) -> forget_leases(primary); wait[primary] = 0; asks[primary] = NOBODY; has_key[primary] = 0; gate[primary] = 0 :: else fi;
+    if :: is_out(primary) -> forget_leases(primary); forget_waits(primary); asks[primary] = NOBODY; keys[primary] = 0; gate[primary] = 0 :: else fi;
     primary = i; count_on_nobody(); phase = idle; forget_unused();
 #ifdef PROMOTED_LATE    /* a known limit: promotions are statements to the database, so a worker that was paused after its token was checked is not refused */
     late[i] = late[i] | PROMOTE;
@@ -313,27 +371,27 @@ inline failing_over() {
   if
   :: d_step { phase == idle ->
        next_token(); unrecorded = NOBODY; phase = halting;
-       if :: grantor != NOBODY -> late[grantor] = late[grantor] | END :: else fi }
-  :: d_step { phase == halting -> printf("node %d is stopped\n", primary); sees_token(primary); runs[primary] = 0; phase = promoting }
-  :: d_step { phase == halting && grantor != NOBODY ->
-       sees_token(grantor); end_grants(grantor); rest = (asks[primary] == grantor -> wait[primary] : 0); phase = outlasting }
+       for_grantors(grantor, late[j] = late[j] | END) }
+  :: d_step { phase == halting -> printf("node %d is stopped\n", primary); sees_token(primary); runs[primary] = 0; ended = 0; rest = 0; phase = promoting }
 #ifdef NO_WAIT          /* that the endpoint leads elsewhere is taken for enough */
   :: d_step { phase == halting && grantor != NOBODY -> phase = promoting }
 #endif
-  :: d_step { phase == outlasting && rest == 0 -> tell(1, 1); phase = promoting }
+  :: d_step { phase == halting && has_ended && rest == 0 -> tell(1, 1); ended = 0; phase = promoting }
   :: promote(0)
   :: promote(1)
 #if N > 2
   :: promote(2)
 #endif
   /* Nobody can take over: it is undone, under a new token. */
-  :: d_step { phase == halting || phase == outlasting || phase == promoting ->
+  :: d_step { phase == halting || phase == promoting ->
        printf("the failover is undone\n");
-#ifndef LEFT_ENDED      /* the primary is started again, and gets no leases */
-       if :: grantor != NOBODY -> sees_token(grantor); grant(grantor, primary) :: else fi;
+#ifdef LEFT_ONE_ENDED   /* only one of two grantors grants again */
+       for_grantors((grantor == BOTH -> (primary + 1) % 3 : grantor), sees_token(j); grant(j, primary));
+#elif !defined(LEFT_ENDED)  /* the primary is started again, and gets no leases */
+       for_grantors(grantor, sees_token(j); grant(j, primary));
 #endif
        if :: !runs[primary] -> late[primary] = late[primary] | START :: else fi;
-       rest = 0; phase = idle }
+       ended = 0; rest = 0; phase = idle }
   fi
 }
 
@@ -357,7 +415,7 @@ inline own_machine() {
        count_on_nobody();
 #endif
        next_token(); sees_token(primary); waive(primary);
-       for (k : 0 .. N - 1) { has_key[k] = 0; wait[k] = 0 }
+       for (k : 0 .. N - 1) { keys[k] = 0; forget_waits(k) }
        grantee[ENDPOINT] = NOBODY; late[ENDPOINT] = 0 }
   /* move-endpoint converts a cluster whose nodes all serve. The gate from before covers only the server's port. */
 #ifdef CONVERTS
@@ -379,6 +437,9 @@ active proctype world() {
 #if N > 2
   :: on_node(2)
 #endif
+#ifdef TWO
+  :: grant_leases(BOTH)
+#endif
 #ifdef MACHINE
   :: machine(ENDPOINT)
   :: grant_leases(ENDPOINT)
@@ -388,8 +449,8 @@ active proctype world() {
   :: failing_over()
   :: d_step { tick() }
 #ifndef WRITERS_ONLY
-  /* Between operations the primary is not shut out while its grantor lives. */
-  :: d_step { phase == idle -> assert(!gate[primary] || is_granted(primary)) }
+  /* Between operations the primary is not shut out while any one of its grantors lives. */
+  :: d_step { phase == idle -> assert(!gate[primary] || is_granted_by_all(primary)) }
 #endif
   od
 }

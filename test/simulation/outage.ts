@@ -1,7 +1,7 @@
 // Faults that last until clients can write again, to show what a failover waits for.
 import { randomUUID } from 'node:crypto';
 import { setTimeout as delay } from 'node:timers/promises';
-import { clusterStream, confirmsCommits, FAILOVER, grantorIdOf, primaryOf, replicasOf, statusWord, writerOf, type ExistingCluster } from '@holdfast/domain';
+import { clusterStream, confirmsCommits, FAILOVER, grantorIdsOf, primaryOf, replicasOf, statusWord, writerOf, type ExistingCluster } from '@holdfast/domain';
 import { Violation } from './checks/violation.js';
 import { orRefusal } from './control-plane/api.js';
 import type { Interceptor, PortCall } from './kernel/ports.js';
@@ -53,7 +53,7 @@ const TAKES_DOWN = /^(provider\.(reboot|resize)|updates\.install)$/;
 
 /** Whether a failover now could make a second primary, or lose a synchronous commit. */
 const isUnsafe = ({ world }: Simulation, cluster: ExistingCluster, lost: Host): boolean => {
-  const hasLeases = cluster.endpoint?.leasedNodeId === lost.id && world.hosts.get(grantorIdOf(cluster)!)?.isReachable === true;
+  const hasLeases = cluster.endpoint?.leasedNodeId === lost.id && grantorIdsOf(cluster).every((id) => world.hosts.get(id)?.isReachable === true);
   const witnesses = confirmsCommits(cluster) ? replicasOf(cluster).filter(({ status, returning }) => status === 'active' || returning) : [];
   return (!lost.isReachable && !hasLeases) || cluster.hasSoleCopy === true || witnesses.some(({ id }) => world.hosts.get(id)?.server?.answers !== true);
 };

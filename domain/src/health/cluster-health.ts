@@ -352,7 +352,7 @@ export const whyNoFailover = (spec: EngineSpec, cluster: ExistingCluster, found:
 
 const whyGrantorFirst = ({ name }: ExistingCluster, primary: NodeReading): string =>
   primary.isSilent === true
-    ? `The node that grants its leases is also unreachable, so it is unknown whether it is still serving. ` +
+    ? `A node that grants its leases is also unreachable, so it is unknown whether it is still serving. ` +
       `Bring either back, or switch both off and run ./holdfast clusters fail-over ${name} --primary-is-off.`
     : `Its machine is reachable, and it will serve again once another node has the address and grants its leases. ` +
       `If that does not start automatically: ./holdfast clusters replace-endpoint ${name}`;

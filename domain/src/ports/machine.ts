@@ -303,11 +303,17 @@ export interface MachineLeases {
   install(): Promise<void>;
   /**
    * On the primary's machine: requires a lease for replies from `ports`, also after a reboot. Takes seconds and does not disturb clients. Throws
-   * LeaseNotGranted if no lease is obtained; the caller must then call `waive`.
+   * LeaseNotGranted if no lease is obtained; the caller must then call `waive`. With a `second` grantor, a lease from either suffices.
    */
-  require(key: string, endpointAddress: string, ports: readonly number[]): Promise<void>;
+  require(key: string, address: string, ports: readonly number[], second?: LeaseGrant): Promise<void>;
   /** On any machine: stops requiring a lease. */
   waive(): Promise<void>;
+}
+
+/** Where a grantor is asked, and the key that its `grant` has returned. */
+export interface LeaseGrant {
+  readonly key: string;
+  readonly address: string;
 }
 
 /** A primary renews its lease every half second. After this long without a renewal, it is down or cut off from the endpoint. */

@@ -5,6 +5,8 @@ import { createActivities, type AllActivities } from '@holdfast/activities';
 import {
   CloudRefused,
   CloudUnavailable,
+  CommandFailed,
+  LeaseHeld,
   foldCluster,
   MachineGone,
   MachineUnreachable,
@@ -15,7 +17,7 @@ import {
   type Provider,
 } from '@holdfast/domain';
 import { NOBODY, type StepContext } from '@holdfast/workflows/contracts';
-import { heldBy, MOVING, onNodes, routed } from '../../../domain/src/cluster/endpoint.test-support.js';
+import { heldBy, MOVING, onNodes, onPrimary, routed } from '../../../domain/src/cluster/endpoint.test-support.js';
 import { node } from '../../../domain/src/cluster/cluster.test-support.js';
 import { Scene } from './activities.harness.js';
 import { keys, store } from './activities.store.js';
@@ -164,6 +166,43 @@ describe('the floating address of a cloud', () => {
     await step((a, c) => a.takeOverAddress(c, {}));
     await step((a, c) => a.moveEndpoint(c, {}));
     expect([await holder(), done.includes('close n2')]).toEqual(['n2', false]);
+  });
+});
+
+describe('two grantors', () => {
+  it('are recorded so that an earlier release reads no lease, and one that cannot grant is passed over', async () => {
+    const { scene, step, hooks } = await onCloud('repair-cluster', [...onPrimary(), routed()]);
+    const recorded = async () => (await scene.facts()).at(-1)?.data;
+    hooks['grant n2'] = () => Promise.reject(new CommandFailed(scene.id(2), ['perl'], 28, 'No space left on device'));
+    expect(await step((a, c) => a.moveLeases(c, {}))).toEqual({ notice: expect.stringContaining('No space left') });
+    expect(await recorded()).toMatchObject({ leasedNodeId: scene.id(1), grantorId: scene.id(3) });
+    delete hooks['grant n2'];
+    await step((a, c) => a.moveLeases(c, {}));
+    expect(await recorded()).toMatchObject({ grantorId: scene.id(2), secondGrantorId: scene.id(3) });
+    expect(await recorded()).not.toHaveProperty('leasedNodeId');
+  });
+
+  it('both end their grants in a failover, and grant again when it is undone', async () => {
+    const { scene, step, lose, halt, done } = await onCloud('fail-over-cluster', onPrimary());
+    lose(1);
+    expect(await halt()).toEqual({ findings: { fencing: 'lease-expired' } });
+    await step((a, c) => a.unhaltPrimary(c, scene.id(1)));
+    expect(done.sort()).toEqual(['end n2', 'end n3', 'grant n2', 'grant n3']);
+  });
+
+  it.each([2, 3])('fence no primary that still renews its lease at node %i', async (at) => {
+    const { lose, halt, hooks } = await onCloud('fail-over-cluster', onPrimary());
+    hooks[`end n${at}`] = () => Promise.reject(new LeaseHeld('It still asks.'));
+    lose(1);
+    await expect(halt()).rejects.toMatchObject({ type: 'machine-unreachable' });
+  });
+
+  it('need a power-off if one is lost, before which the other ends its grants', async () => {
+    const { lose, preflight, halt, done } = await onCloud('fail-over-cluster', onPrimary());
+    [1, 3].forEach(lose);
+    expect(await preflight()).toMatchObject({ needsPowerOff: true });
+    await halt(BY_POWER);
+    expect(done).toEqual(['end n2', 'off n1']);
   });
 });
 

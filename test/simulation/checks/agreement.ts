@@ -1,5 +1,5 @@
 // Where the events of a cluster at rest differ from the world, in any topology.
-import { CLIENT_LOGINS, findNode, grantorIdOf, LOGINS, type ClusterNode, type ExistingCluster } from '@holdfast/domain';
+import { CLIENT_LOGINS, findNode, grantorIdsOf, LOGINS, type ClusterNode, type ExistingCluster } from '@holdfast/domain';
 import { loginsOn } from '../replicated/common.js';
 import type { Simulation } from '../simulation.js';
 
@@ -21,7 +21,7 @@ function* ofNode({ world, secrets }: Simulation, cluster: ExistingCluster, node:
   if (node.certificate !== undefined && server.certificate === undefined) yield 'has no certificate';
   if (cluster.provider !== 'local' && (host.firewall !== undefined) !== (cluster.allowlist !== undefined)) yield 'has another allowlist';
   if ((host.lease !== undefined) !== (cluster.endpoint?.leasedNodeId === node.id)) yield host.lease ? 'needs a lease that is not recorded' : 'needs no lease';
-  else if (host.lease !== undefined && world.hostAt(host.lease.from)?.id !== grantorIdOf(cluster)) yield 'has another grantor';
+  else if (host.lease && host.lease.from.map((at) => world.hostAt(at)?.id).join() !== grantorIdsOf(cluster).join()) yield 'has another grantor';
   for (const name of Object.keys({ ...cluster.parameters, ...server.parameters })) {
     if ((server.parameters[name] ?? null) !== (cluster.parameters?.[name] ?? null)) yield `has another value of ${name}`;
   }

@@ -26,7 +26,7 @@ export class Host {
   /** The lease server, if it runs one. */
   grantor: { to?: string | undefined; grantedAt: number } | undefined;
   /** Present if its server answers clients only during a lease. */
-  lease: { readonly key: string; readonly from: string; readonly token: number | undefined; until: number } | undefined;
+  lease: { readonly key: string; readonly from: readonly string[]; readonly token: number | undefined; until: number } | undefined;
   update: 'none' | 'offered' | 'installed' = 'none';
 
   constructor(

@@ -20,9 +20,10 @@ export const leasesOf = (world: World, host: Host, token: number | undefined): M
       return Math.max(0, LEASE_TIMES.waitMs - ageMs);
     },
     install: async () => void host.admit(token),
-    require: async (key, from) => {
+    require: async (key, address, _, second) => {
       const { lease: before } = host.admit(token);
-      if (before?.key !== key || before.from !== from) refuseIfSettled();
+      const from = [address, second?.address ?? []].flat();
+      if (before?.key !== key || before.from.join() !== from.join()) refuseIfSettled();
       const lease = { key, from, token, until: 0 };
       if (!renew(world, lease)) throw new LeaseNotGranted(`Machine ${host.id} gets no leases from its grantor.`);
       host.lease = lease;
@@ -40,9 +41,12 @@ export const renewLeases = (world: World): void => {
 };
 
 const renew = (world: World, lease: NonNullable<Host['lease']>): boolean => {
-  const from = world.hostAt(lease.from);
-  if (from?.isReachable !== true || from.grantor?.to !== lease.key) return false;
-  from.grantor.grantedAt = Date.now();
+  const granting = lease.from.flatMap((address) => {
+    const from = world.hostAt(address);
+    return from?.isReachable === true && from.grantor?.to === lease.key ? [from.grantor] : [];
+  });
+  if (granting.length === 0) return false;
+  for (const grantor of granting) grantor.grantedAt = Date.now();
   lease.until = Date.now() + LEASE_TIMES.leaseMs;
   return true;
 };

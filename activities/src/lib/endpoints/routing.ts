@@ -70,9 +70,11 @@ export const recordRouting = async (
   if (readWriteNodeId === undefined) return undefined;
   const { clusterId, fencingToken: leaseToken } = context;
   const mayNodeGrant = open.cluster.endpointOnNodes !== undefined || grantorOf(open.cluster) !== undefined;
-  const record = ({ isLeased: hasLease, grantorId, isUnchanged }: Leases, pending: boolean): Promise<void> => {
+  const record = ({ isLeased: hasLease, grantorIds: [grantorId, secondGrantorId] = [], isUnchanged }: Leases, pending: boolean): Promise<void> => {
     const isOrdered = mayNodeGrant && leaseToken !== undefined && isUnchanged !== true;
-    const leased = hasLease && { leasedNodeId: readWriteNodeId, ...(grantorId !== undefined && { grantorId }) };
+    // See `EndpointRouted` for why two grantors come without `leasedNodeId`.
+    const kind = secondGrantorId === undefined ? { leasedNodeId: readWriteNodeId } : { secondGrantorId };
+    const leased = hasLease && { ...kind, ...(grantorId !== undefined && { grantorId }) };
     const rest = { ...leased, ...(isOrdered && { leaseToken }), ...(pending && { isPending: true as const }) };
     return ledger.record(context, [{ type: 'EndpointRouted', data: { clusterId, readWriteNodeId, readOnlyNodeIds: [...readOnlyNodeIds], ...rest } }]);
   };

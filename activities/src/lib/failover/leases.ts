@@ -1,23 +1,24 @@
 import {
-  grantorCandidates, grantorIdOf, grantorOf, LEASE_QUIET_MS, LeaseHeld, MachineUnreachable, messageOf, portsOfEndpoint, portsOfNode, StaleFencingToken,
-  type EngineNode, type Machine,
+  allTold, CommandFailed, grantorCandidates, grantorIdsOf, grantorsOf, grantorsWanted, LEASE_QUIET_MS, LeaseHeld, MachineUnreachable, messageOf,
+  portsOfEndpoint, portsOfNode, StaleFencingToken, type ClusterNode, type EngineNode, type LeaseGrant, type Machine, type MachineLeases,
 } from '@holdfast/domain';
 import { specOf, traitsOf } from '@holdfast/engines/specs';
 import { Context } from '@temporalio/activity';
 import { endpointIdOf, engineNode, isGone, memberOf, nodesInReach, type OpenCluster } from '../cluster/cluster-access.js';
 import { ConditionNotMet, problemOf } from '../calls/failures.js';
+import { forAll } from '../calls/poll.js';
 import { unlessHung } from './hung-calls.js';
 import { firstAnswering, ifAnswers, unlessSilent } from './silence.js';
 
 export const isLeased = ({ cluster }: OpenCluster, nodeId: string): boolean => cluster.endpoint?.leasedNodeId === nodeId;
 
-const grantorMachine = ({ cluster, provider, fencing }: OpenCluster): Promise<Machine> => provider.get(grantorIdOf(cluster) ?? endpointIdOf(cluster), fencing);
+const leasesOn = async ({ provider, fencing }: OpenCluster, id: string): Promise<MachineLeases | undefined> => (await provider.get(id, fencing)).leases;
 
 /** What a primary depends on. */
 export interface Leases {
   readonly isLeased: boolean;
   /** Absent for the endpoint's own machine. */
-  readonly grantorId?: string;
+  readonly grantorIds?: readonly string[];
   /** This repeats what the facts said; the primary has not confirmed it. */
   readonly isUnchanged?: true;
   /** The primary may be blocked when it is back, so the watcher has to restore its leases then. */
@@ -42,10 +43,10 @@ interface Wanted {
 export const grantLeases = async (open: OpenCluster, primaryId: string, wanted: Wanted): Promise<Leases> => {
   const isOnNodes = open.cluster.endpointOnNodes !== undefined;
   // Also after a conversion that was undone while the primary was silent.
-  const isByNode = isLeased(open, primaryId) && grantorOf(open.cluster) !== undefined;
+  const isByNode = isLeased(open, primaryId) && grantorsOf(open.cluster).length > 0;
   const mayChange = isByNode || (isOnNodes && wanted.isRequired);
-  if (mayChange && (await firstAnswering(open, [{ id: primaryId }])) === undefined) return keepLeases(open, primaryId, wanted);
-  if (isOnNodes) return wanted.isRequired ? grantOnNode(open, primaryId, wanted) : { isLeased: false };
+  if (mayChange && (await firstAnswering(open, [{ id: primaryId }])) === undefined) return keepLeases(open, primaryId, wanted.awayFrom);
+  if (isOnNodes) return wanted.isRequired ? grantOnNodes(open, primaryId, wanted) : { isLeased: false };
   if (isByNode) await wanted.turnOff();
   const endpoint = await open.provider.get(endpointIdOf(open.cluster), open.fencing);
   const { leases } = endpoint;
@@ -53,52 +54,81 @@ export const grantLeases = async (open: OpenCluster, primaryId: string, wanted: 
   const key = await unlessHung(open, () => leases.grant(primaryId));
   if (!wanted.isRequired) return { isLeased: false };
   // Nothing is known to have changed.
-  return (await enforce(open, primaryId, endpoint, key)) ?? { isLeased: !isByNode && isLeased(open, primaryId) };
+  return (await enforce(open, primaryId, { key, address: endpoint.addresses.peers })) ?? { isLeased: !isByNode && isLeased(open, primaryId) };
 };
 
 /** What the facts say about the leases of this primary. */
 export const recordedLeases = (open: OpenCluster, primaryId: string): Leases => {
-  const grantorId = isLeased(open, primaryId) ? grantorIdOf(open.cluster) : undefined;
-  return { isLeased: grantorId !== undefined, ...(grantorId !== undefined && { grantorId }), isUnchanged: true };
+  const grantorIds = isLeased(open, primaryId) ? grantorIdsOf(open.cluster) : [];
+  return { isLeased: grantorIds.length > 0, grantorIds, isUnchanged: true };
 };
 
 /** A silent primary keeps its leases in the facts, or it could be replaced only by a person. A failover that was undone may have ended the grants. */
-const keepLeases = async (open: OpenCluster, primaryId: string, { awayFrom }: Wanted): Promise<Leases> => {
+const keepLeases = async (open: OpenCluster, primaryId: string, awayFrom: readonly string[]): Promise<Leases> => {
   const kept = recordedLeases(open, primaryId);
-  const { grantorId } = kept;
-  if (grantorId === undefined || open.cluster.endpointOnNodes === undefined) return kept;
-  const mayStay = grantorCandidates(open.cluster, primaryId, awayFrom).some(({ id }) => id === grantorId);
-  const isGranted = mayStay && (await problemOf(() => unlessSilent(open, grantorId, () => grantAgain(open, primaryId)))) === undefined;
-  return isGranted ? kept : { ...kept, isPending: true };
-};
-
-/** The grantor changes only while the facts say that there are no leases: a failover would ask the wrong one to end them. */
-const grantOnNode = async (open: OpenCluster, primaryId: string, { awayFrom, turnOff }: Wanted): Promise<Leases> => {
-  const { cluster, provider, fencing } = open;
-  const asBefore = recordedLeases(open, primaryId);
-  const presentId = asBefore.grantorId;
-  const grantor = await firstAnswering(open, grantorCandidates(cluster, primaryId, awayFrom));
-  if (grantor === undefined) return { isLeased: false, notice: `${withoutLeases(open, primaryId)} No replica can grant them now; one will when it returns.` };
-  if (grantor.id !== presentId) await turnOff();
-  const { machine, key } = await unlessSilent(open, grantor.id, async () => {
-    const found = await provider.get(grantor.id, fencing);
-    return { machine: found, key: await unlessHung(open, async () => found.leases?.grant(primaryId)) };
+  if (open.cluster.endpointOnNodes === undefined) return kept;
+  const granted = await forAll(kept.grantorIds ?? [], async (grantorId) => {
+    const mayStay = grantorCandidates(open.cluster, primaryId, awayFrom).some(({ id }) => id === grantorId);
+    return mayStay && (await problemOf(() => unlessSilent(open, grantorId, () => grantAgain(open, primaryId, grantorId)))) === undefined;
   });
-  if (key === undefined) return { isLeased: false };
-  const enforced = await enforce(open, primaryId, machine, key);
-  if (enforced === undefined) return grantor.id === presentId ? asBefore : { isLeased: false };
-  return { ...enforced, grantorId: grantor.id };
+  return granted.every(Boolean) ? kept : { ...kept, isPending: true };
 };
 
-/** Makes the primary depend on the grantor. Returns undefined if it does not answer. */
-const enforce = async (open: OpenCluster, primaryId: string, grantor: Machine, key: string): Promise<Leases | undefined> => {
+/** The grantors change only while the facts say that there are no leases: a failover would ask the wrong ones to end them. */
+const grantOnNodes = async (open: OpenCluster, primaryId: string, { awayFrom, turnOff }: Wanted): Promise<Leases> => {
+  const asBefore = recordedLeases(open, primaryId);
+  const { grants, passedOver } = await collectGrants(open, primaryId, grantorCandidates(open.cluster, primaryId, awayFrom));
+  // In a fixed order: the primary takes another order for a new requirement, and opens its gate for it.
+  const grantorIds = [...grants.keys()].sort();
+  if (grants.size === 0) return { isLeased: false, notice: `${withoutLeases(open, primaryId)} No replica can grant them now; one will when it returns.` };
+  const isSame = grantorIds.join() === asBefore.grantorIds?.join();
+  // The primary may have been lost while a replica was waited for.
+  if (!isSame && (await firstAnswering(open, [{ id: primaryId }])) === undefined) return keepLeases(open, primaryId, awayFrom);
+  if (!isSame) await turnOff();
+  const [first, second] = grantorIds.map((id) => grants.get(id));
+  if (first === undefined) return { isLeased: false };
+  const enforced = await enforce(open, primaryId, first, second);
+  if (enforced === undefined) return isSame ? asBefore : { isLeased: false };
+  return { ...enforced, grantorIds, ...allTold(enforced.notice, ...passedOver) };
+};
+
+interface Collected {
+  /** By the grantor's id. Undefined for a machine that has no leases. */
+  readonly grants: ReadonlyMap<string, LeaseGrant | undefined>;
+  readonly passedOver: readonly string[];
+}
+
+/** Lets the first candidates that answer grant leases. One that cannot, as with a full disk, is passed over unless no other can. */
+const collectGrants = async (open: OpenCluster, primaryId: string, candidates: readonly ClusterNode[]): Promise<Collected> => {
+  const grants = new Map<string, LeaseGrant | undefined>();
+  const failures: { readonly name: string; readonly error: CommandFailed }[] = [];
+  for (const { id, name } of candidates) {
+    if (grants.size === grantorsWanted(open.cluster)) break;
+    if ((await firstAnswering(open, [{ id }])) === undefined) continue;
+    const grant = async (): Promise<LeaseGrant | undefined> => {
+      const { leases, addresses } = await open.provider.get(id, open.fencing);
+      return leases && { key: await unlessHung(open, () => leases.grant(primaryId)), address: addresses.peers };
+    };
+    try {
+      grants.set(id, await unlessSilent(open, id, grant));
+    } catch (error) {
+      if (!(error instanceof CommandFailed)) throw error;
+      failures.push({ name, error });
+    }
+  }
+  if (grants.size === 0 && failures[0] !== undefined) throw failures[0].error;
+  return { grants, passedOver: failures.map(({ name, error }) => `${name} cannot grant leases and was skipped: ${error.message}`) };
+};
+
+/** Makes the primary depend on the grantors. Returns undefined if it does not answer. */
+const enforce = async (open: OpenCluster, primaryId: string, { key, address }: LeaseGrant, second?: LeaseGrant): Promise<Leases | undefined> => {
   const { engine, mode, endpointOnNodes } = open.cluster;
   // The gate lets the proxy and the pool of its own machine reach the server, so it must cover their ports.
   const ports = new Set([...portsOfNode(specOf(engine), mode), ...(endpointOnNodes === undefined ? [] : portsOfEndpoint(traitsOf(engine).endpointPorts))]);
   try {
     return await unlessSilent(open, primaryId, async () => {
       const { machine } = await engineNode(open, primaryId);
-      await machine.leases?.require(key, grantor.addresses.peers, [...ports]);
+      await machine.leases?.require(key, address, [...ports], second);
       return { isLeased: machine.leases !== undefined };
     });
   } catch (error) {
@@ -119,26 +149,31 @@ export const waiveLease = async (open: OpenCluster, primaryId: string): Promise<
 };
 
 /** Grants leases to the primary again when a failover is undone. */
-export const grantAgain = async (open: OpenCluster, primaryId: string): Promise<void> => {
-  if (isLeased(open, primaryId)) await unlessHung(open, async () => (await grantorMachine(open)).leases?.grant(primaryId));
+export const grantAgain = async (open: OpenCluster, primaryId: string, grantorId: string): Promise<void> => {
+  if (isLeased(open, primaryId)) await unlessHung(open, async () => (await leasesOn(open, grantorId))?.grant(primaryId));
 };
 
-/** Reports whether the primary has stopped renewing its lease. While it renews, clients can reach it even if this worker cannot. */
-const isQuiet = async (open: OpenCluster): Promise<boolean> => {
-  const ask = async (): Promise<boolean> => ((await (await grantorMachine(open)).leases?.grantedMsAgo()) ?? 0) >= LEASE_QUIET_MS;
+/** Reports whether the primary has stopped renewing its lease at this grantor. While it renews, clients can reach it even if this worker cannot. */
+const isQuietAt = async (open: OpenCluster, grantorId: string): Promise<boolean> => {
+  const ask = async (): Promise<boolean> => ((await (await leasesOn(open, grantorId))?.grantedMsAgo()) ?? 0) >= LEASE_QUIET_MS;
   if (open.cluster.endpointOnNodes === undefined) return ask();
   // A lost node is not replaced before the failover, as the endpoint's machine is. A person may know that both are off.
   let isSo = false;
-  await ifAnswers(open, grantorIdOf(open.cluster) ?? '', async () => (isSo = await ask()));
+  await ifAnswers(open, grantorId, async () => (isSo = await ask()));
   return isSo;
 };
 
-/** Stops granting leases, and returns when the primary's last lease has certainly expired. */
+/** Stops granting leases, and returns when the primary's last lease from any grantor has certainly expired. */
 export const outlastLease = async (open: OpenCluster, primaryId: string): Promise<void> => {
+  await forAll(grantorIdsOf(open.cluster), async (id) => Context.current().sleep(await endGrants(open, primaryId, id)));
+};
+
+/** Returns the milliseconds until this grantor's last lease has expired. Throws if the primary still renews it. */
+export const endGrants = async (open: OpenCluster, primaryId: string, grantorId: string): Promise<number> => {
   try {
-    const remainingMs = await (await grantorMachine(open)).leases?.end(LEASE_QUIET_MS);
+    const remainingMs = await (await leasesOn(open, grantorId))?.end(LEASE_QUIET_MS);
     if (remainingMs === undefined) throw new Error(`The endpoint machine of ${open.cluster.name} is not granting leases.`);
-    await Context.current().sleep(remainingMs);
+    return remainingMs;
   } catch (error) {
     if (error instanceof LeaseHeld) throw stillLeased(open, primaryId);
     throw error;
@@ -155,7 +190,7 @@ const stillLeased = (open: OpenCluster, primaryId: string): ConditionNotMet => {
 export const isKnownSilent = async (open: OpenCluster, primaryId: string, isOff: boolean, serves: (of: EngineNode) => Promise<boolean>): Promise<boolean> => {
   const { name } = memberOf(open.cluster, primaryId);
   // The primary's lease has expired or is about to, and it cannot serve without one.
-  if (isLeased(open, primaryId) && (await isQuiet(open))) return true;
+  if (isLeased(open, primaryId) && (await forAll(grantorIdsOf(open.cluster), (id) => isQuietAt(open, id))).every(Boolean)) return true;
   const [primary] = await nodesInReach(open, [primaryId]);
   if (primary === undefined) return isOff || isGone(open.provider, primaryId);
   if (await serves(primary)) throw primaryServes(name);
@@ -175,7 +210,8 @@ export const mayStillServe = (name: string): ConditionNotMet => {
 
 /** A grantor that was away when its primary was powered off would let that primary serve again. Does nothing while the present grantor is in doubt. */
 export const endFormerGrants = async ({ cluster, provider }: OpenCluster, { id, leases }: Machine): Promise<void> => {
-  if (provider.powerOff !== undefined && cluster.endpointOnNodes !== undefined && (grantorIdOf(cluster) ?? id) !== id) await leases?.end(0);
+  const presentIds = grantorIdsOf(cluster);
+  if (provider.powerOff !== undefined && cluster.endpointOnNodes !== undefined && presentIds.length > 0 && !presentIds.includes(id)) await leases?.end(0);
 };
 
 export const primaryServes = (name: string): ConditionNotMet =>

@@ -1,21 +1,22 @@
 // The fence for a primary that neither its machine nor a lease can stop. See docs/explanation/failover.md.
-import { CloudRefused, CloudUnavailable, grantorIdOf, replicasOf, type NodeReading, type Told } from '@holdfast/domain';
+import { CloudRefused, CloudUnavailable, replicasOf, type NodeReading, type Told } from '@holdfast/domain';
 import type { FailoverAllowances, StepContext } from '@holdfast/workflows/contracts';
 import { answeringOf } from '../nodes/answering.js';
 import { memberOf, nodesInReach, type ClusterAccess, type OpenCluster } from '../cluster/cluster-access.js';
 import { ConditionNotMet, problemOf, toApplicationFailure } from '../calls/failures.js';
-import { isLeased, mayStillServe } from './leases.js';
+import { endGrants, mayStillServe, recordedLeases } from './leases.js';
 import { chooseSuccessor, recordingRefusal } from './successors.js';
 
 const activeReplicaIds = ({ cluster }: OpenCluster): string[] => replicasOf(cluster).flatMap(({ id, status }) => (status === 'active' ? [id] : []));
 
-/** Whether the provider can cut the power, and neither the primary's machine nor its grantor answers. */
+/** Whether the provider can cut the power, the primary's machine does not answer, and it has no leases or a grantor does not answer either. */
 export const isOnlyFence = async (open: OpenCluster, primaryId: string): Promise<boolean> => {
   if (open.provider.powerOff === undefined) return false;
-  const grantorId = isLeased(open, primaryId) ? grantorIdOf(open.cluster) : undefined;
+  const { isLeased, grantorIds = [] } = recordedLeases(open, primaryId);
   // The endpoint's own machine is replaced before a failover, which ends the leases.
-  if (grantorId !== undefined && open.cluster.nodes.every(({ id }) => id !== grantorId)) return false;
-  return (await nodesInReach(open, grantorId === undefined ? [primaryId] : [primaryId, grantorId])).length === 0;
+  if (isLeased && open.cluster.nodes.every(({ id }) => !grantorIds.includes(id))) return false;
+  const inReach = await nodesInReach(open, [primaryId, ...grantorIds]);
+  return inReach.every(({ machine }) => machine.id !== primaryId) && (!isLeased || inReach.length < grantorIds.length);
 };
 
 /** Whether the watcher and every reachable replica have lost the primary. The replicas use another network than Holdfast. */
@@ -35,6 +36,9 @@ export const powerOffPrimary = async (
   const [search, credentials] = [{ primaryId, replicaIds: activeReplicaIds(open), allowed }, await clusters.credentials(context)];
   const { successor } = await recordingRefusal(clusters, context, { readings }, () => chooseSuccessor(open, readings, search, credentials));
   if (open.provider.powerOff === undefined || !(await isLostToAll(clusters, context, open))) throw mayStillServe(name);
+  // The remaining one of two grantors would let the primary serve again when it is started.
+  const { grantorIds = [] } = recordedLeases(open, primaryId);
+  for (const { machine } of await nodesInReach(open, grantorIds)) await endGrants(open, primaryId, machine.id);
   // The cloud takes no fencing token, so these come as late as possible.
   await successor.machine.assertFencingToken();
   await clusters.ledger.held(context);

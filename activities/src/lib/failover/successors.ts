@@ -3,6 +3,7 @@ import {
   confirmsCommits,
   hasFullDisk,
   isStoppedByDisk,
+  lostBeforePrimary,
   primaryOf,
   replicasBehind,
   SYNC_REPLICAS_REQUIRED,
@@ -116,12 +117,14 @@ export const successorsOf = async (
       (allowed.dataLoss ? undefined : await forgottenCommits(open, current, credentials)) ??
       lackOfRoom(readings, primaryId, fit);
     const isDown = (id: string): boolean => seen.some(({ node, health }) => node.machine.id === id && !health.reachable && health.because === 'down');
+    // A replica that was lost earlier is not merely slow. It is waited for only if no other may take over.
+    const lostIds = problem === undefined ? lostBeforePrimary(open.cluster, readings) : [];
     const isOver =
       (problem === undefined && enough === 'one') ||
       performance.now() >= deadline ||
       (await areGone(
         open,
-        silentIds.filter((id) => !isDown(id)),
+        silentIds.filter((id) => !isDown(id) && !lostIds.includes(id)),
       ));
     const candidates = replicaIds.map((id) => candidateOf(memberOf(open.cluster, id), seen.find(({ node }) => node.machine.id === id)?.health, behind));
     if (isOver && problem !== undefined) throw new NoSuccessor(problem, candidates);

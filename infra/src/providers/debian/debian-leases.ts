@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { createSocket, type Socket } from 'node:dgram';
 import { isIP, isIPv6 } from 'node:net';
-import { CommandFailed, LeaseHeld, LeaseNotGranted, type MachineAddresses, type MachineLeases } from '@holdfast/domain';
+import { CommandFailed, LeaseHeld, LeaseNotGranted, type LeaseGrant, type MachineAddresses, type MachineLeases } from '@holdfast/domain';
 import type { DebianSoftware } from './debian-software.js';
 import { tokenRefusal } from './fencing.js';
 import { capture, type MachineRunner } from './machine-runner.js';
@@ -59,10 +59,14 @@ export class DebianLeases implements MachineLeases {
     await this.tell(['install']);
   }
 
-  async require(key: string, endpointAddress: string, ports: readonly number[]): Promise<void> {
-    // The key comes from another machine. With blanks, it would replace the words from which root builds the gate here.
-    if (!/^\w{1,64}$/.test(key)) throw new LeaseNotGranted(`The grantor at ${endpointAddress} returned no valid key for machine ${this.runner.machineId}.`);
-    await this.tell(['require', String(this.fencingToken ?? '-'), endpointAddress, ports.join(',')], key);
+  async require(key: string, address: string, ports: readonly number[], second?: LeaseGrant): Promise<void> {
+    const others = second === undefined ? [] : [second];
+    const grants = [{ key, address }, ...others];
+    // A key comes from another machine. With blanks, it would replace the words from which root builds the gate here.
+    const invalid = grants.find((grant) => !/^\w{1,64}$/.test(grant.key));
+    if (invalid !== undefined) throw new LeaseNotGranted(`The grantor at ${invalid.address} returned no valid key for machine ${this.runner.machineId}.`);
+    const words = ['require', String(this.fencingToken ?? '-'), address, ports.join(','), ...others.map((grant) => grant.address)];
+    await this.tell(words, grants.map((grant) => grant.key).join(' '));
   }
 
   async waive(): Promise<void> {

@@ -3,7 +3,7 @@ import { createSocket, type RemoteInfo, type Socket } from 'node:dgram';
 import { on, once } from 'node:events';
 import { rmSync } from 'node:fs';
 import { afterEach, beforeEach, describe, expect, it, jest } from '@jest/globals';
-import { sameAddresses } from '@holdfast/domain';
+import { sameAddresses, type LeaseGrant } from '@holdfast/domain';
 import { DebianLeases, LEASE_PORT, LEASE_TIMES } from './debian-leases.js';
 import type { DebianSoftware } from './debian-software.js';
 import type { Job, MachineRunner } from './machine-runner.js';
@@ -112,14 +112,14 @@ describe("the primary's machine", () => {
   const nonceOf = (question: Buffer) => String(question).split(' ')[2];
   const answerAll = (word: string) => socket.on('message', (question, from) => socket.send(`${word} ${nonceOf(question)}`, from.port, from.address));
   /** Stands in for the holder, which reports its count of leases. With fewer than two, time passes once the gate is loaded. */
-  const requireLease = (token: bigint, ports = [5432], count = 2) => {
+  const requireLease = (token: bigint, ports = [5432], count = 2, second?: LeaseGrant) => {
     let now = 100;
     const holder = setInterval(() => {
       if (count < 2 && machine.read('/gate')) machine.setClock((now += 0.25));
       machine.write('/run/holdfast-lease/held', `${count} ${now}`);
     }, 10);
     return leases(token)
-      .require('key', ADDRESS, ports)
+      .require('key', ADDRESS, ports, second)
       .finally(() => clearInterval(holder));
   };
 
@@ -142,6 +142,43 @@ describe("the primary's machine", () => {
     expect(String(second).split(' ')[3]).toBe(nonceOf(first));
     await round(['fill yes_b', arming('a')], `yes ${nonceOf(second)}`, 'no NONCE');
     await round([arming('a')]);
+  });
+
+  describe('with a second grantor', () => {
+    const SECOND = ADDRESS.replace(/\.\d+/, `.${64 + (process.pid >> 16)}`);
+    let other: Socket;
+    beforeEach(() => once((other = createSocket('udp4')).bind(LEASE_PORT, SECOND), 'listening'));
+    afterEach(() => once(other.close(), 'close'));
+
+    it.each([0, 1])('renews at the yes of grantor %i without waiting for the other, whose yes opens no further slot', async (quick) => {
+      machine.write(HOLDS, `key0 ${ADDRESS} 5432 key1 ${SECOND}\n`);
+      const grantors = [socket, other].map((own) => ({ own, questions: on(own, 'message') }));
+      const { said } = machine.start('lease.pl', 'holder');
+      const answer = async (at: number, word: string) => {
+        const [question, from] = (await grantors[at]!.questions.next()).value as [Buffer, RemoteInfo];
+        grantors[at]!.own.send(`${word} ${nonceOf(question)}`, from.port, from.address);
+        return question;
+      };
+      const first = await answer(quick, 'yes');
+      await until(() => said.stdout.includes('fill yes_b'));
+      await answer(1 - quick, 'yes');
+      expect(String(await answer(quick, 'no'))).toMatch(new RegExp(`^lease key${quick} \\w+ ${nonceOf(first)}$`));
+      await until(() => said.stdout.includes('fill timer_a'));
+      expect(said.stdout.match(/fill yes_./g)).toEqual(['fill yes_b']);
+      await answer(1 - quick, 'yes');
+      await until(() => said.stdout.includes('fill yes_a'));
+    });
+
+    it('saves it after the words that earlier versions read, and adds it under no token that is settled', async () => {
+      answerAll('yes');
+      other.on('message', (question, from) => other.send(`no ${nonceOf(question)}`, from.port, from.address));
+      await requireLease(7n);
+      const second = { key: 'other', address: SECOND };
+      await expect(requireLease(7n, [5432], 2, second)).rejects.toMatchObject({ code: 'stale-fencing-token' });
+      await expect(requireLease(8n, [5432], 2, { ...second, key: 'a b' })).rejects.toThrow('no valid key');
+      await requireLease(8n, [5432], 2, second);
+      expect(machine.read(HOLDS)).toBe(`key ${ADDRESS} 5432 other ${SECOND}\n`);
+    });
   });
 
   it('loads a closed gate before a server starts, and fails if it cannot', async () => {

@@ -1,5 +1,5 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import { CLUSTER_FOLD, CLUSTER_STREAM_PREFIX, grantorOf, holderOf, messageOf, type EventStore } from '@holdfast/domain';
+import { CLUSTER_FOLD, CLUSTER_STREAM_PREFIX, messageOf, neededReplicas, type EventStore } from '@holdfast/domain';
 import type { CliContext } from '../context.js';
 import { escapeLine } from '../output/format.js';
 import { withStorage } from '../stack/stack-places.js';
@@ -23,8 +23,7 @@ const risksIn = async (store: EventStore): Promise<string[]> => {
   for (const stream of await store.listStreams(CLUSTER_STREAM_PREFIX)) {
     const cluster = (await store.readState(stream, CLUSTER_FOLD))?.state;
     if (cluster?.status !== 'running') continue;
-    const roleIds = [holderOf(cluster)?.id, grantorOf(cluster)?.id];
-    const needed = cluster.nodes.filter(({ id, role }) => role !== 'primary' && roleIds.includes(id)).map(({ name }) => name);
+    const needed = neededReplicas(cluster).map(({ name }) => name);
     if (needed.length > 0) risks.push(`losing the replica ${needed.join(' or ')} stops writes to ${cluster.name}.`);
   }
   return risks;

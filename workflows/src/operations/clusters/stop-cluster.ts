@@ -1,4 +1,4 @@
-import { grantorOf, topologyOf, type ClusterNode, type ClusterShape, type Refusal } from '@holdfast/domain';
+import { grantorsOf, topologyOf, type ClusterNode, type ClusterShape, type Refusal } from '@holdfast/domain';
 import { operation, type RunbookGiven, type StepUndo } from '../../lib/operation.js';
 import { conflict, namesOf } from '../../lib/plan-operation.js';
 import { closeEndpoint, ONLY_READS, stopNodes } from '../shared/common-steps.js';
@@ -27,11 +27,11 @@ export const stopCluster = operation({
       step('preflight', { title: `Check that ${last.name}, which stops last, accepts writes.`, nodes: [last], deadline: '2m', do: ({ group }) => group.expectServing(last.id), noUndo: ONLY_READS });
     }
     if (hasEndpoint) closeEndpoint(given);
-    const grantor = grantorOf(cluster);
+    const grantors = grantorsOf(cluster).map(({ name }) => name);
     // Otherwise the primary could not be started again without the grantor's machine.
-    if (grantor !== undefined) {
+    if (grantors.length > 0) {
       step('waive-lease', {
-        title: `Stop using ${grantor.name} as the primary's lease grantor.`,
+        title: `Stop using ${grantors.join(' or ')} as the primary's lease grantor.`,
         deadline: '30s',
         do: ({ endpoint }) => endpoint.moveLeases({ awayFrom: nodes.map(({ id }) => id) }),
         noUndo: 'Opening the addresses again restores the leases.',

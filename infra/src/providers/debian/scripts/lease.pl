@@ -11,12 +11,14 @@
 # loaded, closed, before any server starts (a drop-in for all units): no lease survives a restart. If all tables are flushed, as when Debian's
 # nftables.service restarts, `holder` exits at its next request, is restarted, and reloads the gate.
 #
+# A primary may have two grantors. It asks both at once, and the first yes renews the lease.
+#
 # A machine can run both: `holder` is the unit holdfast-lease, and `grantor` is holdfast-grantor.
 #
 # Written in Perl, like runner.pl. Uses the time since boot, which cannot be set.
 #
 # As root. perl lease.pl serve ADDRESS… | grant NODE ADDRESS… | asked | end MILLISECONDS | grantor ADDRESS…  on a machine that may grant
-#          perl lease.pl install | require TOKEN ADDRESS PORT,… | waive TOKEN | gate | holder               on a node's; the key is on standard input
+#          perl lease.pl install | require TOKEN ADDRESS PORT,… [ADDRESS] | waive TOKEN | gate | holder     on a node's; the keys are on standard input
 use strict;
 use warnings;
 # DROP_IN lets a server start only while the gate is loaded. It holds for all units of Holdfast on the machine.
@@ -139,6 +141,7 @@ sub grantor {
 }
 
 # ---- The primary's machine. FOLDER/holds has KEY ADDRESS PORT,PORT: what to ask with, whom, and where the server listens.
+# KEY ADDRESS of a second grantor come last, where the holder and the gate of an earlier version ignore them.
 sub nft { return run('nft', @_) == 0 }
 sub is_loaded { return system("nft list $_[0] > /dev/null 2>&1") == 0 }
 # A gate of an earlier version has no chain of this name, and is replaced.
@@ -186,27 +189,39 @@ sub load_gate {
     'add rule inet holdfast_lease without_lease drop', @extra)) or die "the packet filter cannot be set\n";
 }
 
-# True for a yes within the time. Each question names the last answer that was heard: whoever hears nothing gets no leases, although its questions arrive.
-my $heard = 'nothing';
+# Asks each [KEY, ADDRESS], and calls $on_yes at the first yes. Returns the count of those once all have answered, or after ASK_SECONDS.
+# Each question names the last answer that was heard from its grantor: whoever hears nothing gets no leases, although its questions arrive.
+my %heard;
 sub ask {
-  my ($key, $address, $seconds) = @_;
-  my $socket = IO::Socket::IP->new(PeerHost => $address, PeerPort => PORT, Proto => 'udp') or return 0;
-  my $nonce = random_hex(8);
-  my $deadline = uptime() + $seconds;
-  $socket->send("lease $key $nonce $heard") or return 0;
-  while ((my $left = $deadline - uptime()) > 0) {
-    my $readable = '';
-    vec($readable, fileno($socket), 1) = 1;
-    next if select($readable, undef, undef, $left) <= 0;
-    defined $socket->recv(my $answer, 100) or return 0;
-    $answer =~ /^(yes|no|again) $nonce$/ or next;
-    $heard = $nonce;
-    return $1 eq 'yes' if $1 ne 'again';
-    $nonce = random_hex(8);
-    $socket->send("lease $key $nonce $heard") or return 0;
+  my ($on_yes, @grantors) = @_;
+  my ($waiting, $deadline, $yeses) = (IO::Select->new(), uptime() + ASK_SECONDS, 0);
+  my $send = sub {
+    my ($socket, $key, $address) = @_;
+    my $nonce = random_hex(8);
+    $waiting->add([$socket, $key, $address, $nonce]) if $socket->send("lease $key $nonce " . ($heard{$address} // 'nothing'));
+  };
+  for my $grantor (@grantors) {
+    my $socket = IO::Socket::IP->new(PeerHost => $grantor->[1], PeerPort => PORT, Proto => 'udp') or next;
+    $socket->blocking(0);
+    $send->($socket, @$grantor);
   }
-  return 0;
+  while ($waiting->count() && (my $left = $deadline - uptime()) > 0) {
+    for my $question ($waiting->can_read($left)) {
+      my ($socket, $key, $address, $nonce) = @$question;
+      my $answer;
+      unless (defined $socket->recv($answer, 100)) { $waiting->remove($question); next }
+      my ($word) = $answer =~ /^(yes|no|again) $nonce$/ or next;
+      $heard{$address} = $nonce;
+      $waiting->remove($question);
+      $send->($socket, $key, $address) if $word eq 'again';
+      $on_yes->() if $word eq 'yes' && !$yeses++;
+    }
+  }
+  return $yeses;
 }
+
+# From the words of FOLDER/holds.
+sub grantors_in { return grep { defined $_->[1] } [@_[0, 1]], [@_[3, 4]] }
 
 # RUN/ages has lines of MILLISECONDS COUNT: how old leases were when the next one took effect, to two significant digits.
 my %ages;
@@ -219,7 +234,7 @@ sub count_age {
 }
 
 sub holder {
-  my ($key, $address) = gate() or return;
+  my @grantors = grantors_in(gate()) or return;
   my ($slot, $next, $count, $held_since) = ('b', 'a', 0);
   # A stalled journal must not hold up renewals.
   STDERR->blocking(0);
@@ -228,14 +243,14 @@ sub holder {
     my $begun = uptime();
     transact($kernel, flush_set("yes_$slot"), flush_set("timer_$slot"), fill_set("timer_$slot", LEASE_SECONDS));
     # The slot that holds is left alone until the other one does.
-    if (ask($key, $address, ASK_SECONDS)) {
+    my $renew = sub {
       transact($kernel, fill_set("yes_$slot"));
       ($slot, $next) = ($next, $slot);
       note('held', ++$count . " $begun");
       eval { count_age(uptime() - $held_since); 1 } or warn $@ if defined $held_since;
       $held_since = $begun;
-      next if $count < 2;
-    }
+    };
+    next if ask($renew, @grantors) && $count < 2;
     my $rest = $begun + ASK_SECONDS - uptime();
     select(undef, undef, undef, $rest) if $rest > 0;
   }
@@ -261,17 +276,18 @@ sub refuse_if_settled {
 
 # RUN/changing exists until the gate and the holder follow FOLDER/holds: a call that is killed may leave the holder with the former grantor.
 sub require_lease {
-  my ($token, $address, $ports) = @_;
-  chomp(my $key = <STDIN> // '');
+  my ($token, $address, $ports, $second_address) = @_;
+  my ($key, $second_key) = split ' ', <STDIN> // '';
+  my @words = ($key, $address, $ports, defined $second_address ? ($second_key, $second_address) : ());
   my $alone = locked('change-lock');
-  refuse_if_settled($token) if line_of(FOLDER . '/holds') ne "$key $address $ports";
-  my $is_new = line_of(FOLDER . '/holds') ne "$key $address $ports" || -e RUN . '/changing' || !is_gated();
-  if ($is_new) { ask($key, $address, ASK_SECONDS) || ask($key, $address, ASK_SECONDS) || ask($key, $address, ASK_SECONDS) or exit NOT_GRANTED }
+  refuse_if_settled($token) if line_of(FOLDER . '/holds') ne "@words";
+  my $is_new = line_of(FOLDER . '/holds') ne "@words" || -e RUN . '/changing' || !is_gated();
+  for (my $tries = 1; $is_new && !ask(sub { }, grantors_in(@words)); $tries++) { exit NOT_GRANTED if $tries == 3 }
   my $has_changed = write_units();
   if ($is_new) {
     my $lock = locked('gate-lock');
     note('changing', '');
-    keep(FOLDER . '/holds', "$key $address $ports\n");
+    keep(FOLDER . '/holds', "@words\n");
     # A former holder would empty the slot that is filled next. It fails if none runs.
     system('systemctl kill --signal=KILL ' . HOLDER . ' 2> /dev/null');
     # `add element` would first read every set of the machine, and a list of who may connect may be long; `add set` reads none.

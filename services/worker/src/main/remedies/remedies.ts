@@ -4,7 +4,7 @@ import {
   acceptanceFacts, ADDITION, byTopology, HOUR_MS, SHOWN_LOGINS, CLUSTER_FOLD, clusterStream, decideOperation, decideSettings, failoverTrigger,
   DISK_FAILOVER_INTERVAL_MS, isNodeOwed, maintenanceOf,
   healthWithoutAdvice, healthStream, loginsToRetire, lostEndpoint, neededFailover, neededRepair, neededReplacement, needsCertificates,
-  holderOf, neededPeerReplacement, needsEndpointMoved, needsEndpointTidied, operationIdOf, primaryOf,
+  holderOf, neededPeerReplacement, needsEndpointMoved, needsEndpointTidied, needsSecondGrantor, lostGrantor, operationIdOf, primaryOf,
   topologyOf, VersionConflict, type Clock, type ClusterEvent, type EventStore, type ExistingCluster, type FailoverTrigger,
   type HealthEvent, type NodeReading, type OperationRequest,
   type Offer, type Provider, type RecordedFact, type SettingsChange,
@@ -76,13 +76,13 @@ export class Remedies {
       new Remedy(repairCluster.name, (cluster) => this.addresses.neededRepair(cluster), { min: 15_000, max: HOUR_MS }),
       // Without the endpoint, the addresses are down and the primary gets no leases.
       new Remedy(replaceEndpoint.name, neededMachine, { min: 60_000, max: HOUR_MS }, isEndpointLostLong),
-      new Remedy(replaceEndpoint.name, neededMove, { min: 3_000, max: 5 * 60_000 }, (cluster, readings, now) =>
-        cluster.busyWith?.kind === failOverCluster.name ? isEndpointLostLong(cluster, readings, now) : lostEndpoint(cluster, readings) !== undefined,
-      ).evenInMaintenance(),
+      new Remedy(replaceEndpoint.name, neededMove, { min: 3_000, max: 5 * 60_000 }, isMoveUrgent).evenInMaintenance(),
       // Retry soon, since clients cannot write.
       new Remedy(failOverCluster.name, (...seen) => this.neededFailover(...seen), { min: 15_000, max: 10 * 60_000 }, (cluster) =>
         topologyOf(cluster).failoverBy === 'servers' ? cluster.busyWith?.kind === ADDITION : cluster.busyWith?.kind !== replaceEndpoint.name),
       new Remedy(replaceEndpoint.name, (cluster, readings) => (needsEndpointTidied(cluster, readings) ? {} : undefined), { min: 5_000, max: 12 * HOUR_MS }),
+      // In maintenance too, since that is when one replica after another is switched off.
+      new Remedy(replaceEndpoint.name, neededGrantor, { min: 5_000, max: HOUR_MS }).evenInMaintenance(),
       new Remedy(repairCluster.name, ofEngine(neededRepair), { min: 5 * 60_000, max: 12 * HOUR_MS }, (cluster, readings) =>
         topologyOf(cluster).startsTogether && cluster.busyWith?.kind === ADDITION &&
         readings.every(({ nodeId, condition }) => condition !== 'healthy' || nodeId === cluster.endpoint?.machineId)),
@@ -192,7 +192,7 @@ export class Remedies {
       // In groups and shards, a failover or a repair only cancels the watcher's own replacement.
       if (primary === undefined && needed !== replaceEndpoint.name) isUrgent = (await store.readOperationBounds(operationId))[0]?.meta.actor === ACTOR;
       if (!isUrgent) return;
-      const lostId = needed === replaceEndpoint.name ? lostEndpoint(cluster, readings)?.nodeId : primary?.id;
+      const lostId = needed === replaceEndpoint.name ? lostRole(cluster, readings)?.nodeId : primary?.id;
       const hasFailed = Object.values(cluster.operations).findLast((each) => each.kind === needed)?.outcome === 'failed';
       const mayGoFirst = evidence !== REQUESTED && (needed !== failOverCluster.name || hasFailed || MENDING_OPERATIONS.includes(kind));
       if (mayGoFirst && (await this.mayMend(clusterId, operationId, lostId))) return;
@@ -349,7 +349,20 @@ const neededMachine = (cluster: ExistingCluster, readings: readonly NodeReading[
 const neededMove = (cluster: ExistingCluster, readings: readonly NodeReading[], now: Date): object | undefined =>
   holderOf(cluster) !== undefined && needsEndpointMoved(cluster, readings, now) ? {} : undefined;
 
+const neededGrantor = (cluster: ExistingCluster, readings: readonly NodeReading[]): object | undefined =>
+  needsSecondGrantor(cluster, readings) ? {} : undefined;
+
+const lostRole = (cluster: ExistingCluster, readings: readonly NodeReading[]): NodeReading | undefined =>
+  lostEndpoint(cluster, readings) ?? lostGrantor(cluster, readings);
+
+/** While the primary serves, the loss of one of two grantors keeps no client waiting, so a running operation gets some time. */
+const isMoveUrgent = (cluster: ExistingCluster, readings: readonly NodeReading[], now: Date): boolean => {
+  const isPrimaryDown = readings.some(({ nodeId, condition }) => nodeId === primaryOf(cluster)?.id && condition === 'unreachable');
+  const awaited = (isPrimaryDown ? lostRole : lostEndpoint)(cluster, readings);
+  return (awaited !== undefined && cluster.busyWith?.kind !== failOverCluster.name) || isEndpointLostLong(cluster, readings, now);
+};
+
 const isEndpointLostLong = (cluster: ExistingCluster, readings: readonly NodeReading[], now: Date): boolean => {
-  const lost = lostEndpoint(cluster, readings);
+  const lost = lostRole(cluster, readings);
   return lost !== undefined && now.getTime() - Date.parse(lost.since) >= ENDPOINT_LOST_MS;
 };

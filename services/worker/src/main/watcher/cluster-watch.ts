@@ -1,6 +1,6 @@
 import { factId, findDriver, type ProviderRegistry } from '@holdfast/activities';
 import {
-  allowForMigration, certificateWarning, grantorOf, healthStream, HEALTHY, holderOf, ignoringLag, isExpected, messageOf, standbyHolderOf, statusWord, traitsOfProvider,
+  allowForMigration, certificateWarning, grantorIdsOf, healthStream, HEALTHY, holderOf, ignoringLag, isExpected, messageOf, standbyHolderOf, statusWord, traitsOfProvider,
   watchedNodes, type ClusterEvent, type ClusterNode, type EngineRegistry, type ExistingCluster, type HealthEvent, type NodeCondition, type NodeFinding,
   type ReaderGate, type RecordedFact, type RunningOperation, type Secrets,
 } from '@holdfast/domain';
@@ -214,7 +214,7 @@ export class ClusterWatch {
   private readingOf(cluster: ExistingCluster, node: ClusterNode, finding: NodeFinding | undefined, operation?: RunningOperation): KeptReading | undefined {
     if (finding === undefined) return this.readings.get(node.id);
     // No operation explains the loss of a machine on which the others depend.
-    const isNeeded = finding.isSilent === true && cluster.nodes.length > 1 && [holderOf(cluster)?.id, grantorOf(cluster)?.id].includes(node.id);
+    const isNeeded = finding.isSilent === true && cluster.nodes.length > 1 && [holderOf(cluster)?.id, ...grantorIdsOf(cluster)].includes(node.id);
     const explained = isNeeded && statusWord(cluster) !== 'deleting' ? undefined : operation;
     const reading = this.certain(node.id, finding, (lastedMs) => explained !== undefined && isExpected(cluster, node, explained, lastedMs));
     if (reading?.peer === undefined || finding.condition === 'healthy') return reading;
@@ -273,9 +273,10 @@ export class ClusterWatch {
     if (isFaulty) return { ...finding, evidence: this.remedies.addresses.explain(node.id, `${disk} ${finding.evidence}`) };
     const addressProblem = this.address.problemOf(cluster, node.id);
     const warnings = [this.refusals.get(node.id), addressProblem, finding.evidence, disk, certificateWarning(cluster, node, this.parts.clock.now())];
+    const leaseProblem = this.renewals.problemOf(cluster, node);
     const poolProblem = this.pool.review(cluster, node);
     const problems = { ...(addressProblem && { addressProblem }), ...(poolProblem && { poolProblem }) };
-    return { ...finding, ...this.slots.of(node.id), ...problems, evidence: [...warnings, poolProblem].filter(Boolean).join(' ') };
+    return { ...finding, ...this.slots.of(node.id), ...problems, evidence: [...warnings, poolProblem, leaseProblem].filter(Boolean).join(' ') };
   }
 
   /** Returns undefined if this process stalled, which makes a timeout inconclusive. */

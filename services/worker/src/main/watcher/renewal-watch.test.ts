@@ -56,3 +56,16 @@ it('pauses between probes although every answer is almost overdue', async () => 
   );
   expect(performance.now() - begunAt).toBeGreaterThan(180);
 });
+
+it.each([
+  [[9_000, 9_000], true, false],
+  [[9_000, 100], false, false],
+  [[9_000, undefined], false, false],
+  [[100, 20_000], false, true],
+])('judges two grantors whose last grants are %j ms old: quiet %s, warning %s', async (ages, isQuiet, warns) => {
+  const nodes = [{ id: 'n2' }, { id: 'n3', name: 'shop-3' }];
+  const both = { nodes, endpoint: { machineId: 'n1', leasedNodeId: 'n1', grantorId: 'n2', secondGrantorId: 'n3' } } as never;
+  const watch = watchOf([...ages]);
+  expect(await watch.isQuiet(both, 'n1')).toBe(isQuiet);
+  expect(nodes.map((node) => watch.problemOf(both, node as never) !== undefined)).toEqual([false, warns]);
+});

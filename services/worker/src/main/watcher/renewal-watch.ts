@@ -1,5 +1,5 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import { grantorOf, LEASE_QUIET_MS, type ExistingCluster, type NodeReading } from '@holdfast/domain';
+import { grantorsOf, LEASE_QUIET_MS, type ClusterNode, type ExistingCluster, type NodeReading } from '@holdfast/domain';
 import type { MachineWatch } from './machine-watch.js';
 import { Sleeper } from './sleeper.js';
 
@@ -10,9 +10,13 @@ const IDLE_MS = 1_000;
 const MARGIN_MS = 10;
 /** Limits the probes of a grantor whose every answer is just short of overdue. */
 const PAUSE_MS_MIN = 20;
+/** A grantor whose last grant is this much older than the other's is not reached by the primary. */
+const UNUSED_MS = 10_000;
 
 /** Follows the renewals of a primary's lease, so that its loss is noticed as soon as a failover may begin. */
 export class RenewalWatch {
+  private unusedId: string | undefined;
+
   constructor(
     private readonly machines: Pick<MachineWatch, 'look'>,
     private readonly readingOf: (nodeId: string) => NodeReading | undefined,
@@ -40,10 +44,22 @@ export class RenewalWatch {
     return ((await this.ageMs(cluster)) ?? 0) >= LEASE_QUIET_MS;
   }
 
+  /** Returns a warning for one of two grantors that grants nothing. Clients would notice that only when the other is lost. */
+  problemOf(cluster: ExistingCluster, { id, name }: ClusterNode): string | undefined {
+    if (id !== this.unusedId || cluster.endpoint?.secondGrantorId === undefined) return undefined;
+    return `${name} grants the primary no leases, so losing the other grantor would stop writes. Check that UDP port 4747 is open between them.`;
+  }
+
+  /** The age of the latest grant. Undefined unless every grantor answers. */
   private async ageMs(cluster: ExistingCluster): Promise<number | undefined> {
-    const { endpoint } = cluster;
-    const grantor = grantorOf(cluster) ?? (endpoint && { id: endpoint.machineId, address: endpoint.address });
+    const [{ endpoint }, nodes] = [cluster, grantorsOf(cluster)];
+    const grantors = nodes.length > 0 || endpoint === undefined ? nodes : [{ id: endpoint.machineId, address: endpoint.address }];
     // Asking a lost grantor would only delay its replacement.
-    return grantor === undefined || this.readingOf(grantor.id)?.isSilent === true ? undefined : this.machines.look(grantor);
+    if (grantors.some(({ id }) => this.readingOf(id)?.isSilent === true)) return undefined;
+    const ages = await Promise.all(grantors.map((grantor) => this.machines.look(grantor)));
+    if (!ages.every((ageMs) => ageMs !== undefined)) return undefined;
+    const latestMs = Math.min(...ages);
+    this.unusedId = grantors[ages.findIndex((ageMs) => ageMs > latestMs + UNUSED_MS)]?.id;
+    return latestMs;
   }
 }
