@@ -56,6 +56,8 @@ export interface SshServerOptions {
   readonly memory?: string;
   /** An engine, such as `postgresql`, that is already installed in Debian's version, with HAProxy and nftables. */
   readonly preinstalled?: string;
+  /** Folders of this computer, as for `docker run --volume`. */
+  readonly volumes?: readonly string[];
 }
 
 /** As root: `sh -c SCRIPT sh PUBLIC-KEY SUDOERS-LINE`; without the line, root itself is let in. */
@@ -121,14 +123,15 @@ export const startSshContainers = async (): Promise<SshContainers> => {
     socketPath,
     clientAddress,
     spareAddress: () => `${prefix}.${200 + spares++}`,
-    start: async ({ sudo, image: base = usualImage, memory = '1g', preinstalled } = {}) => {
+    start: async ({ sudo, image: base = usualImage, memory = '1g', preinstalled, volumes = [] } = {}) => {
       const image = preinstalled === undefined ? base : await preinstalledImage(docker, base, preinstalled);
       const address = `${prefix}.${10 + names.size}`;
       const name = `${network}-${names.size}`;
       names.set(address, name);
       // The label tells what a killed run has left on a shared daemon.
       const named = ['--name', name, '--hostname', name.slice(-20), '--label', `holdfast.test-folder=${tmpdir()}`];
-      await docker('run', '--detach', ...named, '--network', network, '--ip', address, ...FLAGS, '--memory', memory, image);
+      const mounts = volumes.flatMap((volume) => ['--volume', volume]);
+      await docker('run', '--detach', ...named, '--network', network, '--ip', address, ...FLAGS, '--memory', memory, ...mounts, image);
       await docker('exec', name, 'sh', '-c', LET_IN, 'sh', publicKey, sudo === undefined ? '' : SUDOERS[sudo]);
       await answers(address);
       return { name, address, user: sudo === undefined ? 'root' : 'admin' };

@@ -183,8 +183,26 @@ export class RecoveryNotConfirmed extends Error {
   override readonly name = 'RecoveryNotConfirmed';
 }
 
-/** Called before anything that could act on restored facts. Throws RecoveryNotConfirmed. */
+export class InstallationMoved extends Error {
+  override readonly name = 'InstallationMoved';
+}
+
+/** Where `control-plane spread` keeps the stopped store until the members have it. */
+export const movedStoreDirectory = (home: string): string => join(home, 'event-store.moved');
+
+/** Reports whether `control-plane spread` has retired this home's installation. It leaves a file in place of the store's folder. */
+export const hasMoved = (home: string): boolean =>
+  existsSync(movedStoreDirectory(home)) || (existsSync(embeddedStoreDirectory(home)) && statSync(embeddedStoreDirectory(home)).isFile());
+
+/** Called before anything that could act on restored or outdated facts. Throws RecoveryNotConfirmed or InstallationMoved. */
 export const refuseWhileRecovering = (home: string): void => {
+  if (existsSync(movedStoreDirectory(home))) {
+    throw new InstallationMoved(`The installation in ${home} is moving to three servers. To finish that, repeat: ./holdfast control-plane spread …`);
+  }
+  if (hasMoved(home)) {
+    const remedy = `See ./holdfast context list. To start an empty one here, remove the file ${embeddedStoreDirectory(home)}.`;
+    throw new InstallationMoved(`The installation in ${home} has moved to three servers. ${remedy}`);
+  }
   if (existsSync(recoveryFolder(home))) throw new RecoveryNotConfirmed(`${home} holds a restored control plane that has not taken over. Run: ./holdfast recover`);
 };
 

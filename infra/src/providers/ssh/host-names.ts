@@ -12,7 +12,7 @@ export type Resolution = { readonly ipAddress: string; readonly problem?: undefi
 export const hasName = ({ address }: RegisteredHost): boolean => isIP(address) === 0;
 
 /** A name must have one IPv4 address, or else one IPv6 address. */
-export const resolveHost = async ({ address: name }: RegisteredHost, resolve: NameResolver): Promise<Resolution> => {
+export const resolveHost = async ({ address: name }: Pick<RegisteredHost, 'address'>, resolve: NameResolver): Promise<Resolution> => {
   const unresolved = (cause: string): Resolution => ({
     problem: {
       code: 'host-name-unresolved',

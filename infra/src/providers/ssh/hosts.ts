@@ -154,7 +154,7 @@ interface HostLook {
 }
 
 /** Read-only. Throws TransportFailed and MachineUnreachable. */
-const inspectHost = async (transport: SshTransport, timeoutMs = ASK_MS, dataDirectory = ''): Promise<HostLook> => {
+export const inspectHost = async (transport: SshTransport, timeoutMs = ASK_MS, dataDirectory = ''): Promise<HostLook> => {
   const { stdout } = await askHost(transport, { script: INSPECT, args: [dataDirectory], as: 'login', timeoutMs });
   const said = new Map(stdout.split('\n').map((line) => [line.slice(0, line.indexOf('=')), line.slice(line.indexOf('=') + 1).trim()] as const));
   const markerLine = said.get('marker');
@@ -277,11 +277,17 @@ export const unlessUnreachable = (error: unknown): undefined => {
 
 /** Returns the first of these ports that is in use, with its process. Throws TransportFailed and MachineUnreachable. */
 export const portTakenOn = async (host: RegisteredHost, transport: SshTransport, ports: readonly number[], timeoutMs = ASK_MS): Promise<PortTaken | undefined> => {
+  const taken = await listenerOn(host.id, transport, ports, timeoutMs);
+  return taken && new PortTaken(ipAddressOf(host), taken.port, taken.program);
+};
+
+/** Like `portTakenOn`, for a server that is not registered. */
+export const listenerOn = async (host: string, transport: SshTransport, ports: readonly number[], timeoutMs = ASK_MS) => {
   if (ports.length === 0) return undefined;
-  const listeners = await tellHost(transport, `Listing the listening ports of ${host.id}`, { script: LISTENERS, args: ports.map(String), timeoutMs });
+  const listeners = await tellHost(transport, `Listing the listening ports of ${host}`, { script: LISTENERS, args: ports.map(String), timeoutMs });
   const [, port, pid, name] = /^(\d+) (\d+) (.*)$/m.exec(listeners) ?? [];
   if (port === undefined) return undefined;
-  return new PortTaken(ipAddressOf(host), Number(port), pid === '0' ? 'an unknown program' : `${name} (pid ${pid})`);
+  return { port: Number(port), program: pid === '0' ? 'an unknown program' : `${name} (pid ${pid})` };
 };
 
 /** A server with much memory tests it for minutes before it starts. */

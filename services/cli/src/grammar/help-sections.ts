@@ -56,7 +56,7 @@ const OVERVIEW: Readonly<Record<string, Readonly<Record<string, string>>>> = {
     doctor: 'Check the installation and suggest fixes',
     install: 'Install missing programs without starting anything',
     service: 'Run Holdfast as a systemd service',
-    'control-plane': "Back up Holdfast's own state",
+    'control-plane': 'Run Holdfast on three servers, and back up its own state',
     recover: 'Restore Holdfast from a backup of its state',
     reset: 'Delete all state, including clusters and their data',
   },

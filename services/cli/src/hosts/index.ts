@@ -81,7 +81,7 @@ const addHost: Leaf<AddOptions> = {
 };
 
 /** Reads the key from a file or standard input, never from an argument: other users can see arguments. */
-const readKey = async (context: CliContext, file: string, option = '--key'): Promise<string> => {
+export const readKey = async (context: CliContext, file: string, option = '--key'): Promise<string> => {
   if (file === '-') return readInput(context);
   try {
     return textIn(file);

@@ -1,6 +1,6 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { isInstalledPackage, readHomeFile, releaseOf } from '@holdfast/infra/configuration';
+import { isInstalledPackage, readHomeFile, releaseOf, type Release } from '@holdfast/infra/configuration';
 import { CliFailure, EXIT } from '../problem.js';
 import type { StackPlaces } from './stack-places.js';
 
@@ -14,14 +14,17 @@ export const recordRelease = ({ home, repository }: Places): void => {
   if (isInstalledPackage(repository)) writeFileSync(fileOf(home), `${version} ${committedAt}\n`);
 };
 
-/** Throws CliFailure if a newer package has run in this home. Every commit is a release, so equal versions are compared by the commit's time. */
+/** Every commit is a release, so equal versions are compared by the commit's time. */
+export const isNewer = ({ version = '', committedAt = '' }: Release, than: Release): boolean =>
+  (version.localeCompare(than.version ?? '', 'en', { numeric: true }) || Date.parse(committedAt) - Date.parse(than.committedAt ?? '')) > 0;
+
+/** Throws CliFailure if a newer package has run in this home. */
 export const refuseDowngrade = ({ home, repository }: Places): void => {
   if (!isInstalledPackage(repository)) return;
   const { version = '', committedAt = '' } = releaseOf(repository);
   const recorded = readHomeFile(home, fileOf(home)) ?? '';
   const [itsVersion = '', itsTime = ''] = recorded.split(' ');
-  const order = itsVersion.localeCompare(version, 'en', { numeric: true }) || Date.parse(itsTime) - Date.parse(committedAt);
-  if (!(order > 0)) return;
+  if (!isNewer({ version: itsVersion, committedAt: itsTime }, { version, committedAt })) return;
   const detail = `Holdfast ${recorded} has run in ${home}. This package, ${version} ${committedAt}, is older, and may misread its events and operations.`;
   const next = `Install the newer package. To downgrade anyway, back up the control plane, and remove ${fileOf(home)}.`;
   throw new CliFailure(EXIT.refused, { title: 'The command is refused', code: 'older-package', detail }, next);

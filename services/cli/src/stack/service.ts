@@ -65,6 +65,12 @@ export const refuseToolsAsRoot = (places: StackPlaces): void => {
   throw new ServiceFailure(`The user ${user} can replace the programs in ${places.tools}, so root does not run them. Repeat the command as that user: runuser -u ${user} -- ./holdfast …`);
 };
 
+/** The service's settings, read as the manual's commands read them. Needs root. */
+export const serviceEnvironment = (): NodeJS.ProcessEnv => {
+  const lines = textOf('env', '-i', 'sh', '-ac', '. "$0" && env -0', ENVIRONMENT_FILE).split('\0');
+  return Object.fromEntries(lines.filter((line) => line !== '').map((line) => [line.slice(0, line.indexOf('=')), line.slice(line.indexOf('=') + 1)]));
+};
+
 /** Resolves when all parts are ready. */
 export const startService = (): Promise<void> => systemctl(['start', SERVICE], START_MS);
 

@@ -2,6 +2,7 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, s
 import { join, resolve } from 'node:path';
 import { HOUR_MS, messageOf } from '@holdfast/domain';
 import { readConfiguration, refuseWhileRecovering } from '@holdfast/infra/configuration';
+import { MEMBER_PROGRAMS, readMember } from '@holdfast/infra/member';
 import { findSoftware, runProgram } from '@holdfast/infra/toolchain';
 import { InvalidArgumentError, Option, type Command } from 'commander';
 import { addLeaf, type Leaf, type Running } from '../leaf.js';
@@ -27,7 +28,7 @@ interface Target {
   readonly recipient: string;
 }
 
-interface Schedule extends Target {
+export interface Schedule extends Target {
   readonly everyMs: number;
   readonly keep: number;
 }
@@ -39,8 +40,7 @@ const RETRY_MS = 60_000;
 /** How long a backup may be overdue before the schedule counts as failing. */
 const LATE_MS = 10 * 60_000;
 
-export const addControlPlaneCommands = (program: Command, running: Running): void => {
-  const noun = program.command('control-plane').summary("Back up Holdfast's own state").description("Back up Holdfast's own state. ./holdfast recover restores it.");
+export const addOwnBackupCommands = (noun: Command, running: Running): void => {
   addLeaf(noun, running, backupCommand);
   addLeaf(noun, running, scheduleCommand);
   addLeaf(noun, running, unscheduleCommand);
@@ -51,7 +51,7 @@ const targetOptions = (): Option[] => [
   new Option('--recipient <key>', 'the public key to encrypt to, from age-keygen').makeOptionMandatory(),
 ];
 
-const countOf = (text: string): number => {
+export const countOf = (text: string): number => {
   if (!/^[1-9]\d{0,5}$/.test(text)) throw new InvalidArgumentError('Expected a whole number of at least 1.');
   return Number(text);
 };
@@ -78,6 +78,7 @@ const scheduleCommand: Leaf<Target & { every: number; keep: number }> = {
     new Option('--keep <count>', 'how many scheduled backups are kept').argParser(countOf).default(48),
   ],
   run: async (context, _args, { to, recipient, every: everyMs, keep }) => {
+    refuseOnMember(context.env);
     if (everyMs === 0) throw refused('malformed-command', '--every must be above 0. To remove the schedule: ./holdfast control-plane unschedule');
     const places = stackPlaces(context.env, context.repository);
     const schedule: Schedule = { to, recipient, everyMs, keep };
@@ -95,6 +96,7 @@ const unscheduleCommand: Leaf<object> = {
   summary: 'Remove the schedule; its backups are kept',
   examples: ['./holdfast control-plane unschedule'],
   run: async (context) => {
+    refuseOnMember(context.env);
     const places = stackPlaces(context.env, context.repository);
     rmSync(scheduleFile(places), { force: true });
     becomeOwnerOfHome(places);
@@ -105,6 +107,16 @@ const unscheduleCommand: Leaf<object> = {
 };
 
 export const refused = (code: string, detail: string): CliFailure => new CliFailure(EXIT.refused, { title: 'The command is refused', code, detail });
+
+/** The value is not shown: it may be the private key. */
+export const requireRecipient = (recipient: string): void => {
+  if (!/^age1[a-z0-9]+$/.test(recipient)) throw refused('invalid-recipient', 'The recipient must be a public key, age1…, as age-keygen prints it.');
+};
+
+/** A schedule on one member would end when another becomes active. */
+const refuseOnMember = (env: NodeJS.ProcessEnv): void => {
+  if (readMember(env) !== undefined) throw refused('schedule-is-shared', 'All members have one schedule. See: ./holdfast control-plane configure --help');
+};
 
 type Origin = 'manual' | 'scheduled';
 
@@ -117,8 +129,7 @@ const backUp = async (places: StackPlaces, { to, recipient }: Target, origin: Or
   const { home, configuration: { installation } } = places;
   refuseWhileRecovering(home);
   becomeOwnerOfHome(places);
-  // The value is not shown: it may be the private key.
-  if (!/^age1[a-z0-9]+$/.test(recipient)) throw refused('invalid-recipient', 'The recipient must be a public key, age1…, as age-keygen prints it.');
+  requireRecipient(recipient);
   // Not created here: that would hide a file system that is not mounted.
   if (!existsSync(to)) throw refused('folder-missing', `The folder ${to} does not exist. Create or mount it.`);
   if (!existsSync(join(home, 'worker-host'))) throw refused('nothing-to-back-up', `No control plane has run in ${home}. Check HOLDFAST_HOME.`);
@@ -149,7 +160,8 @@ const backUp = async (places: StackPlaces, { to, recipient }: Target, origin: Or
 
 /** Runs a bash script with age and PostgreSQL's clients in its PATH. `$STORE` is the address of Holdfast's database, without the password. */
 export const runScript = async ({ env, repository, tools }: StackPlaces, what: string, script: string, ...args: readonly string[]): Promise<void> => {
-  const programs = await Promise.all([findSoftware('age', 'any', tools), findSoftware('postgresql', '18', tools)]);
+  const ofMember = readMember(env) && [{ binDirectory: join(MEMBER_PROGRAMS, 'bin') }];
+  const programs = ofMember ?? (await Promise.all([findSoftware('age', 'any', tools), findSoftware('postgresql', '18', tools)]));
   // Reread the configuration: the event store's password may have been created after this process started.
   const { url, password } = (await import('@holdfast/infra/storage')).forLibpq(readConfiguration(env, repository).databaseUrl);
   const PATH = [...programs.map(({ binDirectory }) => binDirectory), env['PATH']].join(':');

@@ -51,7 +51,7 @@ export const recoverCommand: Leaf<{ identity?: string; confirm?: string; discard
     // The former control plane's workers and workflows may still be there.
     if (elsewhere.temporal) throw refused('recovery-needs-own-parts', 'A recovery must not use the former Temporal namespace. Unset TEMPORAL_ADDRESS, and use an empty namespace afterwards.');
     await runAlone(home, LOCK_MS, async () => {
-      if (backup !== undefined && identity !== undefined) await restore(context, stack, resolve(backup), resolve(identity));
+      if (backup !== undefined && identity !== undefined) await restore(context, stack, () => unpack(stack, resolve(backup), resolve(identity)));
       if (!existsSync(recoveryFolder(home))) throw refused('nothing-restored', `No recovery is in progress in ${home}. To start one: ./holdfast recover BACKUP --identity FILE`);
       if (discard !== true) return compare(context, stack, confirm);
       await removeRestored(stack);
@@ -64,7 +64,20 @@ export const recoverCommand: Leaf<{ identity?: string; confirm?: string; discard
 /** The manifest gets this name when the restore is complete. */
 const restoredFile = (home: string): string => join(recoveryFolder(home), 'restored.json');
 
-const restore = async (context: CliContext, stack: Stack, backup: string, identity: string): Promise<void> => {
+/** Puts the keys and the store into an empty home, and returns the time of their state. */
+type Fill = (stack: Stack) => Promise<string>;
+
+/** Begins a recovery from something other than a backup. `recover` continues it. */
+export const recoverFrom = async (context: CliContext, fill: Fill): Promise<void> => {
+  const stack = new Stack(context.env, context.repository);
+  refuseHomeAsRoot(stack.places, 'control-plane rescue …');
+  await runAlone(stack.places.home, LOCK_MS, async () => {
+    await restore(context, stack, fill);
+    await compare(context, stack, undefined);
+  });
+};
+
+const restore = async (context: CliContext, stack: Stack, fill: Fill): Promise<void> => {
   const { places } = stack;
   const { home, tools } = places;
   const work = recoveryFolder(home);
@@ -80,22 +93,29 @@ const restore = async (context: CliContext, stack: Stack, backup: string, identi
   try {
     makeHome(places);
     checkEntrance(places);
-    // With --ignore-zeros tar reads to the end, so that age authenticates the whole file.
-    const opening = `age --decrypt --identity ${identityArgument(identity)} "$2" | tar -x --ignore-zeros --no-same-owner -C "$3"`;
-    await runScript(places, `Opening ${backup}`, opening, identity, backup, work);
-    const manifest = JSON.parse(readFileSync(join(work, 'manifest.json'), 'utf8')) as Manifest;
-    if (!Object.values(FORMATS).includes(manifest.format)) throw refused('unknown-format', `${backup} has format ${manifest.format}. Use the version of Holdfast that wrote it.`);
-    for (const name of ['keys', 'worker-host']) renameSync(join(work, name), join(home, name));
-    writeFileSync(join(home, 'installation'), manifest.installation);
-    await (places.elsewhere.database ? advanceServerTo : startStoreAbove)(stack, BigInt(manifest.nextTransaction));
-    const script = 'pg_restore --single-transaction --no-owner --no-acl --dbname="$STORE" "$1/event-store.dump" && sync -d "$1/manifest.json" "$2"/{keys/*,keys,worker-host,installation,.}';
-    await runScript(places, 'Restoring the event store', script, work, home);
-    if (manifest.format === FORMATS.apart) await withStorage(places, (storage) => storage.importFacts(join(work, FACTS_FILE)));
+    writeFileSync(join(work, 'manifest.json'), JSON.stringify({ takenAt: await fill(stack) }), { flush: true });
     renameSync(join(work, 'manifest.json'), restoredFile(home));
   } catch (error) {
     await removeRestored(stack);
     throw error;
   }
+};
+
+const unpack = async (stack: Stack, backup: string, identity: string): Promise<string> => {
+  const { places } = stack;
+  const [home, work] = [places.home, recoveryFolder(places.home)];
+  // With --ignore-zeros tar reads to the end, so that age authenticates the whole file.
+  const opening = `age --decrypt --identity ${identityArgument(identity)} "$2" | tar -x --ignore-zeros --no-same-owner -C "$3"`;
+  await runScript(places, `Opening ${backup}`, opening, identity, backup, work);
+  const manifest = JSON.parse(readFileSync(join(work, 'manifest.json'), 'utf8')) as Manifest;
+  if (!Object.values(FORMATS).includes(manifest.format)) throw refused('unknown-format', `${backup} has format ${manifest.format}. Use the version of Holdfast that wrote it.`);
+  for (const name of ['keys', 'worker-host']) renameSync(join(work, name), join(home, name));
+  writeFileSync(join(home, 'installation'), manifest.installation);
+  await (places.elsewhere.database ? advanceServerTo : startStoreAbove)(stack, BigInt(manifest.nextTransaction));
+  const script = 'pg_restore --single-transaction --no-owner --no-acl --dbname="$STORE" "$1/event-store.dump" && sync -d "$1/manifest.json" "$2"/{keys/*,keys,worker-host,installation,.}';
+  await runScript(places, 'Restoring the event store', script, work, home);
+  if (manifest.format === FORMATS.apart) await withStorage(places, (storage) => storage.importFacts(join(work, FACTS_FILE)));
+  return manifest.takenAt;
 };
 
 /** Facts are ordered by transaction number, so the new server must use higher numbers than the former server did. */

@@ -1,0 +1,59 @@
+// Keeps this computer's context pointed at the members.
+import { writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { gatewayUrlOf, MEMBER } from '@holdfast/infra/member';
+import { HoldfastApi } from '../client/holdfast-api.js';
+import { targetOfContext } from '../client/target.js';
+import { changeContexts, contextsFile, readContexts, withContext, type NamedContext } from '../login/contexts-file.js';
+import { warnIfOverridden } from '../login/index.js';
+import { CliFailure } from '../problem.js';
+import type { Members } from './members.js';
+import { nameOf, type Roster } from './roster.js';
+import { DEFAULT_BACKUP_FOLDER } from './settings.js';
+
+/** The user's own certificate is valid only for its name. */
+const contextOf = ({ id, members, authority, settings: { name, apiCertificate } }: Roster): NamedContext => {
+  const urls = members.map((member) => gatewayUrlOf({ ...member, name: nameOf(member), host: (apiCertificate && name) ?? member.host }));
+  const [url = '', ...otherUrls] = new Set(urls);
+  return { name: `holdfast-${id.slice(0, 4)}`, url, otherUrls, ...(apiCertificate === undefined && { authority: authority.certificate }) };
+};
+
+/** Logs in as the first administrator, and says how to go on. */
+export const logIn = async (members: Members): Promise<void> => {
+  const { roster, session } = members;
+  const { context } = session;
+  session.remember(roster);
+  const token = (await members.servers[0]?.run('Reading the token', ['show', `${MEMBER.home}/admin-token`])) ?? '';
+  const named: NamedContext = { ...contextOf(roster), login: { token, method: 'token', actor: 'token:admin' } };
+  changeContexts(context.env, (all) => ({ ...withContext(all, named), current: named.name }));
+  const authorityFile = join(dirname(contextsFile(context.env)), `${named.name}.crt`);
+  writeFileSync(authorityFile, roster.authority.certificate);
+  try {
+    await HoldfastApi.of(context, targetOfContext(named)).GET('/v1/session');
+  } catch (failure) {
+    if (!(failure instanceof CliFailure)) throw failure;
+    context.say(`Warning: Holdfast runs, but this computer cannot use its API. ${failure.message}`);
+  }
+  const [urls, { to }] = [[named.url, ...(named.otherUrls ?? [])], roster.settings.backups];
+  context.document({ context: named.name, urls, authorityFile, backupFolder: to });
+  context.print(
+    [
+      `Dashboard, API  ${urls.join('  ')}`,
+      `Authority       ${authorityFile}`,
+      `Context         ${named.name}`,
+      `Backups         ${to}${to === DEFAULT_BACKUP_FOLDER ? ' on the servers. To keep a copy elsewhere: ./holdfast control-plane download --to FOLDER' : ''}`,
+      '',
+      'Next: ./holdfast doctor   or   ./holdfast hosts add --help\n',
+    ].join('\n'),
+  );
+  warnIfOverridden(context, named.name);
+};
+
+/** After the members or their certificate have changed. */
+export const updateContext = ({ roster, session: { context } }: Members): void => {
+  const now = contextOf(roster);
+  const former = readContexts(context.env).contexts.filter(
+    ({ name, authority }) => name === now.name || authority?.trim() === roster.authority.certificate.trim(),
+  );
+  for (const { name, project, login } of former) changeContexts(context.env, (all) => withContext(all, { ...now, name, project, login }));
+};

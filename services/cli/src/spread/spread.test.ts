@@ -1,0 +1,103 @@
+// What needs no server. The commands run on real ones in test/machines/three-servers.ssh.test.ts.
+import { spawnSync } from 'node:child_process';
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { PassThrough } from 'node:stream';
+import { X509Issuer } from '@holdfast/infra/certificates';
+import { afterAll, describe, expect, it } from '@jest/globals';
+import { run } from '../run.js';
+import { addressOf } from './checks.js';
+import { loginOf } from './server.js';
+import { changedSettings, initialSettings, pathsOf, type SettingOptions } from './settings.js';
+import { archiveOf } from './software.js';
+
+const folder = mkdtempSync(join(tmpdir(), 'holdfast-spread-'));
+afterAll(() => rmSync(folder, { recursive: true }));
+
+const fileWith = (text: string): string => {
+  const file = join(mkdtempSync(join(folder, 'file-')), 'file');
+  writeFileSync(file, text);
+  return file;
+};
+
+const outcomeOf = async (line: string, home = join(folder, 'empty')): Promise<unknown> => {
+  const [out, err] = [new PassThrough(), new PassThrough()];
+  const exitCode = await run([...line.split(' '), '--json'], {
+    out,
+    err,
+    in: new PassThrough().end(),
+    env: { HOLDFAST_HOME: home, HOLDFAST_CONFIG_DIR: home },
+  });
+  return [exitCode, (JSON.parse(String(out.read())) as { code: string }).code];
+};
+
+it.each([
+  ['spread a.invalid b.invalid', 'three-servers-needed'],
+  ['spread a.invalid,b.invalid,c.invalid d.invalid', 'three-servers-needed'],
+  ['spread a.invalid b.invalid admin@A.invalid:22', 'same-server'],
+  ['spread a.invalid b.invalid https://c.invalid', 'malformed-command'],
+  ['spread a.invalid b.invalid c.invalid', 'malformed-command'],
+  ['spread a.invalid b.invalid c.invalid --key -', 'invalid-host-key'],
+  ['members', 'members-unknown'],
+])('control-plane %s is refused with %s', async (line, code) => {
+  expect(await outcomeOf(`control-plane ${line}`)).toEqual([2, code]);
+});
+
+it('an installation whose store was set aside is not reset', async () => {
+  const home = join(folder, 'moving');
+  mkdirSync(join(home, 'event-store.moved'), { recursive: true });
+  expect(await outcomeOf('reset', home)).toEqual([2, 'installation-moved']);
+});
+
+it('a server is read as SSH writes it', () => {
+  expect(loginOf('admin@[2001:db8::5]:2222')).toEqual({ user: 'admin', host: '2001:db8::5', port: 2222 });
+  expect(loginOf('2001:db8::5')).toEqual({ user: 'root', host: '2001:db8::5', port: 22 });
+});
+
+it('a server behind NAT needs the network', async () => {
+  const measured = { networks: ['172.17.0.1/16', '10.0.0.5/24'] };
+  await expect(addressOf('203.0.113.5', measured, undefined)).rejects.toThrow('--network');
+  expect(await addressOf('203.0.113.5', measured, '10.0.0.0/8')).toBe('10.0.0.5');
+  await expect(addressOf('203.0.113.5', measured, '10.0.0.0/')).rejects.toThrow('must be a range');
+});
+
+describe('settings', () => {
+  const change = (options: SettingOptions, env = {}) => changedSettings(initialSettings(env), { recipient: 'age1abc', ...options });
+
+  it("take the environment's variables, without this computer's own", () => {
+    const env = { PATH: '/bin', HOLDFAST_HOME: '/home', HOLDFAST_API_PORT: '1', HOLDFAST_NOTIFY: 'alerts', HOLDFAST_TERMINALS: 'none' };
+    const settings = change({ settings: fileWith('HOLDFAST_TERMINALS=\r\nHOLDFAST_AUDIT_CHECKPOINTS="/mnt/audit"\r\n') }, env);
+    expect(settings.environment).toEqual({ HOLDFAST_NOTIFY: 'alerts', HOLDFAST_AUDIT_CHECKPOINTS: '/mnt/audit' });
+    expect(pathsOf(settings)).toEqual(['/mnt/audit']);
+  });
+
+  it.each([
+    ['HOLDFAST_HOME=/srv', 'cannot be set'],
+    ['HOLDFAST_NOTIFY=everything', 'HOLDFAST_NOTIFY'],
+    ['TEMPORAL_ADDRESS=localhost:7233', 'loopback'],
+    ['HOLDFAST_DATABASE_URL=postgresql://db.invalid/holdfast', 'your own PostgreSQL'],
+    ['words', 'NAME=VALUE'],
+  ])('refuse %s', (line, cause) => {
+    expect(() => change({ settings: fileWith(line) })).toThrow(cause);
+  });
+
+  it('take a certificate only with its key and name', async () => {
+    const request = { name: 'api', addresses: ['a.invalid'], issuedAt: new Date(), expiresAt: new Date('2999-01-01') };
+    const authority = await new X509Issuer().makeAuthority(request);
+    const { certificate, key } = await new X509Issuer().issue(authority, request);
+    expect(change({ name: 'a.invalid', certificate: fileWith(certificate + key) }).apiCertificate).toContain(certificate);
+    expect(() => change({ name: 'b.invalid', certificate: fileWith(certificate + key) })).toThrow('not issued for');
+    expect(() => change({ name: 'a.invalid', certificate: fileWith(certificate + authority.key) })).toThrow('another certificate');
+  });
+});
+
+it('an archive that lacks a file cannot be unpacked', async () => {
+  const file = fileWith('content');
+  const pieces: Uint8Array[] = [];
+  const read = async (): Promise<void> => {
+    for await (const piece of archiveOf([file, `${file}.absent`])) pieces.push(piece);
+  };
+  await expect(read()).rejects.toThrow('absent');
+  expect(spawnSync('gzip', ['--test'], { input: Buffer.concat(pieces) }).status).not.toBe(0);
+});
