@@ -1,4 +1,4 @@
-import { allTold, grantorIdOf, holderOf, MachineUnreachable, type Told } from '@holdfast/domain';
+import { allTold, followsPrimary, grantorIdsOf, holderOf, MachineUnreachable, type Told } from '@holdfast/domain';
 import {
   NOBODY, type ConversionActivities, type EndpointActivities, type EndpointMove, type MachineActivities, type PoolActivities, type RoutingChange,
   type StepContext,
@@ -9,7 +9,7 @@ import { endpointIdOf, endpointMachine, isGone, type ClusterAccess, type OpenClu
 import { pointName } from './lib/endpoints/dns-name.js';
 import { ConditionNotMet, problemOf } from './lib/calls/failures.js';
 import { addressesAmong, findMachines } from './lib/security/firewall.js';
-import { assignHolder, onEveryMachine, openOnHolder, openProxy, prepareForRoles, releaseFormer } from './lib/endpoints/holder.js';
+import { assignHolder, onEveryMachine, openOnHolder, openProxy, prepareForRoles, releaseFormer, towardsPrimary } from './lib/endpoints/holder.js';
 import { unlessHung } from './lib/failover/hung-calls.js';
 import { isLeftToCloud, whileEndpointLives } from './lib/failover/lost-node.js';
 import { endSessionsOfLostHolders } from './lib/endpoints/lost-proxy.js';
@@ -91,6 +91,14 @@ export class EndpointActivitiesOnDriver implements Omit<EndpointActivities, keyo
     return opened.told;
   }
 
+  async handAddressOver(context: StepContext, to: string): Promise<Told> {
+    const open = await assignHolder(this.clusters, context, await this.clusters.open(context), { to });
+    if (open.cluster.endpoint?.isPending !== true) return undefined;
+    const drains = (await startPoolAhead(this.certifier, open)) !== undefined;
+    // The former holder gives the address up when it hears the announcement, so clients need not wait for it to be closed.
+    return (await openOnHolder(this.clusters, context, open, { order: orderFor(open, { writesTo: NOBODY }), move: { to }, drains })).told;
+  }
+
   async moveLeases(context: StepContext, { awayFrom = [] }: Pick<EndpointMove, 'awayFrom'>): Promise<Told> {
     const open = await this.clusters.open(context);
     const order = { ...recordedOrder(open), hasSuccessor: orderFor(open, { without: awayFrom }).hasSuccessor, awayFrom };
@@ -164,13 +172,14 @@ const route = async (clusters: ClusterAccess, open: OpenCluster, order: RoutingO
   unlessHung(open, async () => clusters.drivers.endpoint.route(await endpointMachine(open), await routingOf(clusters, open, order), { disconnect }));
 
 /** Brings the address, the leases and the pool to the nodes that are to have them. */
-const settleOnNodes = async (certifier: Certifier, context: StepContext, before: OpenCluster, move: EndpointMove, isPlanned: boolean): Promise<Told> => {
+const settleOnNodes = async (certifier: Certifier, context: StepContext, before: OpenCluster, asked: EndpointMove, isPlanned: boolean): Promise<Told> => {
   const { clusters } = certifier;
+  const move = await towardsPrimary(clusters, before, asked);
   const assigned = await assignHolder(clusters, context, before, move);
-  const { awayFrom = [] } = move;
-  const order = { ...orderFor(assigned, {}), hasSuccessor: orderFor(assigned, { without: awayFrom }).hasSuccessor, awayFrom };
-  const ahead = isPlanned ? await startPoolAhead(certifier, assigned) : undefined;
-  const { open: opened, told: passedOver } = await openOnHolder(clusters, context, assigned, { order, move });
+  const { awayFrom = [], without = [] } = move;
+  const order = { ...orderFor(assigned, { without }), hasSuccessor: orderFor(assigned, { without: awayFrom }).hasSuccessor, awayFrom };
+  const ahead = isPlanned || followsPrimary(before.cluster) ? await startPoolAhead(certifier, assigned) : undefined;
+  const { open: opened, told: passedOver } = await openOnHolder(clusters, context, assigned, { order, move, drains: ahead !== undefined && followsPrimary(before.cluster) });
   const delayed = hasCloudAddress(opened) ? await awaitAddress(clusters, context, opened, isPlanned) : undefined;
   const open = delayed?.fallbackId === undefined ? opened : await moveBack(clusters, context, opened, order, delayed.fallbackId);
   // Side by side: until the primary has leases again, a failover needs a person.
@@ -195,12 +204,12 @@ const moveBack = async (clusters: ClusterAccess, context: StepContext, before: O
   return open;
 };
 
-/** Leases stay while their grantor answers. They also stay while the primary does not: a failover needs them if the grantor is back first. */
+/** Leases stay while a grantor answers. They also stay while the primary does not: a failover needs them if the grantor is back first. */
 const mayWaive = async (open: OpenCluster): Promise<boolean> => {
   const { leasedNodeId, isPending } = open.cluster.endpoint ?? {};
   if (leasedNodeId === undefined) return isPending === true;
-  const answers = async (id = ''): Promise<boolean> => (await firstAnswering(open, [{ id }])) !== undefined;
-  return !(await answers(grantorIdOf(open.cluster))) && answers(leasedNodeId);
+  const answers = async (...ids: string[]): Promise<boolean> => (await firstAnswering(open, ids.map((id) => ({ id })))) !== undefined;
+  return !(await answers(...grantorIdsOf(open.cluster))) && answers(leasedNodeId);
 };
 
 /** Who may connect to a cluster's machines, and to its two addresses. */

@@ -60,13 +60,13 @@ export class RollingActivitiesOnOthers implements RollingActivities {
     }
   }
 
-  async vacateNode(context: StepContext, nodeId: string, toId: string): Promise<Told> {
+  async vacateNode(context: StepContext, nodeId: string, toId: string, server?: 'stopped'): Promise<Told> {
     const cluster = await this.clusters.ledger.held(context);
-    const awayFrom = [nodeId];
-    if (holderOf(cluster)?.id === nodeId) return this.others().moveEndpoint(context, { awayFrom, to: toId, orElsewhere: true });
+    const away = { awayFrom: [nodeId], ...(server === 'stopped' && { without: [nodeId] }) };
+    if (holderOf(cluster)?.id === nodeId) return this.others().moveEndpoint(context, { ...away, to: toId, orElsewhere: true });
     // An earlier attempt may have recorded the move without finishing it.
     const isHalfDone = cluster.endpoint?.isPending === true || cluster.endpoint?.formerHolderIds?.includes(nodeId) === true;
-    return isHalfDone ? this.others().moveEndpoint(context, { awayFrom }) : undefined;
+    return isHalfDone ? this.others().moveEndpoint(context, away) : undefined;
   }
 
   async takeOutNode(context: StepContext, nodeId: string, how?: 'even-if-unhealthy'): Promise<void> {

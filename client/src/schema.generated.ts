@@ -3640,6 +3640,11 @@ export interface components {
              */
             address?: string;
             /**
+             * @description With `primary`, losing a replica pauses no write. With `replica`, pooled connections survive a switchover. Default: `primary` with an address of your own, three or more nodes and no transaction pool.
+             * @enum {string}
+             */
+            addressOn?: "primary" | "replica";
+            /**
              * @description Copy the data as it was at this time. Default: now.
              * @example 2026-11-21T12:00:01Z
              */
@@ -3975,6 +3980,11 @@ export interface components {
             account?: string;
             /** @description A floating address: a spare address in the hosts’ network that moves between nodes. */
             address?: string;
+            /**
+             * @description Whether an endpoint on nodes follows the primary, or stays in a switchover.
+             * @example primary
+             */
+            addressOn?: string;
             /** @description All addresses and ranges that may connect. An empty list allows any address. */
             allowlist?: string[] | string;
             /** @description All further DNS names and addresses for the certificates. */
@@ -4649,6 +4659,11 @@ export interface components {
                  */
                 address?: string;
                 /**
+                 * @description With `primary`, losing a replica pauses no write. With `replica`, pooled connections survive a switchover. A move to a replica implies that.
+                 * @enum {string}
+                 */
+                addressOn?: "primary" | "replica";
+                /**
                  * @description A DNS name that the DNS hook points at the node that holds the endpoint.
                  * @example db.example.com
                  */
@@ -4936,6 +4951,11 @@ export interface components {
                  */
                 address?: string;
                 /**
+                 * @description With `primary`, losing a replica pauses no write. With `replica`, pooled connections survive a switchover. Default: `primary` with an address of your own, three or more nodes and no transaction pool.
+                 * @enum {string}
+                 */
+                addressOn?: "primary" | "replica";
+                /**
                  * @description Restore every commit up to this time, and none after it.
                  * @example 2026-11-21T12:00:01Z
                  */
@@ -5017,6 +5037,11 @@ export interface components {
                  * @example 10.0.0.100
                  */
                 address?: string;
+                /**
+                 * @description With `primary`, losing a replica pauses no write. With `replica`, pooled connections survive a switchover. Default: `primary` with an address of your own, three or more nodes and no transaction pool.
+                 * @enum {string}
+                 */
+                addressOn?: "primary" | "replica";
                 /** @description Engines with their data in a bucket: s3://bucket/prefix. Default for a restore: that of the source. */
                 bucket?: string;
                 /** @description The address of the bucket’s service, as https://host. Default: Amazon’s. */
@@ -5069,6 +5094,11 @@ export interface components {
                  * @example 10.0.0.100
                  */
                 address?: string;
+                /**
+                 * @description With `primary`, losing a replica pauses no write. With `replica`, pooled connections survive a switchover. Default: `primary` with an address of your own, three or more nodes and no transaction pool.
+                 * @enum {string}
+                 */
+                addressOn?: "primary" | "replica";
                 /**
                  * @description Copy the data as it was at this time. Default: now.
                  * @example 2026-11-21T12:00:01Z
@@ -5784,6 +5814,11 @@ export interface components {
              */
             address?: string;
             /**
+             * @description With `primary`, losing a replica pauses no write. With `replica`, pooled connections survive a switchover. Default: `primary` with an address of your own, three or more nodes and no transaction pool.
+             * @enum {string}
+             */
+            addressOn?: "primary" | "replica";
+            /**
              * @description An IPv4 or IPv6 address, or a range such as 203.0.113.0/24, that may connect. Default: any address.
              * @example 203.0.113.0/24
              */
@@ -5908,6 +5943,11 @@ export interface components {
                  * @example 10.0.0.100
                  */
                 address?: string;
+                /**
+                 * @description With `primary`, losing a replica pauses no write. With `replica`, pooled connections survive a switchover. Default: `primary` with an address of your own, three or more nodes and no transaction pool.
+                 * @enum {string}
+                 */
+                addressOn?: "primary" | "replica";
                 /**
                  * @description An IPv4 or IPv6 address, or a range such as 203.0.113.0/24, that may connect. Default: any address.
                  * @example 203.0.113.0/24
@@ -6201,12 +6241,19 @@ export interface components {
         Endpoint: {
             /** @description The IP address at which it listens now. */
             address: string;
+            /**
+             * @description On nodes, with a primary: whether it follows the primary, or stays in a switchover.
+             * @enum {string}
+             */
+            addressOn?: "primary" | "replica";
             /** @description The name that the DNS hook points at `address`. */
             dnsName?: string;
             /** @description Machines that may still run the proxy or have the address. Each is released once it is reachable. */
             formerHolders?: string[];
             /** @description Name of the node that grants the primary’s leases. */
             grantor?: string;
+            /** @description Names of all nodes that grant them, `grantor` first. One of them is enough. */
+            grantors?: string[];
             /** @description Name of the node that has the address, and runs the proxy and the pool. */
             holder?: string;
             /** @description What clients are given: `address`, or `dnsName` where no address moves. */
@@ -6912,6 +6959,11 @@ export interface components {
              * @example 10.0.0.100
              */
             address?: string;
+            /**
+             * @description With `primary`, losing a replica pauses no write. With `replica`, pooled connections survive a switchover. A move to a replica implies that.
+             * @enum {string}
+             */
+            addressOn?: "primary" | "replica";
             /** @description The name of the target, typed as confirmation. */
             confirm: string;
             /**
@@ -7452,6 +7504,11 @@ export interface components {
                  * @example 10.0.0.100
                  */
                 address?: string;
+                /**
+                 * @description With `primary`, losing a replica pauses no write. With `replica`, pooled connections survive a switchover. Default: `primary` with an address of your own, three or more nodes and no transaction pool.
+                 * @enum {string}
+                 */
+                addressOn?: "primary" | "replica";
                 /**
                  * @description An IPv4 or IPv6 address, or a range such as 203.0.113.0/24, that may connect. Default: any address.
                  * @example 203.0.113.0/24
@@ -8265,6 +8322,11 @@ export interface components {
                  */
                 address?: string;
                 /**
+                 * @description With `primary`, losing a replica pauses no write. With `replica`, pooled connections survive a switchover. A move to a replica implies that.
+                 * @enum {string}
+                 */
+                addressOn?: "primary" | "replica";
+                /**
                  * @description A DNS name that the DNS hook points at the node that holds the endpoint.
                  * @example db.example.com
                  */
@@ -8762,6 +8824,11 @@ export interface components {
                  */
                 address?: string;
                 /**
+                 * @description With `primary`, losing a replica pauses no write. With `replica`, pooled connections survive a switchover. Default: `primary` with an address of your own, three or more nodes and no transaction pool.
+                 * @enum {string}
+                 */
+                addressOn?: "primary" | "replica";
+                /**
                  * @description Restore every commit up to this time, and none after it.
                  * @example 2026-11-21T12:00:01Z
                  */
@@ -8863,6 +8930,11 @@ export interface components {
                  * @example 10.0.0.100
                  */
                 address?: string;
+                /**
+                 * @description With `primary`, losing a replica pauses no write. With `replica`, pooled connections survive a switchover. Default: `primary` with an address of your own, three or more nodes and no transaction pool.
+                 * @enum {string}
+                 */
+                addressOn?: "primary" | "replica";
                 /** @description Engines with their data in a bucket: s3://bucket/prefix. Default for a restore: that of the source. */
                 bucket?: string;
                 /** @description The address of the bucket’s service, as https://host. Default: Amazon’s. */
@@ -8925,6 +8997,11 @@ export interface components {
                  * @example 10.0.0.100
                  */
                 address?: string;
+                /**
+                 * @description With `primary`, losing a replica pauses no write. With `replica`, pooled connections survive a switchover. Default: `primary` with an address of your own, three or more nodes and no transaction pool.
+                 * @enum {string}
+                 */
+                addressOn?: "primary" | "replica";
                 /**
                  * @description Copy the data as it was at this time. Default: now.
                  * @example 2026-11-21T12:00:01Z
@@ -9601,6 +9678,11 @@ export interface components {
              */
             address?: string;
             /**
+             * @description With `primary`, losing a replica pauses no write. With `replica`, pooled connections survive a switchover. Default: `primary` with an address of your own, three or more nodes and no transaction pool.
+             * @enum {string}
+             */
+            addressOn?: "primary" | "replica";
+            /**
              * @description Restore every commit up to this time, and none after it.
              * @example 2026-11-21T12:00:01Z
              */
@@ -10175,6 +10257,11 @@ export interface components {
              * @example 10.0.0.100
              */
             address?: string;
+            /**
+             * @description With `primary`, losing a replica pauses no write. With `replica`, pooled connections survive a switchover. Default: `primary` with an address of your own, three or more nodes and no transaction pool.
+             * @enum {string}
+             */
+            addressOn?: "primary" | "replica";
             /** @description Engines with their data in a bucket: s3://bucket/prefix. Default for a restore: that of the source. */
             bucket?: string;
             /** @description The address of the bucket’s service, as https://host. Default: Amazon’s. */

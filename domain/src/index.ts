@@ -104,6 +104,7 @@ export * from './ports/moving-address.js';
 export * from './ports/package-recipe.js';
 export * from './cluster/endpoint-roles.js';
 export * from './cluster/endpoint.rules.js';
+export * from './cluster/address-place.js';
 export { distrustLeases } from './cluster/endpoint.state.js';
 export * from './health/endpoint-health.js';
 export * from './ports/provider.js';

@@ -6,6 +6,7 @@ import { evolveSchedule, isScheduleEvent, withExpiry, withNothingWaiting, withSt
 import { evolveUpgrade, isUpgradeEvent, upgradeAfterPromotion } from '../upgrade/upgrade.state.js';
 import { evolveVersion, isVersionEvent } from '../upgrade/version.state.js';
 import { evolveResize, isResizeEvent } from '../resize/resize.state.js';
+import { withAddressForPool } from './address-place.js';
 import { fullNodeCountOf, priorityOnServer, withBorrowing, withBorrowingSettled } from './borrowing.js';
 import { withoutChangeCapture } from './change-capture.js';
 import { withinAside, type ClusterEvent, type ClusterLifeEvent, type ClusterNodeEvent, type OperationBoundaryEvent } from './cluster.events.js';
@@ -173,7 +174,7 @@ const evolveLife = (cluster: ExistingCluster, event: Told<ClusterLifeEvent>): Ex
       return { ...cluster, isRepairRequested: true, repairAwaitsIds: event.data.awaitedIds };
     case 'PoolOpened': {
       const { clusterId: _, ...pool } = event.data;
-      return 'port' in pool ? { ...cluster, pool } : cluster; // Earlier releases recorded empty ones.
+      return 'port' in pool ? withAddressForPool({ ...cluster, pool }) : cluster; // Earlier releases recorded empty ones.
     }
     case 'PoolClosed': {
       const { pool: _, ...rest } = cluster;

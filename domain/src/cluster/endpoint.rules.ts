@@ -2,11 +2,13 @@ import { isCloudProvider, traitsOfProvider } from '../catalogue/providers.js';
 import type { Fault } from '../kernel/decision.js';
 import { freeMachinesFor, type PlacementRequest } from '../host/host-offer.js';
 import type { MachineSupply } from '../ports/provider.js';
+import type { AddressPlace } from './address-place.js';
 import { allNodesOf, type ClusterShape, type EndpointOnNodes } from './cluster.shape.js';
 import { topologyOf } from './topology.js';
 
 /** What a request says about the endpoint. */
-export interface EndpointChoice extends EndpointOnNodes {
+export interface EndpointChoice extends Omit<EndpointOnNodes, 'addressOn'> {
+  readonly addressOn?: AddressPlace;
   readonly endpoint?: 'nodes' | 'machine';
 }
 
@@ -21,9 +23,13 @@ export const endpointOnNodesFor = (input: Deployment, machines?: MachineSupply):
   const { endpoint, address, dnsName } = input;
   const isShort = machines !== undefined && freeMachinesFor(input, machines) <= input.nodes;
   const isFromCloud = isCloudProvider(input.provider);
-  const isOnNodes = endpoint === undefined ? (address ?? dnsName) !== undefined || isShort || isFromCloud : endpoint === 'nodes';
+  const isOnNodes = endpoint === undefined ? (address ?? dnsName ?? input.addressOn) !== undefined || isShort || isFromCloud : endpoint === 'nodes';
   if (!isOnNodes || !topologyOf(input).hasEndpoint) return undefined;
-  return { ...(address !== undefined && { address }), ...(dnsName !== undefined && { dnsName }), ...(isFromCloud && { isFromCloud }) };
+  return { ...(address !== undefined && { address }), ...(dnsName !== undefined && { dnsName }), ...(isFromCloud && { isFromCloud }), ...addressOnFor(input) };
+};
+
+const addressOnFor = (input: Deployment): Pick<EndpointOnNodes, 'addressOn'> => {
+  return input.addressOn === 'primary' ? { addressOn: 'primary' } : {};
 };
 
 const OCTET = '(?:25[0-5]|2[0-4]\\d|1\\d\\d|[1-9]?\\d)';
@@ -35,8 +41,10 @@ export const canonicalEndpointChoice = ({
   endpoint,
   address,
   dnsName,
+  addressOn,
 }: { readonly [K in keyof EndpointChoice]?: EndpointChoice[K] | undefined }): EndpointChoice => ({
   ...(endpoint !== undefined && { endpoint }),
+  ...(addressOn !== undefined && { addressOn }),
   ...(address !== undefined && { address: address.trim() }),
   ...(dnsName !== undefined && { dnsName: dnsName.trim().toLowerCase().replace(/\.$/, '') }),
 });
@@ -44,14 +52,16 @@ export const canonicalEndpointChoice = ({
 /** Returns what is wrong with the choice, as far as that can be told without asking a machine. */
 export const endpointFaults = (input: EndpointChoice & Kind): Fault[] => {
   const { endpoint, address, dnsName, mode, provider } = input;
-  const field = address !== undefined ? 'address' : dnsName !== undefined ? 'dnsName' : 'endpoint';
-  const fault = (code: string, detail: string, of = field): Fault[] => [{ field: of, code, detail }];
+  const field = (['address', 'dnsName', 'addressOn'] as const).find((name) => input[name] !== undefined) ?? 'endpoint';
+  const fault = (code: string, detail: string, of: string = field): Fault[] => [{ field: of, code, detail }];
   if (field === 'endpoint' && endpoint !== 'nodes') return [];
   if (!topologyOf(input).hasEndpoint) return fault('no-endpoint', `Mode ${mode} has no endpoint: clients connect to its nodes.`);
   if (traitsOfProvider(provider).isOnLoopback)
     return fault('endpoint-not-on-nodes', `On provider ${provider} the endpoint has its own address on this host. Choose provider ssh or docker.`);
   if (endpoint === 'machine')
     return fault('endpoint-not-on-nodes', 'An endpoint on a dedicated machine uses that machine’s address. Leave out one of the two options.');
+  if (input.addressOn !== undefined && !topologyOf(input).hasOnePrimary)
+    return fault('no-primary', `Mode ${mode} has neither a primary nor replicas: any member holds the address. Leave out --address-on.`, 'addressOn');
   if (address !== undefined && isCloudProvider(provider))
     return fault('address-from-cloud', `On ${provider} the cloud assigns the floating address when a cluster is deployed. Leave out --address.`);
   if (address !== undefined && !IPV4.test(address)) {

@@ -1,4 +1,5 @@
 import { grantorCandidates, grantorIdsOf, grantorsOf, grantorsWanted, holderCandidates, holderOf } from '../cluster/endpoint-roles.js';
+import { isAddressAstray } from '../cluster/address-place.js';
 import type { ExistingCluster } from '../cluster/cluster.state.js';
 import { hasManagedFailover } from '../cluster/topology.js';
 import type { NodeReading } from './node-reading.js';
@@ -58,7 +59,7 @@ export const needsSecondGrantor = (cluster: ExistingCluster, readings: readonly 
   return readings.some(({ nodeId, condition }) => condition !== 'unknown' && candidates.some(({ id }) => id === nodeId));
 };
 
-/** Whether the holder lacks the address, a former holder is back and must be closed, or a primary without leases could have them again. */
+/** Whether the address is missing or astray, a former holder is back and must be closed, or a primary without leases could have them again. */
 export const needsEndpointTidied = (cluster: ExistingCluster, readings: readonly NodeReading[]): boolean => {
   const { endpoint } = cluster;
   const isHealthy = (id: string | undefined): boolean => readingOf(readings, id)?.condition === 'healthy';
@@ -66,6 +67,7 @@ export const needsEndpointTidied = (cluster: ExistingCluster, readings: readonly
   const primaryId = primaryIdOf(cluster);
   // Beside a primary that does not serve, the operation would only be in the way of a failover.
   if (primaryId !== undefined && !isHealthy(primaryId)) return false;
+  if (isAddressAstray(cluster)) return true;
   // A cloud's address is moved without the lock.
   if (cluster.cloud === undefined && readingOf(readings, endpoint.machineId)?.addressProblem !== undefined) return true;
   if (endpoint.formerHolderIds?.some((id) => readingOf(readings, id) !== undefined && silentAmong(readings, id) === undefined) === true) return true;

@@ -156,6 +156,8 @@ export interface PoolDriver {
   whilePaused(machine: Machine, work: () => Promise<void>): Promise<PoolPause>;
   /** Ends the connections of all clients, so that they must log in again. */
   disconnect(machine: Machine): Promise<void>;
+  /** Ends all connections at once, until the next `open`. In a pause, transactions that wait are never begun. */
+  stop(machine: Machine): Promise<void>;
   /** Ends all connections, and removes its key and password from the machine. */
   close(machine: Machine): Promise<void>;
 }

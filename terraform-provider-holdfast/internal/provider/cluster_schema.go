@@ -62,6 +62,7 @@ var documentAttributes = attributes{
 	"disk":               kept.text("Clouds: the size of the disk, such as `200GB`."),
 	"endpoint":           kept.text("Where the proxy runs: `nodes` or `machine`. It cannot change."),
 	"address":            kept.text("A floating address. It cannot change."),
+	"address_on":         kept.text("`primary`: losing a replica pauses no write. `replica`: pooled connections survive a switchover."),
 	"dns_name":           kept.text("A name that the DNS hook points at the endpoint. It cannot change."),
 	"hosts":              kept.list("Provider ssh: the ids of the hosts for new nodes. No node moves when it changes."),
 	"host_labels":        kept.pairs("Provider ssh: labels that the hosts must have. They cannot change."),

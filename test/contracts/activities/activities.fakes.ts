@@ -216,6 +216,7 @@ export const fakePool = (world: FakeWorld): PoolDriver => ({
   disconnect: () => world.enter('disconnect pool'),
   verify: () => world.enter('verify pool'),
   admit: async () => undefined,
+  stop: async () => undefined,
   whilePaused: (_, work) => work().then(() => 'idle'),
   close: async () => undefined,
 });

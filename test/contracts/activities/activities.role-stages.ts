@@ -40,6 +40,7 @@ const LEASED = ['EndpointRouted', 'EndpointRouted'];
 export const ROLE_ACTIVITIES = [
   ['checkAddress', holding, ((a, c) => a.checkAddress(c)) satisfies Call, []],
   ['awaitFreeAddress', holding, ((a, c, id) => a.awaitFreeAddress(c, MOVING, id(3))) satisfies Call, []],
+  ['handAddressOver', holding, ((a, c, id) => a.handAddressOver(c, id(3))) satisfies Call, ['EndpointMoved']],
   ['takeOverAddress', holding, ((a, c, id) => a.takeOverAddress(c, { to: id(3) })) satisfies Call, MOVED],
   ['moveLeases', holding, ((a, c, id) => a.moveLeases({ ...c, fencingToken: 1 }, { awayFrom: [id(2)] })) satisfies Call, LEASED],
   ['moveEndpoint', holderLost, ((a, c, id) => a.moveEndpoint({ ...c, fencingToken: 1 }, { to: id(3) })) satisfies Call, ['EndpointMoved', ...LEASED]],

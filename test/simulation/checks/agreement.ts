@@ -1,5 +1,5 @@
 // Where the events of a cluster at rest differ from the world, in any topology.
-import { CLIENT_LOGINS, findNode, grantorIdsOf, LOGINS, type ClusterNode, type ExistingCluster } from '@holdfast/domain';
+import { CLIENT_LOGINS, findNode, grantorIdsOf, isAddressAstray, LOGINS, type ClusterNode, type ExistingCluster } from '@holdfast/domain';
 import { loginsOn } from '../replicated/common.js';
 import type { Simulation } from '../simulation.js';
 
@@ -44,6 +44,7 @@ function* ofEndpoint({ world }: Simulation, cluster: ExistingCluster): Generator
   if (readOnly.map(({ name }) => name).join() !== endpoint.readOnlyNodeIds.map(nameOf).join()) yield 'sends readers elsewhere';
   if ((host.pool !== undefined) !== (pool !== undefined)) yield host.pool ? 'has a pool that is not recorded' : 'has no pool';
   else if (host.pool?.port !== pool?.port) yield 'has its pool on another port';
+  if (isAddressAstray(cluster)) yield 'has not followed the primary';
   if (endpoint.isMoving && host.movingAddress?.address !== endpoint.address) yield 'lacks its address';
   if (allowlist.length === 0 ? host.clients.length > 0 : allowlist.some((entry) => !host.clients.includes(entry))) yield 'has another allowlist';
 }

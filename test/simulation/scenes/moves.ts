@@ -31,6 +31,7 @@ export const COMMON_MOVES: readonly Move[] = [
   { operation: 'add-node', fields: (simulation) => (simulation.cluster().nodes.length < 5 ? {} : undefined) },
   { operation: 'resync-cluster', fields: (simulation) => simulation.random.pick([{}, { ...anyNode(simulation), copy: true }]) },
   { operation: 'move-endpoint', fields: (simulation) => ({ to: anyNode(simulation)['node'] }) },
+  { operation: 'move-endpoint', fields: oneOf({ addressOn: 'primary' }, { addressOn: 'replica' }) },
   { operation: 'set-replication', fields: oneOf({ to: 'sync', preview: true }, { to: 'async', preview: true }) },
   { operation: 'restrict-access', fields: oneOf({ allow: ['192.0.2.0/24'] }, { allow: [] }) },
   { operation: 'configure-cluster', fields: oneOf({ set: { max_connections: '150' }, restart: true }, { unset: ['max_connections'] }) },

@@ -1,6 +1,6 @@
 // The operations that every cluster with one primary offers.
 import assert from 'node:assert/strict';
-import { primaryOf, replicasOf, type ExistingCluster } from '@holdfast/domain';
+import { followsPrimary, primaryOf, replicasOf, type ExistingCluster } from '@holdfast/domain';
 import { DEPLOYMENT, type Simulation } from '../simulation.js';
 import { destroyHost } from '../world/provider.js';
 import type { Fields, Scene } from './scene.js';
@@ -11,7 +11,8 @@ export const REPLICATED_CLUSTERS = {
   pair: { replication: 'sync', nodes: 2 },
   single: { nodes: 1 },
   local: { replication: 'sync', provider: 'local' },
-  floating: { replication: 'sync', provider: 'ssh', address: '192.0.2.100' },
+  floating: { replication: 'sync', provider: 'ssh', address: '192.0.2.100', addressOn: 'replica' },
+  following: { replication: 'sync', provider: 'ssh', address: '192.0.2.100', addressOn: 'primary' },
   servers: { replication: 'sync', provider: 'ssh', endpoint: 'machine' },
 } as const satisfies Record<string, Fields>;
 
@@ -104,6 +105,7 @@ const acceptingPlaintext: Prepare = async (simulation) => {
 const newCopy: Prepare = (simulation) => ({ ...replica(simulation), copy: true });
 const withKeptData = after('resync-cluster', newCopy, replica);
 const lastNode: Prepare = (simulation) => ({ to: simulation.cluster().nodes.at(-1)!.name });
+const toPrimary = (): Fields => ({ addressOn: 'primary' });
 const SETTING = { set: { max_connections: '150' }, restart: true };
 const isSet = ({ parameters }: ExistingCluster): boolean => parameters?.['max_connections'] === '150';
 const hasPromoted = (_: unknown, { store }: Simulation): boolean => store.all.some(({ type }) => type === 'NodePromoted');
@@ -112,27 +114,30 @@ export const REPLICATED_SCENES: readonly Scene[] = [
   ...Object.entries(REPLICATED_CLUSTERS).map(([variant, fields]) => ({ operation: 'deploy-cluster', variant, prepare: () => ({ ...DEPLOYMENT, ...fields }) })),
   ...scenes('add-node', ['sync', 'single', 'floating']),
   ...scenes('promote-node', ['sync', 'async', 'pair', 'local', 'floating'], replica, hasPromoted),
-  ...scenes('promote-node', ['sync-pooled'], after('enable-pool', nothing, replica), hasPromoted),
+  ...scenes('promote-node', ['sync-pooled', 'following-pooled'], after('enable-pool', nothing, replica), hasPromoted),
   ...scenes('remove-node', ['sync', 'async', 'floating'], replica, ({ nodes }) => nodes.every(({ ordinal }) => ordinal !== 2)),
   ...scenes('remove-node', ['sync-lost'], (simulation) => ({ node: replicaDestroyed(simulation), lost: true })),
   ...scenes('drain-node', ['sync', 'floating'], replica),
   ...scenes('drain-node', ['sync-primary'], (simulation) => ({ node: primary(simulation)['node'] }), hasPromoted),
   ...scenes('undrain-node', ['sync'], after('drain-node', replica), ({ nodes }) => nodes.every(({ drained }) => !drained)),
   ...scenes('reboot-node', ['sync', 'floating'], replica),
-  ...scenes('reboot-node', ['sync-primary', 'single'], primary),
+  ...scenes('reboot-node', ['sync-primary', 'following-primary', 'single'], primary),
   ...scenes('inspect-node', ['sync'], withKeptData),
   ...scenes('end-inspection', ['sync'], after('inspect-node', withKeptData, replica), ({ nodes }) => nodes.every(({ inspectionPort }) => !inspectionPort)),
   ...scenes('resync-cluster', ['sync', 'async'], newCopy),
   ...scenes('resync-cluster', ['sync-rows'], { rows: true }),
   ...scenes('enable-pool', ['sync', 'floating'], {}, ({ pool }) => pool !== undefined),
   ...scenes('disable-pool', ['sync'], after('enable-pool'), ({ pool }) => pool === undefined),
-  ...scenes('fail-over-cluster', ['sync', 'pair', 'floating'], primaryCutOff, hasPromoted).map(byWatcher),
+  ...scenes('fail-over-cluster', ['sync', 'pair', 'floating', 'following'], primaryCutOff, hasPromoted).map(byWatcher),
   ...scenes('fail-over-cluster', ['async', 'local'], crashed('primary'), hasPromoted),
   ...scenes('repair-cluster', ['sync', 'pair', 'floating'], crashed('replica')),
   ...scenes('replace-endpoint', ['sync'], endpointDestroyed).map(byWatcher),
   ...scenes('replace-endpoint', ['floating'], holderCutOff).map(byWatcher),
   ...scenes('move-endpoint', ['floating'], lastNode),
   ...scenes('move-endpoint', ['floating-pooled'], after('enable-pool', nothing, lastNode)),
+  ...scenes('move-endpoint', ['floating-to-primary'], after('enable-pool', nothing, toPrimary), followsPrimary),
+  ...scenes('move-endpoint', ['servers-to-primary'], { address: '192.0.2.100', ...toPrimary() }, followsPrimary),
+  ...scenes('move-endpoint', ['following'], { addressOn: 'replica' }, (cluster) => !followsPrimary(cluster)),
   ...scenes('move-endpoint', ['servers'], { address: '192.0.2.100' }, ({ endpoint }) => endpoint?.isMoving === true),
   ...scenes('configure-cluster', ['sync', 'single'], SETTING, isSet),
   ...scenes('configure-cluster', ['sync-switchover'], { set: { shared_buffers: '200MB' }, switchover: true }, hasPromoted),
@@ -144,7 +149,7 @@ export const REPLICATED_SCENES: readonly Scene[] = [
   ...scenes('stop-cluster', ['async-unrepaired'], after('fail-over-cluster', crashed('primary'), nothing)),
   ...scenes('start-cluster', ['sync', 'floating'], after('stop-cluster'), ({ status }) => status === 'running'),
   ...scenes('delete-cluster', ['sync', 'floating'], { noBackup: true }, ({ status }) => status === 'deleted'),
-  ...scenes('reboot-cluster', ['sync', 'floating']),
+  ...scenes('reboot-cluster', ['sync', 'floating', 'following']),
   ...scenes('set-replication', ['sync'], { to: 'async' }, ({ replication }) => replication === 'async'),
   ...scenes('set-replication', ['async'], { to: 'sync' }, ({ replication }) => replication === 'sync'),
   ...scenes('retune-cluster', ['floating'], grown),

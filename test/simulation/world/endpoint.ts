@@ -42,6 +42,7 @@ export const simulatedPool = (world: World): PoolDriver => ({
     await work();
     return pool === undefined ? 'not-running' : 'idle';
   },
+  stop: async (machine) => void (world.command(machine).pool = undefined),
   disconnect: async (machine) => void world.command(machine),
   close: async (machine) => void (world.command(machine).pool = undefined),
 });

@@ -39,7 +39,9 @@ export interface MachineActivities extends ResizeActivities, UpdateActivities, C
 export interface EndpointMove {
   /** Ids of nodes that must have neither role afterwards. */
   readonly awayFrom?: readonly string[];
-  /** The id of the node that gets the address. */
+  /** Ids of nodes that get no clients. */
+  readonly without?: readonly string[];
+  /** The id of the node that gets the address. Default: the primary, where the address follows it. */
   readonly to?: string;
   /** If that node does not answer, another gets it, and a notice says so. */
   readonly orElsewhere?: true;
@@ -58,6 +60,8 @@ export interface EndpointActivities extends PoolActivities, ConversionActivities
   moveEndpoint(context: StepContext, move: EndpointMove): Promise<Told>;
   /** As `moveEndpoint`, but only what waiting clients need: it leaves the leases and the pool alone, and the endpoint pending. */
   takeOverAddress(context: StepContext, move: EndpointMove & Pick<RoutingChange, 'writesTo'>): Promise<Told>;
+  /** Begins a switchover's pause: the floating address goes to this node, where new writers wait. It leaves the endpoint pending. Fact EndpointMoved. */
+  handAddressOver(context: StepContext, nodeId: string): Promise<Told>;
   /** On nodes: takes the leases off these machines. The primary serves without if no other replica can grant them. */
   moveLeases(context: StepContext, move: Pick<EndpointMove, 'awayFrom'>): Promise<Told>;
   /** Opens the addresses, then installs and starts the pool. Returns a notice if leases or the pool could not be set up. Fact EndpointRouted. */

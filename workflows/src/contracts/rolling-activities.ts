@@ -6,7 +6,7 @@ export interface RollingActivities {
   /** Throws the non-retryable `cluster-not-healthy` unless every node, or every node but this one, serves in its role. */
   expectHealthy(context: StepContext, exceptId?: string): Promise<void>;
   /** Moves the endpoint to `toId` if the node holds it. */
-  vacateNode(context: StepContext, nodeId: string, toId: string): Promise<Told>;
+  vacateNode(context: StepContext, nodeId: string, toId: string, server?: 'stopped'): Promise<Told>;
   /** Stops the server cleanly. A synchronous replica is fenced once another one has its commits, so that a failover does not need it. */
   takeOutNode(context: StepContext, nodeId: string, how?: 'even-if-unhealthy'): Promise<void>;
   /** As `rebootNode`, but throws the non-retryable `node-not-back` if the machine stays down. */

@@ -1,9 +1,12 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import {
+  addressHomeOf,
   allTold,
   allNodesOf,
+  byPriority,
   endpointPortsOf,
   findNode,
+  followsPrimary,
   holderCandidates,
   holderOf,
   type ClusterNode,
@@ -19,7 +22,7 @@ import { ConditionNotMet, problemOf, toApplicationFailure } from '../calls/failu
 import { unlessHung } from '../failover/hung-calls.js';
 import { CALL_TIMED_OUT } from '../calls/inner-calls.js';
 import { forAll } from '../calls/poll.js';
-import { withPool } from './pool.js';
+import { drainFormerPool, withPool } from './pool.js';
 import { recordedOrder, recordRouting, routingOf, type RoutingOrder } from './routing.js';
 import { firstAnswering, ifAnswers, unlessSilent } from '../failover/silence.js';
 
@@ -28,8 +31,8 @@ const URGENT_RELEASE_MS = 500;
 /** Failures that say nothing against the holder, or after which the next try chooses another anyway. */
 const NOT_THE_HOLDERS = ['stale-fencing-token', 'control-plane-superseded', 'event-store-unavailable', 'machine-unreachable', CALL_TIMED_OUT];
 
-/** Starts the proxy on the endpoint's machine, or brings it up to date, and gives that machine the moving address unless a cloud has to. */
-export const openProxy = async (clusters: ClusterAccess, open: OpenCluster, order: RoutingOrder, abandoned?: AbortSignal): Promise<void> => {
+/** Starts the proxy on the endpoint's machine, or brings it up to date. */
+export const openProxy = async (clusters: ClusterAccess, open: OpenCluster, order: RoutingOrder): Promise<void> => {
   const { allowlist, pool, endpoint, engine } = open.cluster;
   const usual = traitsOf(engine).endpointPorts;
   const ports = endpoint === undefined ? usual : { readWrite: endpoint.readWritePort, readOnly: endpoint.readOnlyPort };
@@ -38,9 +41,13 @@ export const openProxy = async (clusters: ClusterAccess, open: OpenCluster, orde
   const clients = allowlist ?? (endpoint?.isPending === true && holderOf(open.cluster) !== undefined ? [] : undefined);
   if (clients !== undefined) await clusters.drivers.endpoint.admit(machine, pool === undefined ? clients : withPool(machine, clients));
   await clusters.drivers.endpoint.open(machine, ports, await routingOf(clusters, open, order));
+};
+
+/** Gives the holder the moving address, unless a cloud has to. */
+const claimAddress = async (open: OpenCluster, abandoned: AbortSignal): Promise<void> => {
+  const [{ endpoint }, machine] = [open.cluster, await endpointMachine(open)];
   // A later claim under the same token would outrank that of the node that was chosen instead.
-  abandoned?.throwIfAborted();
-  // Last, so that no client finds the address with nobody listening.
+  abandoned.throwIfAborted();
   if (endpoint?.isMoving === true && !hasCloudAddress(open)) await machine.movingAddress?.hold(endpoint.address);
 };
 
@@ -61,11 +68,20 @@ export const assignHolder = async (clusters: ClusterAccess, context: StepContext
   return clusters.open(context);
 };
 
+/** Directs a move that names no node to the primary, if the address follows it and it serves. */
+export const towardsPrimary = async (clusters: ClusterAccess, { cluster }: OpenCluster, move: EndpointMove): Promise<EndpointMove> => {
+  const home = move.to === undefined ? addressHomeOf(cluster) : undefined;
+  if (home === undefined || move.awayFrom?.includes(home.id) === true) return move;
+  return cluster.status === 'running' && (await clusters.isPrimaryUnreachable(cluster)) ? move : { ...move, to: home.id, orElsewhere: true };
+};
+
 const chooseHolder = async (open: OpenCluster, { awayFrom = [], to, orElsewhere }: EndpointMove): Promise<ClusterNode> => {
   const { cluster } = open;
   // Where no other node serves, one that is still rejoining will do. A single node keeps the address.
   const returning = cluster.nodes.filter((node) => node.returning === true && !awayFrom.includes(node.id));
-  const all = [...holderCandidates(cluster, awayFrom), ...returning];
+  const active = holderCandidates(cluster, awayFrom);
+  // An address that follows the primary leaves it for the likeliest successor.
+  const all = [...(followsPrimary(cluster) ? active.toSorted(byPriority) : active), ...returning];
   const isPresent = ({ id }: ClusterNode): boolean => id === cluster.endpoint?.machineId;
   // A fenced node keeps the address unless told otherwise: only its server is out of service.
   const present = cluster.nodes.filter((node) => isPresent(node) && (all.length === 0 || !awayFrom.includes(node.id)));
@@ -120,18 +136,25 @@ const closeOn = async ({ drivers }: ClusterAccess, machine: Machine): Promise<vo
  * Opens the addresses on the holder, and returns the cluster after that. A new holder that answers but cannot open them, as with a full disk,
  * passes them on to another node, with a notice, unless only it was asked for.
  * Throws MachineUnreachable if it is lost meanwhile, so that the next try chooses another.
+ *
+ * @param drains whether pooled transactions on the former holder end first. A cloud moves its address too slowly for that.
  */
 export const openOnHolder = async (
   clusters: ClusterAccess,
   context: StepContext,
   open: OpenCluster,
-  { order, move }: { readonly order: RoutingOrder; readonly move: EndpointMove },
+  { order, move, drains = false }: { readonly order: RoutingOrder; readonly move: EndpointMove; readonly drains?: boolean },
 ): Promise<{ readonly open: OpenCluster; readonly told?: Told }> => {
   const { cluster } = open;
   const abandoned = new AbortController();
+  const start = async (): Promise<string | undefined> => {
+    await openProxy(clusters, open, order);
+    // Last, so that no client finds the address with nobody listening.
+    const claim = (): Promise<void> => claimAddress(open, abandoned.signal);
+    return drains && !hasCloudAddress(open) ? drainFormerPool(clusters, open, claim) : claim().then(() => undefined);
+  };
   try {
-    await unlessSilent(open, endpointIdOf(cluster), () => unlessHung(open, () => openProxy(clusters, open, order, abandoned.signal)));
-    return { open };
+    return { open, told: allTold(await unlessSilent(open, endpointIdOf(cluster), () => unlessHung(open, start))) };
   } catch (error) {
     abandoned.abort();
     const awayFrom = [...(move.awayFrom ?? []), endpointIdOf(cluster)];
@@ -139,7 +162,10 @@ export const openOnHolder = async (
     const isNew = cluster.endpoint?.isPending === true && cluster.endpoint.formerHolderIds !== undefined;
     const mayPassOn = isNew && (move.to === undefined || move.orElsewhere === true) && !NOT_THE_HOLDERS.includes(type ?? '');
     if (!mayPassOn || holderCandidates(cluster, [...awayFrom, ...(await open.silentIds())]).length === 0) throw error;
-    const next = await openOnHolder(clusters, context, await assignHolder(clusters, context, open, { awayFrom }), { order, move: { awayFrom } });
+    // The watcher tries the primary again and again, and none of those attempts may move the clients between replicas.
+    const to = followsPrimary(cluster) ? cluster.endpoint?.formerHolderIds?.findLast((id) => !awayFrom.includes(id)) : undefined;
+    const onward: EndpointMove = { awayFrom, ...(to !== undefined && { to, orElsewhere: true }) };
+    const next = await openOnHolder(clusters, context, await assignHolder(clusters, context, open, onward), { order, move: onward });
     const why = `${holderOf(cluster)?.name} cannot start the proxy and was skipped: ${message.replace(/\.?$/, '.')}`;
     return { open: next.open, told: allTold(why, next.told) };
   }

@@ -1,5 +1,6 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import {
+  allNodesOf,
   holderOf,
   POOL_DRAIN_SECONDS,
   POOL_PORT,
@@ -69,6 +70,30 @@ export const startPoolAhead = async (certifier: Certifier, open: OpenCluster): P
   const isServed = (endpoint.formerHolderIds ?? []).some((id) => !silentIds.includes(id));
   if (!isServed || (await certifier.clusters.isPrimaryUnreachable(open.cluster))) return undefined;
   return unlessSilent(open, endpointIdOf(open.cluster), () => unlessHung(open, () => startPool(certifier, open))).catch(() => undefined);
+};
+
+/**
+ * Calls `takeOver` when the transactions in the former holder's pool have ended, and then stops that pool, so that its clients lose their connections
+ * between transactions. A former holder that fails does not prevent the move. Returns a notice if transactions may have been cut off.
+ */
+export const drainFormerPool = async ({ drivers }: ClusterAccess, open: OpenCluster, takeOver: () => Promise<void>): Promise<string | undefined> => {
+  const { cluster, provider, fencing } = open;
+  const silentIds = await open.silentIds();
+  const formers = allNodesOf(cluster).filter(({ id }) => cluster.endpoint?.formerHolderIds?.includes(id) === true && !silentIds.includes(id));
+  let [taken, notice]: [Promise<void>?, string?] = [];
+  for (const { id, name } of formers) {
+    const drain = async (): Promise<void> => {
+      const machine = await provider.get(id, fencing);
+      // Where writes are held, the pool was drained before, and a pause would only wait.
+      if ((await drivers.endpoint.inspect(machine)).routing.readWrite === undefined) return;
+      const pause = await drivers.pool.whilePaused(machine, () => (taken ??= takeOver()).then(() => drivers.pool.stop(machine)));
+      if (pause === 'timed-out') notice = `Pooled transactions on ${name} were still running after ${POOL_DRAIN_SECONDS} s, and were cut off.`;
+    };
+    const problem = await problemOf(() => unlessSilent(open, id, drain));
+    if (problem !== undefined) notice = `Pooled transactions on ${name} may have been cut off. ${problem}`;
+  }
+  await (taken ??= takeOver());
+  return notice;
 };
 
 /** Makes all pooled clients log in again. Returns what went wrong. */

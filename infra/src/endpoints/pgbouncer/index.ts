@@ -98,6 +98,10 @@ export class PgbouncerPool implements PoolDriver {
     return pause ?? 'not-running';
   }
 
+  stop(machine: Machine): Promise<void> {
+    return stop(machine);
+  }
+
   async close(machine: Machine): Promise<void> {
     await stop(machine);
     for (const service of [PGBOUNCER, CONTROL]) await machine.removeService(service);

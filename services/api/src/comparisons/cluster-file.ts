@@ -189,6 +189,7 @@ export const clusterDocument = fieldsOf(
     ...ofDeployment('provider', 'region', 'plan', 'account', 'size'),
     disk: disk.meta({ description: 'Clouds: the least size of each disk, such as `200GB`.' }),
     endpoint: wordOf(['nodes', 'machine']).meta({ description: 'Where the proxy runs.' }),
+    addressOn: wordOf(['primary', 'replica']).meta({ description: 'Whether an endpoint on nodes follows the primary, or stays in a switchover.' }),
     ...ofDeployment('address', 'dnsName', 'hosts', 'zones', 'bucket', 'bucketEndpoint', 'bucketRegion', 'bucketKeyId', 'locale', 'encoding'),
     hostLabels: pairs(scalar.transform(String), 100).meta({ description: 'Provider ssh: labels that the hosts must have.' }),
     bucketSecret: secretSource,

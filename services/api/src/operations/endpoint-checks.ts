@@ -5,7 +5,7 @@ import {
   projectOfCluster,
   usesAddress,
   type AddressProblem,
-  type EndpointOnNodes,
+  type EndpointChoice,
   type EventStore,
   type ExistingCluster,
 } from '@holdfast/domain';
@@ -38,11 +38,11 @@ export interface Asking {
   readonly hostIds: readonly string[];
 }
 
-export const refusal = (field: keyof EndpointOnNodes, code: string, detail: string): Problem =>
+export const refusal = (field: keyof EndpointChoice, code: string, detail: string): Problem =>
   new Problem(422, code, detail, { errors: [{ field, code, detail }] });
 
 /** Throws a Problem unless a cluster can have the address and the DNS name that a request asks for. What it has already is not checked again. */
-export const checkEndpoint = async (parts: EndpointCheckParts, wanted: EndpointOnNodes, { project, cluster, hostIds }: Asking): Promise<void> => {
+export const checkEndpoint = async (parts: EndpointCheckParts, wanted: EndpointChoice, { project, cluster, hostIds }: Asking): Promise<void> => {
   // Also that of the endpoint's own host, which would be lost to the installation.
   if (wanted.address !== undefined && wanted.address !== cluster?.endpointOnNodes?.address) checkNetwork(wanted.address, parts.addressNetworks);
   const address = mayKeep(cluster, wanted.address) ? undefined : wanted.address;

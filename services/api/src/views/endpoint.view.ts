@@ -1,10 +1,14 @@
 import {
+  ADDRESS_PLACES,
+  addressPlaceOf,
   allNodesOf,
   clientHostsOf,
   endpointMachineId,
   forwardingOf,
   grantorOf,
+  grantorsOf,
   holderOf,
+  topologyOf,
   type ClusterEndpoint,
   type ClusterNode,
   type ExistingCluster,
@@ -19,8 +23,10 @@ export const endpointView = z
     place: z.enum(['machine', 'nodes']).meta({ description: 'Whether it has a machine of its own, or is a role of nodes.' }),
     moving: z.literal(true).optional().meta({ description: '`address` moves with the role.' }),
     dnsName: z.string().optional().meta({ description: 'The name that the DNS hook points at `address`.' }),
+    addressOn: z.enum(ADDRESS_PLACES).optional().meta({ description: 'On nodes, with a primary: whether it follows the primary, or stays in a switchover.' }),
     holder: z.string().optional().meta({ description: 'Name of the node that has the address, and runs the proxy and the pool.' }),
     grantor: z.string().optional().meta({ description: 'Name of the node that grants the primary’s leases.' }),
+    grantors: z.array(z.string()).optional().meta({ description: 'Names of all nodes that grant them, `grantor` first. One of them is enough.' }),
     formerHolders: z
       .array(z.string())
       .optional()
@@ -51,7 +57,7 @@ export const viewEndpoint = (cluster: ExistingCluster, endpoint: ClusterEndpoint
   };
 };
 
-type Place = Pick<EndpointView, 'host' | 'hosts' | 'place' | 'moving' | 'dnsName' | 'holder' | 'grantor' | 'formerHolders'>;
+type Place = Pick<EndpointView, 'host' | 'hosts' | 'place' | 'moving' | 'dnsName' | 'addressOn' | 'holder' | 'grantor' | 'grantors' | 'formerHolders'>;
 
 const placeOf = (cluster: ExistingCluster, endpoint: ClusterEndpoint): Place => {
   const { host, all } = clientHostsOf(cluster, endpoint);
@@ -64,8 +70,9 @@ const placeOf = (cluster: ExistingCluster, endpoint: ClusterEndpoint): Place => 
     place: holder === undefined ? 'machine' : 'nodes',
     ...(endpoint.isMoving && { moving: true }),
     ...(dnsName !== undefined && { dnsName }),
+    ...(holder && topologyOf(cluster).hasOnePrimary && { addressOn: addressPlaceOf(cluster) }),
     ...(holder && { holder: holder.name }),
-    ...(grantor && { grantor: grantor.name }),
+    ...(grantor && { grantor: grantor.name, grantors: grantorsOf(cluster).map(({ name }) => name) }),
     ...(formerHolders && { formerHolders }),
   };
 };

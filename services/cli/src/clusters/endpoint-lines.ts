@@ -16,13 +16,14 @@ export const endpointLines = (endpoint: Endpoint | undefined): string[] => {
   ];
 };
 
-const roleLines = ({ address, hosts, moving, dnsName, holder, grantor, formerHolders }: Endpoint): string[] => {
+const roleLines = ({ address, hosts, moving, dnsName, addressOn, holder, grantor, grantors, formerHolders }: Endpoint): string[] => {
   if (holder === undefined) return [];
+  const follows = addressOn === 'primary' ? '; it follows the primary' : '';
   return [
-    `Endpoint      ${holder} ${moving === true ? `holds the floating address ${address}` : `listens on its own address, ${address}`}`,
+    `Endpoint      ${holder} ${moving === true ? `holds the floating address ${address}` : `listens on its own address, ${address}`}${follows}`,
     ...(dnsName === undefined ? [] : [`DNS name      ${dnsName} → ${address}`]),
     ...(hosts === undefined ? [] : [`All nodes     ${hosts.join(', ')}: list all in clients, since the endpoint can move to any`]),
-    ...(grantor === undefined ? [] : [`Leases        granted by ${grantor}`]),
+    ...(grantor === undefined ? [] : [`Leases        granted by ${grantors?.join(' or ') ?? grantor}`]),
     ...(formerHolders === undefined ? [] : [`Not closed    the former endpoint on ${formerHolders.join(', ')}; it is closed once that machine is reachable`]),
   ];
 };

@@ -7,20 +7,22 @@ type Endpoint = NonNullable<Cluster['endpoint']>;
 /** What a node does for the endpoint, in a few words. */
 export const endpointRolesOf = (endpoint: Endpoint | undefined, node: string): string | undefined => {
   if (endpoint?.formerHolders?.includes(node) === true) return 'Former endpoint';
-  if (endpoint?.holder === node) return endpoint.grantor === node ? 'Endpoint, grants leases' : 'Runs the endpoint';
-  return endpoint?.grantor === node ? 'Grants leases' : undefined;
+  const grants = endpoint?.grantors?.includes(node) === true;
+  if (endpoint?.holder === node) return grants ? 'Endpoint, grants leases' : 'Runs the endpoint';
+  return grants ? 'Grants leases' : undefined;
 };
 
 /** Where the endpoint is, and what happens to its address when that machine is lost. */
 export const EndpointPlace = ({ endpoint }: { endpoint: Endpoint }): ReactNode => {
-  const { address, holder, grantor, moving, dnsName, formerHolders } = endpoint;
+  const { address, holder, grantors, moving, dnsName, formerHolders } = endpoint;
   if (holder === undefined) return 'On a dedicated machine';
   const name = dnsName === undefined ? '' : ` ${dnsName} points to it.`;
   const allNodes = dnsName === undefined ? ' It can move to any node, so give clients all of them.' : name;
   return (
     <Stack gap={2}>
       <span>{moving === true ? `${holder} holds ${address}, which moves if that node is lost.${name}` : `On ${holder}, at ${address}.${allNodes}`}</span>
-      {grantor !== undefined && <span>{grantor} grants the primary’s leases.</span>}
+      {endpoint.addressOn === 'primary' && <span>It follows the primary.</span>}
+      {grantors !== undefined && <span>{grantors.join(' or ')} grants the primary’s leases.</span>}
       {formerHolders !== undefined && (
         <Text span inherit c="var(--bad)">
           The former endpoint on {formerHolders.join(', ')} is closed once that machine is reachable.

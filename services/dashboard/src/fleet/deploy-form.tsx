@@ -74,7 +74,7 @@ export const fieldsWithErrors = (input: Deployment): string[] => [
   ...['name', 'version', 'mode', 'provider', 'supportLevel', 'allow', 'preview', ...BUCKET_CHOICES],
   ...(isCloud(input.provider) ? CLOUD_CHOICES : ['plan']),
   ...(modeOf(input).isSingleNode ? [] : ['nodes']),
-  ...(['shards', 'replicasPerShard', 'locale', 'encoding', 'hosts', 'hostLabels', 'zones', 'endpoint', 'address', 'dnsName'] as const).filter(
+  ...(['shards', 'replicasPerShard', 'locale', 'encoding', 'hosts', 'hostLabels', 'zones', 'endpoint', 'address', 'dnsName', 'addressOn'] as const).filter(
     (name) => input[name] !== undefined,
   ),
 ];

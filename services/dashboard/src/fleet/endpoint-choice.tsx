@@ -3,9 +3,10 @@ import type { ReactNode } from 'react';
 import { faultOf, type Cluster, type Schemas } from '../api/client.js';
 import { isCloud, providerHas } from '../clouds/providers.js';
 import { modeOf } from '../clusters/modes.js';
+import { ADDRESS_ON } from '../operations/forms/shared-fields.js';
 import { useUrlState, type UrlState } from '../parts/page.js';
 
-type Choice = Pick<Schemas['DeployClusterBody'], 'endpoint' | 'address' | 'dnsName'>;
+type Choice = Pick<Schemas['DeployClusterBody'], 'endpoint' | 'address' | 'dnsName' | 'addressOn'>;
 type Kind = Pick<Cluster, 'engine' | 'mode' | 'provider'>;
 
 const PLACES = [
@@ -22,7 +23,8 @@ export const endpointChoiceOf = (choices: UrlState, kind: Kind): Choice => {
   const endpoint = (['nodes', 'machine'] as const).find((each) => each === choices['endpoint']);
   if (endpoint === 'machine') return { endpoint };
   const address = isCloud(kind.provider) ? undefined : choices['address']?.trim() || undefined;
-  return { endpoint, address, dnsName: choices['dnsName']?.trim() || undefined };
+  const addressOn = modeOf(kind).hasOnePrimary ? (['primary', 'replica'] as const).find((each) => each === choices['addressOn']) : undefined;
+  return { endpoint, address, addressOn, dnsName: choices['dnsName']?.trim() || undefined };
 };
 
 export const EndpointChoice = ({ input, error }: { input: Choice & Kind; error: unknown }): ReactNode => {
@@ -54,6 +56,16 @@ export const EndpointChoice = ({ input, error }: { input: Choice & Kind; error: 
           {!onCloud && field('address', 'Floating IP address', '10.0.0.100', 'An unused address in the hosts’ network.')}
           {field('dnsName', 'DNS name', 'shop.db.example.com', 'Kept up to date by the DNS hook.')}
         </SimpleGrid>
+      )}
+      {input.endpoint !== 'machine' && modeOf(input).hasOnePrimary && (
+        <NativeSelect
+          label={ADDRESS_ON.label}
+          description={ADDRESS_ON.hint}
+          data={Object.entries({ '': ADDRESS_ON.fallback, ...ADDRESS_ON.choices }).map(([value, label]) => ({ value, label }))}
+          value={input.addressOn ?? ''}
+          error={faultOf(error, 'addressOn')}
+          onChange={(event) => change({ addressOn: event.target.value || undefined })}
+        />
       )}
     </>
   );

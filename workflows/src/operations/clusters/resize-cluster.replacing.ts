@@ -18,7 +18,7 @@ import { addNode } from '../nodes/add-node.js';
 import { GOES_WITH_THE_MACHINE, ONLY_READS } from '../shared/common-steps.js';
 import { clientsListNodes, FINISH_MOVE, isHolder, leaving, withMove } from '../shared/endpoint-steps.js';
 import { refuseWhileMixed } from '../nodes/add-node.mixed-versions.js';
-import { switchOver, takeShardOver } from '../nodes/promote-node.js';
+import { switchOver, takeShardOver, type Switchover } from '../nodes/promote-node.js';
 import { removeNode } from '../nodes/remove-node.js';
 import { checkSwitchover, refuseRolling, type RollingInput } from '../shared/rolling/rolling-change.js';
 import { isPrimary } from '../shared/rolling/rolling-order.js';
@@ -57,7 +57,7 @@ export const replaceNodes = (given: Given, resizes: readonly NodeResize[]): Part
   const [makes, destroys] = [cluster.nodes.slice(before.nodes.length), pairs.map(({ old }) => old)];
 
   const parts = new LateParts(forwardStep);
-  let switched: RunbookSummary | undefined;
+  let switched: Switchover | undefined;
   for (const { old, successor } of pairs.filter((pair) => isPrimary(pair.old))) {
     const promotion = { cluster, input, node: successor, step, forwardStep };
     switched = hasShardPrimaries ? takeShardOver({ ...promotion, ...parts.next(`shard-${old.shard}`) }) : switchOver(promotion);
@@ -67,9 +67,10 @@ export const replaceNodes = (given: Given, resizes: readonly NodeResize[]): Part
   const holder = destroys.find((node) => isHolder(before, node));
   if (holder !== undefined) {
     parts.next('endpoint').step('move', {
-      title: `Move the endpoint from ${holder.name} to a node that stays.`,
+      ...(switched?.movesAddress === true
+        ? { title: `Make sure that the endpoint has left ${holder.name}.` }
+        : { title: `Move the endpoint from ${holder.name} to a node that stays.`, writes: 'paused' }),
       deadline: '3m',
-      writes: 'paused',
       do: ({ endpoint }) => endpoint.moveEndpoint({ awayFrom: destroys.map(({ id }) => id) }),
       undo: FINISH_MOVE,
     });
@@ -96,7 +97,7 @@ export const replaceNodes = (given: Given, resizes: readonly NodeResize[]): Part
     ],
     stillBilled: "Old and new machines are both billed while this runs; the plan's cost and the monthly limit leave that out.",
   };
-  return holder === undefined ? summary : withMove(joined, holder, summary);
+  return holder === undefined || switched?.movesAddress === true ? summary : withMove(joined, holder, summary);
 };
 
 const addSuccessor = ({ step }: Lists, cluster: ClusterShape, { node, to }: NodeResize): ClusterNode => {

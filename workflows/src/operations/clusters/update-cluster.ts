@@ -13,10 +13,12 @@ const UPDATE: RollingChange = {
   stops: 'machine',
   prepare: { title: 'Look for updates and download them, while the servers run.', do: ({ machines }, { id }) => machines.downloadUpdates(id) },
   isNeeded: async ({ machines }, { id }) => (await machines.readUpdates(id)).isPending,
-  whileStopped: async (tools, node) => {
+  whileStopped: async (tools, node, vacate) => {
     const { isPending, needsReboot } = await tools.machines.installUpdates(node.id);
+    const moved = isPending || needsReboot ? await vacate() : undefined;
     if (needsReboot) await tools.engine.restartMachine(node.id);
     else if (isPending) await tools.machines.restartUpdated(node.id);
+    return moved;
   },
   afterStart: async ({ machines }, { id, name }) =>
     (await machines.readUpdates(id)).isPending ? { notice: `More is pending on ${name} by now. Run the update again.` } : undefined,

@@ -2,6 +2,7 @@
 import { DELETION, supplyRefusal, type ExistingCluster, type Fault, type Offer, type OperationPlan, type Refusal } from '@holdfast/domain';
 import { givenOf, readRunbook } from '../../lib/plan-operation.js';
 import { allowlist, alternativeNames, pool, protectionOff, protectionOn, settings, supportLevel, window } from './settings.js';
+import { addressOn } from './address.js';
 import { backups } from './backups.js';
 import { capture } from './capture.js';
 import { deploymentOf, fixedFieldRefusals, mode } from './deployment.js';
@@ -21,7 +22,7 @@ import { version } from './version.js';
  */
 const ASPECTS: readonly Aspect[] = [
   ...[protectionOn, allowlist, supportLevel, backups, window],
-  ...[addedNodes, removedSpareReplicas, size, extensions, parameters, replication, pool, settings],
+  ...[addedNodes, removedSpareReplicas, size, extensions, parameters, replication, pool, addressOn, settings],
   ...[createdObjects, capture, protectionOffForDrops, droppedObjects, removedNodes],
   ...[version, alternativeNames, protectionOff, mode],
 ];

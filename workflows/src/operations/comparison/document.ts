@@ -20,6 +20,7 @@ export interface ClusterDocument extends SettingsChange {
   readonly disk?: string;
   readonly endpoint?: 'nodes' | 'machine';
   readonly address?: string;
+  readonly addressOn?: 'primary' | 'replica';
   readonly dnsName?: string;
   readonly hosts?: readonly string[];
   readonly hostLabels?: Readonly<Record<string, string>>;

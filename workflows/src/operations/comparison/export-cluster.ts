@@ -1,5 +1,6 @@
 // The document of a cluster as it is. Whatever a document cannot say exactly is left out, so that the result compares as unchanged.
 import {
+  addressPlaceOf,
   capabilitiesOf,
   hasManagedFailover,
   hasSeparateDisk,
@@ -101,6 +102,7 @@ const placeOf = (cluster: ExistingCluster, note: Note): Fields => {
   return {
     endpoint: hasChoice ? (endpointOnNodes === undefined ? 'machine' : 'nodes') : undefined,
     address: endpointOnNodes?.isFromCloud === true ? undefined : endpointOnNodes?.address,
+    addressOn: endpointOnNodes !== undefined && topologyOf(cluster).hasOnePrimary ? addressPlaceOf(cluster) : undefined,
     ...{ dnsName: endpointOnNodes?.dnsName, bucket, bucketEndpoint, bucketRegion },
   };
 };

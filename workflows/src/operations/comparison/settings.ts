@@ -1,5 +1,5 @@
 // The allowlist, the pool, the maintenance window and the settings.
-import { decideNoWindow, decideWindow, RETENTION, scheduleOf, type ExistingCluster, type MaintenanceWindow } from '@holdfast/domain';
+import { decideNoWindow, decideWindow, RETENTION, scheduleOf, withAddressForPool, type ExistingCluster, type MaintenanceWindow } from '@holdfast/domain';
 import { HOUR_MS, writeDuration } from '@holdfast/domain/grammar';
 import { disablePool } from '../endpoints/disable-pool.js';
 import { enablePool } from '../endpoints/enable-pool.js';
@@ -59,7 +59,10 @@ export const pool: Aspect = ({ pool: mode }, { cluster }) => {
     field: 'pool',
     summary: mode === 'off' ? 'Close the pooled address.' : `${cluster.pool ? 'Run' : 'Open'} the pooled address in ${mode} mode.`,
     call: mode === 'off' ? { operation: disablePool, input: {} } : { operation: enablePool, input: { mode } },
-    after: (state) => withCluster(state, { pool: mode === 'off' ? undefined : { port: 0, ...(mode === 'session' && { mode }) } }),
+    after: (state) => {
+      const next = withCluster(state, { pool: mode === 'off' ? undefined : { port: 0, ...(mode === 'session' && { mode }) } });
+      return { ...next, cluster: withAddressForPool(next.cluster) };
+    },
   };
   return [{ step }];
 };

@@ -1,4 +1,4 @@
-import { byTopology, capabilitiesOf, POOL_MODES, POOL_PORT, POOL_SIZES, previewWarnings, primaryOf, servingPrimaryOf } from '@holdfast/domain';
+import { byTopology, capabilitiesOf, POOL_MODES, POOL_PORT, POOL_SIZES, previewWarnings, primaryOf, servingPrimaryOf, type ClusterShape } from '@holdfast/domain';
 import { findEngine, specOf } from '@holdfast/engines/specs';
 import { operation } from '../../lib/operation.js';
 import { conflict } from '../../lib/plan-operation.js';
@@ -10,6 +10,17 @@ const TRANSACTION_WARNING =
 const SESSION_WARNING =
   'In session mode a switchover disconnects pooled clients, as at the read-write address. ' +
   `At most ${POOL_SIZES.session} clients of a user and database are served at once; others wait until one disconnects.`;
+
+/** See `withAddressForPool`. */
+const addressWarnings = ({ name, endpointOnNodes: { addressOn } = {} }: ClusterShape): string[] => {
+  const command = `./holdfast clusters move-endpoint ${name} --address-on`;
+  if (addressOn === undefined) return [];
+  if (addressOn === 'primary') return [`The address follows the primary, so a switchover disconnects pooled clients. To avoid that: ${command} replica`];
+  return [
+    'The address stops following the primary, so that pooled clients survive a switchover. Nothing moves now. ' +
+      `Losing a replica can then pause writes, or stop them while Holdfast is down. To avoid that instead: ${command} primary`,
+  ];
+};
 
 /** Adds the pooled address while the cluster serves. On a cluster that has one, it restores what is missing, changes the mode, and updates PgBouncer. */
 export const enablePool = operation({
@@ -76,6 +87,7 @@ export const enablePool = operation({
       warnings: [
         ...previewWarnings(specOf(cluster.engine), cluster.version, ['pool']),
         mode === 'session' ? SESSION_WARNING : TRANSACTION_WARNING,
+        ...(mode === 'session' ? [] : addressWarnings(cluster)),
         ...(changesMode ? [`The pool is restarted in ${mode} mode: its clients are disconnected once.`] : []),
       ],
       undo: changesMode ? `Enable the pool in ${before} mode.` : 'Disable the pool.',

@@ -1,11 +1,16 @@
 import {
+  addressPlaceOf,
   canonicalEndpointChoice,
   endpointFaults,
   findNode,
+  followsPrimary,
   holderCandidates,
   holderOf,
+  primaryOf,
   topologyOf,
   traitsOfProvider,
+  withAddressOn,
+  type AddressPlace,
   type ClusterNode,
   type EndpointOnNodes,
   type Fault,
@@ -14,13 +19,17 @@ import {
 import { operation, type Given, type InputOf, type RunbookGiven, type StepUndo } from '../../lib/operation.js';
 import { conflict, invalid, namesOf, notFound } from '../../lib/plan-operation.js';
 import { checkAddress, ONLY_READS } from '../shared/common-steps.js';
-import { ENDPOINT_FIELDS } from '../shared/fields/endpoint-choice.js';
+import { ENDPOINT_FIELDS, followingWarnings } from '../shared/fields/endpoint-choice.js';
 import { certifyForEndpoint, FINISH_MOVE, MOVE_PAUSE_MS, whatClientsDo } from '../shared/endpoint-steps.js';
 
 const INPUT = {
   to: { type: 'text', option: '--to <node>', description: 'The node to move the endpoint to, by id or name. Default: a replica.', example: 'shop-2' },
   address: { ...ENDPOINT_FIELDS.address, description: `${ENDPOINT_FIELDS.address.description} Or the endpoint host’s own address, to keep it.` },
   dnsName: ENDPOINT_FIELDS.dnsName,
+  addressOn: {
+    ...ENDPOINT_FIELDS.addressOn,
+    description: 'With `primary`, losing a replica pauses no write. With `replica`, pooled connections survive a switchover. A move to a replica implies that.',
+  },
 } as const;
 
 type Input = InputOf<typeof INPUT>;
@@ -36,7 +45,7 @@ export const moveEndpoint = operation<typeof INPUT, Input>({
   route: 'POST /v1/clusters/{cluster}/move-endpoint',
   permission: 'endpoint.move',
   command: 'clusters move-endpoint <cluster>',
-  examples: ['shop --plan-only', 'shop --to shop-2 --confirm shop --wait', 'shop --address 10.0.0.50', 'shop --dns-name shop.db.example.org'],
+  examples: ['shop --address-on primary --plan-only', 'shop --to shop-2 --confirm shop --wait', 'shop --address 10.0.0.50', 'shop --dns-name shop.db.example.org'],
   confirm: true,
   duringMigration: 'never',
   input: INPUT,
@@ -46,6 +55,7 @@ export const moveEndpoint = operation<typeof INPUT, Input>({
     const { cluster } = given;
     const target = targetOf(given) as ClusterNode;
     const holder = holderOf(cluster);
+    const back = `--to ${holder?.name}${placeFor(given, target) === undefined ? '' : ` --address-on ${addressPlaceOf(cluster)}`}`;
     if (isChange(given)) change(given, target);
     else moveOnly(given, target);
     return {
@@ -54,8 +64,7 @@ export const moveEndpoint = operation<typeof INPUT, Input>({
       dataAtRisk: 'Nothing that was committed: no server is restarted.',
       warnings: warningsOf(given, target),
       destroysEndpoint: isConversion(given),
-      undo:
-        holder === undefined ? 'None: the endpoint stays on nodes.' : `Move it again: ./holdfast clusters move-endpoint ${cluster.name} --to ${holder.name}.`,
+      undo: holder === undefined ? 'None: the endpoint stays on nodes.' : `Move it again: ./holdfast clusters move-endpoint ${cluster.name} ${back}.`,
     };
   },
 });
@@ -66,6 +75,10 @@ const wantedOf = ({ cluster, input: { address, dnsName } }: Asked): EndpointOnNo
   ...(address !== undefined && { address }),
   ...(dnsName !== undefined && { dnsName }),
 });
+
+/** Where the address is to be from now on; undefined if that stays as it is. */
+const placeFor = ({ cluster, input }: Asked, target: ClusterNode): AddressPlace | undefined =>
+  input.addressOn ?? (followsPrimary(cluster) && target.role !== 'primary' && target !== holderOf(cluster) ? 'replica' : undefined);
 
 const isConversion = ({ cluster }: Pick<Asked, 'cluster'>): boolean => holderOf(cluster) === undefined;
 const changesAddress = (asked: Asked): boolean => wantedOf(asked).address !== asked.cluster.endpointOnNodes?.address;
@@ -84,8 +97,10 @@ const targetOf = (asked: Asked): ClusterNode | undefined => {
   const { cluster, input } = asked;
   if (input.to !== undefined) return findNode(cluster, input.to);
   const holder = holderOf(cluster);
-  if (holder !== undefined && isChange(asked)) return holder;
-  return holderCandidates(cluster).find((node) => node !== holder && node.drained !== true);
+  const other = holderCandidates(cluster).find((node) => node !== holder && node.drained !== true);
+  if (input.addressOn === 'primary') return primaryOf(cluster);
+  if (input.addressOn === 'replica') return holder?.role === 'replica' ? holder : (other ?? holder);
+  return holder !== undefined && isChange(asked) ? holder : other;
 };
 
 const refuseKind = ({ cluster, input }: Asked): Refusal | undefined => {
@@ -126,20 +141,36 @@ const refuseTarget = (asked: Asked): Refusal | undefined => {
       ? conflict('no-other-node', `No other node of ${cluster.name} could hold the endpoint. Add a node, or undrain one.`)
       : notFound('unknown-node', `Cluster ${cluster.name} has no node ${input.to}. It has: ${namesOf(cluster.nodes).join(', ')}.`);
   }
-  if (target === holderOf(cluster)) return isChange(asked) ? undefined : conflict('already-holder', `${target.name} already holds the endpoint.`);
+  if (input.addressOn === 'primary' && target.role !== 'primary') {
+    return invalid({ field: 'to', code: 'contradicting-fields', detail: `${target.name} is not the primary. Leave out --to, or promote that node first.` });
+  }
+  // Programs for earlier releases do not expect the address on the primary, and may move it there.
+  const mayStay = isChange(asked) || input.addressOn !== undefined || followsPrimary(cluster);
+  if (target === holderOf(cluster)) return mayStay ? undefined : conflict('already-holder', `${target.name} already holds the endpoint.`);
   if (target.drained === true) return conflict('node-drained', `${target.name} is drained: undrain it first (nodes undrain).`);
   return target.status === 'active' ? undefined : conflict('node-not-active', `${target.name} is ${target.status}; only an active node can hold the endpoint.`);
 };
 
-const moveOnly = ({ step, forwardStep }: RunbookGiven<Input>, target: ClusterNode): void => {
+const moveOnly = (given: RunbookGiven<Input>, target: ClusterNode): void => {
+  const { step, forwardStep } = given;
+  const place = placeFor(given, target);
   step('move-endpoint', {
-    title: `Move the endpoint to ${target.name}. Connections through it drop once.`,
+    ...(breaksConnections(given, target)
+      ? { title: `Move the endpoint to ${target.name}. Connections through it drop once.`, writes: 'paused' }
+      : { title: `Make sure that the endpoint is open on ${target.name}.` }),
     nodes: [target],
     deadline: '3m',
-    writes: 'paused',
     do: ({ endpoint }) => endpoint.moveEndpoint({ to: target.id }),
     undo: FINISH_MOVE,
   });
+  if (place !== undefined) {
+    // The routing after it changes the number of grantors.
+    forwardStep('record-choice', {
+      title: `Record that the address ${place === 'primary' ? 'follows' : 'does not follow'} the primary.`,
+      deadline: '1m',
+      do: ({ record }) => record({ type: 'EndpointChosen', onNodes: withAddressOn(wantedOf(given), place) }),
+    });
+  }
   forwardStep('confirm-routing', {
     title: 'Make sure that both addresses route to the active nodes.',
     deadline: '1m',
@@ -152,7 +183,7 @@ const change = (given: RunbookGiven<Input>, target: ClusterNode): void => {
   const { cluster, step, forwardStep } = given;
   const { address = '' } = wantedOf(given);
   const isKept = keepsAddress(given);
-  prepare(given);
+  prepare(given, placeFor(given, target));
   if (isKept) {
     // The address is the host's own, so only its owner can take it off.
     step('await-address', {
@@ -198,10 +229,10 @@ const change = (given: RunbookGiven<Input>, target: ClusterNode): void => {
   }
 };
 
-const prepare = (given: RunbookGiven<Input>): void => {
+const prepare = (given: RunbookGiven<Input>, place: AddressPlace | undefined): void => {
   const { cluster, step } = given;
   const { nodes, endpointOnNodes: before, restricted } = cluster;
-  const onNodes = wantedOf(given);
+  const onNodes = place === undefined ? wantedOf(given) : withAddressOn(wantedOf(given), place);
   step('choose-endpoint', {
     title: 'Record the endpoint’s new location.',
     deadline: '1m',
@@ -256,12 +287,21 @@ const warningsOf = (asked: Asked, target: ClusterNode): string[] => {
   const isNew = isConversion(asked) ? !keepsAddress(asked) : changesAddress(asked);
   const hasNewPorts = isConversion(asked) ? endpointOnNodes.address === undefined : asked.cluster.endpointOnNodes?.address === undefined;
   const closed = `The endpoint at ${endpoint?.address} is closed${hasNewPorts ? ', and the ports change' : ''}.`;
+  const place = placeFor(asked, target);
+  const follows = (place ?? addressPlaceOf(asked.cluster)) === 'primary';
+  const isBetweenNodes = !isConversion(asked) && target !== holderOf(asked.cluster);
   return [
-    ...(breaksConnections(asked, target) ? [whatClientsDo({ endpointOnNodes })] : []),
+    ...(breaksConnections(asked, target) ? [whatClientsDo({ ...(isBetweenNodes && asked.cluster), endpointOnNodes })] : []),
     ...(isNew ? [`${closed} Give clients the new URLs: ./holdfast clusters connect ${name}`] : []),
     ...(keepsAddress(asked)
       ? [`Leave that host alone until the step await-address, and never let it come back with ${endpoint?.address}. Then: ./holdfast hosts remove`]
       : []),
-    ...(target.role === 'primary' && nodes.length > 1 ? [`${target.name} is the primary: if it is lost, the endpoint has to move during the failover.`] : []),
+    ...(place === 'primary' ? followingWarnings(asked.cluster) : []),
+    ...(place === 'replica' && followsPrimary(asked.cluster)
+      ? ['The address stops following the primary. Losing a replica can then pause writes, or stop them while Holdfast is down.']
+      : []),
+    ...(target.role === 'primary' && nodes.length > 1 && !follows
+      ? [`${target.name} is the primary: if it is lost, the endpoint has to move during the failover.`]
+      : []),
   ];
 };

@@ -1,7 +1,8 @@
-import { allTold, holderOf, topologyOf, traitsOfProvider } from '@holdfast/domain';
+import { allTold, holderOf, isAddressAstray, topologyOf, traitsOfProvider } from '@holdfast/domain';
 import { operation, type RunbookGiven, type RunbookSummary } from '../../lib/operation.js';
 import { conflict } from '../../lib/plan-operation.js';
 import { paceOn } from '../../lib/cloud-pace.js';
+import { whatClientsDo } from '../shared/endpoint-steps.js';
 
 const STAYS = 'Recovered parts keep running.';
 
@@ -86,7 +87,10 @@ const replaceOnNodes = ({ cluster, step }: Pick<RunbookGiven, 'cluster' | 'step'
     nodesTouched: cluster.nodes,
     whenLate: 'undo',
     dataAtRisk: 'Nothing.',
-    warnings: cluster.endpoint?.isMoving === true ? [] : ['No floating address: clients find the endpoint by trying all nodes, or by the DNS name.'],
+    warnings: [
+      ...(isAddressAstray(cluster) ? [`The endpoint returns to the primary. ${whatClientsDo(cluster)}`] : []),
+      ...(cluster.endpoint?.isMoving === true ? [] : ['No floating address: clients find the endpoint by trying all nodes, or by the DNS name.']),
+    ],
     undo: 'There is nothing to undo.',
   };
 };

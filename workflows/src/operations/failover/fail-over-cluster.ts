@@ -1,5 +1,5 @@
 import {
-  allTold, confirmsCommits, holderOf, isCloudProvider, replicasOf, servingPrimaryOf, shardPrimariesOf, topologyOf, writerOf,
+  allTold, confirmsCommits, followsPrimary, holderOf, isCloudProvider, replicasOf, servingPrimaryOf, shardPrimariesOf, topologyOf, writerOf,
   type ClusterNode, type ClusterShape,
 } from '@holdfast/domain';
 import { traitsOf } from '@holdfast/engines/specs';
@@ -138,8 +138,10 @@ const replacePrimary = ({ cluster, input, step, forwardStep }: RunbookGiven<Inpu
     // A repair does the same. If the new primary is already lost, this step must not block the next failover.
     skippable: true,
   });
-  if (holderOf(cluster) !== undefined && (holderOf(cluster)?.id === old.id || allowed.primaryIsOff)) {
-    forwardStep('settle-endpoint', { title: 'Open the pool on the new holder, and close the former one.', deadline: '3m', do: ({ endpoint }) => endpoint.moveEndpoint({}), skippable: 'by-watcher' });
+  if (holderOf(cluster) !== undefined && (holderOf(cluster)?.id === old.id || allowed.primaryIsOff || followsPrimary(cluster))) {
+    const onward = followsPrimary(cluster) ? 'If the address is not on the new primary, move it there: connections then drop again. ' : '';
+    const title = `${onward}Open the pool on the new holder, and close the former one.`;
+    forwardStep('settle-endpoint', { title, deadline: '3m', do: ({ endpoint }) => endpoint.moveEndpoint({}), skippable: 'by-watcher' });
   }
   if (cluster.upgrade !== undefined) settleUpgrade({ forwardStep });
   if (writerOf(cluster) === 'target' && traitsOf(cluster.engine).migration.isFenceReplicated) {

@@ -1,6 +1,6 @@
 import {
   findNode, POOL_DRAIN_SECONDS, PROMOTION_LAG_BYTES_MAX, replicasOf, servingPrimaryOf, shardPrimariesOf, topologyOf, type ClusterNode, type ClusterPool,
-  type EngineTraits, type Refusal,
+  followsPrimary, type EngineTraits, type Refusal,
 } from '@holdfast/domain';
 import { traitsOf } from '@holdfast/engines/specs';
 import { NOBODY } from '../../contracts/activity-context.js';
@@ -8,7 +8,8 @@ import { operation, type InputOf, type RunbookGiven, type RunbookSummary, type S
 import { conflict } from '../../lib/plan-operation.js';
 import { slotWarnings, whySlotsForbid } from '../../lib/slot-warnings.js';
 import { ONLY_READS, shardsOf } from '../shared/common-steps.js';
-import { isHolder } from '../shared/endpoint-steps.js';
+import { isHolder, MOVE_PAUSE_MS } from '../shared/endpoint-steps.js';
+import { followingWarning, sendAddressAhead, settleAddress } from '../shared/following-address.js';
 
 /** Input shared by all operations that may switch the primary. */
 export const PROMOTION_INPUT = {
@@ -63,6 +64,8 @@ export const plannedSuccessor = ({ cluster, plan }: Pick<RunbookGiven, 'cluster'
 };
 
 export interface Switchover extends RunbookSummary {
+  /** The address goes to the new primary, which the pause and the warnings include. */
+  readonly movesAddress?: boolean;
   /** For later steps: whether `verify` was skipped. A node may be lost then, so no further server should be stopped. */
   readonly isUnverified?: (tools: StepTools) => boolean;
 }
@@ -82,6 +85,7 @@ export const switchOver = ({ cluster, input, node: candidate, step, forwardStep 
   const otherIds = others.map(({ id }) => id);
   const dataLoss = input.allowDataLoss === true;
   const isPooled = cluster.pool !== undefined;
+  const [lists, movesAddress] = [{ cluster, step, forwardStep }, followsPrimary(cluster)];
 
   step('preflight', {
     title: `Check that ${candidate.name} streams from ${old.name}, is at most ${PROMOTION_LAG_BYTES_MAX / 1024 / 1024} MiB behind, and has free disk${dataLoss || localTables === undefined ? '' : `; and that ${localTables} are empty`}.`,
@@ -108,6 +112,7 @@ export const switchOver = ({ cluster, input, node: candidate, step, forwardStep 
     do: ({ engine }) => engine.prepareSwitchover(candidate.id, old.id),
     noUndo: 'Clients are not affected.',
   });
+  sendAddressAhead(lists, candidate);
   step('fence-primary', {
     title: `${FENCING_TITLES[traits.fencing](old.name)} Check that ${candidate.name} has all of it.`,
     nodes: [old],
@@ -165,20 +170,24 @@ export const switchOver = ({ cluster, input, node: candidate, step, forwardStep 
           do: ({ engine }) => engine.repointReplicas(candidate.id, otherIds),
           skippable: true,
         });
-  const summary: RunbookSummary = {
+  const summary: Switchover = {
+    ...(movesAddress && { movesAddress }),
     nodesTouched: [candidate, old, ...others],
     whenLate: 'undo', // A switchover that hangs must not become an outage.
-    writePauseMs: traits.switchoverPauseMs,
+    writePauseMs: traits.switchoverPauseMs + (movesAddress ? MOVE_PAUSE_MS : 0),
     dataAtRisk: `${dataLoss && localTables !== undefined ? `All rows of ${localTables}. In other tables, no` : 'No'} acknowledged write: the new primary takes over only once it has everything that ${old.name} wrote.`,
     warnings: [
       `Connections to ${old.name} are closed; clients reconnect through the read-write address.`,
-      ...pooledWarnings(cluster.pool),
-      ...(isHolder(cluster, candidate) ? [holderWarning(cluster.name, candidate.name)] : []),
+      ...(movesAddress ? [followingWarning(cluster, candidate)] : pooledWarnings(cluster.pool)),
+      ...(isHolder(cluster, candidate) && !movesAddress ? [holderWarning(cluster.name, candidate.name)] : []),
       ...slotWarnings(cluster, !dataLoss),
     ],
     undo: `Promote ${old.name} again.`,
   };
-  if (how === 'without-rejoin') return summary;
+  if (how === 'without-rejoin') {
+    settleAddress(lists, candidate);
+    return summary;
+  }
   forwardStep('rejoin-old-primary', {
     title: `Make ${old.name} a replica of ${candidate.name}.`,
     nodes: [old, candidate],
@@ -187,6 +196,8 @@ export const switchOver = ({ cluster, input, node: candidate, step, forwardStep 
     // If skipped, the node correctly stays recorded as fenced, and a repair rejoins it later.
     skippable: true,
   });
+  // Not sooner: with two synchronous nodes, commits wait for the old primary.
+  settleAddress(lists, candidate);
   const verified = forwardStep('verify', {
     title: 'Check every server’s role and replication state.',
     nodes: [candidate, old, ...others],
@@ -209,7 +220,7 @@ const holderWarning = (cluster: string, node: string): string =>
 
 const pooledWarnings = (pool: ClusterPool | undefined): string[] => (pool === undefined ? [] : [pool.mode === 'session' ? SESSION_WARNING : POOLED_WARNING]);
 const SESSION_WARNING = `Clients of the pooled address are disconnected, since it is in session mode. Running transactions get ${POOL_DRAIN_SECONDS} s to end.`;
-const POOLED_WARNING = `Clients of the pooled address stay connected and wait. Their running transactions get ${POOL_DRAIN_SECONDS} s to end, and are rolled back after that.`;
+const POOLED_WARNING = `Clients of the pooled address stay connected and wait during the switchover. Their running transactions get ${POOL_DRAIN_SECONDS} s to end, and are rolled back after that.`;
 
 const FENCING_TITLES: Readonly<Record<EngineTraits['fencing'], (old: string) => string>> = {
   stop: (old) => `Stop ${old}; it sends all its log to the replicas first.`,

@@ -1,7 +1,10 @@
 import {
   canonicalEndpointChoice,
-  grantorOf,
+  followsPrimary,
+  grantorIdsOf,
   holderOf,
+  POOL_DRAIN_SECONDS,
+  topologyOf,
   type ClusterNode,
   type ClusterPool,
   type ClusterShape,
@@ -18,9 +21,12 @@ export const MOVE_PAUSE_MS = 2_000;
 
 export const isHolder = (cluster: ClusterShape, { id }: ClusterNode): boolean => holderOf(cluster)?.id === id;
 
+/** Whether the address leaves this node in its switchover, and so needs no move of its own. */
+export const leavesWithRole = (cluster: ClusterShape, { role }: ClusterNode): boolean => followsPrimary(cluster) && role === 'primary';
+
 /** Whether the node has the address or grants the leases, and another node could take that over. */
 export const hasEndpointRole = (cluster: ClusterShape, node: ClusterNode): boolean =>
-  (isHolder(cluster, node) || grantorOf(cluster)?.id === node.id) && cluster.nodes.some(({ id, status }) => id !== node.id && status === 'active');
+  (isHolder(cluster, node) || grantorIdsOf(cluster).includes(node.id)) && cluster.nodes.some(({ id, status }) => id !== node.id && status === 'active');
 
 /**
  * Lists the step that takes the address and the granting of leases from a node, if it has either.
@@ -31,13 +37,15 @@ export const moveEndpointAway = ({ cluster, step, forwardStep }: Given, node: Cl
   if (!hasEndpointRole(cluster, node)) return;
   const holds = isHolder(cluster, node);
   const name = holds ? 'move-endpoint' : 'move-leases';
+  const hasLeft = when === 'forward' && leavesWithRole(cluster, node);
+  const title = hasLeft
+    ? `Make sure that the endpoint has left ${node.name}.`
+    : `Move the endpoint from ${node.name} to another node. Connections through it drop once.`;
   const moving = {
-    title: holds
-      ? `Move the endpoint from ${node.name} to another node. Connections through it drop once.`
-      : `Stop using ${node.name} as the primary's lease grantor. Clients are not affected.`,
+    title: holds ? title : `Stop using ${node.name} as the primary's lease grantor. Clients are not affected.`,
     nodes: [node],
     deadline: '3m',
-    ...(holds && ({ writes: 'paused' } as const)),
+    ...(holds && !hasLeft && ({ writes: 'paused' } as const)),
     do: async (tools: StepTools) =>
       stays?.(tools) === true ? undefined : (holds ? tools.endpoint.moveEndpoint : tools.endpoint.moveLeases)({ awayFrom: [node.id] }),
   } as const;
@@ -58,17 +66,24 @@ export const FINISH_MOVE = {
 };
 
 /** Adds to a plan's summary what clients notice of `moveEndpointAway`. */
-export const withMove = <S extends { readonly writePauseMs?: number; readonly warnings?: readonly string[] }>(
+export const withMove = <S extends { readonly writePauseMs?: number; readonly warnings?: readonly string[]; readonly movesAddress?: boolean }>(
   cluster: ClusterShape,
   node: ClusterNode,
   summary: S,
 ): S => {
-  if (!isHolder(cluster, node) || !hasEndpointRole(cluster, node)) return summary;
+  if (summary.movesAddress === true || !isHolder(cluster, node) || !hasEndpointRole(cluster, node)) return summary;
   const warning = `${node.name} holds the endpoint, which moves to another node. ${whatClientsDo(cluster)}`;
   return { ...summary, writePauseMs: (summary.writePauseMs ?? 0) + MOVE_PAUSE_MS, warnings: [...(summary.warnings ?? []), warning] };
 };
 
-export const whatClientsDo = ({ endpointOnNodes: { address, dnsName } = {} }: Pick<ClusterShape, 'endpointOnNodes'>): string => {
+/** What clients see when the endpoint moves from one node to another. */
+export const whatClientsDo = (cluster: Pick<ClusterShape, 'endpointOnNodes' | 'pool'>): string => {
+  if (cluster.pool === undefined) return howClientsReturn(cluster);
+  const running = cluster.endpointOnNodes?.isFromCloud === true ? 'are cut off' : `get ${POOL_DRAIN_SECONDS} s to end`;
+  return `${howClientsReturn(cluster)} That includes the pooled address. The new pool is ready first, and running pooled transactions ${running}.`;
+};
+
+const howClientsReturn = ({ endpointOnNodes: { address, dnsName } = {} }: Pick<ClusterShape, 'endpointOnNodes'>): string => {
   const broken = 'All connections through it drop once;';
   if (address !== undefined) return `${broken} clients reconnect to ${address}.`;
   return dnsName === undefined
@@ -82,10 +97,20 @@ export const clientsListNodes = ({ endpointOnNodes }: ClusterShape): boolean =>
 
 /** The endpoint of a cluster that is restored from `source`: on nodes if the source's is, but never with its address or name unless they are asked for. */
 export const endpointLike = (source: ClusterShape, asked: EndpointChoice, provider = source.provider): EndpointChoice => ({
-  ...(source.cloud?.endpointMachine && provider === source.provider && (asked.address ?? asked.dnsName) === undefined && { endpoint: 'machine' }),
+  ...(source.cloud?.endpointMachine && provider === source.provider && (asked.address ?? asked.dnsName ?? asked.addressOn) === undefined && ON_MACHINE),
   ...(source.endpointOnNodes !== undefined && provider === source.provider && { endpoint: 'nodes' }),
+  ...(provider === source.provider && asked.endpoint !== 'machine' && addressOnLike(source, asked)),
   ...canonicalEndpointChoice(asked),
 });
+
+const ON_MACHINE = { endpoint: 'machine' } as const;
+
+/** A choice is inherited, and a default is worked out anew. Only with an address could that be `primary`. */
+const addressOnLike = (source: ClusterShape, { address }: EndpointChoice): EndpointChoice => {
+  if (source.endpointOnNodes === undefined || !topologyOf(source).hasOnePrimary) return {};
+  const { addressOn = address === undefined ? undefined : 'replica' } = source.endpointOnNodes;
+  return addressOn === 'primary' || addressOn === 'replica' ? { addressOn } : {};
+};
 
 /** Lists the step that puts new addresses or names of the endpoint into the certificates. Nodes that have none get none. */
 export const certifyForEndpoint = ({ cluster, step }: Pick<Given, 'cluster' | 'step'>): void => {

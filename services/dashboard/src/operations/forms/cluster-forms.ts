@@ -2,7 +2,7 @@ import { providerHas } from '../../clouds/providers.js';
 import { describeEngine } from '../../clusters/engines.js';
 import { BUCKET_KEY } from './bucket-fields.js';
 import type { FieldDesign, Form, Situation } from './form.js';
-import { ADDRESS, DNS_NAME, hasShardPrimaries, isOnCloud, peerOf, SWITCHOVER_LOSS, WITHOUT_UNREACHABLE } from './shared-fields.js';
+import { ADDRESS, ADDRESS_ON, DNS_NAME, hasShardPrimaries, isOnCloud, peerOf, SWITCHOVER_LOSS, WITHOUT_UNREACHABLE } from './shared-fields.js';
 
 const hasSlots = ({ engine }: Situation): boolean => engine.hasSlots;
 
@@ -78,6 +78,7 @@ export const CLUSTER_FORMS: Readonly<Record<string, Form>> = {
     fields: {
       to: { label: 'Move to', pick: 'node', fallback: 'Automatic', isMain: true },
       address: { ...ADDRESS, hint: 'An unused address in the hosts’ network, or that of the endpoint’s own host to keep it.', isMain: true },
+      addressOn: { ...ADDRESS_ON, isMain: true },
       dnsName: { ...DNS_NAME, isMain: true },
     },
   },

@@ -60,6 +60,13 @@ export const ADDRESS: FieldDesign = {
   hint: 'An unused address in the hosts’ network. It moves to another node if its node fails.',
   when: (situation) => !isOnCloud(situation),
 };
+export const ADDRESS_ON = {
+  label: 'Keep the address on',
+  hint: 'On the primary, losing a replica pauses no write. On a replica, pooled connections survive a switchover.',
+  choices: { primary: 'The primary', replica: 'A replica' },
+  fallback: 'Automatic',
+  when: ({ mode }: Situation): boolean => mode.hasOnePrimary,
+} satisfies FieldDesign;
 export const DNS_NAME: FieldDesign = { label: 'DNS name', hint: 'The DNS hook keeps it pointed at the node that runs the endpoint.' };
 
 /** Where a cluster that is made from a backup goes. */
@@ -68,5 +75,6 @@ export const PLACEMENT = {
   zones: { label: 'Minimum number of zones', hint: 'The nodes are spread over at least this many zones.', when: isOnHosts },
   endpoint: { label: 'Endpoint location', choices: { nodes: 'On the nodes', machine: 'On a dedicated machine' }, fallback: 'Automatic', when: choosesEndpoint },
   address: { ...ADDRESS, when: (situation) => hasEndpointOnNodes(situation) && !isOnCloud(situation) },
+  addressOn: { ...ADDRESS_ON, when: (situation) => hasEndpointOnNodes(situation) && ADDRESS_ON.when(situation) },
   dnsName: { ...DNS_NAME, when: hasEndpointOnNodes },
 } satisfies Record<string, FieldDesign>;

@@ -1,4 +1,4 @@
-import { topologyOf, traitsOfProvider, type ClusterShape } from '@holdfast/domain';
+import { ADDRESS_PLACES, followsPrimary, topologyOf, traitsOfProvider, type ClusterShape } from '@holdfast/domain';
 import { traitsOf } from '@holdfast/engines/specs';
 import type { RunbookSummary } from '../../../lib/operation.js';
 
@@ -16,6 +16,13 @@ export const ENDPOINT_FIELDS = {
     description: 'A DNS name that the DNS hook points at the node that holds the endpoint.',
     example: 'db.example.com',
   },
+  addressOn: {
+    type: 'choice',
+    of: ADDRESS_PLACES,
+    description:
+      'With `primary`, losing a replica pauses no write. With `replica`, pooled connections survive a switchover. ' +
+      'Default: `primary` with an address of your own, three or more nodes and no transaction pool.',
+  },
   endpoint: {
     type: 'choice',
     of: ['nodes', 'machine'],
@@ -27,7 +34,19 @@ export const endpointDemand = ({ endpointOnNodes }: ClusterShape): Pick<RunbookS
   endpointOnNodes === undefined ? { makesEndpoint: true } : {};
 
 /** What the choice costs when a server is lost. */
-export const endpointWarnings = (cluster: ClusterShape): string[] => {
+export const endpointWarnings = (cluster: ClusterShape): string[] => [
+  ...reachWarnings(cluster),
+  ...(followsPrimary(cluster) ? followingWarnings(cluster) : []),
+];
+
+/** What it costs that the address follows the primary. */
+export const followingWarnings = ({ cloud }: ClusterShape): string[] => [
+  'The address follows the primary: each switchover drops all connections through it, read-only and pooled ones too. ' +
+    'Losing the primary together with a replica needs an operator.',
+  ...(cloud === undefined ? [] : ['Every failover has to wait for the cloud’s API to move the address.']),
+];
+
+const reachWarnings = (cluster: ClusterShape): string[] => {
   const { endpointOnNodes, provider, engine } = cluster;
   if (!topologyOf(cluster).hasEndpoint || endpointOnNodes?.address !== undefined || endpointOnNodes?.isFromCloud === true) return [];
   if (endpointOnNodes?.dnsName !== undefined)

@@ -1,7 +1,7 @@
 import { findNode, holderOf, type ClusterNode, type ClusterShape } from '@holdfast/domain';
 import type { Given } from '../../../lib/operation.js';
 import { successorOf } from '../../nodes/drain-node.js';
-import { isHolder } from '../endpoint-steps.js';
+import { isHolder, leavesWithRole } from '../endpoint-steps.js';
 import { plannedSuccessor } from '../../nodes/promote-node.js';
 import { rulesOf } from './rolling-topologies.js';
 
@@ -60,8 +60,9 @@ export const turnsOf = ({ cluster, plan }: Pick<Given, 'cluster' | 'plan'>, scop
     const number = numberOf(cluster, node);
     const held = holder && cluster.endpoint ? { ...cluster, endpoint: { ...cluster.endpoint, machineId: holder.id } } : cluster;
     const successor = isPrimary(node) && !staysPrimary(scope) ? (scope.successor ?? successorIn({ cluster: held, plan }, node, number)) : undefined;
-    const refuge = holder && refugeOf(cluster, node, order.slice(at), successor);
-    const movesEndpoint = refuge !== undefined && holder?.id === node.id;
+    const follows = successor !== undefined && leavesWithRole(cluster, node);
+    const refuge = holder && (follows ? successor : refugeOf(cluster, node, order.slice(at), successor));
+    const movesEndpoint = !follows && refuge !== undefined && holder?.id === node.id;
     if (movesEndpoint) holder = refuge;
     return { node, number, successor, refuge, movesEndpoint, outage: rulesOf(cluster).outage(cluster, node, successor) };
   });

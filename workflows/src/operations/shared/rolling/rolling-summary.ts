@@ -6,7 +6,7 @@ import { MOVE_PAUSE_MS, whatClientsDo, withMove } from '../endpoint-steps.js';
 import { peersWarnings } from '../peers-rules.js';
 import { isPrimary, writingMember, type RollingScope, type Turn } from './rolling-order.js';
 import { rulesOf } from './rolling-topologies.js';
-import type { Roll } from './rolling-work.js';
+import { vacatesLate, type Roll } from './rolling-work.js';
 
 export interface Rolled extends Pick<RunbookSummary, 'whenLate'>, Required<Pick<RunbookSummary, 'nodesTouched' | 'writePauseMs' | 'dataAtRisk' | 'warnings'>> {
   readonly switched: Switchover | undefined;
@@ -29,12 +29,13 @@ export const summaryOf = (roll: Roll, switched: Switchover | undefined): Rolled 
 type Restarts = (roll: Roll, summary: Rolled) => Partial<Rolled> | undefined;
 
 /** The pause is the sum of all that one client meets, so of shards only the worst counts. */
-const ofTurns: Restarts = ({ cluster, turns, change: { stops } }, { warnings }) => {
+const ofTurns: Restarts = ({ cluster, turns, change }, { warnings, switched }) => {
+  const { stops } = change;
   const { switchoverPauseMs, groupChangePauseMs = 0 } = traitsOf(cluster.engine);
   const pauseOf = ({ node, successor, movesEndpoint, outage }: Turn): number =>
     (successor === undefined ? 0 : switchoverPauseMs) +
     (node.role === 'member' ? groupChangePauseMs : 0) +
-    (movesEndpoint ? MOVE_PAUSE_MS : 0) +
+    (movesEndpoint || (successor !== undefined && switched?.movesAddress === true) ? MOVE_PAUSE_MS : 0) +
     (outage === undefined ? 0 : RESTART_MS[stops]);
   const pauseBeside = ({ node: { shard } }: Turn): number => turns.filter(({ node }) => node.shard === shard).reduce((sum, turn) => sum + pauseOf(turn), 0);
   return {
@@ -44,7 +45,7 @@ const ofTurns: Restarts = ({ cluster, turns, change: { stops } }, { warnings }) 
       ...(turns.some(({ node }) => !isPrimary(node)) ? ['Nodes are stopped one at a time. The clients of each must reconnect.'] : []),
       ...warnings,
       ...(topologyOf(cluster).hasShardPrimaries && turns.some(({ successor }) => successor) ? [shardWarning(cluster)] : []),
-      ...turns.flatMap((turn) => warningsOf(cluster, turn)),
+      ...turns.flatMap((turn) => warningsOf(cluster, turn, vacatesLate(change, turn))),
     ],
   };
 };
@@ -66,6 +67,7 @@ const ofPrimary: Restarts = ({ turns }) =>
 const ofCure: Restarts = ({ cluster, turns }, { switched, writePauseMs, warnings }) => {
   const { node, outage } = turns[0] as Turn;
   return withMove(cluster, node, {
+    ...(switched?.movesAddress === true && { movesAddress: true }),
     dataAtRisk: switched?.dataAtRisk ?? `Nothing: ${node.name} is shut down cleanly.`,
     writePauseMs: node.role === 'member' ? (traitsOf(cluster.engine).groupChangePauseMs ?? 0) : writePauseMs,
     warnings,
@@ -76,10 +78,10 @@ const ofCure: Restarts = ({ cluster, turns }, { switched, writePauseMs, warnings
 const shardWarning = ({ replication }: ClusterShape): string =>
   `Each shard is switched over to a replica once${replication === 'sync' ? ', and then briefly refuses writes (NOREPLICAS)' : ''}.`;
 
-const warningsOf = (cluster: ClusterShape, { node, refuge, movesEndpoint, outage }: Turn): string[] => {
-  const pooled = cluster.pool === undefined ? '' : ' That includes the pooled address.';
+const warningsOf = (cluster: ClusterShape, { node, refuge, movesEndpoint, outage }: Turn, mayStay: boolean): string[] => {
+  const condition = mayStay ? ', but only if more than the database server must restart there' : '';
   return [
-    ...(movesEndpoint ? [`The endpoint moves from ${node.name} to ${refuge?.name}. ${whatClientsDo(cluster)}${pooled}`] : []),
+    ...(movesEndpoint ? [`The endpoint moves from ${node.name} to ${refuge?.name}${condition}. ${whatClientsDo(cluster)}`] : []),
     ...(outage === undefined ? [] : [`While ${node.name} restarts, ${outage}.`]),
     ...(outage === undefined && node === writingMember(cluster) ? [`Writes move from ${node.name} to another member, and back.`] : []),
   ];

@@ -26,7 +26,9 @@ export interface RollingChange extends RollingScope {
   /** Asked at the node's turn, while it serves. If false, it is neither stopped nor switched over. */
   readonly isNeeded?: NodeWork<boolean>;
   /** The machine must be up when this returns. */
-  readonly whileStopped?: NodeWork;
+  readonly whileStopped?: (tools: StepTools, node: ClusterNode, vacate: () => Promise<Told>) => Promise<unknown>;
+  /** The endpoint stays on a node until `whileStopped` calls `vacate`, which it must do before it restarts the machine or the proxy. */
+  readonly vacatesOnDemand?: true;
   /** Runs when the server has caught up, before clients are routed to it. */
   readonly afterStart?: NodeWork;
   /** Reverts the node at which the change stopped, while its server is stopped. Nodes that were finished stay changed. */
@@ -53,5 +55,9 @@ export type Steps = (roll: Roll) => {
   readonly isNeeded?: () => boolean;
   readonly finish: (switched?: Switchover) => void;
 };
+
+/** During an outage, pooled transactions could not end any more. */
+export const vacatesLate = ({ vacatesOnDemand }: RollingChange, { refuge, outage }: Turn): boolean =>
+  vacatesOnDemand === true && refuge !== undefined && outage === undefined;
 
 export const noticesOf = (...results: readonly unknown[]): Told => allTold(...results.map((result) => (result as Told | null)?.notice));

@@ -5,7 +5,7 @@ import type { Duration, ForwardStep, Step, StepResult, StepTools } from '../../.
 import { leaving } from '../endpoint-steps.js';
 import { staysPrimary, type Turn } from './rolling-order.js';
 import { idsOf, rulesOf } from './rolling-topologies.js';
-import { noticesOf, type Roll, type Steps } from './rolling-work.js';
+import { noticesOf, vacatesLate, type Roll, type Steps } from './rolling-work.js';
 
 /** `nodeId`: if the turn has chosen its node. */
 type Checked = { readonly isSpared: boolean; readonly nodeId?: string; readonly notice?: string };
@@ -70,7 +70,9 @@ export const onlyIf = <S extends ForwardStep<unknown> & Partial<Pick<Step<unknow
   return { ...listed, do: guarded(listed.do), ...(listed.undo && { undo: { ...listed.undo, do: guarded(listed.undo.do) } }) };
 };
 
-const plannedTurn = ({ change }: Roll, { node, number, successor, refuge, movesEndpoint }: Turn): TurnParts => {
+const plannedTurn = ({ change }: Roll, turn: Turn): TurnParts => {
+  const { node, number, successor, refuge } = turn;
+  const movesEndpoint = turn.movesEndpoint && !vacatesLate(change, turn);
   const purpose = (change.isNeeded ?? change.concerns) === undefined ? ` before ${node.name} is stopped` : `, and whether ${node.name} needs a restart`;
   return {
     suffix: `node-${number}`,
@@ -170,7 +172,7 @@ const restart = (list: List, roll: Roll, turn: CheckedTurn): void => {
       ...common,
       title: `${verb.charAt(0).toUpperCase()}${verb.slice(1)} ${turn.label}.`,
       deadline,
-      do: async (tools) => noticesOf(await whileStopped(tools, chosen())),
+      do: async (tools) => noticesOf(await whileStopped(tools, chosen(), () => vacate(tools, roll, turn, 'stopped'))),
       ...(undo === undefined
         ? { noUndo: 'The node stays as it is.' }
         : { undo: { title: undo.title, do: async (tools: StepTools) => (started.hasEnded ? undefined : revert(tools, roll, turn)), skippable: true } }),
@@ -188,10 +190,19 @@ const restart = (list: List, roll: Roll, turn: CheckedTurn): void => {
   });
 };
 
-const routeAway = async (tools: StepTools, { cluster, change }: Roll, { chosen, refuge, successor }: CheckedTurn): Promise<Told> => {
+/** Moves the endpoint off the node, if this is the moment at which the change wants that. */
+const vacate = async ({ engine, patched }: StepTools, { change }: Roll, turn: CheckedTurn, server: 'running' | 'stopped'): Promise<Told> => {
+  const { chosen, refuge } = turn;
+  const isLate = vacatesLate(change, turn) && patched('vacate-on-demand');
+  if (refuge === undefined || isLate !== (server === 'stopped')) return undefined;
+  return isLate ? engine.vacateNode(chosen().id, refuge.id, 'stopped') : engine.vacateNode(chosen().id, refuge.id);
+};
+
+const routeAway = async (tools: StepTools, roll: Roll, turn: CheckedTurn): Promise<Told> => {
+  const [{ cluster, change }, { chosen, refuge, successor }] = [roll, turn];
   if (!topologyOf(cluster).hasEndpoint) return undefined;
   const node = chosen();
-  const moved = refuge && (await tools.engine.vacateNode(node.id, refuge.id));
+  const moved = refuge && (await vacate(tools, roll, turn, 'running'));
   const canHold = cluster.pool !== undefined || (staysPrimary(change) && change.stops === 'server');
   if (node.role === 'primary' && successor === undefined && canHold) return allTold(moved, await holdWrites(tools, cluster));
   return allTold(moved, await tools.endpoint.routeEndpoint(change.stops === 'machine' ? leaving(cluster, node) : { without: [node.id] }));
