@@ -57,10 +57,10 @@ const storeOf = (answer: Answer): MemberStatus['store'] => {
   return state.replication_state === 'streaming' && state.quorum_standby === true && state.watchdog_failed !== true ? 'standby' : 'catching-up';
 };
 
-/** Reports whether this member's store leads. Returns undefined if Patroni does not answer. */
-export const leadsStore = async (configuration: MemberConfiguration): Promise<boolean | undefined> => {
+/** The state of this member's store. Returns undefined if Patroni does not answer. */
+export const ownStore = async (configuration: MemberConfiguration): Promise<MemberStatus['store'] | undefined> => {
   const answer = await askMember({ address: memberNamed(configuration, configuration.name).address, part: 'patroni', path: '/leader' });
-  return answer.status === 0 ? undefined : storeOf(answer) === 'leader';
+  return answer.status === 0 ? undefined : storeOf(answer);
 };
 
 /**

@@ -11,6 +11,7 @@ import { EventStoreHostRegistry } from '@holdfast/infra/hosts';
 import { openControlPlane, readMember } from '@holdfast/infra/member';
 import { checkTables, DatabaseTooNew } from '@holdfast/infra/migrations';
 import { stopOnSignals } from '@holdfast/infra/monitoring';
+import { untilMemberLeads } from '@holdfast/infra/member';
 import { ProjectChannels } from '@holdfast/infra/notifiers';
 import { SshHostAddresses, SshHosts, SshProvider } from '@holdfast/infra/providers/ssh';
 import { readLastCheckpoint } from '@holdfast/infra/audit';
@@ -34,6 +35,7 @@ const DATABASE_CONNECTIONS = 12;
 const DATABASE_TIMEOUT_MS = 2_000;
 const RETRY_MS = 1_000;
 
+await untilMemberLeads(process.env);
 const repository = join(dirname(fileURLToPath(import.meta.url)), '..', '..', '..');
 const logger = pino({ name: 'api', redact: ['req.headers.authorization', 'headers.authorization'] });
 const configuration = readConfiguration(process.env, repository);

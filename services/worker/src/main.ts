@@ -6,6 +6,7 @@ import { readConfiguration, refuseWhileRecovering } from '@holdfast/infra/config
 import { PGBOUNCER_PROBE } from '@holdfast/infra/endpoints/pgbouncer';
 import { checkTables, DatabaseTooNew } from '@holdfast/infra/migrations';
 import { createRegistry, serveMonitoring, stopOnSignals } from '@holdfast/infra/monitoring';
+import { untilMemberLeads } from '@holdfast/infra/member';
 import { NodeReadings } from '@holdfast/infra/read-models';
 import { checkPayloadKeys, checkTemporal, PayloadKeyMissing } from '@holdfast/infra/temporal';
 import { pino } from 'pino';
@@ -25,6 +26,7 @@ import { Watcher } from './main/watcher/watcher.js';
 
 const SCHEMA_RETRY_MS = 1_000;
 
+await untilMemberLeads(process.env);
 const repository = join(dirname(fileURLToPath(import.meta.url)), '..', '..', '..');
 const logger = pino({ name: 'worker' });
 const configuration = readConfiguration(process.env, repository);

@@ -1,7 +1,7 @@
 // The commands of main.ts, apart from `follow`.
 import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
-import { admitMembers, MEMBER, MEMBER_PORTS, MemberFailure, memberStatuses, moveLeader, leadsStore, readMemberFile } from '@holdfast/infra/member';
+import { admitMembers, MEMBER, MEMBER_PORTS, MemberFailure, memberStatuses, moveLeader, ownStore, readMemberFile } from '@holdfast/infra/member';
 import type { TemporalClient } from '@holdfast/infra/temporal';
 import { REPOSITORY } from '../context.js';
 import { runAlone } from '../stack/processes.js';
@@ -70,7 +70,7 @@ const becomeAccount = (): void => {
 
 const activePlaces = async (): Promise<StackPlaces> => {
   const member = readMemberFile();
-  if ((await leadsStore(member)) !== true) throw new MemberFailure(`${member.name} is not the active member. To find that: ${MEMBER.programs}/member status`);
+  if ((await ownStore(member)) !== 'leader') throw new MemberFailure(`${member.name} is not the active member. To find that: ${MEMBER.programs}/member status`);
   becomeAccount();
   return stackPlaces(memberEnvironment(member), REPOSITORY);
 };

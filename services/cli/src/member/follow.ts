@@ -1,12 +1,14 @@
 // The main process of the unit `services`. It waits until this member's store leads, runs the services, and exits when the store no longer leads.
 // systemd then kills the services, whose steps the next leader repeats, and starts this process again.
 import { setTimeout as delay } from 'node:timers/promises';
-import { copyStoreAgain, leadsStore, readMemberFile, strandedAt, type MemberConfiguration } from '@holdfast/infra/member';
+import { copyStoreAgain, ownStore, readMemberFile, strandedAt, type MemberConfiguration } from '@holdfast/infra/member';
 import { LEADER_TTL_SECONDS } from './store-settings.js';
 
 const LOOK_MS = 500;
 /** With the time of one look, this ends before the leader's key can expire. So the services stop in time without a watchdog too. */
 const SILENCE_MS = (LEADER_TTL_SECONDS * 1000) / 2;
+/** A planned move is over sooner. */
+const ORPHANED_MS = 6_000;
 const STRANDED_LOOK_MS = 10_000;
 const STRANDED_LOOKS = 6;
 
@@ -16,13 +18,30 @@ export const followLeader = async (member: MemberConfiguration, repository: stri
   report('Standing by until the store leads here.');
   const promoted = new AbortController();
   void repairCopy(promoted.signal);
-  while ((await leadsStore(member)) !== true) await delay(LOOK_MS);
+  await standBy(member, repository);
   promoted.abort();
   report('The store leads here, so the services are started.');
   // Loaded only now, to save memory on the other members.
   const { runServices } = await import('./services.js');
   await Promise.race([runServices(member, repository, report), untilDemoted(member).then(report)]);
   process.exit(0);
+};
+
+/** Returns when the store leads. A standby that has lost its leader loads the services while the leader's key runs out. */
+const standBy = async (member: MemberConfiguration, repository: string): Promise<void> => {
+  for (let followedAt = Infinity, isLoaded = false; ; await delay(LOOK_MS)) {
+    const store = await ownStore(member);
+    if (store === 'leader') return;
+    if (store === 'standby' && isLoaded) {
+      report('Another member leads, so the services are unloaded.');
+      process.exit(0);
+    }
+    if (store !== 'catching-up') followedAt = store === 'standby' ? performance.now() : Infinity;
+    if (isLoaded || performance.now() - followedAt < ORPHANED_MS) continue;
+    report('The leader may be lost, so the services are loaded.');
+    await (await import('./services.js')).loadServices(member, repository);
+    isLoaded = true;
+  }
 };
 
 /** Patroni itself leaves a standby that was away for too long waiting for its log. */
@@ -42,9 +61,9 @@ const repairCopy = async (signal: AbortSignal): Promise<void> => {
 /** Returns the reason. */
 const untilDemoted = async (member: MemberConfiguration): Promise<string> => {
   for (let confirmedAt = performance.now(); performance.now() - confirmedAt < SILENCE_MS; await delay(LOOK_MS)) {
-    const leads = await leadsStore(member);
-    if (leads === false) return 'The store no longer leads here, so the services are stopped.';
-    if (leads === true) confirmedAt = performance.now();
+    const store = await ownStore(member);
+    if (store === 'leader') confirmedAt = performance.now();
+    else if (store !== undefined) return 'The store no longer leads here, so the services are stopped.';
   }
   return 'Patroni does not answer, so the services are stopped.';
 };

@@ -74,7 +74,7 @@ const PARAMETERS = {
   wal_compression: 'lz4',
   // A clean shutdown waits this long for a lost standby.
   wal_sender_timeout: '10s',
-  wal_receiver_timeout: '10s',
+  wal_receiver_timeout: '5s',
   wal_retrieve_retry_interval: '500ms',
   log_checkpoints: 'off',
 };

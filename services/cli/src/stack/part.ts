@@ -61,6 +61,11 @@ export abstract class Part {
     return outcome;
   }
 
+  /** Like `start`, without waiting until it is ready. */
+  async begin(): Promise<void> {
+    await this.alone(async () => this.find() ?? this.launch());
+  }
+
   /** Records a crash and its reason. Returns undefined if the part is running or was stopped intentionally. */
   noteDeath(reason: string | undefined): Promise<Restarts | undefined> {
     return this.alone(async () => (this.record.hasDied() ? this.record.noteDeath(reason) : undefined));
