@@ -5,6 +5,7 @@ import { clusterStream, CONTROL_PLANE_STREAM, primaryOf, type NodeReading } from
 import { ServerDidNotStart } from '../../engines/src/kit/node-errors.js';
 import { BORROWED_SERVERS } from './borrowed-servers.js';
 import { playCase, type Played } from './case.js';
+import { LOST_REPLICAS } from './lost-replicas.js';
 import { REPLICATED_CLUSTERS } from './scenes/replicated.js';
 import type { Fields } from './scenes/scene.js';
 import { SHOP, type Simulation } from './simulation.js';
@@ -45,6 +46,7 @@ const STORIES: Readonly<Record<string, readonly [cluster: Fields, story: Story]>
   ...UNFINISHED_WORK,
   ...WAITS,
   ...BORROWED_SERVERS,
+  ...LOST_REPLICAS,
   'larger-replica-takes-over': [
     floating,
     async (simulation, primary, second) => {

@@ -1,0 +1,99 @@
+// Stories of a primary that holds the address and has two grantors.
+import assert from 'node:assert/strict';
+import { randomUUID } from 'node:crypto';
+import { clusterStream, grantorsOf, primaryOf } from '@holdfast/domain';
+import { REPLICATED_CLUSTERS } from './scenes/replicated.js';
+import type { Fields } from './scenes/scene.js';
+import { SHOP, type Simulation } from './simulation.js';
+import type { Server } from './world/server.js';
+
+type Story = (simulation: Simulation, primary: Server, second: Server, third: Server) => Promise<unknown>;
+
+const sync = REPLICATED_CLUSTERS.following;
+const async = { ...sync, replication: 'async' };
+
+const grantors = (simulation: Simulation): string[] => grantorsOf(simulation.cluster()).map(({ name }) => name);
+
+const writesThroughout = async (simulation: Simulation, ms: number): Promise<void> => {
+  for (const end = Date.now() + ms; Date.now() < end; await simulation.pass(100)) assert.ok(simulation.client.write(simulation.cluster()), 'A write failed.');
+};
+
+const losesEachReplica = async (simulation: Simulation, replicas: readonly Server[], grantorsMeanwhile: number): Promise<void> => {
+  for (const { host } of replicas) {
+    host.hasPower = false;
+    await writesThroughout(simulation, 15_000);
+    assert.equal(grantors(simulation).length, grantorsMeanwhile);
+    host.boot();
+    await writesThroughout(simulation, 15_000);
+    assert.equal(grantors(simulation).length, 2);
+  }
+};
+
+const failsOver: Story = async (simulation, { host }) => {
+  host.hasPower = false;
+  await simulation.until(() => simulation.client.write(simulation.cluster()), 6_000);
+};
+
+export const LOST_REPLICAS: Readonly<Record<string, readonly [cluster: Fields, story: Story]>> = {
+  'grantors-lost-without-worker': [
+    sync,
+    (simulation, _, ...replicas) => {
+      simulation.temporal.pollers[0]!.process.pausedUntil = Infinity;
+      return losesEachReplica(simulation, replicas, 2);
+    },
+  ],
+  'grantors-lost-in-maintenance': [
+    sync,
+    async (simulation, _, ...replicas) => {
+      const clusterId = simulation.cluster().id;
+      const data = { clusterId, subjectId: clusterId, until: new Date(Date.now() + 3_600_000).toISOString() };
+      const meta = { actor: 'token:admin', correlationId: 'maintenance' };
+      await simulation.store.append(clusterStream(clusterId), 'any', [{ id: randomUUID(), type: 'MaintenanceBegan', schemaVersion: 1, meta, data }]);
+      await losesEachReplica(simulation, replicas, 1);
+    },
+  ],
+  'grantors-lost-among-four-nodes': [{ ...sync, nodes: 4 }, (simulation, _, ...replicas) => losesEachReplica(simulation, replicas, 2)],
+  'grantors-lost-together': [
+    async,
+    async (simulation, _, ...replicas) => {
+      for (const { host } of replicas) host.hasPower = false;
+      await simulation.pass(10_000);
+      await writesThroughout(simulation, 5_000);
+    },
+  ],
+  'grantors-lose-primary': [sync, failsOver],
+  'grantor-lost-before-primary': [
+    async,
+    async (simulation, primary, second, third) => {
+      second.host.hasPower = false;
+      await writesThroughout(simulation, 10_000);
+      await failsOver(simulation, primary, second, third);
+    },
+  ],
+  'grantor-lost-with-primary': [
+    async,
+    async (simulation, primary, _, third) => {
+      for (const { host } of [primary, third]) host.hasPower = false;
+      await simulation.pass(60_000);
+      assert.equal(primaryOf(simulation.cluster())?.name, primary.name);
+      third.host.boot();
+      await simulation.until(() => simulation.client.write(simulation.cluster()), 30_000);
+    },
+  ],
+  'grantor-lost-in-long-operation': [
+    async,
+    async (simulation, _, second, third) => {
+      simulation.ports.interceptors.add(async ({ name, signal }, proceed) => {
+        if (name === 'server.cloneFrom') await simulation.world.until(() => false, Infinity, signal);
+        return proceed();
+      });
+      const id = await simulation.api.request('add-node', {}, SHOP);
+      await simulation.pass(30_000);
+      third.host.hasPower = false;
+      await writesThroughout(simulation, 20_000);
+      assert.equal(simulation.cluster().busyWith?.operationId, id);
+      await writesThroughout(simulation, 60_000);
+      assert.deepEqual(grantors(simulation), [second.name]);
+    },
+  ],
+};
