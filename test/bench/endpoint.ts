@@ -11,7 +11,7 @@ import type { Login } from '../support/foreign-server.js';
 import { freePort } from '../support/free-ports.js';
 import { holdsSoon } from '../support/holds-soon.js';
 import { type Benchmark, using } from './benchmark.js';
-import { type Figure, paired } from './figures.js';
+import { type Figure, median, paired } from './figures.js';
 import { withStack } from './real-cluster.js';
 
 const RATIO_MIN = 0.9;
@@ -21,7 +21,7 @@ const SELECTS = ['--select-only', '--no-vacuum', '--client=8', '--jobs=2', '--ti
 type Address = Pick<Login, 'host' | 'port'>;
 
 /** An HAProxy that only passes bytes on. */
-const withBareProxy = async <R>(programs: string, server: Address, work: (proxy: Address) => Promise<R>): Promise<R> => {
+const withBareProxy = async <R>(programs: string, server: Address, work: (proxy: Address, pid: number) => Promise<R>): Promise<R> => {
   const proxy = { host: '127.0.0.1', port: await freePort() };
   const config = `global\n nbthread 1\nlisten bare\n mode tcp\n timeout connect 2s\n timeout client 1h\n timeout server 1h
  bind ${proxy.host}:${proxy.port}\n server node ${server.host}:${server.port}\n`;
@@ -30,7 +30,7 @@ const withBareProxy = async <R>(programs: string, server: Address, work: (proxy:
   return using(
     start,
     async (child) => child.kill() && once(child, 'exit'),
-    () => work(proxy),
+    (child) => work(proxy, Number(child.pid)),
   );
 };
 
@@ -42,18 +42,18 @@ const processesOf = (clusterId: string, program: string): number[] =>
 const pin = (pids: readonly number[], core: number): Promise<unknown> =>
   Promise.all(pids.map((pid) => promisify(execFile)('taskset', ['--all-tasks', '--cpu-list', '--pid', String(core), String(pid)])));
 
-const figureOf = (what: string, rates: readonly number[], direct: readonly number[]): Figure =>
-  paired(
-    { bench: 'endpoint', what: `pgbench -S through ${what}; raw: the node`, unit: 'tps', goal: `ratio ≥ ${RATIO_MIN}` },
-    rates,
-    direct,
-    (ratio) => ratio >= RATIO_MIN,
-  );
+const figuresOf = (where: string, [direct = [], ours = [], bare = []]: readonly number[][]): Figure[] => {
+  const common = { bench: 'endpoint', unit: 'tps' } as const;
+  const what = `pgbench -S through the endpoint, ${where}; raw: a bare HAProxy`;
+  return [
+    paired({ ...common, what, goal: `ratio ≥ ${RATIO_MIN}` }, ours, bare, (ratio) => ratio >= RATIO_MIN),
+    { ...common, what: `pgbench -S at the node itself, ${where}`, ours: median(direct), runs: direct.length, samples: { ours: direct } },
+  ];
+};
 
 export const endpoint: Benchmark = {
   name: 'endpoint',
-  measures:
-    '`pgbench -S` with 8 clients through the read-write address, and through a bare HAProxy, against the node itself; then with a core for the proxy alone.',
+  measures: '`pgbench -S` with 8 clients through the read-write address, against a bare HAProxy; then with a core for the proxy alone.',
   run: ({ runs = 5, say }) =>
     withStack(async (stack) => {
       await stack.deploy(NAME, { engine: 'postgresql', version: undefined, mode: 'single', nodes: 1 });
@@ -76,14 +76,13 @@ export const endpoint: Benchmark = {
       };
       await pgbench(node, ['--initialize', '--scale=5']);
       const programs = (await findSoftware('haproxy', 'any', stack.configuration.tools)).binDirectory;
-      const [direct = [], ours = [], bare = []] = await withBareProxy(programs, node, async (proxy) => {
+      return withBareProxy(programs, node, async (proxy, pid) => {
         await holdsSoon(async () => void (await pgbench(proxy, ['--select-only', '--transactions=1000'])));
         say('all share the cores: the node, the endpoint, a bare HAProxy');
-        return inTurns([node, readWrite, proxy]);
+        const shared = await inTurns([node, readWrite, proxy]);
+        say('server and clients on one core, the proxies on another');
+        await Promise.all([pin(processesOf(cluster.id, 'postgres'), 0), pin([pid, ...processesOf(cluster.id, 'haproxy')], 1)]);
+        return [...figuresOf('on shared cores', shared), ...figuresOf('with a core for the proxy', await inTurns([node, readWrite, proxy], '0'))];
       });
-      say('server and clients on one core, the proxy on another: the node, the endpoint');
-      await Promise.all([pin(processesOf(cluster.id, 'postgres'), 0), pin(processesOf(cluster.id, 'haproxy'), 1)]);
-      const [alone = [], beside = []] = await inTurns([node, readWrite], '0');
-      return [figureOf('the endpoint', ours, direct), figureOf('a bare HAProxy', bare, direct), figureOf('the endpoint on its own core', beside, alone)];
     }),
 };

@@ -30,7 +30,7 @@ const bench = 'migration';
 
 export const migration: Benchmark = {
   name: bench,
-  measures: 'validating 1,000 tables, the copy of both methods against pg_basebackup and pgcopydb (HOLDFAST_BENCH_MB, default 1024), and the write gap of 10 cut-overs and 10 roll-backs.',
+  measures: 'validating 1,000 tables, the copy against pgcopydb, the method fast against pg_basebackup (HOLDFAST_BENCH_MB, default 1024), and the write gap of 10 cut-overs and 10 roll-backs.',
   run: (context) =>
     withStack(async (stack) => {
       const figures: Figure[] = [];
@@ -72,14 +72,11 @@ const copy: Part = async ({ stack, engine, scene, say }) => {
   await scene.configure();
   const ours = await operate(stack, scene.name, 'POST', `${scene.route}/start`, { ...(await scene.validate()), forward: true });
   const figure = { bench, what: `${engine}: start, ${megabytes} MB`, unit: 'ms' } as const;
-  const against = (what: string, raw: number, ratioMax: number): Figure =>
-    paired({ ...figure, what: `${figure.what}; raw: ${what}`, goal: `ratio ≤ ${ratioMax.toFixed(2)}` }, [ours], [raw], (ratio) => ratio <= ratioMax);
   const copied =
     peerMs === undefined
       ? [{ ...figure, ours, runs: 1 }]
       : [
-          against('pg_basebackup', await baseBackupMs(stack, scene.name), 1 / SPEED_MIN),
-          against('pgcopydb', peerMs.pgcopydb, 1),
+          paired({ ...figure, what: `${figure.what}; raw: pgcopydb`, goal: 'ratio ≤ 1' }, [ours], [peerMs.pgcopydb], (ratio) => ratio <= 1),
           { ...figure, what: `${engine}: loading the same rows from a file, without Holdfast`, ours: peerMs.load, runs: 1 },
         ];
   const compareMs = await operate(stack, scene.name, 'POST', `${scene.route}/compare`, {});
@@ -92,7 +89,7 @@ const copyByPeers = async (stack: TestStack, foreign: ForeignPostgresql, say: Be
   const into = async (name: string, copyMs: (target: Login, binDirectory: string) => Promise<number>): Promise<number> => {
     await stack.deploy(name, { engine: 'postgresql', version: undefined, mode: 'single', nodes: 1 });
     await foreign.sql('checkpoint');
-    const { login, binDirectory } = await primaryOf(stack, name, 'superuser');
+    const { login, binDirectory } = await primaryOf(stack, name);
     const ms = await copyMs(login, binDirectory);
     await operate(stack, name, 'DELETE', `/clusters/${name}`, { confirm: name, noBackup: true });
     return ms;
@@ -160,19 +157,11 @@ const pausedSteps = async (stack: TestStack, operationId: string): Promise<strin
 
 const clusterOf = async (stack: TestStack, name: string): Promise<ExistingCluster> => (await stack.store.readState(clusterStream(clusterIdFor(name, 1)), CLUSTER_FOLD))?.state as ExistingCluster;
 
-const primaryOf = async (stack: TestStack, name: string, kind: 'superuser' | 'replication'): Promise<{ login: Login; binDirectory: string }> => {
+const primaryOf = async (stack: TestStack, name: string): Promise<{ login: Login; binDirectory: string }> => {
   const cluster = await clusterOf(stack, name);
   const { address, port } = servingPrimaryOf(cluster);
-  const login = { host: String(address), port: Number(port), user: LOGINS[kind].user, password: await stack.secrets.get(secretReference(cluster.id, kind)) };
+  const login = { host: String(address), port: Number(port), user: LOGINS.superuser.user, password: await stack.secrets.get(secretReference(cluster.id, 'superuser')) };
   return { login, binDirectory: (await findSoftware('postgresql', cluster.version, stack.configuration.tools)).binDirectory };
-};
-
-/** From the cluster, which then has the same rows: the source's account may not take a base backup. */
-const baseBackupMs = async (stack: TestStack, name: string): Promise<number> => {
-  const { login, binDirectory } = await primaryOf(stack, name, 'replication');
-  // The first run pays for the checkpoint of the copy.
-  await timedBaseBackup(binDirectory, login);
-  return timedBaseBackup(binDirectory, login);
 };
 
 const timedBaseBackup = (binDirectory: string, { host, port, user, password }: Login): Promise<number> => {

@@ -1,10 +1,10 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import { startWriter, type WriteReport } from '../../services/cli/src/demo/write-gap.js';
+import { connectToPostgresql, startWriter, type WriteReport, type WriterOptions } from '../../services/cli/src/demo/write-gap.js';
 import { clientUrl } from '../support/client-url.js';
 import { POOLED_CLIENTS, underPooledClients, type PooledReport } from '../support/pooled-clients.js';
 import type { TestStack } from '../support/test-stack.js';
 import { RUNS_DEFAULT, type BenchContext, type Benchmark } from './benchmark.js';
-import { median, type Figure } from './figures.js';
+import { median, paired, type Figure } from './figures.js';
 import { deployBody, NODES, operate, withRaw, withStack } from './real-cluster.js';
 
 const CLUSTER = 'switch';
@@ -20,8 +20,8 @@ interface NodeRow {
 }
 
 /** Runs the switchover under a client that writes each 10 ms and connects anew when it must. */
-const underWriter = async (url: string | (() => string), switchOver: () => Promise<unknown>): Promise<WriteReport> => {
-  const writer = await startWriter({ url });
+const underWriter = async (url: string, switchOver: () => Promise<unknown>, options: Partial<WriterOptions> = {}): Promise<WriteReport> => {
+  const writer = await startWriter({ url, ...options });
   try {
     await delay(CALM_MS);
     await switchOver();
@@ -44,25 +44,24 @@ const promoteUnder = async <R>(stack: TestStack, address: 'readWrite' | 'pooled'
 
 const promoteOurs = (stack: TestStack): Promise<WriteReport> => promoteUnder(stack, 'readWrite', underWriter);
 
-/** A cluster of its own, since a script leaves the old primary behind. The client tries both addresses in turn: nothing leads it. */
-const promoteRaw = (): Promise<WriteReport> =>
+/** A cluster of its own, since a script leaves the old primary behind. The client connects once the promotion has ended, as through a proxy without cost. */
+const promoteRaw = (archiveMode: 'on' | 'off'): Promise<WriteReport> =>
   withRaw(async (raw) => {
-    await raw.deploy(NODES);
-    let connections = 0;
-    const url = (): string => raw.url(connections++ % 2);
-    return underWriter(url, () => raw.promote());
+    await raw.deploy(NODES, archiveMode);
+    let primary = Promise.resolve(raw.url(0));
+    const switchOver = (): Promise<string> => (primary = raw.promote().then(() => raw.url(1)));
+    return underWriter(raw.url(0), switchOver, { connect: async (_url, table) => connectToPostgresql(await primary, table) });
   });
 
 const measure = async (stack: TestStack, { runs = RUNS_DEFAULT, say }: BenchContext): Promise<Figure[]> => {
-  const [ours, raw]: [WriteReport[], WriteReport[]] = [[], []];
+  const [ours, archiving, bare]: [WriteReport[], WriteReport[], WriteReport[]] = [[], [], []];
   await operate(stack, CLUSTER, 'POST', '/clusters', deployBody(CLUSTER));
   say(`warm-up, not counted: ours ${(await promoteOurs(stack)).longestGapMs} ms`);
   for (let run = 0; run < runs; run += 1) {
     ours.push(await promoteOurs(stack));
-    raw.push(await promoteRaw());
-    const [own, plain] = [ours.at(-1), raw.at(-1)];
-    const missing = `missing ${own?.missingIds.length} of ${own?.acknowledgedCount}, raw ${plain?.missingIds.length} of ${plain?.acknowledgedCount}`;
-    say(`run ${run + 1}: gap ours ${own?.longestGapMs} ms, raw ${plain?.longestGapMs} ms; ${missing}`);
+    archiving.push(await promoteRaw('on'));
+    bare.push(await promoteRaw('off'));
+    say(`run ${run + 1}: gap ours ${ours[run]?.longestGapMs} ms, raw ${archiving[run]?.longestGapMs} ms, without archiving ${bare[run]?.longestGapMs} ms`);
   }
   await operate(stack, CLUSTER, 'POST', `/clusters/${CLUSTER}/enable-pool`, {});
   const pooled: PooledReport[] = [];
@@ -71,7 +70,7 @@ const measure = async (stack: TestStack, { runs = RUNS_DEFAULT, say }: BenchCont
     pooled.push(report);
     say(`pooled, run ${run}: longest transaction ${report.longestTransactionMs} ms; missing ${report.missingCount} of ${report.acknowledgedCount}; errors: ${[...new Set(report.errors)].join(', ') || 'none'}`);
   }
-  return [...figuresOf(ours, raw), ...pooledFigures(pooled)];
+  return [...figuresOf(ours, archiving, bare), ...pooledFigures(pooled)];
 };
 
 const pooledFigures = (reports: readonly PooledReport[]): Figure[] => {
@@ -84,18 +83,17 @@ const pooledFigures = (reports: readonly PooledReport[]): Figure[] => {
   ];
 };
 
-const figuresOf = (ours: readonly WriteReport[], raw: readonly WriteReport[]): Figure[] => {
-  const gaps = { ours: ours.map((report) => report.longestGapMs), raw: raw.map((report) => report.longestGapMs) };
-  const missing = { ours: ours.map((report) => report.missingIds.length), raw: raw.map((report) => report.missingIds.length) };
-  const gap = median(gaps.ours);
+const figuresOf = (ours: readonly WriteReport[], archiving: readonly WriteReport[], bare: readonly WriteReport[]): Figure[] => {
+  const gapsOf = (reports: readonly WriteReport[]): number[] => reports.map((report) => report.longestGapMs);
+  const missing = { ours: ours.map((report) => report.missingIds.length), raw: [...archiving, ...bare].map((report) => report.missingIds.length) };
   const lost = sum(missing.ours);
   const common = { bench: 'promote', runs: ours.length } as const;
-  const ratio = gap / median(gaps.raw);
+  const goal = `ratio ≤ ${RATIO_MAX}`;
+  const against = (what: string, raw: readonly WriteReport[]): Figure =>
+    paired({ ...common, what: `write gap; raw: ${what}`, unit: 'ms', goal }, gapsOf(ours), gapsOf(raw), (ratio) => ratio <= RATIO_MAX);
   return [
-    {
-      ...{ ...common, what: 'longest gap between acknowledged writes; raw: stop and promote', unit: 'ms', ours: gap, raw: median(gaps.raw) },
-      ...{ ratio, goal: `ratio ≤ ${RATIO_MAX}`, met: ratio <= RATIO_MAX, samples: gaps },
-    },
+    against('a script, with archiving', archiving),
+    against('a script, without archiving', bare),
     { ...common, what: 'acknowledged rows missing, all runs', unit: 'rows', ours: lost, raw: sum(missing.raw), goal: '0', met: lost === 0, samples: missing },
   ];
 };
@@ -104,6 +102,6 @@ const sum = (values: readonly number[]): number => values.reduce((total, value) 
 
 export const promote: Benchmark = {
   name: 'promote',
-  measures: 'longest gap between acknowledged writes of a client that writes each 10 ms, while a replica is promoted; against pg_ctl stop and promote. Then errors of pooled clients.',
+  measures: 'the write gap of a switchover, against the fastest script with and without archiving. Then errors of pooled clients.',
   run: (context) => withStack((stack) => measure(stack, context)),
 };

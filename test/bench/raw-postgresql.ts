@@ -8,10 +8,11 @@ import { DEFAULT_PLAN, findPlan, type Identity } from '@holdfast/domain';
 import { X509Issuer } from '@holdfast/infra/certificates';
 import { findSoftware, locateHaproxy, unprivilegedUser } from '@holdfast/infra/toolchain';
 import { Client } from 'pg';
-import { renderMainConfig, renderSharedConfig } from '../../engines/src/postgresql/configuration.js';
+import { renderMainConfig, renderSharedConfig, STANDBY_CONFIG } from '../../engines/src/postgresql/configuration.js';
 import { OVERLAY } from '../../engines/src/postgresql/extensions/overlay-script.js';
 import { toolsDirectory } from '../support/event-store-server.js';
 import { ACCOUNTS, EXTENSIONS_SCRIPT, PASSWORD, prepareDatabases } from './raw-postgresql-setup.js';
+import { switchOver } from './raw-switchover.js';
 
 interface RawNode {
   readonly name: string;
@@ -37,6 +38,7 @@ export class RawPostgresql {
   private readonly haproxies: number[] = [];
   private readonly issuer = new X509Issuer();
   private authority: Identity = { key: '', certificate: '' };
+  private archiveMode = 'on';
 
   private constructor(
     private readonly root: string,
@@ -58,7 +60,8 @@ export class RawPostgresql {
     return this.node(0).host;
   }
 
-  async deploy(count: number): Promise<void> {
+  async deploy(count: number, archiveMode: 'on' | 'off' = 'on'): Promise<void> {
+    this.archiveMode = archiveMode;
     this.authority = await this.issuer.makeAuthority({ name: 'raw', ...validity() });
     await this.write(this.authorityFile, this.authority.certificate);
     const primary = await this.addDirectory();
@@ -90,12 +93,11 @@ export class RawPostgresql {
     for (const folder of [last.directory, join(this.root, last.name)]) await rm(folder, { recursive: true, force: true });
   }
 
-  /** Stops the primary and promotes the first replica; the fastest that is safe. */
-  async promote(): Promise<void> {
-    const [old, candidate] = [this.node(0), this.node(1)];
-    await Promise.all([this.sql(old, 'checkpoint'), this.sql(candidate, 'checkpoint')]);
-    await this.run('pg_ctl', ['-s', '-w', '-D', old.directory, '-m', 'fast', 'stop']);
-    await this.run('pg_ctl', ['-s', '-w', '-D', candidate.directory, 'promote']);
+  /** Stops the primary of three nodes, and promotes the first replica. */
+  promote(): Promise<void> {
+    const pidFile = join(this.node(0).directory, 'postmaster.pid');
+    const on = (index: number, work: (client: Client) => Promise<void>): Promise<void> => this.withClient(this.node(index).host, work);
+    return on(0, (primary) => on(1, (candidate) => on(2, (other) => switchOver({ primary, replicas: [candidate, other], pidFile }))));
   }
 
   url(index: number): string {
@@ -116,7 +118,7 @@ export class RawPostgresql {
     const options = ['-d', conninfo, '-D', replica.directory, '-X', 'stream', '-c', 'fast', '-C', '-S', slot];
     await Promise.all([this.run('pg_basebackup', options), this.makeExtensionFiles(replica)]);
     const lines = `primary_conninfo='${conninfo}'\nprimary_slot_name='${slot}'\n`;
-    await this.write(join(replica.directory, 'postgresql.auto.conf'), lines);
+    await this.write(join(replica.directory, 'postgresql.auto.conf'), lines + STANDBY_CONFIG);
     await this.write(join(replica.directory, 'standby.signal'), '');
     await this.start(replica);
     const caughtUp = `select 1 from pg_stat_replication where application_name = '${slot}' and state = 'streaming' and replay_lsn = sent_lsn`;
@@ -199,7 +201,7 @@ export class RawPostgresql {
     await this.write(paths.identityPath, key + certificate);
     await this.write(inData('postgresql.conf'), renderMainConfig({ ...paths, ...size, preloaded: ['pg_stat_statements'] }) + renderSharedConfig());
     await this.write(paths.hbaPath, 'hostssl all all 127.0.0.0/8 scram-sha-256\nhostssl replication all 127.0.0.0/8 scram-sha-256\n');
-    const options = `-p ${PORT} -c listen_addresses=${node.host}`;
+    const options = `-p ${PORT} -c listen_addresses=${node.host} -c archive_mode=${this.archiveMode}`;
     await this.run('pg_ctl', ['-s', '-w', '-D', node.directory, '-l', join(node.directory, 'log'), '-o', options, 'start']);
   }
 
