@@ -1,4 +1,3 @@
-import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { grantorIdOf, primaryOf, type ExistingCluster } from '@holdfast/domain';
 import { WRITE_INTERVAL_MS } from '../soak/clients.js';
@@ -6,9 +5,8 @@ import { Evidence } from '../soak/evidence.js';
 import { EFFECTS } from '../soak/faults.js';
 import type { Violation } from '../soak/history.js';
 import { OUTLAST_MS, type Role } from '../soak/schedule.js';
-import { deploySubject, nodeIn, Subject } from '../soak/subject.js';
-import { REPOSITORY_ROOT } from '../support/repository-root.js';
-import type { SshCluster } from '../support/ssh-cluster.js';
+import { startSiteApart, type Site } from '../soak/site.js';
+import { nodeIn, Subject } from '../soak/subject.js';
 import { using, type Benchmark } from './benchmark.js';
 import { median, type Figure } from './figures.js';
 
@@ -19,7 +17,7 @@ const FAULTS = ['kill', 'cut-off'] as const;
 
 interface Scene {
   readonly lost: string;
-  readonly target: Role;
+  readonly target: Exclude<Role, 'active'>;
   readonly primaryHolds: boolean;
   readonly goalMs: number;
 }
@@ -47,14 +45,14 @@ export const failoverOverSsh: Benchmark = {
   measures: "how long writes at a synchronous PostgreSQL cluster's address pause when one of its three servers over SSH is killed or cut off.",
   run: ({ runs = 1, say }) =>
     using(
-      () => deploySubject('postgresql'),
+      () => startSiteApart({ engine: 'postgresql', addressOn: 'replica' }),
       (servers) => servers.stop(),
       async (servers) => figuresOf(await measureAll(servers, runs, say), runs),
     ),
 };
 
-const measureAll = async (servers: SshCluster, runs: number, print: (line: string) => void): Promise<Loss[]> => {
-  const evidence = new Evidence(join(REPOSITORY_ROOT, 'tmp', 'bench', `${new Date().toISOString().replaceAll(':', '-')}-${NAME}`), print);
+const measureAll = async (servers: Site, runs: number, print: (line: string) => void): Promise<Loss[]> => {
+  const evidence = Evidence.of('bench', NAME, print);
   evidence.say(`Clients write every ${WRITE_INTERVAL_MS} ms, and wait ${CLIENT_MS} ms for a connection or an answer. Steps and logs: ${evidence.folder}`);
   const subject = await Subject.of(servers, { clientMs: CLIENT_MS, waitMs: 120_000 });
   return evidence.during(subject, async () => {
@@ -89,21 +87,13 @@ const measure = async (subject: Subject, scene: Scene, fault: Loss['fault'], say
   await subject.writes();
   const backMs = performance.now();
   await EFFECTS[fault].end(place);
-  await repair(subject);
+  await subject.repair();
   await subject.healed();
   const [pauseMs, returnMs] = [subject.clients.pauseMs(mark.atMs, backMs), subject.clients.pauseMs(backMs, performance.now())];
   const { violations } = await subject.verdict(mark);
   say([`  pause ${pauseMs} ms; at its return ${returnMs} ms`, ...violations.map(({ message }) => message)].join('\n'));
   return { scene, fault, pauseMs, returnMs, violations };
 };
-
-/** The watcher would begin the same a minute later. */
-const repair = (subject: Subject): Promise<void> =>
-  subject.until('all nodes to be active', async () => {
-    const { nodes, busyWith } = await subject.state();
-    if (nodes.every(({ status }) => status === 'active')) return undefined;
-    return `${busyWith?.operationId ?? (await subject.begin('repair'))} has not brought them back`;
-  });
 
 const figuresOf = (losses: readonly Loss[], runs: number): Figure[] => {
   const pauses = SCENES.flatMap((scene) =>

@@ -38,6 +38,7 @@ import { resharding } from './resharding.js';
 import { resync } from './resync.js';
 import { stepOverhead } from './step-overhead.js';
 import { pauses } from './pauses.js';
+import { threeServers } from './three-servers.js';
 import { upgrade } from './upgrade.js';
 import { watch } from './watch.js';
 
@@ -49,6 +50,7 @@ const BENCHMARKS: readonly Benchmark[] = [
   compare,
   upgrade,
   peers,
+  threeServers,
 ];
 
 interface Outcome {

@@ -1,11 +1,12 @@
-import { appendFileSync, cpSync, mkdirSync, writeFileSync } from 'node:fs';
+import { appendFileSync, mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { LOGINS, secretReference, type RecordedFact } from '@holdfast/domain';
 import { using } from '../bench/benchmark.js';
 import type { Json } from '../support/api-client.js';
-import type { SshCluster } from '../support/ssh-cluster.js';
+import { REPOSITORY_ROOT } from '../support/repository-root.js';
 import { replicationStatus } from './replication-status.js';
+import type { Site, StoreReader } from './site.js';
 import type { Subject } from './subject.js';
 
 const READING_MS = 1_000;
@@ -25,6 +26,11 @@ export class Evidence {
     private readonly print: (line: string) => void,
   ) {
     mkdirSync(folder, { recursive: true });
+  }
+
+  /** A new folder in the checkout's tmp/soak or tmp/bench. */
+  static of(kind: 'soak' | 'bench', name: string, print: (line: string) => void): Evidence {
+    return new Evidence(join(REPOSITORY_ROOT, 'tmp', kind, `${new Date().toISOString().replaceAll(':', '-')}-${name}`), print);
   }
 
   readonly say = (line: string): void => {
@@ -50,7 +56,7 @@ export class Evidence {
     };
     const checked = async (): Promise<T> => {
       const result = await work();
-      subject.expectNoCrash();
+      await subject.expectNoCrash();
       return result;
     };
     return using(
@@ -61,10 +67,10 @@ export class Evidence {
   }
 
   /** Records the cluster's health and roles whenever they change, until the returned function is called. */
-  private watch({ stack, name }: SshCluster): () => Promise<void> {
+  private watch({ api, name }: Site): () => Promise<void> {
     let [isOver, last] = [false, ''];
     const read = async (): Promise<object> => {
-      const { status, health, leased, endpoint, nodes } = (await stack.api.get(`/clusters/${name}`)).body;
+      const { status, health, leased, endpoint, nodes } = (await api.get(`/clusters/${name}`)).body;
       const brief = (nodes as readonly Json[] | undefined)?.map(({ name, role, status, health }) => ({ name, role, status, health }));
       return { status, health, leased, endpoint, nodes: brief };
     };
@@ -82,9 +88,9 @@ export class Evidence {
   }
 
   /** Saves the history, the facts and all logs. What cannot be read is noted, and does not keep the rest from being saved. */
-  private async collect(subject: Subject): Promise<void> {
-    const { stack, containers, addresses } = subject.servers;
-    cpSync(join(stack.configuration.home, 'log'), join(this.folder, 'control-plane'), { recursive: true });
+  async collect(subject: Subject): Promise<void> {
+    const { containers, addresses } = subject.servers;
+    await subject.servers.saveLogs(join(this.folder, 'control-plane'));
     const save = async (file: string, read: () => Promise<string> | string): Promise<void> => {
       const text = await Promise.resolve()
         .then(read)
@@ -92,15 +98,17 @@ export class Evidence {
       writeFileSync(join(this.folder, file), text);
     };
     await save('history.jsonl', () => jsonLines(subject.clients.attempts.map((attempt) => ({ at: timeOf(attempt.startMs), ...attempt }))));
-    const facts = allFacts(stack);
-    await save('facts.jsonl', async () => jsonLines(await facts));
-    await save('operations.log', async () => (await facts).flatMap(operationLine).join(''));
+    const facts = subject.servers.read(allFacts);
     const saveServer = (address: string): Promise<void>[] => [
       save(`server-${address}.journal`, () => containers.inside(address, 'sh', '-c', JOURNAL)),
       save(`server-${address}.state`, () => containers.inside(address, 'sh', '-c', `exec 2>&1; ${SERVER_STATE}; true`)),
       save(`server-${address}.replication`, () => replicationAt(subject, address)),
     ];
-    await Promise.all(addresses.flatMap(saveServer));
+    await Promise.all([
+      save('facts.jsonl', async () => jsonLines(await facts)),
+      save('operations.log', async () => (await facts).flatMap(operationLine).join('')),
+      ...addresses.flatMap(saveServer),
+    ]);
   }
 }
 
@@ -108,11 +116,11 @@ const replicationAt = async (subject: Subject, address: string): Promise<string>
   const cluster = await subject.state();
   const node = cluster.nodes.find((each) => each.address === address);
   if (node === undefined) return 'It has no node.\n';
-  const password = await subject.servers.stack.secrets.get(secretReference(cluster.id, 'superuser'));
+  const password = await subject.servers.secret(secretReference(cluster.id, 'superuser'));
   return replicationStatus(cluster.engine, { node, members: cluster.nodes, superuser: { ...LOGINS.superuser, password } });
 };
 
-const allFacts = async ({ store }: SshCluster['stack']): Promise<readonly RecordedFact[]> => {
+const allFacts = async (store: StoreReader): Promise<readonly RecordedFact[]> => {
   const all: RecordedFact[] = [];
   for (let after = ''; ;) {
     const { facts } = await store.readAll({ after, limit: PAGE });
@@ -125,7 +133,7 @@ const allFacts = async ({ store }: SshCluster['stack']): Promise<readonly Record
 
 /** Operations with their steps, and what happened to nodes and the endpoint meanwhile. */
 const operationLine = ({ at, type, data, meta }: RecordedFact): string[] => {
-  if (!/^(Operat|Step|Undo|Node|Endpoint)/.test(type)) return [];
+  if (!/^(Operat|Step|Undo|Node|Endpoint|ControlPlane)/.test(type)) return [];
   const { plan: _plan, cluster: _cluster, clusterId: _clusterId, operationId: _operationId, ...rest } = data as Record<string, unknown>;
   return [`${at} ${meta.correlationId} ${type} ${JSON.stringify(rest)}${type === 'OperationAccepted' ? ` ${meta.actor}: ${meta.reason ?? ''}` : ''}\n`];
 };

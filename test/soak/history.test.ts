@@ -1,5 +1,5 @@
 import { describe, expect, it } from '@jest/globals';
-import { checkPrimaries, checkReplica, checkRows, longestPauseMs, missingWrites, type Attempt } from './history.js';
+import { checkPrimaries, checkReplica, checkRows, checkTimelines, longestPauseMs, missingWrites, type Attempt } from './history.js';
 
 const at = (server: string, startMs: number, endMs: number, more: Partial<Attempt> = {}): Attempt => ({
   ...{ client: 'writer', server, startMs, endMs, outcome: 'acknowledged' },
@@ -60,5 +60,18 @@ describe('the longest pause', () => {
   it('may begin at the start or last until the end', () => {
     const attempts = [at('a', 0, 1), at('a', 0, 60), at('a', 0, 500)];
     expect([longestPauseMs(attempts, 10, 70), longestPauseMs(attempts, 50, 200), longestPauseMs([], 0, 30)]).toEqual([50, 140, 30]);
+  });
+});
+
+describe('the check of timelines', () => {
+  const check = (...writes: string[]) =>
+    checkTimelines(writes.map(([server = '', timeline], index) => ({ ...at(server, 2 * index, 2 * index + 1), timeline: Number(timeline) })));
+
+  it('lets a server lead again on a later timeline', () => {
+    expect(check('a1', 'a1', 'b2', 'a4')).toEqual([]);
+  });
+
+  it('finds a write of a former leader, and two servers on one timeline', () => {
+    for (const found of [check('a1', 'b2', 'a1'), check('a1', 'b2', 'c2')]) expect(found).toMatchObject([{ rule: 'two-primaries', count: 1 }]);
   });
 });

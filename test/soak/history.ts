@@ -72,6 +72,14 @@ export const checkPrimaries = (attempts: readonly Attempt[], primaries: readonly
   return violation('two-primaries', 'Requests were taken by a node that was not the primary', wrong);
 };
 
+/** Like `checkPrimaries`, where only PostgreSQL's timelines tell the order of the primaries. A timeline belongs to the first server that wrote on it. */
+export const checkTimelines = (attempts: readonly (Attempt & { readonly timeline: number })[]): Violation[] => {
+  const named = attempts.map((attempt) => ({ ...attempt, server: `${attempt.server} on timeline ${attempt.timeline}` }));
+  const inOrder = named.toSorted((a, b) => a.timeline - b.timeline);
+  const primaries = inOrder.filter(({ timeline }, index) => timeline !== inOrder[index - 1]?.timeline).map(({ server }) => server);
+  return checkPrimaries(named, primaries);
+};
+
 /** @param replica read after the writers had stopped and the replica had time to catch up */
 export const checkReplica = (name: string, replica: ReadonlySet<number>, primary: ReadonlySet<number>): Violation[] => {
   const lacks = [...primary].filter((id) => !replica.has(id)).map((id) => `it lacks row ${id}`);

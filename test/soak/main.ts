@@ -1,8 +1,6 @@
-import { join } from 'node:path';
 import { ensureTools } from '@holdfast/infra/toolchain';
 import { removeAll } from '../bench/benchmark.js';
 import { toolsDirectory } from '../support/event-store-server.js';
-import { REPOSITORY_ROOT } from '../support/repository-root.js';
 import { Evidence } from './evidence.js';
 import { readOptions, USAGE } from './options.js';
 import { soak, type SoakOptions } from './soak.js';
@@ -12,7 +10,7 @@ const INTERRUPTED = 130;
 const run = async (options: SoakOptions): Promise<number> => {
   const { engine, seed } = options;
   await ensureTools(toolsDirectory(), console.log);
-  const evidence = new Evidence(join(REPOSITORY_ROOT, 'tmp', 'soak', `${new Date().toISOString().replaceAll(':', '-')}-${engine}-${seed}`), console.log);
+  const evidence = Evidence.of('soak', `${engine}-${seed}`, console.log);
   try {
     const { rounds, acknowledged } = await soak(options, evidence);
     evidence.say(`${rounds} rounds with ${acknowledged} acknowledged writes broke no rule.`);

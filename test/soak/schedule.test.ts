@@ -1,17 +1,22 @@
 import { describe, expect, it } from '@jest/globals';
-import { FAULTS, OUTLAST_MS, roundOf, type Round } from './schedule.js';
+import { FAULTS, LAYOUTS, OUTAGES, OUTLAST_MS, roundOf, type Round } from './schedule.js';
 
-const roundsOf = (seed: number, count: number): Round[] => Array.from({ length: count }, (_, index) => roundOf(seed, index + 1));
+describe.each(LAYOUTS)('the schedule of a soak test (%s)', (layout) => {
+  const roundsOf = (seed: number, count: number): Round[] => Array.from({ length: count }, (_, index) => roundOf(seed, index + 1, layout));
+  const all = FAULTS[layout];
 
-describe('the schedule of a soak test', () => {
   it('depends on the seed alone', () => {
     expect(roundsOf(7, 30)).toEqual(roundsOf(7, 30));
     expect(roundsOf(7, 30)).not.toEqual(roundsOf(8, 30));
   });
 
   it('has every fault once before any comes again', () => {
-    const faults = roundsOf(1, 2 * FAULTS.length).map(({ fault }) => fault);
-    expect([faults.slice(0, FAULTS.length).sort(), faults.slice(FAULTS.length).sort()]).toEqual([FAULTS.toSorted(), FAULTS.toSorted()]);
+    const faults = roundsOf(1, 2 * all.length).map(({ fault }) => fault);
+    expect([faults.slice(0, all.length).sort(), faults.slice(all.length).sort()]).toEqual([all.toSorted(), all.toSorted()]);
+  });
+
+  it('does not wait for writes while most servers are off', () => {
+    expect(roundsOf(1, 500).filter(({ fault, outlastsRecovery }) => OUTAGES.includes(fault) && outlastsRecovery)).toEqual([]);
   });
 
   it('has no round that does nothing', () => {

@@ -1,16 +1,17 @@
 import { loadavg } from 'node:os';
 import { replicasOf, servingPrimaryOf, type ExistingCluster } from '@holdfast/domain';
 import { using } from '../bench/benchmark.js';
-import type { SshCluster } from '../support/ssh-cluster.js';
 import type { Evidence } from './evidence.js';
 import { inflict } from './faults.js';
 import { checkReplica, isAcknowledged } from './history.js';
 import { saturate } from './saturate.js';
-import { describeRound, roundOf, type Round } from './schedule.js';
-import { deploySubject, nodeIn, Subject, type Patience } from './subject.js';
+import { describeRound, roundOf, type Layout, type Round } from './schedule.js';
+import { SharedSite } from './shared-site.js';
+import { startSiteApart, type Site, type SiteOptions } from './site.js';
+import { nodeIn, Subject, type Patience } from './subject.js';
 
-export interface SoakOptions {
-  readonly engine: string;
+export interface SoakOptions extends SiteOptions {
+  readonly layout: Layout;
   readonly seed: number;
   /** No round begins after this time, counted from the first. */
   readonly minutes: number;
@@ -34,19 +35,19 @@ export const soak = (options: SoakOptions, evidence: Evidence): Promise<SoakResu
   evidence.say(`Soak test of ${options.engine} with seed ${options.seed}. Evidence: ${evidence.folder}`);
   evidence.append('schedule.jsonl', options);
   return using(
-    () => deploySubject(options.engine),
+    (): Promise<Site> => (options.layout === 'shared' ? SharedSite.start(options) : startSiteApart(options)),
     (servers) => servers.stop(),
     (servers) => soakOn(servers, options, evidence),
   );
 };
 
-const soakOn = async (servers: SshCluster, options: SoakOptions, evidence: Evidence): Promise<SoakResult> => {
+const soakOn = async (servers: Site, options: SoakOptions, evidence: Evidence): Promise<SoakResult> => {
   const subject = await Subject.of(servers, options.load > 0 ? SATURATED : USUAL);
   const run = async (): Promise<SoakResult> => {
     const [first, last] = options.rounds;
     const deadline = performance.now() + options.minutes * 60_000;
     let number = first;
-    for (; number <= last && performance.now() < deadline; number += 1) await runRound(subject, roundOf(options.seed, number), evidence);
+    for (; number <= last && performance.now() < deadline; number += 1) await runRound(subject, roundOf(options.seed, number, options.layout), evidence);
     await replicasAgree(subject);
     return { rounds: number - first, acknowledged: subject.clients.attempts.filter((attempt) => isAcknowledged(attempt) && attempt.id !== undefined).length };
   };
@@ -60,14 +61,15 @@ const rolesOf = (cluster: ExistingCluster): string =>
 const runRound = async (subject: Subject, round: Round, evidence: Evidence): Promise<void> => {
   const before = await subject.healed();
   const mark = await subject.mark();
-  evidence.append('schedule.jsonl', { ...round, roles: rolesOf(before) });
-  evidence.say(`Round ${round.number}: ${describeRound(round)} (${rolesOf(before)})`);
+  const roles = `${rolesOf(before)}, active ${subject.servers.leader ?? 'here'}`;
+  evidence.append('schedule.jsonl', { ...round, roles });
+  evidence.say(`Round ${round.number}: ${describeRound(round)} (${roles})`);
   await inflict(subject, before, round, (line) => evidence.say(`  ${line}`));
   const after = await subject.healed();
   const endMs = performance.now();
   const { violations, missing } = await subject.verdict(mark);
   if (violations.length > 0) throw new Error(`Round ${round.number}: ${violations.map(({ message }) => message).join('\n')}`);
-  subject.expectNoCrash();
+  await subject.expectNoCrash();
   const operations = Object.values(after.operations).filter(({ id }) => before.operations[id] === undefined);
   const report = [
     `healed after ${Math.round((endMs - mark.atMs) / 1000)} s`,

@@ -1,23 +1,26 @@
-import { readFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { randomUUID } from 'node:crypto';
 import { setTimeout as delay } from 'node:timers/promises';
 import {
   CLUSTER_FOLD,
   clusterStream,
+  grantorIdsOf,
   grantorOf,
+  grantorsWanted,
   holderOf,
+  isAddressAstray,
   replicasOf,
   servingPrimaryOf,
   type ClusterEvent,
   type ClusterNode,
   type ExistingCluster,
 } from '@holdfast/domain';
+import { eventually, type Json } from '../support/api-client.js';
 import { clientUrl } from '../support/client-url.js';
-import { startSshCluster, type SshCluster } from '../support/ssh-cluster.js';
 import { clusterIdFor } from '../../services/api/src/clusters/cluster-locator.js';
 import { Clients } from './clients.js';
 import { checkPrimaries, checkRows, missingWrites, type Violation } from './history.js';
 import type { Role } from './schedule.js';
+import type { Site } from './site.js';
 
 const LOOK_MS = 250;
 
@@ -43,11 +46,7 @@ export interface Verdict {
   readonly primaries: readonly string[];
 }
 
-/** Three synchronous nodes on three servers, with an address that moves. */
-export const deploySubject = (engine: string): Promise<SshCluster> =>
-  startSshCluster({ hosts: 3, engine, input: (containers) => ({ replication: 'sync', address: containers.spareAddress() }) });
-
-export const nodeIn = (cluster: ExistingCluster, role: Role): ClusterNode => {
+export const nodeIn = (cluster: ExistingCluster, role: Exclude<Role, 'active'>): ClusterNode => {
   const grantor = grantorOf(cluster);
   const replica = replicasOf(cluster).find(({ id }) => id !== grantor?.id);
   const node = { primary: servingPrimaryOf(cluster), holder: holderOf(cluster), grantor, replica }[role];
@@ -58,13 +57,13 @@ export const nodeIn = (cluster: ExistingCluster, role: Role): ClusterNode => {
 /** A cluster under test with its clients. */
 export class Subject {
   private constructor(
-    readonly servers: SshCluster,
+    readonly servers: Site,
     readonly clients: Clients,
     private readonly patience: Patience,
   ) {}
 
-  static async of(servers: SshCluster, patience: Patience): Promise<Subject> {
-    const url = clientUrl((await servers.stack.api.get(`/clusters/${servers.name}/credentials`)).body);
+  static async of(servers: Site, patience: Patience): Promise<Subject> {
+    const url = clientUrl((await servers.api.get(`/clusters/${servers.name}/credentials`)).body);
     const options = { cluster: await stateOf(servers), url, localAddress: servers.containers.clientAddress, timeoutMs: patience.clientMs };
     const clients = new Clients(options);
     await clients.start();
@@ -97,14 +96,23 @@ export class Subject {
 
   /** Waits until the cluster could lose any server again, and takes writes. Changes nothing. */
   async healed(): Promise<ExistingCluster> {
-    await this.until('the cluster to heal', () => this.damage());
+    await this.until('the cluster to heal', async () => (await this.damage()) ?? (await this.servers.damage?.()) ?? this.damage());
     await this.writes();
     return this.state();
   }
 
   /** Starts an operation, and returns its id. */
-  begin(path: string, body: object = {}): Promise<string> {
-    return this.servers.stack.api.accepted('POST', `/clusters/${this.servers.name}/${path}`, body);
+  async begin(path: string, body: object = {}, method = 'POST'): Promise<string> {
+    return String((await this.request(method, path, body))['operation']?.['id']);
+  }
+
+  /** Brings back the nodes that are out of service. The watcher would begin the same a minute later. */
+  repair(): Promise<void> {
+    return this.until('all nodes to be active', async () => {
+      const { nodes, busyWith } = await this.state();
+      if (nodes.every(({ status }) => status === 'active')) return undefined;
+      return `${busyWith?.operationId ?? (await this.begin('repair'))} has not brought them back`;
+    });
   }
 
   async succeeded(operationId: string): Promise<void> {
@@ -116,10 +124,7 @@ export class Subject {
 
   /** Call it while the cluster is healed. Also resets the count of failovers, which would switch them off after three within an hour. */
   async mark(): Promise<Mark> {
-    for (const autoFailover of [false, true]) {
-      const { status, body } = await this.servers.stack.api.request('PUT', `/clusters/${this.servers.name}/settings`, { autoFailover });
-      if (status !== 200) throw new Error(`Automatic failover was not reset: ${JSON.stringify(body)}`);
-    }
+    for (const autoFailover of [false, true]) await this.request('PUT', 'settings', { autoFailover });
     return { atMs: performance.now(), primary: servingPrimaryOf(await this.state()).address ?? '', facts: (await this.facts()).length };
   }
 
@@ -131,18 +136,29 @@ export class Subject {
     const primaries = [mark.primary, ...promoted.map((nodeId) => cluster.nodes.find(({ id }) => id === nodeId)?.address ?? nodeId)];
     const rows = await this.clients.rowsAt(servingPrimaryOf(cluster));
     const recent = attempts.filter(({ startMs }) => startMs >= mark.atMs);
-    return { violations: [...checkRows(attempts, rows), ...checkPrimaries(recent, primaries)], missing: missingWrites(attempts, rows).length, primaries };
+    const violations = [...checkRows(attempts, rows), ...checkPrimaries(recent, primaries), ...((await this.servers.violations?.()) ?? [])];
+    return { violations, missing: missingWrites(attempts, rows).length, primaries };
   }
 
   /** Throws if a part of the control plane has ended by itself. The supervisor hides that by starting it again; it does not report parts that a test kills. */
-  expectNoCrash(): void {
-    const log = readFileSync(join(this.servers.stack.configuration.home, 'log', 'supervisor.log'), 'utf8');
-    const crashes = log.split('\n').filter((line) => line.includes('; restarting it'));
+  async expectNoCrash(): Promise<void> {
+    const crashes = await this.servers.crashes();
     if (crashes.length > 0) throw new Error(`A part of the control plane has crashed: ${crashes.join('\n')}`);
   }
 
-  private async facts(): Promise<readonly ClusterEvent[]> {
-    return (await this.servers.stack.store.readStream(streamOf(this.servers))) as unknown as readonly ClusterEvent[];
+  async facts(): Promise<readonly ClusterEvent[]> {
+    return (await this.servers.read((store) => store.readStream(streamOf(this.servers)))) as unknown as readonly ClusterEvent[];
+  }
+
+  /** Repeats the request while Holdfast is unavailable, since it moves by itself. Throws if it is refused. */
+  private async request(method: string, path: string, input: object): Promise<Json> {
+    const headers: Record<string, string> = method === 'PUT' ? {} : { 'idempotency-key': randomUUID() };
+    const { status, body } = await eventually(`${method} ${path}`, this.patience.waitMs, async () => {
+      const answer = await this.servers.api.request(method, `/clusters/${this.servers.name}/${path}`, input, headers);
+      return answer.status > 500 ? undefined : answer;
+    });
+    if (status >= 300) throw new Error(`${method} ${path}: ${status} ${JSON.stringify(body)}`);
+    return body;
   }
 
   private async damage(): Promise<string | undefined> {
@@ -154,7 +170,9 @@ export class Subject {
     if (!autoFailover) return 'automatic failover is off';
     if (endpoint?.leasedNodeId !== servingPrimaryOf(cluster).id) return 'the primary has no lease';
     if (endpoint.isPending === true || (endpoint.formerHolderIds ?? []).length > 0) return `the endpoint is not settled: ${JSON.stringify(endpoint)}`;
-    const { health } = (await this.servers.stack.api.get(`/clusters/${cluster.name}`)).body;
+    if (grantorIdsOf(cluster).length < grantorsWanted(cluster)) return 'a grantor is missing';
+    if (isAddressAstray(cluster)) return 'the address is not on the primary';
+    const { health } = (await this.servers.api.get(`/clusters/${cluster.name}`)).body;
     if (health?.['state'] !== 'healthy') return `its health is ${JSON.stringify(health)}`;
     const having = await this.serversWith(endpoint.address);
     return having.join() === holderOf(cluster)?.address
@@ -169,7 +187,7 @@ export class Subject {
   }
 }
 
-const streamOf = ({ name }: SshCluster): string => clusterStream(clusterIdFor(name, 1));
+const streamOf = ({ name }: Site): string => clusterStream(clusterIdFor(name, 1));
 
-const stateOf = async (servers: SshCluster): Promise<ExistingCluster> =>
-  (await servers.stack.store.readState(streamOf(servers), CLUSTER_FOLD))?.state as ExistingCluster;
+const stateOf = async (servers: Site): Promise<ExistingCluster> =>
+  (await servers.read((store) => store.readState(streamOf(servers), CLUSTER_FOLD)))?.state as ExistingCluster;

@@ -3,7 +3,7 @@ import { TestStack } from './test-stack.js';
 
 const DEPLOY_MS = 600_000;
 /** Debian 12's versions, which the preinstalled images have. */
-const VERSIONS: Readonly<Record<string, string>> = { postgresql: '15', mariadb: '10.11', valkey: '8', redis: '7.0' };
+export const VERSIONS: Readonly<Record<string, string>> = { postgresql: '15', mariadb: '10.11', valkey: '8', redis: '7.0' };
 
 export interface SshHostsOptions {
   readonly hosts: number;
