@@ -179,7 +179,7 @@ const settleOnNodes = async (certifier: Certifier, context: StepContext, before:
   const { awayFrom = [], without = [] } = move;
   const order = { ...orderFor(assigned, { without }), hasSuccessor: orderFor(assigned, { without: awayFrom }).hasSuccessor, awayFrom };
   const ahead = isPlanned || followsPrimary(before.cluster) ? await startPoolAhead(certifier, assigned) : undefined;
-  const { open: opened, told: passedOver } = await openOnHolder(clusters, context, assigned, { order, move, drains: ahead !== undefined && followsPrimary(before.cluster) });
+  const { open: opened, told: passedOver } = await openOnHolder(clusters, context, assigned, { order, move, drains: ahead !== undefined });
   const delayed = hasCloudAddress(opened) ? await awaitAddress(clusters, context, opened, isPlanned) : undefined;
   const open = delayed?.fallbackId === undefined ? opened : await moveBack(clusters, context, opened, order, delayed.fallbackId);
   // Side by side: until the primary has leases again, a failover needs a person.

@@ -21,7 +21,7 @@ describe('three synchronous nodes on three servers, with a pool and an allowlist
       // This computer is the network's gateway.
       input: (containers) => ({
         ...{ replication: 'sync', allow: [containers.clientAddress.replace(/\d+$/, '1')], allowLockout: true },
-        ...(isMoving && { address: containers.spareAddress() }),
+        ...(isMoving && { address: containers.spareAddress(), addressOn: 'replica' }),
       }),
     });
     await operation('/enable-pool');

@@ -34,7 +34,7 @@ beforeAll(async () => {
   scene = new UpgradeScene(stack, NAME, '18');
   await addTwoHosts();
   // Only this computer is listed, so the two sets must admit each other as peers.
-  const access = { address: containers.spareAddress(), allow: [address.replace(/\d+$/, '1')], allowLockout: true };
+  const access = { address: containers.spareAddress(), addressOn: 'replica', allow: [address.replace(/\d+$/, '1')], allowLockout: true };
   await stack.deploy(NAME, { provider: 'ssh', version: '15', nodes: 2, ...access });
   await run(stack, `clusters enable-pool ${NAME} --wait`);
   // Creates the writer’s table, which an upgrade would refuse.

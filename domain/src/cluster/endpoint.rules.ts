@@ -28,8 +28,10 @@ export const endpointOnNodesFor = (input: Deployment, machines?: MachineSupply):
   return { ...(address !== undefined && { address }), ...(dnsName !== undefined && { dnsName }), ...(isFromCloud && { isFromCloud }), ...addressOnFor(input) };
 };
 
+/** Only an address that the nodes move themselves is quick enough by default. Without one, each switchover would outdate URLs or DNS caches. */
 const addressOnFor = (input: Deployment): Pick<EndpointOnNodes, 'addressOn'> => {
-  return input.addressOn === 'primary' ? { addressOn: 'primary' } : {};
+  if (input.addressOn !== undefined) return input.addressOn === 'primary' ? { addressOn: 'primary' } : {};
+  return input.address !== undefined && input.nodes >= 3 && topologyOf(input).hasOnePrimary ? { addressOn: 'primary-by-default' } : {};
 };
 
 const OCTET = '(?:25[0-5]|2[0-4]\\d|1\\d\\d|[1-9]?\\d)';

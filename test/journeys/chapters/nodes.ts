@@ -73,7 +73,9 @@ export const NODES: readonly Chapter[] = [
     operations: ['move-endpoint'],
     isIn: isOnServers,
     run: async (life) => {
+      await life.operator.run('move-endpoint', { addressOn: 'primary' });
       const cluster = await life.cluster();
+      expect([holderOf(cluster)?.role, cluster.endpointOnNodes?.addressOn]).toEqual(['primary', 'primary']);
       const { name } = replicasOf(cluster).find(({ id }) => id !== holderOf(cluster)?.id)!;
       await life.operator.run('move-endpoint', { to: name });
       expect(holderOf(await life.cluster())?.name).toBe(name);

@@ -13,6 +13,7 @@ export const REPLICATED_CLUSTERS = {
   local: { replication: 'sync', provider: 'local' },
   floating: { replication: 'sync', provider: 'ssh', address: '192.0.2.100', addressOn: 'replica' },
   following: { replication: 'sync', provider: 'ssh', address: '192.0.2.100', addressOn: 'primary' },
+  listed: { replication: 'sync', provider: 'ssh', addressOn: 'primary' },
   servers: { replication: 'sync', provider: 'ssh', endpoint: 'machine' },
 } as const satisfies Record<string, Fields>;
 
@@ -113,7 +114,7 @@ const hasPromoted = (_: unknown, { store }: Simulation): boolean => store.all.so
 export const REPLICATED_SCENES: readonly Scene[] = [
   ...Object.entries(REPLICATED_CLUSTERS).map(([variant, fields]) => ({ operation: 'deploy-cluster', variant, prepare: () => ({ ...DEPLOYMENT, ...fields }) })),
   ...scenes('add-node', ['sync', 'single', 'floating']),
-  ...scenes('promote-node', ['sync', 'async', 'pair', 'local', 'floating'], replica, hasPromoted),
+  ...scenes('promote-node', ['sync', 'async', 'pair', 'local', 'floating', 'listed'], replica, hasPromoted),
   ...scenes('promote-node', ['sync-pooled', 'following-pooled'], after('enable-pool', nothing, replica), hasPromoted),
   ...scenes('remove-node', ['sync', 'async', 'floating'], replica, ({ nodes }) => nodes.every(({ ordinal }) => ordinal !== 2)),
   ...scenes('remove-node', ['sync-lost'], (simulation) => ({ node: replicaDestroyed(simulation), lost: true })),

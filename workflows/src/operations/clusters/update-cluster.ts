@@ -13,6 +13,7 @@ const UPDATE: RollingChange = {
   stops: 'machine',
   prepare: { title: 'Look for updates and download them, while the servers run.', do: ({ machines }, { id }) => machines.downloadUpdates(id) },
   isNeeded: async ({ machines }, { id }) => (await machines.readUpdates(id)).isPending,
+  vacatesOnDemand: true,
   whileStopped: async (tools, node, vacate) => {
     const { isPending, needsReboot } = await tools.machines.installUpdates(node.id);
     const moved = isPending || needsReboot ? await vacate() : undefined;

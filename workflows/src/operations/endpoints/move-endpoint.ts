@@ -45,7 +45,12 @@ export const moveEndpoint = operation<typeof INPUT, Input>({
   route: 'POST /v1/clusters/{cluster}/move-endpoint',
   permission: 'endpoint.move',
   command: 'clusters move-endpoint <cluster>',
-  examples: ['shop --address-on primary --plan-only', 'shop --to shop-2 --confirm shop --wait', 'shop --address 10.0.0.50', 'shop --dns-name shop.db.example.org'],
+  examples: [
+    'shop --address-on primary --plan-only',
+    'shop --to shop-2 --confirm shop --wait',
+    'shop --address 10.0.0.50',
+    'shop --dns-name shop.db.example.org',
+  ],
   confirm: true,
   duringMigration: 'never',
   input: INPUT,

@@ -22,6 +22,43 @@ const planOf = (...asked: Parameters<typeof ask>): OperationPlan => {
 const stepsOf = (...asked: Parameters<typeof ask>): string => planOf(...asked).steps.reduce((names, { name }) => `${names} ${name}`.trim(), '');
 const warningsOf = (...asked: Parameters<typeof ask>): string => planOf(...asked).warnings.join('\n');
 
+describe('an address that follows the primary', () => {
+  const chosen = (onNodes: object): ClusterEvent => ({ type: 'EndpointChosen', data: { clusterId, onNodes } });
+  const following = [...onNodes(1, 2), chosen({ address: MOVING, addressOn: 'primary' })];
+  const byDefault = [...onNodes(1, 2), chosen({ address: MOVING, addressOn: 'primary-by-default' })];
+  const pooled: ClusterEvent[] = [...following, { type: 'PoolOpened', data: { clusterId, port: 6432 } }];
+
+  it.each([
+    ['promote-node', about(2)],
+    ['drain-node', about(1)],
+    ['reboot-node', about(1)],
+    ['reboot-cluster', {}],
+    ['update-cluster', {}],
+  ])('moves once in %s, within the pause of the switchover', (kind, input) => {
+    expect(stepsOf(kind, input, pooled)).toMatch(/move-address fence-primary .* settle-endpoint/);
+    expect(warningsOf(kind, input, pooled).match(/drop once|stay connected|get 5 s/g)).toEqual(['drop once', 'get 5 s']);
+    expect(planOf(kind, input, pooled).expectedWritePauseMs).toBe(planOf('promote-node', about(2), pooled).expectedWritePauseMs);
+  });
+
+  it('moves after the pause if a cloud moves it', () => {
+    const later = [...pooled, chosen({ address: MOVING, isFromCloud: true, addressOn: 'primary' })];
+    expect(stepsOf('promote-node', about(2), later)).toMatch(/prepare-switchover fence-primary .* settle-endpoint/);
+    expect(warningsOf('promote-node', about(2), later)).toMatch(/afterwards.*are cut off/);
+  });
+
+  it('is recorded only after the move, and refuses no move that earlier releases accepted', () => {
+    expect(stepsOf('move-endpoint', { addressOn: 'primary' }, onNodes(2))).toBe('move-endpoint record-choice confirm-routing');
+    expect(planOf('move-endpoint', { to: idOf(1) }, byDefault).expectedWritePauseMs).toBe(0);
+    for (const kind of ['move-endpoint', 'enable-pool']) expect(warningsOf(kind, {}, byDefault)).toContain('stops following the primary');
+    expect(JSON.stringify(ask('move-endpoint', { addressOn: 'primary', to: idOf(3) }, onNodes(2)))).toContain('contradicting-fields');
+  });
+
+  it('is inherited by a copy if it was chosen, as is the opposite', () => {
+    const like = (later: ClusterEvent[]) => endpointLike(existing(...clusterFor('add-node', { provider: 'ssh' }), ...later), { address: '10.0.0.101' });
+    expect([following, byDefault, onNodes()].map((later) => like(later).addressOn)).toEqual(['primary', undefined, 'replica']);
+  });
+});
+
 describe('an endpoint on nodes', () => {
   it.each([
     ['the holder', onNodes(2), 2, 'move-endpoint leave-endpoint stop-server'],
