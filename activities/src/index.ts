@@ -34,6 +34,7 @@ import { ConfigurationActivities, InspectionActivities, NodeActivities, SwapActi
 import { PoolActivitiesOnDriver } from './pool.activities.js';
 import { RecoveryActivities } from './recovery.activities.js';
 import { RehearsalActivitiesOnDriver } from './rehearsal.activities.js';
+import { ReleaseActivitiesOnHosts } from './release.activities.js';
 import { ReplicationActivities } from './replication.activities.js';
 import { ReplicationModeActivitiesOnDriver } from './replication-mode.activities.js';
 import { ResizeActivitiesOnProviders } from './resize.activities.js';
@@ -126,6 +127,7 @@ export const createActivities = (ports: ActivityPorts): AllActivities => {
     ...methodsOf<Pick<EngineActivities, keyof CredentialActivities>>(new CredentialActivities(clusters, ports)),
     ...methodsOf<Pick<EngineActivities, keyof CaptureActivities>>(new CaptureActivities(clusters)),
     ...methodsOf<Pick<EngineActivities, keyof SqlActivities>>(new SqlActivities(clusters)),
+    ...methodsOf<Pick<EngineActivities, keyof ReleaseActivitiesOnHosts>>(new ReleaseActivitiesOnHosts(clusters, ports, watches)),
     ...methodsOf<Pick<EngineActivities, keyof ReplicationActivities>>(new ReplicationActivities(clusters)),
     ...methodsOf<Pick<EngineActivities, keyof ReplicationModeActivitiesOnDriver>>(new ReplicationModeActivitiesOnDriver(clusters)),
     ...methodsOf<Pick<EngineActivities, keyof RecoveryActivities>>(new RecoveryActivities(clusters, watches)),

@@ -14,6 +14,7 @@ import { expectRoutedByFacts, isLost, routedWriter, whileEndpointLives, whilePri
 import { expectNoLostSwitch } from './lib/copies/lost-switch.js';
 import { cancellationSignal, onEach, showProgress } from './lib/calls/poll.js';
 import { isLostToAll, isOnlyFence, powerOffPrimary, powerOnPrimary } from './lib/failover/power-off.js';
+import { applyPriorities, BACKUP_END_MS } from './lib/failover/priorities.js';
 import { announceReturn, setPrimaryPolicy } from './lib/nodes/replicas.js';
 import { releaseUnused } from './lib/nodes/reservations.js';
 import { adoptParameters, adoptRecorded, oneAtATime, starts } from './lib/nodes/restarts.js';
@@ -27,8 +28,6 @@ import { unlessHalfInstalled } from './lib/machines/unfinished-update.js';
 /** 20 s in total. A repointed replica connects within its retry interval, by default 5 s in PostgreSQL. */
 const FOLLOWING_LOOKS = 100;
 const FOLLOWING_INTERVAL_MS = 200;
-/** Short, because clients are waiting. A promotion that needs the backup's locks waits for them anyway. */
-const BACKUP_END_MS = 200;
 
 type Recovery = Pick<
   EngineActivities,
@@ -95,7 +94,8 @@ export class RecoveryActivities implements Recovery {
     const open = await this.clusters.open(context);
     const credentials = await this.clusters.credentials(context);
     const readings = await this.watches.kept(open.cluster.id);
-    const { successor, candidates, ...doubt } = await recordingRefusal(this.clusters, context, { readings }, () => chooseSuccessor(open, readings, { primaryId, replicaIds, allowed }, credentials));
+    const { successor, candidates, ...doubt } = await recordingRefusal(this.clusters, context, { readings }, async () =>
+      applyPriorities(open, await chooseSuccessor(open, readings, { primaryId, replicaIds, allowed }, credentials), allowed, credentials));
     return { successorId: memberOf(open.cluster, successor.name).id, findings: { candidates }, ...doubt };
   }
 

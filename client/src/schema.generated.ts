@@ -1322,6 +1322,23 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/v1/clusters/{cluster}/nodes/{node}/priority": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Sets whether a node is preferred as the primary, or is never promoted. The present primary stays. */
+        post: operations["setpriority.request"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/v1/clusters/{cluster}/nodes/{node}/promote": {
         parameters: {
             query?: never;
@@ -1486,6 +1503,23 @@ export interface paths {
         put?: never;
         /** Shows the backups’ key and locations, without the repositories’ logins: once, and once more after a repository was configured. */
         post: operations["backups.reveal"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/clusters/{cluster}/release": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Hands a cluster on your own servers over to you. It keeps serving, and Holdfast never touches its servers or backups again. */
+        post: operations["releasecluster.request"];
         delete?: never;
         options?: never;
         head?: never;
@@ -3088,6 +3122,11 @@ export interface components {
             plan?: string;
             /** @description The hash of the confirmed plan: 412 if the plan has changed. */
             planHash?: string;
+            /**
+             * @description `preferred`: chosen first when a new primary is needed. `never`: not promoted, although it still acknowledges commits and serves reads.
+             * @enum {string}
+             */
+            priority?: "preferred" | "normal" | "never";
             /** @description The reason, recorded in the events. */
             reason?: string;
             /** @description Clouds: a region that shares the cluster’s private network. Default: the cluster’s region. */
@@ -3923,6 +3962,12 @@ export interface components {
             position: string;
             provider: string;
             region: string;
+            /** @description With the status `deleted`: the cluster was released, and runs on these servers without Holdfast. */
+            readonly released?: {
+                address: string;
+                id: string;
+                name: string;
+            }[];
             /** @description Groups, shards and clouds: after how long a lost node is replaced; 0: never. */
             replaceAfterMs?: number;
             /** @enum {string} */
@@ -4122,6 +4167,10 @@ export interface components {
             plan?: string;
             /** @description PostgreSQL: the mode of the pooled address, or `off`. */
             pool?: boolean | string;
+            /** @description By node name. Nodes that are not listed are left alone. */
+            priorities?: {
+                [key: string]: "preferred" | "normal" | "never";
+            };
             /** @description The provider of the machines. Default: `local`. */
             provider?: string;
             /** @description Default: the provider’s first region. */
@@ -4253,6 +4302,11 @@ export interface components {
                  * @example MEDIUM-2C-4G
                  */
                 plan?: string;
+                /**
+                 * @description `preferred`: chosen first when a new primary is needed. `never`: not promoted, although it still acknowledges commits and serves reads.
+                 * @enum {string}
+                 */
+                priority?: "preferred" | "normal" | "never";
                 /** @description Clouds: a region that shares the cluster’s private network. Default: the cluster’s region. */
                 region?: string;
                 /** @description The lost group member, peer, shard replica or cloud replica to replace, by id or name. It is removed once the new node is in service. Also needs the permission `node.remove`. */
@@ -4592,6 +4646,23 @@ export interface components {
             };
             /** @enum {string} */
             operation: "set-replication";
+        } | {
+            input?: {
+                /** @description Id or name. */
+                node: string;
+                /**
+                 * @description `preferred`: chosen first when a new primary is needed. `never`: not promoted, although it still acknowledges commits and serves reads.
+                 * @example never
+                 * @enum {string}
+                 */
+                to: "preferred" | "normal" | "never";
+            };
+            /** @enum {string} */
+            operation: "set-priority";
+        } | {
+            input?: Record<string, never>;
+            /** @enum {string} */
+            operation: "release-cluster";
         } | {
             input?: {
                 /**
@@ -6555,6 +6626,11 @@ export interface components {
             ordinal: number;
             plan: string;
             port?: number;
+            /**
+             * @description Whether it is chosen first as the primary, or never. Absent: normal.
+             * @enum {string}
+             */
+            priority?: "preferred" | "never";
             /** @enum {string} */
             role: "primary" | "replica" | "member" | "shard-primary" | "shard-replica";
             /** @description Number of its shard, from 1; only in a sharded cluster. */
@@ -7029,6 +7105,11 @@ export interface components {
             ordinal: number;
             plan: string;
             port?: number;
+            /**
+             * @description Whether it is chosen first as the primary, or never. Absent: normal.
+             * @enum {string}
+             */
+            priority?: "preferred" | "never";
             /** @enum {string} */
             role: "primary" | "replica" | "member" | "shard-primary" | "shard-replica";
             /** @description Number of its shard, from 1; only in a sharded cluster. */
@@ -7143,7 +7224,7 @@ export interface components {
             undone?: string[];
         };
         /** @enum {string} */
-        OperationKind: "deploy-cluster" | "add-node" | "promote-node" | "remove-node" | "drain-node" | "undrain-node" | "reboot-node" | "inspect-node" | "end-inspection" | "resync-cluster" | "enable-pool" | "disable-pool" | "fail-over-cluster" | "repair-cluster" | "replace-endpoint" | "configure-cluster" | "restrict-access" | "renew-certificates" | "stop-cluster" | "start-cluster" | "delete-cluster" | "add-extensions" | "reboot-cluster" | "set-replication" | "retune-cluster" | "resize-cluster" | "update-cluster" | "move-endpoint" | "upgrade-cluster" | "roll-back-upgrade" | "finish-upgrade" | "restore-in-place" | "revert-restore" | "accept-restore" | "inspect-backup" | "end-backup-inspection" | "enable-cdc" | "disable-cdc" | "drop-cdc-slot" | "rotate-credentials" | "retire-credentials" | "create-database" | "drop-database" | "create-user" | "drop-user" | "reset-user-password" | "back-up-cluster" | "verify-backup" | "restore-backup" | "delete-backup" | "undelete-cluster" | "clone-cluster" | "rehearse-upgrade" | "configure-migration" | "validate-migration" | "start-migration" | "compare-migration" | "cut-over-migration" | "roll-back-migration" | "finish-migration" | "cancel-migration";
+        OperationKind: "deploy-cluster" | "add-node" | "promote-node" | "remove-node" | "drain-node" | "undrain-node" | "reboot-node" | "inspect-node" | "end-inspection" | "resync-cluster" | "enable-pool" | "disable-pool" | "fail-over-cluster" | "repair-cluster" | "replace-endpoint" | "configure-cluster" | "restrict-access" | "renew-certificates" | "stop-cluster" | "start-cluster" | "delete-cluster" | "add-extensions" | "reboot-cluster" | "set-replication" | "set-priority" | "release-cluster" | "retune-cluster" | "resize-cluster" | "update-cluster" | "move-endpoint" | "upgrade-cluster" | "roll-back-upgrade" | "finish-upgrade" | "restore-in-place" | "revert-restore" | "accept-restore" | "inspect-backup" | "end-backup-inspection" | "enable-cdc" | "disable-cdc" | "drop-cdc-slot" | "rotate-credentials" | "retire-credentials" | "create-database" | "drop-database" | "create-user" | "drop-user" | "reset-user-password" | "back-up-cluster" | "verify-backup" | "restore-backup" | "delete-backup" | "undelete-cluster" | "clone-cluster" | "rehearse-upgrade" | "configure-migration" | "validate-migration" | "start-migration" | "compare-migration" | "cut-over-migration" | "roll-back-migration" | "finish-migration" | "cancel-migration";
         OperationList: {
             items: components["schemas"]["OperationRow"][];
             nextCursor?: string;
@@ -7656,6 +7737,11 @@ export interface components {
                  * @example MEDIUM-2C-4G
                  */
                 plan?: string;
+                /**
+                 * @description `preferred`: chosen first when a new primary is needed. `never`: not promoted, although it still acknowledges commits and serves reads.
+                 * @enum {string}
+                 */
+                priority?: "preferred" | "normal" | "never";
                 /** @description Clouds: a region that shares the cluster’s private network. Default: the cluster’s region. */
                 region?: string;
                 /** @description The lost group member, peer, shard replica or cloud replica to replace, by id or name. It is removed once the new node is in service. Also needs the permission `node.remove`. */
@@ -8217,6 +8303,43 @@ export interface components {
             inWindow?: boolean;
             /** @enum {string} */
             operation: "set-replication";
+            /** @description The hash of the confirmed plan: 412 if the plan has changed. */
+            planHash?: string;
+            /** @description The reason, recorded in the events. */
+            reason?: string;
+            /** @description If the same is already proposed and open, returns that proposal instead of a new one. */
+            reuse?: boolean;
+        } | {
+            /** @description Id or name; absent for a deployment. */
+            cluster?: string;
+            input?: {
+                /** @description Id or name. */
+                node: string;
+                /**
+                 * @description `preferred`: chosen first when a new primary is needed. `never`: not promoted, although it still acknowledges commits and serves reads.
+                 * @example never
+                 * @enum {string}
+                 */
+                to: "preferred" | "normal" | "never";
+            };
+            /** @description Start it in the cluster’s next maintenance window. */
+            inWindow?: boolean;
+            /** @enum {string} */
+            operation: "set-priority";
+            /** @description The hash of the confirmed plan: 412 if the plan has changed. */
+            planHash?: string;
+            /** @description The reason, recorded in the events. */
+            reason?: string;
+            /** @description If the same is already proposed and open, returns that proposal instead of a new one. */
+            reuse?: boolean;
+        } | {
+            /** @description Id or name; absent for a deployment. */
+            cluster?: string;
+            input?: Record<string, never>;
+            /** @description Start it in the cluster’s next maintenance window. */
+            inWindow?: boolean;
+            /** @enum {string} */
+            operation: "release-cluster";
             /** @description The hash of the confirmed plan: 412 if the plan has changed. */
             planHash?: string;
             /** @description The reason, recorded in the events. */
@@ -9565,6 +9688,16 @@ export interface components {
              */
             version: string;
         };
+        ReleaseClusterBody: {
+            /** @description The name of the target, typed as confirmation. */
+            confirm: string;
+            /** @description Start it in the cluster’s next maintenance window. */
+            inWindow?: boolean;
+            /** @description The hash of the confirmed plan: 412 if the plan has changed. */
+            planHash?: string;
+            /** @description The reason, recorded in the events. */
+            reason?: string;
+        };
         ReleaseMachineBody: {
             /** @description The machine’s id again, as confirmation. */
             confirm: string;
@@ -10039,6 +10172,20 @@ export interface components {
         SessionList: {
             items: components["schemas"]["ListedSession"][];
         };
+        SetPriorityBody: {
+            /** @description Start it in the cluster’s next maintenance window. */
+            inWindow?: boolean;
+            /** @description The hash of the confirmed plan: 412 if the plan has changed. */
+            planHash?: string;
+            /** @description The reason, recorded in the events. */
+            reason?: string;
+            /**
+             * @description `preferred`: chosen first when a new primary is needed. `never`: not promoted, although it still acknowledges commits and serves reads.
+             * @example never
+             * @enum {string}
+             */
+            to: "preferred" | "normal" | "never";
+        };
         SetReplicationBody: {
             /** @description Start it in the cluster’s next maintenance window. */
             inWindow?: boolean;
@@ -10222,7 +10369,7 @@ export interface components {
             /** @description Events identify the actor as `token:NAME`. A name cannot be reused, even after the token is revoked. */
             name: string;
             /** @description Defaults to, and cannot exceed, the permissions of the creating token. */
-            permissions?: ("access.write" | "account.delete-resource" | "account.inspect" | "account.read" | "account.write" | "alert.answer" | "alert.configure" | "alert.read" | "audit.export" | "audit.read" | "backup.configure" | "backup.create" | "backup.delete" | "backup.destroy" | "backup.download" | "backup.end-inspection" | "backup.import" | "backup.inspect" | "backup.key" | "backup.read" | "backup.restore" | "backup.verify" | "catalogue.read" | "cdc.disable" | "cdc.drop-slot" | "cdc.enable" | "cluster.certify" | "cluster.clone" | "cluster.configure" | "cluster.create" | "cluster.delete" | "cluster.fail-over" | "cluster.logs" | "cluster.maintain" | "cluster.metrics" | "cluster.plan" | "cluster.read" | "cluster.reboot" | "cluster.repair" | "cluster.resize" | "cluster.resync" | "cluster.retune" | "cluster.set-replication" | "cluster.start" | "cluster.stop" | "cluster.undelete" | "cluster.update" | "cluster.upgrade" | "codec.decode" | "credentials.administrator" | "credentials.read" | "credentials.retire" | "credentials.rotate" | "database.create" | "database.drop" | "database.read" | "endpoint.move" | "endpoint.replace" | "extension.add" | "host.read" | "host.write" | "machine.read" | "machine.write" | "member.read" | "member.write" | "metrics.read" | "migration.cancel" | "migration.compare" | "migration.configure" | "migration.cut-over" | "migration.finish" | "migration.logs" | "migration.roll-back" | "migration.start" | "migration.validate" | "node.add" | "node.drain" | "node.end-inspection" | "node.inspect" | "node.promote" | "node.reboot" | "node.remove" | "node.terminal" | "node.undrain" | "notifier.write" | "operation.answer" | "operation.override" | "operation.read" | "pool.disable" | "pool.enable" | "project.cost-limit" | "project.four-eyes" | "project.manage" | "proposal.create" | "proposal.decide" | "proposal.read" | "query.cancel" | "query.read" | "query.text" | "restore.accept" | "restore.replace" | "restore.revert" | "settings.protect" | "token.read" | "token.write" | "upgrade.finish" | "upgrade.rehearse" | "upgrade.roll-back" | "user.create" | "user.drop" | "user.reset-password")[];
+            permissions?: ("access.write" | "account.delete-resource" | "account.inspect" | "account.read" | "account.write" | "alert.answer" | "alert.configure" | "alert.read" | "audit.export" | "audit.read" | "backup.configure" | "backup.create" | "backup.delete" | "backup.destroy" | "backup.download" | "backup.end-inspection" | "backup.import" | "backup.inspect" | "backup.key" | "backup.read" | "backup.restore" | "backup.verify" | "catalogue.read" | "cdc.disable" | "cdc.drop-slot" | "cdc.enable" | "cluster.certify" | "cluster.clone" | "cluster.configure" | "cluster.create" | "cluster.delete" | "cluster.fail-over" | "cluster.logs" | "cluster.maintain" | "cluster.metrics" | "cluster.plan" | "cluster.read" | "cluster.reboot" | "cluster.release" | "cluster.repair" | "cluster.resize" | "cluster.resync" | "cluster.retune" | "cluster.set-replication" | "cluster.start" | "cluster.stop" | "cluster.undelete" | "cluster.update" | "cluster.upgrade" | "codec.decode" | "credentials.administrator" | "credentials.read" | "credentials.retire" | "credentials.rotate" | "database.create" | "database.drop" | "database.read" | "endpoint.move" | "endpoint.replace" | "extension.add" | "host.read" | "host.write" | "machine.read" | "machine.write" | "member.read" | "member.write" | "metrics.read" | "migration.cancel" | "migration.compare" | "migration.configure" | "migration.cut-over" | "migration.finish" | "migration.logs" | "migration.roll-back" | "migration.start" | "migration.validate" | "node.add" | "node.drain" | "node.end-inspection" | "node.inspect" | "node.promote" | "node.reboot" | "node.remove" | "node.set-priority" | "node.terminal" | "node.undrain" | "notifier.write" | "operation.answer" | "operation.override" | "operation.read" | "pool.disable" | "pool.enable" | "project.cost-limit" | "project.four-eyes" | "project.manage" | "proposal.create" | "proposal.decide" | "proposal.read" | "query.cancel" | "query.read" | "query.text" | "restore.accept" | "restore.replace" | "restore.revert" | "settings.protect" | "token.read" | "token.write" | "upgrade.finish" | "upgrade.rehearse" | "upgrade.roll-back" | "user.create" | "user.drop" | "user.reset-password")[];
             /** @description The reason, recorded in the events. */
             reason?: string;
             /** @description Id or name of the service account that owns the token; needs the permission `member.write`. By default the token is yours. */
@@ -13814,6 +13961,49 @@ export interface operations {
             };
         };
     };
+    "setpriority.request": {
+        parameters: {
+            query?: never;
+            header?: {
+                /** @description Makes a retry of this request return the same response. */
+                "Idempotency-Key"?: string;
+                /** @description From a comparison: 412 if somebody has changed the cluster since. */
+                "If-Match"?: string;
+            };
+            path: {
+                /** @description Id or name. */
+                cluster: string;
+                /** @description Id or name. */
+                node: string;
+            };
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["SetPriorityBody"];
+            };
+        };
+        responses: {
+            /** @description Sets whether a node is preferred as the primary, or is never promoted. The present primary stays. */
+            202: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["AcceptedOperation"];
+                };
+            };
+            /** @description A problem. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
     "promotenode.request": {
         parameters: {
             query?: never;
@@ -14178,6 +14368,47 @@ export interface operations {
                 };
                 content: {
                     "application/json": components["schemas"]["RecoveryFile"];
+                };
+            };
+            /** @description A problem. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    "releasecluster.request": {
+        parameters: {
+            query?: never;
+            header?: {
+                /** @description Makes a retry of this request return the same response. */
+                "Idempotency-Key"?: string;
+                /** @description From a comparison: 412 if somebody has changed the cluster since. */
+                "If-Match"?: string;
+            };
+            path: {
+                /** @description Id or name. */
+                cluster: string;
+            };
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["ReleaseClusterBody"];
+            };
+        };
+        responses: {
+            /** @description Hands a cluster on your own servers over to you. It keeps serving, and Holdfast never touches its servers or backups again. */
+            202: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["AcceptedOperation"];
                 };
             };
             /** @description A problem. */

@@ -58,6 +58,7 @@ export * from './cloud/changed-addresses.js';
 export * from './cluster/certificates.js';
 export * from './cluster/sync-policy.js';
 export * from './cluster/priority.js';
+export * from './cluster/release.js';
 export * from './cluster/topology.js';
 export * from './catalogue/peers-trait.js';
 export * from './ports/peers.js';

@@ -41,7 +41,7 @@ export const JOURNEYS: readonly Journey[] = [
     engine: 'mysql',
     versions: ['8.0', '8.4', '9.7'],
     repository: 'local',
-    kills: ['migrate', 'users', 'credentials', 'resync'],
+    kills: ['migrate', 'users', 'credentials', 'resync', 'priorities'],
   },
   {
     ...REPLICATED,
@@ -61,7 +61,7 @@ export const JOURNEYS: readonly Journey[] = [
     endpoint: 'floating-address',
     repository: 's3',
     extensions: ['auto_explain', 'pg_cron'],
-    kills: ['move-endpoint', 'lose-endpoint', 'retune', 'access'],
+    kills: ['move-endpoint', 'lose-endpoint', 'retune', 'access', 'release'],
   },
   {
     ...REPLICATED,

@@ -6,6 +6,7 @@ import { ServerDidNotStart } from '../../engines/src/kit/node-errors.js';
 import { BORROWED_SERVERS } from './borrowed-servers.js';
 import { playCase, type Played } from './case.js';
 import { LOST_REPLICAS } from './lost-replicas.js';
+import { PRIORITIES } from './priorities.js';
 import { REPLICATED_CLUSTERS } from './scenes/replicated.js';
 import type { Fields } from './scenes/scene.js';
 import { SHOP, type Simulation } from './simulation.js';
@@ -47,6 +48,7 @@ const STORIES: Readonly<Record<string, readonly [cluster: Fields, story: Story]>
   ...WAITS,
   ...BORROWED_SERVERS,
   ...LOST_REPLICAS,
+  ...PRIORITIES,
   'larger-replica-takes-over': [
     floating,
     async (simulation, primary, second) => {

@@ -67,7 +67,8 @@ export const nestingRefusal = ({ url, endpoint }: RepositoryLocation): Refusal |
 };
 
 /** Whether its repositories only keep what they have. */
-export const areBackupsClosed = (cluster: ClusterShape, state: ClusterBackups): boolean => cluster.status === 'deleted' || state.retention !== undefined;
+export const areBackupsClosed = (cluster: ClusterShape, state: ClusterBackups): boolean =>
+  cluster.status === 'deleted' || (state.retention ?? state.isDestroyed) !== undefined;
 
 /**
  * Configures a repository, or changes its schedule. The log goes to the safest repository with a schedule: without new backups it would grow without a limit.

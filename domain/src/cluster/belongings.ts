@@ -65,10 +65,10 @@ type Shape =
 type Bookkeeping =
   | ('status' | 'busyWith' | 'backupWork' | 'operations' | 'settingsChanged' | 'autoFailoverSince' | 'isRepairRequested' | 'requestedRepairId')
   | ('unconfirmed' | 'hasSoleCopy' | 'restricted' | 'withFormerRules' | 'aside' | 'borrowing' | 'swaps' | 'nodesEverReserved' | 'numbersNodes' | 'endpoint')
-  | ('migration' | 'upgrade' | 'measuredUpgrade' | 'lastStoppedId' | 'repairAwaitsIds');
+  | ('migration' | 'upgrade' | 'measuredUpgrade' | 'lastStoppedId' | 'repairAwaitsIds' | 'released');
 
 /** A new field of a cluster does not compile until it is in `BELONGINGS`, or in one of the two lists above. */
-export type BelongingName = Exclude<keyof ExistingCluster | keyof ClusterSchedule, Shape | Bookkeeping>;
+export type BelongingName = Exclude<keyof ExistingCluster | keyof ClusterSchedule, Shape | Bookkeeping> | 'priorities';
 
 export const BELONGINGS = {
   ...SETTING_BELONGINGS,
@@ -132,6 +132,11 @@ export const BELONGINGS = {
     isIn: (source) => waitingOf(source).length > 0 || (source.status === 'deleted' && scheduleOf(source).operations.length > 0),
     ...inNewClusters(left('Operations that were scheduled, such as a deletion after a period, are not scheduled for it.')),
     export: left('Scheduled operations are left out.'),
+  },
+  priorities: {
+    ...ALWAYS_KEPT,
+    isIn: ({ nodes }) => nodes.some(({ priority }) => priority),
+    ...inNewClusters(left('Its nodes run on other machines, and all have the normal priority.')),
   },
   maintenance: {
     ...ALWAYS_KEPT,

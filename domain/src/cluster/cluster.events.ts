@@ -114,7 +114,7 @@ export type ClusterLifeEvent =
   /** A deployment was undone: nothing of it is left, and the name is free. */
   | { type: 'ClusterDiscarded'; data: { clusterId: string } }
   /** `left`: machines that could not be destroyed because their computer is gone. If it comes back, they are stopped and removed. */
-  | { type: 'ClusterDeleted'; data: { clusterId: string; left?: readonly string[] } };
+  | { type: 'ClusterDeleted'; data: { clusterId: string; left?: readonly string[] } & Pick<ClusterShape, 'released'> };
 
 export type ClusterNodeEvent =
   | { type: 'NodeReserved'; data: NodeData & Pick<ClusterNode, 'name' | 'ordinal' | 'role' | 'plan' | 'shard' | 'version' | 'cloud' | 'priority'> }

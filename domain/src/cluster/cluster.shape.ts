@@ -6,6 +6,7 @@ import type { PlacementRules } from '../host/host-offer.js';
 import type { MachineAddresses } from '../ports/machine.js';
 import type { CaptureObjects } from './change-capture.js';
 import type { ClientLogins } from './logins.js';
+import type { ReleasedServer } from './release.js';
 import type { Upgrade } from '../upgrade/upgrade.state.js';
 import type { Migration } from '../migration/migration.state.js';
 
@@ -237,6 +238,8 @@ export interface ClusterShape extends ClusterSettings, PlacementRules {
   readonly measuredUpgrade?: { readonly version: string; readonly durationMs: number; readonly work?: string; readonly at: string };
   /** In a stopped group: the member that has all transactions. */
   readonly lastStoppedId?: string;
+  /** With the status `deleted`: these servers were handed to their owner, and still run. */
+  readonly released?: readonly ReleasedServer[];
 }
 
 /** The cluster with its two sets of nodes exchanged. Without nodes aside, the result has no nodes. */

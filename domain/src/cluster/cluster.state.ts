@@ -183,7 +183,7 @@ const evolveLife = (cluster: ExistingCluster, event: Told<ClusterLifeEvent>): Ex
     case 'ClusterDiscarded':
     case 'ClusterDeleted': {
       const { endpoint: _, aside: __, ...rest } = cluster;
-      return { ...withNothingWaiting(rest, noteOf(event).at), status: 'deleted', nodes: [] };
+      return { ...withNothingWaiting(rest, noteOf(event).at), status: 'deleted', nodes: [], ...('released' in event.data && { released: event.data.released }) };
     }
     default:
       return evolveLogins(cluster, event);
@@ -378,6 +378,8 @@ export const REPAIR = 'repair-cluster';
 
 /** Operations that others have to make way for, or take into account. */
 export const DELETION = 'delete-cluster';
+export const RELEASE = 'release-cluster';
+export const endsCluster = (kind: string | undefined): boolean => kind === DELETION || kind === RELEASE;
 export const RESIZE = 'resize-cluster';
 export const ADDITION = 'add-node';
 export const MOVING_DATA: readonly string[] = [ADDITION, REPAIR, 'remove-node', 'drain-node', 'undrain-node'];

@@ -170,7 +170,7 @@ const migratedFor = (kind: string, { mode = 'primary-replica' }: Partial<DeployC
   MIGRATION.slice(0, kind.endsWith('-migration') && mode === 'primary-replica' ? (MIGRATION_FACTS[kind.replace('-migration', '')] ?? 0) : 0);
 
 const onHostsFor = (kind: string, changes: Partial<DeployClusterInput>): Partial<DeployClusterInput> =>
-  ['retune-cluster', 'move-endpoint'].includes(kind) ? { provider: 'ssh', region: 'own', ...changes } : changes;
+  ['retune-cluster', 'move-endpoint', 'release-cluster'].includes(kind) ? { provider: 'ssh', region: 'own', ...changes } : changes;
 
 /** A serving cluster on which the operation can begin, about its second node where it is about one. */
 export const clusterFor = (kind: string, changes: Partial<DeployClusterInput> = {}): ClusterEvent[] => [
@@ -204,6 +204,7 @@ export const requiredOf = (fields: object): object => ({
   ...('extensions' in fields && { extensions: ['pg_cron', 'vector'] }),
   ...('version' in fields && !('engine' in fields) && { version: '18' }),
   ...('to' in fields && 'preview' in fields && { to: 'sync' }),
+  ...(JSON.stringify(Reflect.get(fields, 'to') ?? '').includes('"never"') && { to: 'never' }),
   ...('slot' in fields && { slot: 'debezium' }),
   // Named like the cluster, whose name the tests give as the confirmation.
   ...('database' in fields && !('slots' in fields) && { database: 'orders' }),

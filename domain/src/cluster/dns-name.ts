@@ -1,6 +1,6 @@
 import type { DnsChange } from '../ports/dns-hook.js';
 import type { StateFold } from '../ports/event-store.js';
-import type { Cluster } from './cluster.state.js';
+import { RELEASE, type Cluster } from './cluster.state.js';
 
 type DnsData = { clusterId: string; name: string; address: string };
 
@@ -42,11 +42,16 @@ export interface DnsWork extends DnsChange {
  */
 export const dueDnsWork = (name: string, latest: DnsEvent | undefined, clusters: readonly Cluster[]): DnsWork | undefined => {
   const owner = clusters.find((cluster) => dnsNameOf(cluster) === name);
+  if (isLeftToOwner(owner ?? clusters[0])) return undefined;
   if (owner === undefined || owner.status === 'absent') {
     return latest && { action: 'remove', name, address: latest.data.address, clusterId: latest.data.clusterId };
   }
   return owner.endpoint && { action: 'point', name, address: owner.endpoint.address, clusterId: owner.id };
 };
+
+/** The clients of a released cluster still use its name. */
+const isLeftToOwner = (cluster: Cluster | undefined): boolean =>
+  cluster !== undefined && cluster.status !== 'absent' && (cluster.released !== undefined || cluster.busyWith?.kind === RELEASE);
 
 /** The event for a call of the hook that has ended with this problem, or with none. */
 export const dnsEventOf = ({ action, ...data }: DnsWork, problem?: string): DnsEvent => {

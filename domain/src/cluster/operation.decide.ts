@@ -5,7 +5,7 @@ import type { OperationPlan } from '../operation/operation.state.js';
 import { DEFAULT_PROJECT, projectOfCluster } from '../people/people.js';
 import type { ClusterEvent, ClusterLifeEvent, OperationAcceptedData } from './cluster.events.js';
 import type { ClusterShape } from './cluster.shape.js';
-import { ABSENT_CLUSTER, DELETION, evolveCluster, isBackupWork, type Cluster, type ExistingCluster } from './cluster.state.js';
+import { ABSENT_CLUSTER, endsCluster, evolveCluster, isBackupWork, type Cluster, type ExistingCluster } from './cluster.state.js';
 import type { DeployClusterInput, Offer } from './deployment.rules.js';
 import { endpointOnNodesFor } from './endpoint.rules.js';
 import { loginsFor } from './inheritance.js';
@@ -92,9 +92,9 @@ export const decideOperation = (cluster: Cluster, request: OperationRequest, con
   return makesCluster(request.kind) ? accept<ClusterEvent>(clusterRequested(request.input as DeployClusterInput, context), accepted) : accept<ClusterEvent>(accepted);
 };
 
-/** A deletion needs both locks. */
+/** A deletion or a release needs both locks. */
 const holderAgainst = ({ busyWith, backupWork }: ExistingCluster, kind: string): ExistingCluster['busyWith'] => {
-  if (kind === DELETION || busyWith?.kind === DELETION) return busyWith ?? backupWork;
+  if (endsCluster(kind) || endsCluster(busyWith?.kind)) return busyWith ?? backupWork;
   return isBackupWork(kind) ? backupWork : busyWith;
 };
 

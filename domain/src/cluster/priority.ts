@@ -17,3 +17,12 @@ export const byPriority = (one: Ranked, other: Ranked): number => PRIORITIES.ind
 export const inheritedPriority = ({ priority = 'normal' }: Ranked): Pick<ClusterNode, 'priority'> => (priority === 'normal' ? {} : { priority });
 
 export const howToAllowPromotion = (name: string): string => `./holdfast nodes set-priority ${name} --to normal`;
+
+/** @param able the readings of the replicas that could take over. One that was promoted by hand still has to be recorded. */
+export const whyNonePromoted = (nodes: readonly ClusterNode[], able: readonly { nodeId: string; condition: string }[]): string | undefined => {
+  const barred = nodes.filter((node) => !mayBePromoted(node) && able.some(({ nodeId, condition }) => nodeId === node.id && condition !== 'wrong-role'));
+  return barred.length < able.length ? undefined : barred.map(({ name }) => nonePromotedText(name))[0];
+};
+
+export const nonePromotedText = (name: string): string =>
+  `Every replica that could take over has the priority never. Bring another node back, or run ${howToAllowPromotion(name)}`;

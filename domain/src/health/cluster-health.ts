@@ -2,6 +2,7 @@ import type { EngineSpec } from '../catalogue/engine-traits.js';
 import { isCloudProvider, traitsOfProvider } from '../catalogue/providers.js';
 import type { ClusterNode, NodeRole } from '../cluster/cluster.shape.js';
 import { FAILOVER, REPAIR, statusWord, type ExistingCluster } from '../cluster/cluster.state.js';
+import { whyNonePromoted } from '../cluster/priority.js';
 import { maintenanceOf, replaceAfterMsOf } from '../cluster/settings.decide.js';
 import { confirmsCommits } from '../cluster/sync-policy.js';
 import { nextStepOf, writerOf } from '../migration/migration.state.js';
@@ -344,8 +345,8 @@ export const whyNoFailover = (spec: EngineSpec, cluster: ExistingCluster, found:
   if (!cluster.autoFailover) return `Automatic failover is off: ${byHand}`;
   // An unknown loss (NaN) does not exceed `maxLossBytes`.
   const lossBytes = Math.min(...sound.map((reading) => Number(silent.logBytes) - Number(reading.logBytes)));
-  const tooMuch = whyLossNeedsConsent(spec, cluster, lossBytes);
-  if (tooMuch !== undefined) return tooMuch;
+  const objection = whyNonePromoted(cluster.nodes, sound) ?? whyLossNeedsConsent(spec, cluster, lossBytes);
+  if (objection !== undefined) return objection;
   if (!waitsForEndpoint(cluster, readings, silent)) return undefined;
   return cluster.endpointOnNodes === undefined ? 'No replica can take over before the endpoint has another machine.' : whyGrantorFirst(cluster, silent);
 };

@@ -1,3 +1,4 @@
+import { RELEASED_HOST, RELEASED_OWNER } from '../cluster/release.js';
 import { GIB } from '../grammar/quantities.js';
 import type { StateFold } from '../ports/event-store.js';
 import type { HostPlace } from './host-place.js';
@@ -247,7 +248,7 @@ export const judgeHost = (measured: HostMeasures, expected?: ExpectedMachine, di
   ...judgeRoot(measured),
   ...(judgeMount(measured, disk) ?? judgeDisk(measured, disk)),
   ...judgeClock(measured),
-  ...judgeMarker(measured, expected),
+  ...(measured.marker?.owner === RELEASED_OWNER ? [RELEASED_HOST] : judgeMarker(measured, expected)),
 ];
 
 const judgeSystem = ({ system, systemVersion, hasSystemd }: HostMeasures): HostProblem[] => {

@@ -72,7 +72,10 @@ const CLOCK_DIFFERENCE_MS = 10 * 60_000;
  */
 export const standingOf = (machine: MachineListing, ofCluster: readonly RecordedFact[], ofMachine: readonly RecordedFact[]): MachineStanding => {
   const events = ofCluster as unknown as readonly ClusterEvent[];
-  if (machineIdsOf(foldCluster(events)).includes(machine.machineId)) return 'in-use';
+  const cluster = foldCluster(events);
+  if (machineIdsOf(cluster).includes(machine.machineId)) return 'in-use';
+  // A server that was unreachable when its cluster was handed to its owner still has Holdfast's marker.
+  if (cluster.status === 'deleted' && cluster.released?.some(({ id }) => id === machine.machineId) === true) return 'kept';
   const namings = ofCluster.filter((fact) => machineNamedBy(fact as unknown as ClusterEvent) === machine.machineId);
   if (namings.some((naming) => isOrderedIn(machine, naming))) return 'released';
   const { status } = foldMachine(ofMachine as unknown as readonly MachineEvent[]);

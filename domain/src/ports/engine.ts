@@ -84,6 +84,17 @@ export interface ClientPasswords {
   endSessions(node: EngineNode, account: string, credentials: EngineCredentials): Promise<void>;
 }
 
+/** Prepares running servers for an owner who operates them without Holdfast. */
+export interface EngineHandOver {
+  /**
+   * Replaces the passwords of the superuser and of replication with `theirs`, and removes what only Holdfast's backups and decisions need. Restarts no server.
+   * Call it for primaries first. It may be repeated.
+   */
+  apply(node: EngineNode, ours: EngineCredentials, theirs: EngineCredentials): Promise<void>;
+  /** The password with which replicas log in, where that is not the one in the credentials. */
+  replicationPasswordOf?(credentials: EngineCredentials): string;
+}
+
 /** Desired settings of a node, apart from its role. Omitted settings are unchanged. */
 export interface NodeSettings {
   readonly parameters?: ServerParameters;
@@ -319,6 +330,11 @@ export interface ReplicatedEngine extends ServerDriver<OwnHealth> {
    * true only for the one whose log comes from the newer primary: a failover has discarded the rest of the older primary's log.
    */
   hasMore(replica: EngineNode, other: EngineNode, credentials: EngineCredentials): Promise<boolean>;
+  /**
+   * Gives a replica all the log that another has received from their lost primary. Throws on timeout. Neither takes clients' writes, and afterwards the node
+   * no longer streams from the donor. It may need `followUpstream` or `rejoinAsReplica` to follow a primary again.
+   */
+  catchUpFrom(node: EngineNode, donor: EngineNode, credentials: EngineCredentials, timeoutMs: number): Promise<void>;
   /** Only for engines whose `hasMore` may have to estimate (Valkey, Redis). Returns the name of a replica that may have more than the one that `hasMore` prefers. */
   findRival?(replicas: readonly EngineNode[], credentials: EngineCredentials): Promise<string | undefined>;
   /** Only where a replica forgets unapplied log when it restarts (MySQL, MariaDB). Reports whether it may lack commits that it has confirmed. */

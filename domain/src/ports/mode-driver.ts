@@ -3,7 +3,7 @@ import type { EngineBackups } from './backups.js';
 import type { ChangeCapture } from './change-capture.js';
 import type { BucketUse } from './data-bucket.js';
 import type { DiskKeeper } from './disk-keeper.js';
-import type { ClientPasswords, ReplicatedEngine } from './engine.js';
+import type { ClientPasswords, EngineHandOver, ReplicatedEngine } from './engine.js';
 import type { EngineExtensions } from './extensions.js';
 import type { MultiPrimaryEngine, ShardedEngine } from './group-engines.js';
 import type { InPlaceUpgrader } from './in-place-upgrader.js';
@@ -30,6 +30,7 @@ export interface ServerPorts {
 /** What an engine may offer in any topology. An activity that needs an absent part is refused. */
 export interface DriverParts {
   readonly passwords?: ClientPasswords;
+  readonly handOver?: EngineHandOver;
   readonly monitor?: EngineMonitor;
   readonly disk?: DiskKeeper;
   /** Present where the trait `peers` has `needsBucket`. */

@@ -129,6 +129,12 @@ export interface Provider {
   list(wanted?: { /** The provider may leave others out; a cloud lists its cluster's, from the facts. */ readonly machineId: string }): Promise<MachineListing[]>;
   /** Stops a machine that no fact knows, keeps its data and marks it with the time. */
   quarantine(machineId: string): Promise<void>;
+  /** Only with hosts, like the next two. Replaces the files in OWNER_FOLDER, which only root can read. Without files, removes the folder. */
+  leaveFiles?(machineId: string, files: Readonly<Record<string, string>>): Promise<void>;
+  /** Removes leases from the host, and marks it so that no version of Holdfast runs a command there again. Its services go on. */
+  handOver?(machineId: string): Promise<void>;
+  /** Unregisters the machine's host and destroys its key, without contacting it. */
+  forget?(machineId: string): Promise<void>;
   /** Versions of a software that its machines can get, newest first. */
   softwareVersions(software: string): Promise<string[]>;
   /**
@@ -225,6 +231,8 @@ export interface HostRegistry {
   recordCheck(hostId: string, check: HostCheck): Promise<void>;
   assign(hostId: string, assignment: HostAssignment): Promise<void>;
   free(hostId: string, machineId: string): Promise<void>;
+  /** Removes a host whose machine stays on it, and destroys its keys. */
+  forget(host: RegisteredHost): Promise<void>;
 }
 
 /** A rule forbids it; the message says what would be allowed. */

@@ -22,7 +22,7 @@ export const INSPECTED_DATA = `${INSPECTION}/data`;
 /** The same for the inspection of a backup. Its server ends when the folder is removed. */
 export const BACKUP_INSPECTION = 'backup-inspection';
 
-const SWEEPER = 'kept-data';
+export const SWEEPER = 'kept-data';
 const SWEEPER_SCRIPT = 'sweep-kept-data.sh';
 export const sweeperScript = readScript(import.meta.url, 'scripts/sweep-kept-data.sh');
 export const DISK_GUARD = readScript(import.meta.url, 'scripts/disk-guard.sh');

@@ -7,6 +7,7 @@ import { mysqlDisk } from './disk.js';
 import { GROUP_JOBS, replicaJobs } from './events/keeper.js';
 import { GaleraEngine } from './galera/galera.adapter.js';
 import { GroupReplicationEngine } from './group-replication/group-replication.adapter.js';
+import { groupHandOver, replicatedHandOver } from './hand-over.js';
 import { mysqlInPlace } from './in-place/index.js';
 import { mysqlLag } from './lag.js';
 import { MARIADB } from './mariadb.dialect.js';
@@ -32,12 +33,20 @@ const driversOf = (dialect: Dialect, group: GaleraEngine | GroupReplicationEngin
   };
   const changeCapture = mysqlChangeCapture(dialect, replicated.passwords);
   const tuning = mysqlTuning(dialect, 'primary-replica');
-  const moves = { migrator: replicated.migrator, upgrader: mysqlUpgrader(dialect) };
+  const moves = { migrator: replicated.migrator, upgrader: mysqlUpgrader(dialect), handOver: replicatedHandOver(dialect) };
   // Members of a Galera group run no events.
   const groupJobs = dialect.software === 'mysql' && { jobs: GROUP_JOBS };
   return [
     { ...shared, topology: 'primary-replica', server: replicated, backups: replicated.backups, ...moves, changeCapture, tuning, jobs: replicaJobs(dialect) },
-    { ...shared, topology: 'group', server: group, backups: group.backups, tuning: mysqlTuning(dialect, 'group'), ...groupJobs },
+    {
+      ...shared,
+      topology: 'group',
+      server: group,
+      backups: group.backups,
+      tuning: mysqlTuning(dialect, 'group'),
+      handOver: groupHandOver(dialect),
+      ...groupJobs,
+    },
   ];
 };
 

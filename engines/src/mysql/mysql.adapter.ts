@@ -5,6 +5,7 @@ import type {
 import { endInspection } from '../kit/kept-data.js';
 import { releaseReplica, reserveReplica } from './accounts.js';
 import { MysqlBackups } from './backups/backups.js';
+import { catchUpFrom } from './catch-up.js';
 import { certify, fence, prepareSwitchover, promote, setSyncPolicy, startAsPrimary, unfence, waitForPosition } from './primary.js';
 import { compareRows } from './compare-rows.js';
 import { configure, Server } from './server.js';
@@ -110,6 +111,10 @@ export class MysqlEngine implements ReplicatedEngine {
 
   hasMore(replica: EngineNode, other: EngineNode, credentials: EngineCredentials): Promise<boolean> {
     return hasMore(this.server.dialect, replica, other, credentials);
+  }
+
+  catchUpFrom(node: EngineNode, donor: EngineNode, credentials: EngineCredentials, timeoutMs: number): Promise<void> {
+    return catchUpFrom(this.server, node, donor, credentials, timeoutMs);
   }
 
   mayHaveLostLog(replica: EngineNode, credentials: EngineCredentials): Promise<boolean> {

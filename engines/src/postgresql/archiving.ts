@@ -32,7 +32,7 @@ class LogNotArchived extends EngineNodeError {
 export const logArchiving = (server: Server): LogArchiving => ({
   start: (node, credentials, repository) => start(server, node, credentials, repository),
   awaitRest: (node, timeoutMs, signal) => awaitRest(server, node, timeoutMs, signal),
-  ...{ stop, flush, findProblem, restorableUntil, obsolete, condense },
+  ...{ stop: stopArchiving, flush, findProblem, restorableUntil, obsolete, condense },
 });
 
 const shortHash = (text: string): string => createHash('sha256').update(text).digest('hex').slice(0, 8);
@@ -92,7 +92,7 @@ export const removeShipper = async (node: EngineNode): Promise<void> => {
   await removeWorkFolder(node, FOLDER);
 };
 
-const stop: LogArchiving['stop'] = async (node, credentials) => {
+export const stopArchiving: LogArchiving['stop'] = async (node, credentials) => {
   await removeShipper(node);
   await withSession(node, credentials.superuser, async (session) => {
     for (const slot of [SLOT, FORMER_SLOT]) await dropSlot(node, session, slot);

@@ -6,6 +6,7 @@ import type {
 } from '@holdfast/domain';
 import { copyForInspection, endInspection } from '../kit/kept-data.js';
 import { postgresqlBackups } from './backups.js';
+import { catchUpFrom } from './catch-up.js';
 import { postgresqlCapture } from './change-capture/capture.js';
 import { disconnectConsumers } from './change-capture/consumers.js';
 import { POSTGRESQL_SLOTS } from './change-capture/keeper.js';
@@ -67,6 +68,7 @@ export class PostgresqlEngine implements ReplicatedEngine {
   readonly dismissPool = dismissPool;
   readonly waitForPosition = waitForPosition;
   readonly hasMore = hasMore;
+  readonly catchUpFrom = catchUpFrom;
   readonly findDivergence = findDivergence;
   readonly requireRoomForCopy = requireRoomForCopy;
   readonly condemnData = condemnData;

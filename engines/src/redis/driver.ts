@@ -1,5 +1,6 @@
 import type { DriverParts, EngineDrivers, EngineRegistry } from '@holdfast/domain';
 import { surveyOf } from '../kit/disk-survey.js';
+import { REDIS_HAND_OVER } from './hand-over.js';
 import { redisInPlace } from './in-place/index.js';
 import { REDIS_MONITOR } from './info.js';
 import { REDIS_LAG } from './lag.js';
@@ -14,6 +15,7 @@ const partsOf = (flavour: RedisFlavour): DriverParts => ({
   monitor: REDIS_MONITOR,
   // Replicas are served from memory, and the server rewrites its append-only file by itself.
   disk: { survey: surveyOf(LAYOUT.data, 'appendonlydir/*.incr.aof', SINGLE_LOG) },
+  handOver: REDIS_HAND_OVER,
   lag: REDIS_LAG,
   inPlace: redisInPlace(FLAVOURS[flavour]),
   tuning,

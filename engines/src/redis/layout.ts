@@ -44,6 +44,8 @@ export const LAYOUT = {
   closed: 'closed-after-unclean-stop',
   /** Exists while a closed primary may reopen without Holdfast. */
   opensByItself: 'opens-by-itself',
+  /** Exists once the cluster is released. A primary then never starts closed, since nobody would open it. */
+  released: 'released',
   /** Its timestamp is that of the log before the last start of the server. */
   lastWrite: 'last-write',
   /** See `termOf`. */

@@ -1,11 +1,16 @@
 import type { EngineNode } from '@holdfast/domain';
 import { readScript } from '@holdfast/infra/scripts';
 import { ensureSweeper } from '../kit/kept-data.js';
-import { pathOn } from './layout.js';
+import { LAYOUT, pathOn } from './layout.js';
 
 const SERVICE = 'shard-keeper';
 const SCRIPT = 'keep-shard-data.sh';
 const KEEPER = readScript(import.meta.url, 'scripts/keep-shard-data.sh');
+
+export const removeShardKeeper = async ({ machine }: EngineNode): Promise<void> => {
+  await machine.removeService(SERVICE);
+  await machine.removePath(LAYOUT.held);
+};
 
 export const ensureShardKeeper = async (node: EngineNode): Promise<void> => {
   const { machine } = node;

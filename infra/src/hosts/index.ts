@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 import {
   decideAssignHost, decideFreeHost, decidePinAddress, decidePinHostKey, decidePinJumpKey, decideRecordCheck, withoutReservation, type EventStore,
-  type FactMetadata, type HostAssignment, type HostCheck, type HostRegistry, type RegisteredHost, type Secrets,
+  decideRemoveHost, type FactMetadata, type HostAssignment, type HostCheck, type HostRegistry, type RegisteredHost, type Secrets,
 } from '@holdfast/domain';
 import { HostLedger } from './host-ledger.js';
 import { isReservationHeld, withKeeper } from './reservations.js';
@@ -60,6 +60,12 @@ export class EventStoreHostRegistry implements HostRegistry {
 
   async pinAddress(hostId: string, ipAddress: string): Promise<void> {
     await this.ledger.change(hostId, (host) => decidePinAddress(host, ipAddress), this.meta);
+  }
+
+  async forget({ id, keyReference }: RegisteredHost): Promise<void> {
+    // First, since a repeated call no longer finds a host that is removed.
+    await this.secrets.destroy(keyReference);
+    await this.ledger.change(id, (host) => decideRemoveHost(host, { isLost: true, isWanted: false }), { ...this.meta, reason: 'Its cluster is released.' });
   }
 
   async recordCheck(hostId: string, check: HostCheck): Promise<void> {

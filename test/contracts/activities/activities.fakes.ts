@@ -319,6 +319,7 @@ export const fakeEngine = (world: FakeWorld): ReplicatedEngine => {
     },
     unfence: start,
     stop,
+    catchUpFrom: async (node) => void (of(node).isAhead = true),
     hasMore: async (node) => of(node).isAhead === true,
     findRival: async (nodes) => nodes.slice(1).find((node) => of(node).isRestarted)?.name,
     findDivergence: async (node, primary) => (of(node).upstream === primary.name ? undefined : { problem: 'it does not follow', needsCopy: false }),

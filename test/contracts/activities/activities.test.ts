@@ -1,6 +1,6 @@
 import { describe, expect, it } from '@jest/globals';
 import type { AllActivities } from '@holdfast/activities';
-import { PEERS_TIMEOUTS, UPGRADE_TIMEOUTS, MIGRATION_TIMEOUTS, REHEARSAL_TIMEOUTS } from '../../../workflows/src/lib/timeouts.js';
+import { PEERS_TIMEOUTS, UPGRADE_TIMEOUTS, MIGRATION_TIMEOUTS, REHEARSAL_TIMEOUTS, RELEASE_TIMEOUTS } from '../../../workflows/src/lib/timeouts.js';
 import { BACKUP_ACTIVITIES } from './activities.backup-stages.js';
 import { CAPTURE_ACTIVITIES } from './activities.capture-fakes.js';
 import { SQL_ACTIVITIES } from './activities.sql-fakes.js';
@@ -123,6 +123,8 @@ describe('every activity', () => {
     others.push(...Object.keys(PEERS_TIMEOUTS));
     // The journeys kill these.
     others.push(...Object.keys(REHEARSAL_TIMEOUTS));
+    // The simulation repeats and interrupts these.
+    others.push(...Object.keys(RELEASE_TIMEOUTS));
     expect([...new Set(ACTIVITIES.map(([name]) => name)), ...others].sort()).toEqual(Object.keys(activitiesOf()).sort());
   });
 

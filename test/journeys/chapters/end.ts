@@ -1,6 +1,7 @@
 import { join } from 'node:path';
 import { expect } from '@jest/globals';
 import { leftovers } from '../../support/leftovers.js';
+import { writeThroughEndpoint } from '../../support/write-through-endpoint.js';
 import { capturesChanges, isOfPeers, type Chapter } from '../chapter.js';
 import type { NamedChange } from '../differences.js';
 import type { Life } from '../life.js';
@@ -41,6 +42,20 @@ export const END: readonly Chapter[] = [
       await deleteCluster(life, { noBackup: true });
       const { secrets, stack } = life;
       expect(await secrets.find(await secrets.everySecret(), join(stack.configuration.home, 'log'))).toEqual([]);
+    },
+  },
+  {
+    // Last, since its host is not given back. machines/release.ssh has a cluster with replicas.
+    name: 'release',
+    operations: ['release-cluster'],
+    isIn: ({ provider }) => provider === 'ssh',
+    needs: 'nothing',
+    run: async ({ stack, operator, journey: { engine, versions, provider } }) => {
+      await operator.run('deploy-cluster', { name: 'leaving', engine, version: versions[0], provider, mode: 'single', nodes: 1 });
+      const writer = await writeThroughEndpoint(stack, 'leaving');
+      await operator.run('release-cluster', {}, { cluster: 'leaving' });
+      await writer.nextAcknowledged(60_000);
+      expect(await writer.stop()).toMatchObject({ brokenCount: 0, missingIds: [] });
     },
   },
 ];

@@ -1,7 +1,7 @@
 import { expect } from '@jest/globals';
 import { holderOf, replicasOf } from '@holdfast/domain';
 import { slotsOfShards } from '../../support/servers/shards-truth.js';
-import { allows, hasReplicas, hasShards, isOfPeers, isOnServers, type Chapter } from '../chapter.js';
+import { allows, hasOnePrimary, hasReplicas, hasShards, isOfPeers, isOnServers, type Chapter } from '../chapter.js';
 import { NAME } from '../operator.js';
 
 export const NODES: readonly Chapter[] = [
@@ -40,6 +40,21 @@ export const NODES: readonly Chapter[] = [
       const [{ role }, { name }] = [await life.primary(), await life.replica()];
       await life.operator.run('promote-node', {}, { node: name });
       expect((await life.cluster()).nodes).toContainEqual(expect.objectContaining({ name, role }));
+    },
+  },
+  {
+    name: 'priorities',
+    operations: ['set-priority'],
+    isIn: hasOnePrimary,
+    run: async (life) => {
+      const { operator } = life;
+      const [primary, [first, second]] = [await life.primary(), replicasOf(await life.cluster())];
+      await operator.run('set-priority', { to: 'never' }, { node: first.name });
+      await expect(operator.run('promote-node', {}, { node: first.name })).rejects.toThrow('never-promoted');
+      await operator.run('drain-node', {}, { node: primary.name });
+      expect((await life.primary()).name).toBe(second.name);
+      await operator.run('undrain-node', {}, { node: primary.name });
+      await operator.run('set-priority', { to: 'normal' }, { node: first.name });
     },
   },
   {

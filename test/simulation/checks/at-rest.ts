@@ -1,4 +1,4 @@
-import { allNodesOf, DELETION, isNodeOwed, secretPrefix, writerOf, type ExistingCluster } from '@holdfast/domain';
+import { allNodesOf, DELETION, isNodeOwed, LOGINS, OWNER_FOLDER, secretPrefix, writerOf, type ExistingCluster } from '@holdfast/domain';
 import type { Simulation } from '../simulation.js';
 import { disagreements } from './agreement.js';
 import { Violation, type Invariant } from './violation.js';
@@ -44,6 +44,11 @@ function* leftovers({ world, secrets }: Simulation, cluster: ExistingCluster): G
   // The reaper destroys a machine some days after it has put it in quarantine.
   for (const host of world.hostsOf(cluster.id).filter(({ isQuarantined }) => !isQuarantined)) {
     const { name } = host.request;
+    if (cluster.released?.some(({ id }) => id === host.id) === true) {
+      const password = host.server?.logins.get(LOGINS.superuser.user)?.[0].password;
+      if (password !== undefined && host.files.get(OWNER_FOLDER)?.includes(password) !== true) yield `a password on ${name} that its owner lacks`;
+      continue;
+    }
     if (!recorded.includes(host.id)) yield `the machine ${name}`;
     if (host.id !== cluster.endpoint?.machineId && (host.routing ?? host.pool ?? host.movingAddress) !== undefined) yield `a part of the endpoint on ${name}`;
     for (const thing of host.temporary) yield `${thing} on ${name}`;

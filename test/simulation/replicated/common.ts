@@ -95,6 +95,7 @@ export const commonParts = (world: World, areReplicated: boolean): DriverParts =
     },
     endSessions: async (node) => void world.connect(node),
   },
+  handOver: { apply: async (node, _, { superuser }) => void world.manage(node).logins.set(superuser.user, [superuser]) },
   tuning: {
     apply: async (node) => {
       const server = world.manage(node);

@@ -103,7 +103,7 @@ const copying = (world: World): Methods<'cloneFrom' | 'followUpstream' | 'waitUn
   },
 });
 
-const switching = (world: World): Methods<'prepareSwitchover' | 'waitForPosition' | 'hasMore' | 'promote'> => ({
+const switching = (world: World): Methods<'prepareSwitchover' | 'waitForPosition' | 'hasMore' | 'catchUpFrom' | 'promote'> => ({
   prepareSwitchover: async (primary, candidate) => {
     if (world.connect(primary).role !== 'primary') throw new WrongNodeState(primary.name, 'it is not the primary.');
     if (!follows(world.connect(candidate), primary)) throw new ReplicaNotReady(candidate.name, `it is not streaming from ${primary.name}.`);
@@ -115,6 +115,12 @@ const switching = (world: World): Methods<'prepareSwitchover' | 'waitForPosition
     const [own, theirs] = [world.connect(replica), world.connect(other)];
     const newer = (own.data!.get<number>(TIMELINE) ?? 0) - (theirs.data!.get<number>(TIMELINE) ?? 0);
     return newer === 0 ? lengthOf(own) > lengthOf(theirs) : newer > 0;
+  },
+  catchUpFrom: async (node, donor) => {
+    await world.spend(100);
+    const [own, theirs] = [world.connect(node), world.connect(donor)];
+    if (own.role === 'replica' && own.data!.isPrefixOf(theirs.data!)) own.data!.catchUpWith(theirs.data!);
+    if (!theirs.data!.isPrefixOf(own.data!)) throw new ReplicaNotReady(node.name, `it is not catching up with ${donor.name}.`);
   },
   promote: async (node) => {
     const server = world.connect(node);

@@ -1,6 +1,7 @@
 // The operations that every cluster with one primary offers.
 import assert from 'node:assert/strict';
 import { followsPrimary, primaryOf, replicasOf, type ExistingCluster } from '@holdfast/domain';
+import { onlyOnThird } from '../priorities.js';
 import { DEPLOYMENT, type Simulation } from '../simulation.js';
 import { destroyHost } from '../world/provider.js';
 import type { Fields, Scene } from './scene.js';
@@ -151,6 +152,9 @@ export const REPLICATED_SCENES: readonly Scene[] = [
   ...scenes('start-cluster', ['sync', 'floating'], after('stop-cluster'), ({ status }) => status === 'running'),
   ...scenes('delete-cluster', ['sync', 'floating'], { noBackup: true }, ({ status }) => status === 'deleted'),
   ...scenes('reboot-cluster', ['sync', 'floating', 'following']),
+  ...scenes('release-cluster', ['following', 'servers'], {}, ({ released }) => released !== undefined),
+  ...scenes('set-priority', ['sync'], { node: 'shop-2', to: 'never' }, ({ nodes }) => nodes.every(({ name, priority }) => name !== 'shop-2' || priority)),
+  ...scenes('fail-over-cluster', ['sync-priorities'], (simulation) => onlyOnThird(simulation, 'never').then(() => ({})), hasPromoted),
   ...scenes('set-replication', ['sync'], { to: 'async' }, ({ replication }) => replication === 'async'),
   ...scenes('set-replication', ['async'], { to: 'sync' }, ({ replication }) => replication === 'sync'),
   ...scenes('retune-cluster', ['floating'], grown),

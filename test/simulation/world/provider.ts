@@ -1,4 +1,4 @@
-import { isOfAnother, MachineGone, requireOrderedBy, type Provider } from '@holdfast/domain';
+import { isOfAnother, MachineGone, OWNER_FOLDER, requireOrderedBy, type Provider } from '@holdfast/domain';
 import { findEngine } from '@holdfast/engines/specs';
 import { Host } from './host.js';
 import { handleOf } from './machine.js';
@@ -44,6 +44,9 @@ export const simulatedProvider = (world: World, name: string): Provider => {
       [...world.hosts.values()]
         .filter(({ id }) => made.has(id))
         .map(({ request, address, createdAt, isQuarantined }) => ({ ...request, address, createdAt, state: isQuarantined ? 'quarantined' : 'present' })),
+    leaveFiles: async (machineId, files) => void find(machineId).admit(undefined).files.set(OWNER_FOLDER, Object.values(files).join('')),
+    handOver: async (machineId) => void find(machineId).admit(undefined),
+    forget: async (machineId) => void made.delete(machineId),
     quarantine: async (machineId) => void Object.assign(find(machineId), { isQuarantined: true, hasPower: false }),
     softwareVersions: async (software) => [...(findEngine(software)?.versions ?? [])],
   };

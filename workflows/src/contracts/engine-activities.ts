@@ -3,6 +3,7 @@ import type {
   Side, Told,
 } from '@holdfast/domain';
 import type { CaptureCalls } from './capture-activities.js';
+import type { ReleaseActivities } from './release-activities.js';
 import type { ReplicationModeActivities } from './replication-mode-activities.js';
 import type { RollingActivities } from './rolling-activities.js';
 import type { SqlCalls } from './sql-activities.js';
@@ -42,7 +43,7 @@ export interface FailoverCheck extends Reported {
  * throws the non-retryable `primary-lost` if the primary is lost and a replica could take over.
  */
 export interface EngineActivities extends CredentialCalls, CaptureCalls, ReplicationModeActivities, RollingActivities, SqlCalls,
-  InPlaceActivities, ExtensionActivities, TuningActivities {
+  InPlaceActivities, ExtensionActivities, ReleaseActivities, TuningActivities {
   /** Installs the engine and a certificate. Facts NodeCertified (if the server supports TLS) and NodeConfigured. */
   installEngine(context: StepContext, nodeId: string): Promise<void>;
   /**

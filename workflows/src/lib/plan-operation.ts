@@ -167,6 +167,7 @@ export const invalid = (...faults: readonly [Fault, ...Fault[]]): Refusal => ({
 const clusterRefusal = (operation: Operation, cluster: Cluster): Refusal | undefined => {
   if (makesCluster(operation.name)) return undefined;
   if (cluster.status === 'absent') return notFound('unknown-cluster', 'There is no such cluster.');
+  if (cluster.released !== undefined) return conflict('cluster-released', `Cluster ${cluster.name} was released, and Holdfast no longer manages it.`);
   if (cluster.status === 'deleted') return conflict('cluster-deleted', `Cluster ${cluster.name} is deleted.`);
   if (cluster.status === 'stopped' && operation.evenWhenStopped !== true) {
     return { ...conflict('cluster-stopped', `Cluster ${cluster.name} is stopped. To start it, run ./holdfast clusters start ${cluster.name}.`), extra: busyWith(cluster) };

@@ -21,7 +21,13 @@ export const MACHINE_TIMEOUTS: TimeoutsOf<MachineActivities> = {
   ...{ enforceAllowlist: '5m', reserveAddress: '30m', releaseAddress: '1m', checkSpread: '30m', updateAddresses: '5m' },
 };
 
+export const RELEASE_TIMEOUTS = {
+  ...{ leaveOwnerFiles: '2m', removeOwnerFiles: '2m', endLeases: '30s', forgetBackups: '1m' },
+  ...{ handOverServers: '30m', handOverMachines: '3m', forgetMachines: '1m' },
+};
+
 export const ENGINE_TIMEOUTS: TimeoutsOf<EngineActivities> = {
+  ...RELEASE_TIMEOUTS,
   installEngine: '15m',
   certifyNode: '2m',
   startPrimary: '5m',

@@ -49,6 +49,8 @@ import { revertRestore } from './backups/revert-restore.js';
 import { rollBackMigration } from './migration/roll-back-migration.js';
 import { rollBackUpgrade } from './upgrades/roll-back-upgrade.js';
 import { rotateCredentials } from './security/rotate-credentials.js';
+import { releaseCluster } from './clusters/release-cluster.js';
+import { setPriority } from './nodes/set-priority.js';
 import { setReplication } from './configuration/set-replication.js';
 import { startCluster } from './clusters/start-cluster.js';
 import { startMigration } from './migration/start-migration.js';
@@ -94,7 +96,7 @@ export const OPERATIONS: readonly Operation[] = [
   ...[failOverCluster, repairCluster, replaceEndpoint, configureCluster, restrictAccess, renewCertificates, stopCluster, startCluster, deleteCluster],
   addExtensions,
   rebootCluster,
-  setReplication,
+  ...[setReplication, setPriority, releaseCluster],
   retuneCluster,
   resizeCluster,
   updateCluster,

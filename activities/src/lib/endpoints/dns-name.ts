@@ -53,6 +53,14 @@ export class DnsNames {
     return this.queues.run(name, () => this.converge(name, clusterId, isRefresh));
   }
 
+  /** Records the name as removed without calling the hook. An earlier version would otherwise remove the name of a released cluster. */
+  async disown(name: string, clusterId: string): Promise<void> {
+    const state = await this.queues.run(name, () => this.read(name, clusterId));
+    if (state.latest?.data.clusterId !== clusterId) return;
+    const event = dnsEventOf({ action: 'remove', name, address: state.latest.data.address, clusterId });
+    if (!(await this.record(state, event, 'Its cluster is released. The record stays in the zone.'))) await this.disown(name, clusterId);
+  }
+
   private async converge(name: string, clusterId: string | undefined, isRefresh: boolean): Promise<string | undefined> {
     let state = await this.read(name, clusterId);
     for (let mustCall = isRefresh; state.work !== undefined; mustCall = true) {
@@ -79,11 +87,12 @@ export class DnsNames {
   }
 
   /** Returns false if another worker has recorded something meanwhile. */
-  private async record({ latest, version }: NameState, event: DnsEvent): Promise<boolean> {
+  private async record({ latest, version }: NameState, event: DnsEvent, reason?: string): Promise<boolean> {
     if (sameJson(latest, event)) return true;
     const stream = dnsStream(event.data.name);
+    const meta = { actor: 'system:dns', correlationId: stream, ...(reason !== undefined && { reason }) };
     try {
-      await this.store.append(stream, version, [{ id: randomUUID(), ...event, schemaVersion: 1, meta: { actor: 'system:dns', correlationId: stream } }]);
+      await this.store.append(stream, version, [{ id: randomUUID(), ...event, schemaVersion: 1, meta }]);
       return true;
     } catch (error) {
       if (error instanceof VersionConflict) return false;

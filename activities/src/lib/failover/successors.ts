@@ -1,10 +1,14 @@
 // Which replica takes over in a failover, or why none may.
 import {
   confirmsCommits,
+  followsPrimary,
   hasFullDisk,
   isStoppedByDisk,
   lostBeforePrimary,
+  mayBePromoted,
+  nonePromotedText,
   primaryOf,
+  PROMOTION_LAG_BYTES_MAX,
   replicasBehind,
   SYNC_REPLICAS_REQUIRED,
   whyLossNeedsConsent,
@@ -32,7 +36,7 @@ const SLOW_ANSWER_INTERVAL_MS = 500;
 const HOLDER_BYTES = 16 * 1024 ** 2;
 
 /** No replica may take over. */
-class NoSuccessor extends ConditionNotMet {
+export class NoSuccessor extends ConditionNotMet {
   constructor(
     { code, message, node, final }: ConditionNotMet,
     readonly candidates: readonly FailoverCandidate[],
@@ -115,7 +119,8 @@ export const successorsOf = async (
       strayPrimary(open, readings, fit, allowed) ??
       unconfirmedLoss(open, readings, fit, allowed) ??
       (allowed.dataLoss ? undefined : await forgottenCommits(open, current, credentials)) ??
-      lackOfRoom(readings, primaryId, fit);
+      nonePromotable(open, fit) ??
+      lackOfRoom(readings, primaryId, promotableAmong(open, fit));
     const isDown = (id: string): boolean => seen.some(({ node, health }) => node.machine.id === id && !health.reachable && health.because === 'down');
     // A replica that was lost earlier is not merely slow. It is waited for only if no other may take over.
     const lostIds = problem === undefined ? lostBeforePrimary(open.cluster, readings) : [];
@@ -141,21 +146,30 @@ const candidateOf = ({ id: nodeId, differs }: ClusterNode, health: NodeHealth | 
   return { nodeId, verdict, position: presentable(position), ...(logBytes === undefined ? {} : { logBytes }) };
 };
 
+export interface Choice {
+  /** The most advanced replica. */
+  readonly successor: EngineNode;
+  /** A replica with a higher priority, which lacks some of its log. See `applyPriorities`. */
+  readonly wanted?: EngineNode | undefined;
+  readonly candidates: readonly FailoverCandidate[];
+  readonly notice?: string;
+}
+
+/** Changes nothing. */
 export const chooseSuccessor = async (
   open: OpenCluster,
   readings: readonly NodeReading[],
   search: Omit<Search, 'enough'>,
   credentials: EngineCredentials,
-): Promise<{ successor: EngineNode; candidates: readonly FailoverCandidate[]; notice?: string }> => {
+): Promise<Choice> => {
   const { fit, witnesses, candidates } = await successorsOf(open, readings, { ...search, enough: 'all' }, credentials);
   const differing = witnesses.filter(({ node }) => memberOf(open.cluster, node.name).differs !== undefined);
-  const successor = await mostAdvanced(open, readings, [...fit, ...witnesses.filter((each) => !differing.includes(each))], credentials);
+  const inOrder = bestFirst(open, readings, [...fit, ...witnesses.filter((each) => !differing.includes(each))]);
+  const most = await mostAdvanced(open, inOrder, credentials);
+  const successor = most.node;
   if (candidates.some(({ verdict }) => verdict === 'already-primary')) return { successor, candidates };
-  const noRoom = lackOfRoom(
-    readings,
-    search.primaryId,
-    [...fit, ...witnesses].filter(({ node }) => node === successor),
-  );
+  const wanted = inOrder.slice(0, inOrder.indexOf(most)).find((each) => fit.includes(each) && rankOf(open, each) < rankOf(open, most));
+  const noRoom = lackOfRoom(readings, search.primaryId, promotableAmong(open, wanted === undefined ? [most] : [most, wanted]).slice(0, 1));
   if (noRoom !== undefined) throw new NoSuccessor(noRoom, candidates);
   for (const { node } of search.allowed.dataLoss ? [] : differing) {
     if (!(await replicated(open).hasMore(node, successor, credentials))) continue;
@@ -170,6 +184,7 @@ export const chooseSuccessor = async (
   });
   return {
     successor,
+    wanted: wanted?.node,
     ...doubt,
     candidates: candidates.map((found) =>
       found.verdict === 'answers' ? { ...found, verdict: found.nodeId === successor.machine.id ? 'most-advanced' : 'not-ahead' } : found,
@@ -279,28 +294,47 @@ const whyNoSuccessor = (
   );
 };
 
-/** Returns the replica that is already promoted, else the one with the most log. */
-const mostAdvanced = async (
-  open: OpenCluster,
-  readings: readonly NodeReading[],
-  answering: readonly Answering[],
-  credentials: EngineCredentials,
-): Promise<EngineNode> => {
-  const promoted = answering.find(({ health }) => health.role === 'primary');
-  if (promoted !== undefined) return promoted.node;
+/** One that is already promoted counts whatever its priority, since clients may have written there. */
+const promotableAmong = ({ cluster }: OpenCluster, replicas: readonly Answering[]): Answering[] =>
+  replicas.filter(({ node, health }) => health.role === 'primary' || mayBePromoted(memberOf(cluster, node.name)));
+
+const nonePromotable = (open: OpenCluster, fit: readonly Answering[]): ConditionNotMet | undefined => {
+  if (fit[0] === undefined || promotableAmong(open, fit).length > 0) return undefined;
+  const { name } = fit[0].node;
+  return new ConditionNotMet('never-promoted', nonePromotedText(name), name, true);
+};
+
+/** Lower is better. Clients do not wait for a preferred replica that has much left to apply. */
+const rankOf = ({ cluster }: OpenCluster, { node, health }: Answering): number => {
+  const member = memberOf(cluster, node.name);
+  if (!mayBePromoted(member)) return 1;
+  return member.priority === 'preferred' && health.replayLagBytes <= PROMOTION_LAG_BYTES_MAX ? -1 : 0;
+};
+
+/** Returns the replica that is already promoted, else the first of those with the most log. */
+const mostAdvanced = async (open: OpenCluster, inOrder: readonly Answering[], credentials: EngineCredentials): Promise<Answering> => {
+  const promoted = inOrder.find(({ health }) => health.role === 'primary');
+  if (promoted !== undefined) return promoted;
+  let [best] = inOrder as [Answering];
+  for (const each of inOrder.slice(1)) if (await replicated(open).hasMore(each.node, best.node, credentials)) best = each;
+  return best;
+};
+
+const bestFirst = (open: OpenCluster, readings: readonly NodeReading[], answering: readonly Answering[]): Answering[] => {
+  // An address that follows the primary would otherwise move a second time.
+  const ofHolder = followsPrimary(open.cluster) ? -HOLDER_BYTES : HOLDER_BYTES;
   // Of replicas with the same log, the one with the least left to apply takes over soonest.
-  const costOf = ({ node, health }: Answering): number => health.replayLagBytes + (node.machine.id === open.cluster.endpoint?.machineId ? HOLDER_BYTES : 0);
+  const costOf = ({ node, health }: Answering): number => health.replayLagBytes + (node.machine.id === open.cluster.endpoint?.machineId ? ofHolder : 0);
   // But room comes first. A disk that is only nearly full counts if the primary's has just run full.
   const primary = readingOf(readings, primaryOf(open.cluster)?.id ?? '');
   const tightnessOf = ({ node }: Answering): number => {
     const reading = readingOf(readings, node.machine.id);
     return Number(hasFullDisk(reading)) + Number(hasFullDisk(primary) && reading?.isDiskShort === true);
   };
-  // Then size: the load of the primary may be too much for a host with clearly less memory.
+  // Then the priority, and then size: the load of the primary may be too much for a host with clearly less memory.
   const memoryOf = ({ node }: Answering): number => memberOf(open.cluster, node.name).tunedFor?.memoryBytes ?? 0;
   const smallnessOf = (replica: Answering): number => Number(memoryOf(replica) < 0.9 * Math.max(...answering.map(memoryOf)));
-  const inOrder = answering.toSorted((a, b) => tightnessOf(a) - tightnessOf(b) || smallnessOf(a) - smallnessOf(b) || costOf(a) - costOf(b));
-  let [best] = inOrder.map(({ node }) => node) as [EngineNode];
-  for (const { node } of inOrder.slice(1)) if (await replicated(open).hasMore(node, best, credentials)) best = node;
-  return best;
+  const rank = (replica: Answering): number => rankOf(open, replica);
+  const criteria = [(replica: Answering): number => Number(rank(replica) > 0), tightnessOf, rank, smallnessOf, costOf];
+  return answering.toSorted((a, b) => criteria.map((of) => of(a) - of(b)).find(Boolean) ?? 0);
 };

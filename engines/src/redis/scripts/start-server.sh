@@ -57,7 +57,7 @@ read -r boot < /proc/sys/kernel/random/boot_id
 is_primary || rm -f closed-after-unclean-stop
 { [ "$boot" = "$last_boot" ] && [ -e closed-after-unclean-stop ]; } || rm -f opens-by-itself
 if [ -e running.pid ]; then
-  if is_primary && has_replicas; then
+  if is_primary && has_replicas && [ ! -e released ]; then
     if [ ! -e closed-after-unclean-stop ]; then
       close
       [ "$boot" != "$last_boot" ] || : > opens-by-itself

@@ -4,6 +4,8 @@ import { patternOf } from '../debian/owners-packages.js';
 import { withTools } from '../debian/package-recipes.js';
 
 export const END_EVERYTHING: string = readScript(import.meta.url, 'scripts/end-everything.sh');
+export const LEAVE_FILES: string = readScript(import.meta.url, 'scripts/leave-files.sh');
+export const HAND_OVER: string = readScript(import.meta.url, 'scripts/hand-over.sh');
 const GIVE_BACK = readScript(import.meta.url, 'scripts/give-back.sh');
 const INSTALLED_BY_HOLDFAST = readScript(import.meta.url, 'scripts/installed-by-holdfast.pl');
 

@@ -6,6 +6,8 @@ import {
   isOfAnother,
   largestFirst,
   MachineUnreachable,
+  OWNER_FOLDER,
+  RELEASED_OWNER,
   requireOrderedBy,
   showLabels,
   type Clock,
@@ -30,7 +32,7 @@ import { ADD_HOSTS, supplyOf, whyReserved } from './host-supply.js';
 import { askHost, portTakenOn, reaching, restartHost, SshHosts, tellHost, unlessUnreachable, whyUnusable } from './hosts.js';
 import { MachineHosts } from './machine-hosts.js';
 import { offeredVersions } from './offered-versions.js';
-import { END_EVERYTHING, givingBack } from './release-scripts.js';
+import { END_EVERYTHING, givingBack, HAND_OVER, LEAVE_FILES } from './release-scripts.js';
 import type { SshLimits, SshTransport } from './ssh-transport.js';
 
 export interface SshProviderOptions extends PackageSettings {
@@ -114,6 +116,35 @@ export class SshProvider implements Provider {
     if (host === undefined) return;
     this.machines.delete(host.id);
     await this.options.registry.free(host.id, machineId);
+  }
+
+  async leaveFiles(machineId: string, files: Readonly<Record<string, string>>): Promise<void> {
+    const { host, marker } = await this.find(machineId);
+    if (host === undefined || marker === undefined) throw new MachineUnreachable(`Machine ${machineId} does not exist.`);
+    const lines = Object.entries(files).map(([name, text]) => `${name} ${Buffer.from(text).toString('base64')}\n`);
+    const writing = { script: LEAVE_FILES, args: [OWNER_FOLDER, String(lines.length)], stdin: lines.join(''), timeoutMs: ASK_MS };
+    await reaching(machineId, () => tellHost(this.hosts.to(host), `Writing ${OWNER_FOLDER} on ${host.id}`, writing));
+  }
+
+  /** The marker comes first, so that no command of Holdfast can bring back what is removed. */
+  async handOver(machineId: string): Promise<void> {
+    const host = await this.assigned.find(machineId);
+    if (host === undefined) return;
+    const [transport, what] = [this.hosts.to(host), `Handing ${host.id} over`];
+    await reaching(machineId, async () => {
+      const marker = await this.readMarker(transport);
+      if (marker?.machineId !== machineId || ![await this.options.registry.owner(), RELEASED_OWNER].includes(marker.owner)) return;
+      await tellHost(transport, what, { script: WRITE_MARKER, args: ['replace'], stdin: markerText({ ...marker, owner: RELEASED_OWNER }), timeoutMs: ASK_MS });
+      await tellHost(transport, what, { script: HAND_OVER, timeoutMs: ASK_MS });
+    });
+  }
+
+  async forget(machineId: string): Promise<void> {
+    const host = await this.assigned.find(machineId);
+    if (host === undefined) return;
+    await this.options.registry.forget(host);
+    this.machines.delete(host.id);
+    await this.hosts.to(host).close();
   }
 
   async zoneOf(machineId: string): Promise<string | undefined> {

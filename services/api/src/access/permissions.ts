@@ -220,7 +220,7 @@ export const LOWEST_ROLES: Readonly<Record<Role | 'installation', readonly strin
     ...['cluster.maintain', 'cluster.fail-over', 'cluster.resync', 'cluster.repair', 'cluster.configure', 'cluster.certify', 'cluster.start'],
     ...['node.add', 'node.promote', 'node.drain', 'node.undrain', 'node.reboot', 'node.inspect', 'node.end-inspection', 'endpoint.replace', 'pool.enable', 'pool.disable'],
     'endpoint.move',
-    'cluster.reboot',
+    ...['cluster.reboot', 'node.set-priority'],
     ...['query.text', 'query.cancel', 'upgrade.roll-back'],
     ...['credentials.read', 'credentials.rotate', 'credentials.retire', 'access.write', 'operation.answer', 'audit.read'],
     ...['backup.create', 'backup.verify', 'backup.inspect', 'backup.end-inspection'],
@@ -238,7 +238,7 @@ export const LOWEST_ROLES: Readonly<Record<Role | 'installation', readonly strin
     ...['migration.configure', 'migration.validate', 'migration.finish', 'migration.cancel'],
   ],
   owner: ['project.four-eyes', 'project.cost-limit', 'backup.destroy'],
-  installation: ['project.manage', 'host.read', 'host.write', 'machine.read', 'machine.write', 'metrics.read', 'codec.decode', 'backup.import'],
+  installation: ['project.manage', 'host.read', 'host.write', 'machine.read', 'machine.write', 'metrics.read', 'codec.decode', 'backup.import', 'cluster.release'],
 };
 
 const LOWEST_ROLE = new Map(Object.entries(LOWEST_ROLES).flatMap(([role, names]) => names.map((name) => [name, role as Role | 'installation'] as const)));

@@ -1,5 +1,5 @@
 import {
-  CLUSTER_FOLD, clusterStream, DEFAULT_PROJECT, DELETION, projectOfCluster, readBackups, traitsOfProvider, type BackupReadings, type BackupSubject,
+  CLUSTER_FOLD, clusterStream, DEFAULT_PROJECT, endsCluster, projectOfCluster, readBackups, traitsOfProvider, type BackupReadings, type BackupSubject,
   type Caller, type Cluster, type DeployClusterInput, type EventStore, type ExistingCluster, type OperationRequest,
 } from '@holdfast/domain';
 import { canonicalNetworks, inNetworks, sourceTowards } from '@holdfast/infra/networks';
@@ -44,7 +44,7 @@ export class ClusterLocator {
   /** A cluster with its backups. Lookup by name skips deployments that were undone, so that a failed undeletion does not hide the deleted cluster. Throws 404. */
   async findBackups(caller: InProject, idOrName: string): Promise<BackupSubject> {
     let { cluster } = await this.findOr404(caller, idOrName);
-    const wasUndone = ({ status, operations }: ExistingCluster): boolean => status === 'deleted' && !Object.values(operations).some(({ kind }) => kind === DELETION);
+    const wasUndone = ({ status, operations }: ExistingCluster): boolean => status === 'deleted' && !Object.values(operations).some(({ kind }) => endsCluster(kind));
     while (cluster.id !== idOrName && cluster.generation > 1 && wasUndone(cluster)) ({ cluster } = await this.findOr404(caller, clusterIdFor(cluster.name, cluster.generation - 1, caller.project)));
     return this.withBackups(cluster);
   }

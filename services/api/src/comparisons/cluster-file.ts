@@ -192,6 +192,7 @@ export const clusterDocument = fieldsOf(
     addressOn: wordOf(['primary', 'replica']).meta({ description: 'Whether an endpoint on nodes follows the primary, or stays in a switchover.' }),
     ...ofDeployment('address', 'dnsName', 'hosts', 'zones', 'bucket', 'bucketEndpoint', 'bucketRegion', 'bucketKeyId', 'locale', 'encoding'),
     hostLabels: pairs(scalar.transform(String), 100).meta({ description: 'Provider ssh: labels that the hosts must have.' }),
+    priorities: pairs(z.enum(['preferred', 'normal', 'never']), 100).meta({ description: 'By node name. Nodes that are not listed are left alone.' }),
     bucketSecret: secretSource,
     parameters: pairs(scalar, PARAMETERS_MAX).meta({ description: 'All server parameters that differ from Holdfast’s defaults. Others are reset.' }),
     extensions: wordList(z.array(text).max(100)).meta({ description: 'PostgreSQL: extensions to install, such as `postgis`. None is ever removed.' }),

@@ -95,7 +95,7 @@ export class ComparisonsService {
     const history = await this.locator.findByName(context, wanted.name);
     const cluster = history?.cluster.status === 'deleted' ? undefined : history?.cluster;
     const present = cluster && { cluster, backups: await readBackups(this.ports.store, cluster.id) };
-    const refusals = cluster === undefined ? [] : unreadableFields(context, wanted);
+    const refusals = cluster === undefined ? releaseRefusals(history) : unreadableFields(context, wanted);
     const compared: ClusterComparison =
       refusals.length > 0 ? { result: 'refused', changes: [], refusals, notes: [] } : await this.compareWith(context, wanted, terms, history, present);
     const notes = [...(await this.undeletionNotes(context, history)), ...compared.notes, ...permissionNotes(context, compared.changes)];
@@ -191,6 +191,13 @@ export class ComparisonsService {
     return [`A deleted cluster ${name} still has backups, and the new one would be empty. To get its data back instead: ./holdfast clusters undelete ${name}`];
   }
 }
+
+/** A file that is still applied must not create an empty twin, which would take over the released cluster's DNS name. */
+const releaseRefusals = (history: ExistingHistory | undefined): ClusterComparison['refusals'] => {
+  if (history?.cluster.released === undefined) return [];
+  const detail = `Cluster ${history.cluster.name} was released. Remove it from your files, or create a new one of that name with ./holdfast clusters deploy.`;
+  return [{ field: 'name', code: 'cluster-released', detail }];
+};
 
 /** Returns a problem that concerns only one cluster. Throws any other error, which ends the whole request. */
 const problemOfCluster = (error: unknown): Problem => {

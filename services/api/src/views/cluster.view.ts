@@ -47,6 +47,7 @@ export const nodeView = z
     shard: z.int().optional().meta({ description: 'Number of its shard, from 1; only in a sharded cluster.' }),
     slots: z.int().optional().meta({ description: 'How many slots it served when they were last rebalanced; only for a shard’s primary.' }),
     status: z.enum(['reserved', 'provisioned', 'configured', 'active', 'fenced', 'stopped']),
+    priority: z.enum(['preferred', 'never']).optional().meta({ description: 'Whether it is chosen first as the primary, or never. Absent: normal.' }),
     drained: z.literal(true).optional().meta({ description: 'Clients are routed to other nodes until it is put back.' }),
     plan: z.string(),
     version: z.string().optional().meta({ description: 'The node’s engine version; if absent, the cluster’s.' }),
@@ -75,6 +76,8 @@ export const clusterView = z
     id: z.string(),
     name: z.string(),
     generation: z.int().meta({ description: 'Counts the clusters that have had this name.' }),
+    released: z.array(z.object({ id: z.string(), name: z.string(), address: z.string() })).readonly().optional()
+      .meta({ description: 'With the status `deleted`: the cluster was released, and runs on these servers without Holdfast.' }),
     undeletedAs: z.string().optional().meta({ description: 'Of a deleted cluster that was undeleted: the id that it has now.' }),
     status: z.enum(CLUSTER_STATUS_WORDS),
     health: z
@@ -177,6 +180,7 @@ export const viewCluster = (history: ExistingHistory, seen?: ClusterReadings, no
     name: cluster.name,
     generation: cluster.generation,
     status: statusWord(cluster),
+    ...(cluster.released && { released: cluster.released }),
     ...(health === undefined ? {} : { health }),
     ...(seen && { safety: viewSafety(cluster, seen) }),
     ...viewPeers(cluster, seen),

@@ -65,6 +65,7 @@ const CAUSES: Readonly<Record<string, readonly string[]>> = {
   'PUT allowlist': ['allowlist'],
   'POST nodes': ['nodes', 'shards', 'replicasPerShard'],
   'DELETE nodes/{node}': ['nodes', 'shards', 'replicasPerShard'],
+  'POST nodes/{node}/priority': ['priorities'],
   'POST resize': ['plan', 'size', 'disk'],
   'POST extensions': ['extensions'],
   'POST configure': ['parameters'],

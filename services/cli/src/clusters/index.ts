@@ -176,7 +176,8 @@ const roleOf = ({ role, shard, slots, health }: NodeView): string =>
 const nodeColumnsOf = (nodes: readonly NodeView[]): readonly Column<NodeView>[] => [
   { header: 'node', cell: (node) => node.name },
   { header: 'role', cell: (node) => roleOf(node) },
-  { header: 'status', cell: (node) => [node.status, ...(node.drained === true ? ['drained'] : []), ...(node.maintenance === undefined ? [] : ['in maintenance'])].join(', ') },
+  { header: 'status', cell: (node) =>
+    [node.status, node.drained && 'drained', node.maintenance && 'in maintenance', node.priority && `priority ${node.priority}`].filter(Boolean).join(', ') },
   { header: 'address', cell: (node) => (node.address === undefined ? undefined : `${node.address}:${node.port}`) },
   { header: 'plan', cell: (node) => node.plan },
   { header: 'id', cell: (node) => node.id },
@@ -261,6 +262,8 @@ const renderCluster = async (cluster: ClusterView, context: CliContext, at: stri
     `Operation     ${operation === undefined ? 'none' : `${operation.kind} (${operation.id})`}`,
   ].map(escapeLine);
   const nodes = renderTable(cluster.nodes, nodeColumnsOf(cluster.nodes), { terminal: context.atTerminal, headers: context.options.headers !== false });
+  const servers = cluster.released?.map(({ name, address }) => `${name} (${address})`).join(', ');
+  if (servers !== undefined) return `${lines[0]}\nStatus        released: it runs without Holdfast on ${servers}`;
   return `${lines.join('\n')}\nStatus        ${paintClusterStatus(context, cluster.status)}${healthLines(cluster, context)}\n\n${nodes}`;
 };
 

@@ -80,7 +80,7 @@ export const addOverview = (program: Command, words: readonly string[]): void =>
 /** Groups with many verbs. */
 const NOUNS: Readonly<Record<string, Sections>> = {
   clusters: {
-    'Daily commands': 'list show deploy connect configure stop start clone delete undelete',
+    'Daily commands': 'list show deploy connect configure stop start clone delete undelete release',
     Availability: 'fail-over failover-report repair resync reboot set-replication maintenance auto-failover auto-replace max-lag',
     Connections: 'enable-pool disable-pool move-endpoint replace-endpoint names renew-certificates',
     Files: 'export schema',

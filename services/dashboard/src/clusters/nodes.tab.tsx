@@ -30,6 +30,7 @@ export const NodesTab = (): ReactNode => {
           Role: (node) => (
             <>
               <Badge component="span" color={isReplica(node) ? 'gray' : 'indigo'} variant={isReplica(node) ? 'light' : 'filled'}>{inWords(roleOf(node))}</Badge>
+              {node.priority && <Badge component="span" color="gray" variant="light">{node.priority === 'never' ? 'Never promoted' : 'Preferred'}</Badge>}
               {changeOf(node) !== undefined && <Text size="xs" c="dimmed">{changeOf(node)}</Text>}
             </>
           ),

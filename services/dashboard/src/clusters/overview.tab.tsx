@@ -27,6 +27,7 @@ export const OverviewTab = (): ReactNode => {
   const [{ at }] = useUrlState();
   const lag = useLag(cluster, at);
   const { permissions } = useSession();
+  if (cluster.released) return <Released servers={cluster.released} />;
   if (cluster.status === 'deleted') return <Deleted cluster={cluster} />;
   return (
     <>
@@ -114,6 +115,12 @@ const RecentOperations = ({ cluster }: { cluster: Cluster }): ReactNode => (
         />
       )}
     </Loaded>
+  </Section>
+);
+
+const Released = ({ servers }: { servers: NonNullable<Cluster['released']> }): ReactNode => (
+  <Section title="This cluster was released" description="Holdfast no longer manages its servers or backups.">
+    <Empty title="It runs without Holdfast.">{servers.map(({ name, address }) => `${name} (${address})`).join(', ')}</Empty>
   </Section>
 );
 

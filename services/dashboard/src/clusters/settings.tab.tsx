@@ -59,6 +59,9 @@ export const SettingsTab = (): ReactNode => {
         <div className="rows">
           <ProtectionRow />
           <Row title={`${offers.stopOrStart.wish.verb} the cluster`} description="A stopped cluster keeps its data and its machines, and refuses clients."><OperationButton {...offers.stopOrStart} /></Row>
+          {providerHas(cluster.provider, 'hasHosts') && cluster.peers === undefined && (
+            <Row title="Release the cluster" description="It keeps serving on your servers, without Holdfast."><OperationButton {...offers.release} /></Row>
+          )}
           <Row title="Delete the cluster" description={offers.delete.whyNot ?? [FINAL_BACKUP, cluster.peers?.restoreGives].join(' ').trim()}>
             <OperationButton {...offers.delete} variant="filled" color="red">Delete cluster</OperationButton>
           </Row>

@@ -31,6 +31,7 @@ export const offersOf = (cluster: Subject) => {
     failOver: { ...offer({ command: 'clusters fail-over', verb: 'Fail over' }, whyAlone), ...ofPeers },
     rotate: offer({ command: 'credentials rotate', verb: 'Rotate password', title: `Rotate a password of ${name}`, ask: ['login', 'graceMs'], typeName: true }),
     stopOrStart: status === 'stopped' ? { wish: { command: 'clusters start', verb: 'Start', cluster } } : offer({ command: 'clusters stop', verb: 'Stop' }),
+    release: offer({ command: 'clusters release', verb: 'Release' }, whyNotServing(cluster) ?? whyProtected),
     delete: { wish: { command: 'clusters delete', verb: 'Delete', cluster, ask: ['noBackup'], destroys: true }, whyNot: status === 'deleted' ? whyNotServing(cluster) : whyProtected },
   } satisfies Record<string, Offer>;
 };
@@ -56,6 +57,7 @@ export const nodeOffersOf = (cluster: Cluster, node: ClusterNode): { promote: Of
       : offer({
         command: 'clusters resync', verb: 'Resync', title: `Resync ${node.name}`, node: undefined, input: { node: node.name }, ask: ['checkOnly', 'copy'],
       }),
+    isLeading || node.role === 'replica' ? offer({ command: 'nodes set-priority', verb: 'Set priority', title: `Set the priority of ${node.name}` }) : undefined,
     inspection,
     offer(
       { command: 'nodes remove', verb: 'Remove', destroys: true },

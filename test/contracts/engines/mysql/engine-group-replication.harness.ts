@@ -28,7 +28,7 @@ const tracesOf = async (gone: EngineNode, on: EngineNode): Promise<string[]> => 
   return lines.filter((line) => words.some((word) => word.test(line)));
 };
 
-const onLocalMachines = async (): Promise<GroupHarness> => {
+export const onLocalMachines = async (): Promise<GroupHarness> => {
   const local = await localHarness();
   return {
     engine: new GroupReplicationEngine(),

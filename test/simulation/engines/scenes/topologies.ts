@@ -80,6 +80,7 @@ export const TOPOLOGY_SCENES: readonly Scene[] = [
   ...scenes('renew-certificates', KINDS),
   ...scenes('stop-cluster', KINDS),
   ...scenes('start-cluster', KINDS, { after: [run('stop-cluster')], isDone: ({ status }) => status === 'running' }),
+  ...scenes('release-cluster', ['group', 'shards'], { cluster: ON_SERVERS, isDone: ({ released }) => released !== undefined }),
   ...scenes('set-replication', ['shards'], { fields: { to: 'async', preview: true }, isDone: ({ replication }) => replication === 'async' }),
   ...scenes('retune-cluster', KINDS, { cluster: ON_SERVERS, after: [addMemory], fields: { restart: true } }),
   ...scenes('resize-cluster', KINDS, { fields: { plan: 'LARGE-4C-8G', allowDowntime: true }, isDone: ({ plan }) => plan === 'LARGE-4C-8G' }),

@@ -1,4 +1,4 @@
-import type { BackupSubject, DeployClusterInput } from '@holdfast/domain';
+import { releasedText, type BackupSubject, type DeployClusterInput } from '@holdfast/domain';
 import { BUCKET_FIELDS, requireWholeKey } from '../shared/fields/bucket-fields.js';
 import { CLOUD_FIELDS } from '../shared/fields/cloud-fields.js';
 import { DECLINED, NO_BACKUPS_FIELD } from '../shared/default-backups.js';
@@ -35,7 +35,8 @@ export const undeleteCluster = operation<typeof INPUT, DeployClusterInput>({
   input: INPUT,
   expand: requireWholeKey,
   withBackups: (input, subject) => {
-    const { name, status } = subject.cluster;
+    const { name, status, released } = subject.cluster;
+    if (released !== undefined) return { refusal: conflict('cluster-released', releasedText(name)) };
     if (status === 'deleted') {
       const resolved = deploymentFrom(subject, { name, ...input }, 'undelete');
       return 'input' in resolved ? { input: { ...formerBackups(subject), ...resolved.input } } : resolved;

@@ -105,7 +105,7 @@ const addSuccessor = ({ step }: Lists, cluster: ClusterShape, { node, to }: Node
   const { makes } = addNode.runbook({
     cluster,
     node,
-    input: { plan: to.plan, shard: node.shard, ...(to.cloud && { cloudOrder: { machine: to.cloud } }) },
+    input: { plan: to.plan, shard: node.shard, priority: node.priority, ...(to.cloud && { cloudOrder: { machine: to.cloud } }) },
     step: (name, listed) => step(`${name}-${ordinal}`, listed),
     forwardStep: (name, listed) =>
       step(`${name}-${ordinal}`, {

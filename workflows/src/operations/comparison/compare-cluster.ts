@@ -11,6 +11,7 @@ import { refusedAt, withPlannedSwitchovers, type Aspect, type ClusterState, type
 import type { OperationCall, Outcome, Step, Surroundings } from './findings.js';
 import { addedNodes, removedNodes, removedSpareReplicas, replication } from './nodes.js';
 import { extensions, parameters } from './parameters.js';
+import { priorities } from './priorities.js';
 import { size } from './size.js';
 import { createdObjects, droppedObjects, protectionOffForDrops } from './sql-objects.js';
 import { version } from './version.js';
@@ -22,7 +23,7 @@ import { version } from './version.js';
  */
 const ASPECTS: readonly Aspect[] = [
   ...[protectionOn, allowlist, supportLevel, backups, window],
-  ...[addedNodes, removedSpareReplicas, size, extensions, parameters, replication, pool, addressOn, settings],
+  ...[addedNodes, priorities, removedSpareReplicas, size, extensions, parameters, replication, pool, addressOn, settings],
   ...[createdObjects, capture, protectionOffForDrops, droppedObjects, removedNodes],
   ...[version, alternativeNames, protectionOff, mode],
 ];

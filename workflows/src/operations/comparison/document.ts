@@ -1,5 +1,5 @@
 // What a cluster file says about one cluster, after the API has cleaned its values. See docs/reference/cluster-file.md.
-import type { ClusterMode, MaintenanceWindow, Replication, RepositoryKind, RepositoryLocation, SettingsChange } from '@holdfast/domain';
+import type { ClusterMode, MaintenanceWindow, Priority, Replication, RepositoryKind, RepositoryLocation, SettingsChange } from '@holdfast/domain';
 
 /** A field that is absent is left alone. */
 export interface ClusterDocument extends SettingsChange {
@@ -24,6 +24,8 @@ export interface ClusterDocument extends SettingsChange {
   readonly dnsName?: string;
   readonly hosts?: readonly string[];
   readonly hostLabels?: Readonly<Record<string, string>>;
+  /** By the node's name. */
+  readonly priorities?: Readonly<Record<string, Priority>>;
   readonly zones?: number;
   readonly bucket?: string;
   readonly bucketEndpoint?: string;

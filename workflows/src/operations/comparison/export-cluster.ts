@@ -42,10 +42,12 @@ export const exportCluster = (
   const { window } = scheduleOf(cluster);
   const repositories = repositoriesOf(state, surroundings);
   if (repositories.some(needsLogin)) note('The logins of repositories are secret, and left out. Add them before you use the document for another cluster.');
+  const ranked = cluster.nodes.filter(({ priority }) => priority !== undefined);
   const belongings: Record<Exclude<KeptBy<'export'>, keyof ClusterSettings>, Fields> = {
     endpointOnNodes: placeOf(cluster, note),
     hostLabels: { hostLabels },
     zones: { zones },
+    priorities: ranked.length === 0 ? {} : { priorities: Object.fromEntries(ranked.map((node) => [node.name, node.priority])) },
     locale: { locale },
     encoding: { encoding },
     extensions: { extensions },

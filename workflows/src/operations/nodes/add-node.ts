@@ -1,11 +1,12 @@
 import {
   byTopology, capabilitiesOf, canBeReplaced, findNode, NODES_MAX, planFaults, replicasOf, servingPrimaryOf, shardPrimariesOf, topologyOf, type ClusterNode,
-  type CloudChoice, type ClusterShape, type Refusal,
+  inheritedPriority, type CloudChoice, type ClusterShape, type Refusal,
 } from '@holdfast/domain';
 import { findEngine, traitsOf } from '@holdfast/engines/specs';
 import { operation, type InputOf, type RunbookGiven, type RunbookSummary } from '../../lib/operation.js';
 import { billedInQuarantine } from '../shared/cloud-steps.js';
 import { conflict, invalid, namesOf, notFound } from '../../lib/plan-operation.js';
+import { PRIORITY_FIELD, refusePriorities } from './set-priority.js';
 import { SIZE_FIELDS } from '../shared/fields/cloud-fields.js';
 import {
   evenGroupWarnings, GOES_WITH_THE_MACHINE, makeNodes, newNodes, newShards, ONLY_READS, shardsOf, shareOfShard, SPLIT_GROUP_WARNING,
@@ -28,6 +29,7 @@ const INPUT = {
       'It is removed once the new node is in service. Also needs the permission `node.remove`.',
   },
   allowDataLoss: ALLOW_DATA_LOSS,
+  priority: PRIORITY_FIELD,
   ...HOST_FIELDS,
   ...SIZE_FIELDS,
   region: { type: 'text', description: 'Clouds: a region that shares the cluster’s private network. Default: the cluster’s region.' },
@@ -51,7 +53,8 @@ export const addNode = operation({
     const [fault] = input.plan === undefined ? [] : planFaults('plan', input.plan, cluster.provider);
     if (fault !== undefined) return invalid(fault);
     const [engine, ofPeers] = [findEngine(cluster.engine), refusePeerRequest(cluster, input)];
-    if (ofPeers !== undefined) return ofPeers;
+    const refusal = ofPeers ?? (input.priority && refusePriorities(cluster));
+    if (refusal !== undefined) return refusal;
     if (engine !== undefined && capabilitiesOf(engine, cluster.version).onlineAdd !== 'works') {
       return conflict('add-node-not-built', `Nodes cannot be added to a cluster of ${engine.title} ${cluster.version}.`);
     }
@@ -102,7 +105,7 @@ const refuseReplacement = (cluster: ClusterShape, idOrName: string, { shard, new
 const replaceNode = ({ cluster, input, plan: accepted, step, forwardStep }: RunbookGiven, plan: string, lost: ClusterNode): RunbookSummary => {
   const version = versionToReplace(cluster, lost);
   const rest = { cluster: { ...cluster, version, nodes: cluster.nodes.filter((node) => node !== lost) }, node: lost, input, step, forwardStep };
-  const all = { ...rest, cluster };
+  const all = { ...rest, cluster, input: { ...inheritedPriority(lost), ...input } };
   const summary = lost.role === 'replica'
     ? replaceReplica({ ...all, plan: accepted }, lost, (more) => addReplica(all, plan, more))
     : (lost.role === 'member' ? addMember : replaceShardReplica)(rest, plan, lost);
@@ -146,7 +149,7 @@ const addReplica = (given: RunbookGiven, plan: string, more?: ReplacementSteps):
   const { cluster, step, forwardStep } = given;
   const primary = servingPrimaryOf(cluster);
   const before = [primary, ...replicasOf(cluster)].map(({ id }) => id);
-  const [added] = newNodes(cluster, [{ role: 'replica' }], plan) as [ClusterNode];
+  const [added] = newNodes(cluster, [{ role: 'replica', ...inheritedPriority(given.input) }], plan) as [ClusterNode];
 
   makeNode(given, added);
   step('clone-data', {

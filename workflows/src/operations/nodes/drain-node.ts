@@ -1,4 +1,4 @@
-import { byTopology, topologyOf, type ClusterNode, type ClusterShape } from '@holdfast/domain';
+import { byPriority, byTopology, mayBePromoted, topologyOf, type ClusterNode, type ClusterShape } from '@holdfast/domain';
 import { operation, type RunbookSummary, type InputOf, type RunbookGiven } from '../../lib/operation.js';
 import { conflict, invalid } from '../../lib/plan-operation.js';
 import { isHolder, moveEndpointAway, withMove } from '../shared/endpoint-steps.js';
@@ -34,7 +34,7 @@ export const drainNode = operation({
     if (node.role === 'replica' || node.role === 'shard-replica') return undefined;
     const successor = successorOf(cluster, node);
     if (successor !== undefined) return refuseInspected(successor);
-    return conflict('no-other-node', `No other node could serve the clients of ${node.name}. Add a node, or undrain one.`);
+    return conflict('no-other-node', `No other node could serve the clients of ${node.name}. Add a node, undrain one, or change a priority of never.`);
   },
   runbook: (given) => byTopology(given.cluster, { 'primary-replica': routeAway, group: routeAway, slots: routeAway, peers: drainPeer })(given),
 });
@@ -89,9 +89,10 @@ const waitForClients = ({ node, input: { graceMs = GRACE_MS }, step }: RunbookGi
 export const successorOf = (cluster: ClusterShape, { id, role, shard }: ClusterNode): ClusterNode | undefined => {
   const wanted: ClusterNode['role'] = role === 'primary' ? 'replica' : role === 'shard-primary' ? 'shard-replica' : role;
   // A primary that holds the endpoint takes it along when it is lost, so the holder comes last.
-  const nodes = cluster.nodes.toSorted((one, other) => Number(isHolder(cluster, one)) - Number(isHolder(cluster, other)));
+  const nodes = cluster.nodes.filter(mayBePromoted).toSorted((one, other) => Number(isHolder(cluster, one)) - Number(isHolder(cluster, other)));
   const able = nodes.filter((other) => other.id !== id && other.role === wanted && other.shard === shard && other.status === 'active' && other.drained !== true && other.differs === undefined);
-  return firstOfLargest(able.filter(({ inspectionPort }) => inspectionPort === undefined)) ?? able[0];
+  const free = able.filter(({ inspectionPort }) => inspectionPort === undefined);
+  return firstOfLargest(free.filter((node) => free.every((other) => byPriority(node, other) <= 0))) ?? able[0];
 };
 
 /** Passes over nodes whose hosts have clearly less memory than another's. Hosts that were not measured count only where none was. */

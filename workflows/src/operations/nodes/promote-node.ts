@@ -7,6 +7,7 @@ import { NOBODY } from '../../contracts/activity-context.js';
 import { operation, type InputOf, type RunbookGiven, type RunbookSummary, type StepTools } from '../../lib/operation.js';
 import { conflict } from '../../lib/plan-operation.js';
 import { slotWarnings, whySlotsForbid } from '../../lib/slot-warnings.js';
+import { preferenceWarnings, refuseNeverPromoted } from './set-priority.js';
 import { ONLY_READS, shardsOf } from '../shared/common-steps.js';
 import { isHolder, MOVE_PAUSE_MS } from '../shared/endpoint-steps.js';
 import { followingWarning, sendAddressAhead, settleAddress } from '../shared/following-address.js';
@@ -35,7 +36,7 @@ export const promoteNode = operation({
     if (node.role === 'shard-primary') return conflict('already-primary', `${node.name} is already the primary of shard ${node.shard}.`);
     if (node.drained === true) return conflict('node-drained', `${node.name} is drained: undrain it first (nodes undrain).`);
     if (node.status !== 'active') return conflict('node-not-active', `${node.name} is ${node.status}; only an active replica can be promoted.`);
-    return refuseInspected(node);
+    return refuseNeverPromoted(node) ?? refuseInspected(node);
   },
   whyNotNow: whySlotsForbid,
   runbook: (given) => {
@@ -181,6 +182,7 @@ export const switchOver = ({ cluster, input, node: candidate, step, forwardStep 
       ...(movesAddress ? [followingWarning(cluster, candidate)] : pooledWarnings(cluster.pool)),
       ...(isHolder(cluster, candidate) && !movesAddress ? [holderWarning(cluster.name, candidate.name)] : []),
       ...slotWarnings(cluster, !dataLoss),
+      ...preferenceWarnings(old, candidate),
     ],
     undo: `Promote ${old.name} again.`,
   };

@@ -26,7 +26,7 @@ restore_apparmor
 (cd /usr/local/lib/holdfast 2> /dev/null &&
   rm -rf software remove-stale-pid-files.sh* [0-9a-f][0-9a-f][0-9a-f][0-9a-f][0-9a-f][0-9a-f][0-9a-f][0-9a-f][0-9a-f][0-9a-f][0-9a-f][0-9a-f])
 (cd /var/lib/holdfast 2> /dev/null &&
-  rm -rf --one-file-system data wanted lease software update disk fencing-token* access.nft* access-of-holdfast.nft* .machine.*)
+  rm -rf --one-file-system data wanted lease owner software update disk fencing-token* access.nft* access-of-holdfast.nft* .machine.*)
 shift 3
 remove_accounts "$@"
 rm -rf /var/lib/holdfast/before /var/lib/holdfast/machine.json

@@ -151,6 +151,7 @@ export const CLUSTER_FORMS: Readonly<Record<string, Form>> = {
   },
   'clusters stop': { intro: 'Shuts down all servers cleanly and keeps their data. Clients cannot connect until you start the cluster.' },
   'clusters start': { intro: 'Starts all servers with their data.', fields: { withoutSilent: WITHOUT_UNREACHABLE } },
+  'clusters release': { intro: 'Hands the running cluster over to you. Holdfast gives up its keys, and never touches the servers or backups again.' },
   'clusters delete': {
     intro: 'Destroys all nodes. By default a final backup is taken, from which you can undelete the cluster for 15 days.',
     fields: {

@@ -3,10 +3,13 @@ import { CLOUD_SIZE, hasShardPrimaries, HOSTS, isOnCloud, peerOf, REGION, SIZE, 
 
 const LOSS_OF_PEER = { label: 'Accept data loss', hint: 'Continue although some data is unavailable. Data that only the lost node has is given up.' };
 
+const PRIORITY = { label: 'Priority', choices: { preferred: 'Preferred as primary', normal: 'Normal', never: 'Never promoted' } };
+
 export const NODE_FORMS: Readonly<Record<string, Form>> = {
   'nodes add': {
     intro: (situation) => `Adds a ${hasShardPrimaries(situation) ? 'replica to a shard, or a new shard' : peerOf(situation)}. Running nodes are not restarted.`,
     fields: {
+      priority: { ...PRIORITY, when: ({ mode }) => mode.hasOnePrimary },
       newShard: { label: 'Add a new shard', hint: 'A primary with its replicas. Keys are rebalanced onto it.', when: hasShardPrimaries, isMain: true },
       shard: {
         label: 'Shard',
@@ -38,6 +41,7 @@ export const NODE_FORMS: Readonly<Record<string, Form>> = {
       allowDataLoss: { ...LOSS_OF_PEER, when: (now) => now.mode.serversPlaceData && now.input['lost'] === true },
     },
   },
+  'nodes set-priority': { intro: 'Decides whether this node is chosen when a new primary is needed. The present primary stays.', fields: { to: PRIORITY } },
   'nodes drain': {
     intro: ({ mode }) =>
       mode.serversPlaceData

@@ -8,7 +8,7 @@ import {
   clusterStream,
   currentRepository,
   decideOperation,
-  DELETION,
+  endsCluster,
   eraOf,
   isBackupDue,
   isDefaultPending,
@@ -110,8 +110,8 @@ export class BackupKeeper {
   }
 
   async look(cluster: ExistingCluster): Promise<void> {
-    // The cluster's nodes and secrets are being destroyed.
-    if (cluster.busyWith?.kind === DELETION) return;
+    // The cluster's nodes and secrets are being destroyed or handed over.
+    if (endsCluster(cluster.busyWith?.kind)) return;
     const problems = new Map<string, string>();
     const check = async (subject: string, work: () => Promise<string | undefined | void>): Promise<void> => {
       const problem = await work().catch((error: unknown) => toApplicationFailure(error).message);

@@ -1,0 +1,31 @@
+import type { EngineHandOver } from '@holdfast/domain';
+import { acceptedOf, removeOwnTools } from '../kit/hand-over.js';
+import { stopArchiving } from './archiving.js';
+import { renderPassfile } from './configuration.js';
+import { LAYOUT } from './layout.js';
+import { isInRecovery } from './server.js';
+import { reloadConfiguration } from './settings.js';
+import { errorCode, resetOwnedSettings, withSession } from './sql.js';
+import { SUMMARIZER_GUARD } from './summarizer-guard.js';
+import { resetPassword } from './users.js';
+
+const isRefusal = (error: unknown): boolean => errorCode(error) === '28P01';
+
+export const POSTGRESQL_HAND_OVER: EngineHandOver = {
+  apply: async (node, ours, theirs) => {
+    // First: a replica that has lost its connection gets the new passwords only with this one.
+    await node.machine.writeFile(LAYOUT.passfile, renderPassfile(theirs.replication), { mode: 0o600 });
+    const accepted = await acceptedOf(ours, theirs, (login) => withSession(node, login, isInRecovery), isRefusal);
+    await stopArchiving(node, accepted);
+    await withSession(node, accepted.superuser, async (session) => {
+      // Without its guard, a stuck summarizer would fill the disk.
+      await resetOwnedSettings(session, ['summarize_wal']);
+      await reloadConfiguration(session);
+      if (await isInRecovery(session)) return;
+      await session.query('set synchronous_commit = local');
+      for (const login of [theirs.replication, theirs.superuser]) await resetPassword(session, login);
+    });
+    await node.machine.removeService(SUMMARIZER_GUARD);
+    await removeOwnTools(node);
+  },
+};
