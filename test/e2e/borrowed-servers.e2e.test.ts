@@ -17,8 +17,9 @@ let scene: BorrowingScene;
 beforeAll(async () => {
   stack = await TestStack.start();
   scene = new BorrowingScene(stack, NAME, NEW);
-  const shape = GROUP === undefined ? { version: OLD, replication: 'sync' } : { version: NEW, mode: 'multi-primary' };
-  await stack.deploy(NAME, { engine: ENGINE, ...shape, preview: true, noBackups: true });
+  const shape = GROUP === undefined ? { mode: 'primary-replica', replication: 'sync' } : { mode: 'multi-primary' };
+  const input = { name: NAME, engine: ENGINE, version: OLD, nodes: 3, provider: 'local', ...shape, preview: true, noBackups: true };
+  await scene.succeeded(await stack.api.accepted('POST', '/clusters', input));
 });
 afterAll(async () => {
   await stopWriters();
