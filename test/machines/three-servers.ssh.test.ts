@@ -1,4 +1,4 @@
-// One Holdfast lives through the `control-plane` commands: converted, changed, repaired, lost and recovered. Each test builds on the last. Needs root.
+// The `control-plane` commands on real servers. Each test builds on the last one of its installation; -t 'a new installation' runs one. Needs root.
 import { cpSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { MEMBER, MEMBER_PORTS, MEMBER_UNITS, type MemberStatus } from '@holdfast/infra/member';
@@ -13,6 +13,7 @@ import { copyFolder, ThreeServers, type CommandOptions } from '../support/three-
 const TEST_MS = 900_000;
 const BACKUPS = '/var/backups/holdfastcp';
 const KILLED = 137;
+const DEPLOY = 'clusters deploy shop --engine postgresql --version 15 --provider ssh --nodes 1 --endpoint nodes'.split(' ');
 
 let scene: ThreeServers;
 let [a, b, c, deployment, backup] = ['', '', '', '', ''];
@@ -60,172 +61,176 @@ const packageOf = async (build: string, committedAt: string): Promise<string> =>
   return inFolder(build);
 };
 
-beforeAll(async () => {
-  scene = await ThreeServers.prepare({ engine: 'postgresql' });
-  [a, b, c] = await Promise.all([scene.addServer({ sudo: 'without-password' }), scene.addServer(), scene.addServer({ isPlain: true })]);
-  scene.addresses = [a, b, c];
-  await on(a, "sed -i '1i echo A greeting' ~admin/.bashrc");
-}, TEST_MS);
-
-afterAll(async () => {
+const stop = async (): Promise<void> => {
+  hasFailed = false;
   try {
     for (const home of ['home', 'rescued']) await scene.command(['down'], { env: { HOLDFAST_HOME: inFolder(home) } });
   } finally {
     await scene?.stop();
   }
-}, TEST_MS);
+};
 
-describe('spread refuses, and changes nothing', () => {
-  step('one server under two addresses, a small one, a port in use and a missing folder', async () => {
-    const before = await scene.containers.stateOf(a);
-    const alias = scene.containers.spareAddress();
-    await on(b, `ip address add ${alias}/32 dev eth0`);
-    expect(await refusalOf(scene.spreading([a, b, alias]))).toBe('same-server');
-    await on(b, `ip address del ${alias}/32 dev eth0`);
-    const small = await scene.containers.start({ memory: '1g' });
-    expect(await refusalOf(scene.spreading([a, b, small.address]))).toBe('host-too-small');
-    await scene.containers.kill(small.address);
-    await on(b, `systemd-run --unit other --socket-property ListenStream=${MEMBER_PORTS.gateway} true`);
-    expect(await refusalOf(scene.spreading())).toBe('port-in-use');
-    await on(b, 'systemctl stop other.socket');
-    expect(await refusalOf([...scene.spreading(), '--backup-folder', '/mnt/absent'])).toBe('folder-missing');
-    expect(await scene.containers.stateOf(a)).toEqual(before);
-  });
+describe('an existing installation:', () => {
+  beforeAll(async () => {
+    scene = await ThreeServers.prepare({ engine: 'postgresql' });
+    [a, b, c] = await Promise.all([scene.addServer({ sudo: 'without-password' }), scene.addServer(), scene.addServer({ isPlain: true })]);
+    scene.addresses = [a, b, c];
+    await on(a, "sed -i '1i echo A greeting' ~admin/.bashrc");
+  }, TEST_MS);
+  afterAll(stop, TEST_MS);
 
-  step('an installation with a cluster on its own computer', async () => {
-    await scene.json('up', '--yes');
-    await scene.json('clusters', 'deploy', 'demo', '--engine', 'valkey', '--nodes', '1', '--no-backups', '--wait');
-    const refusal = await refusalOf(scene.spreading());
-    await scene.json('clusters', 'delete', 'demo', '--confirm', 'demo', '--wait');
-    expect(refusal).toBe('bound-to-computer');
-  });
-});
-
-describe('a conversion', () => {
-  step('that is interrupted early leaves the installation running', async () => {
-    await interrupt(scene.spreading(), { killAt: 'Starting the members' });
-    await scene.addHosts();
-    const order = ['--engine', 'postgresql', '--version', '15', '--provider', 'ssh', '--nodes', '1', '--endpoint', 'nodes', '--host', b];
-    deployment = String((await scene.json('clusters', 'deploy', 'shop', ...order))['operation']?.['id']);
-    await soon('the deployment has begun', async () => (await on(b, 'ls /var/lib')).split('\n').includes('holdfast'));
-    await scene.json('down');
-  });
-
-  step('that is interrupted later has retired it, and continues only with its data', async () => {
-    cpSync(inFolder('home/admin-token'), inFolder('former-token'));
-    await interrupt(scene.spreading(), { killAt: 'on this computer has stopped' });
-    for (const command of ['up', 'reset']) expect(await refusalOf([command, '--yes'])).toBe('installation-moved');
-    expect(await refusalOf([...scene.spreading(), '--new'])).toBe('spread-incomplete');
-    await interrupt(scene.spreading(), { killAt: 'Starting the store' });
-  });
-
-  step('is completed by the same command, with its tokens, audit and running operation', async () => {
-    expect(await scene.json(...scene.spreading([c, b, a]))).toMatchObject({ urls: scene.urls });
-    scene.logIn();
-    expect(scene.token).toBe(readFileSync(inFolder('former-token'), 'utf8').trim());
-    outputOf(await scene.cli('operations', 'watch', deployment));
-    const { body } = await scene.api.get(`/operations/${deployment}`);
-    expect(Date.parse(String(body['endedAt']))).toBeGreaterThan(Number(await on(a, `stat -c %Y ${MEMBER.configuration}`)) * 1000);
-    await on(await scene.active(), `${MEMBER.command} audit verify`);
-    expect(['keys', 'event-store.moved', 'admin-token'].filter((name) => existsSync(inFolder(`home/${name}`)))).toEqual([]);
-    expect(await refusalOf(['up', '--yes'])).toBe('installation-moved');
-  });
-
-  step("hides the keys from the database's account, and the authority's from the members' too", async () => {
-    await expect(on(b, `runuser -u holdfast cat ${MEMBER.home}/keys/secrets.key`)).rejects.toThrow('Permission denied');
-    await expect(on(b, `runuser -u ${MEMBER.account} cat ${MEMBER.settings}/spread/roster.json`)).rejects.toThrow('Permission denied');
-  });
-});
-
-describe('the members', () => {
-  step('are found from another computer through any of them', async () => {
-    const env = { HOLDFAST_CONFIG_DIR: inFolder('other') };
-    const { items } = await json(['control-plane', 'members', '--via', b, '--key', scene.keyFile], { env });
-    expect(items).toMatchObject(scene.addresses.map((host) => ({ host, ready: true })));
-  });
-
-  step('take backups wherever they are active, and share the alert', async () => {
-    const isAlerted = async (): Promise<boolean> => (await scene.cli('alerts', 'list', '--json')).out.includes('its scheduled backup has failed');
-    const broken = (await scene.whole()) === c ? a : c;
-    await on(broken, `mv ${BACKUPS} /var/backups/away`);
-    await scene.move(broken);
-    await soon('the alert is raised', isAlerted);
-    await scene.move(b);
-    await soon('the alert is resolved', async () => !(await isAlerted()));
-    expect(await on(b, `ls ${BACKUPS}`)).toContain('-scheduled-');
-    await on(broken, `mv /var/backups/away ${BACKUPS}`);
-  });
-
-  step('get new settings and a certificate for their name', async () => {
-    writeFileSync(inFolder('settings'), 'HOLDFAST_TERMINALS=none\n');
-    await scene.json('control-plane', 'configure', '--settings', 'settings', '--name', 'holdfast.example.org');
-    expect(
-      await on(
-        await scene.active(),
-        `runuser -u ${MEMBER.account} cat /proc/$(pgrep -o -f 'worker/dist/mai[n].js')/environ | grep -zc ^HOLDFAST_TERMINALS=none`,
-      ),
-    ).toBe('1');
-    const trusting = `-CAfile ${MEMBER.authority} -verify_hostname holdfast.example.org`;
-    for (const address of scene.addresses) {
-      expect(await on(a, `openssl s_client ${trusting} -connect ${address}:${MEMBER_PORTS.gateway} < /dev/null`)).toContain('Verification: OK');
-    }
-  });
-
-  step('are upgraded one at a time, the active one last, and never downgraded', async () => {
-    const program = await packageOf('newer', '2099-01-01T00:00:00Z');
-    await interrupt(['control-plane', 'upgrade'], { program, killAt: 'the active member' });
-    expect((await members()).filter(({ build }) => build === 'newer')).toHaveLength(2);
-    await scene.whole();
-    expect((await json(['control-plane', 'upgrade'], { program }))['items']).toMatchObject(scene.addresses.map(() => ({ build: 'newer', ready: true })));
-    expect(await on(await scene.active(), "pgrep -a -f 'worker/dist/mai[n].js'")).toContain('/release-newer');
-    expect(await refusalOf(['control-plane', 'upgrade'])).toBe('older-package');
-  });
-});
-
-describe('a lost leader', () => {
-  let d = '';
-
-  step('is replaced, also after an interruption, while no other member may go', async () => {
-    [d] = await Promise.all([scene.addServer(), scene.move(a)]);
-    await scene.whole();
-    await scene.containers.kill(a);
-    await scene.active();
-    expect(await refusalOf(['control-plane', 'replace', b, d, '--yes'])).toBe('host-unreachable');
-    const replacing = ['control-plane', 'replace', a, d, '--yes'];
-    await interrupt(replacing, { killAt: 'Admitting' });
-    scene.addresses = [b, c, d];
-    expect((await json(replacing))['items']).toMatchObject(scene.addresses.map((host) => ({ host, ready: true })));
-    await scene.move(d);
-    // Needs the key of the secrets.
-    await scene.json('clusters', 'connect', 'shop');
-    expect(await scene.json('whoami')).toMatchObject({ url: scene.urls.join() });
-  });
-
-  step('does no harm when it returns', async () => {
-    await scene.containers.boot(a);
-    await soon('etcd refuses it', async () => (await on(a, `journalctl -n 500 -u ${MEMBER_UNITS.etcd}`)).includes('permanently removed'));
-    await scene.move(standby(await scene.whole()));
-    const itsView = JSON.parse(await on(a, `${MEMBER.programs}/member status`)) as MemberStatus[];
-    expect(itsView.find(({ address }) => address === a)).toMatchObject({ hasEtcd: false, isActive: false, store: expect.stringMatching(/down|catching-up/) });
-    expect(await on(a, 'ps -e -o args')).not.toContain('worker/dist/main.js');
-    await scene.whole();
-    const { items } = await json(['control-plane', 'members', '--via', `admin@${a}`, '--key', scene.keyFile], {
-      env: { HOLDFAST_CONFIG_DIR: inFolder('third') },
+  describe('spread refuses, and changes nothing', () => {
+    step('one server under two addresses, a small one, a port in use and a missing folder', async () => {
+      const before = await scene.containers.stateOf(a);
+      const alias = scene.containers.spareAddress();
+      await on(b, `ip address add ${alias}/32 dev eth0`);
+      expect(await refusalOf(scene.spreading([a, b, alias]))).toBe('same-server');
+      await on(b, `ip address del ${alias}/32 dev eth0`);
+      const small = await scene.containers.start({ memory: '1g' });
+      expect(await refusalOf(scene.spreading([a, b, small.address]))).toBe('host-too-small');
+      await scene.containers.kill(small.address);
+      await on(b, `systemd-run --unit other --socket-property ListenStream=${MEMBER_PORTS.gateway} true`);
+      expect(await refusalOf(scene.spreading())).toBe('port-in-use');
+      await on(b, 'systemctl stop other.socket');
+      expect(await refusalOf([...scene.spreading(), '--backup-folder', '/mnt/absent'])).toBe('folder-missing');
+      expect(await scene.containers.stateOf(a)).toEqual(before);
     });
-    expect(items).toMatchObject(scene.addresses.map((host) => ({ host })));
-    expect(await refusalOf(['control-plane', 'replace', c, `admin@${a}`, '--yes'])).toBe('already-member');
+
+    step('an installation with a cluster on its own computer', async () => {
+      await scene.json('up', '--yes');
+      await scene.json('clusters', 'deploy', 'demo', '--engine', 'valkey', '--nodes', '1', '--no-backups', '--wait');
+      const refusal = await refusalOf(scene.spreading());
+      await scene.json('clusters', 'delete', 'demo', '--confirm', 'demo', '--wait');
+      expect(refusal).toBe('bound-to-computer');
+    });
   });
 
-  step('can replace a running member once it is emptied', async () => {
-    await on(a, `${MEMBER.programs}/member remove`);
-    await scene.json('control-plane', 'replace', c, `admin@${a}`, '--yes');
-    scene.addresses = [b, d, a];
+  describe('a conversion', () => {
+    step('that is interrupted early leaves the installation running', async () => {
+      await interrupt(scene.spreading(), { killAt: 'Starting the members' });
+      await scene.addHosts();
+      deployment = String((await scene.json(...DEPLOY, '--host', b))['operation']?.['id']);
+      await soon('the deployment has begun', async () => (await on(b, 'ls /var/lib')).split('\n').includes('holdfast'));
+      await scene.json('down');
+    });
+
+    step('that is interrupted later has retired it, and continues only with its data', async () => {
+      cpSync(inFolder('home/admin-token'), inFolder('former-token'));
+      await interrupt(scene.spreading(), { killAt: 'on this computer has stopped' });
+      for (const command of ['up', 'reset']) expect(await refusalOf([command, '--yes'])).toBe('installation-moved');
+      expect(await refusalOf([...scene.spreading(), '--new'])).toBe('spread-incomplete');
+      await interrupt(scene.spreading(), { killAt: 'Starting the store' });
+    });
+
+    step('is completed by the same command, with its tokens, audit and running operation', async () => {
+      expect(await scene.json(...scene.spreading([c, b, a]))).toMatchObject({ urls: scene.urls });
+      scene.logIn();
+      expect(scene.token).toBe(readFileSync(inFolder('former-token'), 'utf8').trim());
+      outputOf(await scene.cli('operations', 'watch', deployment));
+      const { body } = await scene.api.get(`/operations/${deployment}`);
+      expect(Date.parse(String(body['endedAt']))).toBeGreaterThan(Number(await on(a, `stat -c %Y ${MEMBER.configuration}`)) * 1000);
+      await on(await scene.active(), `${MEMBER.command} audit verify`);
+      expect(['keys', 'event-store.moved', 'admin-token'].filter((name) => existsSync(inFolder(`home/${name}`)))).toEqual([]);
+      expect(await refusalOf(['up', '--yes'])).toBe('installation-moved');
+    });
+
+    step("hides the keys from the database's account, and the authority's from the members' too", async () => {
+      await expect(on(b, `runuser -u holdfast cat ${MEMBER.home}/keys/secrets.key`)).rejects.toThrow('Permission denied');
+      await expect(on(b, `runuser -u ${MEMBER.account} cat ${MEMBER.settings}/spread/roster.json`)).rejects.toThrow('Permission denied');
+    });
+  });
+
+  describe('the members', () => {
+    step('are found from another computer through any of them', async () => {
+      const env = { HOLDFAST_CONFIG_DIR: inFolder('other') };
+      const { items } = await json(['control-plane', 'members', '--via', b, '--key', scene.keyFile], { env });
+      expect(items).toMatchObject(scene.addresses.map((host) => ({ host, ready: true })));
+    });
+
+    step('take backups wherever they are active, and share the alert', async () => {
+      const isAlerted = async (): Promise<boolean> => (await scene.cli('alerts', 'list', '--json')).out.includes('its scheduled backup has failed');
+      const broken = (await scene.whole()) === c ? a : c;
+      await on(broken, `mv ${BACKUPS} /var/backups/away`);
+      await scene.move(broken);
+      await soon('the alert is raised', isAlerted);
+      await scene.move(b);
+      await soon('the alert is resolved', async () => !(await isAlerted()));
+      expect(await on(b, `ls ${BACKUPS}`)).toContain('-scheduled-');
+      await on(broken, `mv /var/backups/away ${BACKUPS}`);
+    });
+
+    step('get new settings and a certificate for their name', async () => {
+      writeFileSync(inFolder('settings'), 'HOLDFAST_PUBLIC_URL=https://holdfast.example.org:7443\n');
+      await scene.json('control-plane', 'configure', '--settings', 'settings', '--name', 'holdfast.example.org');
+      expect(outputOf(await scene.cli('sessions', 'link'))).toContain('https://holdfast.example.org:7443/');
+      const trusting = `-CAfile ${MEMBER.authority} -verify_hostname holdfast.example.org`;
+      for (const address of scene.addresses) {
+        expect(await on(a, `openssl s_client ${trusting} -connect ${address}:${MEMBER_PORTS.gateway} < /dev/null`)).toContain('Verification: OK');
+      }
+    });
+
+    step('are upgraded one at a time, the active one last, and never downgraded', async () => {
+      const program = await packageOf('newer', '2099-01-01T00:00:00Z');
+      await interrupt(['control-plane', 'upgrade'], { program, killAt: 'the active member' });
+      expect((await members()).filter(({ build }) => build === 'newer')).toHaveLength(2);
+      await scene.whole();
+      expect((await json(['control-plane', 'upgrade'], { program }))['items']).toMatchObject(scene.addresses.map(() => ({ build: 'newer', ready: true })));
+      expect(await on(await scene.active(), "pgrep -a -f 'worker/dist/mai[n].js'")).toContain('/release-newer');
+      expect(await refusalOf(['control-plane', 'upgrade'])).toBe('older-package');
+    });
+  });
+
+  describe('a lost leader', () => {
+    let d = '';
+
+    step('is replaced, also after an interruption, while no other member may go', async () => {
+      [d] = await Promise.all([scene.addServer(), scene.move(a)]);
+      await scene.whole();
+      await scene.containers.kill(a);
+      await scene.active();
+      expect(await refusalOf(['control-plane', 'replace', b, d, '--yes'])).toBe('host-unreachable');
+      const replacing = ['control-plane', 'replace', a, d, '--yes'];
+      await interrupt(replacing, { killAt: 'Admitting' });
+      scene.addresses = [b, c, d];
+      expect((await json(replacing))['items']).toMatchObject(scene.addresses.map((host) => ({ host, ready: true })));
+      await scene.move(d);
+      // Needs the key of the secrets.
+      await scene.json('clusters', 'connect', 'shop');
+      expect(await scene.json('whoami')).toMatchObject({ url: scene.urls.join() });
+    });
+
+    step('does no harm when it returns', async () => {
+      await scene.containers.boot(a);
+      await soon('etcd refuses it', async () => (await on(a, `journalctl -n 500 -u ${MEMBER_UNITS.etcd}`)).includes('permanently removed'));
+      await scene.move(standby(await scene.whole()));
+      const itsView = JSON.parse(await on(a, `${MEMBER.programs}/member status`)) as MemberStatus[];
+      expect(itsView.find(({ address }) => address === a)).toMatchObject({ hasEtcd: false, isActive: false, store: expect.stringMatching(/down|catching-up/) });
+      expect(await on(a, 'ps -e -o args')).not.toContain('worker/dist/main.js');
+      await scene.whole();
+      const { items } = await json(['control-plane', 'members', '--via', `admin@${a}`, '--key', scene.keyFile], {
+        env: { HOLDFAST_CONFIG_DIR: inFolder('third') },
+      });
+      expect(items).toMatchObject(scene.addresses.map((host) => ({ host })));
+      expect(await refusalOf(['control-plane', 'replace', c, `admin@${a}`, '--yes'])).toBe('already-member');
+    });
+  });
+});
+
+describe('a new installation', () => {
+  beforeAll(async () => {
+    scene = await ThreeServers.start({ engine: 'postgresql' });
+    [a = '', b = '', c = ''] = scene.addresses;
+  }, TEST_MS);
+  afterAll(stop, TEST_MS);
+
+  step('replaces a running member, and empties its server', async () => {
+    const [d] = await Promise.all([scene.addServer(), scene.json(...DEPLOY, '--host', b, '--wait')]);
+    await scene.json('control-plane', 'replace', c, d, '--yes');
+    scene.addresses = [a, b, d];
     expect(await on(c, 'ls /etc /opt /var/lib')).not.toContain(MEMBER.account);
   });
-});
 
-describe('the way back', () => {
-  step("after the loss of two is the third one's store", async () => {
+  step("is rescued from the last member's store", async () => {
     mkdirSync(inFolder('backups'));
     backup = String((await scene.json('control-plane', 'download', '--to', 'backups'))['file']);
     const env = { HOLDFAST_HOME: inFolder('rescued'), HOLDFAST_CONTEXT: '' };
@@ -243,7 +248,7 @@ describe('the way back', () => {
     await json(['down'], { env });
   });
 
-  step('after the loss of all is a backup, recovered as a service on a new server and spread from there', async () => {
+  step('is recovered from a backup as a service on a new server, and spread from there', async () => {
     const volumes = [toolsDirectory(), scene.folder].map((folder, index) => `${folder}:${index === 0 ? folder : '/mnt'}:ro`);
     scene.addresses = await Promise.all([scene.addServer({ volumes }), scene.addServer(), scene.addServer()]);
     const [first = ''] = scene.addresses;

@@ -59,9 +59,10 @@ const refuseAny = ({ host }: Server, problems: readonly { code: string; detail: 
   if (problems[0] !== undefined) throw refused(problems[0].code, `${host} cannot be a member. ${problems.map(({ detail }) => detail).join(' ')}`);
 };
 
-export const alreadyMember = ({ host }: Server, { members }: Roster): Error => {
-  const remedy = `If nothing needs that any more, delete it there as root: ${REMOVE_COMMAND}`;
-  return refused('already-member', `${host} has the data of the Holdfast on ${members.map((member) => member.host).join(', ')}. ${remedy}`);
+export const alreadyMember = async (server: Server, { members }: Roster): Promise<Error> => {
+  const command = (await server.has(`${MEMBER.programs}/member`)) ? REMOVE_COMMAND : `rm -rf ${MEMBER.settings} ${MEMBER.state}`;
+  const remedy = `If nothing needs that any more, delete it there as root: ${command}`;
+  return refused('already-member', `${server.host} has the data of the Holdfast on ${members.map((member) => member.host).join(', ')}. ${remedy}`);
 };
 
 /** After the upload: shows that the programs run there, and that the watchdog can be used. */

@@ -49,11 +49,11 @@ export const logIn = async (members: Members): Promise<void> => {
   warnIfOverridden(context, named.name);
 };
 
-/** After the members or their certificate have changed. */
+/** After the members or their certificate have changed. A context of the user's with one address may name a load balancer. */
 export const updateContext = ({ roster, session: { context } }: Members): void => {
   const now = contextOf(roster);
   const former = readContexts(context.env).contexts.filter(
-    ({ name, authority }) => name === now.name || authority?.trim() === roster.authority.certificate.trim(),
+    ({ name, authority, otherUrls = [] }) => name === now.name || (otherUrls.length > 0 && authority?.trim() === roster.authority.certificate.trim()),
   );
   for (const { name, project, login } of former) changeContexts(context.env, (all) => withContext(all, { ...now, name, project, login }));
 };

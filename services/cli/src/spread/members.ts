@@ -89,7 +89,7 @@ export class Members {
 
   /** Locks these members for a change. Throws CliFailure. */
   async lock(members: readonly RosterMember[]): Promise<void> {
-    if (this.roster.stage !== 'complete') throw refused('spread-incomplete', 'The installation was interrupted. Repeat: ./holdfast control-plane spread …');
+    if (this.roster.stage === 'empty') throw refused('spread-incomplete', 'The installation was interrupted. Repeat: ./holdfast control-plane spread …');
     this.requirePresent(members);
     const servers = members.map((member) => this.serverOf(member));
     await this.session.lock(servers);
@@ -199,8 +199,9 @@ export class Members {
   /** Throws CliFailure unless the two others can work without this member. */
   async requireSpared(member: RosterMember): Promise<void> {
     const others = this.roster.members.filter(({ number }) => number !== member.number).map(nameOf);
-    const unready = (await this.statuses()).filter((status) => others.includes(status.name) && !isReady(status));
-    if (unready.length === 0) return;
+    const seen = (await this.statuses()).filter(({ name }) => others.includes(name));
+    const unready = seen.filter((status) => !isReady(status));
+    if (seen.length === others.length && unready.length === 0) return;
     throw refused(
       'member-needed',
       `Holdfast would stop without ${member.host}, since another member is not ready. ${describeProblems(unready)} Repair or replace that one first.`,

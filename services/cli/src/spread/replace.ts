@@ -29,7 +29,6 @@ export const replace = async (members: Members, former: string, host: string, ne
     await begin(members, members.named(former), login, network);
   }
   await join(members);
-  await wipeReplaced(members);
   await members.save({ replaced: undefined });
   return list(members);
 };
@@ -45,7 +44,7 @@ const begin = async (members: Members, former: RosterMember, login: Login, netwo
   const measured = await measure(server);
   await session.lock([server]);
   const itsRoster = await server.readJson<Roster>(ROSTER_FILE);
-  if (itsRoster !== undefined) throw alreadyMember(server, itsRoster);
+  if (itsRoster !== undefined) throw await alreadyMember(server, itsRoster);
   await checkNewcomer(session.context, server, measured, await architectureOf(members.serverOf(first)));
   await requirePaths([server], pathsOf(roster.settings));
   const number = Math.max(...roster.members.map((member) => member.number)) + 1;
@@ -56,9 +55,6 @@ const begin = async (members: Members, former: RosterMember, login: Login, netwo
   const software = await members.softwareOn(leader);
   await copySoftware(session.context, software, members.serverOf(leader), server);
   await checkOnServer(server, software, roster.settings);
-  // Again, since the copy has taken a while.
-  await members.requireSpared(former);
-  if ((await members.leader()) === former) await members.moveTo(first);
   await members.save({ members: [first, second, newcomer], replaced: former });
 };
 
@@ -77,6 +73,10 @@ const join = async (members: Members): Promise<void> => {
     const shared = (await from.existing(SHARED_FILES.map((name) => `${MEMBER.home}/${name}`))).map((path) => basename(path));
     await to.run('Copying the keys', ['merge', MEMBER.home], from.output('Reading the keys', ['pack', MEMBER.home, ...shared]));
   }
+  await members.requireSpared(newcomer);
+  // The replaced member must not lead when etcd forgets it: Patroni's failsafe mode would let it go on.
+  if ((await members.leader()) === undefined) await members.moveTo(first);
+  await wipeReplaced(members);
   for (const member of [first, second]) await members.install(member, await members.softwareOn(member));
   await members.tell(first, 'Changing the members of etcd', 'admit');
   await members.install(newcomer, software);
@@ -91,7 +91,7 @@ const wipeReplaced = async (members: Members): Promise<void> => {
   try {
     if ((await server.readJson<Roster>(ROSTER_FILE))?.id === id) await members.tell(replaced, `Removing ${nameOf(replaced)}`, 'remove');
   } catch (error) {
-    const remedy = `It can never lead again. If it returns, run there as root: ${REMOVE_COMMAND}`;
+    const remedy = `If it returns, run there as root: ${REMOVE_COMMAND}`;
     members.session.context.say(`Warning: ${replaced.host} still has Holdfast's keys. ${messageOf(error)} ${remedy}`);
   }
 };

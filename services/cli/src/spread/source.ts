@@ -112,8 +112,7 @@ export class Source {
   /** Stops the installation for good. A file takes the place of the store's folder, so that older versions cannot start either. */
   async retire({ id, members }: Roster): Promise<void> {
     const store = embeddedStoreDirectory(this.home);
-    if (this.stack.isService) await uninstallService();
-    else await this.stack.stop();
+    await this.stack.stop();
     await runAlone(this.home, LOCK_MS, async () => {
       if (!this.isRetired) {
         if ((await this.stack.part('event-store')?.status())?.pid !== undefined) throw failed('command-failed', `The store in ${this.home} is still running.`);
@@ -135,6 +134,7 @@ export class Source {
 
   /** The keys go too: on a shared server, they may belong to the database's account. */
   async discard(): Promise<void> {
+    if (this.stack.isService) await uninstallService();
     const others = ['keys', 'admin-token', 'worker-host', 'installation', 'temporal', 'repositories'].map((name) => join(this.home, name));
     await this.run('rm', '-rf', '--', movedStoreDirectory(this.home), scheduleFile(this.stack.places), ...others);
   }

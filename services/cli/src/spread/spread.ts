@@ -68,7 +68,7 @@ const rosterFor = async (session: Session, servers: readonly Server[], local: So
   const members: RosterMember[] = [];
   for (const [index, server] of servers.entries()) {
     const [copy, measured = {}] = [copies[index], measures[index]];
-    if (copy !== undefined && (copy.id !== found?.id || isOfThese !== true)) throw alreadyMember(server, copy);
+    if (copy !== undefined && (copy.id !== found?.id || isOfThese !== true)) throw await alreadyMember(server, copy);
     if (copy !== undefined) continue;
     if (found !== undefined && found.stage !== 'empty')
       throw refused('not-a-member', `${server.host} is not a member, but another server is. See: ./holdfast control-plane replace --help`);

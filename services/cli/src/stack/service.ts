@@ -153,7 +153,9 @@ export const uninstallService = async (): Promise<boolean> => {
   await systemctl(['disable', '--now', SERVICE], STOP_MS);
   rmSync(UNIT_FILE);
   removeServiceCopy();
-  rmSync(ENVIRONMENT_FOLDER, { recursive: true, force: true });
+  rmSync(ENVIRONMENT_FILE, { force: true });
+  // The user may keep a hook or a certificate there.
+  if (existsSync(ENVIRONMENT_FOLDER) && readdirSync(ENVIRONMENT_FOLDER).length === 0) rmSync(ENVIRONMENT_FOLDER, { recursive: true });
   await systemctl(['daemon-reload'], CALL_MS);
   return true;
 };
