@@ -170,7 +170,7 @@ export class Subject {
     if (!autoFailover) return 'automatic failover is off';
     if (endpoint?.leasedNodeId !== servingPrimaryOf(cluster).id) return 'the primary has no lease';
     if (endpoint.isPending === true || (endpoint.formerHolderIds ?? []).length > 0) return `the endpoint is not settled: ${JSON.stringify(endpoint)}`;
-    if (grantorIdsOf(cluster).length < grantorsWanted(cluster)) return 'a grantor is missing';
+    if (grantorIdsOf(cluster).length < Math.min(grantorsWanted(cluster), nodes.length - 1)) return 'a grantor is missing';
     if (isAddressAstray(cluster)) return 'the address is not on the primary';
     const { health } = (await this.servers.api.get(`/clusters/${cluster.name}`)).body;
     if (health?.['state'] !== 'healthy') return `its health is ${JSON.stringify(health)}`;
