@@ -2,6 +2,7 @@
 import { afterAll, beforeAll, expect, it, jest } from '@jest/globals';
 import { holderOf, OWNER_FOLDER, replicasOf, servingPrimaryOf, type ExistingCluster } from '@holdfast/domain';
 import { PACKAGE_RECIPES } from '@holdfast/engines/packages';
+import { findSoftware } from '@holdfast/engines/programs';
 import { EventStoreHostRegistry } from '@holdfast/infra/hosts';
 import { SshProvider } from '@holdfast/infra/providers/ssh';
 import { startWriter, type Writer } from '../../services/cli/src/demo/write-gap.js';
@@ -67,6 +68,8 @@ beforeAll(async () => {
   writer = await startWriting();
   await run(stack, `access allow shop ${containers.clientAddress.replace(/\d+$/, '0/24')} --wait`);
   savedRows = writer.acknowledgedCount();
+  // Else they are installed within the request that configures the repository, which can outlast its time limit.
+  for (const tool of ['age', 'ssh']) await findSoftware(tool, 'any', stack.configuration.tools);
   storage = String(addresses[2]);
   const place = { kind: 'local', url: `ssh://root@${storage}/srv/backups`, hostKey: await on(storage, 'cat /etc/ssh/ssh_host_ed25519_key.pub') };
   expect(await stack.api.request('PUT', '/clusters/shop/backup-repository', { ...place, login: { sshPrivateKey: containers.privateKey } })).toMatchObject({

@@ -183,7 +183,8 @@ const evolveLife = (cluster: ExistingCluster, event: Told<ClusterLifeEvent>): Ex
     case 'ClusterDiscarded':
     case 'ClusterDeleted': {
       const { endpoint: _, aside: __, ...rest } = cluster;
-      return { ...withNothingWaiting(rest, noteOf(event).at), status: 'deleted', nodes: [], ...('released' in event.data && { released: event.data.released }) };
+      const released = 'released' in event.data && { released: event.data.released };
+      return { ...withNothingWaiting(rest, noteOf(event).at), ...released, status: 'deleted', nodes: [] };
     }
     default:
       return evolveLogins(cluster, event);

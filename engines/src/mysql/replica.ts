@@ -88,7 +88,8 @@ const plant = async (session: Session, seed: string): Promise<void> => {
 };
 
 /** If the node cannot follow the upstream, returns the reason and changes nothing. A node that already follows it is only checked. */
-export const pointTo = async (server: Server, session: Session, node: EngineNode, upstream: EngineNode, credentials: EngineCredentials): Promise<Gap | undefined> => {
+export const pointTo = async (server: Server, session: Session, node: EngineNode, upstream: EngineNode, credentials: EngineCredentials):
+  Promise<Gap | undefined> => {
   const before = await readState(session);
   const follows = isFollowing(before, upstream) && before.upstream?.isEncrypted === (upstream.authority !== undefined);
   if (!follows) await session.query('STOP REPLICA');

@@ -238,7 +238,8 @@ export const LOWEST_ROLES: Readonly<Record<Role | 'installation', readonly strin
     ...['migration.configure', 'migration.validate', 'migration.finish', 'migration.cancel'],
   ],
   owner: ['project.four-eyes', 'project.cost-limit', 'backup.destroy'],
-  installation: ['project.manage', 'host.read', 'host.write', 'machine.read', 'machine.write', 'metrics.read', 'codec.decode', 'backup.import', 'cluster.release'],
+  installation: ['project.manage', 'host.read', 'host.write', 'machine.read', 'machine.write', 'metrics.read', 'codec.decode', 'backup.import',
+    'cluster.release'],
 };
 
 const LOWEST_ROLE = new Map(Object.entries(LOWEST_ROLES).flatMap(([role, names]) => names.map((name) => [name, role as Role | 'installation'] as const)));

@@ -44,7 +44,8 @@ export class ClusterLocator {
   /** A cluster with its backups. Lookup by name skips deployments that were undone, so that a failed undeletion does not hide the deleted cluster. Throws 404. */
   async findBackups(caller: InProject, idOrName: string): Promise<BackupSubject> {
     let { cluster } = await this.findOr404(caller, idOrName);
-    const wasUndone = ({ status, operations }: ExistingCluster): boolean => status === 'deleted' && !Object.values(operations).some(({ kind }) => endsCluster(kind));
+    const wasUndone = ({ status, operations }: ExistingCluster): boolean =>
+      status === 'deleted' && !Object.values(operations).some(({ kind }) => endsCluster(kind));
     while (cluster.id !== idOrName && cluster.generation > 1 && wasUndone(cluster)) ({ cluster } = await this.findOr404(caller, clusterIdFor(cluster.name, cluster.generation - 1, caller.project)));
     return this.withBackups(cluster);
   }

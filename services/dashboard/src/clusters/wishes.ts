@@ -57,7 +57,7 @@ export const nodeOffersOf = (cluster: Cluster, node: ClusterNode): { promote: Of
       : offer({
         command: 'clusters resync', verb: 'Resync', title: `Resync ${node.name}`, node: undefined, input: { node: node.name }, ask: ['checkOnly', 'copy'],
       }),
-    isLeading || node.role === 'replica' ? offer({ command: 'nodes set-priority', verb: 'Set priority', title: `Set the priority of ${node.name}` }) : undefined,
+    isLeading || node.role === 'replica' ? offer({ command: 'nodes set-priority', verb: 'Set priority', title: `Priority of ${node.name}` }) : undefined,
     inspection,
     offer(
       { command: 'nodes remove', verb: 'Remove', destroys: true },

@@ -24,8 +24,7 @@ const INPUT = {
   newShard: { type: 'flag', description: 'Sharded cluster: add a shard, with a primary and its replicas.' },
   replace: {
     type: 'text',
-    description:
-      'The lost group member, peer, shard replica or cloud replica to replace, by id or name. ' +
+    description: 'The lost group member, peer, shard replica or cloud replica to replace, by id or name. ' +
       'It is removed once the new node is in service. Also needs the permission `node.remove`.',
   },
   allowDataLoss: ALLOW_DATA_LOSS,
@@ -52,8 +51,7 @@ export const addNode = operation({
     const { name, mode, nodes } = cluster;
     const [fault] = input.plan === undefined ? [] : planFaults('plan', input.plan, cluster.provider);
     if (fault !== undefined) return invalid(fault);
-    const [engine, ofPeers] = [findEngine(cluster.engine), refusePeerRequest(cluster, input)];
-    const refusal = ofPeers ?? (input.priority && refusePriorities(cluster));
+    const [engine, refusal] = [findEngine(cluster.engine), refusePeerRequest(cluster, input) ?? (input.priority && refusePriorities(cluster))];
     if (refusal !== undefined) return refusal;
     if (engine !== undefined && capabilitiesOf(engine, cluster.version).onlineAdd !== 'works') {
       return conflict('add-node-not-built', `Nodes cannot be added to a cluster of ${engine.title} ${cluster.version}.`);
