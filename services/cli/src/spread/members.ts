@@ -10,6 +10,9 @@ import type { Session } from './session.js';
 import { DEFAULT_BACKUP_FOLDER } from './settings.js';
 import { memberCommand, type Software } from './software.js';
 
+/** For the backups' folder: the account can put links there, and a network mount may refuse root. */
+export const AS_ACCOUNT = ['runuser', '-u', MEMBER.account, '--'];
+
 const INSTALLED_FILE = `${MEMBER.settings}/spread/installed.json`;
 const WAIT_MS = 300_000;
 const LOOK_EVERY_MS = 2_000;
@@ -128,17 +131,7 @@ export class Members {
     await server.run('The installation', ['in_turn', ...memberCommand(software, 'install')]);
     const { to } = this.roster.settings.backups;
     if (to === DEFAULT_BACKUP_FOLDER) await server.run(`Creating ${to}`, ['install', '-d', '-m', '700', '-o', MEMBER.account, '-g', MEMBER.account, to]);
-    await server.run(`Writing to ${to} as ${MEMBER.account}`, [
-      'runuser',
-      '-u',
-      MEMBER.account,
-      '--',
-      'sh',
-      '-ec',
-      'file=$(mktemp -p "$1"); rm "$file"',
-      'sh',
-      to,
-    ]);
+    await server.run(`Writing to ${to} as ${MEMBER.account}`, [...AS_ACCOUNT, 'sh', '-ec', 'file=$(mktemp -p "$1"); rm "$file"', 'sh', to]);
     await server.put({ [INSTALLED_FILE]: JSON.stringify({ software, certified, digest: this.digestFor(member, software) }) });
   }
 

@@ -37,8 +37,6 @@ make_folder() { (umask 022 && mkdir -p "$1"); }
 # Prints nothing for a file that does not exist.
 show() { [ ! -e "$1" ] || as_owner "${1%/*}" cat "$1"; }
 
-list() { [ ! -d "$1" ] || ls "$1"; }
-
 existing() { for path in "$@"; do [ ! -e "$path" ] || echo "$path"; done; }
 
 # Reads lines of PATH BASE64. No file is replaced before all have arrived. A file keeps its owner and mode. Argument: their number.

@@ -11,7 +11,7 @@ import { allEnded } from '@holdfast/infra/waiting';
 import { withStorage } from '../stack/stack-places.js';
 import { refused, runScript } from '../system/own-backup.js';
 import { recoverFrom } from '../system/recover.js';
-import type { Members } from './members.js';
+import { AS_ACCOUNT, type Members } from './members.js';
 import { failed, type Server } from './server.js';
 import { refuseOwnDatabase } from './settings.js';
 
@@ -22,8 +22,9 @@ export const download = async (members: Members, to: string): Promise<void> => {
   const { installation, settings } = members.roster;
   const folder = settings.backups.to;
   for (const { message } of members.absent.values()) context.say(`Warning: a member may have a newer backup. ${message}`);
+  const listing = [...AS_ACCOUNT, 'sh', '-c', '[ ! -d "$0" ] || ls "$0"', folder];
   const backupsOn = async (server: Server) =>
-    [...(await server.run('Listing the backups', ['list', folder])).matchAll(/^holdfast-(\w+)-[a-z]+-([\dTZ.]+)\.tar\.age$/gm)]
+    [...(await server.run('Listing the backups', listing)).matchAll(/^holdfast-(\w+)-[a-z]+-([\dTZ.]+)\.tar\.age$/gm)]
       .filter(([, of]) => of === installation)
       .map(([name, , time = '']) => ({ server, name, time }));
   const all = (await allEnded(members.present.map((member) => backupsOn(members.serverOf(member))))).flat();
@@ -31,7 +32,8 @@ export const download = async (members: Members, to: string): Promise<void> => {
   if (newest === undefined) throw failed('no-backup', `No member that answers has a backup in ${folder}.`, 'See: ./holdfast doctor');
   const [file, draft] = [join(to, newest.name), join(to, `.${newest.name}.unfinished`)];
   try {
-    await pipeline(newest.server.output('Reading the backup', ['cat', `${folder}/${newest.name}`]), createWriteStream(draft, { mode: 0o600, flush: true }));
+    const content = newest.server.output('Reading the backup', [...AS_ACCOUNT, 'cat', `${folder}/${newest.name}`]);
+    await pipeline(content, createWriteStream(draft, { mode: 0o600, flush: true }));
     renameSync(draft, file);
   } finally {
     rmSync(draft, { force: true });
