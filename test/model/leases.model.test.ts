@@ -11,12 +11,12 @@ const run = promisify(execFile);
 const MODEL = join(dirname(fileURLToPath(import.meta.url)), 'leases.pml');
 const LIMIT_MS = 600_000;
 
-/** Searches every state. Answers the rule that was broken, or undefined. */
+/** Searches every state. Answers the rule that was broken, or undefined. BFS searches breadth first, which finds a short violation sooner. */
 const brokenRule = async (options: readonly string[], optimization = '-O0'): Promise<string | undefined> => {
   const cwd = mkdtempSync(join(tmpdir(), 'holdfast-model-'));
   try {
     await run('spin', ['-a', ...options, MODEL], { cwd });
-    await run('gcc', [optimization, '-w', '-DSAFETY', '-DNOREDUCE', '-DMEMLIM=3000', '-o', 'search', 'pan.c'], { cwd });
+    await run('gcc', [optimization, ...options.filter((option) => option === '-DBFS'), '-w', '-DSAFETY', '-DNOREDUCE', '-DMEMLIM=3000', '-o', 'search', 'pan.c'], { cwd });
     const { stdout } = await run(join(cwd, 'search'), ['-E', '-m1000000', '-w22'], { cwd, timeout: LIMIT_MS, maxBuffer: 16 * 1024 * 1024 });
     const errors = /errors: (\d+)/.exec(stdout)?.[1];
     if (errors === undefined || /out of memory|max search depth too small|aborting/.test(stdout)) throw new Error(`The search was not completed.\n${stdout.slice(-2000)}`);
@@ -54,15 +54,15 @@ describe('leases of primaries', () => {
     ['WAIVE_RUNNING', 'a former primary comes back and is let out before it is stopped'],
     ['NO_TOKENS', 'machines carry out late commands'],
     ['COUNTS_ON_LOST MACHINE', 'the endpoint gets another machine while leases are counted on'],
-    ['MOVES_LEASED N=3 LEASE=1', 'the grantor is changed while leases are counted on'],
+    ['MOVES_LEASED N=3 LEASE=1 BFS', 'the grantor is changed while leases are counted on'],
     ['LATE_WAIVER', 'a waiver comes after a requirement of the same token'],
-    ['LATE_REQUIRE N=3 LEASE=1', 'a requirement that names another grantor comes after one of the same token'],
+    ['LATE_REQUIRE N=3 LEASE=1 BFS', 'a requirement that names another grantor comes after one of the same token'],
     ['LATE_FACT', 'a paused worker records a lease after a later attempt has given it up'],
-    ['ENDS_ONE TWO N=3 LEASE=1', 'a failover ends the grants of only one of two grantors'],
-    ['LAST_ANSWER TWO N=3 LEASE=1', 'a failover outlasts the lease of only one of two grantors'],
-    ['ADDS_LEASED TWO N=3 LEASE=1', 'the primary asks a second grantor before the facts change'],
-    ['DROPS_EARLY TWO N=3 LEASE=1', 'the facts drop a grantor that the primary still asks'],
-    ['LATE_SECOND TWO N=3 LEASE=1', 'a requirement that adds a grantor comes after one of the same token'],
+    ['ENDS_ONE TWO N=3 LEASE=1 BFS', 'a failover ends the grants of only one of two grantors'],
+    ['LAST_ANSWER TWO N=3 LEASE=1 BFS', 'a failover outlasts the lease of only one of two grantors'],
+    ['ADDS_LEASED TWO N=3 LEASE=1 BFS', 'the primary asks a second grantor before the facts change'],
+    ['DROPS_EARLY TWO N=3 LEASE=1 BFS', 'the facts drop a grantor that the primary still asks'],
+    ['LATE_SECOND TWO N=3 LEASE=1 BFS', 'a requirement that adds a grantor comes after one of the same token'],
     ['OPEN_PROXY', 'the gate lacks the proxy’s ports'],
     ['OPEN_POOL', 'the gate lacks the pool’s port'],
     ['CONVERTS_LEASED MACHINE CONVERTS', 'a proxy opens on a primary whose gate is from before the conversion'],
@@ -75,11 +75,11 @@ describe('leases of primaries', () => {
   }, LIMIT_MS);
 
   it('find a primary that depends on one of its two grantors after a failover is undone', async () => {
-    expect(await brokenRule(['-DLEFT_ONE_ENDED', '-DTWO', '-DN=3', '-DLEASE=1'])).toContain('grantee');
+    expect(await brokenRule(['-DLEFT_ONE_ENDED', '-DBFS', '-DTWO', '-DN=3', '-DLEASE=1'])).toContain('grantee');
   }, LIMIT_MS);
 
   it('are tried far enough: a failover outlasts the leases of two grantors', async () => {
-    expect(await brokenRule(['-DREACHES_BOTH', '-DTWO', '-DN=3', '-DLEASE=1'])).toContain('ended');
+    expect(await brokenRule(['-DREACHES_BOTH', '-DBFS', '-DTWO', '-DN=3', '-DLEASE=1'])).toContain('ended');
   }, LIMIT_MS);
 
   it('have a known limit: a promotion over the database’s own protocol may be late', async () => {

@@ -179,7 +179,10 @@ bit decided[N];
 #define is_granted_by_all(i) (is_granted(i) == machines(asks[i], i))
 #define has_former_primary (replaced[0] || replaced[1] || replaced[N - 1])
 #define is_out(i) (replaced[i] && !runs[i] && !late[i])    /* stopped for good: its leases do not matter */
-hidden byte j, k;
+#ifndef BFS             /* a breadth-first search allows no hidden variables */
+hidden
+#endif
+byte j, k;
 
 /* Of two nodes that take writes, one was replaced. */
 inline inspect() { for (k : 0 .. N - 1) { assert(!(replaced[k] && serves(k))) } skip }

@@ -83,17 +83,20 @@ export const LOST_REPLICAS: Readonly<Record<string, readonly [cluster: Fields, s
   'grantor-lost-in-long-operation': [
     async,
     async (simulation, _, second, third) => {
+      let isCopied = false;
       simulation.ports.interceptors.add(async ({ name, signal }, proceed) => {
-        if (name === 'server.cloneFrom') await simulation.world.until(() => false, Infinity, signal);
+        if (name === 'server.cloneFrom') await simulation.world.until(() => isCopied, Infinity, signal);
         return proceed();
       });
       const id = await simulation.api.request('add-node', {}, SHOP);
       await simulation.pass(30_000);
       third.host.hasPower = false;
-      await writesThroughout(simulation, 20_000);
-      assert.equal(simulation.cluster().busyWith?.operationId, id);
       await writesThroughout(simulation, 60_000);
-      assert.deepEqual(grantors(simulation), [second.name]);
+      assert.equal(simulation.cluster().busyWith?.operationId, id);
+      isCopied = true;
+      third.host.boot();
+      await writesThroughout(simulation, 60_000);
+      assert.deepEqual(grantors(simulation), [second.name, third.name]);
     },
   ],
 };

@@ -355,7 +355,7 @@ const neededGrantor = (cluster: ExistingCluster, readings: readonly NodeReading[
 const lostRole = (cluster: ExistingCluster, readings: readonly NodeReading[]): NodeReading | undefined =>
   lostEndpoint(cluster, readings) ?? lostGrantor(cluster, readings);
 
-/** While the primary serves, the loss of one of two grantors keeps no client waiting, so a running operation gets some time. */
+/** While the primary serves, the loss of one of two grantors keeps no client waiting, so a running operation may finish. */
 const isMoveUrgent = (cluster: ExistingCluster, readings: readonly NodeReading[], now: Date): boolean => {
   const isPrimaryDown = readings.some(({ nodeId, condition }) => nodeId === primaryOf(cluster)?.id && condition === 'unreachable');
   const awaited = (isPrimaryDown ? lostRole : lostEndpoint)(cluster, readings);
@@ -363,6 +363,6 @@ const isMoveUrgent = (cluster: ExistingCluster, readings: readonly NodeReading[]
 };
 
 const isEndpointLostLong = (cluster: ExistingCluster, readings: readonly NodeReading[], now: Date): boolean => {
-  const lost = lostRole(cluster, readings);
+  const lost = lostEndpoint(cluster, readings);
   return lost !== undefined && now.getTime() - Date.parse(lost.since) >= ENDPOINT_LOST_MS;
 };
