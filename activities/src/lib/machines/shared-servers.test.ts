@@ -4,7 +4,8 @@ import { asyncLocalStorage, type Context } from '@temporalio/activity';
 import { idOf, membersBeside, onThreeServers } from '../../../../domain/src/control-plane/members.test-support.js';
 import { sparingMembers } from './shared-servers.js';
 
-type Name = 'takeOutNode' | 'rebootNode' | 'restartUpdated';
+const NAMES = ['prepareRestart', 'routeEndpoint', 'stopNode', 'takeOutNode', 'rebootNode', 'restartUpdated'] as const;
+type Name = (typeof NAMES)[number];
 
 afterEach(() => void jest.restoreAllMocks());
 
@@ -31,17 +32,25 @@ const scene = (kind: string, leader: number, ...lost: number[]) => {
   const activities = sparingMembers(
     { addresses: () => [], look: async () => membersBeside(cluster, leader, ...lost, ...rebooted), moveTo },
     { held: async () => cluster },
-    { takeOutNode: work('takeOutNode'), rebootNode: work('rebootNode'), restartUpdated: work('restartUpdated') },
+    Object.fromEntries(NAMES.map((name) => [name, work(name)])) as Record<Name, (...args: unknown[]) => Promise<void>>,
   );
   const context = { sleep, cancellationSignal: new AbortController().signal } as unknown as Context;
-  return { done, run: (name: Name, at: number) => asyncLocalStorage.run(context, () => activities[name]({}, idOf(at))) };
+  const call = (name: Name, ...args: unknown[]) => asyncLocalStorage.run(context, () => activities[name]({}, ...args));
+  return { cluster, done, call, run: (name: Name, at: number) => call(name, idOf(at)) };
 };
 
-it.each<Name>(['takeOutNode', 'rebootNode'])('%s moves the leader, and leaves the work to the next attempt', async (name) => {
+it.each<Name>(['prepareRestart', 'takeOutNode', 'rebootNode'])('%s moves the leader, and leaves the work to the next attempt', async (name) => {
   const { done, run } = scene('update-cluster', 2);
   await expect(run(name, 2)).rejects.toMatchObject({ code: 'control-plane-moving', final: false });
   await run(name, 2);
   expect(done).toEqual(['move to member-3', `${name} 2`]);
+});
+
+it('refuses before the clients of a single node have to wait', async () => {
+  const { cluster, call } = scene('reboot-node', 2, 3);
+  cluster.nodes = cluster.nodes.slice(0, 1);
+  await expect(call('routeEndpoint', { without: [idOf(1)] })).rejects.toMatchObject({ code: 'control-plane-at-risk' });
+  await expect(call('stopNode', idOf(1), 'writes-wait')).rejects.toMatchObject({ code: 'control-plane-at-risk' });
 });
 
 it('reboots no second member, but the one that is not healthy, and other servers', async () => {

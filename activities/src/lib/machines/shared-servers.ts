@@ -1,6 +1,6 @@
 // Rebooting a server that also carries a member of the control plane.
 import { findNode, nextLeader, REBOOTING, whyNotSpared, type ControlPlaneMember, type ControlPlaneMembers, type ExistingCluster } from '@holdfast/domain';
-import type { StepContext } from '@holdfast/workflows/contracts';
+import type { RoutingChange, StepContext } from '@holdfast/workflows/contracts';
 import pLimit from 'p-limit';
 import { ConditionNotMet } from '../calls/failures.js';
 import { cancellationSignal, readUntil } from '../calls/poll.js';
@@ -9,8 +9,8 @@ import type { ClusterLedger } from '../cluster/cluster-ledger.js';
 /** For the member that was rebooted before, or has just stopped leading. */
 const RETURN = { timeoutMs: 180_000, intervalMs: 1_000 };
 
-type Name = 'takeOutNode' | 'rebootNode' | 'restartUpdated';
-type Activity = (context: StepContext, machineId: string, ...rest: unknown[]) => Promise<unknown>;
+type Name = 'prepareRestart' | 'routeEndpoint' | 'stopNode' | 'takeOutNode' | 'rebootNode' | 'restartUpdated';
+type Activity = (context: StepContext, subject: string | RoutingChange | undefined, ...rest: unknown[]) => Promise<unknown>;
 
 /** Makes the activities that lead to a reboot move Holdfast off that server first, and refuse to take a second member. */
 export const sparingMembers = <A extends Record<Name, unknown>>(
@@ -23,10 +23,12 @@ export const sparingMembers = <A extends Record<Name, unknown>>(
   const inTurn = pLimit(1);
 
   const sparing =
-    (name: Name, mayReboot: (cluster: ExistingCluster, machineId: string) => boolean, reboots: 'now' | 'later'): Activity =>
-    async (context, machineId, ...rest) => {
-      const work = (): Promise<unknown> => (activities[name] as Activity)(context, machineId, ...rest);
-      const member = mayReboot(await ledger.held(context), machineId) && (await controlPlane.look()).find(({ machine }) => machine?.id === machineId);
+    (name: Name, mayReboot: (cluster: ExistingCluster, machineId: string, how: unknown) => boolean, reboots: 'now' | 'later'): Activity =>
+    async (context, subject, ...rest) => {
+      const work = (): Promise<unknown> => (activities[name] as Activity)(context, subject, ...rest);
+      const machineId = typeof subject === 'string' ? subject : subject?.without?.[0];
+      if (machineId === undefined || !mayReboot(await ledger.held(context), machineId, rest[0])) return work();
+      const member = (await controlPlane.look()).find(({ machine }) => machine?.id === machineId);
       if (!member) return work();
       const vacated = (): Promise<void> => vacate(controlPlane, member);
       return reboots === 'now' ? inTurn(() => vacated().then(work)) : inTurn(vacated).then(work);
@@ -34,12 +36,17 @@ export const sparingMembers = <A extends Record<Name, unknown>>(
 
   return {
     ...activities,
-    // Already before the node stops, so that it is not away for longer, or in vain.
-    takeOutNode: sparing('takeOutNode', ({ busyWith }) => REBOOTING.includes(busyWith?.kind ?? ''), 'later'),
+    // Already before clients have to wait or the node stops, so that neither lasts longer, or is in vain.
+    prepareRestart: sparing('prepareRestart', isRebooting, 'later'),
+    routeEndpoint: sparing('routeEndpoint', (cluster) => isRebooting(cluster) && cluster.nodes.length === 1, 'later'),
+    stopNode: sparing('stopNode', (cluster, _, how) => isRebooting(cluster) && how === 'writes-wait', 'later'),
+    takeOutNode: sparing('takeOutNode', isRebooting, 'later'),
     rebootNode: sparing('rebootNode', () => true, 'now'),
     restartUpdated: sparing('restartUpdated', (cluster, machineId) => findNode(cluster, machineId) === undefined, 'now'),
   };
 };
+
+const isRebooting = ({ busyWith }: ExistingCluster): boolean => REBOOTING.includes(busyWith?.kind ?? '');
 
 const vacate = async (controlPlane: ControlPlaneMembers, member: ControlPlaneMember): Promise<void> => {
   const isSpared = (seen: readonly ControlPlaneMember[]): boolean => whyNotSpared(seen, member) === undefined;
