@@ -59,7 +59,7 @@ const dispatching = new Dispatching({ store, pool, client, providers, versions, 
 const operations = new OperationStarter(client);
 const { controlPlane, clock } = ports;
 // A member starts Temporal together with its worker, and a primary may have been lost with the former leader.
-const isStarting = (): boolean => controlPlane !== undefined && temporalProblem !== undefined;
+const isStarting = controlPlane && ((): boolean => temporalProblem !== undefined);
 const direct = new DirectRuns({ store, activities, operations, logger, isStarting });
 const readings = new NodeReadings(pool);
 const { engines } = ports.drivers;

@@ -22,6 +22,8 @@ export const PROBE_INTERVAL_MS = 500;
 export const MISSED_INTERVALS_MAX = 6;
 /** Operations return to Temporal after it has responded for this many intervals: enough for workers to reconnect and a failover to end. */
 const ANSWERED_INTERVALS_MIN = 20;
+/** A Temporal that starts with the worker arrives in the middle of its first failover, and is slow at first. */
+const ANSWERED_AFTER_START_INTERVALS_MIN = 120;
 /** If no workflow starts an urgent operation within this time, Temporal responds but runs nothing. No operation is then returned to it for five minutes. */
 export const UNTOUCHED_MS_MAX = 10_000;
 const DISTRUSTED_INTERVALS = 600;
@@ -32,8 +34,8 @@ export interface DirectRunParts {
   readonly store: EventStore;
   readonly activities: AllActivities;
   readonly operations: Pick<OperationStarter, 'instead' | 'progressOf'>;
-  /** While this holds, no workflow can run, and nothing waits to find that out. */
-  readonly isStarting?: () => boolean;
+  /** Where Temporal starts together with the worker. While this holds, no workflow can run, and nothing waits to find that out. */
+  readonly isStarting?: (() => boolean) | undefined;
   readonly logger: Pick<Logger, 'debug' | 'info' | 'warn'>;
 }
 
@@ -71,7 +73,8 @@ export class DirectRuns {
       this.missed += 1;
       this.answered = this.isTemporalAway ? 0 : this.answered + 1;
       if (this.missed === MISSED_INTERVALS_MAX) void checkTemporal(client).then(() => tell(problem), tell);
-      if (this.answered === ANSWERED_INTERVALS_MIN) for (const { stopping } of this.runs.values()) stopping.abort();
+      const enough = this.parts.isStarting === undefined ? ANSWERED_INTERVALS_MIN : ANSWERED_AFTER_START_INTERVALS_MIN;
+      if (this.answered === enough) for (const { stopping } of this.runs.values()) stopping.abort();
     }
     await probe;
   }

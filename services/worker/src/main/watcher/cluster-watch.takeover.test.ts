@@ -1,8 +1,9 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import { describe, expect, it } from '@jest/globals';
+import { describe, expect, it, jest } from '@jest/globals';
 import { primaryOf, replicasBehind, type NodeReading, type OwnHealth, type ServerAddress } from '@holdfast/domain';
 import { CLUSTER_ID, existing, servingCluster } from '../../../../../domain/src/cluster/cluster.test-support.js';
 import { ClusterWatch, type WatchParts } from './cluster-watch.js';
+import { RenewalWatch } from './renewal-watch.js';
 
 const serving = existing(...servingCluster());
 const cluster = { ...serving, nodes: serving.nodes.map((node) => ({ ...node, address: '127.0.0.1' })) };
@@ -46,7 +47,12 @@ describe('a watcher that takes over a cluster whose primary is lost', () => {
     expect(await replicasThoughtBehind(0)).toEqual([]);
   }, 30_000);
 
-  it('nor from rounds in which it could not judge the primary', async () => {
+  it('judges a primary that its grantors no longer hear, even if every round stalls', async () => {
+    const quiet = jest.spyOn(RenewalWatch.prototype, 'isQuiet').mockResolvedValue(true);
+    expect(await replicasThoughtBehind(Infinity).finally(() => quiet.mockRestore())).toEqual([]);
+  }, 30_000);
+
+  it('finds no replica behind after rounds in which it could not judge the primary', async () => {
     expect(await replicasThoughtBehind(2)).toEqual([]);
   }, 30_000);
 });

@@ -297,7 +297,8 @@ export class ClusterWatch {
       if (again.condition !== 'unreachable') return again;
       const seen = { isQuiet: await isQuiet(), ...(cluster.endpointOnNodes && { isSilent: isLost || (again.isDown !== true && (await isSilent())) }) };
       const hasCrashed = node.role === 'primary' && again.isDown === true && (await this.machines.hasCrashed(cluster.provider, node));
-      return this.parts.stoodStillSince(begun) ? undefined : { ...again, ...seen, ...(hasCrashed && { hasCrashed }) };
+      // A worker that is starting stalls in every round, but what the grantors have answered holds all the same.
+      return !seen.isQuiet && this.parts.stoodStillSince(begun) ? undefined : { ...again, ...seen, ...(hasCrashed && { hasCrashed }) };
     } catch (error) {
       this.servers.get(node.id)?.close();
       // The next check reads the password again.
