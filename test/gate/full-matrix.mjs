@@ -15,13 +15,14 @@ export const FULL_MATRIX_ONLY = [
   ...of('contract', 'pg-upgrade', 'pinned-software', 'postgresql-any-data', 'postgresql-defaults', 'power-cut', 'private-network', 'redis-applications'),
   ...of('contract', 'redis-migrated-writes', 'replica-lag', 'repositories-batches', 'repositories-hosted-borg'),
   ...of('contract', 'repositories-logins', 'repositories-rclone', 'shared-work', 'statement-planner', 'switchover', 'terminal-clients'),
-  ...of('contract', 'toolchain', 'updates'),
+  ...of('contract', 'toolchain', 'updates', 'hand-over'),
 
   ...of('machines', 'backups.ssh', 'cluster.docker', 'cluster.ssh', 'control-plane.ssh', 'debian-image.docker', 'declared.ssh', 'dns-name.ssh'),
   ...of('machines', 'endpoint-moves.ssh', 'endpoint-on-nodes.ssh', 'engine-postgresql.docker', 'extensions.ssh', 'faults.docker', 'firewall.docker'),
   ...of('machines', 'host-setup.ssh', 'images.docker', 'lost-servers.ssh', 'major-upgrade.ssh', 'maker-sources.ssh', 'peers.ssh', 'pinned-software.ssh'),
   ...of('machines', 'placement.ssh', 'reaper.docker', 'service.docker', 'silent-primary.docker', 'silent-primary.ssh', 'soak.ssh', 'ssh-faults'),
-  ...of('machines', 'tuning.ssh', 'updates.ssh'),
+  ...of('machines', 'tuning.ssh', 'updates.ssh', 'address-place.ssh', 'borrowed-servers.ssh', 'no-replica-matters.ssh', 'release.ssh'),
+  ...of('machines', 'shared-servers.ssh', 'three-servers-faults.ssh', 'three-servers.ssh'),
 
   ...of('clouds', 'aws.cluster-addresses', 'aws.cluster-resize', 'aws.cluster', 'aws.orders', 'aws.provider', 'aws.traps', 'aws.vendor-client', 'costs'),
   ...of('clouds', 'digitalocean.cluster-engines', 'digitalocean.cluster', 'digitalocean.orders', 'digitalocean.provider', 'digitalocean.selftest'),
@@ -36,7 +37,7 @@ export const FULL_MATRIX_ONLY = [
   ...of('e2e', 'multi-primary-cluster', 'operations', 'parameters', 'peers-lost', 'peers', 'rehearsal', 'resize-cluster', 'restore-in-place'),
   ...of('e2e', 'resync-cluster', 'rolling-change', 'rotate-credentials', 'selftest', 'several-workers', 'sharded-cluster', 'synchronous-shards'),
   ...of('e2e', 'temporal-ui', 'terraform-faults', 'terraform-machines', 'tutorial', 'undelete-cluster', 'unknown-machines', 'update-kills'),
-  ...of('e2e', 'without-temporal'),
+  ...of('e2e', 'without-temporal', 'borrowed-servers'),
 
   ...of('browser', 'alerts', 'audit', 'cloud-accounts', 'clouds', 'data', 'default-backups', 'hosts', 'maintenance', 'new-cluster', 'node', 'peers'),
   ...of('browser', 'preview'),

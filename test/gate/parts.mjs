@@ -15,7 +15,7 @@ export const GATE = {
     ...of('workflow', 'chain', 'histories', 'history-limit', 'host-away', 'late-start', 'lost-primary', 'operator-answers', 'rolling-change'),
     ...of('workflow', 'run-operation', 'runbooks.flags', 'runners', 'toy-operations', 'undoing', 'web-ui', 'without-temporal'),
     ...of('contract', 'activities', 'dispatcher', 'watcher', 'takeover', 'temporal-access', 'alerts', 'notifications', 'windows', 'backup-keeper'),
-    ...of('contract', 'event-store', 'event-store-postgres', 'event-store-kurrentdb', 'projections', 'secrets', 'audit'),
+    ...of('contract', 'event-store', 'event-store-postgres', 'event-store-kurrentdb', 'unreplicated-events', 'projections', 'secrets', 'audit'),
   ],
   installation: ['machines/compose', 'e2e/package', 'contract/stack'],
   upgrades: of('e2e', 'upgrade 738a419b', 'upgrade b7a1cc57', 'upgrade 0c016c71', 'recover', 'recover-switch'),
@@ -67,11 +67,12 @@ export const GATE = {
     ...of('contract', 'peers-clickhouse', 'peers-clickhouse-replicas', 'peers-clickhouse-s3', 'peers-influxdb'),
   ],
   interfaces: [
-    ...of('contract', 'api', 'api.accept', 'api.any-input', 'api.projects', 'cli', 'client', 'input', 'proposals', 'terraform-provider'),
+    ...of('contract', 'api', 'api.accept', 'api.any-input', 'api.projects', 'cli', 'client', 'input', 'proposals', 'several-addresses', 'terraform-provider'),
     ...of('e2e', 'terraform', 'mcp'),
     // Not beside Compose, since suites with Docker run one at a time.
     'machines/systemd-hosts',
     'clouds/hetzner.cluster-recovery',
+    'browser/members',
     ...of('browser', 'screens', 'clusters', 'people', 'input', 'databases', 'device-login', 'endpoint', 'export', 'extensions-and-capture', 'migration'),
   ],
 };
