@@ -14,7 +14,7 @@ import { expectRoutedByFacts, isLost, routedWriter, whileEndpointLives, whilePri
 import { expectNoLostSwitch } from './lib/copies/lost-switch.js';
 import { cancellationSignal, onEach, showProgress } from './lib/calls/poll.js';
 import { isLostToAll, isOnlyFence, powerOffPrimary, powerOnPrimary } from './lib/failover/power-off.js';
-import { applyPriorities, BACKUP_END_MS } from './lib/failover/priorities.js';
+import { applyPriorities, BACKUP_END_MS, endEarlierCatchUp } from './lib/failover/priorities.js';
 import { announceReturn, setPrimaryPolicy } from './lib/nodes/replicas.js';
 import { releaseUnused } from './lib/nodes/reservations.js';
 import { adoptParameters, adoptRecorded, oneAtATime, starts } from './lib/nodes/restarts.js';
@@ -94,6 +94,7 @@ export class RecoveryActivities implements Recovery {
     const open = await this.clusters.open(context);
     const credentials = await this.clusters.credentials(context);
     const readings = await this.watches.kept(open.cluster.id);
+    await endEarlierCatchUp(open, replicaIds, credentials);
     const { successor, candidates, ...doubt } = await recordingRefusal(this.clusters, context, { readings }, async () =>
       applyPriorities(open, await chooseSuccessor(open, readings, { primaryId, replicaIds, allowed }, credentials), allowed, credentials));
     return { successorId: memberOf(open.cluster, successor.name).id, findings: { candidates }, ...doubt };

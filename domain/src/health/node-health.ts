@@ -1,6 +1,6 @@
 import type { OperationAcceptedData } from '../cluster/cluster.events.js';
 import type { ClusterNode } from '../cluster/cluster.shape.js';
-import { endsCluster, statusWord, type ExistingCluster } from '../cluster/cluster.state.js';
+import { RELEASE, statusWord, type ExistingCluster } from '../cluster/cluster.state.js';
 import { byTopology } from '../cluster/topology.js';
 import { writerOf } from '../migration/migration.state.js';
 import type { OperationJournal, OperationPlan } from '../operation/operation.state.js';
@@ -121,7 +121,9 @@ export const isExpected = (cluster: ExistingCluster, { id, name, role, status }:
   const word = statusWord(cluster);
   const problem = journal?.steps.at(-1)?.problem;
   if (problem?.node === name && NOT_STARTED.includes(problem.code)) return false;
-  if (endsCluster(cluster.busyWith?.kind) || status === 'fenced') return true;
+  // A release changes the password of the probes.
+  if (journal?.pointOfNoReturnPassed === true && cluster.busyWith?.kind === RELEASE) return true;
+  if (word === 'deleting' || status === 'fenced') return true;
   const mustServe = role === 'primary' && word !== 'stopping' && word !== 'deploying' && journal !== undefined && !pausesWritesNow(plan, journal);
   if (mustServe && lastedMs > BETWEEN_STEPS_MS) return false;
   if (word === 'stopping' || ('nodeId' in input && input.nodeId === id)) return lastedMs <= AWAY_MS_MAX;

@@ -335,6 +335,8 @@ export interface ReplicatedEngine extends ServerDriver<OwnHealth> {
    * no longer streams from the donor. It may need `followUpstream` or `rejoinAsReplica` to follow a primary again.
    */
   catchUpFrom(node: EngineNode, donor: EngineNode, credentials: EngineCredentials, timeoutMs: number): Promise<void>;
+  /** Only where the donor of an interrupted `catchUpFrom` reports itself as a primary: makes it a replica again. Does nothing to other nodes. */
+  endCatchUp?(node: EngineNode, credentials: EngineCredentials): Promise<void>;
   /** Only for engines whose `hasMore` may have to estimate (Valkey, Redis). Returns the name of a replica that may have more than the one that `hasMore` prefers. */
   findRival?(replicas: readonly EngineNode[], credentials: EngineCredentials): Promise<string | undefined>;
   /** Only where a replica forgets unapplied log when it restarts (MySQL, MariaDB). Reports whether it may lack commits that it has confirmed. */

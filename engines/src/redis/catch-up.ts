@@ -1,6 +1,7 @@
 import type { EngineCredentials, EngineNode } from '@holdfast/domain';
 import { allEnded } from '@holdfast/infra/waiting';
 import { ReplicaNotReady } from '../kit/node-errors.js';
+import { isDonor, markAsDonor, unmarkDonor } from './donor.js';
 import { replicaOf, roleOf } from './layout.js';
 import { pointTo, waitUntilCaughtUp } from './replica.js';
 import type { Server } from './server.js';
@@ -15,17 +16,12 @@ const PAUSE_MARGIN_MS = 10_000;
  */
 export const catchUpFrom = async (server: Server, node: EngineNode, donor: EngineNode, credentials: EngineCredentials, timeoutMs: number): Promise<void> => {
   const signal = AbortSignal.timeout(timeoutMs);
-  // The file is read anew, since a later attempt may have changed the role.
-  const resumeRole = (each: EngineNode): Promise<void> =>
-    withSession(each, credentials.superuser, async (session) => {
-      const role = await roleOf(each);
-      if (role?.role === 'replica' || role?.role === 'primary') await session.ask(...replicaOf('upstream' in role ? role.upstream : undefined));
-      await session.ask('CLIENT', 'UNPAUSE');
-    });
   await reserveReplica(donor, node.name, credentials);
   try {
     await withSession(donor, credentials.superuser, async (session) => {
       await donor.machine.assertFencingToken();
+      await markAsDonor(session);
+      // Keys must not expire either.
       await session.ask('CLIENT', 'PAUSE', String(timeoutMs + PAUSE_MARGIN_MS), 'WRITE');
       await session.ask(...replicaOf(undefined));
     });
@@ -34,7 +30,19 @@ export const catchUpFrom = async (server: Server, node: EngineNode, donor: Engin
   } catch (error) {
     throw signal.aborted ? new ReplicaNotReady(node.name, `it did not receive the data of ${donor.name} within ${timeoutMs} ms.`) : error;
   } finally {
-    await allEnded([donor, node].map(resumeRole));
+    await allEnded([donor, node].map((each) => resumeRole(each, credentials)));
   }
   await releaseReplica(donor, node.name, credentials);
 };
+
+export const endCatchUp = async (node: EngineNode, credentials: EngineCredentials): Promise<void> => {
+  if (await withSession(node, credentials.superuser, isDonor)) await resumeRole(node, credentials);
+};
+
+/** The file is read anew, since a later attempt may have changed the role. */
+const resumeRole = (node: EngineNode, { superuser }: EngineCredentials): Promise<void> =>
+  withSession(node, superuser, async (session) => {
+    const role = await roleOf(node);
+    if (role?.role === 'replica' || role?.role === 'primary') await session.ask(...replicaOf('upstream' in role ? role.upstream : undefined));
+    await unmarkDonor(session, node);
+  });

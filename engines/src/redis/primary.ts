@@ -4,6 +4,7 @@ import { type Address, amongMembers } from '../kit/members.js';
 import { waitFor } from '@holdfast/infra/waiting';
 import { renderRequired, renderSync, replicasRequired, syncSettings } from './configuration.js';
 import { type ConnectedReplica, hasReached, isClosed, parseClients, positionOf, readState } from './info.js';
+import { unmarkDonor } from './donor.js';
 import { LAYOUT, NOBODY, replicaOf, roleOf, saveRole, saveTerm, termOf } from './layout.js';
 import type { Server } from './server.js';
 import { isConnectionProblem, type Session, withSession, withSessionAt } from './session.js';
@@ -35,6 +36,7 @@ export const promote = async (node: EngineNode, credentials: EngineCredentials):
     const state = await readState(session);
     if (state.isMigrating) throw new WrongNodeState(node.name, 'it is closed to writes during a migration. Cut over, or cancel the migration.');
     if (state.loading || state.syncing) throw new ReplicaNotReady(node.name, 'its copy of the data is incomplete.');
+    await unmarkDonor(session, node);
     if (state.role === 'replica') await session.ask(...replicaOf(undefined));
     if ((await readState(session)).role !== 'primary') throw new ReplicaNotReady(node.name, 'it is still a replica.');
   });

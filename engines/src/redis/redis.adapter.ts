@@ -10,7 +10,7 @@ import { haveSameLibraries } from './functions.js';
 import { health, parseInfo, probe } from './info.js';
 import { FLAVOURS, LAYOUT, type RedisFlavour } from './layout.js';
 import { RedisMigrator } from './migration/migrator.js';
-import { catchUpFrom } from './catch-up.js';
+import { catchUpFrom, endCatchUp } from './catch-up.js';
 import { findRival, hasMore } from './most-advanced.js';
 import { checkRestorePayloads } from './restore-checks.js';
 import { fence, prepareSwitchover, promote, setSyncPolicy, startAsPrimary, unfence, waitForPosition } from './primary.js';
@@ -50,6 +50,7 @@ export class RedisEngine implements ReplicatedEngine {
   readonly waitForPosition = waitForPosition;
   readonly hasMore = hasMore;
   readonly catchUpFrom: ReplicatedEngine['catchUpFrom'] = (...given) => catchUpFrom(this.server, ...given);
+  readonly endCatchUp = endCatchUp;
   readonly findRival = findRival;
   readonly findDivergence = findDivergence;
   readonly requireRoomForCopy = requireRoomForCopy;

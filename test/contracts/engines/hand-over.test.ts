@@ -2,6 +2,8 @@
 import type { EngineCredentials, EngineNode, Machine, ModeDriver, Topology } from '@holdfast/domain';
 import { ENGINE_DRIVERS } from '@holdfast/engines/drivers';
 import { RedisShardedEngine } from '@holdfast/engines/redis';
+import { markAsDonor } from '../../../engines/src/redis/donor.js';
+import { withSession } from '../../../engines/src/redis/session.js';
 import { holdsSoon } from '../../support/holds-soon.js';
 import { request } from '../machines/machine.harness.js';
 import { localHarness } from '../machines/machine.local-harness.js';
@@ -68,6 +70,13 @@ describe.each(ENGINES)('%s', (name, make) => {
       await engine.halt(primary);
       expect(await readRows(harness, wanted)).toEqual([1, 2, 3]);
 
+      if (engine.endCatchUp !== undefined) {
+        // As a killed worker leaves it.
+        await withSession(donor, credentials.superuser, (session) => markAsDonor(session).then(() => session.ask('REPLICAOF', 'NO', 'ONE')));
+        await expect(writeRows(harness, donor, [9])).rejects.toThrow('NOREPLICAS');
+        await engine.endCatchUp(donor, credentials);
+        expect(await engine.health(donor, credentials)).toMatchObject({ role: 'replica' });
+      }
       await engine.catchUpFrom(wanted, donor, credentials, PATIENCE_MS);
       for (const node of replicas)
         await holdsSoon(async () => expect(await engine.health(node, credentials)).toMatchObject({ role: 'replica', streaming: false }));

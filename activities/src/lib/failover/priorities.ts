@@ -4,6 +4,7 @@ import { interruptBackup } from '../backups/backup-access.js';
 import { ConditionNotMet, problemOf } from '../calls/failures.js';
 import { memberOf, type OpenCluster } from '../cluster/cluster-access.js';
 import { replicated } from '../cluster/engine-drivers.js';
+import { answeringOf } from '../nodes/answering.js';
 import { NoSuccessor, type Choice } from './successors.js';
 
 /** Clients wait this long for a preferred replica. */
@@ -42,8 +43,17 @@ export const applyPriorities = async (
     return { successor: wanted, candidates: withVerdicts('not-ahead', most), ...told(`${wanted.name} has fetched the last writes from ${donor.name}.`) };
   }
   const lack = `${wanted.name} could not fetch the last writes from ${donor.name}. ${problem}`;
+  // The cause may be a lost replica, for which a promotion would wait without end. The next attempt chooses anew.
+  const chosen = isOptional ? donor : wanted;
+  if ((await answeringOf(open, [chosen.machine.id], credentials)).length === 0) throw new ConditionNotMet('no-replica-answers', lack, chosen.name, false);
   if (isOptional) return { ...choice, ...told(`${lack} ${donor.name} takes over instead.`) };
   if (dataLoss) return { successor: wanted, candidates: withVerdicts('answers'), ...told(`${lack} It takes over without them.`) };
   const advice = `Bring the primary back, accept the loss (--allow-data-loss), or let ${donor.name} take over: ${howToAllowPromotion(donor.name)}`;
   throw new NoSuccessor(new ConditionNotMet('data-at-risk', `${lack} ${advice}`, donor.name, true), candidates);
+};
+
+/** Call it before replicas are compared: the donor of an earlier attempt would pass for one that is already promoted. */
+export const endEarlierCatchUp = async (open: OpenCluster, replicaIds: readonly string[], credentials: EngineCredentials): Promise<void> => {
+  if (replicated(open).endCatchUp === undefined || open.cluster.nodes.every(({ priority }) => priority === undefined)) return;
+  for (const { node } of await answeringOf(open, replicaIds, credentials)) await replicated(open).endCatchUp?.(node, credentials);
 };

@@ -133,6 +133,7 @@ const warningsOf = (cluster: ClusterShape): string[] => {
   return [
     `You need root on the servers: afterwards only ${OWNER_FOLDER} has the passwords and the backups’ key. Read ${RELEASE_GUIDE} first.`,
     `There will be no ${hasManagedFailover(cluster) ? 'failover, ' : ''}backup, repair, update or alert. Backups stay, but their object locks run out.`,
+    'If Holdfast itself runs on these servers, it stays there with the keys of all clusters. Move it before you give anybody root.',
     expiry !== undefined && `Renew the certificates before ${expiry.slice(0, 10)}, or clients and replicas can no longer connect.`,
     hasEndpoint && `The endpoint stays on ${holderOf(cluster)?.name ?? 'its host'}, and no longer moves.`,
     startsTogether && 'If all members are ever down at once, you must bootstrap the group by hand.',
