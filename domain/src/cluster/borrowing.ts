@@ -27,10 +27,10 @@ export const priorityOnServer = ({ borrowing }: ClusterShape, address: string): 
 };
 
 /** At the end of an operation. A node that a user has removed is not added again. */
-export const withBorrowingSettled = <C extends ClusterShape>(cluster: C, kind: string, hasSucceeded: boolean): C => {
+export const withBorrowingSettled = <C extends ClusterShape>(cluster: C, hasRemovedNode: boolean): C => {
   const { borrowing, ...whole } = cluster;
   if (borrowing === undefined) return cluster;
-  const nodes = borrowing.nodes - Number(hasSucceeded && kind === 'remove-node');
+  const nodes = borrowing.nodes - Number(hasRemovedNode);
   if (cluster.aside !== undefined || cluster.nodes.length < nodes) return { ...cluster, borrowing: { ...borrowing, nodes } };
   return { ...whole, mode: modeWithNodes(cluster, cluster.nodes.length) } as C;
 };

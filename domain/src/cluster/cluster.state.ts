@@ -236,7 +236,7 @@ const evolveBoundary = (cluster: ExistingCluster, event: OperationBoundaryEvent)
   // Only the operation that holds the lock releases it.
   if (cluster.busyWith?.operationId !== operationId) return after;
   const { busyWith: _, ...free } = after;
-  return withBorrowingSettled(withoutLeaseToken(free), event.data.kind, event.type === 'OperationSucceeded');
+  return withBorrowingSettled(withoutLeaseToken(free), event.type === 'OperationSucceeded' && event.data.kind === 'remove-node');
 };
 
 const evolveNode = (cluster: ExistingCluster, event: ClusterNodeEvent): ExistingCluster => {
@@ -383,6 +383,8 @@ export const RELEASE = 'release-cluster';
 export const endsCluster = (kind: string | undefined): boolean => kind === DELETION || kind === RELEASE;
 export const RESIZE = 'resize-cluster';
 export const ADDITION = 'add-node';
+/** Operations that may reboot the machine of a node that they stop. */
+export const REBOOTING: readonly string[] = ['reboot-node', 'reboot-cluster', 'update-cluster'];
 export const MOVING_DATA: readonly string[] = [ADDITION, REPAIR, 'remove-node', 'drain-node', 'undrain-node'];
 export const BACKUP = 'back-up-cluster';
 export const PROMOTIONS: readonly string[] = [

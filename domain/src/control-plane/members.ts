@@ -28,9 +28,6 @@ export interface ControlPlaneMembers {
   moveTo(name: string): Promise<void>;
 }
 
-/** Operations that may reboot the machine of a node that they stop. */
-export const REBOOTING: readonly string[] = ['reboot-node', 'reboot-cluster', 'update-cluster'];
-
 export const MOVES_STREAM = 'control-plane-moves';
 
 /** Holdfast is about to leave a server that a cluster needs. */
