@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { rmSync, writeFileSync } from 'node:fs';
 import { setTimeout as delay } from 'node:timers/promises';
-import { HOLD_FILE, type MemberConfiguration } from '@holdfast/infra/member';
+import { HOLD_FILE, memberStatuses, moveLeader, readMemberFile, type MemberConfiguration } from '@holdfast/infra/member';
 import type { Report } from '@holdfast/infra/toolchain';
 import { PART_NAMES, type Part } from '../stack/part.js';
 import { partNamed } from '../stack/parts.js';
@@ -13,6 +13,8 @@ import { ensureDatabase, TemporalServer } from './temporal-server.js';
 import { runsTemporal } from './temporal-settings.js';
 
 const RETRY_MS = 2_000;
+const LOOK_MS = 5_000;
+const BROKEN_MS = 90_000;
 /** The supervisor may begin with a backup, which would slow the start down. */
 const HEAD_START_MS = 20_000;
 /** They save memory, which a database may need. Others, such as --optimize-for-size, delay the start after a move by half. */
@@ -28,6 +30,11 @@ export const runServices = async (member: MemberConfiguration, repository: strin
   const services = PART_NAMES.flatMap((name) => partNamed(name, places) ?? []);
   const parts = [...services, ...(runsTemporal(member) ? [new TemporalServer(member, places)] : [])];
   const started = Promise.all(parts.map((part) => startPatiently(part, report)));
+  // Without the projector, only lists are out of date.
+  void handOverIfBroken(
+    services.filter(({ name }) => name !== 'projector'),
+    report,
+  );
   await Promise.race([once(process, 'SIGTERM'), Promise.race([started, delay(HEAD_START_MS)]).then(() => supervise(places, report, parts))]);
   await Promise.all(services.map((part) => part.stop()));
 };
@@ -51,5 +58,23 @@ const startPatiently = async (part: Part, report: Report): Promise<void> => {
     } catch (problem) {
       report(`${part.name} did not start, and is tried again: ${(problem as Error).message}`);
     }
+  }
+};
+
+/** Patroni watches only the store. A service that hangs or keeps crashing here may work on another member. */
+const handOverIfBroken = async (services: readonly Part[], report: Report): Promise<void> => {
+  for (let workedAt = performance.now(); ; await delay(LOOK_MS)) {
+    const broken = (await Promise.all(services.map((part) => part.status()))).find(({ state }) => state !== 'running');
+    if (broken === undefined) workedAt = performance.now();
+    if (broken === undefined || performance.now() - workedAt < BROKEN_MS) continue;
+    const member = readMemberFile();
+    const statuses = await memberStatuses(member);
+    // In turn, so that two broken members do not keep it from the third.
+    const inTurn = [...statuses, ...statuses].slice(statuses.findIndex(({ name }) => name === member.name));
+    const next = inTurn.find(({ store, problems }) => store === 'standby' && problems.length === 0);
+    if (next === undefined) continue;
+    report(`${broken.name} has not worked for ${BROKEN_MS / 1000} s, so ${next.name} takes over.`);
+    await moveLeader(member, next.name).catch((problem: Error) => report(problem.message));
+    workedAt = performance.now();
   }
 };

@@ -13,7 +13,6 @@ export const PYTHON = `${MEMBER_PROGRAMS}/bin/python`;
 
 /** A busy database on the same server must not starve the parts that keep the leader's key. */
 const PREFERRED = ['Nice=-10', 'CPUWeight=1000', 'OOMScoreAdjust=-900'];
-
 const service = (description: string, unit: readonly string[], own: readonly string[]): string =>
   [
     ...['[Unit]', `Description=Holdfast member: ${description}`, ...unit, ''],
@@ -68,7 +67,10 @@ export const unitsOf = (program: Program, watchdog: string): Readonly<Record<str
     [`ExecStart=${mainCommand(program).join(' ')} follow`, 'KillMode=mixed', 'AmbientCapabilities=CAP_NET_BIND_SERVICE', 'TasksMax=infinity'],
   ),
   // The UI takes memory only while somebody uses it; see systemd-socket-proxyd(8).
-  [UI_UNITS.socket]: `[Socket]\nListenStream=${UI_SOCKET}\nSocketUser=${MEMBER.account}\nSocketMode=0600\nRemoveOnStop=yes\n\n[Install]\nWantedBy=sockets.target\n`,
+  [UI_UNITS.socket]: [
+    ...['[Socket]', `ListenStream=${UI_SOCKET}`, `SocketUser=${MEMBER.account}`, 'SocketMode=0600', 'RemoveOnStop=yes', ''],
+    ...['[Install]', 'WantedBy=sockets.target', ''],
+  ].join('\n'),
   [UI_UNITS.proxy]: service(
     "connections to Temporal's UI",
     [`BindsTo=${UI_UNITS.server} ${UI_UNITS.socket}`, `After=${UI_UNITS.server} ${UI_UNITS.socket}`],
