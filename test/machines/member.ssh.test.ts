@@ -69,15 +69,15 @@ step("every member shows Temporal's UI to those who have its password", async ()
 
 step('another account can use neither Temporal, etcd, Patroni nor the store', async () => {
   const asOther = (program: string, ...argv: string[]) => on(active, 'runuser', '-u', 'nobody', '--', `${MEMBER_PROGRAMS}/bin/${program}`, ...argv);
-  const { etcd, etcdPeer, patroni, relay, store } = MEMBER_PORTS;
+  const { etcd, etcdPeer, patroni, relay } = MEMBER_PORTS;
   const listening = await on(active, 'ss', '-Hltn');
   const local = [...TEMPORAL_PORTS, UI_PORT, etcd].filter((port) => listening.includes(`127.0.0.1:${port} `));
   expect(local).toEqual(expect.arrayContaining([MEMBER_PORTS.temporal, UI_PORT, etcd]));
   for (const place of [...local.map((port) => `127.0.0.1 ${port}`), ...[etcd, etcdPeer, patroni, relay].map((port) => `${active} ${port}`)]) {
     expect(`${place} ${await asOther('python', '-c', CONNECT, ...place.split(' '))}`).toContain('CERTIFICATE_REQUIRED');
   }
-  await expect(asOther('psql', '-w', `postgresql://holdfast@127.0.0.1:${store}`)).rejects.toThrow('no password supplied');
-  await expect(asOther('psql', '-w', (await storeUrl()).replace('127.0.0.1', active))).rejects.toThrow('client certificate');
+  const withPassword = (await storeUrl()).replace(/\?.*/, '');
+  for (const host of ['127.0.0.1', active]) await expect(asOther('psql', '-w', withPassword.replace('127.0.0.1', host))).rejects.toThrow('client certificate');
   expect(await sql('select count(*) from pg_stat_replication join pg_stat_ssl using (pid) where client_dn is not null')).toBe('2');
 });
 
@@ -115,6 +115,19 @@ step('a member whose worker hangs hands over', async () => {
   await on(active, 'kill', '-STOP', await pidOf('worker'));
   await soon(async () => expect(await on(active, 'journalctl', '--unit', MEMBER_UNITS.services)).toContain('worker has not worked'));
   await soon(async () => expect(standbys).toContain(await scene.active()));
+});
+
+step('a leader that is cut off steps down before its watchdog expires', async () => {
+  const since = await on(active, 'date', '+@%s');
+  await on(
+    active,
+    'nft',
+    `add table inet cut; add chain inet cut in { type filter hook input priority 0; }; add rule inet cut in ip saddr { ${standbys.join()} } drop`,
+  );
+  await soon(async () => expect(standbys).toContain(await scene.active()));
+  expect(await on(active, 'journalctl', '--unit', MEMBER_UNITS.store, '--since', since)).toContain('demoting self');
+  expect(scene.watchdogs.get(active)?.resets).toBe(0);
+  await on(active, 'nft', 'delete table inet cut');
 });
 
 step('the active member hands over when it is removed, and leaves nothing', async () => {

@@ -1,3 +1,6 @@
+import { mkdtempSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { basename, join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { PostgresEventStore } from '@holdfast/infra/event-store-postgres';
 import { MEMBER, MEMBER_PORTS, storeUrlOf, type MemberConfiguration } from '@holdfast/infra/member';
@@ -109,7 +112,14 @@ const acknowledged = (client: string, server: string, id: number, startMs: numbe
 const copyAt = async ({ containers }: Servers, address: string): Promise<Copy> => {
   await containers.inside(address, 'sh', '-c', RELAY, 'sh', String(RELAY_PORT), String(MEMBER_PORTS.store));
   const configuration = JSON.parse(await containers.inside(address, 'cat', MEMBER.configuration)) as MemberConfiguration;
-  const urlOf = (database?: string): string => Object.assign(new URL(storeUrlOf(configuration, database)), { host: `${address}:${RELAY_PORT}` }).href;
+  const folder = mkdtempSync(join(tmpdir(), 'holdfast-member-'));
+  for (const file of [MEMBER.authority, MEMBER.certificate, MEMBER.key]) {
+    writeFileSync(join(folder, basename(file)), await containers.inside(address, 'cat', file));
+  }
+  const urlOf = (database?: string): string => {
+    const url = storeUrlOf(configuration, database).replaceAll(encodeURIComponent(MEMBER.settings), encodeURIComponent(folder));
+    return Object.assign(new URL(url), { host: `${address}:${RELAY_PORT}` }).href;
+  };
   const rows = new pg.Pool({ connectionString: urlOf('postgres'), connectionTimeoutMillis: ANSWER_MS, query_timeout: ANSWER_MS });
   // The pool drops an idle connection that breaks.
   rows.on('error', () => undefined);

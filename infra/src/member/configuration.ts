@@ -81,9 +81,12 @@ export const memberNamed = ({ members }: MemberConfiguration, name: string): Mem
 
 export const STORE_USER = 'holdfast';
 
+/** Also on loopback: while the store restarts, another account can listen on its port and ask for the password. */
+export const STORE_TLS = { sslmode: 'verify-full', sslrootcert: MEMBER.authority, sslcert: MEMBER.certificate, sslkey: MEMBER.key } as const;
+
 /** This member's copy of the store, with the password: never to be logged. */
 export const storeUrlOf = ({ storePassword }: Pick<MemberConfiguration, 'storePassword'>, database = 'holdfast'): string =>
-  `postgresql://${STORE_USER}:${encodeURIComponent(storePassword)}@127.0.0.1:${MEMBER_PORTS.store}/${database}`;
+  `postgresql://${STORE_USER}:${encodeURIComponent(storePassword)}@127.0.0.1:${MEMBER_PORTS.store}/${database}?${new URLSearchParams(STORE_TLS).toString()}`;
 
 export const gatewayUrlOf = ({ address, host = address }: Member): string => `https://${hostAndPort(host, MEMBER_PORTS.gateway)}`;
 

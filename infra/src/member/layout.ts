@@ -42,8 +42,8 @@ export const MEMBER_PORTS = {
   etcdPeer: 7416,
   /** On loopback. Privileged, so that no other account can listen there and be sent the clients' tokens. */
   api: 740,
-  /** On loopback, with the seven ports after it. */
-  temporal: 7420,
+  /** On loopback, with the seven ports after it. Privileged, so that no other account can take them while this member stands by. */
+  temporal: 741,
 } as const;
 
 export const MEMBER_UNITS = {

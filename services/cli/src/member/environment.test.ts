@@ -10,7 +10,7 @@ const read = (environment: Record<string, string>): Configuration => readConfigu
 it("uses the member's store and Temporal, whatever a single host had", () => {
   const found = read({ HOLDFAST_DATABASE_URL: 'embedded', HOLDFAST_PARTS: 'api', HOLDFAST_API_HOST: '0.0.0.0', TEMPORAL_ADDRESS: '', TEMPORAL_TLS: 'false' });
   expect(found).toMatchObject({ eventStoreUrl: storeUrlOf(member), parts: ['api', 'worker', 'projector'], api: { host: '127.0.0.1' } });
-  expect(found.temporal).toMatchObject({ address: '127.0.0.1:7420', encrypt: false });
+  expect(found.temporal).toMatchObject({ address: '127.0.0.1:741', encrypt: false });
   expect(found.temporal.variables).not.toHaveProperty('TEMPORAL_TLS');
 });
 

@@ -7,6 +7,8 @@ import { LEADER_TTL_SECONDS } from './store-settings.js';
 const LOOK_MS = 500;
 /** With the time of one look, this ends before the leader's key can expire. So the services stop in time without a watchdog too. */
 const SILENCE_MS = (LEADER_TTL_SECONDS * 1000) / 2;
+/** Time alone proves nothing: this process may have been too busy to ask. */
+const SILENT_LOOKS_MIN = 3;
 /** A planned move is over sooner. */
 const ORPHANED_MS = 6_000;
 const STRANDED_LOOK_MS = 10_000;
@@ -60,8 +62,9 @@ const repairCopy = async (signal: AbortSignal): Promise<void> => {
 
 /** Returns the reason. */
 const untilDemoted = async (member: MemberConfiguration): Promise<string> => {
-  for (let confirmedAt = performance.now(); performance.now() - confirmedAt < SILENCE_MS; await delay(LOOK_MS)) {
+  for (let confirmedAt = performance.now(), silent = 0; silent < SILENT_LOOKS_MIN || performance.now() - confirmedAt < SILENCE_MS; await delay(LOOK_MS)) {
     const store = await ownStore(member);
+    silent = store === undefined ? silent + 1 : 0;
     if (store === 'leader') confirmedAt = performance.now();
     else if (store !== undefined) return 'The store no longer leads here, so the services are stopped.';
   }

@@ -1,10 +1,12 @@
 // The program that root runs on a member of a highly available control plane. `control-plane spread` calls it over SSH.
 import { resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { MemberFailure, readMemberFile } from '@holdfast/infra/member';
+import { MEMBER, MemberFailure, readMemberFile } from '@holdfast/infra/member';
 import { followLeader } from './follow.js';
 
 const [name, ...args] = process.argv.slice(2);
+// For `runAlone`.
+Object.assign(process.env, { HOLDFAST_MEMBER: MEMBER.configuration, HOLDFAST_HOME: MEMBER.home });
 
 try {
   if (name === 'follow') await followLeader(readMemberFile(), resolve(fileURLToPath(import.meta.url), '../../../../..'));

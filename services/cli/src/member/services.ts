@@ -15,7 +15,7 @@ import { runsTemporal } from './temporal-settings.js';
 const RETRY_MS = 2_000;
 const LOOK_MS = 5_000;
 const BROKEN_MS = 90_000;
-/** The supervisor may begin with a backup, which would slow the start down. */
+/** The supervisor begins even if one part does not start. */
 const HEAD_START_MS = 20_000;
 /** They save memory, which a database may need. Others, such as --optimize-for-size, delay the start after a move by half. */
 const FRUGAL = { NODE_OPTIONS: '--max-semi-space-size=4', MALLOC_ARENA_MAX: '2' };

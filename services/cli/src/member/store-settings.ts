@@ -1,5 +1,15 @@
 // The settings of etcd and Patroni, which decide where Holdfast's store leads. Both read JSON as YAML.
-import { etcdPeerUrlOf, hostAndPort, MEMBER, MEMBER_PORTS, MEMBER_PROGRAMS, memberNamed, STORE_USER, type MemberConfiguration } from '@holdfast/infra/member';
+import {
+  etcdPeerUrlOf,
+  hostAndPort,
+  MEMBER,
+  MEMBER_PORTS,
+  MEMBER_PROGRAMS,
+  memberNamed,
+  STORE_TLS,
+  STORE_USER,
+  type MemberConfiguration,
+} from '@holdfast/infra/member';
 
 export const ETCD_FILE = `${MEMBER.settings}/etcd.yaml`;
 export const PATRONI_FILE = `${MEMBER.settings}/patroni.yaml`;
@@ -8,8 +18,10 @@ export const FALLBACK_FILE = `${MEMBER.settings}/postgresql.conf`;
 /** Applies where Patroni sets nothing. Despite strict mode, Patroni 4.1.5 names no standby for a new leader that has none, such as after its restart. */
 export const FALLBACK_SETTINGS = "synchronous_standby_names = 'ANY 1 (*)'\n";
 
-/** The least that Patroni accepts. The watchdog resets a frozen leader after half of it. */
+/** The least that Patroni accepts. */
 export const LEADER_TTL_SECONDS = 20;
+/** The watchdog expires this long before the key. A leader that is cut off takes over 10 s to step down, and must not be reset meanwhile. */
+const WATCHDOG_MARGIN_SECONDS = 5;
 
 export const etcdSettings = (configuration: MemberConfiguration): object => {
   const self = memberNamed(configuration, configuration.name);
@@ -85,9 +97,8 @@ export const patroniSettings = (configuration: MemberConfiguration, isPipe: bool
   const { address } = memberNamed(configuration, name);
   const [api, store] = [hostAndPort(address, MEMBER_PORTS.patroni), hostAndPort(address, MEMBER_PORTS.store)];
   const identity = { certfile: MEMBER.certificate, keyfile: MEMBER.key };
-  const tls = { sslmode: 'verify-full', sslrootcert: MEMBER.authority, sslcert: MEMBER.certificate, sslkey: MEMBER.key };
   // The embedded store, which a conversion copies, has no other role.
-  const login = { username: STORE_USER, password: storePassword, ...tls };
+  const login = { username: STORE_USER, password: storePassword, ...STORE_TLS };
   const networks = members.map((member) => `${member.address}/${member.address.includes(':') ? 128 : 32}`);
   return {
     scope: 'holdfast',
@@ -104,7 +115,10 @@ export const patroniSettings = (configuration: MemberConfiguration, isPipe: bool
     },
     restapi: { listen: api, connect_address: api, ...identity, cafile: MEMBER.authority, verify_client: 'required', allowlist: networks },
     ctl: { ...identity, cacert: MEMBER.authority },
-    watchdog: watchdog === 'none' ? { mode: 'off' } : { mode: 'required', device: watchdog, safety_margin: -1, ...(isPipe && { driver: 'testing' }) },
+    watchdog:
+      watchdog === 'none'
+        ? { mode: 'off' }
+        : { mode: 'required', device: watchdog, safety_margin: WATCHDOG_MARGIN_SECONDS, ...(isPipe && { driver: 'testing' }) },
     ...(createsStore && { bootstrap: BOOTSTRAP }),
     postgresql: {
       listen: `127.0.0.1,${store}`,
@@ -115,10 +129,7 @@ export const patroniSettings = (configuration: MemberConfiguration, isPipe: bool
       authentication: { superuser: login, replication: login },
       custom_conf: FALLBACK_FILE,
       parameters: PARAMETERS,
-      pg_hba: [
-        `host all,replication ${STORE_USER} 127.0.0.1/32 scram-sha-256`,
-        ...networks.map((network) => `hostssl all,replication ${STORE_USER} ${network} scram-sha-256 clientcert=verify-ca`),
-      ],
+      pg_hba: ['127.0.0.1/32', ...networks].map((network) => `hostssl all,replication ${STORE_USER} ${network} scram-sha-256 clientcert=verify-ca`),
       basebackup: { checkpoint: 'fast' },
       // What a former leader alone has was never acknowledged.
       remove_data_directory_on_rewind_failure: true,

@@ -1,5 +1,5 @@
 // Temporal's production server on the store, so that histories move with the leader.
-import { MEMBER_PORTS, MEMBER_PROGRAMS, STORE_USER, storeUrlOf, type MemberConfiguration } from '@holdfast/infra/member';
+import { MEMBER_PORTS, MEMBER_PROGRAMS, STORE_TLS, STORE_USER, storeUrlOf, type MemberConfiguration } from '@holdfast/infra/member';
 import { readProgram, TEMPORAL_SERVER } from '@holdfast/infra/toolchain';
 import { Client } from 'pg';
 import { ProcessPart } from '../stack/part.js';
@@ -51,7 +51,8 @@ export class TemporalServer extends ProcessPart {
   private async ensureSchema(schema: string, database: string): Promise<void> {
     if ((await ensureDatabase(this.member, database)) === TEMPORAL_SERVER.version) return;
     const place = { SQL_PLUGIN, SQL_HOST: '127.0.0.1', SQL_PORT: String(MEMBER_PORTS.store), SQL_DATABASE: database };
-    const options = { timeoutMs: SCHEMA_MS, env: { ...place, SQL_USER: STORE_USER, SQL_PASSWORD: this.member.storePassword } };
+    const login = { SQL_USER: STORE_USER, SQL_PASSWORD: this.member.storePassword, SQL_CONNECT_ATTRIBUTES: new URLSearchParams(STORE_TLS).toString() };
+    const options = { timeoutMs: SCHEMA_MS, env: { ...place, ...login } };
     const tool = `${MEMBER_PROGRAMS}/bin/temporal-sql-tool`;
     await readProgram([tool, 'setup-schema', '--version', '0.0'], options);
     await readProgram([tool, 'update-schema', '--schema-name', `postgresql/v12/${schema}`], options);

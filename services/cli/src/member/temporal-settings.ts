@@ -1,5 +1,5 @@
 // The settings of Temporal's production server and web UI. They listen on loopback, and ask for a certificate because a database may share the server.
-import { MEMBER, MEMBER_PORTS, STORE_USER, type MemberConfiguration } from '@holdfast/infra/member';
+import { MEMBER, MEMBER_PORTS, STORE_TLS, STORE_USER, type MemberConfiguration } from '@holdfast/infra/member';
 
 export const TEMPORAL_FILE = `${MEMBER.settings}/temporal.yaml`;
 export const TEMPORAL_DYNAMIC_FILE = `${MEMBER.settings}/temporal-dynamic.yaml`;
@@ -10,7 +10,7 @@ const SERVICES = ['frontend', 'history', 'matching', 'worker'];
 export const TEMPORAL_ADDRESS = `127.0.0.1:${MEMBER_PORTS.temporal}`;
 /** Each service has one for calls and one for membership. */
 export const TEMPORAL_PORTS = Array.from({ length: 2 * SERVICES.length }, (_, index) => MEMBER_PORTS.temporal + index);
-export const UI_PORT = MEMBER_PORTS.temporal + TEMPORAL_PORTS.length;
+export const UI_PORT = 7417;
 export const SERVER_NAME = 'localhost';
 export const SQL_PLUGIN = 'postgres12';
 /** By the name of their schema. */
@@ -24,7 +24,7 @@ const IDENTITY = { certFile: MEMBER.certificate, keyFile: MEMBER.key };
 export const temporalSettings = ({ storePassword }: MemberConfiguration): object => {
   const login = { pluginName: SQL_PLUGIN, connectAddr: `127.0.0.1:${MEMBER_PORTS.store}`, connectProtocol: 'tcp', user: STORE_USER, password: storePassword };
   const database = (databaseName: string, maxConns: number): object => ({
-    sql: { ...login, databaseName, maxConns, maxIdleConns: maxConns, maxConnLifetime: '10m' },
+    sql: { ...login, connectAttributes: STORE_TLS, databaseName, maxConns, maxIdleConns: maxConns, maxConnLifetime: '10m' },
   });
   const client = { serverName: SERVER_NAME, rootCaFiles: [MEMBER.authority] };
   const tls = { server: { ...IDENTITY, requireClientAuth: true, clientCaFiles: [MEMBER.authority] }, client };

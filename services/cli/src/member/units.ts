@@ -64,7 +64,7 @@ export const unitsOf = (program: Program, watchdog: string): Readonly<Record<str
     'Temporal, API, worker and projector, while the store leads',
     [MEMBER_UNITS.store, MEMBER_UNITS.gateway],
     // When the main process exits, all others are killed at once.
-    [`ExecStart=${mainCommand(program).join(' ')} follow`, 'KillMode=mixed', 'AmbientCapabilities=CAP_NET_BIND_SERVICE', 'TasksMax=infinity'],
+    [`ExecStart=${mainCommand(program).join(' ')} follow`, 'KillMode=mixed', 'AmbientCapabilities=CAP_NET_BIND_SERVICE', 'TasksMax=infinity', 'CPUWeight=400'],
   ),
   // The UI takes memory only while somebody uses it; see systemd-socket-proxyd(8).
   [UI_UNITS.socket]: [

@@ -1,5 +1,6 @@
+import { spawnSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
-import { mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { closeSync, mkdirSync, openSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer, type Server } from 'node:net';
 import { basename, dirname, join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -190,8 +191,9 @@ const RETRY_MS = 100;
  * which the kernel releases however the process exits. Throws if the lock is not acquired within `timeoutMs`.
  */
 export const runAlone = async <T>(subject: string, timeoutMs: number, work: () => Promise<T>): Promise<T> => {
-  const name = `\0holdfast-${createHash('sha256').update(subject).digest('hex').slice(0, 32)}`;
+  const name = `holdfast-${createHash('sha256').update(subject).digest('hex').slice(0, 32)}`;
   const deadline = Date.now() + timeoutMs;
+  const tryLock = process.env['HOLDFAST_MEMBER'] ? tryFileLock : trySocketLock;
   let lock = await tryLock(name);
   while (lock === undefined) {
     if (Date.now() > deadline) {
@@ -207,11 +209,22 @@ export const runAlone = async <T>(subject: string, timeoutMs: number, work: () =
   }
 };
 
-const tryLock = (name: string): Promise<Server | undefined> =>
+/** For members: a database's account shares the server, and could take an abstract socket. The lock stays with this process's descriptor. */
+const tryFileLock = async (name: string): Promise<{ close(): void } | undefined> => {
+  const folder = process.getuid?.() === 0 ? '/run' : join(process.env['HOLDFAST_HOME'] ?? '/', 'run');
+  const file = openSync(join(folder, `${name}.lock`), 'a', 0o600);
+  const { status, error } = spawnSync('flock', ['--nonblock', '0'], { stdio: [file, 'ignore', 'inherit'] });
+  if (status === 0) return { close: () => closeSync(file) };
+  closeSync(file);
+  if (error !== undefined) throw error;
+  return undefined;
+};
+
+const trySocketLock = (name: string): Promise<Server | undefined> =>
   new Promise((resolve, reject) => {
     const server = createServer((socket) => socket.destroy());
     server.once('error', (problem: NodeJS.ErrnoException) => (problem.code === 'EADDRINUSE' ? resolve(undefined) : reject(problem)));
-    server.listen(name, () => {
+    server.listen(`\0${name}`, () => {
       server.unref();
       resolve(server);
     });

@@ -18,6 +18,8 @@ const PAUSE_MS_MAX = 30_000;
 const LOGS_EVERY_MS = 10_000;
 const STANDBY_EVERY_MS = 1_000;
 const SCHEDULE_EVERY_MS = 2_000;
+/** After a move, a cluster's failover may be waiting, which a backup would slow down. */
+const AFTER_MOVE_MS = 60_000;
 const END_MS = 5_000;
 
 /** Returns the active and the standby supervisor, also those of a package that has since moved. */
@@ -81,7 +83,9 @@ export const supervise = async (places: StackPlaces, report: (line: string) => v
     ...PART_NAMES.map((name) => every(LOOK_EVERY_MS, () => healPart(name))),
     every(STANDBY_EVERY_MS, () => (ofMember === undefined && findSupervisors(places).length < 2 ? startSupervisor(places) : undefined)),
     every(LOGS_EVERY_MS, () => logs.forEach(boundLog)),
-    every(SCHEDULE_EVERY_MS, async () => (existsSync(scheduleFile(places)) ? (await import('../system/own-backup.js')).backUpIfDue(places) : undefined)),
+    delay(ofMember === undefined ? 0 : AFTER_MOVE_MS).then(() =>
+      every(SCHEDULE_EVERY_MS, async () => (existsSync(scheduleFile(places)) ? (await import('../system/own-backup.js')).backUpIfDue(places) : undefined)),
+    ),
   ]);
 };
 
