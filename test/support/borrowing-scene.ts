@@ -49,7 +49,7 @@ export class BorrowingScene extends UpgradeScene {
       await rows.write(id);
       return (await rows.idsFrom(1)).map(Number).sort();
     } finally {
-      await rows.close();
+      rows.close();
     }
   }
 
