@@ -103,8 +103,8 @@ export class SwitchoverActivities implements Switchover {
       if (!isFenced) await record('NodeFenced');
       return;
     }
-    // If the fencing was never recorded, no fact is needed to undo it.
-    if (isFenced) await record('NodeUnfenced');
+    // If the fencing was never recorded, no fact is needed to undo it. An interrupted attempt may have recorded it meanwhile.
+    if (memberOf(await this.clusters.ledger.held(context), nodeId).status === 'fenced') await record('NodeUnfenced');
   }
 
   async waitForLogPosition(context: StepContext, nodeId: string, logPosition: string): Promise<void> {
