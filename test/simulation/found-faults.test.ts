@@ -41,6 +41,8 @@ const FIXED: readonly (readonly [fault: string, example: string])[] = [
   ['A member that was away when a restore was given up refused clients for good', 'story/missed-member-admits-clients@1'],
   ['A reboot that made way for a failover succeeded without rebooting', 'story/omitted-reboot-fails@1'],
   ['A new watcher ignored the loss limit', 'story/new-watcher-keeps-loss-limit@1'],
+  ['An undo missed a fence that was recorded while it ran', 'resize-cluster/sync/fence-primary/workflow-terminated@1'],
+  ['A release went on after its primary had crashed', 'release-cluster/following/flush-log/primary-stays-lost@1'],
   ['A replica must keep the replaced data if its primary is lost', 'story/borrowing-keeps-the-last-copy@1'],
   ['The return of a borrowed server must not block a roll-back', 'story/borrowing-rolls-back-at-once@1'],
   ['A stalled Temporal raised no alert', 'story/stalled-temporal-alerts@1'],

@@ -61,6 +61,12 @@ export const releaseCluster = operation({
         undo: { title: 'Require leases again.', do: ({ endpoint }) => endpoint.routeEndpoint() },
       });
     }
+    step('check-again', {
+      title: 'Check the nodes again, since nothing fails over after this step.',
+      deadline: '1m',
+      do: ({ engine }) => engine.expectHealthy(),
+      noUndo: ONLY_READS,
+    });
 
     // Point of no return: Holdfast gives up its keys and passwords.
     forwardStep('forget-backups', { title: 'Forget the backups, which stay where they are.', deadline: '1m', do: ({ engine }) => engine.forgetBackups() });
