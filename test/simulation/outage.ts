@@ -2,7 +2,7 @@
 import { randomUUID } from 'node:crypto';
 import { setTimeout as delay } from 'node:timers/promises';
 import { clusterStream, confirmsCommits, FAILOVER, grantorIdsOf, primaryOf, replicasOf, statusWord, writerOf, type ExistingCluster } from '@holdfast/domain';
-import { RELEASE, replicasBehind } from '@holdfast/domain';
+import { mayBePromoted, RELEASE, replicasBehind } from '@holdfast/domain';
 import { Violation } from './checks/violation.js';
 import { orRefusal } from './control-plane/api.js';
 import type { Interceptor, PortCall } from './kernel/ports.js';
@@ -89,6 +89,7 @@ export const awaitWrites = async (simulation: Simulation, outage: Outage, { step
   const behind = replicasBehind(cluster(), await simulation.readings.kept(step.clusterId));
   const isSuccessor = cluster().operations[step.operationId]?.kind === FAILOVER && step.step === 'settle-endpoint';
   if (lost !== undefined && isSuccessor && replicasOf(cluster()).every(({ id, status }) => status !== 'active' || behind.includes(id))) return;
+  if (refusal?.code === 'never-promoted' && !replicasOf(cluster()).some((node) => node.status === 'active' && mayBePromoted(node))) return;
   // Failovers end with a release's last check, as its plan says.
   if (lost !== undefined && cluster().busyWith?.kind === RELEASE && /^(check-again|hand-over-)/.test(step.step)) return;
   // It is waited for, since its replacement may get another address.

@@ -17,6 +17,6 @@ it(`no program of more than ${INLINE_LINES_MAX} lines is a string`, () => {
   expect(sources.filter((file) => templatesOf(file).some(isLongProgram)).map(({ path }) => path)).toEqual([]);
 });
 
-it('one function quotes for the shell', () => {
-  expect(sources.filter(({ text }) => /'\\\\''|'"'"'/.test(text)).map(({ path }) => path)).toEqual(['infra/src/scripts/index.ts']);
+it('only the domain’s function quotes for the shell', () => {
+  expect(sources.filter(({ text }) => /'\\\\''|'"'"'/.test(text)).map(({ path }) => path)).toEqual([]);
 });

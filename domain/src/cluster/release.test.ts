@@ -1,3 +1,4 @@
+import { isExpected } from '../health/node-health.js';
 import { judgeHost } from '../host/host.state.js';
 import type { RecordedFact } from '../kernel/fact.js';
 import { standingOf } from '../machine/unknown-machine.js';
@@ -26,6 +27,14 @@ describe('a released cluster', () => {
     const pointed = { type: 'DnsNamePointed', data: { clusterId: CLUSTER_ID, name: 'db.example.org', address: '192.0.2.1' } } as const;
     const due = (events: ClusterEvent[]) => dueDnsWork('db.example.org', pointed, [existing(...events)])?.action;
     expect([servingCluster(), [...servingCluster(), acceptedOperation('op', RELEASE)], RELEASED].map(due)).toEqual(['remove', undefined, undefined]);
+  });
+
+  it('explains failing probes only past the point of no return', () => {
+    const cluster = existing(...servingCluster(), acceptedOperation('op', RELEASE));
+    const plan = { steps: [], nodesTouched: [], expectedWritePauseMs: 0 };
+    const explains = (pointOfNoReturnPassed: boolean) =>
+      isExpected(cluster, cluster.nodes[0], { input: {}, plan, journal: { steps: [], pointOfNoReturnPassed } } as never, 0);
+    expect([false, true].map(explains)).toEqual([false, true]);
   });
 
   it('has hosts that no node may take', () => {

@@ -9,6 +9,7 @@ export * from './names.js';
 export * from './quantities.js';
 export * from './reading.js';
 export * from './s3-location.js';
+export * from './shell.js';
 export * from './text-file.js';
 export * from './time.js';
 export * from './money.js';

@@ -1,5 +1,8 @@
 // Loads the shell, Perl and other programs that Holdfast runs on machines. The rules for writing them are in infra/README.md.
 import { readFileSync } from 'node:fs';
+import { quoteForShell } from '@holdfast/domain/grammar';
+
+export { quoteForShell };
 
 const INCLUDE = /^(?:\. (\.\.?\/[\w./-]+\.sh)|(?:require|dofile) '(\.\.?\/[\w./-]+\.(?:pl|lua))';)\n/gm;
 
@@ -18,9 +21,6 @@ export const readScript = (moduleUrl: string, path: string): string => {
   };
   return read(new URL(path, moduleUrl));
 };
-
-/** Joins words into a command line for a POSIX shell, which reads each of them literally. */
-export const quoteForShell = (words: readonly string[]): string => words.map((word) => `'${word.replaceAll("'", `'\\''`)}'`).join(' ');
 
 /** Binds the first arguments of a shell script, for a file whose caller cannot pass them, such as a server's hook. */
 export const withArguments = (script: string, values: readonly string[]): string =>

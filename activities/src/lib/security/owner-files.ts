@@ -17,6 +17,7 @@ import {
   type ExistingCluster,
   type Secrets,
 } from '@holdfast/domain';
+import { quoteForShell } from '@holdfast/domain/grammar';
 import { inEra } from '../backups/backup-access.js';
 import { findSecret, type OpenCluster } from '../cluster/cluster-access.js';
 import { partOf } from '../cluster/engine-drivers.js';
@@ -65,6 +66,6 @@ export const nodeSettingsFile = (open: OpenCluster, { name, machine, port }: Eng
     FORMER_PASSWORD: ours.superuser.password,
     REPLICATION_PASSWORD: replication,
   };
-  const lines = Object.entries(settings).map(([variable, value]) => `${variable}='${value.replaceAll("'", "'\\''")}'\n`);
+  const lines = Object.entries(settings).map(([variable, value]) => `${variable}=${quoteForShell([value])}\n`);
   return { 'node.env': lines.join('') };
 };

@@ -53,7 +53,7 @@ put() {
   [ $# = "$count" ]
   for path in "$@"; do
     mv -T "$path.new" "$path"
-    sync "${path%/*}"
+    sync -d "${path%/*}"
   done
 }
 
@@ -72,7 +72,7 @@ unpack() {
   as_owner "$parent" chmod -R "$2" "$draft"
   sync -f "$parent"
   mv -T "$draft" "$1"
-  sync "$parent"
+  sync -d "$parent"
 }
 
 # Adds an archive's files to a folder.

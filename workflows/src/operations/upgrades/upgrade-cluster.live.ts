@@ -129,7 +129,11 @@ export const buildCopy = ({ step }: NamedSteps<CopyStep>, given: Given, nodes: r
       title: 'Let clients reach the new nodes, which refuse their writes by now.',
       nodes,
       deadline: '5m',
-      do: ({ machines }) => machines.enforceAllowlist(),
+      do: async ({ machines }) => {
+        const told = await machines.enforceAllowlist();
+        // One lost answer must not leave a node closed to clients.
+        return told.notice === undefined ? told : machines.enforceAllowlist();
+      },
       noUndo: GOES_WITH_THE_MACHINE,
     });
   }

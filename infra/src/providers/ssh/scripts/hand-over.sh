@@ -14,4 +14,4 @@ if has_table holdfast_lease; then nft delete table inet holdfast_lease; fi
 # The allowlist's rules include this file.
 : > /var/lib/holdfast/access-of-holdfast.nft
 if has_table holdfast_access; then nft 'flush set inet holdfast_access holdfast4; flush set inet holdfast_access holdfast6'; fi
-sync . multi-user.target.wants holdfast-.service.d /var/lib/holdfast /var/lib/holdfast/access-of-holdfast.nft
+sync -d . multi-user.target.wants holdfast-.service.d /var/lib/holdfast /var/lib/holdfast/access-of-holdfast.nft

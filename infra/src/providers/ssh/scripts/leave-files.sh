@@ -11,4 +11,4 @@ while read -r name content; do
   left=$((left - 1))
 done
 [ "$left" = 0 ] || { echo "Not all files for $folder have arrived. Check the SSH connection to the host." >&2; exit 1; }
-sync "$folder"/* "$folder" "${folder%/*}"
+sync -d "$folder"/* "$folder" "${folder%/*}"
