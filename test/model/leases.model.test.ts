@@ -11,12 +11,16 @@ const run = promisify(execFile);
 const MODEL = join(dirname(fileURLToPath(import.meta.url)), 'leases.pml');
 const LIMIT_MS = 600_000;
 
-/** Searches every state. Answers the rule that was broken, or undefined. BFS searches breadth first, which finds a short violation sooner. */
-const brokenRule = async (options: readonly string[], optimization = '-O0'): Promise<string | undefined> => {
+/**
+ * Searches every state. Answers the rule that was broken, or undefined. BFS searches breadth first, which finds a short violation sooner.
+ * Finding a violation takes a tenth of the time that gcc needs to compile the search, so the default is tcc.
+ */
+const brokenRule = async (options: readonly string[], [compiler, ...flags]: readonly string[] = ['tcc']): Promise<string | undefined> => {
   const cwd = mkdtempSync(join(tmpdir(), 'holdfast-model-'));
   try {
     await run('spin', ['-a', ...options, MODEL], { cwd });
-    await run('gcc', [optimization, ...options.filter((option) => option === '-DBFS'), '-w', '-DSAFETY', '-DNOREDUCE', '-DMEMLIM=3000', '-o', 'search', 'pan.c'], { cwd });
+    const order = options.filter((option) => option === '-DBFS');
+    await run(compiler, [...flags, ...order, '-w', '-DSAFETY', '-DNOREDUCE', '-DMEMLIM=3000', '-o', 'search', 'pan.c'], { cwd });
     const { stdout } = await run(join(cwd, 'search'), ['-E', '-m1000000', '-w22'], { cwd, timeout: LIMIT_MS, maxBuffer: 16 * 1024 * 1024 });
     const errors = /errors: (\d+)/.exec(stdout)?.[1];
     if (errors === undefined || /out of memory|max search depth too small|aborting/.test(stdout)) throw new Error(`The search was not completed.\n${stdout.slice(-2000)}`);
@@ -27,7 +31,7 @@ const brokenRule = async (options: readonly string[], optimization = '-O0'): Pro
 };
 
 describe('leases of primaries', () => {
-  beforeAll(() => installMissing({ spin: 'spin', gcc: 'gcc' }), 400_000);
+  beforeAll(() => installMissing({ spin: 'spin', gcc: 'gcc', tcc: 'tcc' }), 400_000);
 
   it.each([
     ['two nodes whose grantor moves', []],
@@ -37,7 +41,7 @@ describe('leases of primaries', () => {
     ['three nodes whose endpoint has a machine', ['-DN=3', '-DMACHINE', '-DLEASE=1']],
     ['two nodes, of which the primary may be the grantor', ['-DANYWHERE', '-DLEASE=1']],
   ])('never let clients reach two primaries, nor shut out the only one, in any number of operations: %s', async (_, options) => {
-    expect(await brokenRule(options, '-O1')).toBeUndefined();
+    expect(await brokenRule(options, ['gcc', '-O1'])).toBeUndefined();
   }, LIMIT_MS);
 
   /** Each breaks one rule of the code on purpose. A model that does not notice shows nothing. */
