@@ -2,7 +2,7 @@
 import { randomUUID } from 'node:crypto';
 import { setTimeout as delay } from 'node:timers/promises';
 import { clusterStream, confirmsCommits, FAILOVER, grantorIdsOf, primaryOf, replicasOf, statusWord, writerOf, type ExistingCluster } from '@holdfast/domain';
-import { mayBePromoted, RELEASE, replicasBehind } from '@holdfast/domain';
+import { mayBePromoted, RELEASE } from '@holdfast/domain';
 import { Violation } from './checks/violation.js';
 import { orRefusal } from './control-plane/api.js';
 import type { Interceptor, PortCall } from './kernel/ports.js';
@@ -85,10 +85,6 @@ export const awaitWrites = async (simulation: Simulation, outage: Outage, { step
   const refusal = store.all.slice(before).find(({ type }) => type === 'FailoverRefused')?.data as { code: string } | undefined;
   // An operation may pass through such a state, but must not take a machine down in it.
   if (lost !== undefined && isUnsafe(simulation, cluster(), lost) && !TAKES_DOWN.test(struck)) return;
-  // A successor that is lost before the watcher has seen any replica follow it is left to an operator.
-  const behind = replicasBehind(cluster(), await simulation.readings.kept(step.clusterId));
-  const isSuccessor = cluster().operations[step.operationId]?.kind === FAILOVER && step.step === 'settle-endpoint';
-  if (lost !== undefined && isSuccessor && replicasOf(cluster()).every(({ id, status }) => status !== 'active' || behind.includes(id))) return;
   if (refusal?.code === 'never-promoted' && !replicasOf(cluster()).some((node) => node.status === 'active' && mayBePromoted(node))) return;
   // Failovers end with a release's last check, as its plan says.
   if (lost !== undefined && cluster().busyWith?.kind === RELEASE && /^(check-again|hand-over-)/.test(step.step)) return;

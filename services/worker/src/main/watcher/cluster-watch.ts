@@ -2,7 +2,7 @@ import { factId, findDriver, type ProviderRegistry } from '@holdfast/activities'
 import {
   allowForMigration, certificateWarning, grantorIdsOf, healthStream, HEALTHY, holderOf, ignoringLag, isExpected, messageOf, standbyHolderOf, statusWord, traitsOfProvider,
   watchedNodes, type ClusterEvent, type ClusterNode, type EngineRegistry, type ExistingCluster, type HealthEvent, type NodeCondition, type NodeFinding,
-  type ReaderGate, type RecordedFact, type RunningOperation, type Secrets,
+  confirmsCommits, primaryOf, type ReaderGate, type RecordedFact, type RunningOperation, type Secrets,
 } from '@holdfast/domain';
 import { presentEpoch } from '@holdfast/infra/providers';
 import type { KeptReading, NodeReadings } from '@holdfast/infra/read-models';
@@ -69,6 +69,8 @@ export class ClusterWatch {
   private stored = '';
   private operation: { readonly id: string; readonly running: RunningOperation } | undefined;
   private failure = '';
+  /** The last primary of which the facts said that a replica acknowledges its commits. */
+  private followedId: string | undefined;
   private sleeper: Sleeper | undefined;
   private hurriedAt = -Infinity;
   private readonly remedies: Remedies;
@@ -206,8 +208,23 @@ export class ClusterWatch {
     const found = await Promise.all(nodes.map((node) => this.find(cluster, node)));
     const isInDoubt = nodes.some(({ role }, at) => (role === 'primary' || role === 'shard-primary') && found[at] === undefined);
     const dated = found.map((finding) => (isInDoubt && finding?.condition === 'replication-broken' ? undefined : finding));
+    if (!isInDoubt) this.redateAfterPromotion(cluster);
     const readings = nodes.map((node, at) => this.readingOf(cluster, node, dated[at], operation));
     return readings.map((reading) => reading && this.disks.attach(reading, this.readings.get(reading.nodeId)));
+  }
+
+  /**
+   * A successor may be lost before any check has seen its replicas recover. They would seem to have stopped before it, with the former primary.
+   * Only the facts of a synchronous cluster prove that one has caught up since, and its failover compares them all.
+   */
+  private redateAfterPromotion(cluster: ExistingCluster): void {
+    if (!confirmsCommits(cluster) || cluster.hasSoleCopy === true) return;
+    const formerId = this.followedId;
+    this.followedId = primaryOf(cluster)?.id;
+    if (formerId === undefined || formerId === this.followedId) return;
+    const [condition, at] = ['replication-broken' as const, this.parts.clock.now()];
+    for (const [id, first] of this.firsts) if (first.condition === condition) this.firsts.set(id, { condition, at });
+    for (const [id, reading] of this.readings) if (reading.condition === condition) this.readings.set(id, { ...reading, since: at.toISOString() });
   }
 
   /** The reading stays as it was until another finding is certain, and not explained by the operation. */
