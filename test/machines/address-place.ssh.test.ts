@@ -90,6 +90,14 @@ const failuresDuring = async (address: 'readWrite' | 'pooled', work: () => Promi
   return failures;
 };
 
+const restartsEveryServer = async (work: () => Promise<void>): Promise<void> => {
+  const { nodes } = await cluster();
+  const runs = (): Promise<string[]> => Promise.all(nodes.map((node) => on(node, "systemctl show -p InvocationID 'holdfast-postgres*'")));
+  const before = await runs();
+  await work();
+  expect((await runs()).filter((id) => before.includes(id))).toEqual([]);
+};
+
 const onceEach = (failure: RegExp): unknown[] => Array(CLIENTS).fill([expect.stringMatching(failure)]);
 const BETWEEN_TRANSACTIONS = onceEach(/^begin: (?!.*timeout)/);
 
@@ -107,6 +115,11 @@ it('stops following when a pool is enabled, whose clients do not notice that the
   });
   expect(await layout()).toEqual(['replica', 'replica', 1]);
 });
+
+it('stays while a resize restarts every server', () => restartsEveryServer(() => expectUnnoticed(() => run('/resize', { plan: 'SMALL-1C-1G' }))));
+
+it('moves once, between transactions, when every machine is rebooted', () =>
+  restartsEveryServer(async () => expect(await failuresDuring('pooled', () => run('/reboot'))).toEqual(BETWEEN_TRANSACTIONS)));
 
 it('moves between transactions when an update reboots its holder', async () => {
   source = new UpdateSource(scene.containers, scene.addresses);
@@ -129,12 +142,8 @@ it('is converted although the worker is killed in the move, and then takes the p
 
 it('is converted back, and stays while an update restarts every server', async () => {
   expect(await failuresDuring('pooled', () => run('/move-endpoint', { confirm: 'shop', addressOn: 'replica' }))).toEqual(BETWEEN_TRANSACTIONS);
-  const { nodes } = await cluster();
-  const runs = (): Promise<string[]> => Promise.all(nodes.map((node) => on(node, "systemctl show -p InvocationID 'holdfast-postgres*'")));
-  const before = await runs();
-  for (const node of nodes) await on(node, `cp -p ${SERVER} ${SERVER}.new && mv ${SERVER}.new ${SERVER}`);
-  await expectUnnoticed(() => run('/update'));
-  expect((await runs()).filter((id) => before.includes(id))).toEqual([]);
+  for (const node of (await cluster()).nodes) await on(node, `cp -p ${SERVER} ${SERVER}.new && mv ${SERVER}.new ${SERVER}`);
+  await restartsEveryServer(() => expectUnnoticed(() => run('/update')));
 });
 
 it('follows a failover', async () => {

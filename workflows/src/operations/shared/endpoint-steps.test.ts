@@ -61,6 +61,19 @@ describe('an address that follows the primary', () => {
 
 describe('an endpoint on nodes', () => {
   it.each([
+    ['promote-node', about(3), 'stay connected'],
+    ['resize-cluster', { plan: 'LARGE-4C-8G' }, 'unpooled,stay connected'],
+    ['update-cluster', {}, 'unpooled,stay connected,only if,drop once'],
+    ['reboot-cluster', {}, 'unpooled,stay connected,drop once'],
+    ['reboot-node', about(1), 'stay connected'],
+    ['reboot-node', about(2), 'read from,drop once'],
+    ['reboot-node', about(3), 'read from'],
+  ])('with a pool on a replica, says what clients see of %s %j', (kind, input, said) => {
+    const warnings = warningsOf(kind, input, [...onNodes(2), { type: 'PoolOpened', data: { clusterId, port: 6432 } }]);
+    expect(warnings.match(/unpooled|read from|stay connected|only if|drop once/g)?.join()).toBe(said);
+  });
+
+  it.each([
     ['the holder', onNodes(2), 2, 'move-endpoint leave-endpoint stop-server'],
     ['the grantor', onNodes(1, 2), 2, 'move-leases leave-endpoint stop-server'],
     ['a drained grantor', [...onNodes(1, 2), drained(2)], 2, 'move-leases stop-server restart-machine start-server check-server open-endpoint'],

@@ -42,7 +42,7 @@ const ofTurns: Restarts = ({ cluster, turns, change }, { warnings, switched }) =
     nodesTouched: [...new Set([...turns.map(({ node }) => node), ...turns.flatMap(({ successor }) => successor ?? [])])],
     writePauseMs: Math.max(0, ...turns.map(pauseBeside)),
     warnings: [
-      ...(turns.some(({ node }) => !isPrimary(node)) ? ['Nodes are stopped one at a time. The clients of each must reconnect.'] : []),
+      ...(turns.some(({ node }) => !isPrimary(node)) ? [`Nodes are stopped one at a time. The ${unpooled(cluster)}clients of each must reconnect.`] : []),
       ...warnings,
       ...(topologyOf(cluster).hasShardPrimaries && turns.some(({ successor }) => successor) ? [shardWarning(cluster)] : []),
       ...turns.flatMap((turn) => warningsOf(cluster, turn, vacatesLate(change, turn))),
@@ -70,10 +70,13 @@ const ofCure: Restarts = ({ cluster, turns }, { switched, writePauseMs, warnings
     ...(switched?.movesAddress === true && { movesAddress: true }),
     dataAtRisk: switched?.dataAtRisk ?? `Nothing: ${node.name} is shut down cleanly.`,
     writePauseMs: node.role === 'member' ? (traitsOf(cluster.engine).groupChangePauseMs ?? 0) : writePauseMs,
-    warnings,
+    warnings: node.role === 'replica' && node.drained !== true ? [`Clients that read from ${node.name} must reconnect.`] : warnings,
     ...(outage !== undefined && { writePauseMs: RESTART_MS.machine, warnings: [...warnings, `While ${node.name} restarts, ${outage}.`] }),
   });
 };
+
+/** The switchover's warnings say what pooled clients see. */
+const unpooled = ({ pool }: ClusterShape): string => (pool === undefined ? '' : 'unpooled ');
 
 const shardWarning = ({ replication }: ClusterShape): string =>
   `Each shard is switched over to a replica once${replication === 'sync' ? ', and then briefly refuses writes (NOREPLICAS)' : ''}.`;
