@@ -19,7 +19,7 @@ const IN_A_COPY: readonly NamedChange[] = [
   CAPTURE_ENDS,
   [/^job\//, /are paused/],
   [/^login\/(application|administrator)$/, /passwords/],
-  [/^cluster\/(address|endpoint|hosts)$/, /addresses/],
+  [/^cluster\/(address|addressOn|endpoint|hosts)$/, /addresses/],
   [/^cluster\/backups$/, /backed up|backups/],
   // The request asks for one node, to save time. It has no settings for failovers.
   [/^cluster\/(nodes|mode|replication|autoFailover|failoversPerHour|maxLagMs|maxLossBytes|replaceAfterMs)$/, /Create 1 machine|Reserve copy-1\./],

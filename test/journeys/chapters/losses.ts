@@ -1,5 +1,5 @@
 import { expect } from '@jest/globals';
-import { holderOf, type ClusterNode, type ExistingCluster } from '@holdfast/domain';
+import { addressPlaceOf, holderOf, type ClusterNode, type ExistingCluster } from '@holdfast/domain';
 import { connectedTo } from '../../peers/deployed-peers.js';
 import { subjectOf } from '../../peers/subjects.js';
 import { holdsSoon } from '../../support/holds-soon.js';
@@ -35,13 +35,15 @@ export const LOSSES: readonly Chapter[] = [
     operations: ['replace-endpoint'],
     isIn: isOnServers,
     run: async (life) => {
-      const holder = await life.replica();
+      const [holder, addressOn] = [await life.replica(), addressPlaceOf(await life.cluster())];
       if (holderOf(await life.cluster())?.id !== holder.id) await life.operator.run('move-endpoint', { to: holder.name });
       await life.settle();
       const boot = await life.site.crash(holder);
       await heals(life, (cluster) => expect(holderOf(cluster)?.id).not.toBe(holder.id));
       await boot();
       await life.operator.run('repair-cluster');
+      await life.settle();
+      await life.operator.run('move-endpoint', { addressOn });
     },
   },
   {

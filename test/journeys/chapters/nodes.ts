@@ -1,5 +1,5 @@
 import { expect } from '@jest/globals';
-import { holderOf, replicasOf } from '@holdfast/domain';
+import { addressPlaceOf, holderOf, replicasOf } from '@holdfast/domain';
 import { slotsOfShards } from '../../support/servers/shards-truth.js';
 import { allows, hasOnePrimary, hasReplicas, hasShards, isOfPeers, isOnServers, type Chapter } from '../chapter.js';
 import { NAME } from '../operator.js';
@@ -88,12 +88,14 @@ export const NODES: readonly Chapter[] = [
     operations: ['move-endpoint'],
     isIn: isOnServers,
     run: async (life) => {
+      const addressOn = addressPlaceOf(await life.cluster());
       await life.operator.run('move-endpoint', { addressOn: 'primary' });
       const cluster = await life.cluster();
       expect([holderOf(cluster)?.role, cluster.endpointOnNodes?.addressOn]).toEqual(['primary', 'primary']);
       const { name } = replicasOf(cluster).find(({ id }) => id !== holderOf(cluster)?.id)!;
       await life.operator.run('move-endpoint', { to: name });
       expect(holderOf(await life.cluster())?.name).toBe(name);
+      await life.operator.run('move-endpoint', { addressOn });
     },
   },
 ];
