@@ -32,6 +32,7 @@ import { MachineActivitiesOnProviders } from './machine.activities.js';
 import { MigrationActivitiesOnDriver, type MigrationPorts } from './migration.activities.js';
 import { ConfigurationActivities, InspectionActivities, NodeActivities, SwapActivities } from './node.activities.js';
 import { PoolActivitiesOnDriver } from './pool.activities.js';
+import { QuorumActivities } from './quorum.activities.js';
 import { RecoveryActivities } from './recovery.activities.js';
 import { RehearsalActivitiesOnDriver } from './rehearsal.activities.js';
 import { ReleaseActivitiesOnHosts } from './release.activities.js';
@@ -130,6 +131,7 @@ export const createActivities = (ports: ActivityPorts): AllActivities => {
     ...methodsOf<Pick<EngineActivities, keyof ReleaseActivitiesOnHosts>>(new ReleaseActivitiesOnHosts(clusters, ports, watches)),
     ...methodsOf<Pick<EngineActivities, keyof ReplicationActivities>>(new ReplicationActivities(clusters)),
     ...methodsOf<Pick<EngineActivities, keyof ReplicationModeActivitiesOnDriver>>(new ReplicationModeActivitiesOnDriver(clusters)),
+    ...methodsOf<Pick<EngineActivities, keyof QuorumActivities>>(new QuorumActivities(clusters, watches)),
     ...methodsOf<Pick<EngineActivities, keyof RecoveryActivities>>(new RecoveryActivities(clusters, watches)),
     ...methodsOf<Pick<EngineActivities, keyof ResyncActivities>>(new ResyncActivities(clusters)),
     ...methodsOf<Pick<EngineActivities, keyof NodeResyncActivities>>(new NodeResyncActivities(clusters)),

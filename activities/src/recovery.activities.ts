@@ -140,7 +140,10 @@ export class RecoveryActivities implements Recovery {
     const credentials = await this.clusters.credentials(context);
     return whilePrimaryLives(open, primaryId, credentials, async () => {
       const primary = await claimedNode(open, primaryId);
-      const isAlone = !replicasOf(open.cluster).some(({ status, differs }) => status === 'active' && differs === undefined);
+      const silentIds = await open.silentIds();
+      // One that was excluded from the quorum has been away for too long to keep commits waiting for it.
+      const expected = replicasOf(open.cluster).filter(({ id, quorum }) => quorum === undefined || !silentIds.includes(id));
+      const isAlone = !expected.some(({ status, differs }) => status === 'active' && differs === undefined);
       for (let look = 1; ; look += 1) {
         const health = await replicated(open).health(primary, credentials);
         if (!health.reachable) throw new ConditionNotMet('primary-not-answering', health.problem, primary.name, false);

@@ -5,6 +5,7 @@ import { replicated, serverAs } from './lib/cluster/engine-drivers.js';
 import { problemOf } from './lib/calls/failures.js';
 import { whilePrimaryLives } from './lib/failover/lost-node.js';
 import { cancellationSignal, forAll, reconnecting } from './lib/calls/poll.js';
+import { doubtExclusions } from './lib/nodes/replicas.js';
 
 export class ReplicationModeActivitiesOnDriver implements ReplicationModeActivities {
   constructor(private readonly clusters: ClusterAccess) {}
@@ -21,6 +22,7 @@ export class ReplicationModeActivitiesOnDriver implements ReplicationModeActivit
     const apply = async ({ id }: ClusterNode): Promise<void> => driver.setSyncPolicy(await claimedNode(open, id), policy, credentials);
     const primary = primaryOf(cluster);
     const others = cluster.nodes.filter((node) => node !== primary && hasServed(node));
+    await doubtExclusions(this.clusters, context, open);
     if (replication === 'sync') {
       await forAll(others, apply);
       if (primary !== undefined) await whilePrimaryLives(open, primary.id, credentials, () => requireReplica(open, primary, credentials, apply));

@@ -9,7 +9,7 @@ import { listed } from './lib/calls/listed.js';
 import { startUnlessPrimaryLost, whilePrimaryLives } from './lib/failover/lost-node.js';
 import { cancellationSignal, onEach } from './lib/calls/poll.js';
 import { ConditionNotMet, presentable } from './lib/calls/failures.js';
-import { releaseReplicas, setPrimaryPolicy } from './lib/nodes/replicas.js';
+import { admitExcluded, doubtExclusions, releaseReplicas, setPrimaryPolicy } from './lib/nodes/replicas.js';
 import { starts } from './lib/nodes/restarts.js';
 /** Waiting longer for a lagging replica would delay a failover. After this time the undo keeps the new node instead. */
 const HAND_OVER_MS_MAX = 15_000;
@@ -68,6 +68,7 @@ export class ResyncActivities implements Resync {
     return withPrimary(this.clusters, context, primaryId, async (source) => {
       const { open, primary, credentials } = source;
       const node = await claimedNode(open, nodeId);
+      await admitExcluded(this.clusters, context, open);
       if (confirmsCommits(open.cluster) && replicated(open).setConfirming !== undefined) {
         // A restart discards log that was confirmed but not applied, so keep this replica running until another one has that log.
         if ((await replicated(open).health(node, credentials)).reachable) await replicated(open).setConfirming?.(node, false, credentials);
@@ -92,6 +93,7 @@ export class ResyncActivities implements Resync {
     if (await mayHaveConfirmed(open, nodeId, credentials)) {
       // First, so that the node also stays if this undo fails or is skipped.
       await record('NodeReturning');
+      await doubtExclusions(this.clusters, context, open);
       const keep = (): Promise<void> => keepConfirming({ open, credentials }, nodeId, primaryId);
       if ((await followersOf({ open, credentials })).every(({ machine }) => machine.id === nodeId)) return keep();
       const late = AbortSignal.timeout(HAND_OVER_MS_MAX);

@@ -20,6 +20,7 @@ import { replicated } from './lib/cluster/engine-drivers.js';
 import { ConditionNotMet, problemOf, toApplicationFailure } from './lib/calls/failures.js';
 import { isLost } from './lib/failover/lost-node.js';
 import { notBack, STOPS, unlessDown } from './lib/nodes/not-back.js';
+import { admitExcluded } from './lib/nodes/replicas.js';
 import { isIndispensable } from './lib/peers/peers-checks.js';
 import { openPeers } from './lib/peers/peers-work.js';
 import { cancellationSignal } from './lib/calls/poll.js';
@@ -71,6 +72,9 @@ export class RollingActivitiesOnOthers implements RollingActivities {
 
   async takeOutNode(context: StepContext, nodeId: string, how?: 'even-if-unhealthy'): Promise<void> {
     const [open, others] = [await this.clusters.open(context), this.others()];
+    // The failover of a lost primary needs the exclusions as they are.
+    if (memberOf(open.cluster, nodeId).role === 'replica' && !(await this.clusters.isPrimaryUnreachable(open.cluster)))
+      await admitExcluded(this.clusters, context, open);
     if (how !== undefined && !(await canHandOver(open, nodeId, await this.clusters.credentials(context)))) return void (await others.stopNode(context, nodeId));
     const { cluster } = open;
     const { role, status } = memberOf(cluster, nodeId);

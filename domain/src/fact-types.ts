@@ -35,6 +35,7 @@ const TYPES: Readonly<Record<FactType | CloudAccountEvent['type'] | DnsEvent['ty
   ...{ ChangeCaptureEnabled: true, ChangeCaptureDisabled: true, CaptureSlotDropped: true, UserPasswordsChecked: true },
   ...{ ClusterRequested: true, ClusterDeployed: true, SettingsChanged: true, ParametersChanged: true, SyncPolicyChanged: true, AllowlistChanged: true, AllowlistEnforced: true, CredentialsRevealed: true, ClusterDiscarded: true, ClusterDeleted: true },
   NodePriorityChanged: true,
+  NodeQuorumChanged: true,
   ...{ MaintenanceBegan: true, MaintenanceEnded: true, ClusterStopped: true, ClusterStarted: true, NodeDrained: true, NodeUndrained: true, NodeRebooted: true },
   ...{ NodeReserved: true, NodeReleased: true, NodeProvisioned: true, NodeConfigured: true, NodeCertified: true, NodeAdded: true, NodeRemoved: true },
   ...{ PrimaryStarted: true, ReplicaJoined: true, MemberJoined: true, ShardNodeJoined: true, SlotsSpread: true },

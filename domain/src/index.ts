@@ -71,6 +71,7 @@ export * from './health/disk-health.js';
 export * from './health/node-reading.js';
 export * from './health/node-health.js';
 export * from './health/replica-lag.js';
+export * from './health/sync-quorum.js';
 export * from './health/peer-health.js';
 export * from './health/peer-remedies.js';
 export * from './backup/member-changes.js';

@@ -2,6 +2,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, afterEach, beforeAll, describe, expect, it, jest } from '@jest/globals';
 import { grantorsOf, operationStream, replicasOf, servingPrimaryOf, type ClusterNode, type ExistingCluster } from '@holdfast/domain';
+import { traitsOf } from '@holdfast/engines/specs';
 import { LEASE_TIMES } from '../../infra/src/providers/debian/debian-leases.js';
 import { eventually } from '../support/api-client.js';
 import { clientUrl } from '../support/client-url.js';
@@ -12,6 +13,7 @@ import { watchWritableNodes } from '../support/writable-nodes.js';
 
 const engine = process.env['HOLDFAST_TEST_ENGINES'] ?? 'postgresql';
 const hasPool = engine === 'postgresql';
+const { listsSyncReplicas: canExclude = false, syncCommitSurvivesFailover } = traitsOf(engine);
 const PATIENCE_MS = 90_000;
 jest.setTimeout(400_000);
 
@@ -47,6 +49,8 @@ describe(`three nodes of ${engine} with the address on the primary`, () => {
   };
   const whole = () => settled('it is healthy, and two grant', async (now) => grantorsOf(now).length === 2 && (await view())['health']?.['state'] === 'healthy');
   const grantedOnlyBy = ({ name }: ClusterNode) => settled(`only ${name} grants`, (now) => String(grantorsOf(now).map((node) => node.name)) === name);
+  const excluded = ({ id }: ClusterNode) =>
+    settled('it has left the quorum', ({ nodes }) => !canExclude || nodes.some((node) => node.id === id && node.quorum === 'excluded'));
 
   /** `work` is given a check that writes go on after every lease from before has expired. */
   const undisturbed = async (work: (stillWrites: () => Promise<void>) => Promise<unknown>): Promise<void> => {
@@ -57,6 +61,16 @@ describe(`three nodes of ${engine} with the address on the primary`, () => {
     expect(report).toMatchObject({ brokenCount: 0, missingIds: [] });
     expect(await hosts.containers.inside(at(primary), 'journalctl', '-u', 'holdfast-lease')).not.toContain('had expired');
   };
+
+  // The later tests depend on its acknowledgements.
+  it('take writes while a replica leaves the quorum and returns', () =>
+    undisturbed(async () => {
+      await hosts.containers.cutOff(at(second));
+      await grantedOnlyBy(first);
+      await excluded(second);
+      await hosts.containers.reconnect(at(second));
+      await whole();
+    }));
 
   it.each([
     ['the first replica is cut off', () => first, 'cutOff', 'reconnect'],
@@ -104,7 +118,8 @@ describe(`three nodes of ${engine} with the address on the primary`, () => {
   };
 
   it('fail over, and make the former primary a grantor', async () => {
-    expect(await failsOver()).toEqual([]);
+    const missingIds = await failsOver();
+    if (syncCommitSurvivesFailover) expect(missingIds).toEqual([]);
     await hosts.containers.reconnect(at(primary));
     await eventually('it is repaired', PATIENCE_MS, async () => {
       // Sooner than the watcher would. Refused while another operation runs.
@@ -114,8 +129,8 @@ describe(`three nodes of ${engine} with the address on the primary`, () => {
     await whole();
   });
 
-  it('fail over to the last replica, if they are asynchronous and lost the other earlier', async () => {
-    await operation('/replication', { to: 'async' });
+  it('fail over to the last replica, if they lost the other earlier', async () => {
+    if (!canExclude) await operation('/replication', { to: 'async' });
     primary = servingPrimaryOf(await state());
     [first, second] = replicasOf(await state()) as [ClusterNode, ClusterNode];
     await undisturbed(async (stillWrites) => {
@@ -123,7 +138,9 @@ describe(`three nodes of ${engine} with the address on the primary`, () => {
       await grantedOnlyBy(second);
       await stillWrites();
     });
-    await failsOver();
+    await excluded(first);
+    const missingIds = await failsOver();
+    if (canExclude) expect(missingIds).toEqual([]);
     expect(servingPrimaryOf(await state()).id).toBe(second.id);
   });
 });

@@ -34,7 +34,47 @@ const failsOver: Story = async (simulation, { host }) => {
   await simulation.until(() => simulation.client.write(simulation.cluster()), 6_000);
 };
 
+const exclude = async (simulation: Simulation, { host }: Server): Promise<void> => {
+  host.isCutOff = true;
+  await simulation.pass(45_000);
+  assert.equal(simulation.cluster().nodes.find(({ id }) => id === host.id)?.quorum, 'excluded');
+};
+
+/** The third node is back, unseen, for one write that the second does not get. Then it is lost with the primary. */
+const losesPrimaryAfterGlimpse: Story = async (simulation, primary, second, third) => {
+  [second.host.isCutOff, third.host.isCutOff] = [true, false];
+  const isAcknowledged = simulation.client.write(simulation.cluster());
+  [primary.host.isCutOff, second.host.isCutOff, third.host.isCutOff] = [true, false, true];
+  await simulation.pass(45_000);
+  assert.equal(primaryOf(simulation.cluster())?.name, isAcknowledged ? primary.name : second.name);
+};
+
+const QUORUM: Readonly<Record<string, Story>> = {
+  'lets-last-replica-take-over': failsOver,
+  'ignores-unseen-return': losesPrimaryAfterGlimpse,
+  'is-doubted-after-repair': async (simulation, ...servers) => {
+    await simulation.run('repair-cluster');
+    await losesPrimaryAfterGlimpse(simulation, ...servers);
+  },
+  'admits-returned-replica': async (simulation, _, second, third) => {
+    third.host.isCutOff = false;
+    await writesThroughout(simulation, 10_000);
+    second.host.hasPower = false;
+    await writesThroughout(simulation, 60_000);
+  },
+  'admits-before-reboot': async (simulation, _, second, third) => {
+    third.host.isCutOff = false;
+    await Promise.all([simulation.run('reboot-node', { node: second.name }), writesThroughout(simulation, 30_000)]);
+  },
+};
+
+const afterExclusion =
+  (story: Story): Story =>
+  (simulation, ...servers) =>
+    exclude(simulation, servers[2]).then(() => story(simulation, ...servers));
+
 export const LOST_REPLICAS: Readonly<Record<string, readonly [cluster: Fields, story: Story]>> = {
+  ...Object.fromEntries(Object.entries(QUORUM).map(([name, story]) => [`quorum-${name}`, [sync, afterExclusion(story)]])),
   'grantors-lost-without-worker': [
     sync,
     (simulation, _, ...replicas) => {

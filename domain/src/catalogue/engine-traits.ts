@@ -93,6 +93,8 @@ export interface EngineTraits {
   readonly changeCapture?: CaptureTrait;
   /** Whether `sync` acknowledges a commit only once a replica has it, so that a failover loses none. */
   readonly syncCommitSurvivesFailover: boolean;
+  /** Only the replicas that `SyncPolicy.among` names can acknowledge a commit. */
+  readonly listsSyncReplicas?: true;
   /** What that promise assumes, as a sentence for the failover report. */
   readonly failoverCaveat?: string;
   /** Whether a replica's lag in bytes includes the log that it has not received. */

@@ -119,6 +119,7 @@ export type ClusterLifeEvent =
 export type ClusterNodeEvent =
   | { type: 'NodeReserved'; data: NodeData & Pick<ClusterNode, 'name' | 'ordinal' | 'role' | 'plan' | 'shard' | 'version' | 'cloud' | 'priority'> }
   | { type: 'NodePriorityChanged'; data: NodeData & Pick<ClusterNode, 'priority'> }
+  | { type: 'NodeQuorumChanged'; data: NodeData & Pick<ClusterNode, 'quorum'> }
   /** A node's reservation was undone, with everything created for it. */
   | { type: 'NodeReleased'; data: NodeData }
   | { type: 'NodeProvisioned'; data: NodeData & ProvisionedMachine & { port: number } }

@@ -72,6 +72,8 @@ export interface ClusterNode {
   readonly priority?: 'preferred' | 'never';
   /** It is fenced or has not joined yet, but its server may be confirming commits: a failover has to ask it. */
   readonly returning?: true;
+  /** `excluded`: the primary ignores its acknowledgements, and other replicas have its commits. `unknown`: that may or may not be so. */
+  readonly quorum?: 'excluded' | 'unknown';
   /** Divergence that a resync found and has not fixed: `data` must be copied again, or the server accepts `writes`. A failover skips this node. */
   readonly differs?: 'data' | 'writes';
   /** The data that was last moved aside on its machine. It may have been removed since. */

@@ -12,9 +12,10 @@ import { withoutChangeCapture } from './change-capture.js';
 import { withinAside, type ClusterEvent, type ClusterLifeEvent, type ClusterNodeEvent, type OperationBoundaryEvent } from './cluster.events.js';
 import { exchangeNodes, withVersionOfSet, type ChangeNote, type ClusterNode, type ClusterSettings, type ClusterShape } from './cluster.shape.js';
 import { evolveEndpoint, withoutFormerHolder, withoutLeaseToken } from './endpoint.state.js';
-import { byTopology, modeWithNodes, topologyOf } from './topology.js';
+import { byTopology, modeWithNodes } from './topology.js';
 import { withTuning } from './tuning.js';
 import { evolveLogins } from './logins.state.js';
+import { patchNode, promoted, rejoined, spread } from './nodes.state.js';
 import type { UserPassword } from './user-passwords.js';
 
 export type OperationOutcome = 'running' | 'succeeded' | 'failed' | 'cancelled' | 'undone';
@@ -282,6 +283,8 @@ const evolveNode = (cluster: ExistingCluster, event: ClusterNodeEvent): Existing
       return patchNode(cluster, event.data.nodeId, { ...(event.data.differs && { differs: event.data.differs }) }, 'differs');
     case 'NodePriorityChanged':
       return patchNode(cluster, event.data.nodeId, { ...(event.data.priority && { priority: event.data.priority }) }, 'priority');
+    case 'NodeQuorumChanged':
+      return patchNode(cluster, event.data.nodeId, { ...(event.data.quorum && { quorum: event.data.quorum }) }, 'quorum');
     case 'NodeDrained':
       return patchNode(cluster, event.data.nodeId, { drained: true });
     case 'NodeUndrained':
@@ -302,41 +305,6 @@ const evolveNode = (cluster: ExistingCluster, event: ClusterNodeEvent): Existing
 };
 
 const onWorkerHost = (cluster: ExistingCluster, workerHost: string | undefined): ExistingCluster => (workerHost === undefined ? cluster : { ...cluster, workerHost });
-
-const patchNode = (cluster: ExistingCluster, nodeId: string, patch: Partial<ClusterNode>, ...cleared: (keyof ClusterNode)[]): ExistingCluster => ({
-  ...cluster,
-  nodes: cluster.nodes.map((node) => {
-    if (node.id !== nodeId) return node;
-    const rest = { ...node };
-    for (const name of cleared) Reflect.deleteProperty(rest, name);
-    return { ...rest, ...patch };
-  }),
-});
-
-/** Wrong data stays wrong unless it is copied again. */
-const rejoined = (cluster: ExistingCluster, { nodeId, way, kept }: Extract<ClusterNodeEvent, { type: 'NodeRejoined' }>['data']): ExistingCluster => {
-  const stillDiffers = way !== 'clone' && findNode(cluster, nodeId)?.differs === 'data';
-  return patchNode(cluster, nodeId, { role: 'replica', status: 'active', ...(kept && { kept }), ...(stillDiffers && { differs: 'data' }) }, 'returning', 'differs');
-};
-
-const spread = (cluster: ExistingCluster, slots: readonly { nodeId: string; count: number }[]): ExistingCluster => ({
-  ...cluster,
-  nodes: cluster.nodes.map(({ slots: _, ...node }) => {
-    const count = slots.find(({ nodeId }) => nodeId === node.id)?.count;
-    return count === undefined ? node : { ...node, slots: count };
-  }),
-});
-
-const promoted = (cluster: ExistingCluster, { nodeId, demotedId }: { nodeId: string; demotedId: string }): ExistingCluster => {
-  const { roles } = topologyOf(cluster);
-  // A primary is never drained, and its data is authoritative.
-  const demoted = patchNode(handSlots(patchNode(cluster, nodeId, {}, 'drained', 'differs'), demotedId, nodeId), demotedId, { role: roles.replica });
-  return patchNode(demoted, nodeId, { role: roles.primary });
-};
-
-/** Transfers the slot count to the new primary of the same shard. */
-const handSlots = (cluster: ExistingCluster, from: string, to: string): ExistingCluster =>
-  spread(cluster, cluster.nodes.flatMap(({ id, slots }) => (slots === undefined ? [] : [{ nodeId: id === from ? to : id, count: slots }])));
 
 /** A cluster of one node is `single`; it leaves that mode with its second node, and returns to it. Groups and shards keep their mode. */
 const withMode = (cluster: ExistingCluster, node?: 'reserved'): ExistingCluster => {

@@ -27,6 +27,7 @@ const POSTGRESQL_TRAITS: EngineTraits = {
   changeCapture: CHANGE_CAPTURE,
   upgrade: UPGRADE,
   syncCommitSurvivesFailover: true,
+  listsSyncReplicas: true,
   countsLogBytes: true,
   backupsTakeLocks: false,
   runsVersionsSideBySide: true,

@@ -139,6 +139,8 @@ const OF_NODES: Sentences = {
   NodePromoted: ({ demotedId }, { node, of }) => `${node} became the primary in place of ${of(demotedId)}`,
   NodeRejoined: ({ upstreamId, way }, { node, of }) => `${node} rejoined as a replica of ${of(upstreamId)}, ${REJOINED[way]}`,
   NodeDrained: (_, { node }) => `Clients are no longer routed to ${node}`,
+  NodeQuorumChanged: ({ quorum }, { node }) =>
+    quorum === 'unknown' ? `Whether ${node} acknowledges commits is being changed` : `${node} ${quorum ? 'no longer' : 'again'} acknowledges commits`,
   NodePriorityChanged: ({ priority = 'normal' }, { node }) => `The priority of ${node} is now ${priority}`,
   NodeUndrained: (_, { node }) => `Clients are routed to ${node} again`,
   MachineAddressChanged: ({ machineId, address }, { cluster, of }) =>

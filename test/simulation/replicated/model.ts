@@ -46,5 +46,8 @@ function* differences(cluster: ExistingCluster, node: ClusterNode, server: Serve
     return;
   }
   if (server.sync.required > 0 !== (confirmsCommits(cluster) && cluster.nodes.length > 1)) yield `waits for ${server.sync.required} replicas`;
+  for (const { name, quorum } of server.sync.required > 0 ? cluster.nodes : []) {
+    if (server.sync.among.includes(name) === (quorum === 'excluded')) yield `${quorum === 'excluded' ? 'counts' : 'ignores'} the acknowledgements of ${name}`;
+  }
   for (const name of server.reservations) if (!cluster.nodes.some((other) => other.name === name)) yield `retains log for ${name}, which is no node`;
 }

@@ -64,6 +64,17 @@ const cutOff =
 const primaryCutOff = cutOff((cluster) => primaryOf(cluster)!.id);
 const holderCutOff = cutOff(({ endpoint }) => endpoint!.machineId);
 
+/** Ends just before the watcher excludes a replica that has no other role from the quorum, or admits it again. */
+const replicaAway =
+  (ms: number, longerMs: number): Prepare =>
+  async (simulation) => {
+    const { host } = simulation.server(replicasOf(simulation.cluster()).at(-1)!);
+    host.isCutOff = true;
+    await simulation.pass(ms);
+    setTimeout(() => (host.isCutOff = false), longerMs);
+    return {};
+  };
+
 const crashed =
   (role: string): Prepare =>
   (simulation) => {
@@ -135,6 +146,8 @@ export const REPLICATED_SCENES: readonly Scene[] = [
   ...scenes('repair-cluster', ['sync', 'pair', 'floating'], crashed('replica')),
   ...scenes('replace-endpoint', ['sync'], endpointDestroyed).map(byWatcher),
   ...scenes('replace-endpoint', ['floating'], holderCutOff).map(byWatcher),
+  ...scenes('replace-endpoint', ['floating-excluding'], replicaAway(28_000, 15_000)).map(byWatcher),
+  ...scenes('replace-endpoint', ['floating-admitting'], replicaAway(45_000, 0)).map(byWatcher),
   ...scenes('move-endpoint', ['floating'], lastNode),
   ...scenes('move-endpoint', ['floating-pooled'], after('enable-pool', nothing, lastNode)),
   ...scenes('move-endpoint', ['floating-to-primary'], after('enable-pool', nothing, toPrimary), followsPrimary),

@@ -118,6 +118,10 @@ export interface EngineActivities extends CredentialCalls, CaptureCalls, Replica
    * Enables synchronous commits if a replica streams from the primary within a few seconds. Fact SyncPolicyChanged if the policy changes.
    */
   confirmByFollowers(context: StepContext, primaryId: string): Promise<{ confirming: readonly string[] }>;
+  /** Returns the replicas that shall acknowledge no commits, unless nothing is to change. */
+  findLostReplicas(context: StepContext): Promise<{ readonly lostIds?: readonly string[] }>;
+  /** Lets all replicas but these acknowledge commits. Facts NodeQuorumChanged. Returns a notice if the watcher has to try again. */
+  setQuorum(context: StepContext, lostIds: readonly string[]): Promise<{ readonly notice?: string } | undefined>;
   /**
    * Starts the primary, unfencing it if needed. After an unclean stop it adopts newer data from its replicas (Valkey, Redis). If a stopped cluster's
    * primary is unreachable and `withoutSilent` is set, starts the replicas so that one can take over, and returns a notice.

@@ -52,6 +52,8 @@ export const ENGINE_TIMEOUTS: TimeoutsOf<EngineActivities> = {
   findSuccessors: '1m',
   haltPrimary: '2m',
   confirmByFollowers: '1m',
+  findLostReplicas: '1m',
+  setQuorum: '1m',
   promoteSuccessor: '5m',
   startInspection: '24d',
   endInspection: '5m',

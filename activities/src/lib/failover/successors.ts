@@ -285,11 +285,12 @@ const whyNoSuccessor = (
     return new ConditionNotMet('data-at-risk', sentence, name, true);
   }
   // Each commit is on SYNC_REPLICAS_REQUIRED replicas. If fewer than that are unreachable, a reachable replica has it.
-  if (!confirmsCommits(cluster) || silent.length < SYNC_REPLICAS_REQUIRED || dataLoss) return undefined;
+  const missed = silent.filter((each) => memberOf(cluster, each).quorum !== 'excluded');
+  if (!confirmsCommits(cluster) || missed.length < SYNC_REPLICAS_REQUIRED || dataLoss) return undefined;
   return new ConditionNotMet(
     'data-at-risk',
-    `The last commits may exist only on ${silent.join(' or ')}, which is unreachable. Bring it back, or accept the loss (--allow-data-loss).`,
-    silent[0],
+    `The last commits may exist only on ${missed.join(' or ')}, which is unreachable. Bring it back, or accept the loss (--allow-data-loss).`,
+    missed[0],
     true,
   );
 };

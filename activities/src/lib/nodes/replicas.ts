@@ -1,4 +1,5 @@
-import { confirmsCommits, findNode, isAddedByOperation, isSingleNode, type EngineNode, type SyncPolicy } from '@holdfast/domain';
+import { confirmsCommits, findNode, isAddedByOperation, isSingleNode, servingPrimaryOf, syncPolicyOf } from '@holdfast/domain';
+import type { ClusterNode, EngineNode, SyncPolicy } from '@holdfast/domain';
 import type { StepContext } from '@holdfast/workflows/contracts';
 import { claimedNode, engineNode, isGone, memberOf, type ClusterAccess, type OpenCluster } from '../cluster/cluster-access.js';
 import { replicated } from '../cluster/engine-drivers.js';
@@ -34,8 +35,36 @@ export const setPrimaryPolicy = async (
     if (open.cluster.replication === 'sync') await clusters.ledger.record(context, [{ type: 'SyncPolicyChanged', data: { clusterId, required } }]);
   };
   if (required === 0) await record();
+  await doubtExclusions(clusters, context, open);
   await replicated(open).setSyncPolicy(primary, policy, await clusters.credentials(context));
   if (required > 0) await record();
+};
+
+export const recordQuorum = async (
+  { ledger }: ClusterAccess,
+  context: StepContext,
+  nodes: readonly ClusterNode[],
+  quorum: ClusterNode['quorum'],
+): Promise<void> => {
+  const data = { clusterId: context.clusterId, ...(quorum && { quorum }) };
+  for (const { id: nodeId } of nodes) await ledger.record(context, [{ type: 'NodeQuorumChanged', data: { ...data, nodeId } }]);
+};
+
+/** Must come before the primary gets a policy that may name an excluded replica. The watcher settles the doubt after the operation. */
+export const doubtExclusions = (clusters: ClusterAccess, context: StepContext, { cluster }: OpenCluster): Promise<void> => {
+  const excluded = cluster.nodes.filter(({ quorum }) => quorum === 'excluded');
+  return recordQuorum(clusters, context, excluded, 'unknown');
+};
+
+/** To be called before a replica is taken out of service: the one that stands in for it may have returned too lately for the watcher to admit it. */
+export const admitExcluded = async (clusters: ClusterAccess, context: StepContext, open: OpenCluster): Promise<void> => {
+  const { cluster } = open;
+  if (!confirmsCommits(cluster) || cluster.nodes.every(({ quorum }) => quorum === undefined)) return;
+  const [{ id }, names, credentials] = [servingPrimaryOf(cluster), cluster.nodes.map(({ name }) => name), await clusters.credentials(context)];
+  await doubtExclusions(clusters, context, open);
+  await whilePrimaryLives(open, id, credentials, async () =>
+    replicated(open).setSyncPolicy(await claimedNode(open, id), syncPolicyOf(cluster, names), credentials),
+  );
 };
 
 /**

@@ -235,7 +235,8 @@ export const reportFailover = (history: OperationHistory, since: readonly Record
   const successor = nodes.find(({ id }) => id === promotion?.data.nodeId);
   const fencing = fencingOf(operation, findings);
   // Each commit was confirmed by one replica, so none is lost when all were compared. Valkey and Redis acknowledge before a replica confirms.
-  const wereCompared = examined.length > 0 && examined.every(({ verdict }) => verdict === 'most-advanced' || verdict === 'not-ahead');
+  const needed = examined.filter(({ nodeId }) => nodes.find(({ id }) => id === nodeId)?.quorum !== 'excluded');
+  const wereCompared = needed.length > 0 && needed.every(({ verdict }) => verdict === 'most-advanced' || verdict === 'not-ahead');
   const isSafe =
     cluster !== undefined && confirmsCommits(cluster) && cluster.hasSoleCopy !== true && wereCompared && traitsOf(cluster.engine).syncCommitSurvivesFailover;
   return {

@@ -1,7 +1,9 @@
-import { allTold, holderOf, isAddressAstray, topologyOf, traitsOfProvider } from '@holdfast/domain';
+import { allTold, canExcludeReplicas, holderOf, isAddressAstray, topologyOf, traitsOfProvider } from '@holdfast/domain';
+import { specOf } from '@holdfast/engines/specs';
 import { operation, type RunbookGiven, type RunbookSummary } from '../../lib/operation.js';
 import { conflict } from '../../lib/plan-operation.js';
 import { paceOn } from '../../lib/cloud-pace.js';
+import { ONLY_READS } from '../shared/common-steps.js';
 import { whatClientsDo } from '../shared/endpoint-steps.js';
 
 const STAYS = 'Recovered parts keep running.';
@@ -83,6 +85,7 @@ const replaceOnNodes = ({ cluster, step }: Pick<RunbookGiven, 'cluster' | 'step'
     do: ({ endpoint }) => endpoint.moveEndpoint({}),
     noUndo: STAYS,
   });
+  if (cluster.status !== 'stopped' && canExcludeReplicas(specOf(cluster.engine), cluster)) settleQuorum({ cluster, step });
   return {
     nodesTouched: cluster.nodes,
     whenLate: 'undo',
@@ -93,4 +96,21 @@ const replaceOnNodes = ({ cluster, step }: Pick<RunbookGiven, 'cluster' | 'step'
     ],
     undo: 'There is nothing to undo.',
   };
+};
+
+/** Two steps, so that all attempts at the second make the same change, and a late one does no harm. */
+const settleQuorum = ({ cluster: { nodes }, step }: Pick<RunbookGiven, 'cluster' | 'step'>): void => {
+  const found = step('find-lost-replicas', {
+    title: 'Find the replicas whose machines stay unreachable.',
+    deadline: '30s',
+    do: ({ engine }) => engine.findLostReplicas(),
+    noUndo: ONLY_READS,
+  });
+  step('set-quorum', {
+    title: 'Let only the other replicas acknowledge commits, so that a failover needs no lost one.',
+    nodes,
+    deadline: '30s',
+    do: async ({ engine }) => found.result.lostIds && engine.setQuorum(found.result.lostIds),
+    noUndo: 'Commits still wait for a replica, and the watcher finishes the change.',
+  });
 };

@@ -5,6 +5,7 @@ import {
   DISK_FAILOVER_INTERVAL_MS, isNodeOwed, maintenanceOf,
   healthWithoutAdvice, healthStream, loginsToRetire, lostEndpoint, neededFailover, neededRepair, neededReplacement, needsCertificates,
   holderOf, neededPeerReplacement, needsEndpointMoved, needsEndpointTidied, needsSecondGrantor, lostGrantor, operationIdOf, primaryOf,
+  neededQuorumChange, waitsForAdmission,
   topologyOf, VersionConflict, type Clock, type ClusterEvent, type EventStore, type ExistingCluster, type FailoverTrigger,
   type HealthEvent, type NodeReading, type OperationRequest,
   type Offer, type Provider, type RecordedFact, type SettingsChange,
@@ -39,7 +40,7 @@ const REQUESTED = 'A user has requested it.';
 /** Why an operation begins for a cluster that is healthy. */
 const REASONS: Readonly<Record<string, string>> = {
   [failOverCluster.name]: 'The servers of a shard have elected another primary.',
-  [replaceEndpoint.name]: 'Its endpoint missed a routing update or lacks its address, a former holder is back, or a replica can grant leases again.',
+  [replaceEndpoint.name]: 'Its endpoint missed a routing update or lacks its address, or a former holder, grantor or synchronous replica is back.',
   [renewCertificates.name]: 'Its certificates are old, or lack an address that clients use.',
 };
 
@@ -83,6 +84,8 @@ export class Remedies {
       new Remedy(replaceEndpoint.name, (cluster, readings) => (needsEndpointTidied(cluster, readings) ? {} : undefined), { min: 5_000, max: 12 * HOUR_MS }),
       // In maintenance too, since that is when one replica after another is switched off.
       new Remedy(replaceEndpoint.name, neededGrantor, { min: 5_000, max: HOUR_MS }).evenInMaintenance(),
+      new Remedy(replaceEndpoint.name, neededInQuorum('admit'), { min: 3_000, max: 60_000 }, waitsForAdmission).evenInMaintenance(),
+      new Remedy(replaceEndpoint.name, neededInQuorum('exclude'), { min: 15_000, max: HOUR_MS }),
       new Remedy(repairCluster.name, ofEngine(neededRepair), { min: 5 * 60_000, max: 12 * HOUR_MS }, (cluster, readings) =>
         topologyOf(cluster).startsTogether && cluster.busyWith?.kind === ADDITION &&
         readings.every(({ nodeId, condition }) => condition !== 'healthy' || nodeId === cluster.endpoint?.machineId)),
@@ -351,6 +354,9 @@ const neededMove = (cluster: ExistingCluster, readings: readonly NodeReading[], 
 
 const neededGrantor = (cluster: ExistingCluster, readings: readonly NodeReading[]): object | undefined =>
   needsSecondGrantor(cluster, readings) ? {} : undefined;
+
+const neededInQuorum = (change: ReturnType<typeof neededQuorumChange>) => (cluster: ExistingCluster, readings: readonly NodeReading[], now: Date) =>
+  holderOf(cluster) !== undefined && neededQuorumChange(specOf(cluster.engine), cluster, readings, now) === change ? {} : undefined;
 
 const lostRole = (cluster: ExistingCluster, readings: readonly NodeReading[]): NodeReading | undefined =>
   lostEndpoint(cluster, readings) ?? lostGrantor(cluster, readings);
