@@ -37,7 +37,8 @@ export const bundleWorkflows = async ({
     ...(failureConverterPath === undefined ? {} : { failureConverterPath }),
     preloadModules: STATELESS,
     logger: quiet,
-    webpackConfigHook: (config) => ({ ...config, resolve: { ...config.resolve, conditionNames: ['holdfast-source', '...'] } }),
+    // Stack traces need only the map's positions, and a worker keeps several copies of it.
+    webpackConfigHook: (config) => ({ ...config, devtool: 'inline-nosources-source-map', resolve: { ...config.resolve, conditionNames: ['holdfast-source', '...'] } }),
   });
   return code;
 };

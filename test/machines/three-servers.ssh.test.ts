@@ -173,7 +173,7 @@ describe('an existing installation:', () => {
       const program = await packageOf('newer', '2099-01-01T00:00:00Z');
       await interrupt(['control-plane', 'upgrade'], { program, killAt: 'the active member' });
       expect((await members()).filter(({ build }) => build === 'newer')).toHaveLength(2);
-      await scene.whole();
+      await scene.active();
       expect((await json(['control-plane', 'upgrade'], { program }))['items']).toMatchObject(scene.addresses.map(() => ({ build: 'newer', ready: true })));
       expect(await on(await scene.active(), "pgrep -a -f 'worker/dist/mai[n].js'")).toContain('/release-newer');
       expect(await refusalOf(['control-plane', 'upgrade'])).toBe('older-package');

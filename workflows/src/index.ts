@@ -16,3 +16,6 @@ export default async (input: OperationWorkflowInput | undefined): Promise<string
   if (runId !== originalExecutionRunId) throw new Error('This workflow was reset in Temporal.');
   return runOperation(operationNamed(workflowType), input);
 };
+
+/** Does nothing. A worker's first workflow compiles this code, which a failover should not wait for. */
+export const warmUp = (): Promise<void> => Promise.resolve();

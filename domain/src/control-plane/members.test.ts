@@ -1,7 +1,7 @@
 import { describe, expect, it } from '@jest/globals';
 import type { ExistingCluster } from '../cluster/cluster.state.js';
 import type { RegisteredHost } from '../host/host.state.js';
-import { hasAddress, lostMemberAlert, neededMove, nextLeader, whyNotSpared, type ControlPlaneMember } from './members.js';
+import { hasAddress, lostMemberAlert, memberCertificateAlert, memberDiskAlert, neededMove, nextLeader, whyNotSpared, type ControlPlaneMember } from './members.js';
 import { idOf, membersBeside, onThreeServers } from './members.test-support.js';
 
 const cluster = onThreeServers();
@@ -39,6 +39,19 @@ it('only the member that is not healthy can be spared, and raises an alert', () 
   expect(spared(membersBeside(cluster, 1))).toEqual([true, true, true]);
   expect(spared(membersBeside(cluster, 1, 3))).toEqual([false, false, true]);
   expect(membersBeside(cluster, 1, 3).map((member) => lostMemberAlert(member)?.rule)).toEqual([undefined, undefined, 'node-down']);
+});
+
+it('no member is rebooted, and none takes over, while a command changes them', () => {
+  const members = membersBeside(cluster, 1).map((member) => ({ ...member, isBeingChanged: true as const }));
+  for (const member of members) expect(whyNotSpared(members, member)).toContain('control-plane command');
+  expect(neededMove(members)).toBeUndefined();
+});
+
+it('an alert precedes a full disk and the expiry of a certificate', () => {
+  const resources = { address: '10.0.0.1', freeBytes: 2 ** 31, expiresAt: new Date('2030-01-16') };
+  expect([memberDiskAlert(resources), memberCertificateAlert(resources, new Date('2030-01-01'))]).toEqual([undefined, undefined]);
+  expect(memberDiskAlert({ ...resources, freeBytes: 2 ** 29 })?.evidence).toBe('10.0.0.1 has 0.5 GiB left.');
+  expect(memberCertificateAlert(resources, new Date('2030-01-02'))?.evidence).toContain('2030-01-16');
 });
 
 it.each([

@@ -11,6 +11,10 @@ export interface Release {
   readonly committedAt?: string;
 }
 
+/** Every commit is a release, so equal versions are compared by the commit's time. */
+export const isNewer = ({ version = '', committedAt = '' }: Release, than: Release): boolean =>
+  (version.localeCompare(than.version ?? '', 'en', { numeric: true }) || Date.parse(committedAt) - Date.parse(than.committedAt ?? '')) > 0;
+
 const releases = new Map<string, Release>();
 
 /** Read once, so a process keeps its answer while npm replaces or removes the package. */

@@ -1,3 +1,6 @@
+import { X509Certificate } from 'node:crypto';
+import { existsSync, readFileSync, statSync } from 'node:fs';
+import { statfs } from 'node:fs/promises';
 import {
   CLUSTER_FOLD,
   clusterStream,
@@ -8,7 +11,8 @@ import {
   type HostRegistry,
   type RegisteredHost,
 } from '@holdfast/domain';
-import { gatewayUrlOf, readMemberFile } from './configuration.js';
+import { gatewayUrlOf, memberNamed, readMemberFile } from './configuration.js';
+import { COMMAND_LOCK_SECONDS, MEMBER } from './layout.js';
 import { memberStatuses, moveLeader, type MemberStatus } from './status.js';
 
 /** The members, with the machines that share their servers. Returns undefined unless this process runs on one. */
@@ -31,13 +35,26 @@ export const openControlPlane = (
 
   return {
     addresses: () => readMemberFile(file).members.map((member) => ({ address: member.address, url: gatewayUrlOf(member) })),
+    resources: async () => {
+      const [own, { bavail, bsize }] = [readMemberFile(file), await statfs(MEMBER.state)];
+      const certificates = [MEMBER.certificate, MEMBER.apiCertificate].filter((path) => existsSync(path));
+      const expiries = certificates.map((path) => Date.parse(new X509Certificate(readFileSync(path)).validTo));
+      return { address: memberNamed(own, own.name).address, freeBytes: bavail * bsize, expiresAt: new Date(Math.min(...expiries)) };
+    },
     moveTo: async (name) => moveLeader(readMemberFile(file), name),
     look: async (hostsAgeMsMax = 0) => {
       if (performance.now() - listed.atMs >= hostsAgeMsMax) listed = { atMs: performance.now(), hosts: await registry.list() };
       const statuses = await memberStatuses(readMemberFile(file));
-      return Promise.all(statuses.map(async (status) => ({ ...viewOfMember(status), ...(await machineAt(status.address)) })));
+      const changed = isCommandRunning() && ({ isBeingChanged: true } as const);
+      return Promise.all(statuses.map(async (status) => ({ ...viewOfMember(status), ...changed, ...(await machineAt(status.address)) })));
     },
   };
+};
+
+/** A command locks every member that it can reach, so also this one. */
+const isCommandRunning = (): boolean => {
+  const lock = statSync(MEMBER.commandLock, { throwIfNoEntry: false });
+  return lock !== undefined && lock.size > 0 && Math.abs(Date.now() - lock.mtimeMs) < COMMAND_LOCK_SECONDS * 1000;
 };
 
 export const viewOfMember = (status: MemberStatus): ControlPlaneMember => ({

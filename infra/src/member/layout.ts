@@ -21,6 +21,8 @@ export const MEMBER = {
   key: `${SETTINGS}/member.key`,
   /** Optional: the chain and key that clients of the API see. */
   apiCertificate: `${SETTINGS}/api.pem`,
+  /** A running `control-plane` command touches it every few seconds, and empties it at its end; see on-server.sh. */
+  commandLock: '/run/holdfastcp-command.lock',
   state: STATE,
   home: `${STATE}/home`,
   tools: `${STATE}/tools`,
@@ -30,6 +32,9 @@ export const MEMBER = {
 
 /** Any member can become the active one, so each reserves this much memory. */
 export const MEMBER_RESERVE_BYTES = 1536 * 1024 * 1024;
+
+/** A command that is silent for so long loses its lock. */
+export const COMMAND_LOCK_SECONDS = 90;
 
 export const MEMBER_PORTS = {
   gateway: 7443,

@@ -85,6 +85,13 @@ it('a move succeeds only if the named member leads', async () => {
   await expect(moveLeader(configuration, 'member-9', answering(LEADER))).rejects.toThrow('no member member-9');
 });
 
+it('a move leads to a newer Holdfast, but never to an older one', async () => {
+  const of = (committedAt: string, answer: Answer): Answer => json(answer.status, { ...JSON.parse(answer.text), tags: { version: '1.0.0', committedAt } });
+  const ask = answering(of('2030-01-02', LEADER), of('2030-01-01', STANDBY), of('2030-01-03', STANDBY));
+  expect((await memberStatuses(configuration, ask)).map(({ problems }) => problems.length)).toEqual([0, 1, 0]);
+  await expect(moveLeader(configuration, 'member-2', ask)).rejects.toThrow('older Holdfast');
+});
+
 it('a copy counts as stranded only while two others have every commit', async () => {
   expect(await strandedAt(configuration, answering(LEADER, replica({}), STANDBY))).toBe(7);
   expect(await strandedAt(configuration, answering(LEADER, replica({}), LOST))).toBeUndefined();

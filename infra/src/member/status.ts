@@ -1,4 +1,5 @@
 // What the members say of themselves, and the changes that etcd and Patroni make on request.
+import { isNewer, type Release } from '../configuration/installed-package.js';
 import { etcdPeerUrlOf, MemberFailure, memberNamed, type Member, type MemberConfiguration } from './configuration.js';
 import { askMember, jsonOf, type Answer, type Ask } from './requests.js';
 
@@ -22,14 +23,21 @@ interface StoreState {
   readonly quorum_standby?: boolean;
   readonly watchdog_failed?: boolean;
   readonly pause?: boolean;
+  readonly tags?: Release;
   readonly xlog?: { readonly replayed_location?: number };
 }
 
 /** Asks each member itself, so it works without a majority. Takes at most 3 s, and never throws. */
-export const memberStatuses = ({ members }: MemberConfiguration, ask: Ask = askMember): Promise<MemberStatus[]> =>
-  Promise.all(members.map((member) => statusOf(member, ask)));
+export const memberStatuses = async ({ members }: MemberConfiguration, ask: Ask = askMember): Promise<MemberStatus[]> => {
+  const found = await Promise.all(members.map((member) => statusOf(member, ask)));
+  const leading = found.find(({ store }) => store === 'leader')?.release ?? {};
+  return found.map(({ release, ...status }) => (release && isNewer(leading, release) ? { ...status, problems: [...status.problems, OLDER] } : status));
+};
 
-const statusOf = async (member: Member, ask: Ask): Promise<MemberStatus> => {
+/** As a problem, it keeps Holdfast from moving there. */
+const OLDER = 'It has an older Holdfast than the leader. Finish: ./holdfast control-plane upgrade';
+
+const statusOf = async (member: Member, ask: Ask): Promise<MemberStatus & { release: Release | undefined }> => {
   const { address } = member;
   const [patroni, etcd, relay] = await Promise.all([
     ask({ address, part: 'patroni', path: '/leader' }),
@@ -47,7 +55,7 @@ const statusOf = async (member: Member, ask: Ask): Promise<MemberStatus> => {
     !hasGateway && `The gateway does not answer: ${relay.text}.`,
     store === 'leader' && hasGateway && !isActive && 'The API does not answer.',
   ].filter((problem) => problem !== false);
-  return { ...member, store, hasEtcd, hasGateway, isActive, problems };
+  return { ...member, store, hasEtcd, hasGateway, isActive, problems, release: state?.tags };
 };
 
 const storeOf = (answer: Answer): MemberStatus['store'] => {

@@ -110,7 +110,7 @@ await repeat({ name: 'Creating the tables', intervalMs: SCHEMA_RETRY_MS, signal:
 
 const polling = { client, bundle, dataConverter, logger, workerHost, buildId, shutdownGraceMs: configuration.shutdownGraceMs, onState };
 await Promise.all([
-  runTemporalWorker({ ...polling, activities: background.forwarding(activities) }, stopping).then(() => versions.leave()),
+  runTemporalWorker({ ...polling, warmsUp: controlPlane !== undefined, activities: background.forwarding(activities) }, stopping).then(() => versions.leave()),
   versions.run(stopping),
   dispatching.run(stopping),
   direct.watchTemporal(client, stopping),

@@ -20,6 +20,7 @@ export class MembersScene implements ControlPlaneMembers {
 
   cluster = async (): Promise<ExistingCluster> => (await this.api.store.readState(clusterStream(this.clusterId), CLUSTER_FOLD))?.state as ExistingCluster;
   addresses: ControlPlaneMembers['addresses'] = () => membersBeside(undefined, 0);
+  resources: ControlPlaneMembers['resources'] = async () => ({ address: '10.0.0.3', freeBytes: 2 ** 40, expiresAt: new Date('2099-01-01') });
   moveTo = async (name: string): Promise<void> => void this.moves.push(name);
   look: ControlPlaneMembers['look'] = async () => {
     const cluster = await this.cluster();

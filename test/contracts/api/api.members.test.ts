@@ -1,9 +1,10 @@
 // What the API, the worker and `doctor` make of the members' state. test/machines/shared-servers.ssh.test.ts has real members.
+import { randomUUID } from 'node:crypto';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, expect, it, jest } from '@jest/globals';
-import { ALERTS_FOLD, alertsStream, CONTROL_PLANE, type ExistingCluster, type NodeReading } from '@holdfast/domain';
+import { ALERTS_FOLD, alertsStream, CONTROL_PLANE, operationStream, type ExistingCluster, type NodeReading } from '@holdfast/domain';
 import { pino } from 'pino';
 import { MemberWatch } from '../../../services/worker/src/main/member-watch.js';
 import { StubApi } from '../clients/cli.stub-api.js';
@@ -75,6 +76,22 @@ it('moves off the primary’s server once all is calm, and again only after the 
   await scene.api.facts.succeeded(cluster.id);
   await newWorker()(60);
   expect(scene.moves).toHaveLength(2);
+});
+
+it.each([
+  ['deadline-exceeded', 0],
+  ['machine-unreachable', 1],
+])('moves beside an operation that is stuck with %s: %i times', async (code, moves) => {
+  const [cluster, before] = [await scene.cluster(), scene.moves.length];
+  await scene.api.post('/clusters/shop/reboot', {});
+  await scene.api.facts.succeeded(cluster.id);
+  const data = { operationId: code, clusterId: 'other', step: 'copy', undoing: false, problem: { code, message: '' }, answers: [] };
+  const meta = { actor: 'system:test', correlationId: code };
+  await scene.api.store.append(operationStream(code), 'no-stream', [{ id: randomUUID(), type: 'OperationStuck', data, schemaVersion: 1, meta }]);
+  others.clusters = [{ ...cluster, busyWith: { operationId: code, kind: 'add-node' } }];
+  scene.leader = 1;
+  await newWorker()(60);
+  expect(scene.moves).toHaveLength(before + moves);
 });
 
 it('lets doctor say from another computer which loss would not be survived', async () => {

@@ -49,7 +49,8 @@ class ControlPlaneController {
       const about = { subject: cluster.name, project: projectOfCluster(cluster) };
       risks.push(...risksOfCluster(cluster, await readModels.readingsOf(cluster.id), now).map((found) => ({ ...about, ...found })));
     }
-    return { members: members.map(({ machine: _, ...shown }) => shown), survivesAnyLoss: risks.every(({ severity }) => severity !== 'outage'), risks };
+    const shown = members.map(({ machine: _, isBeingChanged: __, ...member }) => member);
+    return { members: shown, survivesAnyLoss: risks.every(({ severity }) => severity !== 'outage'), risks };
   }
 }
 

@@ -9,8 +9,11 @@ const LOOK_MS = 500;
 const SILENCE_MS = (LEADER_TTL_SECONDS * 1000) / 2;
 /** Time alone proves nothing: this process may have been too busy to ask. */
 const SILENT_LOOKS_MIN = 3;
-/** A planned move is over sooner. */
-const ORPHANED_MS = 6_000;
+/** What a standby loads after so long without a leader. A planned move is over sooner. One at a time, to leave a core to the server's database. */
+const LOADS = [
+  { name: 'worker', afterMs: 4_000 },
+  { name: 'api', afterMs: 10_000 },
+] as const;
 const STRANDED_LOOK_MS = 10_000;
 const STRANDED_LOOKS = 6;
 
@@ -31,18 +34,19 @@ export const followLeader = async (member: MemberConfiguration, repository: stri
 
 /** Returns when the store leads. A standby that has lost its leader loads the services while the leader's key runs out. */
 const standBy = async (member: MemberConfiguration, repository: string): Promise<void> => {
-  for (let followedAt = Infinity, isLoaded = false; ; await delay(LOOK_MS)) {
+  for (let followedAt = Infinity, loaded = 0; ; await delay(LOOK_MS)) {
     const store = await ownStore(member);
     if (store === 'leader') return;
-    if (store === 'standby' && isLoaded) {
+    if (store === 'standby' && loaded > 0) {
       report('Another member leads, so the services are unloaded.');
       process.exit(0);
     }
     if (store !== 'catching-up') followedAt = store === 'standby' ? performance.now() : Infinity;
-    if (isLoaded || performance.now() - followedAt < ORPHANED_MS) continue;
-    report('The leader may be lost, so the services are loaded.');
-    await (await import('./services.js')).loadServices(member, repository);
-    isLoaded = true;
+    const next = LOADS[loaded];
+    if (next === undefined || performance.now() - followedAt < next.afterMs) continue;
+    report(`The leader may be lost, so the ${next.name} is loaded.`);
+    await (await import('./services.js')).loadService(member, repository, next.name);
+    loaded += 1;
   }
 };
 

@@ -3,7 +3,7 @@ import { createHash, createPrivateKey, X509Certificate } from 'node:crypto';
 import { chmodSync, chownSync, existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { createSecureContext } from 'node:tls';
-import { readConfiguration } from '@holdfast/infra/configuration';
+import { readConfiguration, releaseOf, type Release } from '@holdfast/infra/configuration';
 import { MEMBER, MEMBER_PROGRAMS, MEMBER_RESERVE_BYTES, MEMBER_UNITS, MemberFailure, memberNamed, type MemberConfiguration } from '@holdfast/infra/member';
 import { quoteForShell } from '@holdfast/infra/scripts';
 import { readProgram, runProgram, tryMemberPrograms, unprivilegedUser } from '@holdfast/infra/toolchain';
@@ -33,7 +33,7 @@ export const installMember = async (configuration: MemberConfiguration, program:
   process.umask(0o022);
   const gid = unprivilegedUser(MEMBER.account)?.gid ?? 0;
   await giveFolders(gid);
-  writeSettings(configuration, gid);
+  writeSettings(configuration, releaseOf(program.repository), gid);
   await run(`${MEMBER_PROGRAMS}/bin/haproxy`, '-c', '-f', GATEWAY_FILE);
   writeCommands(program);
   for (const [unit, text] of Object.entries(unitsOf(program, configuration.watchdog))) replaceFile(unitFile(unit), text, 0o644);
@@ -74,16 +74,16 @@ const giveFolders = async (gid: number): Promise<void> => {
   }
   mkdirSync(state, { recursive: true, mode: 0o700 });
   const isForeign = ['(', '!', '-user', account, '-o', '!', '-group', account, ')'];
-  await run('find', `${state}/`, '-ignore_readdir_race', ...isForeign, '-exec', 'chown', '--no-dereference', `${account}:`, '{}', '+');
+  await run('env', 'PATH=/usr/bin:/bin', 'find', `${state}/`, '-ignore_readdir_race', ...isForeign, '-execdir', 'chown', '--no-dereference', `${account}:`, '{}', '+');
   // As the account, which could redirect root with a symbolic link.
   const folders = [state, home, `${home}/run`, `${home}/log`, `${home}/keys`, MEMBER.tools, MEMBER.etcd, ...(existsSync(MEMBER.store) ? [MEMBER.store] : [])];
   await readProgram(['install', '--directory', '--mode=700', ...folders], { ...CALL, cwd: '/', runAs: unprivilegedUser(account) });
 };
 
-const writeSettings = (configuration: MemberConfiguration, gid: number): void => {
+const writeSettings = (configuration: MemberConfiguration, release: Release, gid: number): void => {
   const files = {
     [ETCD_FILE]: { ...etcdSettings(configuration), ...etcdFirstStart(configuration) },
-    [PATRONI_FILE]: patroniSettings(configuration, statSync(configuration.watchdog, { throwIfNoEntry: false })?.isFIFO() === true),
+    [PATRONI_FILE]: patroniSettings(configuration, statSync(configuration.watchdog, { throwIfNoEntry: false })?.isFIFO() === true, release),
     [FALLBACK_FILE]: FALLBACK_SETTINGS,
     [TEMPORAL_FILE]: temporalSettings(configuration),
     [TEMPORAL_DYNAMIC_FILE]: TEMPORAL_DYNAMIC_SETTINGS,

@@ -39,10 +39,10 @@ export const runServices = async (member: MemberConfiguration, repository: strin
   await Promise.all(services.map((part) => part.stop()));
 };
 
-/** Starts the processes that take longest to load. They do nothing until `runServices` is called. */
-export const loadServices = async (member: MemberConfiguration, repository: string): Promise<void> => {
+/** Starts a process that takes long to load. It does nothing until `runServices` is called. */
+export const loadService = async (member: MemberConfiguration, repository: string, name: 'worker' | 'api'): Promise<void> => {
   writeFileSync(HOLD_FILE, '');
-  for (const name of ['worker', 'api'] as const) await partNamed(name, placesOf(member, repository))?.begin();
+  await partNamed(name, placesOf(member, repository))?.begin();
 };
 
 const placesOf = (member: MemberConfiguration, repository: string): StackPlaces => {

@@ -1,4 +1,5 @@
 // The settings of etcd and Patroni, which decide where Holdfast's store leads. Both read JSON as YAML.
+import type { Release } from '@holdfast/infra/configuration';
 import {
   etcdPeerUrlOf,
   hostAndPort,
@@ -92,7 +93,7 @@ const PARAMETERS = {
 };
 
 /** @param isPipe whether the watchdog is a named pipe */
-export const patroniSettings = (configuration: MemberConfiguration, isPipe: boolean): object => {
+export const patroniSettings = (configuration: MemberConfiguration, isPipe: boolean, { version, committedAt }: Release): object => {
   const { name, members, storePassword, watchdog, createsStore } = configuration;
   const { address } = memberNamed(configuration, name);
   const [api, store] = [hostAndPort(address, MEMBER_PORTS.patroni), hostAndPort(address, MEMBER_PORTS.store)];
@@ -103,6 +104,8 @@ export const patroniSettings = (configuration: MemberConfiguration, isPipe: bool
   return {
     scope: 'holdfast',
     name,
+    // Patroni shows them to the other members.
+    tags: { version, committedAt },
     log: { deduplicate_heartbeat_logs: true },
     // Only this member's etcd. The others refuse that of a replaced member, which can therefore never vote or lead again.
     etcd3: {

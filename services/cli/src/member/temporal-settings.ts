@@ -40,7 +40,7 @@ export const temporalSettings = ({ storePassword }: MemberConfiguration): object
       visibilityStore: 'visibility',
       // It can never be changed.
       numHistoryShards: 4,
-      datastores: { main: database(DATABASES.temporal, 5), visibility: database(DATABASES.visibility, 2) },
+      datastores: { main: database(DATABASES.temporal, 3), visibility: database(DATABASES.visibility, 1) },
     },
     global: {
       membership: { maxJoinDuration: '30s', broadcastAddress: '127.0.0.1' },

@@ -1,8 +1,8 @@
 // Listing the members, and the changes that keep the same three.
 import { machine } from 'node:os';
+import { isNewer } from '@holdfast/infra/configuration';
 import { allEnded } from '@holdfast/infra/waiting';
 import { EXIT, type ExitCode } from '../problem.js';
-import { isNewer } from '../stack/downgrade.js';
 import { refused } from '../system/own-backup.js';
 import { architectureOf, requirePaths } from './checks.js';
 import { updateContext } from './log-in.js';

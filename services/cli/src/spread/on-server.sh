@@ -10,8 +10,11 @@ hold() {
   exec 8>> $lock
   flock -w 2 8 || { echo "holder=$(cat $lock)"; return; }
   echo "$1" > $lock
+  # The worker sees from the file's size and time that a command is running.
+  trap ': > $lock' EXIT
+  trap exit HUP TERM PIPE
   echo "holder=$1"
-  while timeout "$2" sh -c 'read -r _'; do :; done
+  while timeout "$2" sh -c 'read -r _'; do touch $lock; done
 }
 
 # Waits for what an interrupted command has left running.
@@ -52,7 +55,7 @@ put() {
   done
   [ $# = "$count" ]
   for path in "$@"; do
-    mv -T "$path.new" "$path"
+    as_owner "${path%/*}" mv -T "$path.new" "$path"
     sync -d "${path%/*}"
   done
 }
@@ -71,7 +74,7 @@ unpack() {
   as_owner "$parent" tar -x -z --no-same-owner -C "$draft"
   as_owner "$parent" chmod -R "$2" "$draft"
   sync -f "$parent"
-  mv -T "$draft" "$1"
+  as_owner "$parent" mv -T "$draft" "$1"
   sync -d "$parent"
 }
 

@@ -2,6 +2,7 @@
 import { isIPv6 } from 'node:net';
 import { PassThrough, Readable, type Writable } from 'node:stream';
 import { HOST_ADDRESS, messageOf } from '@holdfast/domain';
+import { COMMAND_LOCK_SECONDS } from '@holdfast/infra/member';
 import { isUrl, readUrl } from '@holdfast/domain/grammar';
 import { problemOf, SshConnectFailed, SshTransport } from '@holdfast/infra/providers/ssh';
 import { readScript } from '@holdfast/infra/scripts';
@@ -12,7 +13,6 @@ const OUTPUT_FOLLOWS = 'holdfast-output-follows\n';
 /** A step is given up when no byte has moved for this long. */
 const STALL_MS = 15 * 60_000;
 const SSH_PORT = 22;
-const LOCK_SECONDS = 90;
 const RENEW_MS = 5_000;
 
 export interface Login {
@@ -124,7 +124,7 @@ export class Server {
         this.lock.abort(failure);
         reject(failure);
       };
-      this.transport.exec({ argv: ['sh', '-c', SCRIPT, 'sh', 'hold', token, String(LOCK_SECONDS)], stdin, onOutput, signal: this.lock.signal }).then(
+      this.transport.exec({ argv: ['sh', '-c', SCRIPT, 'sh', 'hold', token, String(COMMAND_LOCK_SECONDS)], stdin, onOutput, signal: this.lock.signal }).then(
         () => end(said.replace(/^holder=.*/m, 'its lock has expired.').trim()),
         (error: unknown) => end(messageOf(error)),
       );

@@ -1,6 +1,6 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { isInstalledPackage, readHomeFile, releaseOf, type Release } from '@holdfast/infra/configuration';
+import { isInstalledPackage, isNewer, readHomeFile, releaseOf } from '@holdfast/infra/configuration';
 import { CliFailure, EXIT } from '../problem.js';
 import type { StackPlaces } from './stack-places.js';
 
@@ -13,10 +13,6 @@ export const recordRelease = ({ home, repository }: Places): void => {
   const { version, committedAt = '' } = releaseOf(repository);
   if (isInstalledPackage(repository)) writeFileSync(fileOf(home), `${version} ${committedAt}\n`);
 };
-
-/** Every commit is a release, so equal versions are compared by the commit's time. */
-export const isNewer = ({ version = '', committedAt = '' }: Release, than: Release): boolean =>
-  (version.localeCompare(than.version ?? '', 'en', { numeric: true }) || Date.parse(committedAt) - Date.parse(than.committedAt ?? '')) > 0;
 
 /** Throws CliFailure if a newer package has run in this home. */
 export const refuseDowngrade = ({ home, repository }: Places): void => {

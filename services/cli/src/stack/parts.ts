@@ -1,7 +1,7 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { ConfigurationError, embeddedStoreDirectory } from '@holdfast/infra/configuration';
+import { ConfigurationError, embeddedStoreDirectory, isInstalledPackage } from '@holdfast/infra/configuration';
 import { WORKER_NODE_OPTIONS } from '@holdfast/infra/processes';
 import { EmbeddedPostgres, locatePostgres, locateTemporal, pythonDirectory, ToolInstallFailed, unprivilegedUser } from '@holdfast/infra/toolchain';
 import { checkPorts, markStart, Part, ProcessPart, tailLog, type PartName, type PartStatus, type ProcessPartSpec } from './part.js';
@@ -200,7 +200,9 @@ const servicePart = (name: PartName, places: StackPlaces, own: Pick<ProcessPartS
     cwd: places.home,
     argv: [
       process.execPath,
-      ...['--enable-source-maps', '--disable-warning=ExperimentalWarning', ...(name === 'worker' ? WORKER_NODE_OPTIONS : [])],
+      // A package has no source maps, and looking for them takes a quarter of the start.
+      ...(isInstalledPackage(places.repository) ? [] : ['--enable-source-maps']),
+      ...['--disable-warning=ExperimentalWarning', ...(name === 'worker' ? WORKER_NODE_OPTIONS : [])],
       join(places.repository, 'services', name, 'dist', 'main.js'),
     ],
     readyTimeoutMs: READY_MS,

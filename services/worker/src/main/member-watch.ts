@@ -5,6 +5,8 @@ import {
   alertsStream,
   CONTROL_PLANE,
   lostMemberAlert,
+  memberCertificateAlert,
+  memberDiskAlert,
   MOVES_STREAM,
   neededMove,
   REBOOTING,
@@ -19,6 +21,7 @@ import {
 } from '@holdfast/domain';
 import type { NodeReadings } from '@holdfast/infra/read-models';
 import type { Logger } from 'pino';
+import { readJournal } from '../shared/dispatch-table.js';
 import { reportOwnAlert } from '../shared/own-alerts.js';
 import { repeat } from '../shared/repeat.js';
 
@@ -28,7 +31,7 @@ const HOSTS_AGE_MS_MAX = 60_000;
 /** A move interrupts the API and the watcher, so its cause must have lasted, and no fault may be younger. */
 const SETTLED_MS = 60_000;
 const LOST_MS = ALERT_RULES['node-down'].forSeconds * 1000;
-/** For a server that an operation may be rebooting. */
+/** For a server that an operation may be rebooting, or a command restarting. */
 const REBOOT_MS = 15 * 60_000;
 const CAUSE = 'member:';
 
@@ -56,21 +59,25 @@ export class MemberWatch {
     const members = await this.parts.controlPlane.look(HOSTS_AGE_MS_MAX);
     const nowMs = this.parts.clock.now().getTime();
     const [faulty, move] = [members.filter(({ problem }) => problem !== undefined), neededMove(members)];
-    const isChanging = members.some(({ machine }) => machine?.cluster.busyWith !== undefined);
+    const isChanging = move !== undefined && (await this.isAnyWorkedOn(members.flatMap(({ machine }) => machine?.cluster ?? [])));
     const conditions = [...faulty.map(({ name }) => name), ...(move === undefined || isChanging ? [] : [move.cause])];
     this.sinceMs = new Map(conditions.map((key) => [key, this.sinceMs.get(key) ?? nowMs]));
     const lastedMs = (key: string): number => nowMs - (this.sinceMs.get(key) ?? nowMs);
-    await this.report(faulty, ({ name, machine }) => lastedMs(name) >= (REBOOTING.includes(machine?.cluster.busyWith?.kind ?? '') ? REBOOT_MS : LOST_MS));
+    const isExpected = ({ isBeingChanged, machine }: ControlPlaneMember): boolean => isBeingChanged ?? REBOOTING.includes(machine?.cluster.busyWith?.kind ?? '');
+    await this.report(faulty, (member) => lastedMs(member.name) >= (isExpected(member) ? REBOOT_MS : LOST_MS));
     if (move !== undefined && lastedMs(move.cause) >= SETTLED_MS && (await this.isIdle(nowMs))) await this.move(move);
   }
 
   /** Also resolves the alert of a member that was replaced. */
   private async report(faulty: readonly ControlPlaneMember[], hasLasted: (member: ControlPlaneMember) => boolean): Promise<void> {
-    const { store, clock } = this.parts;
+    const { store, clock, controlPlane } = this.parts;
     for (const member of faulty.filter(hasLasted)) await reportOwnAlert(store, `${CAUSE}${member.name}`, lostMemberAlert(member), clock.now());
     const open = (await store.readState(alertsStream(CONTROL_PLANE.id), ALERTS_FOLD))?.state.open ?? [];
     const over = open.filter(({ cause }) => cause.startsWith(CAUSE) && faulty.every(({ name }) => cause !== `${CAUSE}${name}`));
     for (const { cause } of over) await reportOwnAlert(store, cause, undefined, clock.now());
+    const resources = await controlPlane.resources();
+    await reportOwnAlert(store, 'member-disk', memberDiskAlert(resources), clock.now());
+    await reportOwnAlert(store, 'member-certificate', memberCertificateAlert(resources, clock.now()), clock.now());
   }
 
   /** A new fault may need a failover in a moment. Backups do not count: they resume, and among many clusters one is always running. */
@@ -78,7 +85,16 @@ export class MemberWatch {
     const { clusters, readings } = this.parts;
     const found = [...(await readings.of(clusters().map(({ id }) => id))).values()].flatMap(({ nodes }) => nodes);
     const hasNewFault = found.some(({ condition, since }) => condition === 'unreachable' && nowMs - Date.parse(since) < SETTLED_MS);
-    return !hasNewFault && clusters().every(({ busyWith }) => busyWith === undefined);
+    return !hasNewFault && !(await this.isAnyWorkedOn(clusters()));
+  }
+
+  /** An operation that waits for a person loses nothing by a move. One that is only late may be in the middle of a copy. */
+  private async isAnyWorkedOn(clusters: readonly ExistingCluster[]): Promise<boolean> {
+    for (const { operationId } of clusters.flatMap(({ busyWith }) => busyWith ?? [])) {
+      const { stuck } = (await readJournal(this.parts.store, operationId)).journal;
+      if (stuck === undefined || stuck.problem.code === 'deadline-exceeded') return true;
+    }
+    return false;
   }
 
   /** Recorded first, since the move ends this process, and the next leader must not repeat one that did not last. */

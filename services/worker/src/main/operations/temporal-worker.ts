@@ -46,6 +46,8 @@ export interface TemporalWorkerParts {
   readonly buildId?: string | undefined;
   /** See `Configuration.shutdownGraceMs`. */
   readonly shutdownGraceMs?: number;
+  /** For a worker that starts anew with every move, and whose first operation is therefore often a failover. */
+  readonly warmsUp?: boolean;
   /** Called without a problem when the worker begins to poll, and with one when it cannot. */
   readonly onState?: (problem: Error | undefined) => void;
 }
@@ -102,11 +104,15 @@ const workOnce = async (parts: TemporalWorkerParts, signal: AbortSignal, onPolli
     if (workerHost !== undefined) workers.push(await Worker.create({ ...common, taskQueue: taskQueueOf(workerHost) }));
     logger.info({ taskQueues: workers.map(({ options }) => options.taskQueue), buildId }, 'Polling Temporal for tasks.');
     onPolling();
+    if (parts.warmsUp === true) void warmUp(client).catch((err: unknown) => logger.info({ err }, 'The warm-up workflow did not start.'));
     await runTogether(workers, signal);
   } finally {
     await connection.close();
   }
 };
+
+const warmUp = (client: TemporalClient): Promise<unknown> =>
+  client.workflow.start('warmUp', { workflowId: 'holdfast/warm-up', taskQueue: TASK_QUEUE, workflowExecutionTimeout: '1m' });
 
 const reusingConnections: ActivityInterceptorsFactory = () => ({ inbound: { execute: (input, next) => keepingConnections(() => next(input)) } });
 
