@@ -60,6 +60,10 @@ step('installing again restarts nothing, and mistakes are refused', async () => 
   await expect(member(active, 'install').finally(() => on(active, 'rm', MEMBER.apiCertificate))).rejects.toThrow('api.pem cannot be used');
 });
 
+step('a member that was never active verifies the audit', async () => {
+  await soon(async () => expect(await on(standbys[0], MEMBER.command, 'audit', 'verify')).toContain('checkpoint'));
+});
+
 step("every member shows Temporal's UI to those who have its password", async () => {
   for (const address of scene.addresses) await soon(async () => expect((await ui(address, '/api/v1/namespaces/default/workflows')).status).toBe(200));
   expect(await (await ui(active, '/')).text()).toContain('<html');
@@ -115,6 +119,14 @@ step('a member whose worker hangs hands over', async () => {
   await on(active, 'kill', '-STOP', await pidOf('worker'));
   await soon(async () => expect(await on(active, 'journalctl', '--unit', MEMBER_UNITS.services)).toContain('worker has not worked'));
   await soon(async () => expect(standbys).toContain(await scene.active()));
+});
+
+step('a store that answers no new connection is replaced', async () => {
+  const postmaster = () => on(active, 'head', '-n', '1', `${MEMBER.store}/postmaster.pid`);
+  const frozen = await postmaster();
+  await on(active, 'kill', '-STOP', frozen);
+  await soon(async () => expect(await postmaster()).not.toBe(frozen));
+  await scene.whole();
 });
 
 step('a leader that is cut off steps down before its watchdog expires', async () => {

@@ -2,6 +2,7 @@
 import { cpSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { MEMBER, MEMBER_PORTS, MEMBER_UNITS, type MemberStatus } from '@holdfast/infra/member';
+import { locateTemporal } from '@holdfast/infra/toolchain';
 import { waitFor } from '@holdfast/infra/waiting';
 import { afterAll, beforeAll, describe, expect, it } from '@jest/globals';
 import type { Json } from '../support/api-client.js';
@@ -160,6 +161,9 @@ describe('an existing installation:', () => {
     });
 
     step('get new settings and a certificate for their name', async () => {
+      // A refused folder is not remembered, or the next command would fail too.
+      writeFileSync(inFolder('settings'), 'HOLDFAST_AUDIT_CHECKPOINTS=/srv\n');
+      expect((await scene.cli('control-plane', 'configure', '--settings', 'settings')).err).toContain('Writing to /srv');
       writeFileSync(inFolder('settings'), 'HOLDFAST_PUBLIC_URL=https://holdfast.example.org:7443\n');
       await scene.json('control-plane', 'configure', '--settings', 'settings', '--name', 'holdfast.example.org');
       expect(outputOf(await scene.cli('sessions', 'link'))).toContain('https://holdfast.example.org:7443/');
@@ -218,13 +222,33 @@ describe('an existing installation:', () => {
 
 describe('a new installation', () => {
   beforeAll(async () => {
-    scene = await ThreeServers.start({ engine: 'postgresql' });
-    [a = '', b = '', c = ''] = scene.addresses;
+    scene = await ThreeServers.prepare({ engine: 'postgresql' });
+    [a, b, c] = await Promise.all([scene.addServer(), scene.addServer(), scene.addServer()]);
+    scene.addresses = [a, b, c];
   }, TEST_MS);
   afterAll(stop, TEST_MS);
 
+  step("uses its user's own Temporal", async () => {
+    const { address } = await scene.containers.start({ volumes: [`${locateTemporal(toolsDirectory(), {})}:/usr/local/bin/temporal:ro`] });
+    await on(address, `systemd-run -E HOME=/root -E TEMPORAL_VERSION_CHECK_DISABLED=1 temporal server start-dev --headless --ip ${address}`);
+    writeFileSync(inFolder('settings'), `TEMPORAL_ADDRESS=${address}:7233\n`);
+    await scene.json(...scene.spreading(), '--settings', 'settings');
+    scene.logIn();
+    await scene.addHosts();
+    await scene.json(...DEPLOY, '--host', b, '--wait');
+    expect(await on(address, `temporal workflow list --address ${address}:7233`)).toContain('deploy-cluster');
+    expect(await on(await scene.active(), 'ps -e -o args')).not.toContain('temporal-server');
+  });
+
+  step('replaces a member that has lost its data by the same server', async () => {
+    await on(c, `systemctl stop ${MEMBER_UNITS.etcd}; rm -r ${MEMBER.etcd}/member`);
+    expect(await refusalOf(['control-plane', 'replace', c, c, '--yes'])).toBe('already-member');
+    await on(c, `${MEMBER.programs}/member remove`);
+    expect((await json(['control-plane', 'replace', c, c, '--yes']))['items']).toMatchObject(scene.addresses.map((host) => ({ host, ready: true })));
+  });
+
   step('replaces a running member, and empties its server', async () => {
-    const [d] = await Promise.all([scene.addServer(), scene.json(...DEPLOY, '--host', b, '--wait')]);
+    const d = await scene.addServer();
     await scene.json('control-plane', 'replace', c, d, '--yes');
     scene.addresses = [a, b, d];
     expect(await on(c, 'ls /etc /opt /var/lib')).not.toContain(MEMBER.account);

@@ -52,6 +52,8 @@ export const emulateWatchdog = async (containers: SshContainers, address: string
     reader.stdout.on('data', (piece: Buffer) => countdown.read(piece.toString()));
     try {
       for (; !isStopped && isReading(); await delay(LOOK_MS)) {
+        // A shutdown stops all processes for a moment. nsenter then stops too, and its unreaped child would keep the container from ending.
+        reader.kill('SIGCONT');
         // Asked twice, since this process may have been too busy to read a keepalive.
         if (!(countdown.isOver() && (await isRunning()) && countdown.isOver() && isReading())) continue;
         resets += 1;

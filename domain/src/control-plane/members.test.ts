@@ -1,7 +1,16 @@
 import { describe, expect, it } from '@jest/globals';
 import type { ExistingCluster } from '../cluster/cluster.state.js';
 import type { RegisteredHost } from '../host/host.state.js';
-import { hasAddress, lostMemberAlert, memberCertificateAlert, memberDiskAlert, neededMove, nextLeader, whyNotSpared, type ControlPlaneMember } from './members.js';
+import {
+  hasAddress,
+  lostMemberAlert,
+  memberCertificateAlert,
+  memberDiskAlert,
+  neededMove,
+  nextLeader,
+  whyNotSpared,
+  type ControlPlaneMember,
+} from './members.js';
 import { idOf, membersBeside, onThreeServers } from './members.test-support.js';
 
 const cluster = onThreeServers();

@@ -87,6 +87,13 @@ const PKCS8_PREFIX = Buffer.from('302e020100300506032b657004220420', 'hex');
 const signingKeyFrom = (secretsKey: Buffer): KeyObject =>
   createPrivateKey({ key: Buffer.concat([PKCS8_PREFIX, Buffer.from(hkdfSync('sha256', secretsKey, '', 'holdfast audit checkpoints', 32))]), format: 'der', type: 'pkcs8' });
 
+/** Returns the private key, and writes the public key's file if it is missing. */
+export const loadAuditKey = (keys: Pick<Configuration['keys'], 'secrets' | 'auditVerifying'>): KeyObject => {
+  const privateKey = signingKeyFrom(loadOrCreateKeyFile(keys.secrets));
+  loadOrCreateFile(keys.auditVerifying, 0o644, () => createPublicKey(privateKey).export({ type: 'spki', format: 'pem' }));
+  return privateKey;
+};
+
 /** Follows the facts and seals them. Nothing waits for it, and any number may run at once. */
 export class Sealer {
   private readonly privateKey: KeyObject;
@@ -100,9 +107,8 @@ export class Sealer {
     private readonly storage: AuditStorage,
     { keys, auditDirectory }: { readonly keys: Pick<Configuration['keys'], 'secrets' | 'auditVerifying'>; readonly auditDirectory: string },
   ) {
-    this.privateKey = signingKeyFrom(loadOrCreateKeyFile(keys.secrets));
+    this.privateKey = loadAuditKey(keys);
     this.publicKey = createPublicKey(this.privateKey);
-    loadOrCreateFile(keys.auditVerifying, 0o644, () => this.publicKey.export({ type: 'spki', format: 'pem' }));
     this.file = checkpointsFile(auditDirectory, this.publicKey);
   }
 

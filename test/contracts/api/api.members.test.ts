@@ -111,3 +111,13 @@ it('lets doctor say from another computer which loss would not be survived', asy
   expect(lines).toContain('10.0.0.1 runs both Holdfast and the primary of shop');
   expect(lines).not.toContain('supervisor');
 });
+
+it('lets doctor name the part that is not ready', async () => {
+  const api = new StubApi();
+  await api.open();
+  api.on('GET /v1/session', { body: { permissions: ['cluster.read', 'operation.read', 'alert.read'] } });
+  api.on('GET /readyz', { status: 503, body: { ready: false, parts: [{ name: 'database', ok: false, detail: 'No answer.' }] } });
+  api.on('GET /v1/alerts', { status: 503 });
+  const { out } = await api.holdfast(['doctor', '--remote', '--json']).finally(() => api.close());
+  expect(JSON.parse(out).findings).toContainEqual(expect.objectContaining({ verdict: 'bad', what: 'database', found: 'No answer.' }));
+});

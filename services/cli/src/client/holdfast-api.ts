@@ -170,7 +170,7 @@ const exitCodeOf = (status: number): ExitCode => {
 
 const nextOf = (status: number, problem: Problem): string | undefined => {
   if (problem.code === 'cloud-unavailable' || problem.code === 'control-plane-at-risk') return undefined;
-  if (problem.code === 'control-plane-moving') return 'Two members must be running. See: ./holdfast control-plane members --help';
+  if (problem.code === 'control-plane-moving') return 'Two members must be running. See: ./holdfast control-plane members';
   if (status >= 500) return 'See: ./holdfast status   ./holdfast logs api';
   if (problem.operationId !== undefined) return `See the running operation: ./holdfast operations show ${problem.operationId}`;
   if (status === 412) return 'Review the plan again: --plan-only';

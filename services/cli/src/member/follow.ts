@@ -1,7 +1,8 @@
 // The main process of the unit `services`. It waits until this member's store leads, runs the services, and exits when the store no longer leads.
 // systemd then kills the services, whose steps the next leader repeats, and starts this process again.
 import { setTimeout as delay } from 'node:timers/promises';
-import { copyStoreAgain, ownStore, readMemberFile, strandedAt, type MemberConfiguration } from '@holdfast/infra/member';
+import { ownStore, type MemberConfiguration } from '@holdfast/infra/member';
+import { killHungStore, repairCopy } from './store-repairs.js';
 import { LEADER_TTL_SECONDS } from './store-settings.js';
 
 const LOOK_MS = 500;
@@ -14,15 +15,14 @@ const LOADS = [
   { name: 'worker', afterMs: 4_000 },
   { name: 'api', afterMs: 10_000 },
 ] as const;
-const STRANDED_LOOK_MS = 10_000;
-const STRANDED_LOOKS = 6;
 
 const report = (line: string): void => void process.stdout.write(`${line}\n`);
 
 export const followLeader = async (member: MemberConfiguration, repository: string): Promise<never> => {
   report('Standing by until the store leads here.');
   const promoted = new AbortController();
-  void repairCopy(promoted.signal);
+  void repairCopy(promoted.signal, report);
+  void killHungStore(report);
   await standBy(member, repository);
   promoted.abort();
   report('The store leads here, so the services are started.');
@@ -47,20 +47,6 @@ const standBy = async (member: MemberConfiguration, repository: string): Promise
     report(`The leader may be lost, so the ${next.name} is loaded.`);
     await (await import('./services.js')).loadService(member, repository, next.name);
     loaded += 1;
-  }
-};
-
-/** Patroni itself leaves a standby that was away for too long waiting for its log. */
-const repairCopy = async (signal: AbortSignal): Promise<void> => {
-  let last: number | undefined;
-  for (let looks = 0; !signal.aborted; await delay(STRANDED_LOOK_MS)) {
-    const member = readMemberFile();
-    const position = await strandedAt(member);
-    looks = position !== undefined && position === last ? looks + 1 : 0;
-    last = position;
-    if (looks < STRANDED_LOOKS) continue;
-    report(`The store cannot catch up here, so it is copied again. Patroni reports: ${await copyStoreAgain(member)}`);
-    looks = 0;
   }
 };
 

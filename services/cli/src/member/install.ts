@@ -74,7 +74,20 @@ const giveFolders = async (gid: number): Promise<void> => {
   }
   mkdirSync(state, { recursive: true, mode: 0o700 });
   const isForeign = ['(', '!', '-user', account, '-o', '!', '-group', account, ')'];
-  await run('env', 'PATH=/usr/bin:/bin', 'find', `${state}/`, '-ignore_readdir_race', ...isForeign, '-execdir', 'chown', '--no-dereference', `${account}:`, '{}', '+');
+  await run(
+    'env',
+    'PATH=/usr/bin:/bin',
+    'find',
+    `${state}/`,
+    '-ignore_readdir_race',
+    ...isForeign,
+    '-execdir',
+    'chown',
+    '--no-dereference',
+    `${account}:`,
+    '{}',
+    '+',
+  );
   // As the account, which could redirect root with a symbolic link.
   const folders = [state, home, `${home}/run`, `${home}/log`, `${home}/keys`, MEMBER.tools, MEMBER.etcd, ...(existsSync(MEMBER.store) ? [MEMBER.store] : [])];
   await readProgram(['install', '--directory', '--mode=700', ...folders], { ...CALL, cwd: '/', runAs: unprivilegedUser(account) });

@@ -6,7 +6,7 @@ import { EXIT, type ExitCode } from '../problem.js';
 import { refused } from '../system/own-backup.js';
 import { architectureOf, requirePaths } from './checks.js';
 import { updateContext } from './log-in.js';
-import { describeProblems, isReady, type Members } from './members.js';
+import { describeProblems, isReady, requireWritable, type Members } from './members.js';
 import { nameOf, type RosterMember } from './roster.js';
 import { changedSettings, pathsOf, type SettingOptions } from './settings.js';
 import { ownSoftware, uploadSoftware, type Software } from './software.js';
@@ -32,6 +32,9 @@ export const list = async (members: Members): Promise<ExitCode> => {
     { header: 'problems', cell: (row) => row.problems.join(' ') },
   ]);
   updateContext(members);
+  const unready = rows.filter(({ ready }) => !ready).length;
+  const remedy = unready === 1 ? 'Bring it back, or see: ./holdfast control-plane replace' : 'If two are lost for good, see: ./holdfast control-plane rescue';
+  if (unready > 0) members.session.context.say(`${unready === 1 ? 'A member is not ready' : 'Holdfast needs two ready members'}. ${remedy} --help`);
   return rows.every(({ ready }) => ready) && rows.some(({ active }) => active) ? EXIT.ok : EXIT.failed;
 };
 
@@ -72,6 +75,7 @@ export const configure = async (members: Members, options: SettingOptions): Prom
   const settings = changedSettings(members.roster.settings, options);
   await lockAll(members);
   await requirePaths(members.servers, pathsOf(settings));
+  await allEnded(members.servers.map((server) => requireWritable(server, settings)));
   await members.save({ settings });
   return roll(members, (member) => members.softwareOn(member));
 };

@@ -33,7 +33,7 @@ const settingOptions = (): Option[] => [
   new Option('--every <duration>', 'the interval of those backups; at first 1h').argParser(millisecondsOf),
   new Option('--keep <count>', 'how many of them are kept; at first 48').argParser(countOf),
   new Option('--name <name>', 'a DNS name that points to all three servers'),
-  new Option('--certificate <file>', 'your own certificate for that name, with its chain and key, as PEM'),
+  new Option('--certificate <file>', 'your own certificate for that name, with its chain and key, as PEM; or none'),
   new Option('--settings <file>', 'environment variables for Holdfast, as lines of NAME=VALUE; an empty value removes one'),
   new Option('--watchdog <device>', 'the device that resets a frozen leader, or none; at first /dev/watchdog'),
 ];

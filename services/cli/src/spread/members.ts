@@ -7,7 +7,7 @@ import { refused } from '../system/own-backup.js';
 import { certify, configurationOf, filesOf, nameOf, newestOf, ROSTER_FILE, type Roster, type RosterMember } from './roster.js';
 import { failed, isSamePlace, loginOf, type Server } from './server.js';
 import type { Session } from './session.js';
-import { DEFAULT_BACKUP_FOLDER } from './settings.js';
+import { DEFAULT_BACKUP_FOLDER, type Settings } from './settings.js';
 import { memberCommand, type Software } from './software.js';
 
 /** For the backups' folder: the account can put links there, and a network mount may refuse root. */
@@ -128,10 +128,11 @@ export class Members {
     const certified = digestOf([JSON.stringify(this.roster.settings), software.release]);
     const certificate = (await this.installedOn(member))?.certified === certified ? {} : await certify(this.roster, member);
     await server.put({ ...certificate, ...filesOf(this.roster, member), [INSTALLED_FILE]: JSON.stringify({ software, certified }) });
+    if (this.roster.settings.apiCertificate === undefined) await server.run('Removing a former certificate', ['rm', '-f', MEMBER.apiCertificate]);
     await server.run('The installation', ['in_turn', ...memberCommand(software, 'install')]);
     const { to } = this.roster.settings.backups;
     if (to === DEFAULT_BACKUP_FOLDER) await server.run(`Creating ${to}`, ['install', '-d', '-m', '700', '-o', MEMBER.account, '-g', MEMBER.account, to]);
-    await server.run(`Writing to ${to} as ${MEMBER.account}`, [...AS_ACCOUNT, 'sh', '-ec', 'file=$(mktemp -p "$1"); rm "$file"', 'sh', to]);
+    await requireWritable(server, this.roster.settings);
     await server.put({ [INSTALLED_FILE]: JSON.stringify({ software, certified, digest: this.digestFor(member, software) }) });
   }
 
@@ -210,6 +211,14 @@ export class Members {
     return digestOf([configurationOf(this.roster, member), JSON.stringify(this.roster.settings), software.release]);
   }
 }
+
+/** Tries the user's folders as the members' account. Throws CliFailure. */
+export const requireWritable = async (server: Server, { backups, environment }: Settings): Promise<void> => {
+  for (const to of [backups.to, environment['HOLDFAST_AUDIT_CHECKPOINTS']]) {
+    if (to === undefined || to === DEFAULT_BACKUP_FOLDER) continue;
+    await server.run(`Writing to ${to} as ${MEMBER.account}`, [...AS_ACCOUNT, 'sh', '-ec', 'file=$(mktemp -p "$1"); rm "$file"', 'sh', to]);
+  }
+};
 
 const rosterOn = async (server: Server): Promise<Roster | CliFailure> => {
   try {

@@ -44,6 +44,10 @@ const begin = async (members: Members, former: RosterMember, login: Login, netwo
   const measured = await measure(server);
   await session.lock([server]);
   const itsRoster = await server.readJson<Roster>(ROSTER_FILE);
+  if (itsRoster?.id === roster.id) {
+    const remedy = `The other two have all of it, so run there as root, and then repeat this command: ${REMOVE_COMMAND}`;
+    throw refused('already-member', `${server.host} still has its data as a member. ${remedy}`);
+  }
   if (itsRoster !== undefined) throw await alreadyMember(server, itsRoster);
   await checkNewcomer(session.context, server, measured, await architectureOf(members.serverOf(first)));
   await requirePaths([server], pathsOf(roster.settings));

@@ -1,6 +1,7 @@
 // The user's choices for all members, from the options of `spread` and `configure`.
 import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { isIP } from 'node:net';
+import { createSecureContext } from 'node:tls';
 import { parseEnv } from 'node:util';
 import { HOST_ADDRESS, HOUR_MS, messageOf } from '@holdfast/domain';
 import { externalDatabaseUrl, readConfiguration } from '@holdfast/infra/configuration';
@@ -55,7 +56,7 @@ export const changedSettings = (before: Settings, options: SettingOptions): Sett
   const { watchdog = before.watchdog, name = before.name } = options;
   if (watchdog !== 'none' && !/^\/[\w./-]+$/.test(watchdog)) throw malformed('--watchdog must be the path of a device, or none.');
   if (name !== undefined && !HOST_ADDRESS.test(name)) throw malformed('--name must be a DNS name, such as holdfast.example.org.');
-  const apiCertificate = options.certificate === undefined ? before.apiCertificate : readOption('--certificate', options.certificate);
+  const apiCertificate = options.certificate === undefined ? before.apiCertificate : readCertificate(options.certificate);
   if (apiCertificate !== undefined && (options.certificate ?? options.name) !== undefined) checkCertificate(apiCertificate, name);
   const environment = forMembers({ ...before.environment, ...(options.settings !== undefined && readVariables(options.settings)) });
   checkEnvironment(environment);
@@ -84,6 +85,8 @@ const readOption = (option: string, file: string): string => {
     throw malformed(`The file given with ${option} cannot be used. ${messageOf(error)}`);
   }
 };
+
+const readCertificate = (file: string): string | undefined => (file === 'none' ? undefined : readOption('--certificate', file));
 
 const readVariables = (file: string): NodeJS.ProcessEnv => {
   const variables = parseEnv(readOption('--settings', file));
@@ -117,6 +120,7 @@ const checkCertificate = (pem: string, name: string | undefined): void => {
     if (!certificate.checkPrivateKey(createPrivateKey(pem))) throw new Error('the key belongs to another certificate');
     if ((isIP(name) === 0 ? certificate.checkHost(name) : certificate.checkIP(name)) === undefined) throw new Error(`it was not issued for ${name}`);
     if (Date.parse(certificate.validTo) < Date.now()) throw new Error('it has expired');
+    createSecureContext({ cert: pem, key: pem });
   } catch (error) {
     throw refused('invalid-certificate', `The API's certificate cannot be used: ${messageOf(error)}. Give one PEM file with certificate, chain and key.`);
   }

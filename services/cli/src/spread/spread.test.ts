@@ -89,6 +89,13 @@ describe('settings', () => {
     expect(change({ name: 'a.invalid', certificate: fileWith(certificate + key) }).apiCertificate).toContain(certificate);
     expect(() => change({ name: 'b.invalid', certificate: fileWith(certificate + key) })).toThrow('not issued for');
     expect(() => change({ name: 'a.invalid', certificate: fileWith(certificate + authority.key) })).toThrow('another certificate');
+    const own = change({ name: 'a.invalid', certificate: fileWith(certificate + key) });
+    expect(changedSettings(own, { certificate: 'none' }).apiCertificate).toBeUndefined();
+  });
+
+  it('refuse a certificate that no member would load', () => {
+    const { stdout } = spawnSync('openssl', 'req -x509 -newkey rsa:512 -nodes -keyout - -subj /CN=a.invalid'.split(' '), { encoding: 'utf8' });
+    expect(() => change({ name: 'a.invalid', certificate: fileWith(stdout) })).toThrow('too small');
   });
 });
 

@@ -7,6 +7,7 @@
 import { existsSync, mkdtempSync, rmSync } from 'node:fs';
 import { machine, tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { loadAuditKey } from '@holdfast/infra/audit';
 import { asOwnerOfHome, loadOrCreateKeyFile, ownerOfHome } from '@holdfast/infra/configuration';
 import { MEMBER, MEMBER_PORTS, MEMBER_UNITS } from '@holdfast/infra/member';
 import { loadOrCreateCodecKeys, loadOrCreateSigningKeys } from '@holdfast/infra/temporal';
@@ -171,6 +172,7 @@ const shareKeys = async ({ servers, session }: Members, home: string): Promise<v
     for (const file of [keys.secrets, join(home, 'worker-host')]) loadOrCreateKeyFile(file);
     loadOrCreateCodecKeys(keys.codec);
     loadOrCreateSigningKeys(keys);
+    loadAuditKey(keys);
   });
   const argv = ['--dereference', '-C', home, ...SHARED_FILES.filter((name) => existsSync(join(home, name)))];
   await allEnded(servers.map((server) => server.run('Copying the keys', ['merge', MEMBER.home], archiveOf(argv, ownerOfHome(home)))));

@@ -1,6 +1,8 @@
 // What `doctor` finds out through the API, and so from any computer.
+import { json } from 'node:stream/consumers';
 import { CONTROL_PLANE } from '@holdfast/domain';
 import { HoldfastApi } from '../client/holdfast-api.js';
+import { nodeTransport } from '../client/node-transport.js';
 import { temporalPage } from '../client/temporal-page.js';
 import type { CliContext } from '../context.js';
 import { CliFailure } from '../problem.js';
@@ -10,26 +12,46 @@ import { checkMembers } from './doctor-members.js';
 import { checkTuning } from './doctor-tuning.js';
 import { bad, good, note, type Finding } from './finding.js';
 
+/** Less than usual, so that a move is reported, and not waited for. */
+const ANSWER_MS = 9_000;
+
 export const checkThroughApi = async (context: CliContext): Promise<readonly Finding[]> => {
-  const api = new HoldfastApi(context);
+  const api = new HoldfastApi(context, ANSWER_MS);
   try {
     const { permissions } = await api.GET('/v1/session');
     const lacking = ['cluster.read', 'operation.read', 'alert.read'].filter((permission) => !permissions.includes(permission));
     if (lacking.length > 0) return [bad('token', `lacks ${lacking.join(', ')}`, 'Use an installation token.')];
-    const groups = await Promise.all([checkServices(api), ...[checkMembers, checkClusters, checkOperations, checkClouds].map((check) => check(context))]);
-    return groups.flat();
+    const checks = [checkServices(api), checkOwnAlerts(api), ...[checkMembers, checkClusters, checkOperations, checkClouds].map((check) => check(context))];
+    return (await Promise.all(checks.map((check) => check.catch(asFinding)))).flat();
   } catch (failure) {
-    if (!(failure instanceof CliFailure)) throw failure;
-    return [bad('api', failure.message, failure.next ?? 'Check the URL and your login: ./holdfast whoami')];
+    return asFinding(failure);
   }
 };
 
-/** Holdfast's own backups, and a Temporal that runs nothing, show only in its alerts. */
+const asFinding = (failure: unknown): readonly Finding[] => {
+  if (!(failure instanceof CliFailure)) throw failure;
+  return [bad('api', failure.message, failure.next ?? 'Check the URL and your login: ./holdfast whoami')];
+};
+
+/** Without the client library, which drops the body of a 503. */
+const readinessOf = async ({ answeredAt, target }: HoldfastApi): Promise<readonly { name: string; ok: boolean; detail: string }[]> => {
+  const request = { method: 'GET', url: `${answeredAt}/readyz`, headers: {}, body: undefined, signal: AbortSignal.timeout(ANSWER_MS) };
+  const { status, body } = await nodeTransport(request, target.authority);
+  const { parts } = (await json(body)) as { parts?: Awaited<ReturnType<typeof readinessOf>> };
+  if (parts === undefined) throw new Error(`HTTP ${status}`);
+  return parts;
+};
+
 const checkServices = async (api: HoldfastApi): Promise<Finding[]> => {
-  const { parts } = await api.GET('/readyz');
+  const parts = await readinessOf(api).catch((error: Error) => [{ name: 'api', ok: false, detail: `/readyz does not answer: ${error.message}` }]);
   const advice = 'If it persists, run on the active server: ./holdfast logs';
   // Lists are behind for a moment after every event.
-  const findings = parts.map(({ name, ok, detail }) => (ok ? good(name, detail) : (detail.startsWith('Lists are behind') ? note : bad)(name, detail, advice)));
+  return parts.map(({ name, ok, detail }) => (ok ? good(name, detail) : (detail.startsWith('Lists are behind') ? note : bad)(name, detail, advice)));
+};
+
+/** Holdfast's own backups, and a Temporal that runs nothing, show only in its alerts. */
+const checkOwnAlerts = async (api: HoldfastApi): Promise<Finding[]> => {
+  const findings: Finding[] = [];
   for await (const alert of api.list('/v1/alerts', { params: { query: { state: 'firing' } } })) {
     if (alert.cluster.id === CONTROL_PLANE.id) findings.push(bad(CONTROL_PLANE.name, `${alert.title}: ${alert.evidence}`, alert.advice));
   }

@@ -63,7 +63,8 @@ export class MemberWatch {
     const conditions = [...faulty.map(({ name }) => name), ...(move === undefined || isChanging ? [] : [move.cause])];
     this.sinceMs = new Map(conditions.map((key) => [key, this.sinceMs.get(key) ?? nowMs]));
     const lastedMs = (key: string): number => nowMs - (this.sinceMs.get(key) ?? nowMs);
-    const isExpected = ({ isBeingChanged, machine }: ControlPlaneMember): boolean => isBeingChanged ?? REBOOTING.includes(machine?.cluster.busyWith?.kind ?? '');
+    const isExpected = ({ isBeingChanged, machine }: ControlPlaneMember): boolean =>
+      isBeingChanged ?? REBOOTING.includes(machine?.cluster.busyWith?.kind ?? '');
     await this.report(faulty, (member) => lastedMs(member.name) >= (isExpected(member) ? REBOOT_MS : LOST_MS));
     if (move !== undefined && lastedMs(move.cause) >= SETTLED_MS && (await this.isIdle(nowMs))) await this.move(move);
   }
