@@ -54,7 +54,7 @@ const TYPES: Readonly<Record<FactType | CloudAccountEvent['type'] | DnsEvent['ty
   ...{ SqlObjectChanged: true, UserPasswordRevealed: true, QueryCancelRequested: true },
   ...{ MigrationConfigured: true, MigrationValidated: true, MigrationStarted: true, MigrationWithdrawn: true, MigrationReady: true },
   ...{ MigrationCompared: true, MigrationCutOver: true, MigrationRolledBack: true, MigrationDoubted: true, MigrationEnded: true },
-  ...{ MigrationLeftClosed: true, MigrationOpened: true, ServersBorrowed: true, RepairRequested: true },
+  ...{ MigrationLeftClosed: true, MigrationOpened: true, ServersBorrowed: true, RepairRequested: true, WorkflowFenced: true },
   ...{ UpgradeStarted: true, UpgradeCopied: true, UpgradeSwitched: true, UpgradeBroken: true, UpgradeSettled: true, UpgradeEnded: true },
   ...{ NodeVersionChanged: true, ClusterVersionChanged: true },
   ...{ DnsNameReserved: true, DnsNamePointed: true, DnsNameRemoved: true, DnsHookFailed: true },

@@ -45,6 +45,7 @@ const FIXED: readonly (readonly [fault: string, example: string])[] = [
   ['A release went on after its primary had crashed', 'release-cluster/following/flush-log/primary-stays-lost@1'],
   ['A replica must keep the replaced data if its primary is lost', 'story/borrowing-keeps-the-last-copy@1'],
   ['The return of a borrowed server must not block a roll-back', 'story/borrowing-rolls-back-at-once@1'],
+  ['A terminated workflow recorded a fence after its undo', 'story/terminated-run-records-late@1'],
   ['A stalled Temporal raised no alert', 'story/stalled-temporal-alerts@1'],
   ['An unreachable Temporal raised no alert', 'story/unreachable-temporal-alerts@1'],
   ['A user’s failover was refused past another operation’s point of no return', 'story/manual-failover-in-stall@1'],

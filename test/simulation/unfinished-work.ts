@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { randomUUID } from 'node:crypto';
 import { clusterStream, MachineUnreachable, primaryOf, REPAIR } from '@holdfast/domain';
+import { workflowIdOf } from '@holdfast/workflows/contracts';
 import { EXTENSIONS_FILE } from './engines/extensions.js';
 import { BACKED_UP, CLUSTERS, newestBackup } from './engines/scenes/building.js';
 import { SOURCE_LOGIN } from './engines/transfer/source.js';
@@ -50,6 +51,30 @@ const readmitsSlowly: Story = async (simulation, primary) => {
   await simulation.until(() => !simulation.open.has(id));
   assert.equal(simulation.outcomeOf(id), 'cancelled');
   await simulation.until(() => simulation.client.write(simulation.cluster()), 90_000);
+};
+
+/** The append of the fence has passed all checks when its workflow is terminated, and arrives just after the next run has undone that step. */
+const recordsAfterUndo: Story = async (simulation, primary, second) => {
+  const id = await simulation.api.request('promote-node', { node: second.name }, SHOP);
+  const [undone, arrived] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+  let isHeld = false;
+  const { store } = simulation;
+  const append = store.append.bind(store);
+  store.append = async (...call) => {
+    const facts = call[2];
+    if (facts.some(({ type, meta }) => type === 'StepUndone' && meta.step === 'fence-primary')) {
+      undone.resolve();
+      await arrived.promise;
+    }
+    if (isHeld || facts[0].type !== 'NodeFenced') return append(...call);
+    isHeld = true;
+    simulation.temporal.runs.get(workflowIdOf(id))!.close('TERMINATED');
+    await undone.promise;
+    return append(...call).finally(arrived.resolve);
+  };
+  await simulation.until(() => !simulation.open.has(id));
+  assert.equal(simulation.outcomeOf(id), 'undone');
+  assert.ok(!store.all.some(({ type }) => type === 'NodeFenced'), `${primary.name} was recorded as fenced after the undo.`);
 };
 
 const repairsOf = (simulation: Simulation): string[] =>
@@ -124,4 +149,5 @@ export const UNFINISHED_WORK: Readonly<Record<string, readonly [cluster: Fields,
   'unfinished-reboot-fails': [{ version: '17' }, rebootIsCutShort('restart-machine')],
   'unfinished-reboot-fails-if-drained': [{ version: '17', replication: 'sync' }, rebootIsCutShort('restart-machine', 'drained')],
   'cancelled-migration-is-compared': [CLUSTERS.replicas, comparesAgain],
+  'terminated-run-records-late': [CLUSTERS.replicas, recordsAfterUndo],
 };

@@ -92,6 +92,8 @@ export type ClusterLifeEvent =
   | { type: 'AllowlistEnforced'; data: { clusterId: string; missing: readonly string[] } }
   /** A step has left something on the servers that only a repair takes back. It needs no lock, since a worker that was overtaken records it too. */
   | { type: 'RepairRequested'; data: { clusterId: string; cause: string; awaitedIds?: readonly string[] } }
+  /** This run of an operation's workflow records nothing after this. It is in the cluster's stream, so that an append which is under way conflicts. */
+  | { type: 'WorkflowFenced'; data: { clusterId: string; runId: string } }
   /** Also when the pool gets a new certificate. */
   | { type: 'PoolOpened'; data: { clusterId: string } & ClusterPool }
   | { type: 'PoolClosed'; data: { clusterId: string } }

@@ -86,6 +86,7 @@ const OF_CLUSTERS: Sentences = {
   ReplicationChanged: ({ replication }, { cluster }) => `The replication of ${cluster} is now ${replication === 'sync' ? 'synchronous' : 'asynchronous'}`,
   SyncPolicyChanged: ({ required }, { cluster }) => `Each commit of ${cluster} is now acknowledged by ${count(required, 'replica')}`,
   AllowlistChanged: ({ allowlist }, { cluster }) => `Access to ${cluster} was allowed from ${list(allowlist, 'any address')}`,
+  WorkflowFenced: (_, { cluster }) => `An interrupted workflow can no longer record changes to ${cluster}`,
   RepairRequested: ({ cause }, { cluster }) => `A repair of ${cluster} was requested, since ${cause}`,
   AllowlistEnforced: ({ missing }, { cluster, of }) => `The allowlist of ${cluster} was applied${missing.length === 0 ? '' : `, except on ${list(missing.map(of))}`}`,
   PoolOpened: (_, { cluster }) => `The connection pool of ${cluster} was opened`,

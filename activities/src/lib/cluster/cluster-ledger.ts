@@ -90,6 +90,9 @@ export class ClusterLedger {
       const [known, bounds] = await Promise.all([this.store.readState(stream, CLUSTER_FOLD), this.store.readOperationBounds(context.operationId), this.journalOf(context)]);
       // Read after the state, so that a fact appended in between causes a conflict instead of being missed.
       const facts = await this.factsBetween(stream, bounds);
+      if ((facts as readonly ClusterEvent[]).some(({ type, data }) => type === 'WorkflowFenced' && data.runId === context.run)) {
+        throw new Refused({ code: 'lock-not-held', detail: `This run of operation ${context.operationId} was interrupted, and a newer one takes over.` });
+      }
       const fresh = newFacts(context, known?.state ?? ABSENT_CLUSTER, facts, context.aside ? events.map(aboutAside) : events);
       if (fresh.length === 0) return;
       try {

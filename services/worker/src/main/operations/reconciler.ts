@@ -1,4 +1,4 @@
-import { EventStoreUnavailable, operationStream, type EventStore } from '@holdfast/domain';
+import { clusterStream, EventStoreUnavailable, operationStream, type EventStore } from '@holdfast/domain';
 import { factId } from '@holdfast/activities';
 import { workflowIdOf, type OperationWorkflowInput } from '@holdfast/workflows/contracts';
 import type { NodeReadings } from '@holdfast/infra/read-models';
@@ -155,7 +155,7 @@ export class Reconciler {
     await this.startAgain({ ...input, resume: { direction, journal, cause: run.sentence } }, run.sentence);
   }
 
-  /** Idempotent: records one fact per run. */
+  /** Idempotent. Also fences the run: its activities outlive it, and could record what the next run has undone by then. */
   private async recordInterruption({ operationId, clusterId }: OpenOperation, run: ClosedRun | RefusedRun, direction?: 'forward'): Promise<void> {
     await this.store.append(operationStream(operationId), 'any', [
       {
@@ -163,6 +163,15 @@ export class Reconciler {
         type: 'OperationInterrupted',
         schemaVersion: 1,
         data: { operationId, clusterId, by: 'temporal', detail: run.sentence, ...(direction === undefined ? {} : { direction }) },
+        meta: { actor: ACTOR, correlationId: operationId },
+      },
+    ]);
+    await this.store.append(clusterStream(clusterId), 'any', [
+      {
+        id: factId(operationId, 'fenced', run.runId),
+        type: 'WorkflowFenced',
+        schemaVersion: 1,
+        data: { clusterId, runId: run.runId },
         meta: { actor: ACTOR, correlationId: operationId },
       },
     ]);
