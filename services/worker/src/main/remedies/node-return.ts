@@ -22,6 +22,8 @@ const newRemedy = (): Remedy => new Remedy(ADDITION, neededAddition, { min: 60_0
 export class NodeReturn {
   private remedy = newRemedy();
   private nodeIds = '';
+  /** An addition was requested, and no operation has been seen since. */
+  private isRequested = false;
 
   constructor(
     private readonly parts: ReturnParts,
@@ -33,9 +35,15 @@ export class NodeReturn {
     const nodeIds = cluster.nodes.map(({ id }) => id).join();
     // No pause follows an addition that has succeeded, or a swap.
     if (cluster.busyWith === undefined && nodeIds !== this.nodeIds) [this.remedy, this.nodeIds] = [newRemedy(), nodeIds];
+    if (cluster.busyWith !== undefined) {
+      // Nor one that another operation has kept from starting.
+      if (this.isRequested && cluster.busyWith.kind !== ADDITION) this.remedy = newRemedy();
+      this.isRequested = false;
+    }
     const input = this.remedy.due(cluster, readings, now);
     if (input === undefined) return;
     this.remedy.begun(now);
+    this.isRequested = true;
     await this.begin(cluster, { kind: ADDITION, input }).catch((err: unknown) =>
       this.parts.logger.warn({ err, clusterId: cluster.id }, 'No node can be added on a borrowed server now; retrying.'),
     );
