@@ -21,6 +21,7 @@ import { DRAIN_MS } from './lib/copies/both-sides.js';
 import { expectNoLostSwitch } from './lib/copies/lost-switch.js';
 import { expectPassed, listed } from './lib/copies/upgrade-findings.js';
 import { openUpgrade, upgradeJobOf, upgradeNodesOf, type OpenUpgrade } from './lib/copies/upgrade-job.js';
+import { admitClientsTo } from './lib/security/firewall.js';
 
 /** How long clients or a failover wait for work that needs the standby nodes. */
 const STANDBY_MS = 20_000;
@@ -81,6 +82,10 @@ export class UpgradeActivitiesOnDriver implements UpgradeActivities {
     const warnings = new Set<string>();
     const opened = await openUpgrade(this.clusters, context, warnings);
     return onBothSets(opened, async (job) => {
+      // A copy on borrowed servers is closed to clients until now.
+      const { primary, replicas } = job[OTHER[opened.side]];
+      const standbyIds = [primary, ...replicas].map(({ machine }) => machine.id);
+      if (opened.serving.cluster.borrowing !== undefined) await admitClientsTo(opened.serving, standbyIds);
       await opened.upgrader.prepare(job, opened.side, { reverse });
       return { reverse, replicaIds: [...job.old.replicas, ...job.new.replicas].map(({ machine }) => machine.id), ...noticeOf(warnings) };
     });

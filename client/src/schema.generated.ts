@@ -4762,6 +4762,11 @@ export interface components {
                  */
                 allowDowntime?: true;
                 /**
+                 * @description On three borrowed servers: accept that commits of a synchronous cluster or a group are on one server after the swap, until it is copied.
+                 * @enum {boolean}
+                 */
+                allowSingleCopy?: true;
+                /**
                  * @description Use the servers of the cluster’s replicas instead of spare ones. The cluster has fewer nodes meanwhile.
                  * @enum {boolean}
                  */
@@ -4805,7 +4810,13 @@ export interface components {
             /** @enum {string} */
             operation: "upgrade-cluster";
         } | {
-            input?: Record<string, never>;
+            input?: {
+                /**
+                 * @description On three borrowed servers: accept that commits of a synchronous cluster or a group are on one server after the swap, until it is copied.
+                 * @enum {boolean}
+                 */
+                allowSingleCopy?: true;
+            };
             /** @enum {string} */
             operation: "roll-back-upgrade";
         } | {
@@ -4814,6 +4825,11 @@ export interface components {
             operation: "finish-upgrade";
         } | {
             input?: {
+                /**
+                 * @description On three borrowed servers: accept that commits of a synchronous cluster or a group are on one server after the swap, until it is copied.
+                 * @enum {boolean}
+                 */
+                allowSingleCopy?: true;
                 /**
                  * @description Restore every commit up to this time, and none after it.
                  * @example 2026-11-21T12:00:01Z
@@ -4841,6 +4857,11 @@ export interface components {
             operation: "restore-in-place";
         } | {
             input?: {
+                /**
+                 * @description On three borrowed servers: accept that commits of a synchronous cluster or a group are on one server after the swap, until it is copied.
+                 * @enum {boolean}
+                 */
+                allowSingleCopy?: true;
                 /**
                  * @description Do not wait for unreachable replicas and members. Data that exists only on them is lost.
                  * @enum {boolean}
@@ -8487,6 +8508,11 @@ export interface components {
                  */
                 allowDowntime?: true;
                 /**
+                 * @description On three borrowed servers: accept that commits of a synchronous cluster or a group are on one server after the swap, until it is copied.
+                 * @enum {boolean}
+                 */
+                allowSingleCopy?: true;
+                /**
                  * @description Use the servers of the cluster’s replicas instead of spare ones. The cluster has fewer nodes meanwhile.
                  * @enum {boolean}
                  */
@@ -8540,7 +8566,13 @@ export interface components {
         } | {
             /** @description Id or name; absent for a deployment. */
             cluster?: string;
-            input?: Record<string, never>;
+            input?: {
+                /**
+                 * @description On three borrowed servers: accept that commits of a synchronous cluster or a group are on one server after the swap, until it is copied.
+                 * @enum {boolean}
+                 */
+                allowSingleCopy?: true;
+            };
             /** @description Start it in the cluster’s next maintenance window. */
             inWindow?: boolean;
             /** @enum {string} */
@@ -8569,6 +8601,11 @@ export interface components {
             /** @description Id or name; absent for a deployment. */
             cluster?: string;
             input?: {
+                /**
+                 * @description On three borrowed servers: accept that commits of a synchronous cluster or a group are on one server after the swap, until it is copied.
+                 * @enum {boolean}
+                 */
+                allowSingleCopy?: true;
                 /**
                  * @description Restore every commit up to this time, and none after it.
                  * @example 2026-11-21T12:00:01Z
@@ -8606,6 +8643,11 @@ export interface components {
             /** @description Id or name; absent for a deployment. */
             cluster?: string;
             input?: {
+                /**
+                 * @description On three borrowed servers: accept that commits of a synchronous cluster or a group are on one server after the swap, until it is copied.
+                 * @enum {boolean}
+                 */
+                allowSingleCopy?: true;
                 /**
                  * @description Do not wait for unreachable replicas and members. Data that exists only on them is lost.
                  * @enum {boolean}
@@ -9884,6 +9926,11 @@ export interface components {
         };
         RestoreInPlaceBody: {
             /**
+             * @description On three borrowed servers: accept that commits of a synchronous cluster or a group are on one server after the swap, until it is copied.
+             * @enum {boolean}
+             */
+            allowSingleCopy?: true;
+            /**
              * @description Restore every commit up to this time, and none after it.
              * @example 2026-11-21T12:00:01Z
              */
@@ -10003,6 +10050,11 @@ export interface components {
             restart?: true;
         };
         RevertRestoreBody: {
+            /**
+             * @description On three borrowed servers: accept that commits of a synchronous cluster or a group are on one server after the swap, until it is copied.
+             * @enum {boolean}
+             */
+            allowSingleCopy?: true;
             /** @description The name of the target, typed as confirmation. */
             confirm: string;
             /** @description Start it in the cluster’s next maintenance window. */
@@ -10040,6 +10092,11 @@ export interface components {
             reason?: string;
         };
         RollBackUpgradeBody: {
+            /**
+             * @description On three borrowed servers: accept that commits of a synchronous cluster or a group are on one server after the swap, until it is copied.
+             * @enum {boolean}
+             */
+            allowSingleCopy?: true;
             /** @description The name of the target, typed as confirmation. */
             confirm: string;
             /** @description Start it in the cluster’s next maintenance window. */
@@ -10513,6 +10570,11 @@ export interface components {
              * @enum {boolean}
              */
             allowDowntime?: true;
+            /**
+             * @description On three borrowed servers: accept that commits of a synchronous cluster or a group are on one server after the swap, until it is copied.
+             * @enum {boolean}
+             */
+            allowSingleCopy?: true;
             /**
              * @description Use the servers of the cluster’s replicas instead of spare ones. The cluster has fewer nodes meanwhile.
              * @enum {boolean}

@@ -107,7 +107,7 @@ const CHOICES = {
   'e2e/every-engine': { setting: 'HOLDFAST_TEST_ENGINES', first: ['postgresql'], further: ['postgresql 14'] },
   'e2e/major-upgrade': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['postgresql'], further: ['redis', 'mariadb'] },
   'e2e/borrowed-servers': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['valkey'], further: ['mariadb', 'mysql', 'mariadb-group', 'mysql-group'] },
-  'machines/borrowed-servers.ssh': { setting: 'HOLDFAST_TEST_VARIANT', usual: ['restore'], further: ['upgrade', 'failover'] },
+  'machines/borrowed-servers.ssh': { setting: 'HOLDFAST_TEST_VARIANT', usual: ['restore'], further: ['upgrade'] },
   'e2e/major-upgrade-faults': { setting: 'HOLDFAST_TEST_UPGRADE_FAULTS', usual: ['serving'], further: ['standby'] },
   'e2e/migration': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['postgresql'], further: ['mariadb', 'valkey', 'mysql'] },
   'e2e/migration-faults': { setting: 'HOLDFAST_TEST_MIGRATION_FAULTS', usual: ['network'], further: ['disks'] },

@@ -10,7 +10,7 @@ import { stepStarted } from '../support/truth.js';
 import { stopWriters } from '../support/write-through-endpoint.js';
 import { startMakerMirror, type MakerMirror } from './maker-mirror.js';
 
-/** `restore`, `upgrade` or `failover`. */
+/** `restore` or `upgrade`. */
 const VARIANT = process.env['HOLDFAST_TEST_VARIANT'] ?? 'restore';
 const NAME = 'borrow-ssh';
 const REFUSAL = { code: 'not-enough-machines', detail: expect.stringContaining('--borrow-servers') };
@@ -46,11 +46,6 @@ afterAll(async () => {
   await containers?.stop();
 });
 
-const backUp = async (): Promise<object> => {
-  s3 = await startS3(undefined, outsider);
-  return scene.backUp({ ...s3.location, login: s3.login });
-};
-
 const maintain = async (forMs: number): Promise<void> =>
   expect((await stack.api.request('PUT', `/clusters/${NAME}/maintenance`, { forMs, reason: 'a test' })).status).toBe(200);
 
@@ -58,8 +53,13 @@ const admitsClients = async (address = ''): Promise<boolean> =>
   (await containers.inside(outsider.address, 'sh', '-c', 'pg_isready -q -t 2 -h "$0"; echo $?', address)) === '0';
 
 if (VARIANT === 'restore') {
+  let input: object;
+  beforeAll(async () => {
+    s3 = await startS3(undefined, outsider);
+    input = await scene.backUp({ ...s3.location, login: s3.login });
+  });
+
   it('restores on three hosts, hides the copy from clients, and keeps the freed host from other clusters', async () => {
-    const input = await backUp();
     expect((await stack.api.post(`/clusters/${NAME}/restore-in-place`, { confirm: NAME })).body).toMatchObject(REFUSAL);
     // Keeps the watcher from filling the freed host.
     await maintain(3_600_000);
@@ -77,11 +77,8 @@ if (VARIANT === 'restore') {
     await maintain(0);
     await scene.revertsAndAccepts();
   });
-}
 
-if (VARIANT === 'failover') {
   it('fails over while the copy is built, loses no write, and returns to three nodes', async () => {
-    const input = await backUp();
     const { id, address = '' } = servingPrimaryOf(await scene.cluster());
     await scene.losesNothing(async () => {
       const operation = await scene.beginRestore('', input);
@@ -92,6 +89,15 @@ if (VARIANT === 'failover') {
       await containers.boot(address);
       await scene.has(3, 0);
     });
+  });
+
+  it('refuses a backup that does not fit one of the servers', async () => {
+    await maintain(3_600_000);
+    const { address = '' } = (await scene.cluster()).nodes.find(({ role }) => role === 'replica')!;
+    await containers.inside(address, 'mount', '-t', 'tmpfs', '-o', 'size=1m', 'tmpfs', '/var/lib/holdfast/data');
+    const { body } = await stack.api.post(`/clusters/${NAME}/restore-in-place`, { confirm: NAME, ...input });
+    await containers.inside(address, 'umount', '--lazy', '/var/lib/holdfast/data');
+    expect(body).toMatchObject({ code: 'host-too-small' });
   });
 }
 

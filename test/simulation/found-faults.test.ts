@@ -45,6 +45,8 @@ const FIXED: readonly (readonly [fault: string, example: string])[] = [
   ['A release went on after its primary had crashed', 'release-cluster/following/flush-log/primary-stays-lost@1'],
   ['A replica must keep the replaced data if its primary is lost', 'story/borrowing-keeps-the-last-copy@1'],
   ['The return of a borrowed server must not block a roll-back', 'story/borrowing-rolls-back-at-once@1'],
+  ['An upgrade switched to a borrowed server that was closed to clients', 'story/borrowing-opens-before-the-switch@1'],
+  ['A copy on a borrowed server shut out a worker on another computer', 'story/borrowing-admits-another-worker@1'],
   ['A terminated workflow recorded a fence after its undo', 'story/terminated-run-records-late@1'],
   ['A stalled Temporal raised no alert', 'story/stalled-temporal-alerts@1'],
   ['An unreachable Temporal raised no alert', 'story/unreachable-temporal-alerts@1'],

@@ -9,6 +9,9 @@ import { clusterIsAsFactsSay } from './mode-truth.js';
 import { askerOf } from './servers/index.js';
 import type { TestStack } from './test-stack.js';
 
+const CONSENT = { allowSingleCopy: true };
+const NO_CONSENT = { code: 'single-copy' };
+
 /** Restores and upgrades of a cluster of three nodes on borrowed servers. */
 export class BorrowingScene extends UpgradeScene {
   constructor(
@@ -59,14 +62,16 @@ export class BorrowingScene extends UpgradeScene {
     expect((await this.installation.api.request('PUT', `/clusters/${this.name}/backup-repository`, repository)).body).toHaveProperty('repositories');
     const { items } = await provenBackups(this.installation, this.name, 1);
     await this.write(2);
-    return { backup: items[0]?.id, borrowServers: true };
+    return { backup: items[0]?.id, borrowServers: true, ...CONSENT };
   }
 
   /** Follows a restore of that backup. */
   async revertsAndAccepts(): Promise<void> {
     await this.has(2, 1);
     expect(await this.write(3)).toEqual([1, 3]);
-    await this.succeeded(await this.beginRestore('/revert'));
+    const { body } = await this.installation.api.post(`/clusters/${this.name}/restore-in-place/revert`, { confirm: this.name });
+    expect(body).toMatchObject(NO_CONSENT);
+    await this.succeeded(await this.beginRestore('/revert', CONSENT));
     await this.has(2, 1);
     expect(await this.write(4)).toEqual([1, 2, 4]);
     await this.succeeded(await this.beginRestore('/accept'));
@@ -76,9 +81,10 @@ export class BorrowingScene extends UpgradeScene {
   async upgradesAndRollsBack(): Promise<void> {
     const { version } = await this.cluster();
     await this.losesNothing(async () => {
-      await this.run('upgrade', { borrowServers: true });
+      await this.run('upgrade', { borrowServers: true, ...CONSENT });
       expect((await this.has(2, 1)).aside?.version).toBe(version);
-      await this.run('roll-back');
+      expect(await this.ask('roll-back')).toMatchObject(NO_CONSENT);
+      await this.run('roll-back', CONSENT);
       expect((await this.has(2, 1)).version).toBe(version);
       await this.run('finish');
       await this.has(3, 0);

@@ -35,6 +35,8 @@ export interface FreeHost extends HostPlace {
 export interface HostOffer {
   readonly free: readonly FreeHost[];
   readonly inUse: readonly { readonly id: string; readonly machineId: string; readonly zone?: string }[];
+  /** The hosts of the scope's `borrows` that have answered, as they will be once their nodes are erased. */
+  readonly borrowed?: readonly FreeHost[];
   /** The data that each new node gets. Absent if it gets none, or if no node that has it answers. */
   readonly data?: DataSize;
 }
@@ -61,6 +63,8 @@ export interface SupplyScope {
   readonly isNewCluster?: boolean;
   /** The cluster's id, if hosts may be kept for it. */
   readonly borrowerId?: string;
+  /** The machines whose hosts the new nodes take over, one after the other. */
+  readonly borrows?: readonly string[];
   /** The machines that have the data which the new node will copy. */
   readonly copies?: { readonly machineIds: readonly string[]; readonly files: DataFiles };
   /** The size of the backup that the new nodes are filled from. */

@@ -1,9 +1,9 @@
 import type { EngineSpec } from '../catalogue/engine-traits.js';
 import { existing, node, servingCluster } from '../cluster/cluster.test-support.js';
 import { freeMachinesFor, type FreeHost, type HostOffer } from './host-offer.js';
-import { placeMachines, placementFaults, type PlacementOrder } from './placement.js';
+import { borrowedHostsRefusal, placeMachines, placementFaults, type PlacementOrder } from './placement.js';
 import { largestFirst } from './spread.js';
-import { scopeOfAddition, scopeOfRestore } from './supply-scope.js';
+import { scopeOfAddition, scopeOfBorrowing, scopeOfRestore } from './supply-scope.js';
 
 const GIB = 1024 ** 3;
 type Node = PlacementOrder['nodes'][number];
@@ -138,6 +138,14 @@ describe('the data that a new node gets', () => {
   it('may go to a host that is kept for the cluster', () => {
     const cluster = { ...existing(...servingCluster()), borrowing: { nodes: 4, servers: [] } };
     expect(scopeOfAddition(spec, cluster, {}).borrowerId).toBe(cluster.id);
+  });
+  it('must fit every server of a cluster that borrows them', () => {
+    const cluster = existing(...servingCluster());
+    expect([scopeOfBorrowing(cluster, {}), scopeOfBorrowing(cluster, { borrowServers: true }).borrows?.length]).toEqual([{}, 3]);
+    const hosts = { free: [], inUse: [], data: { bytes: 10 * GIB, isInMemory: false } };
+    const refusalFor = (offer: Partial<HostOffer>) => borrowedHostsRefusal(orderOf({}), { hosts: { ...hosts, ...offer } } as never)?.refusal;
+    expect([refusalFor({}), refusalFor({ borrowed: [host('a')] })]).toEqual([undefined, undefined]);
+    expect(refusalFor({ borrowed: [host('a'), host('b', 2, { diskFreeBytes: GIB })] })?.detail).toContain('b has 1.0 GiB');
   });
   it('is the largest part of a backup', () => {
     const backup = { parts: [{ dataBytes: 5 }, { dataBytes: 9 }] } as never;

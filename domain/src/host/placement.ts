@@ -121,6 +121,13 @@ const namedHosts = (order: PlacementOrder, supply: Supply): FreeHost[] | { refus
   return found;
 };
 
+/** Every server of the cluster gets the data in the end. One that is too small would leave it short of a node. */
+export const borrowedHostsRefusal = (order: PlacementOrder, supply: Supply): { refusal: Refusal } | undefined => {
+  const { borrowed = [] } = supply.hosts;
+  const reasons = borrowed.flatMap((host) => whyTooSmall(host, order, supply) ?? []).join(' ');
+  return reasons === '' ? undefined : conflict('host-too-small', `A server is too small even without its node. ${reasons} Make room, or use spare servers.`);
+};
+
 const gib = (bytes: number): string => `${(bytes / 1024 ** 3).toFixed(1)} GiB`;
 
 const whyTooSmall = ({ id, diskFreeBytes, memoryBytes, whyUnfit }: FreeHost, order: PlacementOrder, { hosts: { data } }: Supply): string | undefined => {

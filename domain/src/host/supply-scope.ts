@@ -25,6 +25,9 @@ export const scopeOfAddition = (spec: EngineSpec, cluster: ClusterShape, { shard
   return { address: cluster.endpointOnNodes?.address, ...origin, ...borrower, ...(files && { copies: { machineIds: sources.map(({ id }) => id), files } }) };
 };
 
+export const scopeOfBorrowing = ({ nodes }: ClusterShape, { borrowServers }: { readonly borrowServers?: true }): SupplyScope =>
+  borrowServers === true ? { borrows: nodes.map(({ id }) => id) } : {};
+
 /** A backup has one part for each shard. Any host may get the largest. */
 export const scopeOfRestore = (spec: EngineSpec, { parts, shape }: Pick<Backup, 'parts'> & Partial<Pick<Backup, 'shape'>>): SupplyScope => {
   const { traits } = spec;

@@ -87,7 +87,8 @@ export const BACKUPS: readonly Chapter[] = [
       }
       await life.capture.stop();
       const direct = await writeDirectly(life);
-      const input = { backup, ...(journey.provider === 'ssh' && { borrowServers: true }) };
+      const consent = journey.provider === 'ssh' ? { allowSingleCopy: true } : undefined;
+      const input = { backup, ...(consent && { borrowServers: true, ...consent }) };
       await life.compareCopy(NAME, await operator.run('restore-in-place', input).finally(direct.stop), CAPTURE_ENDS);
       const swappedAt = Date.parse((await life.cluster()).swaps!.at(-1)!.at);
       if (direct.lastSentAt > swappedAt) life.findings.push('restore-in-place: a replaced node has acknowledged a write after the swap');
@@ -101,7 +102,7 @@ export const BACKUPS: readonly Chapter[] = [
           const restored = await writer.rows();
           writer.acknowledged = writer.acknowledged.filter((id) => id <= after[index] || !restored.has(id));
         }
-        const reverted = await operator.run('revert-restore');
+        const reverted = await operator.run('revert-restore', consent);
         if (isSql(journey)) {
           expect(await latePassword()).toBe(200);
           await operator.run('drop-user', { user: 'latecomer' });

@@ -1,4 +1,5 @@
 import {
+  borrowedHostsRefusal,
   endpointMachineId,
   HOST_PLAN,
   mixedReleasesRefusal,
@@ -19,6 +20,7 @@ import type { RunbookSummary } from './operation.js';
 
 /** The step of `makeNodes` that creates machines. */
 const PROVISION = 'provision-machines';
+const ROOM_UNKNOWN = 'A server has not reported its disk space in time. Check yourself that the data fits each of them.';
 
 export type HostsOfPlan =
   { readonly refusal: Refusal } | { readonly faults: readonly [Fault, ...Fault[]] } | { readonly addTo: (plan: OperationPlan) => OperationPlan };
@@ -39,7 +41,10 @@ export const planHosts = (cluster: ClusterShape, input: object, summary: Runbook
   const [fault, ...faults] = placementFaults(order, machines?.hosts !== undefined);
   if (fault !== undefined) return { faults: [fault, ...faults] };
   if (machines?.hosts === undefined) return unchanged;
-  if (summary.borrows !== undefined) return withHosts(borrowedHosts(summary, machines.hosts), []);
+  if (summary.borrows !== undefined) {
+    const warnings = machines.hosts.borrowed?.length === cluster.nodes.length ? [] : [ROOM_UNKNOWN];
+    return borrowedHostsRefusal(order, { ...machines, hosts: machines.hosts }) ?? withHosts(borrowedHosts(summary, machines.hosts), warnings);
+  }
   // A node returns to the borrowed server, even if a larger host is free.
   const kept = machines.hosts.free
     .filter(({ isKept }) => isKept)

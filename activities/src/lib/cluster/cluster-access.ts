@@ -134,8 +134,8 @@ export const memberOf = (cluster: ExistingCluster, nodeId: string): ClusterNode 
 export const engineNode = async ({ cluster, provider, fencing, authority }: Omit<OpenCluster, 'engine' | 'silentIds'>, nodeId: string): Promise<EngineNode> => {
   const member = memberOf(cluster, nodeId);
   const machine = await provider.get(nodeId, fencing);
-  // A worker on another computer may have applied the allowlist, which then lacks this computer.
-  if (cluster.allowlist !== undefined) await machine.firewall?.admitHoldfast();
+  // A worker on another computer may have applied the allowlist, or closed a copy on borrowed servers. The rules then lack this computer.
+  if (cluster.allowlist !== undefined || (cluster.borrowing !== undefined && cluster.aside !== undefined)) await machine.firewall?.admitHoldfast();
   const { certificate } = member;
   return {
     machine,

@@ -28,12 +28,24 @@ export const admitOnlyPeers = async (open: OpenCluster): Promise<void> => {
   await forAll(own, async ({ machine, ports }) => machine.firewall?.restrict(ports, addressesAmong([...found, ...silent])));
 };
 
+/** Ends `admitOnlyPeers` for these nodes. Throws MachineUnreachable unless it reaches each of them. */
+export const admitClientsTo = async (open: OpenCluster, nodeIds: readonly string[]): Promise<void> => {
+  const { found, silent } = await findMachines(open, false);
+  const missed = silent.find(({ id }) => nodeIds.includes(id));
+  if (missed !== undefined) throw new MachineUnreachable(`${missed.name} is unreachable, so it cannot be opened to clients.`);
+  const own = found.filter(({ id }) => nodeIds.includes(id));
+  await forAll(own, (place) => applyAllowlist(open, place, addressesAmong([...found, ...silent])));
+};
+
+const applyAllowlist = async ({ cluster: { allowlist = [] } }: OpenCluster, { machine, ports }: FoundPlace, peers: readonly string[]): Promise<void> =>
+  allowlist.length === 0 ? machine.firewall?.open() : machine.firewall?.restrict(ports, [...allowlist, ...peers]);
+
 /**
  * Gives the current rules to those of these nodes that missed a change, so that peers added since can connect. Call it before data moves between them.
  * It waits for no silent machine and records nothing: `enforceAllowlist` completes the work. Nodes that are aside admit no clients.
  */
 export const updateFormerRules = async (open: OpenCluster, { aside }: StepContext, nodeIds: readonly string[]): Promise<void> => {
-  const { withFormerRules = [], allowlist = [] } = open.cluster;
+  const { withFormerRules = [] } = open.cluster;
   const outdatedIds = nodeIds.filter((id) => withFormerRules.includes(id));
   if (outdatedIds.length === 0) return;
   const places = placesOf(open.cluster);
@@ -42,10 +54,7 @@ export const updateFormerRules = async (open: OpenCluster, { aside }: StepContex
   const peers = addressesAmong([...places, ...found]);
   await forAll(
     found.filter(({ id }) => outdatedIds.includes(id)),
-    async ({ machine: { firewall }, ports }) => {
-      if (aside === true) return firewall?.restrict(ports, peers);
-      return allowlist.length === 0 ? firewall?.open() : firewall?.restrict(ports, [...allowlist, ...peers]);
-    },
+    async (place) => (aside === true ? place.machine.firewall?.restrict(place.ports, peers) : applyAllowlist(open, place, peers)),
   );
 };
 

@@ -10,7 +10,7 @@ import {
   type SupplyScope,
 } from '@holdfast/domain';
 import type { PackageSettings } from '../debian/package-recipes.js';
-import { measureData } from './data-disk.js';
+import { MEASURE_ROOM, measureData } from './data-disk.js';
 import { fitOfReleases } from './host-releases.js';
 import { askHost, unlessUnreachable, type SshHosts } from './hosts.js';
 
@@ -34,7 +34,7 @@ export const supplyOf = async (hosts: SshHosts, ports: readonly number[], scope:
     const reason = whyReserved(host, scope.borrowerId);
     return reason === undefined ? { host, ...(await hosts.lookNow(host, ports, LOOK_MS)) } : { host, measured: {}, reason };
   };
-  const [seen, data] = await Promise.all([Promise.all(idle.map(lookAt)), scope.restores ?? dataOf(hosts, all, scope)]);
+  const [seen, data, borrowed] = await Promise.all([Promise.all(idle.map(lookAt)), scope.restores ?? dataOf(hosts, all, scope), onceErased(hosts, all, scope)]);
   const looks = withinNetwork(withoutTwins(seen), scope);
   const usable = looks.filter(({ reason }) => reason === undefined);
   const { loads } = scope;
@@ -49,7 +49,7 @@ export const supplyOf = async (hosts: SshHosts, ports: readonly number[], scope:
     inUse: inUse.length,
     unusable: looks.flatMap(({ host: { id }, reason }) => (reason === undefined ? [] : [{ id, reason }])),
     remedy: ADD_HOSTS,
-    hosts: { free, inUse, ...(data && { data }) },
+    hosts: { free, inUse, ...(data && { data }), ...(borrowed && { borrowed }) },
   };
 };
 
@@ -98,6 +98,17 @@ const contains = (networks: readonly string[], address: string): boolean => {
   const list = new BlockList();
   for (const [base = '', bits] of networks.map((network) => network.split('/'))) list.addSubnet(base, Number(bits), familyOf(base));
   return list.check(address, familyOf(address));
+};
+
+const onceErased = async (hosts: SshHosts, all: readonly RegisteredHost[], { borrows }: SupplyScope): Promise<FreeHost[] | undefined> => {
+  if (borrows === undefined) return undefined;
+  const measure = async (host: RegisteredHost): Promise<FreeHost[]> => {
+    const answer = await askHost(hosts.to(host), { ...MEASURE_ROOM, timeoutMs: LOOK_MS }).catch(unlessUnreachable);
+    const [, free, used] = /^ *(\d+)\n(\d+)/.exec(answer?.stdout ?? '') ?? [];
+    if (used === undefined || host.check?.measured.memoryBytes === undefined) return [];
+    return [freeHostOf({ host, measured: { ...host.check.measured, diskFreeBytes: Number(free) + Number(used) } })];
+  };
+  return (await Promise.all(all.filter(({ assignment }) => borrows.includes(assignment?.machineId ?? '')).map(measure))).flat();
 };
 
 /** The smallest copy among the nodes that answer, so that no host is refused for what only one node has. */

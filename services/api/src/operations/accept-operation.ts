@@ -1,6 +1,6 @@
 import {
-  acceptanceFacts, clusterStream, clusterToPlan, decideOperation, DEFAULT_PROJECT, DuplicateFact, hasFourEyes, inputReference, makesCluster,
-  modeWithNodes, operationIdOf, portsOfNode, PROPOSALS_FOLD, proposalsStream, scopeOfAddition, VersionConflict, withoutPriceDate, type Cluster,
+  acceptanceFacts, clusterStream, clusterToPlan, decideOperation, DEFAULT_PROJECT, DuplicateFact, hasFourEyes, inputReference, makesCluster, modeWithNodes,
+  operationIdOf, portsOfNode, PROPOSALS_FOLD, proposalsStream, scopeOfAddition, scopeOfBorrowing, VersionConflict, withoutPriceDate, type Cluster,
   type ClusterEvent, type DeployClusterInput, type EventStore, type ExpectedVersion, type OperationContext, type OperationPlan, type OperationRequest,
   type OperatorVerb, type RecordedFact, type Secrets, type SupplyScope,
 } from '@holdfast/domain';
@@ -152,8 +152,10 @@ export class OperationPlanner {
     // Only a deployment needs the available versions; added nodes use the cluster's version.
     const machines =
       operationNamed(kind).makesNodes === true && cluster?.status === 'running'
-        ? await this.offers.machinesFor(cluster.provider, portsOfNode(specOf(cluster.engine), modeWithNodes(cluster, 2)),
-            scope?.restores === undefined ? scopeOfAddition(specOf(cluster.engine), cluster, input) : { ...scope, address: cluster.endpointOnNodes?.address })
+        ? await this.offers.machinesFor(cluster.provider, portsOfNode(specOf(cluster.engine), modeWithNodes(cluster, 2)), {
+            ...(scope?.restores ? { ...scope, address: cluster.endpointOnNodes?.address } : scopeOfAddition(specOf(cluster.engine), cluster, input)),
+            ...scopeOfBorrowing(cluster, input),
+          })
         : {};
     return {
       clusterName: cluster?.name ?? '',

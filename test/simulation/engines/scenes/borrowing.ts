@@ -5,7 +5,8 @@ import type { Fields, Scene } from '../../scenes/scene.js';
 import type { Simulation } from '../../simulation.js';
 import { BACKED_UP, FLOATING, newestBackup, nextVersion, run, scenes, type Preparation } from './building.js';
 
-const borrowing = (fields: (simulation: Simulation) => Fields) => (simulation: Simulation) => ({ ...fields(simulation), borrowServers: true });
+const CONSENT = { allowSingleCopy: true };
+const borrowing = (fields: (simulation: Simulation) => Fields) => (simulation: Simulation) => ({ ...fields(simulation), borrowServers: true, ...CONSENT });
 const returned: Preparation = (simulation) => simulation.until(() => simulation.open.size === 0 && !isNodeOwed(simulation.cluster()));
 
 const RESTORED = [...BACKED_UP, run('restore-in-place', borrowing(newestBackup)), returned];
@@ -44,9 +45,9 @@ const withoutSpare = (scene: Scene): Scene => {
 
 export const BORROWING_SCENES: readonly Scene[] = [
   ...scenes('restore-in-place', ['replicas', 'group'], { ...THREE, after: BACKED_UP, fields: borrowing(newestBackup), isDone: hasSwapped(1) }),
-  ...scenes('revert-restore', ['replicas', 'group'], { ...THREE, after: RESTORED, isDone: hasSwapped(2) }),
+  ...scenes('revert-restore', ['replicas', 'group'], { ...THREE, after: RESTORED, fields: CONSENT, isDone: hasSwapped(2) }),
   ...scenes('accept-restore', ['replicas', 'group'], { ...THREE, after: RESTORED, isDone: isWhole }),
   ...[THREE, FIVE].flatMap((size) => scenes('upgrade-cluster', ['replicas'], { ...size, fields: borrowing(nextVersion), isDone: hasSwapped(1) })),
-  ...scenes('roll-back-upgrade', ['replicas'], { ...THREE, after: UPGRADED, isDone: hasSwapped(2) }),
+  ...scenes('roll-back-upgrade', ['replicas'], { ...THREE, after: UPGRADED, fields: CONSENT, isDone: hasSwapped(2) }),
   ...scenes('finish-upgrade', ['replicas'], { ...THREE, after: UPGRADED, isDone: isWhole }),
 ].map(withoutSpare);

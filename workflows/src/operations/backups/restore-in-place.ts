@@ -11,8 +11,8 @@ import { SIZE_FIELDS } from '../shared/fields/cloud-fields.js';
 import { GOES_WITH_THE_MACHINE, makeNodes, newNodes, ONLY_READS } from '../shared/common-steps.js';
 import { joinReplicas } from '../clusters/deploy-cluster.js';
 import {
-  BORROW_FIELD, borrowServers, freeSurplus, hideCopy, keptAfterSwap, lendersOf, refuseBorrowing, stopSurplus, withLenders, withoutLenders, withSurplus,
-  type BorrowChoice,
+  BORROW_FIELDS, borrowServers, freeSurplus, hideCopy, keptAfterSwap, lendersOf, refuseBorrowing, stopSurplus, withLenders, withoutLenders, withSurplus,
+  wayBackOption, type BorrowChoice,
 } from '../shared/copies/borrowing.js';
 import { stopDirectWrites } from '../shared/direct-writes.js';
 import { MOVE_PAUSE_MS } from '../shared/endpoint-steps.js';
@@ -20,7 +20,7 @@ import { HOST_FIELDS } from '../shared/fields/placement-fields.js';
 import { RESTORE_POINT } from './restore-backup.js';
 import { refuseWhileInspected } from '../clusters/stop-cluster.js';
 
-const INPUT = { ...RESTORE_POINT, ...BORROW_FIELD, ...HOST_FIELDS, ...SIZE_FIELDS } as const;
+const INPUT = { ...RESTORE_POINT, ...BORROW_FIELDS, ...HOST_FIELDS, ...SIZE_FIELDS } as const;
 
 /** `version` is the backup's, if the cluster has another by now. */
 type Input = CloudChoice & BorrowChoice & {
@@ -260,6 +260,6 @@ export const swapNodes = (
       ...(cluster.cloud === undefined ? [] : [`${replaced} are still billed in full, until ./holdfast backups accept ${name} destroys them.`]),
       'A full backup follows. Times between the swap and the end of that backup cannot be restored.',
     ],
-    undo: `./holdfast backups revert ${name}, until ./holdfast backups accept ${name} is run.`,
+    undo: `./holdfast backups revert ${name}${wayBackOption(cluster)}, until ./holdfast backups accept ${name} is run.`,
   });
 };

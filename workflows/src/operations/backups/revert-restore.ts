@@ -2,7 +2,7 @@ import { asideServedUntil, type ClusterShape } from '@holdfast/domain';
 import { traitsOf } from '@holdfast/engines/specs';
 import { operation } from '../../lib/operation.js';
 import { conflict, namesOf } from '../../lib/plan-operation.js';
-import { keptAfterSwap } from '../shared/copies/borrowing.js';
+import { keptAfterSwap, refuseSingleCopy, SINGLE_COPY_FIELD } from '../shared/copies/borrowing.js';
 import { certifyStandby } from '../shared/copies/standby-certificates.js';
 import { startServers } from '../failover/repair-cluster.js';
 import { adoptSettings, onNodesAside, stopServers, swapNodes } from './restore-in-place.js';
@@ -10,6 +10,7 @@ import { refuseWhileInspected } from '../clusters/stop-cluster.js';
 
 const INPUT = {
   withoutSilent: { type: 'flag', description: 'Do not wait for unreachable replicas and members. Data that exists only on them is lost.' },
+  ...SINGLE_COPY_FIELD,
 } as const;
 
 const USERS_RETURN = 'Users and their rights are as they were at the swap, but have the passwords that Holdfast has set since.';
@@ -26,8 +27,11 @@ export const revertRestore = operation({
   confirm: true,
   duringMigration: 'never',
   input: INPUT,
-  refuse: ({ cluster }) =>
-    asideServedUntil(cluster) === undefined ? conflict('nothing-aside', `Cluster ${cluster.name} has no preserved data from a restore in place. See ./holdfast backups show ${cluster.name} for the times that can be restored.`) : refuseWhileInspected(cluster),
+  refuse: ({ cluster, input }) => {
+    if (asideServedUntil(cluster) !== undefined) return refuseWhileInspected(cluster) ?? refuseSingleCopy(cluster, input);
+    const advice = `See ./holdfast backups show ${cluster.name} for the times that can be restored.`;
+    return conflict('nothing-aside', `Cluster ${cluster.name} has no preserved data from a restore in place. ${advice}`);
+  },
   runbook: (given) => {
     const { cluster, input } = given;
     const aside = onNodesAside(given);

@@ -2,6 +2,7 @@ import { nextUpgradeStep, servingSideOf } from '@holdfast/domain';
 import { operation } from '../../lib/operation.js';
 import { conflict } from '../../lib/plan-operation.js';
 import { refuseWhileInspected } from '../clusters/stop-cluster.js';
+import { refuseSingleCopy, SINGLE_COPY_FIELD, wayBackOption } from '../shared/copies/borrowing.js';
 import { noUpgrade, refreshStandby, refuseUnlessFollowing } from '../shared/copies/upgrade-switch.js';
 import { switchSets } from './upgrade-cluster.live.js';
 
@@ -16,17 +17,20 @@ export const rollBackUpgrade = operation({
   examples: ['shop --roll-back --confirm shop --wait'],
   confirm: true,
   isWayBack: true,
-  input: {},
-  refuse: ({ cluster }) => {
+  input: SINGLE_COPY_FIELD,
+  refuse: ({ cluster, input }) => {
     const { name, version, upgrade } = cluster;
     if (upgrade === undefined) return noUpgrade(cluster);
     if (servingSideOf(cluster) === 'old')
       return conflict('not-switched', `Cluster ${name} runs its old version ${version}. ${nextUpgradeStep(cluster, upgrade)}`);
-    return refuseUnlessFollowing(cluster, upgrade) ?? refuseWhileInspected(cluster);
+    return refuseUnlessFollowing(cluster, upgrade) ?? refuseWhileInspected(cluster) ?? refuseSingleCopy(cluster, input);
   },
   runbook: (given) => {
     const { name, version } = given.cluster;
     refreshStandby(given);
-    return { ...switchSets(given, true), undo: `./holdfast clusters upgrade ${name} --version ${version}, which needs no new copy.` };
+    return {
+      ...switchSets(given, true),
+      undo: `./holdfast clusters upgrade ${name} --version ${version}${wayBackOption(given.cluster)}, which needs no new copy.`,
+    };
   },
 });

@@ -1,4 +1,4 @@
-import { replicasOf, servingPrimaryOf, type CloudChoice, type ClusterNode, type UpgradePath } from '@holdfast/domain';
+import { replicasOf, servingPrimaryOf, type CloudChoice, type ClusterNode, type ClusterShape, type UpgradePath } from '@holdfast/domain';
 import type { RunbookGiven, RunbookSummary, StepUndo } from '../../lib/operation.js';
 import { namesOf } from '../../lib/plan-operation.js';
 import { GOES_WITH_THE_MACHINE, makeNodes, ONLY_READS } from '../shared/common-steps.js';
@@ -12,6 +12,7 @@ import {
   keptAfterSwap,
   lendersOf,
   stopSurplus,
+  wayBackOption,
   withLenders,
   withoutLenders,
   withSurplus,
@@ -33,12 +34,13 @@ export const upgradeLive = ({ cluster, input, step, forwardStep }: Given, { noWa
   const { name, mode } = cluster;
   const { version, cloudOrder } = input;
   const reverse = input.oneWay !== true && noWayBack === undefined;
-  const undo = reverse
-    ? `./holdfast clusters upgrade ${name} --roll-back, until the upgrade is finished or the cluster fails over.`
-    : `None: writes to version ${version} do not reach the old nodes. ${noWayBack ?? ''}`.trim();
+  const undo = (beforeSwitch: ClusterShape): string =>
+    reverse
+      ? `./holdfast clusters upgrade ${name} --roll-back${wayBackOption(beforeSwitch)}, until the upgrade is finished or the cluster fails over.`
+      : `None: writes to version ${version} do not reach the old nodes. ${noWayBack ?? ''}`.trim();
   if (cluster.upgrade !== undefined) {
     refreshStandby({ cluster, step, forwardStep });
-    return { ...switchSets({ cluster, step, forwardStep }, reverse), undo };
+    return { ...switchSets({ cluster, step, forwardStep }, reverse), undo: undo(cluster) };
   }
   const lenders = lendersOf(cluster, input);
   const nodes = nodesOfCopy({ ...cluster, version }, lenders, cloudOrder);
@@ -51,7 +53,7 @@ export const upgradeLive = ({ cluster, input, step, forwardStep }: Given, { noWa
     ...summary,
     makes: nodes,
     setsAside: cluster.nodes,
-    undo,
+    undo: undo(given.cluster),
     warnings: [
       ...(reverse ? [] : [`This upgrade cannot be rolled back. ${noWayBack ?? ''}`.trim()]),
       ...caveats,
@@ -124,19 +126,6 @@ export const buildCopy = ({ step }: NamedSteps<CopyStep>, given: Given, nodes: r
       },
     },
   });
-  if (input.borrowServers) {
-    given.step('restrict-access', {
-      title: 'Let clients reach the new nodes, which refuse their writes by now.',
-      nodes,
-      deadline: '5m',
-      do: async ({ machines }) => {
-        const told = await machines.enforceAllowlist();
-        // One lost answer must not leave a node closed to clients.
-        return told.notice === undefined ? told : machines.enforceAllowlist();
-      },
-      noUndo: GOES_WITH_THE_MACHINE,
-    });
-  }
   step('compare', { title: 'Compare all data.', nodes: both, deadline: '168h', do: ({ upgrade }) => upgrade.compareForUpgrade(), noUndo: ONLY_READS });
 };
 

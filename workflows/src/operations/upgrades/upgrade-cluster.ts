@@ -23,7 +23,7 @@ import { ROLLING_INPUT } from '../shared/rolling/rolling-change.js';
 import { refuseWhileInspected } from '../clusters/stop-cluster.js';
 import { IN_PLACE_FIELDS, inPlaceWithBackups, refuseInPlace, upgradeInPlace } from './upgrade-cluster.in-place.js';
 import { upgradeLive } from './upgrade-cluster.live.js';
-import { BORROW_FIELD, borrowingAdvice, refuseBorrowing } from '../shared/copies/borrowing.js';
+import { BORROW_FIELDS, borrowingAdvice, refuseBorrowing, refuseSingleCopy } from '../shared/copies/borrowing.js';
 import { refuseUnlessFollowing } from '../shared/copies/upgrade-switch.js';
 
 const FOR_NEW_NODES = { ...HOST_FIELDS, ...SIZE_FIELDS } as const;
@@ -34,7 +34,7 @@ const INPUT = {
   accept: { type: 'texts', option: '--accept <check>', description: 'The name of an amber check whose risk you accept.' },
   offline: { type: 'flag', description: 'Upgrade on the same machines, while the cluster is down.' },
   oneWay: { type: 'flag', description: 'Do not replicate back to the old nodes. You cannot roll back afterwards.' },
-  ...BORROW_FIELD,
+  ...BORROW_FIELDS,
   ...FOR_SAME_NODES,
   ...FOR_NEW_NODES,
 } as const;
@@ -63,7 +63,7 @@ export const upgradeCluster = operation<typeof INPUT, Input>({
     if ('refusal' in choice) return choice.refusal;
     const { upgrade } = cluster;
     const common = refuseUnused(cluster, input, choice) ?? refuseWhileInspected(cluster);
-    if (upgrade !== undefined) return common ?? refuseUnlessFollowing(cluster, upgrade);
+    if (upgrade !== undefined) return common ?? refuseUnlessFollowing(cluster, upgrade) ?? (cluster.borrowing && refuseSingleCopy(cluster, input));
     const unfit = common ?? refuseState(cluster) ?? parameterRefusal(specOf(cluster.engine), cluster, input.version);
     return unfit ?? (choice.method === 'live' ? refuseLive(cluster, input, choice, offer) : refuseInPlace({ cluster, input }, choice.method));
   },
@@ -98,7 +98,7 @@ export const choose = (cluster: ClusterShape, { version, offline }: Input): Choi
 
 const refuseUnused = ({ upgrade }: ClusterShape, input: Input, { method }: Choice): Refusal | undefined => {
   const isLive = method === 'live';
-  const field = Object.keys({ ...(isLive ? FOR_SAME_NODES : BORROW_FIELD), ...((!isLive || upgrade !== undefined) && FOR_NEW_NODES) }).find(
+  const field = Object.keys({ ...(isLive ? FOR_SAME_NODES : BORROW_FIELDS), ...((!isLive || upgrade !== undefined) && FOR_NEW_NODES) }).find(
     (name) => name in input,
   );
   if (field === undefined) return undefined;

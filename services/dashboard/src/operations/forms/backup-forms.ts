@@ -1,7 +1,7 @@
 import { CLOUD_CHOICES } from '../../clouds/providers.js';
 import { BUCKET } from './bucket-fields.js';
 import type { FieldDesign, Form } from './form.js';
-import { ACCOUNT, BORROW_SERVERS, CLOUD_SIZE, HOSTS, PLACEMENT, REGION, SIZE, WITHOUT_UNREACHABLE } from './shared-fields.js';
+import { ACCOUNT, BORROW_SERVERS, CLOUD_SIZE, HOSTS, PLACEMENT, REGION, SINGLE_COPY, SIZE, WITHOUT_UNREACHABLE } from './shared-fields.js';
 
 const TIME: FieldDesign = {
   label: 'Point in time',
@@ -66,11 +66,18 @@ export const BACKUP_FORMS: Readonly<Record<string, Form>> = {
   },
   'backups in-place': {
     intro: 'Replaces this cluster’s data and keeps its addresses. The current data is preserved until you accept or revert the restore.',
-    fields: { at: TIME, backup: BACKUP, borrowServers: BORROW_SERVERS, ...HOSTS, ...CLOUD_SIZE },
+    fields: {
+      at: TIME,
+      backup: BACKUP,
+      borrowServers: BORROW_SERVERS,
+      allowSingleCopy: { ...SINGLE_COPY, when: ({ input }) => input['borrowServers'] === true },
+      ...HOSTS,
+      ...CLOUD_SIZE,
+    },
   },
   'backups revert': {
     intro: 'Switches back to the data from before the restore. The current data is preserved until you accept that.',
-    fields: { withoutSilent: WITHOUT_UNREACHABLE },
+    fields: { withoutSilent: WITHOUT_UNREACHABLE, allowSingleCopy: SINGLE_COPY },
   },
   'backups accept': { intro: 'Keeps the current data, and permanently deletes the data that it replaced.' },
   'backups inspect': {

@@ -1,5 +1,5 @@
 import type { FieldDesign, Form, Situation } from './form.js';
-import { BORROW_SERVERS, CLOUD_SIZE, HOSTS, isOnCloud, SIZE, SWITCHOVER_LOSS } from './shared-fields.js';
+import { BORROW_SERVERS, CLOUD_SIZE, HOSTS, isOnCloud, SINGLE_COPY, SIZE, SWITCHOVER_LOSS } from './shared-fields.js';
 
 const ROLLING = {
   allowDowntime: { label: 'Accept downtime', hint: 'Needed where no other node can take over, as with a single node.' },
@@ -49,6 +49,7 @@ export const MAINTENANCE_FORMS: Readonly<Record<string, Form>> = {
       accept: { label: 'Accepted risks', hint: 'The names of amber checks, one per line.' },
       oneWay: { label: 'Do not replicate back', hint: 'You cannot roll back afterwards.', when: (now) => !keepsMachines(now) },
       borrowServers: { ...BORROW_SERVERS, when: (now) => BORROW_SERVERS.when(now) && !keepsMachines(now) },
+      allowSingleCopy: { ...SINGLE_COPY, when: (now) => !isOnCloud(now) && !keepsMachines(now) },
       withoutBackup: { label: 'Continue without a backup from the last hour', hint: 'There is then no way back.', when: keepsMachines },
       checkOnly: { label: 'Only check and measure', hint: 'No server stops.', when: keepsMachines },
       ...ROLLING,
@@ -60,6 +61,9 @@ export const MAINTENANCE_FORMS: Readonly<Record<string, Form>> = {
     intro: 'Tries the upgrade on a temporary copy from the backups. This cluster is not changed.',
     fields: { version: VERSION, offline: OFFLINE, backup: { label: 'Backup', pick: 'backup', fallback: 'The latest data' }, ...HOSTS, ...CLOUD_SIZE },
   },
-  'clusters upgrade --roll-back': { intro: 'Switches back to the old version, with all writes made since the upgrade.' },
+  'clusters upgrade --roll-back': {
+    intro: 'Switches back to the old version, with all writes made since the upgrade.',
+    fields: { allowSingleCopy: SINGLE_COPY },
+  },
   'clusters upgrade --finish': { intro: 'Keeps the version that serves now, and destroys the other nodes. You cannot switch back afterwards.' },
 };

@@ -50,6 +50,12 @@ export const BORROW_SERVERS = {
   isMain: true,
 } satisfies FieldDesign;
 
+export const SINGLE_COPY = {
+  label: 'Accept a single copy',
+  hint: 'On three borrowed servers, one node serves alone until it is copied. Its loss would lose even synchronous commits.',
+  refusals: ['single-copy'],
+} satisfies FieldDesign;
+
 export const HOSTS = {
   hosts: { label: 'Hosts', hint: 'One per line, for the new nodes in order, the primary first.', fallback: 'chosen automatically', when: isOnHosts },
   hostLabels: { label: 'Required host labels', hint: 'One name=value per line.', example: 'disk=nvme', when: isOnHosts },

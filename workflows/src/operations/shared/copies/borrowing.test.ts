@@ -17,7 +17,7 @@ describe.each([
   ['restore-in-place', { backup: 'b-1', backupAt: '2027-01-01T03:00:00.000Z' }],
   ['upgrade-cluster', { version: '18' }],
 ])('%s without spare servers', (kind, own) => {
-  const input = { ...own, borrowServers: true };
+  const input = { ...own, borrowServers: true, allowSingleCopy: true };
 
   it('names the option in its refusal', () => {
     expect(planned(kind, own)).toMatchObject({ refusal: { code: 'not-enough-machines', detail: expect.stringContaining('--borrow-servers') } });
@@ -31,7 +31,7 @@ describe.each([
     expect(planned(kind, input, replicasWith({}, changes))).toMatchObject({ plan: { hosts: [{ hostId, isBorrowed: true }] } });
   });
 
-  it.each(['2 of its 3 nodes', 'commits are on one server', `way back depends on ${node(1).name}.`, KEPT.keptUntil])('warns: %s', (words) => {
+  it.each(['2 of its 3 nodes', 'commits are on one server', `way back depends on ${node(1).name}.`, KEPT.keptUntil, 'disk space'])('warns: %s', (words) => {
     expect(planned(kind, input, replicasWith({ kept: KEPT }))).toHaveProperty('plan.warnings', expect.arrayContaining([expect.stringContaining(words)]));
   });
 
@@ -42,6 +42,15 @@ describe.each([
     ['priority never', replicasWith({ priority: 'never' }, { priority: 'never' })],
   ])('is refused: %s', (words, changes) => {
     expect(planned(kind, input, changes)).toMatchObject({ refusal: { code: 'cannot-borrow', detail: expect.stringContaining(words) } });
+  });
+
+  it('needs consent only if synchronous commits would be on one server', () => {
+    const fourth = { ...CLUSTER.nodes[2], id: node(4).nodeId, ordinal: 4 };
+    const plans = [{}, { replication: 'async' as const }, { nodes: [...CLUSTER.nodes, fourth], nodesEverReserved: 4 }].map((changes) =>
+      planned(kind, { ...own, borrowServers: true }, changes),
+    );
+    expect(plans).toMatchObject([{ refusal: { code: 'single-copy' } }, { planned: true }, { planned: true }]);
+    expect(planned(kind, input)).toHaveProperty('plan.undo', expect.stringContaining('--allow-single-copy'));
   });
 
   it('takes no named host', () => {

@@ -20,12 +20,21 @@ import { detachMember, detachReplica } from '../../nodes/remove-node.js';
 import { GOES_WITH_THE_MACHINE } from '../common-steps.js';
 import { isHolder, MOVE_PAUSE_MS, whatClientsDo, withMove } from '../endpoint-steps.js';
 
-export const BORROW_FIELD = {
+export const SINGLE_COPY_FIELD = {
+  allowSingleCopy: {
+    type: 'flag',
+    description: 'On three borrowed servers: accept that commits of a synchronous cluster or a group are on one server after the swap, until it is copied.',
+  },
+} as const;
+
+export const BORROW_FIELDS = {
   borrowServers: { type: 'flag', description: 'Use the servers of the cluster’s replicas instead of spare ones. The cluster has fewer nodes meanwhile.' },
+  ...SINGLE_COPY_FIELD,
 } as const;
 
 export interface BorrowChoice extends PlacementRequest {
   readonly borrowServers?: true;
+  readonly allowSingleCopy?: true;
 }
 
 type Given = Pick<RunbookGiven, 'cluster' | 'step' | 'forwardStep'>;
@@ -53,9 +62,29 @@ export const refuseBorrowing = (cluster: ClusterShape, input: BorrowChoice): Ref
   if (nodes.length < NODES_MIN) return refuse(`${name} needs ${NODES_MIN} nodes to lend a server, and has ${nodes.length}. Add a node, or use spare servers.`);
   const unfit = nodes.find(({ status, differs, drained }) => status !== 'active' || differs !== undefined || drained === true);
   if (unfit !== undefined) return refuse(`${unfit.name} is not in service, so ${name} cannot spare a node. Repair, resync or undrain it first.`);
-  if (lendersOf(cluster, input).some(mayBePromoted)) return undefined;
+  if (lendersOf(cluster, input).some(mayBePromoted)) return refuseSingleCopy(cluster, input);
   return refuse(`The new primary needs a replica’s server, but every replica of ${name} has the priority never. Change one: ./holdfast nodes set-priority`);
 };
+
+const promisesTwoCopies = (cluster: ClusterShape): boolean => cluster.replication === 'sync' || topologyOf(cluster).agreesOnCommits;
+
+/**
+ * Of three servers, one has the way back and one is being filled after a swap, so the third commits alone. Commits could only wait for the whole copy.
+ * Every swap asks anew, since the way back may be taken days later, by somebody else.
+ */
+export const refuseSingleCopy = (cluster: ClusterShape, input: BorrowChoice): Refusal | undefined => {
+  const standby = cluster.borrowing && cluster.aside?.nodes;
+  if ((standby ?? lendersOf(cluster, input)).length !== 1 || !promisesTwoCopies(cluster) || input.allowSingleCopy === true) return undefined;
+  return conflict(
+    'single-copy',
+    `After the swap, one node of ${cluster.name} serves alone until it is copied, so the loss of its server would lose acknowledged writes. ` +
+      `Accept that with --allow-single-copy${standby ? '' : ', or first add a fourth node'}.`,
+  );
+};
+
+/** What the command that swaps back needs. @param cluster as it is before the swap */
+export const wayBackOption = (cluster: ClusterShape): string =>
+  cluster.borrowing !== undefined && promisesTwoCopies(cluster) && keptAfterSwap(cluster).length === 1 ? ' --allow-single-copy' : '';
 
 /** The nodes whose servers the copy gets, first that of its primary. Empty without the option. */
 export const lendersOf = (cluster: ClusterShape, { borrowServers }: BorrowChoice): ClusterNode[] => {
@@ -217,7 +246,7 @@ export const withSurplus = <S extends Summary>(cluster: ClusterShape, rest: 'fol
   const moves = rest === 'follows' && displacesHolder(cluster);
   const alone =
     `${listed(serving)} serves alone at first, until Holdfast has added a node after this operation. ${COPY_TIME} ` +
-    `Until then no failover is possible, and commits are on one server${cluster.replication === 'sync' ? ', although the cluster is synchronous' : ''}.`;
+    'Until then no failover is possible, and commits are on one server: its loss loses them.';
   const warnings = [
     ...(serving.length === 1 ? [alone] : []),
     `The way back depends on ${listed(keptAfterSwap(cluster))}. To take it while a node is being added, cancel that operation first.`,
@@ -252,7 +281,7 @@ export const withLenders = (cluster: ClusterShape, lenders: readonly ClusterNode
 
 const whatTwoNodesRisk = (cluster: ClusterShape, nodes: readonly ClusterNode[]): string => {
   if (topologyOf(cluster).startsTogether) return 'the loss of either stops the group';
-  const failover = nodes.every(mayBePromoted) ? 'a lost primary still fails over' : 'the priority never prevents a failover';
+  const failover = nodes.every(mayBePromoted) ? 'a lost primary still fails over, to a node that then commits alone' : 'the priority never prevents a failover';
   return `${failover}, and ${cluster.replication === 'sync' ? 'commits wait while the replica is down' : 'the loss of the replica can pause writes'}`;
 };
 

@@ -111,7 +111,8 @@ const afterSwitch = ({ cluster, forwardStep }: Given): void => {
       // First, since the former primary would stop answering when the grants end.
       const told = allTold(await upgrade.waiveStandbyLease(), await endpoint.routeEndpoint());
       if (cluster.replication === 'sync') await engine.confirmByFollowers(primary.id);
-      return allTold(told, cluster.restricted && (await machines.enforceAllowlist()));
+      // On borrowed servers, a replica that was unreachable at the switch is still closed to clients.
+      return allTold(told, (cluster.restricted ?? cluster.borrowing) && (await machines.enforceAllowlist()));
     },
     skippable: 'by-watcher',
   });
