@@ -22,6 +22,11 @@ const nameOfStart = async (session: Session, { machine }: EngineNode, startsAhea
 export const mayHaveLostLog = async (session: Session, node: EngineNode): Promise<boolean> =>
   (await readState(session)).receivedUpTo?.serverId === '0' && (await readIfThere(node.machine, APPLIED_NOTE)) !== (await nameOfStart(session, node, 0));
 
+/** Call when the whole relay log is applied, before a change of upstream, which `mayHaveLostLog` would otherwise take for a restart. */
+export const noteApplied = async (session: Session, node: EngineNode): Promise<void> => {
+  if (!(await mayHaveLostLog(session, node))) await node.machine.writeFile(APPLIED_NOTE, await nameOfStart(session, node, 0));
+};
+
 /** Call right before a replica is stopped. One that needs too long is stopped all the same, and `mayHaveLostLog` then says so. */
 export const applyBeforeStop = async (session: Session, node: EngineNode): Promise<void> => {
   if ((await readState(session)).upstream === undefined || (await mayHaveLostLog(session, node))) return;

@@ -10,7 +10,7 @@ import { gapInClone } from './complete-clone.js';
 import { tryToInstallComponents } from './components.js';
 import { firstUnarchived } from './backups/archiver.js';
 import { clearForCopy, condemnData, isCopying } from './data-directory.js';
-import type { Copying, Dialect, Gap } from './dialect.js';
+import type { Copying, Dialect, Gap, Upstream } from './dialect.js';
 import { LAYOUT, pathOn, type Rejoined, replicaAccount, type Role, roleOf } from './layout.js';
 import { endClients, endOtherDrivers } from './primary.js';
 import { applyRole, type Server, waitsForReplicas } from './server.js';
@@ -95,15 +95,25 @@ export const pointTo = async (server: Server, session: Session, node: EngineNode
   if (!follows) await session.query('STOP REPLICA');
   const gap = await gapOf(await readState(session), session.dialect, upstream, credentials);
   if (gap !== undefined || follows) return gap;
-  const { changeUpstream, checkUpstream, plainUpstream = '' } = session.dialect;
-  const login = [upstream.machine.addresses.peers, upstream.port, replicaAccount(node.name), toolPassword(credentials)];
-  if (upstream.authority === undefined) await session.query(changeUpstream + plainUpstream, login);
-  else await session.query(changeUpstream + checkUpstream, [...login, pathOn(node, CERTIFICATE_FILES.authority)]);
+  await setUpstream(session, node, { ...peerOf(upstream), isEncrypted: upstream.authority !== undefined }, credentials);
   // Before it can confirm a commit: `hasMore` would otherwise take its log for that of an older primary.
   const [role, theirs] = await Promise.all([roleOf(node), roleOf(upstream)]);
   if (role !== undefined && theirs?.promotedAt !== undefined && role.promotedAt !== theirs.promotedAt) await server.saveRole(node, { ...role, promotedAt: theirs.promotedAt });
   await session.query('START REPLICA');
   return undefined;
+};
+
+/** Replication must be stopped. Discards the relay log. */
+export const setUpstream = async (
+  session: Session,
+  node: EngineNode,
+  { host, port, isEncrypted }: Pick<Upstream, 'host' | 'port' | 'isEncrypted'>,
+  credentials: EngineCredentials,
+): Promise<void> => {
+  const { changeUpstream, checkUpstream, plainUpstream = '' } = session.dialect;
+  const login = [host, port, replicaAccount(node.name), toolPassword(credentials)];
+  if (isEncrypted) await session.query(changeUpstream + checkUpstream, [...login, pathOn(node, CERTIFICATE_FILES.authority)]);
+  else await session.query(changeUpstream + plainUpstream, login);
 };
 
 /** The node's position must be read first: the upstream keeps writing, so the reverse order could show a false gap. */

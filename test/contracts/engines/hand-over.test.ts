@@ -54,21 +54,42 @@ const crash = async (engine: string, { machine }: EngineNode): Promise<void> => 
 };
 
 describe.each(ENGINES)('%s', (name, make) => {
-  let harness: EngineHarness, wanted: EngineNode, donor: EngineNode;
-  beforeAll(async () => void (harness = await start(make)), TEST_TIMEOUT_MS);
+  let harness: EngineHarness, primary: EngineNode, replicas: readonly EngineNode[], wanted: EngineNode, donor: EngineNode;
+  beforeAll(async () => {
+    harness = await start(make);
+    ({ primary, replicas } = await deploy(harness, 'fetch', 2));
+    [wanted, donor] = replicas as Pair;
+  }, TEST_TIMEOUT_MS);
   afterAll(() => harness.destroy(), TEST_TIMEOUT_MS);
+
+  it(
+    'a replica that cannot reach the other can still be compared with it, and turns back to its primary',
+    async () => {
+      const { engine, credentials } = harness;
+      await engine.releaseReplica(primary, wanted.name, credentials);
+      await writeRows(harness, primary, [4]);
+      await engine.waitUntilCaughtUp(donor, primary, credentials, never());
+      const addresses = { ...donor.machine.addresses, peers: (await harness.createNode('empty')).machine.address };
+      const cutOff = { ...donor, machine: Object.create(donor.machine, { addresses: { value: addresses } }) as Machine };
+      await expect(engine.catchUpFrom(wanted, cutOff, credentials, 2_000)).rejects.toThrow('within 2000 ms');
+
+      expect((await engine.mayHaveLostLog?.(wanted, credentials)) ?? false).toBe(false);
+      expect(await engine.hasMore(donor, wanted, credentials)).toBe(true);
+      await engine.reserveReplica(primary, wanted.name, credentials);
+      for (const node of replicas) await engine.waitUntilCaughtUp(node, primary, credentials, never());
+    },
+    TEST_TIMEOUT_MS,
+  );
 
   it(
     'a replica fetches what only another has from the lost primary, and takes over',
     async () => {
       const { engine, credentials } = harness;
-      const { primary, replicas } = await deploy(harness, 'fetch', 2);
-      [wanted, donor] = replicas as Pair;
       await engine.releaseReplica(primary, wanted.name, credentials);
-      await writeRows(harness, primary, [4, 5]);
+      await writeRows(harness, primary, [5]);
       await engine.waitUntilCaughtUp(donor, primary, credentials, never());
       await engine.halt(primary);
-      expect(await readRows(harness, wanted)).toEqual([1, 2, 3]);
+      expect(await readRows(harness, wanted)).toEqual([1, 2, 3, 4]);
 
       if (engine.endCatchUp !== undefined) {
         // As a killed worker leaves it.
