@@ -71,6 +71,19 @@ describe('a cluster under OpenTofu', () => {
     expect((await get())['window']).toMatchObject({ day: 'sunday', timeZone: 'Europe/Berlin' });
   });
 
+  it('sets priorities, undoes their drift, and says that one which is taken out stays', async () => {
+    shop.write(EXAMPLE.replace('nodes   = 2', 'nodes   = 2\n  priorities = { shop-2 = "never" }'));
+    await shop.converge();
+    await operate('/nodes/shop-2/priority', { to: 'normal' });
+    expect(await shop.converge()).toContain('"shop-2" = "normal" -> "never"');
+    shop.edit('shop-2 = "never"', 'shop-1 = "preferred"');
+    expect(await shop.converge()).toContain('shop-2 keeps its priority');
+    expect((await get())['nodes']).toMatchObject([{ priority: 'preferred' }, { priority: 'never' }]);
+    shop.edit('"preferred"', '"preferred", shop-2 = "normal"');
+    await shop.converge();
+    expect((await get())['nodes']?.[1]).not.toHaveProperty('priority');
+  });
+
   it('changes in place, and keeps its address known', async () => {
     const { id } = await get();
     shop.edit('{ work_mem = "8MB" }', '{ work_mem = "16384kB" }\n  pool = "transaction"\n  max_lag_ms = "120s"\n  replication = "sync"');

@@ -61,9 +61,15 @@ func filled(config, prior tftypes.Value, isKept func(field string) bool) tftypes
 	return result.object(config.Type())
 }
 
-// withoutUnlisted keeps the extensions, repositories, publications and slots that others have added out of the state, since no apply removes them.
+// withoutUnlisted keeps the priorities, extensions, repositories, publications and slots that others have added out of the state, since no apply removes them.
 func withoutUnlisted(name string, actual, prior tftypes.Value) tftypes.Value {
 	switch {
+	case name == "priorities":
+		listed := values{}
+		for node := range valuesOf(prior) {
+			listed.setText(node, cmp.Or(valuesOf(actual).text(node), "normal"))
+		}
+		return tftypes.NewValue(prior.Type(), map[string]tftypes.Value(listed))
 	case name == "extensions" && !actual.IsNull():
 		isUnlisted := func(each tftypes.Value) bool { return !slices.ContainsFunc(as[[]tftypes.Value](prior), each.Equal) }
 		return tftypes.NewValue(actual.Type(), slices.DeleteFunc(slices.Clone(as[[]tftypes.Value](actual)), isUnlisted))
@@ -112,6 +118,19 @@ func (p clusterPlan) refuseCaptureDrops() {
 			}
 			detail := "No apply drops it, since a consumer may need it. Keep it in the list, or first run: holdfast clusters cdc " + command
 			p.all.AddAttributeError(path.Root("cdc"), fmt.Sprintf("Cannot remove %s from cdc.%s", name, list), detail)
+		}
+	}
+}
+
+// warnOfKeptPriorities is needed because a changed map must be planned as it is written, which shows an omitted node as removed.
+func (p clusterPlan) warnOfKeptPriorities() {
+	if !p.config.has("priorities") || !p.config["priorities"].IsKnown() {
+		return
+	}
+	before := valuesOf(p.prior["priorities"])
+	for node := range before {
+		if !valuesOf(p.config["priorities"]).has(node) && before.text(node) != "normal" {
+			p.all.AddAttributeWarning(path.Root("priorities"), node+" keeps its priority", `To remove a priority, set it to "normal".`)
 		}
 	}
 }

@@ -110,6 +110,7 @@ func (p clusterPlan) planUpdate(ctx context.Context) error {
 		return err
 	}
 	p.refuseCaptureDrops()
+	p.warnOfKeptPriorities()
 	// Never unknown, so that the planning just before the apply cannot add a removal that nobody has seen.
 	if removals := removalsOf(comparison); removals != nil {
 		p.planned.setTexts("planned_removals", removals)

@@ -54,6 +54,7 @@ var documentAttributes = attributes{
 	"shards":             kept.number("Mode `sharded`: the number of shards."),
 	"replicas_per_shard": kept.number("Mode `sharded`: the replicas of each shard."),
 	"replication":        kept.text("`async` or `sync`."),
+	"priorities":         kept.pairs("By node name: `preferred`, `normal` or `never`. A node that is left out keeps its priority."),
 	"provider_name":      kept.text("The provider of the machines. It cannot change."),
 	"region":             kept.text("The provider's region. It cannot change."),
 	"plan":               kept.text("The size of the machines, such as `SMALL-1C-1G`."),
