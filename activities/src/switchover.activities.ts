@@ -79,12 +79,20 @@ export class SwitchoverActivities implements Switchover {
       const primary = await engineNode(open, nodeId);
       return replicated(open).fence(primary, credentials, FENCE_TIMEOUT_MS, recordedServers(othersOf(open, nodeId), primary));
     };
+    const reach = async (id: string): Promise<EngineNode> => {
+      const candidate = await engineNode(open, id);
+      await replicated(open).connectAhead?.(candidate, credentials);
+      return candidate;
+    };
+    const reached = candidateId === undefined ? undefined : reach(candidateId);
+    // `catchUp` reports its failure, once the fence is in place.
+    reached?.catch(() => undefined);
     const logPosition = await onlyOnce(nodeId, fence, 'stop-timed-out');
-    const catchUp = async (id: string): Promise<void> => replicated(open).waitForPosition(await engineNode(open, id), logPosition, credentials, CATCH_UP_TIMEOUT_MS);
+    const catchUp = async (): Promise<void> => reached && replicated(open).waitForPosition(await reached, logPosition, credentials, CATCH_UP_TIMEOUT_MS);
     // Side by side, since clients wait.
     const parts = [
       () => this.clusters.ledger.record(context, [{ type: 'NodeFenced', data: { clusterId: context.clusterId, nodeId, logPosition } }]),
-      async () => candidateId && onlyOnce(candidateId, () => catchUp(candidateId)),
+      async () => candidateId && onlyOnce(candidateId, catchUp),
     ];
     await forAll(parts, (part): Promise<unknown> => part());
     return { logPosition };

@@ -91,6 +91,8 @@ export interface EngineHandOver {
    * Call it for primaries first. It may be repeated.
    */
   apply(node: EngineNode, ours: EngineCredentials, theirs: EngineCredentials): Promise<void>;
+  /** Engines with a pool: sets the password with which it looks up users, and waits for no replica. */
+  setPoolPassword?(primary: EngineNode, password: string, credentials: EngineCredentials): Promise<void>;
   /** The password with which replicas log in, where that is not the one in the credentials. */
   replicationPasswordOf?(credentials: EngineCredentials): string;
 }
@@ -323,6 +325,8 @@ export interface ReplicatedEngine extends ServerDriver<OwnHealth> {
   fence(node: EngineNode, credentials: EngineCredentials, timeoutMs: number, members?: readonly ServerAddress[]): Promise<LogPosition>;
   /** Lets a fenced primary serve again. Returns when it accepts writes. */
   unfence(node: EngineNode, credentials: EngineCredentials): Promise<void>;
+  /** Where a driver reuses connections: opens one for the next calls, so that clients do not wait for that. */
+  connectAhead?(node: EngineNode, credentials: EngineCredentials): Promise<void>;
   /** Returns when the replica has replayed up to the position. Throws on timeout. */
   waitForPosition(node: EngineNode, position: LogPosition, credentials: EngineCredentials, timeoutMs: number): Promise<void>;
   /**

@@ -27,7 +27,7 @@ import { admitPool, dismissPool, PASSWORDS } from './passwords.js';
 import { followUpstream, startAsPrimary, waitUntilCaughtUp } from './start.js';
 import { condemnData, findDivergence, rejoinAsReplica, requireRoomForCopy } from './rejoin.js';
 import { Server } from './server.js';
-import { hasMore, prepareSwitchover, promote, stopCleanly, waitForPosition } from './switchover.js';
+import { connectAhead, hasMore, prepareSwitchover, promote, stopCleanly, waitForPosition } from './switchover.js';
 import { postgresqlTuning } from './tuning.js';
 import { postgresqlUpgrader } from './upgrade/index.js';
 
@@ -66,6 +66,7 @@ export class PostgresqlEngine implements ReplicatedEngine {
   readonly tablesLostBySwitchover = tablesLostBySwitchover;
   readonly admitPool = admitPool;
   readonly dismissPool = dismissPool;
+  readonly connectAhead = connectAhead;
   readonly waitForPosition = waitForPosition;
   readonly hasMore = hasMore;
   readonly catchUpFrom = catchUpFrom;

@@ -10,7 +10,7 @@ import { compareLsn, historyFileOf, isAhead, isCleanlyStopped, parseLsn, parseTi
 import { isInRecovery, type Server, TOOL_TIMEOUT_MS } from './server.js';
 import { errorCode, isConnectionProblem, oneRow, type Session, withSession } from './sql.js';
 import { stopSummarizer } from './settings.js';
-import { waitFor } from '@holdfast/infra/waiting';
+import { allEnded, waitFor } from '@holdfast/infra/waiting';
 
 /** Replay is considered finished when its position has not changed for this long. */
 const RESTING_MS = 2_000;
@@ -186,6 +186,10 @@ export const positionAtRest = async (server: Server, node: EngineNode): Promise<
   return restPosition(control);
 };
 
+export const connectAhead = async (node: EngineNode, { superuser }: EngineCredentials): Promise<void> => {
+  await withKeptSession(node, superuser, isInRecovery);
+};
+
 /**
  * Waits until the replica has replayed the record that starts at `position` (a shutdown checkpoint). Replay ends at the end of a
  * record, so *beyond* the start means that the whole record is there; only what was received and written is ever replayed.
@@ -321,11 +325,13 @@ const promoteBySession = async (node: EngineNode, session: Session, onTimeout: (
     },
     { timeoutMs: PROMOTE_TIMEOUT_MS, onTimeout },
   );
-  // Test with a real write. It must not wait for replicas, which are repointed only after the promotion.
-  await session.query('begin read write; set local synchronous_commit = local; select pg_current_xact_id(); commit');
+  await allEnded<unknown>([
+    // Test with a real write. It must not wait for replicas, which are repointed only after the promotion.
+    session.query('begin read write; set local synchronous_commit = local; select pg_current_xact_id(); commit'),
+    // Neither needs room on the disk.
+    node.machine.run({ argv: ['sh', '-c', `: > ${LAYOUT.standbyConfig} && rm -f ${LAYOUT.rejoined}`], timeoutMs: TOOL_TIMEOUT_MS }),
+  ]);
   if (node.capturesChanges === true && (await hasRecord(session))) await updateRecord(session);
-  // Neither needs room on the disk.
-  await node.machine.run({ argv: ['sh', '-c', `: > ${LAYOUT.standbyConfig} && rm -f ${LAYOUT.rejoined}`], timeoutMs: TOOL_TIMEOUT_MS });
   await session.query('select pg_reload_conf()');
   return true;
 };
