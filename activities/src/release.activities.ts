@@ -1,25 +1,33 @@
+import { setTimeout as delay } from 'node:timers/promises';
 import {
+  allTold,
   backupSecretPrefix,
   dnsNameOf,
   inputReference,
   OWNER_FOLDER,
   primaryOf,
+  RELEASE_NOTE,
+  servingPrimaryOf,
   topologyOf,
   type BackupEvent,
   type EngineCredentials,
   type Provider,
+  type Repository,
   type Told,
 } from '@holdfast/domain';
 import type { ReleaseActivities, StepContext } from '@holdfast/workflows/contracts';
 import { BackupAccess, type BackupPorts } from './lib/backups/backup-access.js';
-import { ConditionNotMet, Refused } from './lib/calls/failures.js';
+import { ConditionNotMet, problemOf, Refused } from './lib/calls/failures.js';
 import { cancellationSignal, forAll, onEach } from './lib/calls/poll.js';
-import { claimedNode, engineNode, engineNodes, nodesInReach, type ClusterAccess, type OpenCluster } from './lib/cluster/cluster-access.js';
+import { claimedNode, endpointMachine, engineNode, engineNodes, nodesInReach, type ClusterAccess, type OpenCluster } from './lib/cluster/cluster-access.js';
 import { partOf, replicated } from './lib/cluster/engine-drivers.js';
 import type { WatchRecord } from './lib/cluster/watch-record.js';
 import { recordedOrder, recordRouting } from './lib/endpoints/routing.js';
 import { releaseUnused } from './lib/nodes/reservations.js';
 import { nodeSettingsFile, sharedOwnerFiles } from './lib/security/owner-files.js';
+
+/** Short, since nothing fails over meanwhile. */
+const NOTE_MS = 20_000;
 
 export class ReleaseActivitiesOnHosts implements ReleaseActivities {
   constructor(
@@ -63,13 +71,27 @@ export class ReleaseActivitiesOnHosts implements ReleaseActivities {
     if (told?.notice !== undefined) throw new ConditionNotMet('machine-unreachable', told.notice, primaryOf(open.cluster)?.name, false);
   }
 
-  async forgetBackups(context: StepContext): Promise<void> {
+  async forgetBackups(context: StepContext): Promise<Told> {
     await this.clusters.ledger.held(context);
-    await backupsOf(this.ports, context).record(({ isDestroyed, repositories }) => {
+    const backups = backupsOf(this.ports, context);
+    const notices = await Promise.all((await backups.read()).repositories.map((repository) => leaveNote(backups, repository)));
+    await backups.record(({ isDestroyed, repositories }) => {
       const forgotten = repositories.map(({ id }): BackupEvent => ({ type: 'RepositoryForgotten', data: { repositoryId: id } }));
       return isDestroyed === true ? [] : [...forgotten, { type: 'BackupKeysDestroyed', data: {} }];
     });
     await this.ports.secrets.destroy(backupSecretPrefix(context.clusterId));
+    return allTold(...notices);
+  }
+
+  async handOverPool(context: StepContext): Promise<void> {
+    const { drivers, secrets } = this.clusters;
+    const open = await this.clusters.open(context);
+    const password = await secrets.ensure(inputReference(context.clusterId, context.operationId, 'pool'));
+    // Both are reached first: between the two changes, the pool can look up users only over connections that it already has.
+    const [primary, machine] = await Promise.all([claimedNode(open, servingPrimaryOf(open.cluster).id), endpointMachine(open)]);
+    await partOf(open, 'handOver').setPoolPassword?.(primary, password, await this.clusters.credentials(context));
+    await drivers.pool.setPassword(machine, password);
+    await drivers.pool.verify(machine);
   }
 
   async handOverServers(context: StepContext): Promise<void> {
@@ -112,6 +134,13 @@ const notNow = (sentence: string): ConditionNotMet => new ConditionNotMet('not-r
 
 const backupsOf = (ports: BackupPorts, { clusterId, actor, operationId }: StepContext): BackupAccess =>
   new BackupAccess(ports, clusterId, { actor, correlationId: operationId });
+
+/** Returns a notice if that fails. */
+const leaveNote = async (backups: BackupAccess, repository: Repository): Promise<string | undefined> => {
+  const write = async (): Promise<void> => (await backups.open(repository)).writeText(RELEASE_NOTE.name, 'These backups were released to their owner.\n');
+  const problem = await Promise.race([problemOf(write), delay(NOTE_MS, 'It did not answer.', { ref: false })]);
+  return problem && `${repository.location.url} was not marked as released, so move its backups out of Holdfast’s reach. ${problem}`;
+};
 
 type Hosts = Required<Pick<Provider, 'leaveFiles' | 'handOver' | 'forget'>>;
 

@@ -1,11 +1,21 @@
 // A cluster is released, and then run by the commands of docs/how-to/release-a-cluster.md. HOLDFAST_TEST_ENGINES: postgresql (default), mariadb or valkey.
+import { appendFileSync, writeFileSync } from 'node:fs';
 import { afterAll, beforeAll, expect, it, jest } from '@jest/globals';
-import { holderOf, OWNER_FOLDER, replicasOf, servingPrimaryOf, type ExistingCluster } from '@holdfast/domain';
+import {
+  checkPasswordReference,
+  holderOf,
+  OWNER_FOLDER,
+  poolPasswordReference,
+  RELEASE_NOTE,
+  replicasOf,
+  servingPrimaryOf,
+  type ExistingCluster,
+} from '@holdfast/domain';
 import { PACKAGE_RECIPES } from '@holdfast/engines/packages';
 import { findSoftware } from '@holdfast/engines/programs';
 import { EventStoreHostRegistry } from '@holdfast/infra/hosts';
 import { SshProvider } from '@holdfast/infra/providers/ssh';
-import { startWriter, type Writer } from '../../services/cli/src/demo/write-gap.js';
+import { connectToPostgresql, startWriter, type Writer } from '../../services/cli/src/demo/write-gap.js';
 import { provenBackups, run } from '../support/backups.js';
 import { clientUrl } from '../support/client-url.js';
 import { holdsSoon } from '../support/holds-soon.js';
@@ -41,7 +51,8 @@ let scene: SshCluster, cluster: ExistingCluster, url: string, writer: Writer;
 let primary: string, replicas: string[], storage: string;
 /** Rows that the backup, or for PostgreSQL the log after it, must have. */
 let savedRows: number;
-let objects: string;
+let objects: string, pooledUrl: string;
+let former: { pool: string; check: string };
 
 const page = (heading: string): string => releaseCommands(engine, heading);
 const on = (address: string, script: string): Promise<string> => scene.containers.inside(address, 'bash', '-eo', 'pipefail', '-c', script);
@@ -52,9 +63,16 @@ const startWriting = (): Promise<Writer> => startWriter({ url, table: 'orders', 
 
 const expectServing = async (): Promise<void> => {
   await writer.nextAcknowledged(PATIENCE_MS);
+  if (isPostgresql) await holdsSoon(async () => (await connectToPostgresql(pooledUrl, 'orders')).close(), PATIENCE_MS);
   await asOwner(primary, write);
   const marks = await asOwner(primary, count);
   for (const replica of replicas) await holdsSoon(async () => expect(await asOwner(replica, count)).toBe(marks), PATIENCE_MS);
+};
+
+const expectNoFailedWrite = async (): Promise<void> => {
+  const report = await writer.stop();
+  writer = await startWriting();
+  expect(report).toMatchObject({ brokenCount: 0, missingIds: [] });
 };
 
 beforeAll(async () => {
@@ -64,7 +82,10 @@ beforeAll(async () => {
     input: (containers) => ({ address: containers.spareAddress(), addressOn: 'primary', replication: 'sync', supportLevel: 2 }),
   });
   const { stack, containers, addresses } = scene;
-  url = clientUrl((await stack.api.get('/clusters/shop/credentials')).body);
+  if (isPostgresql) await run(stack, 'clusters enable-pool shop --wait');
+  const { body: credentials } = await stack.api.get('/clusters/shop/credentials');
+  url = clientUrl(credentials);
+  if (isPostgresql) pooledUrl = clientUrl(credentials, 'pooled');
   writer = await startWriting();
   await run(stack, `access allow shop ${containers.clientAddress.replace(/\d+$/, '0/24')} --wait`);
   savedRows = writer.acknowledgedCount();
@@ -79,6 +100,8 @@ beforeAll(async () => {
   if (isPostgresql) savedRows = writer.acknowledgedCount();
   cluster = await readCluster(stack, 'shop');
   [primary, replicas] = [String(servingPrimaryOf(cluster).address), replicasOf(cluster).map(({ address }) => String(address))];
+  if (isPostgresql)
+    former = { pool: await stack.secrets.get(poolPasswordReference(cluster.id)), check: await stack.secrets.get(checkPasswordReference(cluster.id)) };
   expect(await on(primary, 'nft list tables')).toContain('holdfast_lease');
   await writer.stop();
   writer = await startWriting();
@@ -92,8 +115,7 @@ afterAll(async () => {
 
 it('fails no write', async () => {
   await expectServing();
-  expect(await writer.stop()).toMatchObject({ brokenCount: 0, missingIds: [] });
-  writer = await startWriting();
+  await expectNoFailedWrite();
 });
 
 it('leaves no lease, archiver, slot or login of Holdfast on the servers', async () => {
@@ -134,10 +156,35 @@ it('leaves Holdfast no secret, and no way to the servers or backups', async () =
 });
 
 it('takes renewed certificates', async () => {
-  await onAll(page('Renew the certificates'));
+  await onAll(`${page('Renew the certificates')}\n${page('Reload')}`);
   const shown = `openssl s_client ${tls} -connect $ADDRESS:$PORT -CAfile authority.pem -verify_ip $ADDRESS -verify_return_error < /dev/null`;
   await holdsSoon(() => onAll(`${shown} > /tmp/shown; openssl x509 -in /tmp/shown -checkend ${365 * 86_400}`).then(() => undefined));
 });
+
+it('takes a new CA', async () => {
+  await asOwner(primary, page('Make a new CA'));
+  const [key, certificate] = [await on(primary, `cat ${OWNER_FOLDER}/ca.key`), await on(primary, `cat ${OWNER_FOLDER}/ca.pem`)];
+  await onAll(`echo '${key}' > ../owner/ca.key; echo '${certificate}' > ../owner/ca.pem`);
+  const clientsFile = String([...new URL(url).searchParams.values()].find((value) => value.endsWith('.pem')));
+  appendFileSync(clientsFile, certificate);
+  for (const heading of ['Trust both CAs', 'Renew the certificates', 'Drop the former CA']) await onAll(`${page(heading)}\n${page('Reload')}`);
+  writeFileSync(clientsFile, certificate);
+  await expectNoFailedWrite();
+  await expectServing();
+});
+
+if (isPostgresql) {
+  it('refuses the former passwords of the pool and, once the owner has changed it, of the health check', async () => {
+    const logIn = (user: string, password: string): Promise<string> =>
+      asOwner(primary, `PGPASSWORD=${password} psql -h $ADDRESS -p $PORT postgres ${user} -c ''`);
+    await expect(logIn('holdfast_pool', former.pool)).rejects.toThrow('authentication failed');
+    const sent = 'grep -m 1 -oP "send-binary \\K.*" haproxy.cfg | basenc --base16 -d';
+    await asOwner(primary, `PRIMARY=${primary}\n${page("Change the health check's password")}`);
+    expect(await asOwner(primary, `exec 3<> /dev/tcp/$ADDRESS/$PORT; ${sent} >&3; cat <&3`)).toContain('SELECT 1');
+    await expect(logIn('holdfast_check', former.check)).rejects.toThrow('authentication failed');
+    await expectServing();
+  });
+}
 
 it('serves and replicates after all servers have lost power', async () => {
   await Promise.all(scene.addresses.map((address) => scene.containers.kill(address)));
@@ -159,6 +206,7 @@ it('is failed over by hand', async () => {
 
 it('keeps its backups, which standard tools restore', async () => {
   expect(await listObjects()).toBe(objects);
+  expect(objects).toContain(RELEASE_NOTE.name);
   const [folder = '', object, log] = (await on(storage, `tail -n 1 ${OWNER_FOLDER}/backups.tsv`)).split('\t').slice(-3);
   await on(storage, `mkdir /srv/work; cd /srv/work; cp -r ${new URL(folder).pathname} repository; cp ${OWNER_FOLDER}/backup.key .; chown -R nobody .`);
   await on(storage, 'command -v age || apt-get -qy install age zstd');

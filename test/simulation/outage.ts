@@ -87,7 +87,7 @@ export const awaitWrites = async (simulation: Simulation, outage: Outage, { step
   if (lost !== undefined && isUnsafe(simulation, cluster(), lost) && !TAKES_DOWN.test(struck)) return;
   if (refusal?.code === 'never-promoted' && !replicasOf(cluster()).some((node) => node.status === 'active' && mayBePromoted(node))) return;
   // Failovers end with a release's last check, as its plan says.
-  if (lost !== undefined && cluster().busyWith?.kind === RELEASE && /^(check-again|hand-over-)/.test(step.step)) return;
+  if (lost !== undefined && cluster().busyWith?.kind === RELEASE && /^(check-again|forget-backups|hand-over-)/.test(step.step)) return;
   // It is waited for, since its replacement may get another address.
   if (!world.hosts.has(cluster().endpoint!.machineId)) return;
   const { busyWith } = cluster();

@@ -8,6 +8,9 @@ export const OWNER_FOLDER = '/var/lib/holdfast/owner';
 /** In a host's marker, in place of an installation's id. Every version of Holdfast refuses a host whose marker is not its own. */
 export const RELEASED_OWNER = 'released';
 
+/** In each repository of a released cluster. A Holdfast that is recovered from an earlier backup of itself removes nothing where it finds this. */
+export const RELEASE_NOTE = { prefix: 'released/', name: 'released/note' } as const;
+
 export const RELEASED_HOST = {
   code: 'host-taken',
   detail: 'It belongs to a cluster that was released, so Holdfast leaves it alone. To use it again, save its data and reinstall its system.',

@@ -144,6 +144,8 @@ export interface PoolDriver {
   install(machine: Machine, patienceMs?: number): Promise<void>;
   /** Starts the pool, or reconfigures a running pool. Returns a notice if it was restarted, or if its version is too old for some clients. */
   open(machine: Machine, settings: PoolSettings): Promise<string | undefined>;
+  /** Gives a running pool another password for its lookups. Its clients stay connected. */
+  setPassword(machine: Machine, password: string): Promise<void>;
   /** Throws unless it reaches the primary and can look up users there. */
   verify(machine: Machine): Promise<void>;
   /** Allows only clients with these addresses; an empty list allows all. Without a firewall, closes all connections if any is no longer allowed. */

@@ -1,4 +1,4 @@
-import type { EngineHandOver } from '@holdfast/domain';
+import { POOL_LOOKUP, type EngineHandOver } from '@holdfast/domain';
 import { acceptedOf, removeOwnTools } from '../kit/hand-over.js';
 import { stopArchiving } from './archiving.js';
 import { renderPassfile } from './configuration.js';
@@ -12,6 +12,11 @@ import { resetPassword } from './users.js';
 const isRefusal = (error: unknown): boolean => errorCode(error) === '28P01';
 
 export const POSTGRESQL_HAND_OVER: EngineHandOver = {
+  setPoolPassword: (primary, password, { superuser }) =>
+    withSession(primary, superuser, async (session) => {
+      await session.query('set synchronous_commit = local');
+      await resetPassword(session, { user: POOL_LOOKUP.user, password });
+    }),
   apply: async (node, ours, theirs) => {
     // First: a replica that has lost its connection gets the new passwords only with this one.
     await node.machine.writeFile(LAYOUT.passfile, renderPassfile(theirs.replication), { mode: 0o600 });

@@ -217,6 +217,7 @@ export const fakePool = (world: FakeWorld): PoolDriver => ({
   verify: () => world.enter('verify pool'),
   admit: async () => undefined,
   stop: async () => undefined,
+  setPassword: async () => undefined,
   whilePaused: (_, work) => work().then(() => 'idle'),
   close: async () => undefined,
 });

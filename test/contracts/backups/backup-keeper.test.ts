@@ -1,8 +1,9 @@
 // The keeper and the activities of backups on the real event store, with fake servers and clocks that the tests move.
-import { generateKeyPairSync } from 'node:crypto';
+import { generateKeyPairSync, randomUUID } from 'node:crypto';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it, jest } from '@jest/globals';
 import { BackupAccess } from '@holdfast/activities';
 import { backupKeyReference, backupsStream, ControlPlaneSuperseded, RepositoryFailed, repositoryLoginReference, type Backup, type ClusterBackups, type Provider, type RepositoryKind } from '@holdfast/domain';
+import { CONTROL_PLANE_STREAM, RELEASE_NOTE } from '@holdfast/domain';
 import { PostgresEventStore } from '@holdfast/infra/event-store-postgres';
 import { AnswerSigner } from '@holdfast/infra/temporal';
 import { BackupKeeper } from '../../../services/worker/src/background/backups/backup-keeper.js';
@@ -159,6 +160,18 @@ describe('the keeper reports within two minutes', () => {
     }
     expect(await problem()).toContain('no longer locked');
     expect(scene.backups.reading.lockedUntil).toEqual({ [BUCKET.id]: '2099-01-01T00:00:00.000Z' });
+  });
+
+  it('a release that a recovery has lost; it removes nothing', async () => {
+    const [[backupId = ''], repository] = [await ids(), await accessOf(scene).open(BUCKET)];
+    const recovered = { type: 'ControlPlaneRecovered', data: { epoch: 1, backupAt: new Date().toISOString(), differences: [] } };
+    await store.append(CONTROL_PLANE_STREAM, 'any', [{ ...recovered, id: randomUUID(), schemaVersion: 1, meta: accessOf(scene).meta }]);
+    await repository.writeText(RELEASE_NOTE.name, '');
+    await accessOf(scene).record(() => [{ type: 'BackupDeleted', data: { backupId, repositoryId: BUCKET.id, cause: 'expired' } }]);
+    const before = await repository.list('');
+    await live(2 * MINUTE_MS);
+    expect(await repository.list('')).toEqual(expect.arrayContaining([...before]));
+    expect(await problem()).toContain('released to their owner');
   });
 
   it('nodes that another control plane has taken over; it begins and removes nothing', async () => {

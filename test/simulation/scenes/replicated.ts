@@ -166,6 +166,7 @@ export const REPLICATED_SCENES: readonly Scene[] = [
   ...scenes('delete-cluster', ['sync', 'floating'], { noBackup: true }, ({ status }) => status === 'deleted'),
   ...scenes('reboot-cluster', ['sync', 'floating', 'following']),
   ...scenes('release-cluster', ['following', 'servers'], {}, ({ released }) => released !== undefined),
+  ...scenes('release-cluster', ['following-pooled'], after('enable-pool'), ({ released }) => released !== undefined),
   ...scenes('set-priority', ['sync'], { node: 'shop-2', to: 'never' }, ({ nodes }) => nodes.every(({ name, priority }) => name !== 'shop-2' || priority)),
   ...scenes('fail-over-cluster', ['sync-priorities'], (simulation) => onlyOnThird(simulation, 'never').then(() => ({})), hasPromoted),
   ...scenes('set-replication', ['sync'], { to: 'async' }, ({ replication }) => replication === 'async'),

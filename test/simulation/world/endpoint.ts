@@ -30,6 +30,7 @@ export const simulatedEndpoint = (world: World): EndpointDriver => ({
 export const simulatedPool = (world: World): PoolDriver => ({
   install: async (machine) => void world.command(machine),
   open: async (machine, settings) => void (world.command(machine).pool = settings),
+  setPassword: async (machine) => void world.command(machine),
   verify: async (machine) => {
     if (world.command(machine).pool === undefined) throw new CommandFailed(machine.id, ['pool'], 1, 'It does not run.');
   },

@@ -9,8 +9,10 @@ export interface ReleaseActivities {
   removeOwnerFiles(context: StepContext): Promise<Told>;
   /** Lets the primary serve without leases, and fails unless it confirms that. A routing undoes it. */
   endLeases(context: StepContext): Promise<void>;
-  /** Destroys Holdfast's copy of the backups' key and logins. No repository is touched. */
-  forgetBackups(context: StepContext): Promise<void>;
+  /** Destroys Holdfast's copy of the backups' key and logins. The repositories only get a `RELEASE_NOTE`. */
+  forgetBackups(context: StepContext): Promise<Told>;
+  /** Replaces the password with which the pool reads the users' password hashes. Call it before `handOverServers`. */
+  handOverPool(context: StepContext): Promise<void>;
   /** See `EngineHandOver`. Returns when the replicas stream with the new password. A node that fails does not keep the others from their turn. */
   handOverServers(context: StepContext): Promise<void>;
   /** See `Provider.handOver`. */

@@ -23,7 +23,7 @@ export const MACHINE_TIMEOUTS: TimeoutsOf<MachineActivities> = {
 
 export const RELEASE_TIMEOUTS = {
   ...{ leaveOwnerFiles: '2m', removeOwnerFiles: '2m', endLeases: '30s', forgetBackups: '1m' },
-  ...{ handOverServers: '30m', handOverMachines: '3m', forgetMachines: '1m' },
+  ...{ handOverPool: '1m', handOverServers: '30m', handOverMachines: '3m', forgetMachines: '1m' },
 };
 
 export const ENGINE_TIMEOUTS: TimeoutsOf<EngineActivities> = {

@@ -6,6 +6,7 @@ import {
   chainOf,
   CLUSTER_FOLD,
   clusterStream,
+  CONTROL_PLANE_STREAM,
   isObjectName,
   EventStoreUnavailable,
   exchangeNodes,
@@ -17,6 +18,8 @@ import {
   PROMOTIONS,
   readBackups,
   recordBackups,
+  RELEASE_GUIDE,
+  RELEASE_NOTE,
   repositoryOf,
   retentionStep,
   timeOf,
@@ -89,6 +92,15 @@ export class BackupAccess {
 
   async open(repository: Repository): Promise<BackupRepository> {
     return this.ports.backups.repositories.open(await accessTo(this.ports.secrets, this.clusterId, repository));
+  }
+
+  /** After a recovery, the facts may lack the cluster's release. */
+  async openForRemoval(repository: Repository): Promise<BackupRepository> {
+    const opened = await this.open(repository);
+    const wasRecovered = (await this.ports.store.readStream(CONTROL_PLANE_STREAM)).length > 0;
+    if (!wasRecovered || (await opened.list(RELEASE_NOTE.prefix)).length === 0) return opened;
+    const sentence = `The backups in ${repository.location.url} were released to their owner, so none is removed. See ${RELEASE_GUIDE}.`;
+    throw new ConditionNotMet('cluster-released', sentence, undefined, true);
   }
 
   driver(cluster: ExistingCluster): EngineBackups {
@@ -231,7 +243,7 @@ export class BackupAccess {
     if (state.isImported === true) return undefined;
     const lockEnds: string[] = [];
     const purge = async (repository: Repository, prefix: string, purged: BackupEvent): Promise<void> => {
-      const lockedUntil = await (await this.open(repository)).purge(prefix);
+      const lockedUntil = await (await this.openForRemoval(repository)).purge(prefix);
       if (lockedUntil === undefined) await this.record(() => [purged]);
       else lockEnds.push(lockedUntil);
       await this.noteLock(repository, lockedUntil);

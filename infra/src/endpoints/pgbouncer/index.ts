@@ -40,7 +40,7 @@ export class PgbouncerPool implements PoolDriver {
       startControl(machine, port),
       identity && machine.writeFile(FILES.identity, identity.key + identity.certificate, PRIVATE),
       identity && machine.writeFile(FILES.authority, identity.authority),
-      machine.writeFile(FILES.users, `"${POOL_LOOKUP.user}" "${password.replaceAll('"', '""')}"\n`, PRIVATE),
+      writePassword(machine, password),
       machine.writeFile(FILES.hba, renderHba(clients), PRIVATE),
     ]);
     const running = await runningSetup(machine);
@@ -62,6 +62,11 @@ export class PgbouncerPool implements PoolDriver {
     await askWhenUp(machine, 'reload');
     if (running === undefined) return limitsOf(version, whyOld);
     return `The pool was restarted as PgBouncer ${version} in ${mode} mode, and its clients were disconnected once. ${limitsOf(version, whyOld) ?? ''}`.trim();
+  }
+
+  async setPassword(machine: Machine, password: string): Promise<void> {
+    await writePassword(machine, password);
+    await askWhenUp(machine, 'reload');
   }
 
   async verify(machine: Machine): Promise<void> {
@@ -109,6 +114,9 @@ export class PgbouncerPool implements PoolDriver {
     for (const file of [...Object.values(FILES), CONTROL_SOCKET]) await machine.removePath(file);
   }
 }
+
+const writePassword = (machine: Machine, password: string): Promise<void> =>
+  machine.writeFile(FILES.users, `"${POOL_LOOKUP.user}" "${password.replaceAll('"', '""')}"\n`, PRIVATE);
 
 /** The command of PgBouncer's service, such that it starts before a moving address has come to the machine. */
 const withFreeBind = (machine: Machine, port: number, argv: ServiceSpec['argv']): ServiceSpec['argv'] =>

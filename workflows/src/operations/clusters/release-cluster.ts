@@ -70,6 +70,9 @@ export const releaseCluster = operation({
 
     // Point of no return: Holdfast gives up its keys and passwords.
     forwardStep('forget-backups', { title: 'Forget the backups, which stay where they are.', deadline: '1m', do: ({ engine }) => engine.forgetBackups() });
+    if (cluster.pool !== undefined) {
+      forwardStep('hand-over-pool', { title: 'Replace the pool’s own password.', deadline: '2m', do: ({ engine }) => engine.handOverPool(), skippable: true });
+    }
     forwardStep('hand-over-servers', {
       title: 'Stop archiving, and replace Holdfast’s passwords with yours.',
       nodes,
@@ -141,6 +144,7 @@ const warningsOf = (cluster: ClusterShape): string[] => {
     `There will be no ${hasManagedFailover(cluster) ? 'failover, ' : ''}backup, repair, update or alert. Backups stay, but their object locks run out.`,
     'If Holdfast itself runs on these servers, it stays there with the keys of all clusters. Move it before you give anybody root.',
     expiry !== undefined && `Renew the certificates before ${expiry.slice(0, 10)}, or clients and replicas can no longer connect.`,
+    'The CA and the clients’ passwords stay, and are in earlier backups of Holdfast itself. The guide says how to replace them.',
     hasEndpoint && `The endpoint stays on ${holderOf(cluster)?.name ?? 'its host'}, and no longer moves.`,
     startsTogether && 'If all members are ever down at once, you must bootstrap the group by hand.',
     restricted === true && 'The allowlist stays, and from now on also applies to the computers that run Holdfast.',

@@ -251,7 +251,7 @@ export class BackupKeeper {
     const isArchive = repository.id === state.archiveId || (state.isImported && (!isEmpty || repository === currentRepository(state)));
     await this.ports.backups.readings.write(cluster.id, { restorableUntil, ...(isArchive && { listedAt }) });
 
-    if (obsolete.length > 0) await opened.remove(obsolete);
+    if (obsolete.length > 0) await (await this.access.openForRemoval(repository)).remove(obsolete);
 
     const primary = primaryOf(cluster);
     if (repository.id !== state.archiveId || cluster.status !== 'running' || primary === undefined) return undefined;
