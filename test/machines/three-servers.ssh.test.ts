@@ -230,7 +230,7 @@ describe('a new installation', () => {
 
   step("uses its user's own Temporal", async () => {
     const { address } = await scene.containers.start({ volumes: [`${locateTemporal(toolsDirectory(), {})}:/usr/local/bin/temporal:ro`] });
-    await on(address, `systemd-run -E HOME=/root -E TEMPORAL_VERSION_CHECK_DISABLED=1 temporal server start-dev --headless --ip ${address}`);
+    await on(address, 'systemd-run -E HOME=/root -E TEMPORAL_VERSION_CHECK_DISABLED=1 temporal server start-dev --headless --ip 0.0.0.0');
     writeFileSync(inFolder('settings'), `TEMPORAL_ADDRESS=${address}:7233\n`);
     await scene.json(...scene.spreading(), '--settings', 'settings');
     scene.logIn();
