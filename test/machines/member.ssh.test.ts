@@ -60,8 +60,9 @@ step('installing again restarts nothing, and mistakes are refused', async () => 
   await expect(member(active, 'install').finally(() => on(active, 'rm', MEMBER.apiCertificate))).rejects.toThrow('api.pem cannot be used');
 });
 
-step('a member that was never active verifies the audit', async () => {
-  await soon(async () => expect(await on(standbys[0], MEMBER.command, 'audit', 'verify')).toContain('checkpoint'));
+step('a member that was never active verifies the audit, and says that it has no checkpoints', async () => {
+  const found = JSON.parse(await on(standbys[0], 'sh', '-c', `${MEMBER.command} audit verify --json || :`));
+  expect(found).toMatchObject({ verdict: 'incomplete', findingCount: 0, gaps: [expect.stringContaining('--against')] });
 });
 
 step("every member shows Temporal's UI to those who have its password", async () => {
