@@ -52,7 +52,7 @@ export class ResyncActivities implements Resync {
       const { open, primary, credentials } = source;
       const { name, status } = memberOf(open.cluster, nodeId);
       if (needsCopy && status === 'active') await replicated(open).requireRoomForCopy(await engineNode(open, nodeId), primary, credentials);
-      const followers = await followersOf(source);
+      const followers = await followersBefore(source, name);
       if (followers.some((node) => node.name !== name)) return;
       if ((followers.length > 0 || confirmsCommits(open.cluster)) && !allowNoReplica) {
         const sentence =
@@ -220,6 +220,12 @@ const followersOf = async ({ open, credentials }: Omit<Source, 'primary'>): Prom
   return (await answeringOf(open, activeIds, credentials)).filter(({ health }) => health.streaming).map(({ node }) => node);
 };
 
+/** Before this node leaves. One lost answer must not make it seem the last replica. */
+const followersBefore = async (source: Source, name: string): Promise<EngineNode[]> => {
+  const followers = await followersOf(source);
+  return followers.some((node) => node.name !== name) ? followers : followersOf(source);
+};
+
 const handOver = async (source: Source, nodeId: string, signal: AbortSignal): Promise<void> => {
   const { open, credentials } = source;
   if (!confirmsCommits(open.cluster)) return;
@@ -230,7 +236,7 @@ const handOver = async (source: Source, nodeId: string, signal: AbortSignal): Pr
 
 const awaitOtherReplica = async (source: Source, { name }: Pick<EngineNode, 'name'>, signal = cancellationSignal()): Promise<void> => {
   const { open, primary, credentials } = source;
-  const other = (await followersOf(source)).find((node) => node.name !== name);
+  const other = (await followersBefore(source, name)).find((node) => node.name !== name);
   if (other === undefined) throw new ConditionNotMet('last-replica', `No other replica streams from ${primary.name} now, so ${name} is still needed. Repair the cluster first.`, name, true);
   await replicated(open).waitUntilCaughtUp(other, primary, credentials, signal);
 };

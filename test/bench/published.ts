@@ -12,6 +12,7 @@ export const PUBLISHED_RUNS: Readonly<Record<string, number>> = {
   'archive-check': 1,
   failover: 1,
   'failover-ssh': 1,
+  'three-servers': 1,
   'cloud-machines': 1,
   pauses: 1,
   resharding: 1,

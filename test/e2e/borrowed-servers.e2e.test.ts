@@ -17,7 +17,8 @@ let scene: BorrowingScene;
 beforeAll(async () => {
   stack = await TestStack.start();
   scene = new BorrowingScene(stack, NAME, NEW);
-  const shape = GROUP === undefined ? { mode: 'primary-replica', replication: 'sync' } : { mode: 'multi-primary', ...(ENGINE === 'mysql' && { version: '9.7' }) };
+  const shape =
+    GROUP === undefined ? { mode: 'primary-replica', replication: 'sync' } : { mode: 'multi-primary', ...(ENGINE === 'mysql' && { version: '9.7' }) };
   const input = { name: NAME, engine: ENGINE, version: OLD, nodes: 3, provider: 'local', ...shape, preview: true, supportLevel: 3 };
   await scene.succeeded(await stack.api.accepted('POST', '/clusters', input));
 });

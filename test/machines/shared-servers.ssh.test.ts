@@ -23,13 +23,14 @@ const step = (name: string, work: () => Promise<void>): void => {
   it(name, () => work().catch(explained), TEST_MS);
 };
 
+// The first run builds Temporal.
 beforeAll(async () => {
   scene = await ThreeServers.start({ engine: 'postgresql', memory: '4g' });
   // The first host gets the primary.
   const hosts = [...new Set([await scene.active(), ...scene.addresses])].join(' --host ');
   const place = `--provider ssh --host ${hosts} --address ${scene.containers.spareAddress()}`;
   await holdfast(`clusters deploy shop --engine postgresql --version 15 --nodes 3 --sync ${place} --wait`);
-}, TEST_MS);
+}, 3 * TEST_MS);
 
 afterAll(async () => {
   await Promise.allSettled([writer?.stop()]);

@@ -21,10 +21,11 @@ let site: SharedSite;
 let subject: Subject;
 let isHealed = true;
 
+// The first run builds Temporal.
 beforeAll(async () => {
   site = await SharedSite.start({ engine: 'postgresql', addressOn: 'primary' });
   subject = await Subject.of(site, { clientMs: 5_000, waitMs: WAIT_MS });
-}, TEST_MS);
+}, 3 * TEST_MS);
 
 afterAll(async () => {
   try {

@@ -41,6 +41,7 @@ const FIXED: readonly (readonly [fault: string, example: string])[] = [
   ['A member that was away when a restore was given up refused clients for good', 'story/missed-member-admits-clients@1'],
   ['A reboot that made way for a failover succeeded without rebooting', 'story/omitted-reboot-fails@1'],
   ['A successor that was lost at once was not replaced', 'fail-over-cluster/following/settle-endpoint/primary-stays-lost/leases.grant@1'],
+  ['One lost answer made a replica seem the last', 'restore-in-place/replicas-borrowed/leave-sync-policy-3/answer-lost@1'],
   ['A new watcher ignored the loss limit', 'story/new-watcher-keeps-loss-limit@1'],
   ['An undo missed a fence that was recorded while it ran', 'resize-cluster/sync/fence-primary/workflow-terminated@1'],
   ['A release went on after its primary had crashed', 'release-cluster/following/flush-log/primary-stays-lost@1'],
