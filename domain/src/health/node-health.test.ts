@@ -17,6 +17,7 @@ import {
   judgeMember,
   judgeReplicated,
   judgeShardNode,
+  mayBeSuccessor,
   NODE_CONDITIONS,
   watchedNodes,
   type NodeCondition,
@@ -138,6 +139,14 @@ describe('what an operation explains', () => {
     const plan = { ...running(100).plan, steps: [{ name: 'check', writes: 'possible' }, { name: 'stop', writes: 'paused' }] };
     const operation = { input: {}, plan, journal: { steps: [{ name, ...step }], ...rest } } as unknown as RunningOperation;
     expect(isExpected(cluster, primary, operation, 5_000)).toBe(expected);
+  });
+  it.each([
+    [true, 'fail-over-cluster', 5_000],
+    [false, 'fail-over-cluster', 60_000],
+    [false, 'repair-cluster', 5_000],
+  ])('%s: a replica that takes writes during %s, for %d ms', (expected, kind, lastedMs) => {
+    const busy = { ...cluster, busyWith: { operationId: 'op', kind } };
+    expect(mayBeSuccessor(busy, replica, judgeReplicated(replica, own('primary')), lastedMs)).toBe(expected);
   });
   it('is everything while the cluster is deleted, and while it is stopped, unless that hangs', () => {
     const during = (kind: string, lastedMs: number): boolean => isExpected({ ...cluster, busyWith: { operationId: 'op', kind } }, other, running(), lastedMs);

@@ -133,6 +133,10 @@ export const isExpected = (cluster: ExistingCluster, { id, name, role, status }:
   return byTopology(cluster, { 'primary-replica': isPaused, group: isPaused, slots: isPaused, peers: isStarting })();
 };
 
+/** A failover records its successor only after it has taken writes. */
+export const mayBeSuccessor = (cluster: ExistingCluster, { role }: ClusterNode, { condition }: NodeFinding, lastedMs: number): boolean =>
+  condition === 'wrong-role' && role === 'replica' && statusWord(cluster) === 'failing-over' && lastedMs <= EXPECTED_MS_MAX;
+
 /** The watcher's readings of a cluster. `lostAt`: when watching ended, if no worker watches the cluster now. */
 export interface ClusterReadings {
   readonly nodes: readonly NodeReading[];
