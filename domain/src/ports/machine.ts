@@ -12,6 +12,8 @@ export interface Command {
   readonly cwd?: string;
   /** The whole process group is killed after this. */
   readonly timeoutMs: number;
+  /** It has no input, ends at once, leaves no process, and may be repeated. A remote machine starts such a command sooner. */
+  readonly isShort?: true;
   /** Ends the command's whole process group. */
   readonly signal?: AbortSignal;
   /** Called with each piece of output as it comes. If it returns a promise, no more is read until that is settled. */

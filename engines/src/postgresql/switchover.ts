@@ -329,7 +329,7 @@ const promoteBySession = async (node: EngineNode, session: Session, onTimeout: (
     // Test with a real write. It must not wait for replicas, which are repointed only after the promotion.
     session.query('begin read write; set local synchronous_commit = local; select pg_current_xact_id(); commit'),
     // Neither needs room on the disk.
-    node.machine.run({ argv: ['sh', '-c', `: > ${LAYOUT.standbyConfig} && rm -f ${LAYOUT.rejoined}`], timeoutMs: TOOL_TIMEOUT_MS }),
+    node.machine.run({ argv: ['sh', '-c', `: > ${LAYOUT.standbyConfig} && rm -f ${LAYOUT.rejoined}`], timeoutMs: TOOL_TIMEOUT_MS, isShort: true }),
   ]);
   if (node.capturesChanges === true && (await hasRecord(session))) await updateRecord(session);
   await session.query('select pg_reload_conf()');

@@ -25,6 +25,10 @@ global
   stats timeout 30s
   lua-load wait-for-server.lua
   lua-load choose-reader.lua
+.if version_atleast(2.6)
+  # Nothing uses the HTTP client, and loading the system's CAs for it would take most of a start.
+  httpclient.ssl.verify none
+.endif
 
 ring connections
   format raw

@@ -41,6 +41,10 @@ global
   stats timeout 30s
 ${state.check?.protocol === 'redis' && state.check.encrypted === true ? "  # For checks alone, which tell nothing: clients' connections are passed through, and they check the server themselves.\n  ssl-server-verify none\n" : ''}  lua-load ${WAIT_SCRIPT_FILE}
   lua-load ${AFFINITY_SCRIPT_FILE}
+.if version_atleast(2.6)
+  # Nothing uses the HTTP client, and loading the system's CAs for it would take most of a start.
+  httpclient.ssl.verify none
+.endif
 
 ring connections
   format raw

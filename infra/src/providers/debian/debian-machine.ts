@@ -99,6 +99,11 @@ export class DebianMachine implements Machine {
     return this.runNothing();
   }
 
+  /** See `ShortCommands.hasLiveSession`. */
+  hasLiveSession(): Promise<boolean> {
+    return this.runner.short.hasLiveSession();
+  }
+
   /** Runs in `/`, since the data directory cannot be entered while its disk is missing. */
   private async runNothing(fencingToken?: bigint): Promise<void> {
     const argv = ['true'] as const;
@@ -107,7 +112,7 @@ export class DebianMachine implements Machine {
   }
 
   exec(command: Command): Promise<CommandResult> {
-    const { argv, stdin, env, cwd, timeoutMs, signal, onOutput } = command;
+    const { argv, stdin, env, cwd, timeoutMs, signal, onOutput, isShort } = command;
     return capture(
       this.runner,
       {
@@ -116,7 +121,7 @@ export class DebianMachine implements Machine {
         as: 'account',
         timeoutMs,
         cwd: this.files.absolute(cwd ?? '.'),
-        ...(stdin === undefined ? {} : { input: stdin }),
+        ...(stdin === undefined ? isShort && { isShort } : { input: stdin }),
         ...(env === undefined ? {} : { env }),
         ...(signal === undefined ? {} : { signal }),
       },

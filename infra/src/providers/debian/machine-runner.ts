@@ -45,7 +45,7 @@ type Ending = 'timeout' | 'cancelled';
 /** Runs commands on one machine through the runner script, which it installs at first use. */
 export class MachineRunner {
   private prepared: Promise<void> | undefined;
-  private readonly short: ShortCommands;
+  readonly short: ShortCommands;
 
   constructor(
     readonly machineId: string,

@@ -1,3 +1,4 @@
+import { setTimeout as delay } from 'node:timers/promises';
 import { OutputTail, TransportFailed, type Transport } from './transport.js';
 import { SESSION_PATH } from './machine-scripts.js';
 
@@ -5,6 +6,9 @@ import { SESSION_PATH } from './machine-scripts.js';
 const SESSIONS_MAX = 4;
 /** An unused session ends after this, so that idle machines run nothing of Holdfast's. */
 const IDLE_MS = 2_000;
+/** Longer than a round trip. A silent machine is reported this much later. */
+const ANSWER_MS = 300;
+const NO_PROGRAM: ShortCommand = { argv: [], user: '-', directory: '/', env: {}, input: new Uint8Array(), onOutput: () => undefined };
 
 /** Runs short commands on one machine in sessions that are kept for the next ones. */
 export class ShortCommands {
@@ -38,6 +42,13 @@ export class ShortCommands {
       if (next) next();
       else this.running -= 1;
     }
+  }
+
+  /** Reports whether a kept session answers at once. It starts no process, and false says nothing about the machine. */
+  async hasLiveSession(): Promise<boolean> {
+    if (this.idle.size === 0) return false;
+    const answers = Promise.allSettled([this.run(NO_PROGRAM, AbortSignal.timeout(ENDING_MS))]).then(([{ status }]) => status === 'fulfilled');
+    return Promise.race([answers, delay(ANSWER_MS, false, { ref: false })]);
   }
 
   private async runIn(session: Session, command: ShortCommand, over: AbortSignal): Promise<number> {

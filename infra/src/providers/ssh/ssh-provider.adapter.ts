@@ -266,12 +266,18 @@ export class SshProvider implements Provider {
     return parseMarker(await tellHost(transport, 'Reading the marker', { script: READ_MARKER, as: 'login', timeoutMs }));
   }
 
+  /** A session answers only while the host has the marker that it began with, and much sooner than a new command. */
+  private async markerOn(host: RegisteredHost): Promise<HostMarker | undefined> {
+    const known = this.machines.get(host.id);
+    return known !== undefined && (await known.machine.hasLiveSession()) ? parseMarker(known.marker) : this.readMarker(this.hosts.to(host));
+  }
+
   /** Finds the host by the facts, or by the markers if the facts were restored from an older backup. Throws MachineUnreachable. */
   private async find(machineId: string): Promise<{ host?: RegisteredHost; marker?: HostMarker }> {
     const owner = await this.options.registry.owner();
     const ofMachine = (marker: HostMarker | undefined): { marker?: HostMarker } => (marker?.machineId === machineId && marker.owner === owner ? { marker } : {});
     const host = await this.assigned.find(machineId);
-    if (host !== undefined) return { host, ...ofMachine(await reaching(machineId, () => this.readMarker(this.hosts.to(host)))) };
+    if (host !== undefined) return { host, ...ofMachine(await reaching(machineId, () => this.markerOn(host))) };
     const idle = (await this.options.registry.list()).filter(({ assignment }) => assignment === undefined);
     const found = await Promise.all(idle.map(async (free) => ({ host: free, ...ofMachine(await this.readMarker(this.hosts.to(free)).catch(unlessUnreachable)) })));
     return found.find(({ marker }) => marker !== undefined) ?? {};

@@ -17,6 +17,9 @@ enabled=/etc/systemd/system/multi-user.target.wants/$unit
 
 property() { systemctl show --value --property="$1" "$unit"; }
 
+read_state() { state=$(systemctl show --property=LoadState,NeedDaemonReload,SubState "$unit"); }
+has() { case $state in *"$1"*) ;; *) return 1 ;; esac; }
+
 signal_main() { systemctl --quiet kill --kill-who=main --signal="$1" "$unit" 2> /dev/null; }
 
 # Waits for the program that had this number; a number given again soon after is not taken for it by its unit.
@@ -64,20 +67,21 @@ ensure() {
     is_new=$([ -f "$file" ] || echo yes)
     mv "$file.unfinished" "$file"
     # systemd reads a new unit when it is first named. Reading all units takes long, and clients may be waiting for this service.
-    { [ "$is_new" = yes ] && [ "$(property LoadState)" = loaded ]; } || systemctl daemon-reload
+    [ "$is_new" = yes ] || systemctl daemon-reload
   fi
-  # One that was killed between its two last steps, by a newer fencing token or with its connection.
-  [ "$(property NeedDaemonReload)" != yes ] || systemctl daemon-reload
-  [ -L "$enabled" ] || systemctl --quiet enable "$unit"
   : > "$wanted"
   sync -d "$wanted" /var/lib/holdfast/wanted
-  case $(property SubState) in
-    running) ;;
-    # Does not wait for the pause before the next start.
-    *) systemctl --quiet restart "$unit" || : ;;
-  esac
-  # If the program cannot be started, the unit's state and log show it. A unit that cannot be loaded is a bug of Holdfast.
-  [ "$(property LoadState)" = loaded ] || { echo "systemd does not take $unit: $(property LoadError)" >&2; exit 1; }
+  read_state
+  # One that was killed between its two last steps, by a newer fencing token or with its connection.
+  if has NeedDaemonReload=yes || ! has LoadState=loaded; then
+    systemctl daemon-reload
+    read_state
+  fi
+  # A unit that cannot be loaded is a bug of Holdfast.
+  has LoadState=loaded || { echo "systemd does not take $unit: $(property LoadError)" >&2; exit 1; }
+  [ -L "$enabled" ] || systemctl --quiet enable "$unit"
+  # Does not wait for the pause before the next start. If the program cannot be started, the unit's state and log show it.
+  has SubState=running || systemctl --quiet restart "$unit" || :
 }
 
 reload() {

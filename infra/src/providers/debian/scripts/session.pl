@@ -5,7 +5,8 @@
 # Both directions use frames: a letter, a 32-bit big-endian length, and the payload. Requests: `J` a command, as NUL-separated TOKEN|- USER|-
 # DIRECTORY PROGRAM ARGUMENT...; `E` its environment as NUL-terminated KEY=VALUE entries; `I` its input; `C` end of input, which starts
 # the command; `.` a heartbeat. Responses: `O` standard output; `R` standard error; `X` the exit code, by shell conventions; `F` why the
-# command could not start. The session ends at EOF or after 45 s without input.
+# command could not start. A command without a program only asks whether the session is still admitted.
+# The session ends at EOF or after 45 s without input.
 #
 # perl session.pl
 use strict;
@@ -70,6 +71,7 @@ sub run {
   my ($job, $environment, $input) = @_;
   exit unless is_admitted();
   my ($token, @words) = split /\0/, $job, -1;
+  return say_frame('X', 0) if @words == 2;
   my @pipes;
   for (1 .. 3) { pipe(my $read, my $write) or return say_frame('F', "pipe: $!"); push @pipes, [$read, $write] }
   my $newer = $token eq '-' ? undef : eval { enter_fence($token) };

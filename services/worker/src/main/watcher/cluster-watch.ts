@@ -2,7 +2,7 @@ import { factId, findDriver, type ProviderRegistry } from '@holdfast/activities'
 import {
   allowForMigration, certificateWarning, grantorIdsOf, healthStream, HEALTHY, holderOf, ignoringLag, isExpected, messageOf, standbyHolderOf, statusWord, traitsOfProvider,
   watchedNodes, type ClusterEvent, type ClusterNode, type EngineRegistry, type ExistingCluster, type HealthEvent, type NodeCondition, type NodeFinding,
-  confirmsCommits, primaryOf, type ReaderGate, type RecordedFact, type RunningOperation, type Secrets,
+  confirmsCommits, mayBeSuccessor, primaryOf, replicasOf, type ReaderGate, type RecordedFact, type RunningOperation, type Secrets,
 } from '@holdfast/domain';
 import { presentEpoch } from '@holdfast/infra/providers';
 import type { KeptReading, NodeReadings } from '@holdfast/infra/read-models';
@@ -105,7 +105,11 @@ export class ClusterWatch {
   /** Runs until the signal is aborted. */
   async run(signal: AbortSignal): Promise<void> {
     this.sleeper = new Sleeper(signal);
-    const renewals = this.renewals.run(this.clusterNow, () => this.hurry(), signal);
+    const onOverdue = (cluster: ExistingCluster): void => {
+      this.hurry();
+      void this.machines.openSessions(cluster.provider, replicasOf(cluster));
+    };
+    const renewals = this.renewals.run(this.clusterNow, onOverdue, signal);
     while (!signal.aborted) {
       const begun = performance.now();
       await this.oneRound();
@@ -233,7 +237,9 @@ export class ClusterWatch {
     // No operation explains the loss of a machine on which the others depend.
     const isNeeded = finding.isSilent === true && cluster.nodes.length > 1 && [holderOf(cluster)?.id, ...grantorIdsOf(cluster)].includes(node.id);
     const explained = isNeeded && statusWord(cluster) !== 'deleting' ? undefined : operation;
-    const reading = this.certain(node.id, finding, (lastedMs) => explained !== undefined && isExpected(cluster, node, explained, lastedMs));
+    const isExplained = (lastedMs: number): boolean =>
+      mayBeSuccessor(cluster, node, finding, lastedMs) || (explained !== undefined && isExpected(cluster, node, explained, lastedMs));
+    const reading = this.certain(node.id, finding, isExplained);
     if (reading?.peer === undefined || finding.condition === 'healthy') return reading;
     // What a peer has said of its cluster is out of date once it stops serving, even if its own reading stays.
     const { peer: _, ...own } = reading;

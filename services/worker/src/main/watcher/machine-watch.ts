@@ -6,6 +6,8 @@ import { LeaseProbe } from '@holdfast/infra/providers/debian';
 /** If the lease server does not respond, its machine is checked through the provider, which is slower. */
 const ASK_MACHINE_INTERVAL_MS = 10_000;
 const ASK_MACHINE_MS_MAX = 2_000;
+/** How many commands a failover runs at once on one machine. */
+const SESSIONS = 3;
 
 interface Known {
   readonly address: string;
@@ -23,6 +25,7 @@ export interface LeaseServer {
 /** Asks the machines of one cluster whether they are up, and when they have granted a lease last. */
 export class MachineWatch {
   private readonly known = new Map<string, Known>();
+  private openedAt = -Infinity;
 
   constructor(private readonly providers: ProviderRegistry) {}
 
@@ -52,6 +55,18 @@ export class MachineWatch {
     const answers = await Promise.race([asked?.then(Boolean, () => false) ?? false, delay(ASK_MACHINE_MS_MAX, false)]);
     known.asked = { at: performance.now(), answers };
     return answers;
+  }
+
+  /** Opens sessions for a failover that may follow, and that reports what fails here. Rarely, since a renewal is also late on a busy network. */
+  async openSessions(provider: string, machines: readonly LeaseServer[]): Promise<void> {
+    if (performance.now() - this.openedAt < ASK_MACHINE_INTERVAL_MS) return;
+    this.openedAt = performance.now();
+    await Promise.allSettled(
+      machines.map(async ({ id }) => {
+        const machine = await this.providers[provider]?.get(id);
+        await Promise.all(Array.from({ length: SESSIONS }, async () => machine?.ping?.()));
+      }),
+    );
   }
 
   /** See `Machine.hasCrashed`. Only Holdfast's own supervisor can tell, and other machines would be asked over the network. */

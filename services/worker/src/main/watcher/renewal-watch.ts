@@ -23,14 +23,14 @@ export class RenewalWatch {
   ) {}
 
   /** Calls `onOverdue` when a primary that counts as reachable misses a renewal. Runs until the signal is aborted. */
-  async run(clusterNow: () => ExistingCluster | undefined, onOverdue: () => void, signal: AbortSignal): Promise<void> {
+  async run(clusterNow: () => ExistingCluster | undefined, onOverdue: (cluster: ExistingCluster) => void, signal: AbortSignal): Promise<void> {
     const sleeper = new Sleeper(signal);
     while (!signal.aborted) {
       const cluster = clusterNow();
       const primaryId = cluster?.endpoint?.leasedNodeId;
       const isWatched = cluster !== undefined && primaryId !== undefined && this.readingOf(primaryId)?.condition !== 'unreachable';
       const ageMs = isWatched ? await this.ageMs(cluster) : undefined;
-      if (ageMs !== undefined && ageMs >= OVERDUE_MS) onOverdue();
+      if (isWatched && ageMs !== undefined && ageMs >= OVERDUE_MS) onOverdue(cluster);
       await sleeper.sleep(ageMs !== undefined && ageMs < OVERDUE_MS ? Math.max(OVERDUE_MS - ageMs + MARGIN_MS, PAUSE_MS_MIN) : IDLE_MS);
     }
   }
