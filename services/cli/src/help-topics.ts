@@ -6,9 +6,13 @@ import { examplesText, type Running } from './leaf.js';
 import { REPOSITORY } from './context.js';
 import { commandName } from './system/command-name.js';
 
+const configurationPage = (): string => readFileSync(join(REPOSITORY, 'docs/reference/configuration.md'), 'utf8');
+
+export const isDocumentedVariable = (name: string): boolean => name.startsWith('TEMPORAL_TLS_') || configurationPage().split(/\W+/).includes(name);
+
 /** Reads the table of variables from the documentation, so that it is maintained in one place. */
 const variables = (): string => {
-  const rows = readFileSync(join(REPOSITORY, 'docs/reference/configuration.md'), 'utf8')
+  const rows = configurationPage()
     .split('\n')
     .filter((line) => line.startsWith('| `'))
     .map((line) => line.replaceAll(/\[([^\]]+)\]\(([^)#]+)[^)]*\)/g, (_, text: string, page: string) => `${text} (${posix.join('docs/reference', page)})`))

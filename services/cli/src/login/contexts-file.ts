@@ -33,6 +33,9 @@ export interface Contexts {
 
 export const contextsFile = (env: NodeJS.ProcessEnv, platform = process.platform): string => join(folderOf(env, platform), 'contexts.json');
 
+/** The servers of the installations that this computer has spread or managed. */
+export const membersFile = (env: NodeJS.ProcessEnv): string => join(dirname(contextsFile(env)), 'members.json');
+
 const folderOf = (env: NodeJS.ProcessEnv, platform: NodeJS.Platform): string => {
   const [own, xdg = '', home] = [env['HOLDFAST_CONFIG_DIR'], env['XDG_CONFIG_HOME'], env['HOME'] || homedir()];
   if (own) return own;

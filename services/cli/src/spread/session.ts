@@ -1,12 +1,12 @@
 // The connections of one command, and what this computer remembers of the servers between commands.
 import { randomUUID } from 'node:crypto';
 import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
-import { dirname, join, resolve } from 'node:path';
+import { dirname, resolve } from 'node:path';
 import { messageOf } from '@holdfast/domain';
 import { faultOfPrivateKey } from '@holdfast/infra/providers/ssh';
 import type { CliContext } from '../context.js';
 import { readKey } from '../hosts/index.js';
-import { contextsFile } from '../login/contexts-file.js';
+import { membersFile } from '../login/contexts-file.js';
 import { malformed } from '../problem.js';
 import { refused } from '../system/own-backup.js';
 import type { Roster } from './roster.js';
@@ -93,7 +93,7 @@ export class Session {
     const { key = '-' } = this.options;
     const logins = members.map(({ host, port, user, fingerprint }) => ({ host, port, user, fingerprint }));
     const others = readKnown(this.context).filter((other) => other.id !== id && !other.logins.some((one) => logins.some((login) => isSamePlace(one, login))));
-    const file = knownFile(this.context);
+    const file = membersFile(this.context.env);
     const draft = `${file}.${randomUUID()}`;
     mkdirSync(dirname(file), { recursive: true, mode: 0o700 });
     writeFileSync(draft, `${JSON.stringify([...others, { id, keyFile: key === '-' ? undefined : resolve(key), logins }], null, 2)}\n`, { flush: true });
@@ -101,10 +101,8 @@ export class Session {
   }
 }
 
-const knownFile = ({ env }: CliContext): string => join(dirname(contextsFile(env)), 'members.json');
-
 const readKnown = (context: CliContext): KnownInstallation[] => {
-  const file = knownFile(context);
+  const file = membersFile(context.env);
   try {
     return existsSync(file) ? (JSON.parse(readFileSync(file, 'utf8')) as KnownInstallation[]).filter(({ logins }) => logins.length > 0) : [];
   } catch (error) {

@@ -50,6 +50,14 @@ it('an installation whose store was set aside is not reset', async () => {
   expect(await outcomeOf('reset', home)).toEqual([2, 'installation-moved']);
 });
 
+it.each(['status', 'logs'])('%s on a computer without services points to the members', async (command) => {
+  const home = mkdtempSync(join(folder, 'laptop-'));
+  writeFileSync(join(home, 'members.json'), '[]');
+  const err = new PassThrough();
+  await run([command], { out: new PassThrough(), err, in: new PassThrough().end(), env: { HOLDFAST_HOME: home, HOLDFAST_CONFIG_DIR: home } });
+  expect(String(err.read())).toContain('control-plane members');
+});
+
 it('a server is read as SSH writes it', () => {
   expect(loginOf('admin@[2001:db8::5]:2222')).toEqual({ user: 'admin', host: '2001:db8::5', port: 2222 });
   expect(loginOf('2001:db8::5')).toEqual({ user: 'root', host: '2001:db8::5', port: 22 });
@@ -77,6 +85,7 @@ describe('settings', () => {
     ['HOLDFAST_NOTIFY=everything', 'HOLDFAST_NOTIFY'],
     ['TEMPORAL_ADDRESS=localhost:7233', 'loopback'],
     ['HOLDFAST_DATABASE_URL=postgresql://db.invalid/holdfast', 'your own PostgreSQL'],
+    ['HOLDFAST_NOTIFI=alerts', 'unknown settings: HOLDFAST_NOTIFI'],
     ['words', 'NAME=VALUE'],
   ])('refuse %s', (line, cause) => {
     expect(() => change({ settings: fileWith(line) })).toThrow(cause);

@@ -5,7 +5,7 @@ import { ownerOfHome, refuseWhileRecovering } from '@holdfast/infra/configuratio
 import { InvalidArgumentError, Option } from 'commander';
 import { insist, type CliContext } from '../context.js';
 import type { Leaf } from '../leaf.js';
-import { changeContexts, readContexts } from '../login/contexts-file.js';
+import { changeContexts, membersFile, readContexts } from '../login/contexts-file.js';
 import { escapeLine } from '../output/format.js';
 import { CliFailure, EXIT } from '../problem.js';
 import { becomeOwnerOfHome } from '../stack/home-owner.js';
@@ -149,10 +149,18 @@ export const statusCommand: Leaf<{ exitStatus?: boolean }> = {
       ],
       { home: stack.places.home, parts },
     );
-    if (context.atTerminal && !parts.every(isUp)) context.say(parts.some(({ state }) => state === 'crash-loop') ? 'Next: ./holdfast doctor' : 'Next: ./holdfast up');
+    const elsewhere = hintAtMembers(context, stack.places.home);
+    if (elsewhere !== undefined) context.say(elsewhere);
+    else if (context.atTerminal && !parts.every(isUp)) context.say(parts.some(({ state }) => state === 'crash-loop') ? 'Next: ./holdfast doctor' : 'Next: ./holdfast up');
     return options.exitStatus === true && !parts.every(isUp) ? EXIT.failed : EXIT.ok;
   },
 };
+
+/** For a computer that has spread Holdfast, and has none of its own. */
+const hintAtMembers = ({ env }: CliContext, home: string): string | undefined =>
+  existsSync(membersFile(env)) && !existsSync(join(home, 'keys'))
+    ? "This shows only this computer's services. For Holdfast on three servers: ./holdfast control-plane members"
+    : undefined;
 
 type Listed = Omit<PartStatus, 'name'> & { readonly name: string };
 
@@ -179,6 +187,8 @@ export const logsCommand: Leaf<{ follow?: boolean; lines: number }> = {
   run: async (context, [part], options) => {
     const parts = part === undefined ? LOGS : [logNamed(part)];
     const { home } = new Stack(context.env, context.repository).places;
+    const elsewhere = hintAtMembers(context, home);
+    if (elsewhere !== undefined) context.say(elsewhere);
     const logs = parts.map((name) => ({ name, file: join(home, 'log', `${name}.log`) }));
     const offsets = new Map(logs.map(({ file }) => [file, existsSync(file) ? statSync(file).size : 0]));
     for (const { name, file } of logs) printLines(context, name, tailLog(file, options.lines), parts.length > 1);
