@@ -33,14 +33,17 @@ interface Row {
   readonly activeBeside: 'primary' | 'replica';
   /** Patroni has no counterpart, since it stops its database when it is stopped. */
   readonly isHoldfastDown?: true;
+  /** The row before it has started Holdfast, whose background process is still loading. */
+  readonly followsStart?: true;
   readonly gapMsMax: number;
 }
 
 const ROWS: readonly Row[] = [
   { what: "the active server, which is the primary's", lost: 'active', activeBeside: 'primary', gapMsMax: 45_000 },
   { what: "a replica's server", lost: 'other', activeBeside: 'replica', gapMsMax: 500 },
-  { what: "a replica's server, Holdfast down", lost: 'other', activeBeside: 'replica', isHoldfastDown: true, gapMsMax: 500 },
   { what: "the primary's server", lost: 'primary', activeBeside: 'replica', gapMsMax: 4_000 },
+  { what: "a replica's server, Holdfast down", lost: 'other', activeBeside: 'replica', isHoldfastDown: true, gapMsMax: 500 },
+  { what: "the primary's server, Holdfast still starting", lost: 'primary', activeBeside: 'replica', followsStart: true, gapMsMax: 4_000 },
   { what: 'the active server', lost: 'active', activeBeside: 'replica', gapMsMax: 500 },
 ];
 
@@ -98,7 +101,7 @@ const measureLosses = async (site: SharedSite, { runs = 1, say }: BenchContext):
   const { own, files } = await memoryOfUnits(site.containers, await patroni.whole(), UNIT_PREFIX);
   const theirs = await measureAll(
     'Patroni',
-    ROWS.filter((row) => !row.isHoldfastDown),
+    ROWS.filter((row) => !row.isHoldfastDown && !row.followsStart),
     (row) => loseTheirs(site, patroni, row),
   );
   const memory: Figure = { bench, what: 'idle memory of Patroni, etcd, HAProxy and their empty database', unit: 'MB', ours: own + files, runs: 1 };
