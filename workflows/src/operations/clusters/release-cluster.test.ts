@@ -5,12 +5,24 @@ import { planOperation } from '../index.js';
 const after = (kind: string): ExistingCluster => existing(...clusterFor(kind, { provider: 'ssh', region: 'own' }));
 const READY = after('release-cluster');
 
+const withQuorum = (quorum: 'excluded' | 'unknown', replication: ExistingCluster['replication'] = 'sync'): ExistingCluster => ({
+  ...READY,
+  replication,
+  nodes: READY.nodes.map((node) => (node.role === 'replica' ? { ...node, quorum } : node)),
+});
+
+const planRelease = (cluster: ExistingCluster): unknown =>
+  planOperation(cluster, { kind: 'release-cluster', input: { confirm: 'orders' } }, { clusterId: CLUSTER_ID, generation: 1, offer: { engineVersions: [] } });
+
 it.each<[string, ExistingCluster]>([
   ['your own servers', { ...READY, provider: 'docker' }],
   ['cannot be released', { ...READY, engine: 'opensearch', mode: 'multi-primary' }],
   ['termination protection', { ...READY, terminationProtection: true }],
   ['was released', { ...READY, status: 'deleted', released: [] }],
   ['clusters repair', { ...READY, unconfirmed: true }],
+  ['No replica has caught up', { ...READY, replication: 'sync', hasSoleCopy: true }],
+  ['acknowledge commits', withQuorum('excluded')],
+  ['admitted it again', withQuorum('unknown')],
   ['clusters start', after('start-cluster')],
   ['backups accept', after('accept-restore')],
   ['nodes undrain', after('undrain-node')],
@@ -19,7 +31,9 @@ it.each<[string, ExistingCluster]>([
   ['migrations finish', after('finish-migration')],
   ['upgrade', after('finish-upgrade')],
 ])('a release is refused with the words "%s"', (words, cluster) => {
-  const context = { clusterId: CLUSTER_ID, generation: 1, offer: { engineVersions: [] } };
-  const result = planOperation(cluster, { kind: 'release-cluster', input: { confirm: 'orders' } }, context);
-  expect(result).toMatchObject({ refusal: { detail: expect.stringContaining(words) } });
+  expect(planRelease(cluster)).toMatchObject({ refusal: { detail: expect.stringContaining(words) } });
+});
+
+it('an exclusion from the time when replication was synchronous does not prevent a release', () => {
+  expect(planRelease(withQuorum('unknown', 'async'))).not.toHaveProperty('refusal');
 });

@@ -1,5 +1,6 @@
 import {
   byTopology,
+  confirmsCommits,
   hasManagedFailover,
   holderOf,
   loginOf,
@@ -124,6 +125,10 @@ const unfinishedWork = (cluster: ClusterShape): string | undefined => {
     if (node.inspectionPort !== undefined) return `${node.name} runs an inspection. First run ./holdfast nodes end-inspection ${node.name}`;
   }
   if (unconfirmed === true) return `Synchronous replication is suspended. First run ./holdfast clusters repair ${name}`;
+  if (cluster.hasSoleCopy === true) return `No replica has caught up since the last failover. First run ./holdfast clusters repair ${name}`;
+  // Only while commits wait for replicas: otherwise the mark has no effect, and nothing clears it.
+  const excluded = confirmsCommits(cluster) ? nodes.find(({ quorum }) => quorum !== undefined) : undefined;
+  if (excluded !== undefined) return `${excluded.name} might never acknowledge commits. Bring it back, and wait until Holdfast has admitted it again.`;
   if (endpoint?.isPending === true) return `The endpoint has missed a change. First run ./holdfast clusters replace-endpoint ${name}`;
   const login = SHOWN_LOGINS.find((each) => loginOf(cluster, each).formerValidUntil !== undefined);
   return login && `A former password would stay valid. First run ./holdfast credentials retire ${name} --login ${login}`;
