@@ -48,9 +48,10 @@ export class ReleaseActivitiesOnHosts implements ReleaseActivities {
     const ours = await this.clusters.credentials(context);
     if (topologyOf(cluster).hasOnePrimary) await releaseUnused(this.clusters, open, idsOf(open), ours);
     const [shared, theirs] = [await sharedOwnerFiles(this.ports.secrets, cluster, backups), await ownersCredentials(this.clusters, context, 'ensure')];
+    const poolPassword = cluster.pool && (await this.clusters.secrets.ensure(ownersPoolReference(context)));
     await onEach(await engineNodes(open, idsOf(open)), async (node) => {
       await node.machine.assertFencingToken();
-      await hostsOf(open).leaveFiles(node.machine.id, { ...shared, ...nodeSettingsFile(open, node, ours, theirs) });
+      await hostsOf(open).leaveFiles(node.machine.id, { ...shared, ...nodeSettingsFile(open, node, ours, theirs, poolPassword) });
     });
   }
 
@@ -86,7 +87,7 @@ export class ReleaseActivitiesOnHosts implements ReleaseActivities {
   async handOverPool(context: StepContext): Promise<void> {
     const { drivers, secrets } = this.clusters;
     const open = await this.clusters.open(context);
-    const password = await secrets.ensure(inputReference(context.clusterId, context.operationId, 'pool'));
+    const password = await secrets.get(ownersPoolReference(context));
     // Both are reached first: between the two changes, the pool can look up users only over connections that it already has.
     const [primary, machine] = await Promise.all([claimedNode(open, servingPrimaryOf(open.cluster).id), endpointMachine(open)]);
     await partOf(open, 'handOver').setPoolPassword?.(primary, password, await this.clusters.credentials(context));
@@ -149,7 +150,12 @@ const hostsOf = ({ provider }: Pick<OpenCluster, 'provider'>): Hosts => {
   return provider as Hosts;
 };
 
-/** New passwords, so that those in backups of Holdfast itself open nothing. They are destroyed with the cluster's other secrets. */
+const ownersPoolReference = ({ clusterId, operationId }: StepContext): string => inputReference(clusterId, operationId, 'pool');
+
+/**
+ * New passwords, so that those in earlier backups of Holdfast itself open nothing. They and the pool's are destroyed with the cluster's other
+ * secrets when the release ends, so a backup taken during the release holds them.
+ */
 const ownersCredentials = async (clusters: ClusterAccess, context: StepContext, how: 'ensure' | 'get'): Promise<EngineCredentials> => {
   const ours = await clusters.credentials(context);
   const renewed = async (login: 'superuser' | 'replication'): Promise<EngineCredentials['superuser']> => ({

@@ -2,6 +2,7 @@
 import {
   authorityReference,
   backupKeyReference,
+  certificateNames,
   identityIn,
   loginOf,
   peerAddressOf,
@@ -56,16 +57,29 @@ const backupFiles = (cluster: string, state: ClusterBackups, key: string): Files
 };
 
 /** Variables for a shell. The former password is for a server that is lost before it gets the new one. */
-export const nodeSettingsFile = (open: OpenCluster, { name, machine, port }: EngineNode, ours: EngineCredentials, theirs: EngineCredentials): Files => {
+export const nodeSettingsFile = (
+  open: OpenCluster,
+  { name, machine, port }: EngineNode,
+  ours: EngineCredentials,
+  theirs: EngineCredentials,
+  poolPassword: string | undefined,
+): Files => {
+  const member = open.cluster.nodes.find((node) => node.name === name);
   const replication = partOf(open, 'handOver').replicationPasswordOf?.(theirs) ?? theirs.replication.password;
   const settings = {
     NODE: name,
     ADDRESS: peerAddressOf(machine),
     PORT: String(port),
+    // A renewal must not take them from the node's certificate, which the database's account can replace.
+    CERTIFICATE_NAMES: certificateNames(open.cluster, member).flatMap(alternativeNames).join(','),
     PASSWORD: theirs.superuser.password,
     FORMER_PASSWORD: ours.superuser.password,
     REPLICATION_PASSWORD: replication,
+    ...(poolPassword !== undefined && { POOL_PASSWORD: poolPassword }),
   };
   const lines = Object.entries(settings).map(([variable, value]) => `${variable}=${quoteForShell([value])}\n`);
   return { 'node.env': lines.join('') };
 };
+
+/** In OpenSSL's syntax. An address is also listed as a name, where clients of PostgreSQL before 15 look for it. */
+const alternativeNames = (name: string): string[] => [...(/^[\d.]+$|:/.test(name) ? [`IP:${name}`] : []), `DNS:${name}`];
