@@ -159,6 +159,7 @@ it('takes renewed certificates', async () => {
   await onAll(`${page('Renew the certificates')}\n${page('Reload')}`);
   const shown = `openssl s_client ${tls} -connect $ADDRESS:$PORT -CAfile authority.pem -verify_ip $ADDRESS -verify_return_error < /dev/null`;
   await holdsSoon(() => onAll(`${shown} > /tmp/shown; openssl x509 -in /tmp/shown -checkend ${365 * 86_400}`).then(() => undefined));
+  for (const text of await onAll('openssl x509 -in /tmp/shown -noout -ext basicConstraints')) expect(text).toContain('CA:FALSE');
 });
 
 it('takes a new CA', async () => {
@@ -174,14 +175,25 @@ it('takes a new CA', async () => {
 });
 
 if (isPostgresql) {
+  const logIn = (user: string, password: string): Promise<string> =>
+    asOwner(primary, `PGPASSWORD=${password} psql -h $ADDRESS -p $PORT postgres ${user} -c ''`);
+
   it('refuses the former passwords of the pool and, once the owner has changed it, of the health check', async () => {
-    const logIn = (user: string, password: string): Promise<string> =>
-      asOwner(primary, `PGPASSWORD=${password} psql -h $ADDRESS -p $PORT postgres ${user} -c ''`);
     await expect(logIn('holdfast_pool', former.pool)).rejects.toThrow('authentication failed');
     const sent = 'grep -m 1 -oP "send-binary \\K.*" haproxy.cfg | basenc --base16 -d';
     await asOwner(primary, `PRIMARY=${primary}\n${page("Change the health check's password")}`);
     expect(await asOwner(primary, `exec 3<> /dev/tcp/$ADDRESS/$PORT; ${sent} >&3; cat <&3`)).toContain('SELECT 1');
     await expect(logIn('holdfast_check', former.check)).rejects.toThrow('authentication failed');
+    await expectServing();
+  });
+
+  it('leaves the pool’s password to the owner, who can set it if that step was skipped', async () => {
+    await logIn('holdfast_pool', '$POOL_PASSWORD');
+    const users = await asOwner(primary, 'own cat pool-users.txt');
+    await asOwner(primary, `db "alter role holdfast_pool password '${former.pool}'"; put pool-users.txt <<< '"holdfast_pool" "${former.pool}"'`);
+    await asOwner(primary, `${page('If a server is lost during the release')}\n${page('Reload')}`);
+    expect(await asOwner(primary, 'own cat pool-users.txt')).toBe(users);
+    await expect(logIn('holdfast_pool', former.pool)).rejects.toThrow('authentication failed');
     await expectServing();
   });
 }
@@ -217,4 +229,19 @@ it('keeps its backups, which standard tools restore', async () => {
   await asUser(page('Restore a backup with standard tools'));
   expect(savedRows).toBeGreaterThan(0);
   await holdsSoon(async () => expect(Number(await asUser(restored))).toBeGreaterThanOrEqual(savedRows));
+});
+
+// Last, since it replaces a node's configuration files.
+it('gives commands that follow no link from the data folder to a file of root', async () => {
+  const files = 'server.pem pool.pem authority.pem pool-authority.pem pool-users.txt haproxy.cfg upstream.conf server.cnf role.conf';
+  await asOwner(primary, `umask 077; own cat server.pem > /srv/canary; for file in ${files}; do own ln -sf /srv/canary $file; done`);
+  // A `sed -i` by root would replace a link with a copy of the canary.
+  const state = (): Promise<string> => asOwner(primary, 'sha256sum /srv/canary; own find . -maxdepth 1 -lname /srv/canary | sort');
+  const before = await state();
+  const headings = ['Renew the certificates', 'Trust both CAs', 'Drop the former CA', 'Promote it', 'Repoint the other replicas', 'Route the clients'];
+  if (isPostgresql) headings.push("Change the health check's password", 'If a server is lost during the release');
+  const commands = headings.map((heading) => `(\n${page(heading)}\n) 2>&1 || true`).join('\n');
+  const said = await asOwner(primary, `db() { :; }; systemctl() { :; }; NEW=${primary} PRIMARY=${primary}\n${commands}`);
+  expect(await state()).toBe(before);
+  expect(said).toContain('server.pem: Permission denied');
 });

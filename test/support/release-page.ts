@@ -4,7 +4,7 @@ import { RELEASE_GUIDE } from '@holdfast/domain';
 import { REPOSITORY_ROOT } from './repository-root.js';
 
 /** A comment that names the engines of its line, or on the first line, of its block. */
-const ENGINES = /# ((?:PostgreSQL|MySQL|MariaDB|Valkey)(?:, \w+)*)$/;
+const ENGINES = /# ((?:PostgreSQL|MySQL|MariaDB|Valkey|Redis)(?:, \w+)*)$/;
 
 /** The commands for an engine under one heading of the guide to releases. */
 export const releaseCommands = (engine: string, heading: string): string => {
