@@ -25,3 +25,14 @@ it("keeps the user's KurrentDB or PostgreSQL", () => {
   expect(read({ HOLDFAST_EVENT_STORE_URL: own })).toMatchObject({ eventStoreUrl: own, databaseUrl: own });
   expect(read({ HOLDFAST_DATABASE_URL: own })).toMatchObject({ eventStoreUrl: own, databaseUrl: own });
 });
+
+it.each([
+  ['', ['ssh', 'hetzner', 'digitalocean', 'aws']],
+  [' , ', ['ssh', 'hetzner', 'digitalocean', 'aws']],
+  ['docker,ssh', ['ssh']],
+  ['aws, local', ['aws']],
+  ['local,docker', []],
+  ['none', []],
+])('offers neither local nor docker, and nothing that HOLDFAST_PROVIDERS=%j leaves out', (setting, offered) => {
+  expect(read({ HOLDFAST_PROVIDERS: setting }).providers).toEqual(offered);
+});

@@ -1,6 +1,6 @@
-import { CLOUD_PROVIDER_IDS } from '@holdfast/domain/grammar';
 import { externalDatabaseUrl } from '@holdfast/infra/configuration';
 import { hostAndPort, MEMBER, MEMBER_PORTS, memberNamed, storeUrlOf, type MemberConfiguration } from '@holdfast/infra/member';
+import { providersOfMembers } from './providers.js';
 import { runsTemporal, SERVER_NAME, TEMPORAL_ADDRESS } from './temporal-settings.js';
 
 /** They describe a single host, such as the one from which an installation was converted. */
@@ -15,8 +15,6 @@ export const memberEnvironment = (configuration: MemberConfiguration): Record<st
   return {
     PATH: '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin',
     HOME: MEMBER.state,
-    // The machines of the other providers would be out of reach after a move.
-    HOLDFAST_PROVIDERS: ['ssh', ...CLOUD_PROVIDER_IDS].join(','),
     // No other member takes over meanwhile.
     HOLDFAST_SHUTDOWN_GRACE_SECONDS: '5',
     ...(runsTemporal(configuration) && {
@@ -30,6 +28,7 @@ export const memberEnvironment = (configuration: MemberConfiguration): Record<st
       HOLDFAST_TEMPORAL_UI_URL: `https://${hostAndPort(host, MEMBER_PORTS.temporalUi)}`,
     }),
     ...given,
+    HOLDFAST_PROVIDERS: providersOfMembers(given['HOLDFAST_PROVIDERS']),
     HOLDFAST_MEMBER: MEMBER.configuration,
     HOLDFAST_HOME: MEMBER.home,
     HOLDFAST_TOOLS: MEMBER.tools,

@@ -8,6 +8,7 @@ import { externalDatabaseUrl, readConfiguration } from '@holdfast/infra/configur
 import { textIn } from '../client/arguments.js';
 import { REPOSITORY } from '../context.js';
 import { isDocumentedVariable } from '../help-topics.js';
+import { barredProvidersIn } from '../member/providers.js';
 import { malformed } from '../problem.js';
 import { refused, requireRecipient, type Schedule } from '../system/own-backup.js';
 
@@ -97,6 +98,10 @@ const readVariables = (file: string): NodeJS.ProcessEnv => {
   if (others.length > 0) throw malformed(`${others.join(', ')} cannot be set on members. Remove that from ${file}.`);
   const unknown = names.filter((name) => variables[name] !== '' && !isDocumentedVariable(name));
   if (unknown.length > 0) throw malformed(`${file} has unknown settings: ${unknown.join(', ')}. For their names, see: ./holdfast help environment`);
+  const barred = barredProvidersIn(variables['HOLDFAST_PROVIDERS']).join(' and ');
+  if (barred !== '') {
+    throw malformed(`Members cannot offer ${barred}, whose machines only one server reaches. Remove ${barred} from HOLDFAST_PROVIDERS in ${file}.`);
+  }
   return variables;
 };
 

@@ -13,6 +13,7 @@ import { MEMBER, MEMBER_PORTS, MEMBER_UNITS } from '@holdfast/infra/member';
 import { loadOrCreateCodecKeys, loadOrCreateSigningKeys } from '@holdfast/infra/temporal';
 import { allEnded } from '@holdfast/infra/waiting';
 import { insist, type CliContext } from '../context.js';
+import { barredProvidersIn, providersOfMembers } from '../member/providers.js';
 import { refused } from '../system/own-backup.js';
 import { addressOf, alreadyMember, checkNewcomer, checkOnServer, measure, REMOVE_COMMAND, requirePaths } from './checks.js';
 import { logIn } from './log-in.js';
@@ -137,6 +138,10 @@ const prepare = async (members: Members, source: Source | undefined, options: Sp
   const settings = changedSettings(members.roster.settings, options);
   await requirePaths(servers, pathsOf(settings));
   await source?.check(context, servers);
+  const providers = settings.environment['HOLDFAST_PROVIDERS'];
+  if (barredProvidersIn(providers).length > 0) {
+    context.say(`Members offer neither local nor docker, so HOLDFAST_PROVIDERS becomes ${providersOfMembers(providers)}. To change it, use --settings.`);
+  }
   for (const { host, login } of servers) context.say(`${host} has the host key ${login.fingerprint}`);
   if (source?.isRetired === false) {
     await insist(context, `The installation in ${source.home} moves to these servers, and is deleted here. No cluster fails over while its store is copied.`);
