@@ -58,6 +58,27 @@ it.each(['status', 'logs'])('%s on a computer without services points to the mem
   expect(String(err.read())).toContain('control-plane members');
 });
 
+describe("the commands for this computer's own backups", () => {
+  const target = `--to ${tmpdir()} --recipient age1abc`;
+  const homeWith = (...names: string[]): string => {
+    const home = mkdtempSync(join(folder, 'laptop-'));
+    for (const name of names) writeFileSync(join(home, name), '[]');
+    return home;
+  };
+
+  it.each([`backup ${target}`, `schedule ${target}`, 'unschedule'])('are refused where only members are known: %s', async (line) => {
+    expect(await outcomeOf(`control-plane ${line}`, homeWith('members.json'))).toEqual([2, 'backups-on-members']);
+  });
+
+  it.each([
+    [[], 'nothing-to-back-up'],
+    [['members.json', 'keys'], 'nothing-to-back-up'],
+    [['members.json', '.unconfirmed-recovery'], 'recovery-not-confirmed'],
+  ])('act on a home with %j', async (names, code) => {
+    expect(await outcomeOf(`control-plane backup ${target}`, homeWith(...names))).toEqual([2, code]);
+  });
+});
+
 it('a server is read as SSH writes it', () => {
   expect(loginOf('admin@[2001:db8::5]:2222')).toEqual({ user: 'admin', host: '2001:db8::5', port: 2222 });
   expect(loginOf('2001:db8::5')).toEqual({ user: 'root', host: '2001:db8::5', port: 22 });
@@ -86,9 +107,17 @@ describe('settings', () => {
     ['TEMPORAL_ADDRESS=localhost:7233', 'loopback'],
     ['HOLDFAST_DATABASE_URL=postgresql://db.invalid/holdfast', 'your own PostgreSQL'],
     ['HOLDFAST_NOTIFI=alerts', 'unknown settings: HOLDFAST_NOTIFI'],
+    ['HOLDFAST_PROVIDERS=docker,ssh', 'Members cannot offer docker'],
+    ['HOLDFAST_PROVIDERS="ssh, local"', 'Members cannot offer local'],
     ['words', 'NAME=VALUE'],
   ])('refuse %s', (line, cause) => {
     expect(() => change({ settings: fileWith(line) })).toThrow(cause);
+  });
+
+  it('accept the providers of a converted installation, and those of members in a file', () => {
+    const env = { HOLDFAST_PROVIDERS: 'docker,ssh' };
+    expect(() => change({ settings: fileWith('HOLDFAST_NOTIFY=alerts') }, env)).not.toThrow();
+    expect(change({ settings: fileWith('HOLDFAST_PROVIDERS=ssh,aws') }, env).environment).toEqual({ HOLDFAST_PROVIDERS: 'ssh,aws' });
   });
 
   it('take a certificate only with its key and name', async () => {

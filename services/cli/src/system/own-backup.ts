@@ -5,6 +5,7 @@ import { readConfiguration, refuseWhileRecovering } from '@holdfast/infra/config
 import { MEMBER_PROGRAMS, readMember } from '@holdfast/infra/member';
 import { findSoftware, runProgram } from '@holdfast/infra/toolchain';
 import { InvalidArgumentError, Option, type Command } from 'commander';
+import type { CliContext } from '../context.js';
 import { addLeaf, type Leaf, type Running } from '../leaf.js';
 import { millisecondsOf, showDuration } from '../output/format.js';
 import { CliFailure, EXIT } from '../problem.js';
@@ -12,6 +13,7 @@ import { lacksChanges, notePosition, recordBackup, surplusOf } from './own-backu
 import { becomeOwnerOfHome } from '../stack/home-owner.js';
 import { runAlone } from '../stack/processes.js';
 import { scheduleFile, stackPlaces, withStorage, type StackPlaces } from '../stack/stack-places.js';
+import { hasOnlyMembers } from './only-members.js';
 import { reportOwnBackups } from './own-backup-alert.js';
 
 /** Describes a backup, which is an age-encrypted tar archive of manifest.json, event-store.dump, keys/ and worker-host, and in format 2 facts.jsonl. */
@@ -62,7 +64,7 @@ const backupCommand: Leaf<Target> = {
   examples: ['./holdfast control-plane backup --to /mnt/backups --recipient age1…'],
   options: targetOptions(),
   run: async (context, _args, target) => {
-    const file = await backUp(stackPlaces(context.env, context.repository), target, 'manual');
+    const file = await backUp(ownPlaces(context), target, 'manual');
     context.document({ file });
     context.print(`${file}\n`);
   },
@@ -80,7 +82,7 @@ const scheduleCommand: Leaf<Target & { every: number; keep: number }> = {
   run: async (context, _args, { to, recipient, every: everyMs, keep }) => {
     refuseOnMember(context.env);
     if (everyMs === 0) throw refused('malformed-command', '--every must be above 0. To remove the schedule: ./holdfast control-plane unschedule');
-    const places = stackPlaces(context.env, context.repository);
+    const places = ownPlaces(context);
     const schedule: Schedule = { to, recipient, everyMs, keep };
     const file = await backUp(places, schedule, 'scheduled');
     writeFileSync(`${scheduleFile(places)}.new`, JSON.stringify(schedule), { flush: true });
@@ -97,7 +99,7 @@ const unscheduleCommand: Leaf<object> = {
   examples: ['./holdfast control-plane unschedule'],
   run: async (context) => {
     refuseOnMember(context.env);
-    const places = stackPlaces(context.env, context.repository);
+    const places = ownPlaces(context);
     rmSync(scheduleFile(places), { force: true });
     becomeOwnerOfHome(places);
     await reportOwnBackups(places).catch((error: unknown) => context.say(`An alert on failed backups stays until you repeat this: ${messageOf(error)}`));
@@ -116,6 +118,17 @@ export const requireRecipient = (recipient: string): void => {
 /** A schedule on one member would end when another becomes active. */
 const refuseOnMember = (env: NodeJS.ProcessEnv): void => {
   if (readMember(env) !== undefined) throw refused('schedule-is-shared', 'All members have one schedule. See: ./holdfast control-plane configure --help');
+};
+
+/** Throws CliFailure on a computer that only manages members, whose backups these commands do not reach. */
+const ownPlaces = ({ env, repository }: CliContext): StackPlaces => {
+  const places = stackPlaces(env, repository);
+  if (!hasOnlyMembers(env, places.home)) return places;
+  throw refused(
+    'backups-on-members',
+    `There is no installation in ${places.home}, and Holdfast on three servers takes its own backups. ` +
+      'To change their schedule, see: ./holdfast control-plane configure --help. To copy the newest: ./holdfast control-plane download --to FOLDER',
+  );
 };
 
 type Origin = 'manual' | 'scheduled';

@@ -5,7 +5,7 @@ import { ownerOfHome, refuseWhileRecovering } from '@holdfast/infra/configuratio
 import { InvalidArgumentError, Option } from 'commander';
 import { insist, type CliContext } from '../context.js';
 import type { Leaf } from '../leaf.js';
-import { changeContexts, membersFile, readContexts } from '../login/contexts-file.js';
+import { changeContexts, readContexts } from '../login/contexts-file.js';
 import { escapeLine } from '../output/format.js';
 import { CliFailure, EXIT } from '../problem.js';
 import { becomeOwnerOfHome } from '../stack/home-owner.js';
@@ -15,6 +15,7 @@ import { hasLostSupervisor, isService, isShutdown } from '../stack/service.js';
 import { Stack, withoutPassword } from '../stack/stack.js';
 import { listBilled, refuseWhileBilled } from './cloud-holdings.js';
 import { warnOfUnwatched } from './down-warning.js';
+import { hasOnlyMembers } from './only-members.js';
 import { isOwnTokenFile } from './token-file.js';
 
 export const downCommand: Leaf<{ clusters?: boolean }> = {
@@ -156,9 +157,8 @@ export const statusCommand: Leaf<{ exitStatus?: boolean }> = {
   },
 };
 
-/** For a computer that has spread Holdfast, and has none of its own. */
 const hintAtMembers = ({ env }: CliContext, home: string): string | undefined =>
-  existsSync(membersFile(env)) && !existsSync(join(home, 'keys'))
+  hasOnlyMembers(env, home)
     ? "This shows only this computer's services. For Holdfast on three servers: ./holdfast control-plane members"
     : undefined;
 
