@@ -24,7 +24,7 @@ const variablesOf = (folder) => {
     ...(textOf(folder, ['docs/*.md', 'docs/{tutorial,how-to,reference,explanation}/**/*.md']).match(/\b(?:HOLDFAST|TEMPORAL)_[A-Z0-9_]+/g) ?? []),
   ];
   const read = new Set(textOf(folder, PROGRAMS).match(/(?<=')[A-Z][A-Z0-9_]+(?=')|(?<=\$\{|\benv\.)[A-Z][A-Z0-9_]+|(?<=[{,] )[A-Z][A-Z0-9_]+(?=: \w)/g));
-  return Object.fromEntries(documented.filter((name) => read.has(name)).map((name) => [`variable ${name}`, []]));
+  return Object.fromEntries(documented.filter((name) => read.has(name) && !name.endsWith('_')).map((name) => [`variable ${name}`, []]));
 };
 
 const commandsOf = (folder) => {
