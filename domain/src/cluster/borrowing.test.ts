@@ -27,6 +27,16 @@ it('ends when the node is back, which has the priority of its server', () => {
   expect([cluster.borrowing, cluster.nodes.at(-1)?.priority, keepsServer(cluster, 'c')]).toEqual([undefined, 'preferred', false]);
 });
 
+it('keeps a priority that is set or asked for meanwhile', () => {
+  const never: ClusterEvent = { type: 'NodePriorityChanged', data: { ...about(4), priority: 'never' } };
+  const normal: ClusterEvent = { type: 'NodePriorityChanged', data: about(4) };
+  const nextAfter = (change: ClusterEvent) =>
+    existing(...UNDONE, ...ran('add-node', [reserved(4), placed(4, 'c'), change, removed(4), reserved(5), placed(5, 'c')])).nodes.at(-1)?.priority;
+  expect([nextAfter(never), nextAfter(normal)]).toEqual(['never', undefined]);
+  const asked = { ...reserved(4), data: { ...reserved(4).data, priority: 'never' } } as ClusterEvent;
+  expect(existing(...UNDONE, ...ran('add-node', [asked, placed(4, 'c')])).nodes.at(-1)?.priority).toBe('never');
+});
+
 it('ends with an operation that has removed nothing', () => {
   expect(existing(...BEFORE, ...ran('restore-in-place', [BORROWED], failed)).borrowing).toBeUndefined();
 });

@@ -15,15 +15,27 @@ export const isNodeOwed = (cluster: ClusterShape): boolean => allNodesOf(cluster
 export const keepsServer = ({ status, borrowing }: ClusterShape, address: string): boolean =>
   status !== 'deleted' && borrowing?.servers.some((server) => server.address === address) === true;
 
-export const withBorrowing = <C extends ClusterShape>(cluster: C, nodes: number): C => {
-  const servers = cluster.nodes.map(({ address, priority }) => ({ address: String(address), ...(priority && { priority }) }));
-  return { ...cluster, borrowing: { nodes, servers } };
+const serverOf = ({ address, priority }: ClusterNode): { address: string } & Pick<ClusterNode, 'priority'> => ({
+  address: String(address),
+  ...(priority && { priority }),
+});
+
+export const withBorrowing = <C extends ClusterShape>(cluster: C, nodes: number): C => ({
+  ...cluster,
+  borrowing: { nodes, servers: cluster.nodes.map(serverOf) },
+});
+
+/** A priority belongs to the server, so it passes to the next node there, unless that node was given one. */
+export const priorityOnServer = ({ borrowing, nodes }: ClusterShape, nodeId: string, address: string): Pick<ClusterNode, 'priority'> => {
+  const priority = nodes.find(({ id }) => id === nodeId)?.priority ?? borrowing?.servers.find((server) => server.address === address)?.priority;
+  return { ...(priority && { priority }) };
 };
 
-/** A priority belongs to the server, so it passes to the next node there. */
-export const priorityOnServer = ({ borrowing }: ClusterShape, address: string): Pick<ClusterNode, 'priority'> => {
-  const priority = borrowing?.servers.find((server) => server.address === address)?.priority;
-  return { ...(priority && { priority }) };
+/** Notes the node's priority for the next node on its server. */
+export const withPriorityKept = <C extends ClusterShape>(cluster: C, nodeId: string): C => {
+  const [{ borrowing }, node] = [cluster, cluster.nodes.find(({ id }) => id === nodeId)];
+  if (borrowing === undefined || node === undefined) return cluster;
+  return { ...cluster, borrowing: { ...borrowing, servers: borrowing.servers.map((server) => (server.address === node.address ? serverOf(node) : server)) } };
 };
 
 /** At the end of an operation. A node that a user has removed is not added again. */

@@ -7,7 +7,7 @@ import { evolveUpgrade, isUpgradeEvent, upgradeAfterPromotion } from '../upgrade
 import { evolveVersion, isVersionEvent } from '../upgrade/version.state.js';
 import { evolveResize, isResizeEvent } from '../resize/resize.state.js';
 import { withAddressForPool } from './address-place.js';
-import { fullNodeCountOf, priorityOnServer, withBorrowing, withBorrowingSettled } from './borrowing.js';
+import { fullNodeCountOf, priorityOnServer, withBorrowing, withBorrowingSettled, withPriorityKept } from './borrowing.js';
 import { withoutChangeCapture } from './change-capture.js';
 import { withinAside, type ClusterEvent, type ClusterLifeEvent, type ClusterNodeEvent, type OperationBoundaryEvent } from './cluster.events.js';
 import { exchangeNodes, withVersionOfSet, type ChangeNote, type ClusterNode, type ClusterSettings, type ClusterShape } from './cluster.shape.js';
@@ -100,7 +100,7 @@ export const foldCluster = (events: Iterable<ClusterEvent>): Cluster => {
 /** How the event store keeps the state of a cluster's stream. A test fails when `shape` must be raised. */
 export const CLUSTER_FOLD: StateFold<Cluster> = {
   name: 'cluster',
-  shape: 18,
+  shape: 19,
   initial: ABSENT_CLUSTER,
   evolve: (cluster, fact) => evolveCluster(cluster, fact as unknown as ClusterEvent),
 };
@@ -253,7 +253,8 @@ const evolveNode = (cluster: ExistingCluster, event: ClusterNodeEvent): Existing
       return withoutFormerHolder(withMode({ ...cluster, nodes: cluster.nodes.filter((node) => node.id !== event.data.nodeId) }), event.data.nodeId);
     case 'NodeProvisioned': {
       const { clusterId: _, nodeId, workerHost, ...machine } = event.data;
-      return patchNode(onWorkerHost(cluster, workerHost), nodeId, { status: 'provisioned', ...machine, ...priorityOnServer(cluster, machine.address) });
+      const priority = priorityOnServer(cluster, nodeId, machine.address);
+      return withPriorityKept(patchNode(onWorkerHost(cluster, workerHost), nodeId, { status: 'provisioned', ...machine, ...priority }), nodeId);
     }
     case 'MachineAddressChanged':
       return withChangedAddress(cluster, event.data);
@@ -281,8 +282,10 @@ const evolveNode = (cluster: ExistingCluster, event: ClusterNodeEvent): Existing
       return patchNode(cluster, event.data.nodeId, { ...(event.data.isNew !== true && { status: 'fenced' }), returning: true });
     case 'NodeCompared':
       return patchNode(cluster, event.data.nodeId, { ...(event.data.differs && { differs: event.data.differs }) }, 'differs');
-    case 'NodePriorityChanged':
-      return patchNode(cluster, event.data.nodeId, { ...(event.data.priority && { priority: event.data.priority }) }, 'priority');
+    case 'NodePriorityChanged': {
+      const { nodeId, priority } = event.data;
+      return withPriorityKept(patchNode(cluster, nodeId, { ...(priority && { priority }) }, 'priority'), nodeId);
+    }
     case 'NodeQuorumChanged':
       return patchNode(cluster, event.data.nodeId, { ...(event.data.quorum && { quorum: event.data.quorum }) }, 'quorum');
     case 'NodeDrained':
