@@ -956,7 +956,7 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** Replaces a lost primary with the most up-to-date replica. If the primary is still up, promote a node instead. */
+        /** Replaces a lost primary with a replica that has its latest writes. If the primary is still up, promote a node instead. */
         post: operations["failovercluster.request"];
         delete?: never;
         options?: never;
@@ -13126,7 +13126,7 @@ export interface operations {
             };
         };
         responses: {
-            /** @description Replaces a lost primary with the most up-to-date replica. If the primary is still up, promote a node instead. */
+            /** @description Replaces a lost primary with a replica that has its latest writes. If the primary is still up, promote a node instead. */
             202: {
                 headers: {
                     [name: string]: unknown;

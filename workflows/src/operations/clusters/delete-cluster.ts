@@ -5,6 +5,7 @@ import { operation, type InputOf, type RunbookGiven, type RunbookSummary } from 
 import { conflict, invalid, namesOf } from '../../lib/plan-operation.js';
 import { CLEAN_UP } from '../backups/back-up-cluster.js';
 import { closeEndpoint, ONLY_READS, stopNodes } from '../shared/common-steps.js';
+import { standbyRescueAdvice } from '../shared/copies/upgrade-switch.js';
 import { lackedByBackups, restoreWarnings, shutsClientsOut } from '../shared/peers-rules.js';
 
 const INPUT = {
@@ -78,6 +79,7 @@ export const deleteCluster = operation({
     else retainBackups(given);
     forwardStep('destroy-secrets', { title: 'Destroy the passwords.', deadline: '1m', do: (tools) => tools.destroySecrets() });
     forwardStep('publish', { title: 'Record that the cluster is deleted; its name is free.', deadline: '1m', do: ({ record }) => record({ type: 'ClusterDeleted' }) });
+    const rescue = takesLastBackup(cluster, input) ? undefined : standbyRescueAdvice(cluster);
     return {
       nodesTouched: nodes,
       writes: 'none',
@@ -88,6 +90,7 @@ export const deleteCluster = operation({
         ...(input.noBackup === true ? [] : restoreWarnings(cluster)),
         ...(cluster.aside && !cluster.upgrade
           ? [`The data that a restore in place has set aside on ${namesOf(cluster.aside.nodes).join(', ')} is destroyed without a last backup.`] : []),
+        ...(rescue === undefined ? [] : [rescue]),
         ...(cluster.settingsChanged?.terminationProtection === undefined ? [] : [`Its termination protection was switched off${protectedBy(cluster)}.`]),
       ],
       undo: input.noBackup === true ? 'None once the machines are destroyed.' : `./holdfast clusters undelete ${name}, as long as a backup exists.`,

@@ -8,7 +8,7 @@ import type { FailoverAllowances, Reported } from '../../contracts/engine-activi
 import { operation, type InputOf, type RunbookGiven, type RunbookSummary } from '../../lib/operation.js';
 import { conflict, invalid, namesOf, notFound } from '../../lib/plan-operation.js';
 import { ONLY_READS } from '../shared/common-steps.js';
-import { settleUpgrade } from '../shared/copies/upgrade-switch.js';
+import { settleUpgrade, standbyRescueAdvice } from '../shared/copies/upgrade-switch.js';
 import { slotWarnings } from '../../lib/slot-warnings.js';
 
 const INPUT = {
@@ -22,7 +22,7 @@ type StepGiven = Pick<RunbookGiven, 'cluster' | 'step'>;
 
 export const failOverCluster = operation({
   name: 'fail-over-cluster',
-  summary: 'Replaces a lost primary with the most up-to-date replica. If the primary is still up, promote a node instead.',
+  summary: 'Replaces a lost primary with a replica that has its latest writes. If the primary is still up, promote a node instead.',
   route: 'POST /v1/clusters/{cluster}/fail-over',
   permission: 'cluster.fail-over',
   command: 'clusters fail-over <cluster>',
@@ -48,7 +48,9 @@ export const failOverCluster = operation({
     if (nodes.some(({ returning }) => returning)) {
       return allowDataLoss === true ? undefined : conflict('data-at-risk', `No replica of ${name} had finished rejoining, so acknowledged writes may be missing. Bring the primary back, or accept that loss (--allow-data-loss).`);
     }
-    return conflict('no-replica', `${name} has no replica that could take over. Its data is only on its primary: bring that machine back.`);
+    const rescue = standbyRescueAdvice(cluster);
+    const advice = rescue === undefined ? 'Its data is only on its primary: bring that machine back.' : `Bring its primary back. ${rescue}`;
+    return conflict('no-replica', `${name} has no replica that could take over. ${advice}`);
   },
   whyNotNow: ({ cluster, input: { shard } }, seen) => {
     const primary = shard === undefined ? servingPrimaryOf(cluster) : shardPrimariesOf(cluster).find((node) => node.shard === shard);

@@ -71,3 +71,12 @@ it('a failover ends the upgrade’s replication, and a repair leaves it running'
   expect(outcomeOf(broken, 'repair-cluster')).toContain('settle-upgrade');
   expect(outcomeOf(broken, 'roll-back-upgrade')).toBe('upgrade-not-following');
 });
+
+it('names the standby primary to whoever has lost the only serving node, and would erase it', () => {
+  const alone = { ...SWITCHED, nodes: SWITCHED.nodes.filter(({ role }) => role === 'primary') };
+  const context = { clusterId: CLUSTER_ID, generation: 1, offer: { engineVersions: [] } };
+  const advice = expect.stringContaining(`dump ${node(1).name}`);
+  expect(planOperation(alone, { kind: 'fail-over-cluster', input: { confirm: 'orders' } }, context)).toMatchObject({ refusal: { detail: advice } });
+  const deletion = planOperation(alone, { kind: 'delete-cluster', input: { confirm: 'orders', noBackup: true } }, context);
+  expect(deletion).toMatchObject({ plan: { warnings: expect.arrayContaining([advice]) } });
+});

@@ -4,6 +4,7 @@ import {
   exchangeNodes,
   nextUpgradeStep,
   POOL_DRAIN_SECONDS,
+  primaryOf,
   servingPrimaryOf,
   type ClusterShape,
   type Refusal,
@@ -24,6 +25,14 @@ export const refuseUnlessFollowing = (cluster: ClusterShape, upgrade: Upgrade): 
   if (upgrade.phase === 'following') return undefined;
   const cause = upgrade.cause ?? (upgrade.phase === 'one-way' ? 'The upgrade was one-way.' : 'The copy is not complete.');
   return conflict('upgrade-not-following', `The standby nodes of ${cluster.name} lack writes. ${cause} ${nextUpgradeStep(cluster, upgrade)}`);
+};
+
+/** No operation lets the standby nodes take over from a lost primary, but they may have the only copy of its writes. */
+export const standbyRescueAdvice = (cluster: ClusterShape): string | undefined => {
+  const standby = cluster.upgrade && cluster.aside && primaryOf(exchangeNodes(cluster));
+  return (
+    standby && `If the primary is lost for good, dump ${standby.name} before you delete the cluster: that standby node may have writes that no backup has.`
+  );
 };
 
 /** Nobody has watched the standby nodes since the last switch. */
