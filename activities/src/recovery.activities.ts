@@ -96,7 +96,7 @@ export class RecoveryActivities implements Recovery {
     const readings = await this.watches.kept(open.cluster.id);
     await endEarlierCatchUp(open, replicaIds, credentials);
     const { successor, candidates, ...doubt } = await recordingRefusal(this.clusters, context, { readings }, async () =>
-      applyPriorities(open, await chooseSuccessor(open, readings, { primaryId, replicaIds, allowed }, credentials), allowed, credentials));
+      applyPriorities(open, await chooseSuccessor(open, readings, { primaryId, replicaIds, allowed }, credentials), credentials));
     return { successorId: memberOf(open.cluster, successor.name).id, findings: { candidates }, ...doubt };
   }
 

@@ -1,5 +1,5 @@
 import {
-  primaryOf, PROMOTION_LAG_BYTES_MAX, StaleFencingToken, syncPolicyOf,
+  confirmsCommits, primaryOf, PROMOTION_LAG_BYTES_MAX, StaleFencingToken, syncPolicyOf,
   type ClusterNode, type EngineCredentials, type EngineNode, type LocalTable, type NodeHealth,
 } from '@holdfast/domain';
 import type { EngineActivities, PromotionCheck, StepContext } from '@holdfast/workflows/contracts';
@@ -59,15 +59,21 @@ export class SwitchoverActivities implements Switchover {
     if (slots.length > 0) throw slotsWouldBeLost(candidate.name, slots);
   }
 
-  async prepareSwitchover(context: StepContext, candidateId: string, primaryId: string): Promise<void> {
+  async prepareSwitchover(context: StepContext, candidateId: string, primaryId: string): Promise<{ readonly hasSoleCopy: true } | undefined> {
     const open = await this.clusters.open(context);
     const credentials = await this.clusters.credentials(context);
     await interruptBackup(open, othersOf(open, primaryId).map(({ id }) => id), BACKUP_END_MS);
-    await whilePrimaryLives(open, primaryId, credentials, async () => {
+    return whilePrimaryLives(open, primaryId, credentials, async () => {
       const [candidate, primary] = await Promise.all([engineNode(open, candidateId), engineNode(open, primaryId)]);
       // It may have been down when the cluster became asynchronous.
       if (open.cluster.replication === 'async') await replicated(open).setSyncPolicy(candidate, syncPolicyOf(open.cluster, []), credentials);
-      await replicated(open).prepareSwitchover(primary, candidate, credentials, recordedServers(othersOf(open, candidateId), candidate));
+      const others = othersOf(open, candidateId);
+      await replicated(open).prepareSwitchover(primary, candidate, credentials, recordedServers(others, candidate));
+      if (!confirmsCommits(open.cluster) || others.length === 0) return undefined;
+      // The fence sends the rest of the log only to replicas that are connected.
+      const health = await replicated(open).health(primary, credentials);
+      const following = health.reachable ? health.replicas.filter(({ streaming, catchingUp }) => streaming && catchingUp !== true) : [];
+      return following.some(({ name }) => others.some((other) => other.name === name)) ? undefined : { hasSoleCopy: true as const };
     });
   }
 

@@ -49,12 +49,40 @@ const losesPrimaryAfterGlimpse: Story = async (simulation, primary, second, thir
   assert.equal(primaryOf(simulation.cluster())?.name, isAcknowledged ? primary.name : second.name);
 };
 
+/** Neither the watcher nor an operator who accepts no loss replaces the primary. */
+const refusesToLoseCommits = async (simulation: Simulation, primary: Server): Promise<void> => {
+  await simulation.pass(60_000);
+  await simulation.until(() => simulation.cluster().busyWith === undefined, 120_000);
+  await Promise.allSettled([simulation.run('fail-over-cluster', { primaryIsOff: true })]);
+  assert.equal(primaryOf(simulation.cluster())?.name, primary.name);
+  assert.ok(simulation.store.all.some(({ type, data }) => type === 'FailoverRefused' && (data as { code: string }).code === 'data-at-risk'));
+};
+
 const QUORUM: Readonly<Record<string, Story>> = {
   'lets-last-replica-take-over': failsOver,
   'ignores-unseen-return': losesPrimaryAfterGlimpse,
   'is-doubted-after-repair': async (simulation, ...servers) => {
     await simulation.run('repair-cluster');
     await losesPrimaryAfterGlimpse(simulation, ...servers);
+  },
+  'keeps-commits-of-broken-replica': async (simulation, primary, second, third) => {
+    second.upstream = undefined;
+    await simulation.pass(6_000);
+    primary.host.hasPower = false;
+    await simulation.pass(10_000);
+    third.host.isCutOff = false;
+    await refusesToLoseCommits(simulation, primary);
+    await simulation.run('fail-over-cluster', { primaryIsOff: true, allowDataLoss: true });
+    assert.equal(primaryOf(simulation.cluster())?.name, second.name);
+  },
+  'keeps-commits-of-lost-successor': async (simulation, _, second, third) => {
+    [third.host.hasPower, third.host.isCutOff] = [false, false];
+    simulation.store.listeners.add(({ type }) => void (type === 'NodePromoted' && (second.host.hasPower = false)));
+    await simulation.api.request('promote-node', { node: second.name }, SHOP);
+    await simulation.until(() => !second.host.hasPower);
+    await simulation.pass(10_000);
+    third.host.boot();
+    await refusesToLoseCommits(simulation, second);
   },
   'admits-returned-replica': async (simulation, _, second, third) => {
     third.host.isCutOff = false;

@@ -1,6 +1,7 @@
 // Stories of failovers in which the replica with the lower priority has the last acknowledged writes.
 import assert from 'node:assert/strict';
 import { primaryOf } from '@holdfast/domain';
+import { switchFailoverOff } from './outage.js';
 import type { Simulation } from './simulation.js';
 import type { Server } from './world/server.js';
 
@@ -38,6 +39,13 @@ export const PRIORITIES = {
   'preferred-cannot-catch-up': story('normal', (simulation, _, second, third) => whileStalled(second, () => expectPrimary(simulation, third))),
   // The undo of the refused failover starts the primary again.
   'last-write-cannot-be-fetched': story('never', (simulation, primary, second) => whileStalled(second, () => expectPrimary(simulation, primary))),
+  'consent-to-a-loss-drops-no-reachable-write': story('never', (simulation, primary, second) =>
+    whileStalled(second, async () => {
+      await switchFailoverOff(simulation, simulation.cluster().id);
+      await assert.rejects(simulation.run('fail-over-cluster', { allowDataLoss: true }));
+      await expectPrimary(simulation, primary);
+    }),
+  ),
   'only-never-promoted-is-left': [
     { replication: 'sync', nodes: 2 },
     async (simulation: Simulation, primary: Server, second: Server) => {

@@ -359,7 +359,7 @@ describe('replicas in doubt', () => {
   it('do not take over by themselves before one has caught up with the last successor', () => {
     const promoted = existing(...servingCluster({ replication: 'sync' }), { type: 'NodePromoted', data: { ...about(2), demotedId: node(1).nodeId, hasSoleCopy: true } });
     const why = (required: number) => whyNoFailover(evolveCluster(promoted, { type: 'SyncPolicyChanged', data: { clusterId: CLUSTER_ID, required } }) as ExistingCluster, seen('unreachable', 'unreachable', 'replication-broken'));
-    expect([why(0), why(1)]).toEqual([expect.stringContaining('since the last failover'), undefined]);
+    expect([why(0), why(1)]).toEqual([expect.stringContaining('since the primary changed'), undefined]);
     expect(needsRepair(promoted, seen('unreachable', 'healthy', 'healthy'), after(0))).toBe(true);
   });
 });

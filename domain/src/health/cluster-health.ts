@@ -362,7 +362,7 @@ const whyGrantorFirst = ({ name }: ExistingCluster, primary: NodeReading): strin
 export const whyLossNeedsConsent = (spec: EngineSpec, cluster: ExistingCluster, lossBytes: number): string | undefined => {
   const isSync = cluster.replication === 'sync';
   const advice = `Bring the primary back, or accept that loss: ./holdfast clusters fail-over ${cluster.name}${isSync ? ' --allow-data-loss' : ''}.`;
-  if (cluster.hasSoleCopy === true) return `No replica has caught up since the last failover, so the replicas may lack acknowledged commits. ${advice}`;
+  if (cluster.hasSoleCopy === true) return `No replica has caught up since the primary changed, so the replicas may lack acknowledged commits. ${advice}`;
   if (confirmsCommits(cluster) && spec.traits.syncCommitSurvivesFailover) return undefined;
   if (isSync && !confirmsCommits(cluster) && Number.isNaN(lossBytes)) return `No replica acknowledged the primary’s latest writes, and the amount missing is unknown. ${advice}`;
   return lossBytes > cluster.maxLossBytes

@@ -3,7 +3,7 @@ import type { ClusterEvent } from '../cluster/cluster.events.js';
 import { CLUSTER_ID as clusterId, existing, servingCluster } from '../cluster/cluster.test-support.js';
 import { idOf } from '../cluster/endpoint.test-support.js';
 import type { NodeReading } from './node-reading.js';
-import { neededQuorumChange, waitsForAdmission } from './sync-quorum.js';
+import { distrustExclusions, neededQuorumChange, waitsForAdmission } from './sync-quorum.js';
 
 const SPEC = { traits: { listsSyncReplicas: true } } as EngineSpec;
 const NOW = new Date('2027-01-01T00:01:00.000Z');
@@ -55,4 +55,9 @@ it('excludes nobody if the engine counts the acknowledgement of any replica', ()
 
 it('is urgent once only an excluded replica is healthy', () => {
   expect(['up up up', 'up down up', 'up down down'].filter((states) => waitsForAdmission(after('excluded'), seen(states)))).toEqual(['up down up']);
+});
+
+it('doubts an exclusion after a recovery of the control plane', () => {
+  expect(distrustExclusions(after('excluded'))).toEqual([{ type: 'NodeQuorumChanged', data: { ...third, quorum: 'unknown' } }]);
+  expect(distrustExclusions(after('excluded admitted'))).toEqual([]);
 });

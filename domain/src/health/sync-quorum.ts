@@ -1,5 +1,6 @@
 // Which replicas may acknowledge the commits of a synchronous cluster. See docs/decisions/0066-replicas-in-doubt.md.
 import type { EngineSpec } from '../catalogue/engine-traits.js';
+import type { ClusterEvent } from '../cluster/cluster.events.js';
 import type { ClusterNode, ClusterShape } from '../cluster/cluster.shape.js';
 import { confirmsCommits } from '../cluster/sync-policy.js';
 import { silentNodeIds } from './endpoint-health.js';
@@ -35,6 +36,10 @@ export const neededQuorumChange = (...seen: Parameters<typeof replicasToExclude>
   const [ids, { nodes }] = [replicasToExclude(...seen), seen[1]];
   return ids && (nodes.some(({ id, quorum }) => quorum !== undefined && !ids.includes(id)) ? 'admit' : 'exclude');
 };
+
+/** For a cluster whose facts may be out of date: an excluded replica may have been admitted since. */
+export const distrustExclusions = ({ id: clusterId, nodes }: ClusterShape): ClusterEvent[] =>
+  nodes.filter(({ quorum }) => quorum === 'excluded').map(({ id: nodeId }) => ({ type: 'NodeQuorumChanged', data: { clusterId, nodeId, quorum: 'unknown' } }));
 
 /** Whether commits wait although a replica is healthy, since it has not been admitted again. */
 export const waitsForAdmission = (cluster: ClusterShape, readings: readonly NodeReading[]): boolean => {

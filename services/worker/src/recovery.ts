@@ -5,7 +5,7 @@ import { userInfo } from 'node:os';
 import { fileURLToPath } from 'node:url';
 import { hasSwitchedUnrecorded, presentable } from '@holdfast/activities';
 import {
-  allNodesOf, CLUSTER_FOLD, CLUSTER_STREAM_PREFIX, clusterStream, CONTROL_PLANE_STREAM, ControlPlaneSuperseded, decideMaintenance, distrustLeases,
+  allNodesOf, CLUSTER_FOLD, CLUSTER_STREAM_PREFIX, clusterStream, CONTROL_PLANE_STREAM, ControlPlaneSuperseded, decideMaintenance, distrustExclusions, distrustLeases,
   eraOf, exchangeNodes, replicasOf, servingPrimaryOf, machineIdsOf, MAINTENANCE_MS_MAX, messageOf, StaleFencingToken, traitsOfProvider, watchedNodes,
   type ClusterEvent, type ClusterNode, type ControlPlaneRecovered, type ExistingCluster, type Provider, type RecoveryDifference,
 } from '@holdfast/domain';
@@ -83,7 +83,7 @@ class Recovery {
         await this.record(clusterStream(cluster.id), maintenance.events);
         inMaintenance.push(cluster.name);
       }
-      for (const event of distrustLeases(cluster, this.healthyIds)) await this.record(clusterStream(cluster.id), [event]);
+      for (const event of [...distrustLeases(cluster, this.healthyIds), ...distrustExclusions(cluster)]) await this.record(clusterStream(cluster.id), [event]);
       const hasSwitched = differences.some(({ clusterId, kind }) => clusterId === cluster.id && kind === SWITCHED);
       if (hasSwitched) await this.record(clusterStream(cluster.id), switchOf(cluster));
       await this.endOperations(cluster);

@@ -70,7 +70,8 @@ export interface EngineActivities extends CredentialCalls, CaptureCalls, Replica
    * lost without consent. `allowed` is absent in operations from before version 0.2, whose plans warned of that loss.
    */
   preflightPromotion(context: StepContext, candidateId: string, primaryId: string, allowed?: PromotionCheck): Promise<void>;
-  prepareSwitchover(context: StepContext, candidateId: string, primaryId: string): Promise<void>;
+  /** Returns `hasSoleCopy` if the cluster is synchronous and has other replicas, none of which will get the primary's last commits. */
+  prepareSwitchover(context: StepContext, candidateId: string, primaryId: string): Promise<{ readonly hasSoleCopy: true } | undefined>;
   /** Clean stop of the primary. Fact NodeFenced. Returns its last log position once the candidate has replayed it. */
   fencePrimary(context: StepContext, nodeId: string, candidateId?: string): Promise<{ logPosition: string }>;
   /** Starts a stopped primary as the primary again. Fact NodeUnfenced; one that is lost stays fenced. */

@@ -1,5 +1,4 @@
 import { allTold, howToAllowPromotion, mayBePromoted, type EngineCredentials, type FailoverCandidate } from '@holdfast/domain';
-import type { FailoverAllowances } from '@holdfast/workflows/contracts';
 import { interruptBackup } from '../backups/backup-access.js';
 import { ConditionNotMet, problemOf } from '../calls/failures.js';
 import { memberOf, type OpenCluster } from '../cluster/cluster-access.js';
@@ -16,14 +15,9 @@ export const BACKUP_END_MS = 200;
 
 /**
  * Lets the wanted replica fetch what it lacks from the most advanced one, and chooses it. A priority never costs a write: if that fails,
- * the most advanced replica stays the choice, or the failover is refused. The primary must be fenced.
+ * the most advanced replica stays the choice, or the failover is refused even if a loss was accepted. The primary must be fenced.
  */
-export const applyPriorities = async (
-  open: OpenCluster,
-  { wanted, ...choice }: Choice,
-  { dataLoss }: FailoverAllowances,
-  credentials: EngineCredentials,
-): Promise<Omit<Choice, 'wanted'>> => {
+export const applyPriorities = async (open: OpenCluster, { wanted, ...choice }: Choice, credentials: EngineCredentials): Promise<Omit<Choice, 'wanted'>> => {
   if (wanted === undefined) return choice;
   const { successor: donor, candidates } = choice;
   const isOptional = mayBePromoted(memberOf(open.cluster, donor.name));
@@ -34,21 +28,19 @@ export const applyPriorities = async (
   });
   const told = (notice: string): Pick<Choice, 'notice'> => ({ ...allTold(choice.notice, notice) });
   const most = candidates.find(({ nodeId }) => nodeId === donor.machine.id);
-  const withVerdicts = (ofDonor: FailoverCandidate['verdict'], reached?: FailoverCandidate): FailoverCandidate[] =>
-    candidates.map((found) => {
-      if (found === most) return { ...found, verdict: ofDonor };
-      return found.nodeId === wanted.machine.id ? { ...found, ...reached, nodeId: found.nodeId, verdict: 'most-advanced' } : found;
-    });
+  const caughtUp = (found: FailoverCandidate): FailoverCandidate => {
+    if (found === most) return { ...found, verdict: 'not-ahead' };
+    return found.nodeId === wanted.machine.id ? { ...found, ...most, nodeId: found.nodeId, verdict: 'most-advanced' } : found;
+  };
   if (problem === undefined) {
-    return { successor: wanted, candidates: withVerdicts('not-ahead', most), ...told(`${wanted.name} has fetched the last writes from ${donor.name}.`) };
+    return { successor: wanted, candidates: candidates.map(caughtUp), ...told(`${wanted.name} has fetched the last writes from ${donor.name}.`) };
   }
   const lack = `${wanted.name} could not fetch the last writes from ${donor.name}. ${problem}`;
   // The cause may be a lost replica, for which a promotion would wait without end. The next attempt chooses anew.
   const chosen = isOptional ? donor : wanted;
   if ((await answeringOf(open, [chosen.machine.id], credentials)).length === 0) throw new ConditionNotMet('no-replica-answers', lack, chosen.name, false);
   if (isOptional) return { ...choice, ...told(`${lack} ${donor.name} takes over instead.`) };
-  if (dataLoss) return { successor: wanted, candidates: withVerdicts('answers'), ...told(`${lack} It takes over without them.`) };
-  const advice = `Bring the primary back, accept the loss (--allow-data-loss), or let ${donor.name} take over: ${howToAllowPromotion(donor.name)}`;
+  const advice = `Bring the primary back, or let ${donor.name} take over: ${howToAllowPromotion(donor.name)}`;
   throw new NoSuccessor(new ConditionNotMet('data-at-risk', `${lack} ${advice}`, donor.name, true), candidates);
 };
 

@@ -35,6 +35,9 @@ const SLOW_ANSWER_INTERVAL_MS = 500;
 /** The holder of the address is promoted only if it is this much nearer to the end: apart from the primary, it survives the next failover. */
 const HOLDER_BYTES = 16 * 1024 ** 2;
 
+/** Such a replica needs consent to take over, but may alone have the last commits. */
+const FLAWS: Partial<Record<FailoverCandidate['verdict'], string>> = { differs: 'whose data differs', 'stopped-following': 'which had stopped replicating' };
+
 /** No replica may take over. */
 export class NoSuccessor extends ConditionNotMet {
   constructor(
@@ -70,7 +73,7 @@ interface Search {
 interface Successors {
   /** Replicas that may take over: active ones, or with consent returning ones if no active one answers. */
   readonly fit: readonly Answering[];
-  /** Replicas that are returning or differ, and may have confirmed commits. */
+  /** Replicas that are returning, differ or had stopped replicating, and may have confirmed commits. */
   readonly witnesses: readonly Answering[];
   readonly candidates: readonly FailoverCandidate[];
 }
@@ -107,7 +110,7 @@ export const successorsOf = async (
     const active = current.filter(({ node }) => activeIds.includes(node.machine.id));
     const eligible = allowed.dataLoss && active.length === 0 ? current : active;
     const fit = allowed.dataLoss && eligible.every(differs) ? eligible : eligible.filter((each) => !differs(each));
-    const witnesses = current.filter((each) => !fit.includes(each) && each.health.role === 'replica' && confirmsCommits(open.cluster));
+    const witnesses = answering.filter((each) => !fit.includes(each) && each.health.role === 'replica' && confirmsCommits(open.cluster));
     const silentIds = replicaIds.filter((id) => !answering.some(({ node }) => node.machine.id === id));
     const problem =
       whyNoSuccessor(
@@ -118,7 +121,7 @@ export const successorsOf = async (
       ) ??
       strayPrimary(open, readings, fit, allowed) ??
       unconfirmedLoss(open, readings, fit, allowed) ??
-      (allowed.dataLoss ? undefined : await forgottenCommits(open, current, credentials)) ??
+      (allowed.dataLoss ? undefined : await forgottenCommits(open, answering, credentials)) ??
       nonePromotable(open, fit) ??
       lackOfRoom(readings, primaryId, promotableAmong(open, fit));
     const isDown = (id: string): boolean => seen.some(({ node, health }) => node.machine.id === id && !health.reachable && health.because === 'down');
@@ -163,20 +166,21 @@ export const chooseSuccessor = async (
   credentials: EngineCredentials,
 ): Promise<Choice> => {
   const { fit, witnesses, candidates } = await successorsOf(open, readings, { ...search, enough: 'all' }, credentials);
-  const differing = witnesses.filter(({ node }) => memberOf(open.cluster, node.name).differs !== undefined);
-  const inOrder = bestFirst(open, readings, [...fit, ...witnesses.filter((each) => !differing.includes(each))]);
+  const flawOf = ({ node }: Answering): string | undefined => FLAWS[candidates.find(({ nodeId }) => nodeId === node.machine.id)?.verdict ?? 'answers'];
+  const flawed = witnesses.filter((each) => flawOf(each) !== undefined);
+  const inOrder = bestFirst(open, readings, [...fit, ...witnesses.filter((each) => !flawed.includes(each))]);
   const most = await mostAdvanced(open, inOrder, credentials);
   const successor = most.node;
   if (candidates.some(({ verdict }) => verdict === 'already-primary')) return { successor, candidates };
   const wanted = inOrder.slice(0, inOrder.indexOf(most)).find((each) => fit.includes(each) && rankOf(open, each) < rankOf(open, most));
   const noRoom = lackOfRoom(readings, search.primaryId, promotableAmong(open, wanted === undefined ? [most] : [most, wanted]).slice(0, 1));
   if (noRoom !== undefined) throw new NoSuccessor(noRoom, candidates);
-  for (const { node } of search.allowed.dataLoss ? [] : differing) {
-    if (!(await replicated(open).hasMore(node, successor, credentials))) continue;
-    const sentence =
-      `The last commits may exist only on ${node.name}, whose data differs. ` +
-      `Bring the primary back, or let ${successor.name} take over without them (--allow-data-loss).`;
-    throw new NoSuccessor(new ConditionNotMet('data-at-risk', sentence, node.name, true), candidates);
+  for (const each of search.allowed.dataLoss ? [] : flawed) {
+    const { name, differs } = memberOf(open.cluster, each.node.name);
+    if (!(await replicated(open).hasMore(each.node, successor, credentials))) continue;
+    const outcome = differs === undefined ? `${name} take over all the same` : `${successor.name} take over without them`;
+    const sentence = `The last commits may exist only on ${name}, ${flawOf(each)}. Bring the primary back, or let ${outcome} (--allow-data-loss).`;
+    throw new NoSuccessor(new ConditionNotMet('data-at-risk', sentence, name, true), candidates);
   }
   const others = [...fit, ...(search.allowed.dataLoss ? [] : witnesses)].map(({ node }) => node).filter((node) => node !== successor);
   const doubt = await expectNoRival(open, replicated(open), [successor, ...others], search.allowed.dataLoss, credentials).catch((error: unknown) => {

@@ -185,7 +185,7 @@ const lossOfPrimary = (cluster: ExistingCluster, primary: ClusterNode, seen: Clu
     if (sound.some((node) => isUndecided(node, seen))) return { state: 'unknown', detail: 'The replicas have no current health check.' };
     return { state: 'no-copy', detail: `No replica is in sync with ${primary.name}. A failover would lose the writes that they have missed.` };
   }
-  if (cluster.hasSoleCopy === true) return { state: 'recent-writes', detail: 'No replica has caught up since the last failover.' };
+  if (cluster.hasSoleCopy === true) return { state: 'recent-writes', detail: 'No replica has caught up since the primary changed.' };
   if (cluster.replication !== 'sync')
     return { state: 'recent-writes', detail: 'Replication is asynchronous: writes that no replica has received yet would be lost.' };
   if (cluster.unconfirmed === true) return { state: 'recent-writes', detail: 'Synchronous replication is suspended: no replica acknowledges commits.' };

@@ -125,7 +125,7 @@ const unfinishedWork = (cluster: ClusterShape): string | undefined => {
     if (node.inspectionPort !== undefined) return `${node.name} runs an inspection. First run ./holdfast nodes end-inspection ${node.name}`;
   }
   if (unconfirmed === true) return `Synchronous replication is suspended. First run ./holdfast clusters repair ${name}`;
-  if (cluster.hasSoleCopy === true) return `No replica has caught up since the last failover. First run ./holdfast clusters repair ${name}`;
+  if (cluster.hasSoleCopy === true) return `No replica has caught up since the primary changed. First run ./holdfast clusters repair ${name}`;
   // Only while commits wait for replicas: otherwise the mark has no effect, and nothing clears it.
   const excluded = confirmsCommits(cluster) ? nodes.find(({ quorum }) => quorum !== undefined) : undefined;
   if (excluded !== undefined) return `${excluded.name} might never acknowledge commits. Bring it back, and wait until Holdfast has admitted it again.`;

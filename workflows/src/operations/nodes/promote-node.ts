@@ -106,7 +106,7 @@ export const switchOver = ({ cluster, input, node: candidate, step, forwardStep 
       do: ({ engine }) => engine.restoreCandidate(candidate.id, old.id, [...otherIds, old.id]),
     },
   });
-  step('prepare-switchover', {
+  const prepared = step('prepare-switchover', {
     title: `Prepare ${old.name} and ${candidate.name}, to shorten the write pause.`,
     nodes: [old, candidate],
     deadline: '5m',
@@ -156,7 +156,7 @@ export const switchOver = ({ cluster, input, node: candidate, step, forwardStep 
     isChained: true,
     do: async ({ endpoint, record }) => {
       await endpoint.routeEndpoint({ writesTo: candidate.id });
-      await record({ type: 'NodePromoted', nodeId: candidate.id, demotedId: old.id });
+      await record({ type: 'NodePromoted', nodeId: candidate.id, demotedId: old.id, ...(prepared.result?.hasSoleCopy && { hasSoleCopy: true }) });
     },
   });
   const repointed =
