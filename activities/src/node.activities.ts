@@ -31,6 +31,8 @@ const FLUSH_AGAIN_MS = 5_000;
 
 /** Installs, starts and stops a single server. */
 export class NodeActivities implements Pick<EngineActivities, 'installEngine' | 'startPrimary' | 'stopNode' | 'startNode'> {
+  /** Nodes whose loss has failed a stop, as `operation/node`. Only saves time, so another worker need not know them. */
+  private readonly foundLost = new Set<string>();
   private readonly clusters: ClusterAccess;
 
   constructor(private readonly certifier: Certifier, private readonly buckets: DataBuckets) {
@@ -72,7 +74,11 @@ export class NodeActivities implements Pick<EngineActivities, 'installEngine' | 
     const stop = async (patience?: 'while-flushing'): Promise<void> =>
       open.engine.server.stop(await engineNode(open, nodeId), credentials, STOP_TIMEOUT_MS, patience, cancellationSignal());
     const told = how === 'for-good' ? await awaitUnarchivedLog(open, nodeId) : undefined;
-    if (how === 'fail-if-lost') await failIfLost(open, nodeId, () => stop('while-flushing'));
+    const noteLoss = (error: unknown): never => {
+      if (error instanceof ConditionNotMet && error.code === 'node-lost') this.foundLost.add(`${context.operationId}/${nodeId}`);
+      throw error;
+    };
+    if (how === 'fail-if-lost') await failIfLost(open, nodeId, () => stop('while-flushing')).catch(noteLoss);
     else await (how === 'writes-wait' ? stop() : passingOver(open, nodeId, how === 'unless-lost' ? how : undefined, () => stop('while-flushing')));
     return told;
   }
@@ -81,6 +87,8 @@ export class NodeActivities implements Pick<EngineActivities, 'installEngine' | 
     const open = await this.clusters.open(context);
     const member = memberOf(open.cluster, nodeId);
     if (!hasServed(member) || (how === 'unless-fenced' && member.role === 'replica' && member.status === 'fenced')) return;
+    // Clients wait for this undo, and the failed stop has just waited for the same machine.
+    if (how === 'unless-lost' && this.foundLost.delete(`${context.operationId}/${nodeId}`) && (await nodesInReach(open, [nodeId])).length === 0) return;
     const credentials = await this.clusters.credentials(context);
     await passingOver(open, nodeId, how === 'unless-lost' ? how : undefined, async () => start(open, await engineNode(open, nodeId), credentials));
   }

@@ -12,6 +12,7 @@ const FIXED: readonly (readonly [fault: string, example: string])[] = [
   ],
   ['A renewal recorded a pool without a port', 'renew-certificates/sync-pooled/certify-pool/fails-once/pool.open@1'],
   ['An overtaken worker set a password that nobody was told', 'reset-user-password/replicas/reset-password/worker-pauses/sql.apply@2'],
+  ['An offline upgrade waited twice for a lost primary before it made way', 'upgrade-cluster/replicas-offline/hold-clients/primary-lost-in-hang@1'],
   ['A reboot started a former primary that had not become a replica', 'reboot-node/sync-primary/rejoin-old-primary/server-lost@1'],
   ['The undo of an offline upgrade left the replicas stopped', 'upgrade-cluster/replicas-offline/convert-data/cancel@2'],
   ['A group that had lost half of its members could not remove them', 'remove-node/group-lost/preflight/server-destroyed@3'],
