@@ -36,6 +36,7 @@ const CHOICES = {
   'clouds/digitalocean.cluster-engines': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['redis-sharded', 'mariadb', 'mariadb-group'] },
   'clouds/server.containers': { setting: 'HOLDFAST_TEST_SYSTEM', usual: [UNSET], further: ['debian-13'] },
   'machines/release.ssh': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['postgresql'], further: ['mariadb', 'valkey'] },
+  'machines/no-replica-matters.ssh': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['postgresql'], further: ['mariadb', 'valkey'] },
   'machines/soak.ssh': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['postgresql'], further: ['mariadb', 'valkey'] },
   'chaos/failover-faults': { setting: 'HOLDFAST_TEST_FAULTS', usual: ['servers'], further: ['machines'] },
   'contract/backups-postgresql': { setting: 'HOLDFAST_TEST_BACKUPS', usual: ['postgresql-18'], further: ['postgresql-15', 'timescaledb-17'] },

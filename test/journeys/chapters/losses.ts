@@ -1,5 +1,5 @@
 import { expect } from '@jest/globals';
-import { addressPlaceOf, holderOf, type ClusterNode, type ExistingCluster } from '@holdfast/domain';
+import { addressPlaceOf, holderOf, replicasOf, type ClusterNode, type ExistingCluster } from '@holdfast/domain';
 import { connectedTo } from '../../peers/deployed-peers.js';
 import { subjectOf } from '../../peers/subjects.js';
 import { holdsSoon } from '../../support/holds-soon.js';
@@ -14,6 +14,9 @@ export const LOSSES: readonly Chapter[] = [
     isIn: hasReplicas,
     run: async (life) => {
       const old = await life.primary();
+      // Among equals, the first replica would take over.
+      const [shunned, ...others] = hasOnePrimary(life.journey) ? replicasOf(await life.cluster()) : [];
+      if (others.length > 0) await life.operator.run('set-priority', { to: 'never' }, { node: shunned.name });
       const written = await life.application.nextWrite();
       // Valkey and Redis acknowledge a write before a replica has it.
       const boot = await (isSql(life.journey) ? life.site.crash(old) : life.withoutWriters(() => life.site.crash(old)));
@@ -22,6 +25,10 @@ export const LOSSES: readonly Chapter[] = [
       await life.operator.run('repair-cluster');
       // A host may still be booting during that repair.
       await life.settle();
+      if (others.length > 0) {
+        expect(others.map(({ name }) => name)).toContain((await life.primary()).name);
+        await life.operator.run('set-priority', { to: 'normal' }, { node: shunned.name });
+      }
       // MySQL and MariaDB preserve data only if the crash happened to leave a transaction that no replica has.
       if (!isPostgresql(life.journey)) return;
       await life.operator.run('inspect-node', {}, { node: old.name });
