@@ -1,6 +1,6 @@
 import {
   confirmsCommits, grantorIdsOf, grantorOf, judgeDisk, MachineUnreachable, replicasOf, SUCCESSOR_GONE, syncPolicyOf, writerOf,
-  type EngineCredentials, type EngineNode, type FencingMethod, type Told,
+  type EngineCredentials, type EngineNode, type FencingMethod, type NodeHealth, type NodeReading, type Told,
 } from '@holdfast/domain';
 import type { EngineActivities, FailoverAllowances, FailoverCheck, Reported, StepContext } from '@holdfast/workflows/contracts';
 import { Context } from '@temporalio/activity';
@@ -47,8 +47,10 @@ export class RecoveryActivities implements Recovery {
     const credentials = await this.clusters.credentials(context);
     const readings = await this.watches.kept(open.cluster.id);
     return recordingRefusal(this.clusters, context, { readings }, async () => {
-      const silent = isKnownSilent(open, primaryId, allowed.primaryIsOff, (primary) => serves(open, primary, allowed, credentials)).then(async (isKnown) => {
-        if (isKnown) return {};
+      let seen: NodeHealth | undefined;
+      const ask = async (primary: EngineNode): Promise<boolean> => serves(open, primary, (seen = await replicated(open).health(primary, credentials)), allowed);
+      const silent = isKnownSilent(open, primaryId, allowed.primaryIsOff, ask).then(async (isKnown) => {
+        if (isKnown) return seen?.reachable === true ? { primaryAnswers: true as const } : {};
         if ((await isOnlyFence(open, primaryId)) && (await isLostToAll(this.clusters, context, open))) return { needsPowerOff: true as const };
         throw mayStillServe(memberOf(open.cluster, primaryId).name);
       });
@@ -90,10 +92,16 @@ export class RecoveryActivities implements Recovery {
     return inReach === undefined && how === 'power-on' ? powerOnPrimary(this.clusters, context, open, nodeId) : undefined;
   }
 
-  async findSuccessors(context: StepContext, primaryId: string, replicaIds: readonly string[], allowed: FailoverAllowances): Promise<{ successorId: string } & Reported> {
+  async findSuccessors(
+    context: StepContext,
+    primaryId: string,
+    replicaIds: readonly string[],
+    allowed: FailoverAllowances,
+    beforeFence?: readonly NodeReading[],
+  ): Promise<{ successorId: string } & Reported> {
     const open = await this.clusters.open(context);
     const credentials = await this.clusters.credentials(context);
-    const readings = await this.watches.kept(open.cluster.id);
+    const readings = beforeFence ?? (await this.watches.kept(open.cluster.id));
     await endEarlierCatchUp(open, replicaIds, credentials);
     const { successor, candidates, ...doubt } = await recordingRefusal(this.clusters, context, { readings }, async () =>
       applyPriorities(open, await chooseSuccessor(open, readings, { primaryId, replicaIds, allowed }, credentials), credentials));
@@ -284,14 +292,13 @@ const endServer = async (open: OpenCluster, nodeId: string, allowed: FailoverAll
   const [inReach] = allowed.primaryIsOff ? await nodesInReach(open, [nodeId]) : [await engineNode(open, nodeId)];
   if (inReach === undefined) return 'declared-off';
   // The primary may have recovered since the preflight check, as after a paused machine or a slow disk.
-  if (await serves(open, inReach, allowed, credentials)) throw primaryServes(inReach.name);
+  if (serves(open, inReach, await replicated(open).health(inReach, credentials), allowed)) throw primaryServes(inReach.name);
   await replicated(open).halt(inReach);
   return 'server-stopped';
 };
 
 /** Throws `primary-starts` if the primary is starting and may have commits that no replica has. */
-const serves = async (open: OpenCluster, primary: EngineNode, { dataLoss }: FailoverAllowances, credentials: EngineCredentials): Promise<boolean> => {
-  const health = await replicated(open).health(primary, credentials);
+const serves = (open: OpenCluster, primary: EngineNode, health: NodeHealth, { dataLoss }: FailoverAllowances): boolean => {
   if (health.reachable) return health.role === 'primary';
   if (health.because !== 'starting' || confirmsCommits(open.cluster) || dataLoss) return health.because === 'full';
   throw new ConditionNotMet('primary-starts', `${primary.name} is starting, and may have commits that no replica has. Wait for it, or accept their loss (--allow-data-loss).`, primary.name, true);

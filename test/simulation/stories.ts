@@ -126,6 +126,21 @@ const STORIES: Readonly<Record<string, readonly [cluster: Fields, story: Story]>
       assert.notEqual(await primaryAfter(simulation, 30_000), second.name);
     },
   ],
+  'unrecorded-switchover-is-adopted': [
+    { replication: 'async' },
+    async (simulation, primary, second, third) => {
+      const subjectId = simulation.cluster().id;
+      await record(simulation, 'MaintenanceBegan', { subjectId, until: new Date(Date.now() + 600_000).toISOString() });
+      Object.assign(second, { role: 'primary', upstream: undefined });
+      for (const replica of [primary, third]) Object.assign(replica, { role: 'replica', upstream: second });
+      await simulation.pass(10_000);
+      // The watcher sees the fence before the replicas are compared.
+      simulation.ports.interceptors.add(({ name }, proceed) => (name === 'server.halt' ? proceed().finally(() => simulation.pass(5_000)) : proceed()));
+      await simulation.run('fail-over-cluster');
+      assert.equal(primaryOf(simulation.cluster())?.name, second.name);
+      await record(simulation, 'MaintenanceEnded', { subjectId });
+    },
+  ],
   'late-promotion-is-repaired': [
     sync,
     async (simulation, _, second) => {

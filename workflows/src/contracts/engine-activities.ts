@@ -1,6 +1,6 @@
 import type {
-  ClusterEvent, Configured, FailoverFindings, LoginWithOwnPassword, Migration, NodeCertificate, NodeSettings, ReplicaDifference, ServerParameters, ShownLogin,
-  Side, Told,
+  ClusterEvent, Configured, FailoverFindings, LoginWithOwnPassword, Migration, NodeCertificate, NodeReading, NodeSettings, ReplicaDifference, ServerParameters,
+  ShownLogin, Side, Told,
 } from '@holdfast/domain';
 import type { CaptureCalls } from './capture-activities.js';
 import type { ReleaseActivities } from './release-activities.js';
@@ -36,6 +36,8 @@ export interface FailoverAllowances {
 export interface FailoverCheck extends Reported {
   /** Neither the primary's machine nor a lease can fence it, but the provider can. */
   readonly needsPowerOff?: true;
+  /** Its server runs, but not as a primary. The watcher will take the fence for its loss. */
+  readonly primaryAnswers?: true;
 }
 
 /**
@@ -96,8 +98,14 @@ export interface EngineActivities extends CredentialCalls, CaptureCalls, Replica
    * not declared off, and `data-at-risk` if a synchronous commit may be missing from all reachable replicas.
    */
   preflightFailover(context: StepContext, primaryId: string, replicaIds: readonly string[], allowed: FailoverAllowances): Promise<FailoverCheck>;
-  /** Returns the most advanced replica. Throws like preflightFailover. */
-  findSuccessors(context: StepContext, primaryId: string, replicaIds: readonly string[], allowed: FailoverAllowances): Promise<{ successorId: string } & Reported>;
+  /** Returns the most advanced replica. Throws like preflightFailover. `beforeFence` replaces the watcher's present readings. */
+  findSuccessors(
+    context: StepContext,
+    primaryId: string,
+    replicaIds: readonly string[],
+    allowed: FailoverAllowances,
+    beforeFence?: readonly NodeReading[],
+  ): Promise<{ successorId: string } & Reported>;
   /** Stops the failed primary's server, so that it cannot come back as a second primary. */
   haltPrimary(context: StepContext, nodeId: string, allowed: FailoverAllowances): Promise<Reported>;
   /** Starts a read-only server on a new copy of the node's kept data. The notice says how to connect. */

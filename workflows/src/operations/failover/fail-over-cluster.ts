@@ -89,7 +89,11 @@ const replacePrimary = ({ cluster, input, step, forwardStep }: RunbookGiven<Inpu
     deadline: '60s',
     writes: 'none',
     isChained: true,
-    do: ({ engine }) => engine.findSuccessors(old.id, replicaIds, allowed),
+    do: ({ engine }) => {
+      // The check of an earlier version has no result.
+      const { primaryAnswers, findings } = { ...checked.result };
+      return primaryAnswers ? engine.findSuccessors(old.id, replicaIds, allowed, findings?.readings) : engine.findSuccessors(old.id, replicaIds, allowed);
+    },
     noUndo: ONLY_READS,
   });
 
