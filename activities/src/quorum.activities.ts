@@ -1,4 +1,4 @@
-import { replicasOf, replicasToExclude, servingPrimaryOf, syncPolicyOf, type Told } from '@holdfast/domain';
+import { replicasOf, replicasToExclude, servingPrimaryOf, syncPolicyOf, type ClusterNode, type Told } from '@holdfast/domain';
 import { specOf } from '@holdfast/engines/specs';
 import type { EngineActivities, StepContext } from '@holdfast/workflows/contracts';
 import { problemOf } from './lib/calls/failures.js';
@@ -9,7 +9,6 @@ import type { WatchRecord } from './lib/cluster/watch-record.js';
 import { unlessHung } from './lib/failover/hung-calls.js';
 import { ifAnswers } from './lib/failover/silence.js';
 import { answeringOf } from './lib/nodes/answering.js';
-import { recordQuorum } from './lib/nodes/replicas.js';
 
 /** A failover would wait for the lock meanwhile. The watcher tries again. */
 const CATCH_UP_MS = 10_000;
@@ -61,6 +60,16 @@ const change = async (clusters: ClusterAccess, context: StepContext, open: OpenC
   if (problem !== undefined) return `${other.name} has not caught up. ${problem}`;
   await recordQuorum(clusters, context, leaving, 'excluded');
   return undefined;
+};
+
+const recordQuorum = async (
+  { ledger }: ClusterAccess,
+  context: StepContext,
+  nodes: readonly ClusterNode[],
+  quorum: ClusterNode['quorum'],
+): Promise<void> => {
+  const data = { clusterId: context.clusterId, ...(quorum && { quorum }) };
+  for (const { id: nodeId } of nodes) await ledger.record(context, [{ type: 'NodeQuorumChanged', data: { ...data, nodeId } }]);
 };
 
 const nameOf = ({ name }: { readonly name: string }): string => name;

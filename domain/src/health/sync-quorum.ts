@@ -37,7 +37,7 @@ export const neededQuorumChange = (...seen: Parameters<typeof replicasToExclude>
   return ids && (nodes.some(({ id, quorum }) => quorum !== undefined && !ids.includes(id)) ? 'admit' : 'exclude');
 };
 
-/** For a cluster whose facts may be out of date: an excluded replica may have been admitted since. */
+/** For when an excluded replica may be admitted without a fact: before a new policy, or if the facts come from a backup. */
 export const distrustExclusions = ({ id: clusterId, nodes }: ClusterShape): ClusterEvent[] =>
   nodes.filter(({ quorum }) => quorum === 'excluded').map(({ id: nodeId }) => ({ type: 'NodeQuorumChanged', data: { clusterId, nodeId, quorum: 'unknown' } }));
 

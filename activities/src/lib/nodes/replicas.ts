@@ -1,5 +1,5 @@
-import { confirmsCommits, findNode, isAddedByOperation, isSingleNode, servingPrimaryOf, syncPolicyOf } from '@holdfast/domain';
-import type { ClusterNode, EngineNode, SyncPolicy } from '@holdfast/domain';
+import { confirmsCommits, distrustExclusions, findNode, isAddedByOperation, isSingleNode, servingPrimaryOf, syncPolicyOf } from '@holdfast/domain';
+import type { EngineNode, SyncPolicy } from '@holdfast/domain';
 import type { StepContext } from '@holdfast/workflows/contracts';
 import { claimedNode, engineNode, isGone, memberOf, type ClusterAccess, type OpenCluster } from '../cluster/cluster-access.js';
 import { replicated } from '../cluster/engine-drivers.js';
@@ -40,20 +40,9 @@ export const setPrimaryPolicy = async (
   if (required > 0) await record();
 };
 
-export const recordQuorum = async (
-  { ledger }: ClusterAccess,
-  context: StepContext,
-  nodes: readonly ClusterNode[],
-  quorum: ClusterNode['quorum'],
-): Promise<void> => {
-  const data = { clusterId: context.clusterId, ...(quorum && { quorum }) };
-  for (const { id: nodeId } of nodes) await ledger.record(context, [{ type: 'NodeQuorumChanged', data: { ...data, nodeId } }]);
-};
-
 /** Must come before the primary gets a policy that may name an excluded replica. The watcher settles the doubt after the operation. */
-export const doubtExclusions = (clusters: ClusterAccess, context: StepContext, { cluster }: OpenCluster): Promise<void> => {
-  const excluded = cluster.nodes.filter(({ quorum }) => quorum === 'excluded');
-  return recordQuorum(clusters, context, excluded, 'unknown');
+export const doubtExclusions = async ({ ledger }: ClusterAccess, context: StepContext, { cluster }: OpenCluster): Promise<void> => {
+  for (const event of distrustExclusions(cluster)) await ledger.record(context, [event]);
 };
 
 /** To be called before a replica is taken out of service: the one that stands in for it may have returned too lately for the watcher to admit it. */
