@@ -207,6 +207,7 @@ export class Server {
       argv: [await this.program(node, 'pg_controldata'), '-D', pathOn(node, LAYOUT.data)],
       env: { LC_ALL: 'C' },
       timeoutMs: TOOL_TIMEOUT_MS,
+      isShort: true,
     });
     return parseControlData(stdout);
   }
