@@ -22,6 +22,8 @@ import { leftovers, onNode, readCluster, serversSayWhatFactsSay, stepStarted, st
 
 const FROM = process.env['HOLDFAST_TEST_UPGRADE_FROM'] ?? 'b7a1cc57';
 const LIMIT_MS = 600_000;
+/** Compiling a checkout can alone take most of the limit, since the gate does so for three releases at once. */
+const WITH_BUILD_MS = 2 * LIMIT_MS;
 const [GROWING, SWITCHING] = ['upgraded-growing', 'upgraded-switching'];
 
 const COMMIT = requireCommit(FROM);
@@ -136,7 +138,7 @@ describe(`an installation of ${FROM}`, () => {
     }
     writers = await Promise.all([GROWING, SWITCHING].map((name) => writeThroughEndpoint(stack, name)));
     operations = [await holdAddition(), await holdSwitchover()];
-  }, LIMIT_MS);
+  }, WITH_BUILD_MS);
   afterAll(async () => {
     thaw();
     await stopWriters();
@@ -164,7 +166,7 @@ describe(`an installation of ${FROM}`, () => {
     expect(await Promise.all(writers.map((writer) => writer.stop()))).toMatchObject([{ missingIds: [], brokenCount: 0 }, { missingIds: [] }]);
     await eventually('the doctor finds nothing bad', 60_000, () => shell('./holdfast doctor >&2'));
     expect(await run(stack, 'clusters list')).toContain(GROWING);
-  }, LIMIT_MS);
+  }, WITH_BUILD_MS);
 
   it('promotes a node that the earlier version has made', async () => {
     // A writer that a failed test has left would take the same ids.
