@@ -140,6 +140,8 @@ it(
     await expectReplication();
     await configureAll({ max_connections: '300' });
     await restart(first);
+    // Otherwise only the other replica may get the primary's last records.
+    await engine.waitUntilCaughtUp(first, primary, credentials, never());
     await engine.halt(primary);
     await engine.promote(first, credentials);
     const before = await state();
