@@ -62,12 +62,7 @@ const change = async (clusters: ClusterAccess, context: StepContext, open: OpenC
   return undefined;
 };
 
-const recordQuorum = async (
-  { ledger }: ClusterAccess,
-  context: StepContext,
-  nodes: readonly ClusterNode[],
-  quorum: ClusterNode['quorum'],
-): Promise<void> => {
+const recordQuorum = async ({ ledger }: ClusterAccess, context: StepContext, nodes: readonly ClusterNode[], quorum: ClusterNode['quorum']): Promise<void> => {
   const data = { clusterId: context.clusterId, ...(quorum && { quorum }) };
   for (const { id: nodeId } of nodes) await ledger.record(context, [{ type: 'NodeQuorumChanged', data: { ...data, nodeId } }]);
 };
