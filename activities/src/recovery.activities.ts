@@ -21,7 +21,8 @@ import { adoptParameters, adoptRecorded, oneAtATime, starts } from './lib/nodes/
 import { ConditionNotMet } from './lib/calls/failures.js';
 import { claimedNode, engineNode, isGone, memberOf, nodesInReach, type OpenCluster, type ClusterAccess } from './lib/cluster/cluster-access.js';
 import { ifAnswers } from './lib/failover/silence.js';
-import { chooseSuccessor, recordingRefusal, successorsOf } from './lib/failover/successors.js';
+import { strayBesideReadOnly } from './lib/failover/stray-primary.js';
+import { chooseSuccessor, NoSuccessor, recordingRefusal, successorsOf } from './lib/failover/successors.js';
 import type { WatchRecord } from './lib/cluster/watch-record.js';
 import { unlessHalfInstalled } from './lib/machines/unfinished-update.js';
 
@@ -56,7 +57,9 @@ export class RecoveryActivities implements Recovery {
       });
       const found = successorsOf(open, readings, { primaryId, replicaIds, allowed, enough: 'one' }, credentials);
       // Side by side, since clients wait. That the primary serves matters more than what is wrong with the replicas.
-      const [fence, { candidates }] = await Promise.all([silent, found.finally(() => silent)]);
+      const [fence, { fit, candidates }] = await Promise.all([silent, found.finally(() => silent)]);
+      const stray = seen?.reachable === true ? strayBesideReadOnly(open, readings, fit, allowed) : undefined;
+      if (stray !== undefined) throw new NoSuccessor(stray, candidates);
       return { findings: { readings, candidates }, ...fence };
     });
   }

@@ -64,6 +64,7 @@ const FIXED: readonly (readonly [fault: string, example: string])[] = [
   ['The removal of a dead server never ended', 'story/dead-server-is-removed@1'],
   ['A server that could not start after a reboot showed as healthy', 'story/server-does-not-start@1'],
   ['A failover chose a replica that had been promoted by mistake', 'story/stray-primary-is-not-chosen@1'],
+  ['Beside a read-only primary, a failover chose a replica that had been promoted by mistake', 'story/stray-primary-beside-read-only-one@1'],
   ['After a recovery, a failover took its own fence for the loss of the primary', 'story/unrecorded-switchover-is-adopted@1'],
   ['A replica that a paused worker promoted stayed writable for a minute', 'story/late-promotion-is-repaired@1'],
   ['Any request after the loss of the primary held up its failover', 'story/request-after-loss-makes-way@1'],

@@ -7,6 +7,7 @@ import { BORROWED_SERVERS } from './borrowed-servers.js';
 import { playCase, type Played } from './case.js';
 import { LOST_REPLICAS } from './lost-replicas.js';
 import { PRIORITIES } from './priorities.js';
+import { receive } from './replicated/replication.js';
 import { REPLICATED_CLUSTERS } from './scenes/replicated.js';
 import type { Fields } from './scenes/scene.js';
 import { SHOP, type Simulation } from './simulation.js';
@@ -126,13 +127,38 @@ const STORIES: Readonly<Record<string, readonly [cluster: Fields, story: Story]>
       assert.notEqual(await primaryAfter(simulation, 30_000), second.name);
     },
   ],
+  'stray-primary-beside-read-only-one': [
+    { replication: 'async' },
+    async (simulation, primary, second) => {
+      const subjectId = simulation.cluster().id;
+      await record(simulation, 'MaintenanceBegan', { subjectId, until: new Date(Date.now() + 600_000).toISOString() });
+      Object.assign(second, { role: 'primary', upstream: undefined });
+      await simulation.pass(10_000);
+      primary.role = 'replica';
+      await simulation.pass(10_000);
+      const id = await simulation.api.request('fail-over-cluster', {}, SHOP);
+      await simulation.pass(30_000);
+      assert.match(simulation.explain(id), /was promoted before/);
+      assert.equal(primaryOf(simulation.cluster())?.name, primary.name);
+      primary.role = 'primary';
+      await record(simulation, 'MaintenanceEnded', { subjectId });
+    },
+  ],
   'unrecorded-switchover-is-adopted': [
     { replication: 'async' },
     async (simulation, primary, second, third) => {
       const subjectId = simulation.cluster().id;
       await record(simulation, 'MaintenanceBegan', { subjectId, until: new Date(Date.now() + 600_000).toISOString() });
+      receive(second);
       Object.assign(second, { role: 'primary', upstream: undefined });
-      for (const replica of [primary, third]) Object.assign(replica, { role: 'replica', upstream: second });
+      for (const replica of [primary, third]) {
+        Object.assign(replica, { role: 'replica', upstream: second });
+        second.reservations.add(replica.name);
+      }
+      // The former primary restarts, so its new role is seen last.
+      primary.stop();
+      await simulation.pass(5_000);
+      primary.start();
       await simulation.pass(10_000);
       // The watcher sees the fence before the replicas are compared.
       simulation.ports.interceptors.add(({ name }, proceed) => (name === 'server.halt' ? proceed().finally(() => simulation.pass(5_000)) : proceed()));

@@ -26,6 +26,7 @@ import { Context } from '@temporalio/activity';
 import { isAnswering, lookAt, type Answering } from '../nodes/answering.js';
 import { replicated } from '../cluster/engine-drivers.js';
 import { expectNoRival } from './lost-node.js';
+import { strayBesideSilent } from './stray-primary.js';
 import { ConditionNotMet, presentable, problemOf } from '../calls/failures.js';
 import { isGone, memberOf, type OpenCluster, type ClusterAccess } from '../cluster/cluster-access.js';
 
@@ -119,7 +120,7 @@ export const successorsOf = async (
         { answering: answering.length, fit: fit.length, silent: silentIds.map((id) => memberOf(open.cluster, id).name) },
         allowed,
       ) ??
-      strayPrimary(open, readings, fit, allowed) ??
+      strayBesideSilent(open, readings, fit, allowed) ??
       unconfirmedLoss(open, readings, fit, allowed) ??
       (allowed.dataLoss ? undefined : await forgottenCommits(open, answering, credentials)) ??
       nonePromotable(open, fit) ??
@@ -194,28 +195,6 @@ export const chooseSuccessor = async (
       found.verdict === 'answers' ? { ...found, verdict: found.nodeId === successor.machine.id ? 'most-advanced' : 'not-ahead' } : found,
     ),
   };
-};
-
-/**
- * A replica that is already promoted is chosen, since clients may have written there. But one that was promoted while the primary still served,
- * as by a paused worker, lacks the writes since.
- */
-const strayPrimary = (
-  { cluster }: OpenCluster,
-  readings: readonly NodeReading[],
-  fit: readonly Answering[],
-  { dataLoss }: FailoverAllowances,
-): ConditionNotMet | undefined => {
-  const primary = primaryOf(cluster);
-  const lost = readingOf(readings, primary?.id ?? '');
-  if (dataLoss || primary?.status !== 'active' || lost?.condition !== 'unreachable') return undefined;
-  const isEarlier = (reading?: NodeReading): boolean => reading?.condition === 'wrong-role' && Date.parse(reading.since) < Date.parse(lost.since);
-  const name = fit.find(({ node, health }) => health.role === 'primary' && isEarlier(readingOf(readings, node.machine.id)))?.node.name;
-  if (name === undefined) return undefined;
-  const sentence =
-    `${name} was promoted before ${primary.name} was lost, and may lack the writes since. Bring ${primary.name} back, or fail over with --allow-data-loss. ` +
-    `For another replica to take over, first stop the server of ${name}.`;
-  return new ConditionNotMet('data-at-risk', sentence, name, true);
 };
 
 /** Users of a synchronous cluster expect no loss. If no replica was confirming commits, the watcher's loss limit also applies to manual failovers. */
