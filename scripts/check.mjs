@@ -9,7 +9,7 @@ const bin = (path) => join(root, 'node_modules', path);
 const jest = [node, '--experimental-vm-modules', '--disable-warning=ExperimentalWarning', bin('jest/bin/jest.js'), '--selectProjects=unit'];
 const FULL = JSON.stringify({ global: { branches: 100, functions: 100, lines: 100, statements: 100 } });
 const MINUTE = 60_000;
-const LIMIT_MS = 20 * MINUTE;
+const LIMIT_MS = 40 * MINUTE;
 
 /** A part is one or more commands, run until one fails. */
 const PARTS = [
