@@ -114,7 +114,7 @@ export class ThreeServers {
     return this.addresses.map((address) => `https://${address}:${MEMBER_PORTS.gateway}`);
   }
 
-  /** Sends each request to the first gateway that accepts a connection. */
+  /** Sends each request to the first gateway that accepts a connection, and to another if that one reaches no active member. */
   get api(): TestApi {
     return new AnyGateway(this);
   }
@@ -252,7 +252,11 @@ class AnyGateway extends TestApi {
   }
 
   override async request(...request: Parameters<TestApi['request']>): Promise<Answer> {
-    return new TestApi(await Promise.any(this.scene.urls.map(connected)), this.token).request(...request);
+    const first = await Promise.any(this.scene.urls.map(connected));
+    const answer = await new TestApi(first, this.token).request(...request);
+    if (answer.body['code'] !== 'control-plane-moving') return answer;
+    const [second] = await Promise.allSettled([Promise.any(this.scene.urls.filter((url) => url !== first).map(connected))]);
+    return second.status === 'fulfilled' ? new TestApi(second.value, this.token).request(...request) : answer;
   }
 }
 
