@@ -7,6 +7,7 @@ import { ask, REDIS_CREDENTIALS } from '../engines/redis/engine-redis.harness.js
 import { deployEmpty } from '../engines/engine.harness.js';
 import { cancel, expectShopOn, nextJob, quietly, type RedisMigrationHarness, redisMigrationHarness, TEST_MS } from './migration-redis.harness.js';
 import { handOverSteps, newJob } from './migration.contract.js';
+import { expectBetweenRefusals } from './relay-attempt.js';
 import { identityFor } from '../engines/node-identity.js';
 
 /** The prechecks, and each kind of source, with one cluster of Valkey 9 that has no replica. */
@@ -131,6 +132,7 @@ export const redisMigrationSources = (): void =>
       await holdsSoon(async () => expect(await foreign.run(['GET', 'after'])).toBe('the cut-over'));
       await ask(job.target, ['HEXPIRE', 'customer:1', '1000', 'FIELDS', '1', 'town']);
       await holdsSoon(async () => expect((await migrator.observe(encrypted, 'target')).problem).toContain('HPEXPIREAT'));
+      await expectBetweenRefusals(job.target.machine, () => migrator.observe(encrypted, 'target'), 'HPEXPIREAT');
       await cancel(migrator, encrypted);
       expect([await foreign.run(['CONFIG', 'GET', 'tls-replication']), await foreign.run(['GET', 'after'])]).toEqual([['tls-replication', 'no'], 'the cut-over']);
     }, TEST_MS);

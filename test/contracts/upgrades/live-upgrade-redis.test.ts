@@ -5,6 +5,7 @@ import type { RedisFlavour } from '@holdfast/engines/redis';
 import { ask, clearRedisHarness, connectTo, REDIS_CREDENTIALS, redisHarness, setUser } from '../engines/redis/engine-redis.harness.js';
 import { append, type Journal, PATIENCE_MS, quiet, READ_ONLY, SWITCH, switchContract, UpgradeScene } from './live-upgrade.scene.js';
 import { eventually } from '../machines/machine.harness.js';
+import { expectBetweenRefusals } from '../migration/relay-attempt.js';
 
 const [FLAVOUR, FROM, TO] = (process.env['HOLDFAST_TEST_UPGRADE'] ?? 'valkey-8-9').split('-') as [RedisFlavour, string, string];
 const READER = { user: 'reader', password: 'of the reader' };
@@ -92,7 +93,7 @@ describe(`the live upgrade of synchronous ${FLAVOUR} ${FROM} to ${TO}, with TLS`
     const { job } = scene;
     await ask(job.new.primary, ['HEXPIRE', 'afterh', '9000', 'FIELDS', '1', 'a']);
     await expect(upgrader.prepare(job, 'new', SWITCH)).rejects.toThrow('HPEXPIREAT');
-    expect((await upgrader.observe(job, 'new')).problem).toContain('HPEXPIREAT');
+    await expectBetweenRefusals(job.old.primary.machine, () => upgrader.observe(job, 'new'), 'HPEXPIREAT');
   });
 
   it('keeps the fence and the data of an old primary that restarts', async () => {

@@ -13,7 +13,7 @@ import {
   accountOf, canLoad, type Command, errorIn, fieldsIn, type Job, mebibytes, nodeServer, onTarget, otherThan, passwordOf, runProgram, type SideState, sourceServer, stateOf, textIn, TITLES,
   tryOnSource,
 } from './sides.js';
-import { lastingRefusal } from './standstill.js';
+import { lastingRefusal, whyDown } from './standstill.js';
 
 /** Below the ports that the system gives to outgoing connections. */
 const [FIRST_PORT, PORT_PAIRS] = [20_000, 5_000];
@@ -218,14 +218,14 @@ export const readLink = async (job: Job, writer: Side): Promise<Link> => {
   const reader = otherThan(writer);
   const writing = await stateOf(job, writer);
   const [reading, messages] = await Promise.all([stateOf(job, reader), relayMessages(job, reader)]);
-  const last = messages.at(-1);
+  const readAgain = (): Promise<SideState> => stateOf(job, reader);
   const problem =
     reading.role === 'primary' ? `${TITLES[reader]} accepts writes and is not replicating: it was restarted or promoted. The two sides may differ now.`
     : reading.info.get('slave_read_only') === '0' ? `${TITLES[reader]} accepts writes despite the fence. Set replica-read-only yes there, and compare.`
     : !follows(job, reader, reading) ? `${TITLES[reader]} is not set up to replicate from the other side.`
     : reading.syncing || reading.loading ? `${TITLES[reader]} is loading a full copy. Wait for it to finish.`
-    : !reading.linkUp || reading.replid !== writing.replid ? (last !== undefined && last.level !== 'info' ? last.text : unconnected(job, reader))
-    : ((await whyIncomplete(job, reader, reading)) ?? (await lastingRefusal(messages, { writing, reading }, () => stateOf(job, reader))));
+    : !reading.linkUp || reading.replid !== writing.replid ? ((await whyDown(messages, { writing, reading }, readAgain)) ?? unconnected(job, reader))
+    : ((await whyIncomplete(job, reader, reading)) ?? (await lastingRefusal(messages, { writing, reading }, readAgain)));
   const lagBytes = Math.max(0, writing.offset - reading.offset);
   return {
     ...(problem === undefined ? { lagBytes, ...(lagBytes === 0 ? { lagMs: 0 } : {}) } : { problem }),

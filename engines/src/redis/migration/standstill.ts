@@ -25,3 +25,9 @@ export const lastingRefusal = async (
   }
   return last.text;
 };
+
+/** Returns the relay's reason for a link that is down. Between two refusals, its last message only announces the next attempt. */
+export const whyDown: typeof lastingRefusal = async (messages, positions, readAgain) => {
+  const last = messages.at(-1);
+  return last !== undefined && last.level !== 'info' ? last.text : lastingRefusal(messages, positions, readAgain);
+};

@@ -18,7 +18,7 @@ import type { Setting, Word } from '../migration/node-program.js';
 import { replicatedCommands } from '../migration/replicated-commands.js';
 import { INFO, mebibytes, nodeServer, passwordOf, type SideState, sideStateIn } from '../migration/sides.js';
 import { type Session, withSession } from '../session.js';
-import { lastingRefusal } from '../migration/standstill.js';
+import { lastingRefusal, whyDown } from '../migration/standstill.js';
 
 const POLL_MS = 50;
 /** After a promotion, each of up to three servers in a chain reconnects within a second. */
@@ -84,14 +84,15 @@ export const readLink = async (job: UpgradeJob, writer: UpgradeSide): Promise<Li
   const { name } = link.target;
   const writing = await stateOn(job, job[writer].primary);
   const [reading, messages] = await Promise.all([stateOn(job, link.target), relayMessages(link, 'target')]);
-  const findProblem = (): string | undefined => {
+  const readAgain = (): Promise<SideState> => stateOn(job, link.target);
+  const findProblem = async (): Promise<string | undefined> => {
     if (!follows(link, 'target', reading)) return `${name} does not replicate from the ${writer} nodes.`;
     if (reading.syncing || reading.loading) return `${name} is loading its data. Wait for it to finish.`;
     if (reading.linkUp && reading.replid === writing.replid) return whyIncomplete(link.target, reading);
-    const last = messages.at(-1);
-    return last === undefined || last.level === 'info' ? `${name} is not connected to the ${writer} nodes. Check that their replicas are healthy.` : last.text;
+    const reason = await whyDown(messages, { writing, reading }, readAgain);
+    return reason ?? `${name} is not connected to the ${writer} nodes. Check that their replicas are healthy.`;
   };
-  const problem = findProblem() ?? (await lastingRefusal(messages, { writing, reading }, () => stateOn(job, link.target)));
+  const problem = (await findProblem()) ?? (await lastingRefusal(messages, { writing, reading }, readAgain));
   const lagBytes = Math.max(0, writing.offset - reading.offset);
   return {
     ...(problem === undefined ? { lagBytes, ...(lagBytes === 0 && { lagMs: 0 }) } : { problem }),
