@@ -100,7 +100,7 @@ it('shows only the fields that apply, their defaults, an error once, and the man
   await button(page, 'Add node').click();
   await dialog.getByText('More options').click();
   await dialog.getByRole('option', { name: 'SMALL-1C-1G, like the cluster (default)' }).waitFor({ state: 'attached' });
-  expect([await dialog.locator('label').allInnerTexts(), await checkScreen(page, 'add-node')]).toEqual([['Node size', 'Reason (optional)'], []]);
+  expect([await dialog.locator('label').allInnerTexts(), await checkScreen(page, 'add-node')]).toEqual([['Priority', 'Node size', 'Reason (optional)'], []]);
   await page.keyboard.press('Escape');
 
   await button(page, 'Configure').click();
