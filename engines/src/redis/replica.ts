@@ -259,7 +259,7 @@ const turnTo = async ({ server, node, upstream, credentials }: Copy): Promise<vo
   await withSession(node, credentials.superuser, async (session) => {
     await pointTo(session, upstream);
     await endClients(session);
-    await releaseAllReplicas(session, credentials);
+    await releaseAllReplicas(node, session, credentials);
     await session.ask('CONFIG', 'SET', 'replica-serve-stale-data', 'yes');
   });
   await node.machine.removePath(LAYOUT.closed);

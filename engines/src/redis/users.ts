@@ -86,27 +86,45 @@ export const furtherUsers = (file: string, credentials: EngineCredentials): stri
 export const reserveReplica = async (upstream: EngineNode, replicaName: string, credentials: EngineCredentials): Promise<void> => {
   await withSession(upstream, credentials.superuser, async (session) => {
     await session.ask('ACL', 'SETUSER', replicaUser(credentials, replicaName), ...rule(credentials.replication.password, REPLICATION_RIGHTS));
-    await session.ask('ACL', 'SAVE');
+    await saveUsers(upstream, session, credentials);
   });
 };
 
 /** Deletes the replica's user, which disconnects it. Does nothing if the user does not exist. */
 export const releaseReplica = async (upstream: EngineNode, replicaName: string, credentials: EngineCredentials): Promise<void> => {
-  await withSession(upstream, credentials.superuser, (session) => removeUsers(session, [replicaUser(credentials, replicaName)]));
+  await withSession(upstream, credentials.superuser, async (session) => {
+    if (await removeUsers(session, [replicaUser(credentials, replicaName)])) await saveUsers(upstream, session, credentials);
+  });
 };
 
 /** Deletes the replica users left on a former primary. */
-export const releaseAllReplicas = async (session: Session, credentials: EngineCredentials): Promise<void> => {
+export const releaseAllReplicas = async (node: EngineNode, session: Session, credentials: EngineCredentials): Promise<void> => {
   const users = (await session.ask('ACL', 'USERS')) as string[];
-  await removeUsers(session, users.filter((user) => replicaNameOf(credentials, user) !== undefined));
+  if (await removeUsers(session, users.filter((user) => replicaNameOf(credentials, user) !== undefined))) await saveUsers(node, session, credentials);
 };
 
-/** Removing a user also ends its connections. */
-const removeUsers = async (session: Session, users: readonly string[]): Promise<void> => {
-  if (users.length === 0) return;
-  const removed = await session.ask('ACL', 'DELUSER', ...users);
-  if (removed !== 0) await session.ask('ACL', 'SAVE');
+/** Removing a user also ends its connections. Returns whether any existed. */
+const removeUsers = async (session: Session, users: readonly string[]): Promise<boolean> =>
+  users.length > 0 && (await session.ask('ACL', 'DELUSER', ...users)) !== 0;
+
+/** Saves the ACL file. Users that `admitPeople` has switched off are on in the file, and stay off for clients: the transaction is atomic. */
+const saveUsers = async (node: EngineNode, session: Session, credentials: EngineCredentials): Promise<void> => {
+  const lines = (await session.ask('ACL', 'LIST')) as string[];
+  const off = disabledIn(lines, credentials);
+  const disabledByOwner = off.includes(credentials.application.user) ? await readIfThere(node.machine, LAYOUT.disabledUsers) : undefined;
+  if (disabledByOwner === undefined) return void (await session.ask('ACL', 'SAVE'));
+  const shutOut = [...off.filter((user) => !disabledByOwner.split(' ').includes(user)), ...(hasDefaultUser(lines) ? ['default'] : [])];
+  await session.ask('MULTI');
+  for (const user of shutOut) await session.ask('ACL', 'SETUSER', user, 'on');
+  await session.ask('ACL', 'SAVE');
+  for (const user of shutOut) await session.ask('ACL', 'SETUSER', user, 'off');
+  const failure = ((await session.ask('EXEC')) as unknown[]).find((reply) => reply instanceof Error);
+  if (failure !== undefined) throw failure;
 };
+
+/** The unreserved users that are switched off. @param lines of ACL LIST */
+const disabledIn = (lines: readonly string[], credentials: EngineCredentials): string[] =>
+  lines.filter((line) => !isReserved(nameIn(line), credentials) && wordsIn(line).includes('off', 2)).map(nameIn);
 
 /**
  * Creates the application user and the administrator if missing, restores their rights, and sets the passwords of those in `reset`.
@@ -131,13 +149,13 @@ export const ensureOwnUsers = (node: EngineNode, reset: readonly LoginWithOwnPas
       }
     }
     await alignDefaultUser(node, session, credentials);
-    await saveIfChanged(session, reset.length > 0 ? [] : lines);
+    await saveIfChanged(node, session, credentials, reset.length > 0 ? [] : lines);
     return changed;
   });
 
 /** A failover also aligns the users, and must not fail for a file that needs no change. @param before the reply of ACL LIST */
-const saveIfChanged = async (session: Session, before: readonly string[]): Promise<void> => {
-  if (((await session.ask('ACL', 'LIST')) as string[]).join('\n') !== before.join('\n')) await session.ask('ACL', 'SAVE');
+const saveIfChanged = async (node: EngineNode, session: Session, credentials: EngineCredentials, before: readonly string[]): Promise<void> => {
+  if (((await session.ask('ACL', 'LIST')) as string[]).join('\n') !== before.join('\n')) await saveUsers(node, session, credentials);
 };
 
 /** A user can have several passwords. They must be set on each node. */
@@ -147,7 +165,7 @@ export const PASSWORDS: ClientPasswords = {
     withSession(node, credentials.superuser, async (session) => {
       await session.ask('ACL', 'SETUSER', account, 'resetpass', ...logins.map(({ password }) => hashOf(password)));
       await alignDefaultUser(node, session, credentials);
-      await session.ask('ACL', 'SAVE');
+      await saveUsers(node, session, credentials);
     }),
   compare: (node, account, logins, { superuser, application }) =>
     withSession(node, superuser, async (session) => {
@@ -172,7 +190,7 @@ export const admitPeople = (node: EngineNode, credentials: EngineCredentials, ar
   withSession(node, credentials.superuser, async (session) => {
     const application = credentials.application.user;
     const lines = ((await session.ask('ACL', 'LIST')) as string[]).filter((line) => !isReserved(nameIn(line), credentials));
-    const off = lines.filter((line) => wordsIn(line).includes('off', 2)).map(nameIn);
+    const off = disabledIn(lines, credentials);
     const disabled = off.includes(application) ? ((await readIfThere(node.machine, LAYOUT.disabledUsers)) ?? '').split(' ') : off;
     if (!areAdmitted) await node.machine.writeFile(LAYOUT.disabledUsers, disabled.join(' '));
     const others = lines.map(nameIn).filter((name) => name !== application);
@@ -198,7 +216,7 @@ export const adoptUsers = async (node: EngineNode, upstream: EngineNode, credent
     const names = wanted.map(nameIn);
     await removeUsers(session, own.map(nameIn).filter((name) => !names.includes(name)));
     await alignDefaultUser(node, session, credentials, isDefaultAllowed);
-    await saveIfChanged(session, before);
+    await saveIfChanged(node, session, credentials, before);
   });
 };
 

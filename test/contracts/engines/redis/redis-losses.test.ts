@@ -1,6 +1,6 @@
 // Data and users that Valkey itself would drop.
 import type { EngineNode, MigrationJob } from '@holdfast/domain';
-import { RedisShardedEngine } from '@holdfast/engines/redis';
+import { RedisEngine, RedisShardedEngine } from '@holdfast/engines/redis';
 import { holdsSoon } from '../../../support/holds-soon.js';
 import { startForeignRedis } from '../../../support/foreign-redis.js';
 import { BackupScene } from '../../backups/backups-engines.scene.js';
@@ -50,6 +50,21 @@ describe('a shard', () => {
       for (const areAdmitted of [false, false, true, true]) await engine.backups.admitClients(primary, credentials, areAdmitted);
       expect(await ask(primary, ['ACL', 'LIST'])).toContainEqual(expect.stringMatching(/^user dismissed off/));
       for (const login of [reader, credentials.application]) expect(await ask(primary, ['PING'], login)).toBe('PONG');
+    },
+    TEST_MS,
+  );
+
+  it(
+    'does not save that clients are shut out when other users change meanwhile',
+    async () => {
+      const { reserveReplica, releaseReplica } = new RedisEngine('valkey');
+      await engine.backups.admitClients(primary, credentials, false);
+      await reserveReplica(primary, 'a-3', credentials);
+      await releaseReplica(primary, 'a-3', credentials);
+      for (const login of [reader, credentials.application]) await expect(ask(primary, ['PING'], login)).rejects.toThrow('WRONGPASS');
+      await ask(primary, ['ACL', 'LOAD']);
+      for (const login of [reader, credentials.application]) expect(await ask(primary, ['PING'], login)).toBe('PONG');
+      expect(await ask(primary, ['ACL', 'LIST'])).toContainEqual(expect.stringMatching(/^user dismissed off/));
     },
     TEST_MS,
   );
