@@ -57,6 +57,7 @@ export const GATE = {
     'journey/valkey',
     ...of('contract', 'engine-redis valkey-9', 'backups-redis valkey-9', 'migration-redis redis-7 valkey-9'),
     ...of('contract', 'live-upgrade-redis valkey-8-9', 'major-upgrade-in-place valkey-8-9', 'redis-versions', 'redis-losses'),
+    'e2e/borrowed-servers valkey',
   ],
   shards: ['journey/shards', 'contract/engine-redis.sharded valkey-9'],
   clouds: ['journey/cloud', 'contract/cloud-accounts', ...of('clouds', 'aws.driver', 'digitalocean.driver', 'hetzner.driver', 'hetzner.document')],
