@@ -125,11 +125,10 @@ survives('the loss of the active server, reports it, and keeps the histories', {
   await soon(async () => expect(await memberAlerts()).toEqual([]));
 });
 
-/** Drops the packets between a server and the other two that match, until the work has ended. */
-const whileDropping = async (server: string, ports: 'only' | 'except', work: () => Promise<void>): Promise<void> => {
-  const [others, own] = [site.addresses.filter((address) => address !== server).join(), Object.values(MEMBER_PORTS).join()];
-  const matches = ['sport', 'dport'].map((side) => `th ${side} ${ports === 'only' ? '' : '!='} { ${own} }`);
-  const rules = (ports === 'only' ? matches : [matches.join(' ')]).map((match) => `ip saddr { ${others} } ${match} drop;`).join(' ');
+/** Drops the packets from the other two servers that have any of nft's `matches`, until the work has ended. */
+const whileDropping = async (server: string, matches: readonly string[], work: () => Promise<void>): Promise<void> => {
+  const others = site.addresses.filter((address) => address !== server).join();
+  const rules = matches.map((match) => `ip saddr { ${others} } ${match} drop;`).join(' ');
   await site.containers.inside(server, 'nft', `table inet test_drop { chain input { type filter hook input priority -300; ${rules} }; }`);
   try {
     await work();
@@ -138,14 +137,18 @@ const whileDropping = async (server: string, ports: 'only' | 'except', work: () 
   }
 };
 
+const OF_MEMBERS = `{ ${Object.values(MEMBER_PORTS).join()} }`;
+
 // Two whole servers would be a majority. So one loses only its node, and the other only its member, whose worker still reaches the nodes.
-survives("a failover of the store in the middle of the cluster's", { beside: 'replica', failovers: 1 }, async ({ primary, active }) => {
+survives("a failover of the store in the middle of the cluster's", { beside: 'replica', failovers: 1 }, async ({ primary, active, other }) => {
   const before = await failoverIds();
-  await whileDropping(primary, 'except', async () => {
+  // Its store falls behind and cannot lead next: from that server, Holdfast would reach no replica.
+  const fromLeadingStore = `ip saddr ${active} th sport ${MEMBER_PORTS.store}`;
+  await whileDropping(primary, [`th sport != ${OF_MEMBERS} th dport != ${OF_MEMBERS}`, fromLeadingStore], async () => {
     const id = await eventually('a failover begins', WAIT_MS, async () => (await failoverIds()).find((each) => !before.includes(each)));
-    await whileDropping(active, 'only', async () => {
+    await whileDropping(active, [`th sport ${OF_MEMBERS}`, `th dport ${OF_MEMBERS}`], async () => {
       expect((await subject.state()).busyWith?.operationId).toBe(id);
-      await soon(() => expect(site.leader).not.toBe(active));
+      await soon(() => expect(site.leader).toBe(other));
       await allTakeWrites();
     });
   });
