@@ -15,7 +15,7 @@ export const FULL_MATRIX_ONLY = [
   ...of('contract', 'pg-upgrade', 'pinned-software', 'postgresql-any-data', 'postgresql-defaults', 'power-cut', 'private-network', 'redis-applications'),
   ...of('contract', 'redis-migrated-writes', 'replica-lag', 'repositories-batches', 'repositories-hosted-borg'),
   ...of('contract', 'repositories-logins', 'repositories-rclone', 'shared-work', 'statement-planner', 'switchover', 'terminal-clients'),
-  ...of('contract', 'toolchain', 'updates', 'hand-over'),
+  ...of('contract', 'toolchain', 'updates', 'hand-over', 'release-guide'),
 
   ...of('machines', 'backups.ssh', 'cluster.docker', 'cluster.ssh', 'control-plane.ssh', 'debian-image.docker', 'declared.ssh', 'dns-name.ssh'),
   ...of('machines', 'endpoint-moves.ssh', 'endpoint-on-nodes.ssh', 'engine-postgresql.docker', 'extensions.ssh', 'faults.docker', 'firewall.docker'),
