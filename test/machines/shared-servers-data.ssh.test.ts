@@ -75,7 +75,7 @@ step('restores in place on borrowed servers, although Holdfast moves meanwhile, 
   const { operation } = await holdfast(`backups in-place shop --backup ${backup} --borrow-servers --allow-single-copy --confirm shop`);
   await holdsSoon(async () => expect((await scene.api.get('/clusters/shop')).body['aside']?.['nodes']).toHaveLength(1), WAIT_MS);
   await moveHoldfast();
-  expect((await scene.api.get(`/operations/${operation.id}`)).body['status']).toBe('running');
+  expect((await scene.api.get(`/operations/${operation.id}`)).body['state']).toBe('running');
   outputOf(await scene.cli('operations', 'watch', operation.id));
   await has(2, 1);
   expect(await write(3)).toEqual([1, 3]);
