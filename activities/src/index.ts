@@ -8,6 +8,7 @@ import { BackupActivitiesOnRepositories } from './backup.activities.js';
 import { CaptureActivities } from './capture.activities.js';
 import { PeersActivitiesOnDriver } from './peers.activities.js';
 import { SqlActivities } from './sql.activities.js';
+import { AuthorityReplacement } from './authority.activities.js';
 import { CertificateActivities } from './certificate.activities.js';
 import { CloneActivities } from './clone.activities.js';
 import { CloudActivitiesOnProviders } from './cloud.activities.js';
@@ -123,6 +124,7 @@ export const createActivities = (ports: ActivityPorts): AllActivities => {
     ...methodsOf<Pick<EngineActivities, keyof TuningActivitiesOnDriver>>(new TuningActivitiesOnDriver(clusters)),
     ...methodsOf<Pick<EngineActivities, keyof InPlaceActivitiesOnDriver>>(new InPlaceActivitiesOnDriver(clusters)),
     ...methodsOf<Pick<EngineActivities, keyof NodeActivities>>(new NodeActivities(certifier, buckets)),
+    ...methodsOf<Pick<EngineActivities, keyof AuthorityReplacement>>(new AuthorityReplacement(certifier)),
     ...methodsOf<Pick<EngineActivities, keyof CertificateActivities>>(new CertificateActivities(certifier)),
     ...methodsOf<Pick<EngineActivities, keyof ConfigurationActivities>>(new ConfigurationActivities(clusters, ports)),
     ...methodsOf<Pick<EngineActivities, keyof CredentialActivities>>(new CredentialActivities(clusters, ports)),

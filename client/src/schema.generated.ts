@@ -1696,6 +1696,23 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/v1/clusters/{cluster}/retire-ca": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Finishes the replacement of the cluster’s CA: servers show certificates of the next one, and refuse the former one. No server is restarted. */
+        post: operations["retireca.request"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/v1/clusters/{cluster}/retire-credentials": {
         parameters: {
             query?: never;
@@ -1724,6 +1741,23 @@ export interface paths {
         put?: never;
         /** Tunes every server for the memory, cores and disk that its host has now. */
         post: operations["retunecluster.request"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/clusters/{cluster}/rotate-ca": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Begins to replace the cluster’s CA, with a new one or your own. Clients are given both until you retire the former one. */
+        post: operations["rotateca.request"];
         delete?: never;
         options?: never;
         head?: never;
@@ -3938,6 +3972,12 @@ export interface components {
             /** @enum {string} */
             mode: "single" | "primary-replica" | "multi-primary" | "sharded";
             name: string;
+            /** @description Between `rotate-ca` and `retire-ca`: the CA that clients must trust too. The fingerprint is SHA-256. */
+            nextCa?: {
+                expiresAt: string;
+                fingerprint: string;
+                subject: string;
+            };
             nodes: components["schemas"]["Node"][];
             /** @description The operation that is running now. */
             operation?: {
@@ -4959,6 +4999,35 @@ export interface components {
             };
             /** @enum {string} */
             operation: "retire-credentials";
+        } | {
+            input?: {
+                /**
+                 * Format: password
+                 * @description Your own CA’s certificate with its chain up to the root, in PEM format. Default: Holdfast makes a CA.
+                 */
+                certificate?: string;
+                /**
+                 * @description Use your own CA. Implied by its certificate and key.
+                 * @enum {boolean}
+                 */
+                import?: true;
+                /**
+                 * Format: password
+                 * @description That CA’s private key, in PEM format and without a passphrase. It is never shown again.
+                 */
+                key?: string;
+                /**
+                 * @description Replace the CA of an unfinished rotation.
+                 * @enum {boolean}
+                 */
+                replaceNext?: true;
+            };
+            /** @enum {string} */
+            operation: "rotate-ca";
+        } | {
+            input?: Record<string, never>;
+            /** @enum {string} */
+            operation: "retire-ca";
         } | {
             input?: {
                 /**
@@ -7245,7 +7314,7 @@ export interface components {
             undone?: string[];
         };
         /** @enum {string} */
-        OperationKind: "deploy-cluster" | "add-node" | "promote-node" | "remove-node" | "drain-node" | "undrain-node" | "reboot-node" | "inspect-node" | "end-inspection" | "resync-cluster" | "enable-pool" | "disable-pool" | "fail-over-cluster" | "repair-cluster" | "replace-endpoint" | "configure-cluster" | "restrict-access" | "renew-certificates" | "stop-cluster" | "start-cluster" | "delete-cluster" | "add-extensions" | "reboot-cluster" | "set-replication" | "set-priority" | "release-cluster" | "retune-cluster" | "resize-cluster" | "update-cluster" | "move-endpoint" | "upgrade-cluster" | "roll-back-upgrade" | "finish-upgrade" | "restore-in-place" | "revert-restore" | "accept-restore" | "inspect-backup" | "end-backup-inspection" | "enable-cdc" | "disable-cdc" | "drop-cdc-slot" | "rotate-credentials" | "retire-credentials" | "create-database" | "drop-database" | "create-user" | "drop-user" | "reset-user-password" | "back-up-cluster" | "verify-backup" | "restore-backup" | "delete-backup" | "undelete-cluster" | "clone-cluster" | "rehearse-upgrade" | "configure-migration" | "validate-migration" | "start-migration" | "compare-migration" | "cut-over-migration" | "roll-back-migration" | "finish-migration" | "cancel-migration";
+        OperationKind: "deploy-cluster" | "add-node" | "promote-node" | "remove-node" | "drain-node" | "undrain-node" | "reboot-node" | "inspect-node" | "end-inspection" | "resync-cluster" | "enable-pool" | "disable-pool" | "fail-over-cluster" | "repair-cluster" | "replace-endpoint" | "configure-cluster" | "restrict-access" | "renew-certificates" | "stop-cluster" | "start-cluster" | "delete-cluster" | "add-extensions" | "reboot-cluster" | "set-replication" | "set-priority" | "release-cluster" | "retune-cluster" | "resize-cluster" | "update-cluster" | "move-endpoint" | "upgrade-cluster" | "roll-back-upgrade" | "finish-upgrade" | "restore-in-place" | "revert-restore" | "accept-restore" | "inspect-backup" | "end-backup-inspection" | "enable-cdc" | "disable-cdc" | "drop-cdc-slot" | "rotate-credentials" | "retire-credentials" | "rotate-ca" | "retire-ca" | "create-database" | "drop-database" | "create-user" | "drop-user" | "reset-user-password" | "back-up-cluster" | "verify-backup" | "restore-backup" | "delete-backup" | "undelete-cluster" | "clone-cluster" | "rehearse-upgrade" | "configure-migration" | "validate-migration" | "start-migration" | "compare-migration" | "cut-over-migration" | "roll-back-migration" | "finish-migration" | "cancel-migration";
         OperationList: {
             items: components["schemas"]["OperationRow"][];
             nextCursor?: string;
@@ -8838,6 +8907,55 @@ export interface components {
             cluster?: string;
             input?: {
                 /**
+                 * Format: password
+                 * @description Your own CA’s certificate with its chain up to the root, in PEM format. Default: Holdfast makes a CA.
+                 */
+                certificate?: string;
+                /**
+                 * @description Use your own CA. Implied by its certificate and key.
+                 * @enum {boolean}
+                 */
+                import?: true;
+                /**
+                 * Format: password
+                 * @description That CA’s private key, in PEM format and without a passphrase. It is never shown again.
+                 */
+                key?: string;
+                /**
+                 * @description Replace the CA of an unfinished rotation.
+                 * @enum {boolean}
+                 */
+                replaceNext?: true;
+            };
+            /** @description Start it in the cluster’s next maintenance window. */
+            inWindow?: boolean;
+            /** @enum {string} */
+            operation: "rotate-ca";
+            /** @description The hash of the confirmed plan: 412 if the plan has changed. */
+            planHash?: string;
+            /** @description The reason, recorded in the events. */
+            reason?: string;
+            /** @description If the same is already proposed and open, returns that proposal instead of a new one. */
+            reuse?: boolean;
+        } | {
+            /** @description Id or name; absent for a deployment. */
+            cluster?: string;
+            input?: Record<string, never>;
+            /** @description Start it in the cluster’s next maintenance window. */
+            inWindow?: boolean;
+            /** @enum {string} */
+            operation: "retire-ca";
+            /** @description The hash of the confirmed plan: 412 if the plan has changed. */
+            planHash?: string;
+            /** @description The reason, recorded in the events. */
+            reason?: string;
+            /** @description If the same is already proposed and open, returns that proposal instead of a new one. */
+            reuse?: boolean;
+        } | {
+            /** @description Id or name; absent for a deployment. */
+            cluster?: string;
+            input?: {
+                /**
                  * @description The name of the database.
                  * @example orders
                  */
@@ -10018,6 +10136,16 @@ export interface components {
              */
             rows?: true;
         };
+        RetireCaBody: {
+            /** @description The name of the target, typed as confirmation. */
+            confirm: string;
+            /** @description Start it in the cluster’s next maintenance window. */
+            inWindow?: boolean;
+            /** @description The hash of the confirmed plan: 412 if the plan has changed. */
+            planHash?: string;
+            /** @description The reason, recorded in the events. */
+            reason?: string;
+        };
         RetireCredentialsBody: {
             /** @description Start it in the cluster’s next maintenance window. */
             inWindow?: boolean;
@@ -10105,6 +10233,34 @@ export interface components {
             planHash?: string;
             /** @description The reason, recorded in the events. */
             reason?: string;
+        };
+        RotateCaBody: {
+            /**
+             * Format: password
+             * @description Your own CA’s certificate with its chain up to the root, in PEM format. Default: Holdfast makes a CA.
+             */
+            certificate?: string;
+            /**
+             * @description Use your own CA. Implied by its certificate and key.
+             * @enum {boolean}
+             */
+            import?: true;
+            /** @description Start it in the cluster’s next maintenance window. */
+            inWindow?: boolean;
+            /**
+             * Format: password
+             * @description That CA’s private key, in PEM format and without a passphrase. It is never shown again.
+             */
+            key?: string;
+            /** @description The hash of the confirmed plan: 412 if the plan has changed. */
+            planHash?: string;
+            /** @description The reason, recorded in the events. */
+            reason?: string;
+            /**
+             * @description Replace the CA of an unfinished rotation.
+             * @enum {boolean}
+             */
+            replaceNext?: true;
         };
         RotateCloudAccountBody: {
             credentials: components["schemas"]["CloudCredentials"];
@@ -14894,6 +15050,47 @@ export interface operations {
             };
         };
     };
+    "retireca.request": {
+        parameters: {
+            query?: never;
+            header?: {
+                /** @description Makes a retry of this request return the same response. */
+                "Idempotency-Key"?: string;
+                /** @description From a comparison: 412 if somebody has changed the cluster since. */
+                "If-Match"?: string;
+            };
+            path: {
+                /** @description Id or name. */
+                cluster: string;
+            };
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["RetireCaBody"];
+            };
+        };
+        responses: {
+            /** @description Finishes the replacement of the cluster’s CA: servers show certificates of the next one, and refuse the former one. No server is restarted. */
+            202: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["AcceptedOperation"];
+                };
+            };
+            /** @description A problem. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
     "retirecredentials.request": {
         parameters: {
             query?: never;
@@ -14957,6 +15154,47 @@ export interface operations {
         };
         responses: {
             /** @description Tunes every server for the memory, cores and disk that its host has now. */
+            202: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["AcceptedOperation"];
+                };
+            };
+            /** @description A problem. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    "rotateca.request": {
+        parameters: {
+            query?: never;
+            header?: {
+                /** @description Makes a retry of this request return the same response. */
+                "Idempotency-Key"?: string;
+                /** @description From a comparison: 412 if somebody has changed the cluster since. */
+                "If-Match"?: string;
+            };
+            path: {
+                /** @description Id or name. */
+                cluster: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: {
+            content: {
+                "application/json": components["schemas"]["RotateCaBody"];
+            };
+        };
+        responses: {
+            /** @description Begins to replace the cluster’s CA, with a new one or your own. Clients are given both until you retire the former one. */
             202: {
                 headers: {
                     [name: string]: unknown;

@@ -31,6 +31,7 @@ const TYPES: Readonly<Record<FactType | CloudAccountEvent['type'] | DnsEvent['ty
   ...{ AuditExported: true, AuditVerificationFailed: true, ProposalMade: true, ProposalApproved: true, ApprovalVoided: true, ProposalRejected: true, ProposalWithdrawn: true, FourEyesTurnedOn: true, FourEyesTurnedOff: true },
   UpgradePauseMeasured: true,
   ...{ NodeResized: true, NodeSuperseded: true, ClusterResized: true },
+  ...{ AuthorityAnnounced: true, AuthorityReplaced: true },
   ...{ CredentialsRotated: true, CredentialsRetired: true, ReplicationChanged: true, ExtensionsChanged: true, NodeTuned: true, ClusterRetuned: true },
   ...{ ChangeCaptureEnabled: true, ChangeCaptureDisabled: true, CaptureSlotDropped: true, UserPasswordsChecked: true },
   ...{ ClusterRequested: true, ClusterDeployed: true, SettingsChanged: true, ParametersChanged: true, SyncPolicyChanged: true, AllowlistChanged: true, AllowlistEnforced: true, CredentialsRevealed: true, ClusterDiscarded: true, ClusterDeleted: true },

@@ -55,6 +55,7 @@ export * from './catalogue/extensions.js';
 export * from './ports/extensions.js';
 export * from './cluster/logins.js';
 export * from './cloud/changed-addresses.js';
+export * from './cluster/authority.js';
 export * from './cluster/certificates.js';
 export * from './cluster/sync-policy.js';
 export * from './cluster/priority.js';

@@ -15,7 +15,7 @@ export const FULL_MATRIX_ONLY = [
   ...of('contract', 'pg-upgrade', 'pinned-software', 'postgresql-any-data', 'postgresql-defaults', 'power-cut', 'private-network', 'redis-applications'),
   ...of('contract', 'redis-migrated-writes', 'replica-lag', 'repositories-batches', 'repositories-hosted-borg'),
   ...of('contract', 'repositories-logins', 'repositories-rclone', 'shared-work', 'statement-planner', 'switchover', 'terminal-clients'),
-  ...of('contract', 'toolchain', 'updates', 'hand-over', 'release-guide'),
+  ...of('contract', 'toolchain', 'updates', 'hand-over', 'release-guide', 'imported-authority'),
 
   ...of('machines', 'backups.ssh', 'cluster.docker', 'cluster.ssh', 'control-plane.ssh', 'debian-image.docker', 'declared.ssh', 'dns-name.ssh'),
   ...of('machines', 'endpoint-moves.ssh', 'endpoint-on-nodes.ssh', 'engine-postgresql.docker', 'extensions.ssh', 'faults.docker', 'firewall.docker'),
@@ -35,7 +35,7 @@ export const FULL_MATRIX_ONLY = [
   ...of('e2e', 'five-members', 'groups-and-shards', 'health', 'inspect-backup', 'kurrentdb', 'locale', 'losses', 'lost-meanwhile'),
   ...of('e2e', 'major-upgrade-faults', 'major-upgrade-in-place', 'major-upgrade', 'migration-fast', 'migration-faults', 'migration'),
   ...of('e2e', 'multi-primary-cluster', 'operations', 'parameters', 'peers-lost', 'peers', 'rehearsal', 'resize-cluster', 'restore-in-place'),
-  ...of('e2e', 'resync-cluster', 'rolling-change', 'rotate-credentials', 'selftest', 'several-workers', 'sharded-cluster', 'synchronous-shards'),
+  ...of('e2e', 'resync-cluster', 'rolling-change', 'rotate-ca', 'rotate-credentials', 'selftest', 'several-workers', 'sharded-cluster', 'synchronous-shards'),
   ...of('e2e', 'temporal-ui', 'terraform-faults', 'terraform-machines', 'tutorial', 'undelete-cluster', 'unknown-machines', 'update-kills'),
   ...of('e2e', 'without-temporal'),
 

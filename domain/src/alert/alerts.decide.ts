@@ -56,6 +56,7 @@ export interface AlertSubject {
   /** Whether the lack of a backup schedule is a finding. */
   readonly expectsBackups?: boolean;
   readonly hasNamelessAuthority?: boolean;
+  readonly authorityExpiresAt?: string;
   readonly now: Date;
 }
 

@@ -5,3 +5,8 @@ it('reports only a CA without a name, apart from certificates that expire', () =
   expect(authorityTroublesOf({ cluster: { name: 'shop' } })).toEqual([]);
   expect(authorityTroublesOf({ cluster: { name: 'shop' }, hasNamelessAuthority: true })).toMatchObject([{ rule: 'certificate', cause: 'authority' }]);
 });
+
+it('reports a CA that expires soon', () => {
+  const subject = { cluster: { name: 'shop' }, authorityExpiresAt: '2027-02-01T00:00:00.000Z' };
+  expect(authorityTroublesOf(subject)).toMatchObject([{ cause: 'authority-expiry', command: './holdfast clusters rotate-ca shop --plan-only' }]);
+});

@@ -65,7 +65,7 @@ type Shape =
 type Bookkeeping =
   | ('status' | 'busyWith' | 'backupWork' | 'operations' | 'settingsChanged' | 'autoFailoverSince' | 'isRepairRequested' | 'requestedRepairId')
   | ('unconfirmed' | 'hasSoleCopy' | 'restricted' | 'withFormerRules' | 'aside' | 'borrowing' | 'swaps' | 'nodesEverReserved' | 'numbersNodes' | 'endpoint')
-  | ('migration' | 'upgrade' | 'measuredUpgrade' | 'lastStoppedId' | 'repairAwaitsIds' | 'released');
+  | ('migration' | 'upgrade' | 'measuredUpgrade' | 'lastStoppedId' | 'repairAwaitsIds' | 'released' | 'authority');
 
 /** A new field of a cluster does not compile until it is in `BELONGINGS`, or in one of the two lists above. */
 export type BelongingName = Exclude<keyof ExistingCluster | keyof ClusterSchedule, Shape | Bookkeeping> | 'priorities';
@@ -91,6 +91,12 @@ export const BELONGINGS = {
     ...ALWAYS_KEPT,
     ...inCopies(left('app and admin get new passwords, and the cluster gets a new CA.')),
     export: left('Passwords are left out.'),
+  },
+  nextAuthority: {
+    ...ALWAYS_KEPT,
+    isIn: ({ nextAuthority }) => nextAuthority !== undefined,
+    ...inNewClusters(left('The unfinished replacement of the CA is not carried over.')),
+    export: left('The unfinished replacement of the CA is left out.'),
   },
   userPasswords: {
     ...ALWAYS_KEPT,

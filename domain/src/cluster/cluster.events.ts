@@ -1,3 +1,4 @@
+import type { NextAuthority } from './authority.js';
 import type { AddressChange } from '../cloud/changed-addresses.js';
 import type { SqlChange } from './sql-objects.js';
 import type { ClusterMode, Replication } from '../catalogue/engine-traits.js';
@@ -78,6 +79,10 @@ export type ClusterLifeEvent =
   | { type: 'ServersBorrowed'; data: { clusterId: string; nodes: number } }
   /** All extensions that the nodes have from now on. */
   | { type: 'ExtensionsChanged'; data: { clusterId: string; extensions: readonly string[] } }
+  /** Clients are given this CA too from now on. */
+  | { type: 'AuthorityAnnounced'; data: { clusterId: string } & NextAuthority }
+  /** Every server has a certificate of the announced CA, and trusts no other. */
+  | { type: 'AuthorityReplaced'; data: { clusterId: string } }
   /** Clients are given this login from now on. */
   | { type: 'CredentialsRotated'; data: { clusterId: string; login: ShownLogin } & ClientLogin }
   /** Every server refuses the login's former passwords. */

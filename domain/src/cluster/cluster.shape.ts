@@ -5,6 +5,8 @@ import type { CloudMachine, ClusterCloud } from '../cloud/cloud-machine.js';
 import type { PlacementRules } from '../host/host-offer.js';
 import type { MachineAddresses } from '../ports/machine.js';
 import type { CaptureObjects } from './change-capture.js';
+import type { AuthorityDescription } from '../ports/secrets.js';
+import type { NextAuthority } from './authority.js';
 import type { ClientLogins } from './logins.js';
 import type { ReleasedServer } from './release.js';
 import type { Upgrade } from '../upgrade/upgrade.state.js';
@@ -212,6 +214,9 @@ export interface ClusterShape extends ClusterSettings, PlacementRules {
   readonly extensions?: readonly string[];
   /** Logins that were rotated. Read them with `loginOf`. */
   readonly logins?: ClientLogins;
+  /** Absent while the cluster has the CA with which it was deployed. */
+  readonly authority?: AuthorityDescription;
+  readonly nextAuthority?: NextAuthority;
   /** The last change of each setting. */
   readonly settingsChanged?: Readonly<Partial<Record<keyof ClusterSettings, ChangeNote>>>;
   /** An allowlist applies, or a node that was offline still has an old one. The list itself is too long to include in plans. */

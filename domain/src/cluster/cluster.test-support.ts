@@ -124,6 +124,10 @@ const BEFORE: Readonly<Record<string, ClusterEvent>> = {
   'drop-cdc-slot': CAPTURE_ENABLED,
   'start-cluster': { type: 'ClusterStopped', data: { clusterId: CLUSTER_ID } },
   'undrain-node': { type: 'NodeDrained', data: { clusterId: CLUSTER_ID, nodeId: node(2).nodeId } },
+  'retire-ca': {
+    type: 'AuthorityAnnounced',
+    data: { clusterId: CLUSTER_ID, reference: 'next', subject: 'CN=next', fingerprint: 'AB', expiresAt: '2037-01-01T00:00:00.000Z' },
+  },
   'retire-credentials': {
     type: 'CredentialsRotated',
     data: { clusterId: CLUSTER_ID, login: 'application', user: 'app_alt', reference: 'new', former: { user: 'app', reference: 'old' }, formerValidUntil: '2027-01-01T00:00:00.000Z' },

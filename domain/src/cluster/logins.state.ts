@@ -1,10 +1,11 @@
+import { withAuthorityReplaced } from './authority.js';
 import { joinCaptureObjects, NO_CAPTURE_OBJECTS, withoutChangeCapture } from './change-capture.js';
 import { loginOf, LOGINS } from './logins.js';
 import type { ClusterLifeEvent } from './cluster.events.js';
 import type { ClusterShape } from './cluster.shape.js';
 import { evolveUserPasswords, type UserPassword } from './user-passwords.js';
 
-/** Folds a fact about clients' logins or change data capture into the cluster. */
+/** Folds a fact about clients' logins, the CA or change data capture into the cluster. */
 export const evolveLogins = <C extends ClusterShape & { readonly userPasswords?: readonly UserPassword[] }>(cluster: C, event: ClusterLifeEvent): C => {
   switch (event.type) {
     case 'CredentialsRotated': {
@@ -15,6 +16,12 @@ export const evolveLogins = <C extends ClusterShape & { readonly userPasswords?:
       const { user, reference } = loginOf(cluster, event.data.login);
       return { ...cluster, logins: { ...cluster.logins, [event.data.login]: { user, reference } } };
     }
+    case 'AuthorityAnnounced': {
+      const { clusterId: _, ...nextAuthority } = event.data;
+      return { ...cluster, nextAuthority };
+    }
+    case 'AuthorityReplaced':
+      return withAuthorityReplaced(cluster);
     case 'SqlObjectChanged':
     case 'UserPasswordsChecked':
       return { ...cluster, userPasswords: evolveUserPasswords(cluster.userPasswords, event) };

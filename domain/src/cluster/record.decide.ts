@@ -103,6 +103,10 @@ const isRecorded = (cluster: ExistingCluster, event: ClusterEvent): boolean => {
       return loginOf(cluster, event.data.login).reference === event.data.reference;
     case 'CredentialsRetired':
       return loginOf(cluster, event.data.login).formerValidUntil === undefined;
+    case 'AuthorityAnnounced':
+      return cluster.nextAuthority?.reference === event.data.reference;
+    case 'AuthorityReplaced':
+      return cluster.nextAuthority === undefined;
     case 'ChangeCaptureDisabled':
       return cluster.changeCapture === undefined;
     case 'NodeDrained':

@@ -46,6 +46,31 @@ export interface CertificateRequest {
 export interface CertificateIssuer {
   /** Creates a certificate authority that signs only server certificates. */
   makeAuthority(request: Omit<CertificateRequest, 'addresses'>): Promise<Identity>;
-  /** A new key for a server or client, with a certificate that the authority has signed. */
+  /** A new key for a server or client, with a certificate that the authority has signed, followed by any intermediate ones. */
   issue(authority: Identity, request: CertificateRequest): Promise<Identity>;
+  /** Checks a user's CA, and returns its key with its chain in order. Throws AuthorityRefused. */
+  importAuthority(given: Identity, use: AuthorityUse): Promise<Identity>;
+  describe(authority: Identity): AuthorityDescription;
+}
+
+/** A CA as events name it. */
+export interface AuthorityDescription {
+  readonly subject: string;
+  /** SHA-256 of its certificate. */
+  readonly fingerprint: string;
+  /** When the first certificate of its chain expires, RFC 3339 UTC. */
+  readonly expiresAt: string;
+}
+
+export interface AuthorityUse {
+  /** Those for which it must be able to sign. */
+  readonly addresses: readonly string[];
+  readonly now: Date;
+  /** Set where a certificate alone makes a server a member, since servers would then admit whatever the root has signed. */
+  readonly mustBeRoot: boolean;
+}
+
+/** Its message says why, and what to do. */
+export class AuthorityRefused extends Error {
+  override readonly name = 'AuthorityRefused';
 }

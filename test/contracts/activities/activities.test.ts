@@ -126,7 +126,7 @@ describe('every activity', () => {
     // The journeys kill these.
     others.push(...Object.keys(REHEARSAL_TIMEOUTS));
     // The simulation repeats and interrupts these.
-    others.push(...Object.keys(RELEASE_TIMEOUTS));
+    others.push(...Object.keys(RELEASE_TIMEOUTS), 'prepareAuthority', 'discardAuthority', 'stageAuthority', 'certifyAll');
     expect([...new Set(ACTIVITIES.map(([name]) => name)), ...others].sort()).toEqual(Object.keys(activitiesOf()).sort());
   });
 

@@ -80,6 +80,19 @@ export const SETTINGS: readonly Chapter[] = [
   },
   { name: 'credentials', operations: ['rotate-credentials', 'retire-credentials'], run: (life) => rotate(life) },
   {
+    name: 'ca',
+    operations: ['rotate-ca', 'retire-ca'],
+    isIn: (journey) => !isOfPeers(journey),
+    run: async (life) => {
+      const shown = async (): Promise<string> => (await life.operator.get('/credentials')).authority;
+      const former = await shown();
+      await life.operator.run('rotate-ca');
+      expect(await shown()).toContain(former);
+      await life.operator.run('retire-ca');
+      expect(await shown()).not.toContain(former);
+    },
+  },
+  {
     name: 'access',
     operations: ['restrict-access', 'renew-certificates'],
     run: async (life) => {

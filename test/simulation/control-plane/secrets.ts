@@ -44,4 +44,6 @@ const identityFor = (request: object): Identity => ({ key: `${randomUUID()}\n`, 
 export const PLAIN_ISSUER: CertificateIssuer = {
   makeAuthority: async (request) => identityFor(request),
   issue: async (_, request) => identityFor(request),
+  importAuthority: async (given) => given,
+  describe: ({ certificate }) => ({ subject: 'CN=simulated', fingerprint: certificate, expiresAt: '2099-01-01T00:00:00.000Z' }),
 };

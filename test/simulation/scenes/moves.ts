@@ -21,6 +21,8 @@ const WITHOUT_FIELDS = [
   'stop-cluster',
   'start-cluster',
   'retire-credentials',
+  'rotate-ca',
+  'retire-ca',
   'fail-over-cluster',
 ];
 const ON_A_NODE = ['promote-node', 'remove-node', 'drain-node', 'undrain-node', 'reboot-node', 'inspect-node', 'end-inspection'];

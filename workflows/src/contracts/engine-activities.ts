@@ -2,6 +2,7 @@ import type {
   ClusterEvent, Configured, FailoverFindings, LoginWithOwnPassword, Migration, NodeCertificate, NodeReading, NodeSettings, ReplicaDifference, ServerParameters,
   ShownLogin, Side, Told,
 } from '@holdfast/domain';
+import type { AuthorityActivities } from './authority-activities.js';
 import type { CaptureCalls } from './capture-activities.js';
 import type { ReleaseActivities } from './release-activities.js';
 import type { ReplicationModeActivities } from './replication-mode-activities.js';
@@ -44,7 +45,7 @@ export interface FailoverCheck extends Reported {
  * Engine actions on nodes. Addresses, ports and versions come from the cluster's facts, passwords from Secrets. An activity that needs the primary
  * throws the non-retryable `primary-lost` if the primary is lost and a replica could take over.
  */
-export interface EngineActivities extends CredentialCalls, CaptureCalls, ReplicationModeActivities, RollingActivities, SqlCalls,
+export interface EngineActivities extends AuthorityActivities, CredentialCalls, CaptureCalls, ReplicationModeActivities, RollingActivities, SqlCalls,
   InPlaceActivities, ExtensionActivities, ReleaseActivities, TuningActivities {
   /** Installs the engine and a certificate. Facts NodeCertified (if the server supports TLS) and NodeConfigured. */
   installEngine(context: StepContext, nodeId: string): Promise<void>;

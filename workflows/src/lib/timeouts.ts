@@ -30,6 +30,7 @@ export const ENGINE_TIMEOUTS: TimeoutsOf<EngineActivities> = {
   ...RELEASE_TIMEOUTS,
   installEngine: '15m',
   certifyNode: '2m',
+  ...{ prepareAuthority: '30s', discardAuthority: '30s', stageAuthority: '30s', certifyAll: '5m' },
   startPrimary: '5m',
   reserveReplicas: '1m',
   releaseReplicas: '1m',

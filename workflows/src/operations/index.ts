@@ -42,6 +42,8 @@ import { restoreBackup } from './backups/restore-backup.js';
 import { restoreInPlace } from './backups/restore-in-place.js';
 import { restrictAccess } from './security/restrict-access.js';
 import { resyncCluster } from './failover/resync-cluster.js';
+import { retireCa } from './security/retire-ca.js';
+import { rotateCa } from './security/rotate-ca.js';
 import { retireCredentials } from './security/retire-credentials.js';
 import { resizeCluster } from './clusters/resize-cluster.js';
 import { retuneCluster } from './configuration/retune-cluster.js';
@@ -105,7 +107,7 @@ export const OPERATIONS: readonly Operation[] = [
   ...[restoreInPlace, revertRestore, acceptRestore],
   ...[inspectBackup, endBackupInspection],
   ...[enableCdc, disableCdc, dropCdcSlot],
-  ...[rotateCredentials, retireCredentials],
+  ...[rotateCredentials, retireCredentials, rotateCa, retireCa],
   ...[createDatabase, dropDatabase, createUser, dropUser, resetUserPassword],
   ...[backUpCluster, verifyBackup, restoreBackup, deleteBackup, undeleteCluster, cloneCluster, rehearseUpgrade],
   ...[configureMigration, validateMigration, startMigration, compareMigration, cutOverMigration, rollBackMigration, finishMigration, cancelMigration],

@@ -32,8 +32,8 @@ interface Issued {
 export class Certifier {
   constructor(
     readonly clusters: ClusterAccess,
-    private readonly issuer: CertificateIssuer,
-    private readonly clock: Clock,
+    readonly issuer: CertificateIssuer,
+    readonly clock: Clock,
   ) {}
 
   /** Gives the node a new key and certificate. Returns null if its server has no TLS support. */
@@ -53,6 +53,12 @@ export class Certifier {
     return allEncrypt(cluster) ? this.issue(cluster, 'pool', certificateNames(cluster), true) : undefined;
   }
 
+  /** Stores nothing. @param suffix is added to its name */
+  makeAuthority({ name }: ExistingCluster, ...suffix: string[]): Promise<Identity> {
+    const issuedAt = this.clock.now();
+    return this.issuer.makeAuthority({ name: ['Holdfast', name, ...suffix].join(' '), issuedAt, expiresAt: daysAfter(issuedAt, AUTHORITY_DAYS) });
+  }
+
   private async issue(cluster: ExistingCluster, name: string, names: string[], onlyEncrypted: boolean): Promise<Issued> {
     const authority = await this.authorityOf(cluster);
     const issuedAt = this.clock.now();
@@ -69,12 +75,7 @@ export class Certifier {
     const known = await findAuthority(this.clusters.secrets, cluster);
     if (known !== undefined) return known;
     const text = await this.clusters.secrets.ensure(authorityReference(cluster.id), async () => {
-      const issuedAt = this.clock.now();
-      const { key, certificate } = await this.issuer.makeAuthority({
-        name: `Holdfast ${cluster.name}`,
-        issuedAt,
-        expiresAt: daysAfter(issuedAt, AUTHORITY_DAYS),
-      });
+      const { key, certificate } = await this.makeAuthority(cluster);
       return key + certificate;
     });
     return identityIn(text);

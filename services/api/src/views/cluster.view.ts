@@ -133,6 +133,10 @@ export const clusterView = z
     locale: z.string().optional().meta({ description: 'PostgreSQL: this and the encoding only if they were chosen at deployment.' }),
     encoding: z.string().optional(),
     alternativeNames: z.array(z.string()).meta({ description: 'DNS names and addresses that certificates include besides those of the machines.' }),
+    nextCa: z
+      .object({ subject: z.string(), fingerprint: z.string(), expiresAt: z.string() })
+      .optional()
+      .meta({ description: 'Between `rotate-ca` and `retire-ca`: the CA that clients must trust too. The fingerprint is SHA-256.' }),
     parameters: z.record(z.string(), z.string()).meta({ description: 'Parameters that users have set on every server, by the engine’s own names.' }),
     nodes: z.array(nodeView),
     endpointSoftware: softwareView.optional().meta({ description: 'Only for an endpoint on a dedicated machine.' }),
@@ -205,6 +209,7 @@ export const viewCluster = (history: ExistingHistory, seen?: ClusterReadings, no
     ...restOf(cluster, cluster.id, now),
     ...localeChoiceOf(cluster),
     alternativeNames: [...(cluster.alternativeNames ?? [])],
+    ...(cluster.nextAuthority && { nextCa: (({ reference: _, ...shown }) => shown)(cluster.nextAuthority) }),
     parameters: Object.fromEntries(Object.entries(cluster.parameters ?? {}).flatMap(([name, value]) => (value === null ? [] : [[name, value]]))),
     nodes: cluster.nodes.map((node) => viewNode(cluster, node, seen, now)),
     ...(cluster.borrowing && { fullNodeCount: cluster.borrowing.nodes }),

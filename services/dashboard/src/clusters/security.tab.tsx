@@ -85,7 +85,7 @@ const Allowlist = ({ cluster, saved }: { cluster: Cluster; saved: Schemas['Allow
 };
 
 const Certificates = ({ cluster }: { cluster: Cluster }): ReactNode => {
-  const { name, nodes, alternativeNames } = cluster;
+  const { name, nodes, alternativeNames, nextCa } = cluster;
   const [expiresAt] = nodes.flatMap(({ certificate }) => certificate?.expiresAt ?? []).sort();
   const clear = nodes.filter(({ certificate }) => certificate === undefined).map((node) => node.name);
   const isRequired = nodes.every(({ certificate }) => certificate?.onlyEncrypted === true);
@@ -100,6 +100,12 @@ const Certificates = ({ cluster }: { cluster: Cluster }): ReactNode => {
       <div className="rows">
         <Row title="Certificates" description={description}>
           <OperationButton wish={{ command: 'clusters renew-certificates', verb: 'Renew now', title: `Renew the certificates of ${name}`, cluster, ask: ['refuseClear'] }} />
+        </Row>
+        <Row title="Certificate authority" description={nextCa ? `Give every client the CA file under Connect, which now includes ${nextCa.subject}.` : 'It signs the servers’ certificates.'}>
+          <Group gap="xs">
+            <OperationButton wish={{ command: 'clusters rotate-ca', verb: 'Rotate CA', title: `Rotate the CA of ${name}`, cluster, ask: ['certificate', 'key', 'replaceNext'] }} />
+            {nextCa && <OperationButton wish={{ command: 'clusters retire-ca', verb: 'Retire old CA', title: `Retire the old CA of ${name}`, cluster }} />}
+          </Group>
         </Row>
         <Row title="Additional hostnames" description={alternativeNames.join(', ') || 'Certificates cover only the machines’ addresses.'}>
           <FormButton label="Edit names" title={`Names in the certificates of ${name}`} permission="cluster.certify" change={useSettings(cluster)} submit={(form) => ({ alternativeNames: splitList(form('names')) })}>

@@ -130,6 +130,7 @@ const unfinishedWork = (cluster: ClusterShape): string | undefined => {
   const excluded = confirmsCommits(cluster) ? nodes.find(({ quorum }) => quorum !== undefined) : undefined;
   if (excluded !== undefined) return `${excluded.name} might never acknowledge commits. Bring it back, and wait until Holdfast has admitted it again.`;
   if (endpoint?.isPending === true) return `The endpoint has missed a change. First run ./holdfast clusters replace-endpoint ${name}`;
+  if (cluster.nextAuthority !== undefined) return `The CA is being replaced. First run ./holdfast clusters retire-ca ${name}`;
   const login = SHOWN_LOGINS.find((each) => loginOf(cluster, each).formerValidUntil !== undefined);
   return login && `A former password would stay valid. First run ./holdfast credentials retire ${name} --login ${login}`;
 };

@@ -127,6 +127,16 @@ export const CLUSTER_FORMS: Readonly<Record<string, Form>> = {
       refuseClear: { label: 'Refuse plaintext connections', hint: 'Clients on other hosts must use TLS from now on. New clusters already require it.' },
     },
   },
+  'clusters rotate-ca': {
+    intro: 'Creates a new CA, or takes your own. Clients are given both CAs until you retire the old one.',
+    fields: {
+      certificate: { label: 'Your CA’s certificates', hint: 'In PEM format, with the chain up to the root.', fallback: 'Holdfast creates a CA' },
+      key: { label: 'Your CA’s private key', hint: 'In PEM format, without a passphrase. It is stored encrypted, and never shown again.' },
+      import: { label: 'Use your own CA', when: () => false },
+      replaceNext: { label: 'Replace the CA of the unfinished rotation', when: ({ cluster }) => cluster.nextCa !== undefined },
+    },
+  },
+  'clusters retire-ca': { intro: 'Switches every server to the next CA. Clients that do not trust it are refused when they reconnect.', fields: {} },
   'credentials rotate': {
     intro: 'Creates a new password. The old one keeps working during the grace period.',
     fields: {

@@ -4,7 +4,7 @@ import type { ModeTraits } from '../../clusters/modes.js';
 
 /** What decides which fields apply, and what their defaults are. */
 export interface Situation {
-  readonly cluster: Pick<Cluster, 'engine' | 'provider' | 'plan'> & { readonly nodes: readonly Pick<Cluster['nodes'][number], 'name' | 'role'>[] };
+  readonly cluster: Pick<Cluster, 'engine' | 'provider' | 'plan' | 'nextCa'> & { readonly nodes: readonly Pick<Cluster['nodes'][number], 'name' | 'role'>[] };
   readonly mode: ModeTraits;
   readonly engine: EngineFeatures;
   /** What has been entered so far. */

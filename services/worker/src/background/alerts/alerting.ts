@@ -11,7 +11,7 @@ import {
 } from '@holdfast/infra/read-models';
 import { whileLocked, type Storage } from '@holdfast/infra/storage';
 import type { Logger } from 'pino';
-import { NamelessAuthorities } from './nameless-authorities.js';
+import { AuthorityWatch } from './authority-watch.js';
 import { NewMachines } from './new-machines.js';
 import { repeat } from '../../shared/repeat.js';
 
@@ -40,7 +40,7 @@ export class Alerting {
   private readonly tables: AlertTables;
   private readonly readings: NodeReadings;
   private readonly samples: NodeSamples;
-  private readonly authorities: NamelessAuthorities | undefined;
+  private readonly authorities: AuthorityWatch | undefined;
   private known = new Map<string, Known>();
   private scannedAtMs = -Infinity;
   /** By cluster id: why its last evaluation failed. */
@@ -54,7 +54,7 @@ export class Alerting {
     private readonly backsUpByDefault = false,
     secrets?: Pick<Secrets, 'get'>,
   ) {
-    this.authorities = secrets && new NamelessAuthorities(secrets, logger);
+    this.authorities = secrets && new AuthorityWatch(secrets, logger);
     this.tables = new AlertTables(storage.pool);
     this.readings = new NodeReadings(storage.pool);
     this.samples = new NodeSamples(storage.pool);
@@ -130,7 +130,7 @@ export class Alerting {
             updates: updates.filter(({ clusterId }) => clusterId === id),
             isMigrationBroken: observed.replication?.problem !== undefined,
             isUpgradeStalled: observed.upgrade?.problem !== undefined,
-            hasNamelessAuthority: this.authorities?.has(id) === true,
+            ...this.authorities?.of(id),
             now,
             ...seen,
           };
@@ -159,8 +159,8 @@ export class Alerting {
     const ending = ENGINES.flatMap((engine) => versionsNearTheirEnd(engine, now).map((one) => `${engine.id} ${one}`));
     const outdated = [...(await new UpdateReports(this.storage.pool).withFindings()), ...(source === this.tables ? await this.tables.running(ending) : [])];
     const all = ENGINES.flatMap(({ id, versions }) => versions.map((one) => `${id} ${one}`));
-    const nameless = source === this.tables && this.authorities ? await this.authorities.among(await this.tables.running(all)) : [];
-    return [...unscheduled, ...nameless, ...outdated, ...filling.map(({ clusterId }) => clusterId), ...strained];
+    const unsound = source === this.tables && this.authorities ? await this.authorities.among(await this.tables.running(all), now) : [];
+    return [...unscheduled, ...unsound, ...outdated, ...filling.map(({ clusterId }) => clusterId), ...strained];
   }
 
   /** Only the read models know which clusters have a schedule. */

@@ -1,6 +1,6 @@
 import {
   lagBehind, MachineUnreachable, machineValues, serverValues, watchedNodes, type ClusterNode, type EngineMonitor, type EngineRegistry, type ExistingCluster,
-  type LogMark, type Machine, type MachineUsage, type MetricValues, type NodeSample, type Secrets, type ServerActivity, type Timed,
+  trustVersionOf, type LogMark, type Machine, type MachineUsage, type MetricValues, type NodeSample, type Secrets, type ServerActivity, type Timed,
 } from '@holdfast/domain';
 import { findDriver, type ProviderRegistry } from '@holdfast/activities';
 import { SAMPLE_INTERVAL_MS, type NodeSamples } from '@holdfast/infra/read-models';
@@ -181,7 +181,7 @@ class NodeSampler {
   }
 
   private async askServer(cluster: ExistingCluster, node: ClusterNode): Promise<Timed<ServerActivity> | undefined> {
-    const address = `${node.certificate !== undefined} ${node.address}:${node.port}`;
+    const address = `${node.certificate !== undefined} ${trustVersionOf(cluster)} ${node.address}:${node.port}`;
     try {
       if (this.server?.address !== address) {
         this.server?.probe.close();

@@ -2,7 +2,7 @@ import { factId, findDriver, type ProviderRegistry } from '@holdfast/activities'
 import {
   allowForMigration, certificateWarning, grantorIdsOf, healthStream, HEALTHY, holderOf, ignoringLag, isExpected, messageOf, standbyHolderOf, statusWord, traitsOfProvider,
   watchedNodes, type ClusterEvent, type ClusterNode, type EngineRegistry, type ExistingCluster, type HealthEvent, type NodeCondition, type NodeFinding,
-  confirmsCommits, mayBeSuccessor, primaryOf, replicasOf, type ReaderGate, type RecordedFact, type RunningOperation, type Secrets,
+  confirmsCommits, mayBeSuccessor, primaryOf, replicasOf, trustVersionOf, type ReaderGate, type RecordedFact, type RunningOperation, type Secrets,
 } from '@holdfast/domain';
 import { presentEpoch } from '@holdfast/infra/providers';
 import type { KeptReading, NodeReadings } from '@holdfast/infra/read-models';
@@ -349,7 +349,7 @@ export class ClusterWatch {
   private async serverOf(cluster: ExistingCluster, node: ClusterNode): Promise<Watched> {
     const { address = '', port = 0, certificate } = node;
     const known = this.servers.get(node.id);
-    const reached = `${certificate === undefined ? 'in clear' : 'encrypted'} ${address}:${port}`;
+    const reached = `${certificate === undefined ? 'in clear' : `encrypted ${trustVersionOf(cluster)}`} ${address}:${port}`;
     if (known?.address === reached) return known;
     known?.close();
     const server = { address: reached, ...(await probeNode(this.parts, cluster, node, () => this.hurry())) };
