@@ -10,6 +10,7 @@ import { run } from '../support/backups.js';
 import { clientUrl } from '../support/client-url.js';
 import { companyCa } from '../support/company-ca.js';
 import { holdsSoon } from '../support/holds-soon.js';
+import { loseMachine } from '../support/lose-machine.js';
 import { askerOf } from '../support/servers/index.js';
 import { TestStack } from '../support/test-stack.js';
 import { readCluster, stepStarted } from '../support/truth.js';
@@ -129,3 +130,19 @@ it('lets a restarted node and a new one join, and is still watched', async () =>
   await healthy();
   for (const url of await urlsTrusting(await shownCa())) await connect(url);
 });
+
+if (MODE === 'replicated') {
+  it('keeps the former CA while a node is down, and finishes once that is removed', async () => {
+    const former = await shownCa();
+    const lost = (await readCluster(stack, NAME)).nodes.at(-1)!;
+    await loseMachine(stack, lost, 'local');
+    await run(stack, `clusters rotate-ca ${NAME} --wait`);
+    const next = (await shownCa()).replace(former, '');
+    const retire = `clusters retire-ca ${NAME} --confirm ${NAME} --wait`;
+    await expect(run(stack, retire)).rejects.toThrow(`${lost.name} got no certificate`);
+    await run(stack, `nodes remove ${lost.name} --lost --confirm ${lost.name} --wait`);
+    await expectTrust(former, next);
+    await run(stack, retire);
+    await expectTrust(next, former);
+  });
+}

@@ -1,5 +1,9 @@
 import { expect, it } from '@jest/globals';
 import { authorityAtStage, nextAuthorityReference, trustVersionOf, withAuthorityReplaced } from './authority.js';
+import { AuthorityRefused } from '../ports/secrets.js';
+import type { ClusterEvent } from './cluster.events.js';
+import { acceptedOperation, CLUSTER_ID, clusterFor, existing } from './cluster.test-support.js';
+import { decideRecord } from './record.decide.js';
 import { evolveLogins } from './logins.state.js';
 import type { ClusterShape } from './cluster.shape.js';
 
@@ -31,3 +35,14 @@ it('folds a replacement, and has probes read the CA again after each of its even
   expect(withAuthorityReplaced(replaced)).toBe(replaced);
   expect(new Set([before, announced, replaced].map(trustVersionOf)).size).toBe(3);
 });
+
+it('records each event of a replacement once', () => {
+  const history = [...clusterFor('retire-ca'), acceptedOperation('op', 'retire-ca')];
+  const announced = history.find(({ type }) => type === 'AuthorityAnnounced') as ClusterEvent;
+  const replaced: ClusterEvent = { type: 'AuthorityReplaced', data: { clusterId: CLUSTER_ID } };
+  expect(decideRecord(existing(...history), 'op', announced)).toMatchObject({ events: [] });
+  expect(decideRecord(existing(...history), 'op', replaced)).toMatchObject({ events: [replaced] });
+  expect(decideRecord(existing(...history, replaced), 'op', replaced)).toMatchObject({ events: [] });
+});
+
+it('names a refused CA in logs', () => expect(String(new AuthorityRefused('It has expired.'))).toBe('AuthorityRefused: It has expired.'));

@@ -144,6 +144,12 @@ const keptFor = (kind: string, { mode = 'primary-replica' }: Partial<DeployClust
   return kind === 'inspect-node' ? [rejoined] : [rejoined, { type: 'InspectionStarted', data: { ...about, port: 5452 } }];
 };
 
+const certifiedFor = (kind: string, { nodes = 3 }: Partial<DeployClusterInput>): ClusterEvent[] => {
+  const certificate = { issuedAt: '2027-01-01T00:00:00.000Z', expiresAt: '2027-04-01T00:00:00.000Z', names: [], onlyEncrypted: true };
+  const certified = (ordinal: number): ClusterEvent => ({ type: 'NodeCertified', data: { clusterId: CLUSTER_ID, nodeId: node(ordinal).nodeId, ...certificate } });
+  return kind.endsWith('-ca') ? upTo(nodes).map(certified) : [];
+};
+
 /** A restore in place has replaced every node. Clusters without an endpoint have none. */
 const swappedFor = (kind: string, shape: Partial<DeployClusterInput>): ClusterEvent[] => {
   if (!['revert-restore', 'accept-restore'].includes(kind) || !topologyOf(deployInput(shape)).hasEndpoint) return [];
@@ -180,6 +186,7 @@ const onHostsFor = (kind: string, changes: Partial<DeployClusterInput>): Partial
 export const clusterFor = (kind: string, changes: Partial<DeployClusterInput> = {}): ClusterEvent[] => [
   ...servingCluster({ ...(kind.includes('upgrade') && { version: '17' }), ...onHostsFor(kind, changes) }),
   ...[...upgradedFor(kind, changes), ...keptFor(kind, changes), ...swappedFor(kind, changes), ...migratedFor(kind, changes)],
+  ...certifiedFor(kind, changes),
   ...(BEFORE[kind] === undefined ? [] : [BEFORE[kind]]),
 ];
 

@@ -61,10 +61,10 @@ describe('every plan', () => {
       .filter((name) => !makesCluster(name) && !/-migration$|-cdc|-extensions/.test(name) && !['disable-pool', 'enable-pool', 'end-inspection',
         'inspect-node', 'inspect-backup', 'end-backup-inspection', 'fail-over-cluster', 'promote-node',
         'roll-back-upgrade', 'finish-upgrade',
-        'set-priority', 'set-replication', 'renew-certificates', 'rotate-ca'].includes(name)).sort());
+        'set-priority', 'set-replication', 'renew-certificates'].includes(name)).sort());
     expect(kinds({ mode: 'sharded', shards: 4, replicasPerShard: 2, nodes: 12 })).toEqual(OPERATIONS.map(({ name }) => name)
       .filter((name) => !makesCluster(name) && !/-migration$|-cdc|-extensions/.test(name) && !['disable-pool', 'enable-pool', 'end-inspection',
-        'set-priority', 'inspect-node', 'renew-certificates', 'rotate-ca', 'replace-endpoint', 'move-endpoint',
+        'set-priority', 'inspect-node', 'renew-certificates', 'replace-endpoint', 'move-endpoint',
         'restore-in-place', 'revert-restore', 'accept-restore', 'upgrade-cluster', 'roll-back-upgrade', 'finish-upgrade'].includes(name)).sort());
   });
   it('has steps with names of their own, sentences, and a deadline', () => {

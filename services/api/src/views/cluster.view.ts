@@ -136,7 +136,7 @@ export const clusterView = z
     nextCa: z
       .object({ subject: z.string(), fingerprint: z.string(), expiresAt: z.string() })
       .optional()
-      .meta({ description: 'Between `rotate-ca` and `retire-ca`: the CA that clients must trust too. The fingerprint is SHA-256.' }),
+      .meta({ description: 'While the CA is being replaced: the CA that clients must trust too. The fingerprint is SHA-256.' }),
     parameters: z.record(z.string(), z.string()).meta({ description: 'Parameters that users have set on every server, by the engine’s own names.' }),
     nodes: z.array(nodeView),
     endpointSoftware: softwareView.optional().meta({ description: 'Only for an endpoint on a dedicated machine.' }),

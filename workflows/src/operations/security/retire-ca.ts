@@ -13,7 +13,7 @@ export const retireCa = operation({
   name: 'retire-ca',
   summary: 'Finishes the replacement of the cluster’s CA: servers show certificates of the next one, and refuse the former one. No server is restarted.',
   route: 'POST /v1/clusters/{cluster}/retire-ca',
-  permission: 'credentials.administrator',
+  permission: 'ca.retire',
   command: 'clusters retire-ca <cluster>',
   examples: ['shop --confirm shop --wait'],
   confirm: true,

@@ -1,4 +1,4 @@
-import { allEncrypt, topologyOf, type ClusterShape, type Refusal } from '@holdfast/domain';
+import { allEncrypt, byTopology, type ClusterShape, type Refusal } from '@holdfast/domain';
 import { operation, type InputOf } from '../../lib/operation.js';
 import { conflict } from '../../lib/plan-operation.js';
 
@@ -16,8 +16,8 @@ export const rotateCa = operation<typeof INPUT, Input>({
   name: 'rotate-ca',
   summary: 'Begins to replace the cluster’s CA, with a new one or your own. Clients are given both until you retire the former one.',
   route: 'POST /v1/clusters/{cluster}/rotate-ca',
-  // Whoever has the CA's key can pose as a server, and so collect passwords.
-  permission: 'credentials.administrator',
+  // For admins: whoever has the CA's key can pose as a server, and so collect passwords.
+  permission: 'ca.rotate',
   command: 'clusters rotate-ca <cluster>',
   examples: ['shop --wait', 'shop --certificate-file chain.pem --key-file ca.key --wait'],
   confirm: false,
@@ -76,7 +76,8 @@ export const rotateCa = operation<typeof INPUT, Input>({
 
 const whyNoReplacement = (cluster: ClusterShape): Refusal | undefined => {
   const { name } = cluster;
-  if (topologyOf(cluster).name === 'peers') {
+  // Peers would have to be restarted at each stage.
+  if (!byTopology(cluster, { 'primary-replica': true, group: true, slots: true, peers: false })) {
     return conflict(
       'ca-not-replaceable',
       `Holdfast cannot replace the CA of a ${cluster.engine} cluster. A copy has its own: ./holdfast clusters clone ${name} --name NEW`,
