@@ -1,7 +1,7 @@
 // Builds the dashboard into services/dashboard/dist, unless that was built from the same sources. Types are checked by scripts/build.mjs.
 import { createHash } from 'node:crypto';
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
-import { dirname, join } from 'node:path';
+import { dirname, join, relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { gzipSync } from 'node:zlib';
 
@@ -42,5 +42,9 @@ for (const file of [...output.filter(isAsset), ...output.filter((each) => !isAss
   write(join(dist, file.fileName), file.code ?? file.source);
   if (isAsset(file)) write(join(dist, `${file.fileName}.gz`), gzipSync(file.code ?? file.source, { level: 9 }));
 }
+// The folders of the bundled packages, for the bill of materials.
+const modules = output.flatMap(({ moduleIds = [] }) => moduleIds);
+const packages = modules.flatMap((id) => /^[^\0]*\/node_modules\/(?:@[^/]+\/)?[^/]+/.exec(id) ?? []).map((folder) => relative(join(root, '../..'), folder));
+write(join(dist, '.packages'), JSON.stringify([...new Set(packages)].sort()));
 for (const file of filesIn(dist)) if (!written.has(file) && !file.endsWith('.part')) rmSync(file, { force: true });
 write(stamp, digest);

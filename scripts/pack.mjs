@@ -5,6 +5,7 @@ import { existsSync, lstatSync, mkdirSync, realpathSync, rmSync, unlinkSync } fr
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { assemblePackage, WORKSPACES } from './lib/assemble-package.mjs';
+import { writeBillOfMaterials } from './lib/bill-of-materials.mjs';
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)));
 const target = join(root, 'dist');
@@ -47,4 +48,5 @@ if (process.argv.includes('--clean')) {
   run('scripts/bundle-workflows.mjs');
   run('scripts/build-dashboard.mjs');
   assemblePackage(root, target);
+  writeBillOfMaterials(root, target);
 }

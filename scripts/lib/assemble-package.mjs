@@ -66,6 +66,9 @@ export const runtimeDependencies = (root) => {
   return [...folders].slice(WORKSPACES.length);
 };
 
+/** The folders of all packages whose code is in the package: copied, or bundled into the built dashboard. */
+export const packedFolders = (root) => [...WORKSPACES, posix.dirname(DASHBOARD), ...runtimeDependencies(root), ...readJson(join(root, DASHBOARD, '.packages'))];
+
 /** An archive cannot hold the links by which workspaces find each other. Each gets a package whose modules re-export its own. */
 const forwardersOf = (root, workspace) => {
   const { name, version, exports } = readJson(join(root, workspace, 'package.json'));
@@ -85,7 +88,7 @@ const forwardersOf = (root, workspace) => {
 /** The built dashboard, whose own texts name the command as the package's users type it. Its scripts hold no users' data. */
 const dashboardOf = (root) =>
   filesIn(join(root, DASHBOARD))
-    .filter((file) => file !== '.sources' && !file.endsWith('.js.gz'))
+    .filter((file) => file !== '.sources' && file !== '.packages' && !file.endsWith('.js.gz'))
     .flatMap((name) => {
       const file = `${DASHBOARD}/${name}`;
       if (!name.endsWith('.js')) return [[file, readFileSync(join(root, file))]];

@@ -1,6 +1,6 @@
 // The package, installed outside the checkout from an archive and from a git URL. The tests build on each other. Needs the npm registry.
 import { execFileSync } from 'node:child_process';
-import { copyFileSync, existsSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { copyFileSync, existsSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from '@jest/globals';
 import { publishSources } from '../machines/production-page.js';
@@ -18,6 +18,20 @@ let current: PackageUser;
 let unprivileged: PackageUser;
 
 const filesOf = (prefix: string): string => execFileSync('find', [prefix, '-printf', '%P %T@\n'], { encoding: 'utf8', maxBuffer: 64 * 1024 ** 2 });
+
+const INSTALLED = 'lib/node_modules/holdfast';
+
+interface BillOfMaterials {
+  readonly components: readonly { readonly name: string; readonly version: string }[];
+  readonly dependencies: readonly { readonly ref: string; readonly dependsOn: readonly string[] }[];
+}
+
+/** The name and version of each package below a folder. */
+const packagesIn = (parent: string): string[] =>
+  readdirSync(parent, { recursive: true, encoding: 'utf8' })
+    .filter((file) => /node_modules\/(?:@[^/]+\/)?[^/]+\/package\.json$/.test(file))
+    .map((file) => JSON.parse(readFileSync(join(parent, file), 'utf8')) as BillOfMaterials['components'][number])
+    .map(({ name, version }) => `${name}@${version}`);
 
 /** Compiles a file of the user's project. Only the compiler and the types of Node.js come from the checkout. */
 const compile = (file: string, ...options: string[]) => {
@@ -51,6 +65,26 @@ describe('the package from an archive', () => {
   it('is small, and has no development dependencies', async () => {
     expect(await megabytesOf(fromArchive)).toBeLessThan(400);
     expect(filesOf(fromArchive)).not.toMatch(/node_modules\/(?:typescript|jest|eslint|vite|react|nx)\//);
+  });
+
+  it('has a security policy, whose links lead to its own files', () => {
+    const links = [...readFileSync(join(fromArchive, INSTALLED, 'SECURITY.md'), 'utf8').matchAll(/\]\(([^)#]+)/g)].map(([, link = '']) => link);
+    expect(links).toContain('docs/explanation/security.md');
+    expect(links.filter((link) => !existsSync(join(fromArchive, INSTALLED, link)))).toEqual([]);
+  });
+
+  it('has a bill of materials that lists what is installed and what the dashboard bundles, and names no host or folder', () => {
+    const text = readFileSync(join(fromArchive, INSTALLED, 'dist/sbom.cdx.json'), 'utf8');
+    const { components, dependencies, ...header } = JSON.parse(text) as BillOfMaterials;
+    expect(header).toMatchObject({ bomFormat: 'CycloneDX', metadata: { component: { name: 'holdfast', version } } });
+    const [listed, installed] = [components.map(({ name, version }) => `${name}@${version}`), packagesIn(join(fromArchive, INSTALLED))];
+    expect(installed.length).toBeGreaterThan(100);
+    expect(installed.filter((one) => !listed.includes(one))).toEqual([]);
+    const bundled = components.filter((_, at) => !installed.includes(listed[at]!)).map(({ name }) => name);
+    expect(bundled).toEqual(expect.arrayContaining(['@holdfast/dashboard', 'react', 'scheduler', '@mantine/core', '@xterm/xterm', 'uplot']));
+    expect(bundled.filter((name) => /^(?:@types\/|@holdfast\/test$|@swc\/|vite$|rolldown$|jest$|typescript$)/.test(name))).toEqual([]);
+    expect(new Set(dependencies.flatMap(({ ref, dependsOn }) => [ref, ...dependsOn]))).toEqual(new Set([`holdfast@${version}`, ...listed]));
+    expect(text.match(/\w+:\/\/[^/]*|node_modules|"\/\w+\/[^=]*"/g)).toEqual(['http://cyclonedx.org']);
   });
 
   it(
