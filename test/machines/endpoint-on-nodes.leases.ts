@@ -5,7 +5,7 @@ import { LeaseProbe } from '@holdfast/infra/providers/debian';
 import { eventually } from '../contracts/machines/machine.harness.js';
 import { GREETER, type Node, type Scene } from './endpoint-on-nodes.scene.js';
 
-const PORT = 7000;
+export const PORT = 7000;
 
 const look = async ({ address }: Node): Promise<number | undefined> => {
   const probe = new LeaseProbe(address);
@@ -25,16 +25,17 @@ const WATCH = String.raw`use IO::Socket::INET; my $failed = 0;
 until (-e '/run/enough') { IO::Socket::INET->new(PeerAddr => $ARGV[0], Timeout => 0.9) or $failed++; select(undef, undef, undef, 0.02) }
 unlink('/run/enough'); print $failed`;
 
+/** How many connections to the primary failed during `work`. */
+export const failuresDuring = async ({ nodes: [primary, , client], sh }: Scene, work: () => Promise<void>): Promise<number> => {
+  const watching = sh(client, 'perl -e "$1" "$2"', WATCH, `${primary.address}:${PORT}`);
+  await work().finally(() => sh(client, 'touch /run/enough'));
+  return Number(await watching);
+};
+
 export const leaseTests = (scene: () => Scene): void => {
   let [primary, first, second] = [] as unknown as Scene['nodes'];
   const isServed = async (): Promise<boolean> => (await scene().greeting(second, primary.address, PORT)) !== '';
   const lease = async (grantor: Node): Promise<void> => primary.leases.require(await grantor.leases.grant(primary.id), grantor.address, [PORT]);
-  /** How many connections to the primary failed during `work`. */
-  const failuresDuring = async (work: () => Promise<void>): Promise<number> => {
-    const watching = scene().sh(second, 'perl -e "$1" "$2"', WATCH, `${primary.address}:${PORT}`);
-    await work().finally(() => scene().sh(second, 'touch /run/enough'));
-    return Number(await watching);
-  };
 
   beforeAll(async () => {
     [primary, first, second] = scene().nodes;
@@ -57,7 +58,7 @@ export const leaseTests = (scene: () => Scene): void => {
 
   it('changes the grantor without a gap, and then depends on the new one alone', async () => {
     await lease(first);
-    const failures = await failuresDuring(async () => {
+    const failures = await failuresDuring(scene(), async () => {
       await lease(second);
       await expect(second.leases.end(LEASE_QUIET_MS)).rejects.toThrow(LeaseHeld);
       await delay(await first.leases.end(0));
@@ -111,7 +112,7 @@ export const leaseTests = (scene: () => Scene): void => {
       first.address,
       [PORT],
     );
-    expect(await failuresDuring(() => lease(first).then(() => delay(2_500)))).toBe(0);
+    expect(await failuresDuring(scene(), () => lease(first).then(() => delay(2_500)))).toBe(0);
     expect(await scene().sh(first, 'systemctl is-active holdfast-grantor holdfast-lease || :')).toBe('active\ninactive');
   });
 };

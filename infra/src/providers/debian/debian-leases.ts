@@ -63,7 +63,8 @@ export class DebianLeases implements MachineLeases {
     const others = second === undefined ? [] : [second];
     const grants = [{ key, address }, ...others];
     // A key comes from another machine. With blanks, it would replace the words from which root builds the gate here.
-    const invalid = grants.find((grant) => !/^\w{1,64}$/.test(grant.key));
+    // Its second part is the secret that signs the packets.
+    const invalid = grants.find((grant) => !/^[^\W_]{1,64}(?:_[^\W_]{64})?$/.test(grant.key));
     if (invalid !== undefined) throw new LeaseNotGranted(`The grantor at ${invalid.address} returned no valid key for machine ${this.runner.machineId}.`);
     const words = ['require', String(this.fencingToken ?? '-'), address, ports.join(','), ...others.map((grant) => grant.address)];
     await this.tell(words, grants.map((grant) => grant.key).join(' '));

@@ -3,27 +3,17 @@ import { createSocket, type RemoteInfo, type Socket } from 'node:dgram';
 import { on, once } from 'node:events';
 import { rmSync } from 'node:fs';
 import { afterEach, beforeEach, describe, expect, it, jest } from '@jest/globals';
-import { sameAddresses, type LeaseGrant } from '@holdfast/domain';
-import { DebianLeases, LEASE_PORT, LEASE_TIMES } from './debian-leases.js';
-import type { DebianSoftware } from './debian-software.js';
-import type { Job, MachineRunner } from './machine-runner.js';
-import { ScratchMachine, until, type Started } from './scratch-machine.test-support.js';
+import type { LeaseGrant } from '@holdfast/domain';
+import { LEASE_PORT, LEASE_TIMES } from './debian-leases.js';
+import { ADDRESS, HOLDS, leaseMachine, leasesOn } from './lease-scene.test-support.js';
+import { until, type ScratchMachine, type Started } from './scratch-machine.test-support.js';
 
 jest.setTimeout(60_000);
-
-/** The port is fixed, so each process has a loopback address of its own. */
-const ADDRESS = `127.${128 + (process.pid >> 16)}.${(process.pid >> 8) & 255}.${process.pid & 255}`;
-const HOLDS = '/var/lib/holdfast/lease/holds';
-/** Prints the holder's transactions instead of sending them to the kernel. */
-const KERNEL = `no warnings; sub flush_set { "flush @_" } sub fill_set { "fill @_" } sub transact { shift; syswrite(STDOUT, join(', ', @_) . "\\n") }`;
-const NFT = 'case $* in list*) [ -s "$ROOT/gate" ] ;; *"add rule"*) echo "$*" > "$ROOT/gate" ;; *) rm -f "$ROOT/gate" ;; esac';
 
 let machine: ScratchMachine;
 let socket: Socket;
 beforeEach(() => {
-  machine = new ScratchMachine();
-  machine.install('lease.pl', (text) => text.replace('$kernel, AF_NETLINK, SOCK_RAW, NETLINK_NETFILTER', '$kernel, 1, 1, 0') + KERNEL);
-  machine.standIn('nft', NFT);
+  machine = leaseMachine();
   socket = createSocket('udp4');
 });
 afterEach(async () => {
@@ -31,14 +21,10 @@ afterEach(async () => {
   await once(socket.close(), 'close');
 });
 
-const run = async ({ argv, input, onOutput }: Job) => {
-  const { child, ended } = machine.start('lease.pl', ...argv.slice(2));
-  if (input) child.stdin.end(input);
-  const result = await ended;
-  for (const stream of ['stdout', 'stderr'] as const) await onOutput?.(stream, Buffer.from(result[stream]));
-  return result.code;
-};
-const leases = (token?: bigint) => new DebianLeases({ machineId: 'm-1', run } as MachineRunner, {} as DebianSoftware, sameAddresses(ADDRESS), token);
+const leases = (token?: bigint) => leasesOn(machine, token);
+
+/** Unsigned packets name a grant by the first part of its key. lease-signing.test.ts has the signed ones. */
+const grant = async (nodeId: string) => (await leases().grant(nodeId)).replace(/_.*/, '');
 
 describe('the grantor', () => {
   let grantor: Started;
@@ -46,7 +32,7 @@ describe('the grantor', () => {
   beforeEach(async () => {
     await once(socket.bind(0, ADDRESS), 'listening');
     grantor = machine.start('lease.pl', 'grantor', ADDRESS);
-    key = await leases().grant('n1');
+    key = await grant('n1');
   });
 
   const ask = async (question: string) => {
@@ -67,8 +53,8 @@ describe('the grantor', () => {
   });
 
   it('grants to one node at a time, whose key stays', async () => {
-    expect([await leases().grant('n1'), await renew(key), await renew('other')]).toEqual([key, 'yes b', 'no b']);
-    const next = await leases().grant('n2');
+    expect([await grant('n1'), await renew(key), await renew('other')]).toEqual([key, 'yes b', 'no b']);
+    const next = await grant('n2');
     expect([await renew(key), await renew(next)]).toEqual(['no b', 'yes b']);
   });
 

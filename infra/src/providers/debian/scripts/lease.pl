@@ -13,6 +13,12 @@
 #
 # A primary may have two grantors. It asks both at once, and the first yes renews the lease.
 #
+# Packets are signed with a secret that only SSH carries. KEY names the grant, and is public.
+#   request  renew|try KEY NONCE CHALLENGE SIGNATURE   CHALLENGE is from the last answer that was heard. It is good for one lease, and briefly.
+#   answer   yes|no|again NONCE CHALLENGE SIGNATURE    NONCE is that of the request. `again` asks for a request with this CHALLENGE.
+# Earlier versions send `lease KEY NONCE HEARD` and `yes|no|again NONCE`, unsigned. No packet chooses between the two forms: a holder signs if it
+# has the secret of the key, and a grantor accepts unsigned requests for a key until its first `renew`.
+#
 # A machine can run both: `holder` is the unit holdfast-lease, and `grantor` is holdfast-grantor.
 #
 # Written in Perl, like runner.pl. Uses the time since boot, which cannot be set.
@@ -27,121 +33,38 @@ use constant { HOLDER => 'holdfast-lease', GRANTOR => 'holdfast-grantor', IP_FRE
 # debian-leases.ts has the port, the exit codes and the first three times too, with the rule for those.
 use constant { PORT => 4747, NOT_GRANTED => 48, IS_HELD => 49 };
 use constant { ASK_SECONDS => 0.5, LEASE_SECONDS => 2, WAIT_SECONDS => 2.6, FIRST_SECONDS => 10, HEARD_SECONDS => 0.8 };
+use constant { PACKET_BYTES_MAX => 200, SECRETS_MAX => 16 };
 require './daemons.pl';
+require './hmac.pl';
 
 sub random_hex { open(my $file, '<', '/dev/urandom') or die "$!\n"; sysread($file, my $bytes, $_[0]); return unpack('H*', $bytes) }
 
-# ---- The lease server. FOLDER/grants has KEY NODE ADDRESS yes|no: whom it answers yes, or would. Without the file it grants nothing.
-sub is_serving {
-  my $socket = IO::Socket::IP->new(PeerHost => $_[0], PeerPort => PORT, Proto => 'udp') or return 0;
-  return $socket->send('look x self') && IO::Select->new($socket)->can_read(0.1) && defined $socket->recv(my $answer, 100);
+# A worker of an earlier version writes its own program into a daemon's unit. That one could not sign, and the primary would be shut out.
+# This drop-in overrides it.
+sub pin_daemon {
+  my ($name, $words) = @_;
+  my ($path, $text) = (UNITS . "/$name.service.d/program.conf", "[Service]\nExecStart=\nExecStart=/usr/bin/perl $0 $words\n");
+  return if text_of($path) eq $text;
+  note("stale-$name", '');
+  write_for_systemd($path, $text);
+  to_disk(UNITS);
 }
 
-# Earlier versions ran it under the holder's name. Its successor already waits for the port, so no renewal is missed.
-sub retire_shared_unit {
-  my $path = UNITS . '/' . HOLDER . '.service';
-  return unless text_of($path) =~ /^ExecStart=.* grantor$/m;
-  systemctl('disable', '--now', HOLDER);
-  note('reload', '');
-  unlink($path);
+# RUN/stale-NAME asks for a restart, also after a call that was killed. True if the daemon was restarted.
+sub start_daemon {
+  my ($name, $has_changed) = @_;
+  $has_changed ||= -e RUN . "/stale-$name";
   reload_units();
+  systemctl($has_changed ? 'restart' : 'start', $name);
+  unlink(RUN . "/stale-$name") if $has_changed;
+  return $has_changed;
 }
 
-# True once it answers.
-sub start_grantor {
-  my $has_changed = write_daemon(GRANTOR, 'Leases of Holdfast: grantor', "grantor @_");
-  reload_units();
-  systemctl($has_changed ? 'restart' : 'start', GRANTOR);
-  retire_shared_unit();
-  my $deadline = uptime() + START_SECONDS;
-  until (is_serving($_[0])) { return 0 if uptime() > $deadline; pause(0.02) }
-  return 1;
-}
-
-sub serve { start_grantor(@_) or die "The lease server does not answer at $_[0], UDP port " . PORT . ". See: journalctl -u holdfast-grantor\n" }
-
-sub grant {
-  my ($node, $address, @others) = @_;
-  my $lock = locked();
-  my ($key, $known) = split / /, line_of(FOLDER . '/grants');
-  $key = random_hex(16) if !defined $known || $known ne $node;
-  my $line = "$key $node $address yes";
-  keep(FOLDER . '/grants', "$line\n") if line_of(FOLDER . '/grants') ne $line;
-  close($lock);
-  # A server that does not answer is found by `require`, and the cluster then works without leases.
-  start_grantor($address, @others);
-  print "$key\n";
-}
-
-# Milliseconds since the last lease was granted. What was before the machine started is not known: it may have been then.
-sub granted_ago {
-  my $at = line_of(RUN . '/granted');
-  note('granted', $at = uptime()) if $at eq '';
-  return int(1000 * (uptime() - $at));
-}
-sub asked { my $lock = locked(); print granted_ago(), "\n" }
-
-# Answers in how many milliseconds the last lease is over. Changes nothing where one was granted within the last MILLISECONDS.
-sub end_grants {
-  my ($quiet) = @_;
-  my $lock = locked();
-  my ($key, $node, $address, $is_on) = split / /, line_of(FOLDER . '/grants');
-  exit IS_HELD if ($is_on // 'no') eq 'yes' && granted_ago() < $quiet;
-  keep(FOLDER . '/grants', "$key $node $address no\n") if defined $address;
-  my $left = int(1000 * WAIT_SECONDS) - granted_ago();
-  print $left > 0 ? $left : 0, "\n";
-}
-
-# Read again once the file has been replaced: whoever does not know the key costs neither a lock nor a read. A file that is open keeps its number.
-my ($grants, $current_key);
-sub knows_key {
-  if (!defined $grants || (stat($grants))[1] != ((stat(FOLDER . '/grants'))[1] // 0)) {
-    open(my $file, '<', FOLDER . '/grants') or return $!{ENOENT} ? 0 : die "$!\n";
-    $grants = $file;
-    $current_key = (split / /, <$grants> // '')[0];
-  }
-  return $_[0] eq $current_key;
-}
-
-# A socket for each address, so that an answer comes from the address that was asked. The address need not be there yet.
-sub listen_at {
-  my %options = (LocalHost => $_[0], LocalPort => PORT, Proto => 'udp', Sockopts => [[0, IP_FREEBIND]], GetAddrInfoFlags => 0);
-  for (1 .. 100) {
-    my $socket = IO::Socket::IP->new(%options);
-    if ($socket) { $socket->blocking(0); return $socket }
-    pause(0.02);
-  }
-  die "$_[0]: $@\n";
-}
-
-sub grantor {
-  my $sockets = IO::Select->new(map { listen_at($_) } @_);
-  { my $lock = locked(); granted_ago() }
-  my (%told, @ready);
-  while (1) {
-    @ready = $sockets->can_read() unless @ready;
-    my $socket = shift(@ready) // next;
-    my $from = $socket->recv(my $question, 100) // next;
-    my ($verb, $asked, $nonce, $heard) = $question =~ /^(lease|look) (\w+) (\w+)(?: (\w+))?$/ or next;
-    if ($verb eq 'look' || !knows_key($asked)) {
-      $socket->send(($verb eq 'look' ? granted_ago() : 'no') . " $nonce", 0, $from);
-      next;
-    }
-    my $lock = locked();
-    my ($key, undef, undef, $is_on) = split / /, line_of(FOLDER . '/grants');
-    my $answer = $asked eq $key && $is_on eq 'yes' ? 'yes' : 'no';
-    if ($answer eq 'yes') {
-      delete @told{grep { uptime() - $told{$_} > HEARD_SECONDS } keys %told};
-      $answer = 'again' unless defined $heard && exists $told{$heard};
-      $told{$nonce} = uptime();
-    }
-    note('granted', uptime()) if $answer eq 'yes';
-    $socket->send("$answer $nonce", 0, $from);
-  }
-}
+require './lease-grantor.pl';
 
 # ---- The primary's machine. FOLDER/holds has KEY ADDRESS PORT,PORT: what to ask with, whom, and where the server listens.
 # KEY ADDRESS of a second grantor come last, where the holder and the gate of an earlier version ignore them.
+# FOLDER/secrets has KEY SECRET for each of the latest keys: a worker of an earlier version may require one again, and knows no secret.
 sub nft { return run('nft', @_) == 0 }
 sub is_loaded { return system("nft list $_[0] > /dev/null 2>&1") == 0 }
 # A gate of an earlier version has no chain of this name, and is replaced.
@@ -189,16 +112,17 @@ sub load_gate {
     'add rule inet holdfast_lease without_lease drop', @extra)) or die "the packet filter cannot be set\n";
 }
 
-# Asks each [KEY, ADDRESS], and calls $on_yes at the first yes. Returns the count of those once all have answered, or after ASK_SECONDS.
+# Asks each [KEY, ADDRESS, SECRET], and calls $on_yes at the first yes. Returns the count of those once all have answered, or after ASK_SECONDS.
 # Each question names the last answer that was heard from its grantor: whoever hears nothing gets no leases, although its questions arrive.
 my %heard;
 sub ask {
-  my ($on_yes, @grantors) = @_;
+  my ($verb, $on_yes, @grantors) = @_;
   my ($waiting, $deadline, $yeses) = (IO::Select->new(), uptime() + ASK_SECONDS, 0);
   my $send = sub {
-    my ($socket, $key, $address) = @_;
+    my ($socket, $key, $address, $secret) = @_;
     my $nonce = random_hex(8);
-    $waiting->add([$socket, $key, $address, $nonce]) if $socket->send("lease $key $nonce " . ($heard{$address} // 'nothing'));
+    my $words = "$key $nonce " . ($heard{$address} // 'nothing');
+    $waiting->add([$socket, $key, $address, $secret, $nonce]) if $socket->send(defined $secret ? signed($secret, "$verb $words") : "lease $words");
   };
   for my $grantor (@grantors) {
     my $socket = IO::Socket::IP->new(PeerHost => $grantor->[1], PeerPort => PORT, Proto => 'udp') or next;
@@ -207,21 +131,44 @@ sub ask {
   }
   while ($waiting->count() && (my $left = $deadline - uptime()) > 0) {
     for my $question ($waiting->can_read($left)) {
-      my ($socket, $key, $address, $nonce) = @$question;
+      my ($socket, $key, $address, $secret, $nonce) = @$question;
       my $answer;
-      unless (defined $socket->recv($answer, 100)) { $waiting->remove($question); next }
-      my ($word) = $answer =~ /^(yes|no|again) $nonce$/ or next;
-      $heard{$address} = $nonce;
+      unless (defined $socket->recv($answer, PACKET_BYTES_MAX)) { $waiting->remove($question); next }
+      my ($word, $to_name) = read_answer($answer, $nonce, $secret) or next;
+      $heard{$address} = $to_name;
       $waiting->remove($question);
-      $send->($socket, $key, $address) if $word eq 'again';
+      $send->($socket, $key, $address, $secret) if $word eq 'again';
       $on_yes->() if $word eq 'yes' && !$yeses++;
     }
   }
   return $yeses;
 }
 
-# From the words of FOLDER/holds.
-sub grantors_in { return grep { defined $_->[1] } [@_[0, 1]], [@_[3, 4]] }
+# Returns its word and what the next question names. Returns nothing unless it is the grantor's answer to this question.
+sub read_answer {
+  my ($answer, $nonce, $secret) = @_;
+  return $answer =~ /^(yes|no|again) ($nonce)$/ unless defined $secret;
+  my @words = $answer =~ /^(yes|no|again) $nonce (\w{16}) \w{32}\z/;
+  return @words && is_signed($secret, $answer) ? @words : ();
+}
+
+# From the text of FOLDER/secrets and the words of FOLDER/holds.
+sub grantors_in {
+  my ($secrets, @words) = @_;
+  my %secret_of = split ' ', $secrets;
+  return map { [@$_, $secret_of{ $_->[0] }] } grep { defined $_->[1] } [@words[0, 1]], [@words[3, 4]];
+}
+
+# The text of FOLDER/secrets with each KEY_SECRET added. It stays the same if it has them all.
+sub secrets_with {
+  my @lines = split /^/, text_of(FOLDER . '/secrets');
+  for my $grant (@_) {
+    my ($key, $secret) = $grant =~ /^([^_]+)_(\w+)$/ or next;
+    @lines = ("$key $secret\n", grep { !/^$key / } @lines) unless grep { $_ eq "$key $secret\n" } @lines;
+  }
+  my %is_given = map { (s/_.*//r => 1) } @_;
+  return join('', @lines[grep { $_ < SECRETS_MAX || $is_given{ $lines[$_] =~ s/ .*//sr } } 0 .. $#lines]);
+}
 
 # RUN/ages has lines of MILLISECONDS COUNT: how old leases were when the next one took effect, to two significant digits.
 my %ages;
@@ -234,7 +181,8 @@ sub count_age {
 }
 
 sub holder {
-  my @grantors = grantors_in(gate()) or return;
+  my @words = gate() or return;
+  my @grantors = grantors_in(text_of(FOLDER . '/secrets'), @words);
   my ($slot, $next, $count, $held_since) = ('b', 'a', 0);
   # A stalled journal must not hold up renewals.
   STDERR->blocking(0);
@@ -250,7 +198,7 @@ sub holder {
       eval { count_age(uptime() - $held_since); 1 } or warn $@ if defined $held_since;
       $held_since = $begun;
     };
-    next if ask($renew, @grantors) && $count < 2;
+    next if ask('renew', $renew, @grantors) && $count < 2;
     my $rest = $begun + ASK_SECONDS - uptime();
     select(undef, undef, undef, $rest) if $rest > 0;
   }
@@ -277,13 +225,19 @@ sub refuse_if_settled {
 # RUN/changing exists until the gate and the holder follow FOLDER/holds: a call that is killed may leave the holder with the former grantor.
 sub require_lease {
   my ($token, $address, $ports, $second_address) = @_;
-  my ($key, $second_key) = split ' ', <STDIN> // '';
+  my @grants = split ' ', <STDIN> // '';
+  my ($key, $second_key) = map { s/_.*//r } @grants;
   my @words = ($key, $address, $ports, defined $second_address ? ($second_key, $second_address) : ());
   my $alone = locked('change-lock');
   refuse_if_settled($token) if line_of(FOLDER . '/holds') ne "@words";
   my $is_new = line_of(FOLDER . '/holds') ne "@words" || -e RUN . '/changing' || !is_gated();
-  for (my $tries = 1; $is_new && !ask(sub { }, grantors_in(@words)); $tries++) { exit NOT_GRANTED if $tries == 3 }
+  my $secrets = secrets_with(@grants);
+  my $has_new_secrets = $secrets ne text_of(FOLDER . '/secrets');
+  for (my $tries = 1; ($is_new || $has_new_secrets) && !ask('try', sub { }, grantors_in($secrets, @words)); $tries++) { exit NOT_GRANTED if $tries == 3 }
   my $has_changed = write_units();
+  # First the program and then the secrets: once a holder has signed, none may start that cannot.
+  pin_daemon(HOLDER, 'holder');
+  if ($has_new_secrets) { note('stale-' . HOLDER, ''); keep(FOLDER . '/secrets', $secrets) }
   if ($is_new) {
     my $lock = locked('gate-lock');
     note('changing', '');
@@ -294,9 +248,7 @@ sub require_lease {
     load_gate($ports, 'add set inet holdfast_lease timer_a { type inet_proto; flags timeout; elements = { tcp timeout ' . FIRST_SECONDS . 's }; }',
       'add set inet holdfast_lease yes_a { type inet_proto; elements = { tcp }; }');
   }
-  reload_units();
-  systemctl($is_new || $has_changed ? 'restart' : 'start', HOLDER);
-  unlink(RUN . '/held', RUN . '/changing') if $is_new || $has_changed;
+  unlink(RUN . '/held', RUN . '/changing') if start_daemon(HOLDER, $is_new || $has_changed);
   my $deadline = uptime() + FIRST_SECONDS / 2;
   until (is_held()) { exit NOT_GRANTED if uptime() > $deadline; pause(0.02) }
   keep(FOLDER . '/settled', "$token\n") if $token ne '-';

@@ -5,7 +5,7 @@ cd /etc/systemd/system
 rm -rf holdfast-.service.d/lease.conf /var/lib/holdfast/lease/holds
 for unit in holdfast-lease.service holdfast-grantor.service; do
   [ ! -e $unit ] || systemctl --quiet stop $unit
-  rm -f multi-user.target.wants/$unit $unit
+  rm -rf multi-user.target.wants/$unit $unit $unit.d
 done
 systemctl daemon-reload
 rm -rf /var/lib/holdfast/lease /run/holdfast-lease
