@@ -6,6 +6,8 @@ import { packedFolders } from './assemble-package.mjs';
 
 /** Writes `sbom.cdx.json`, in CycloneDX format, into the assembled package. */
 export const writeBillOfMaterials = (root, target) => {
+  // Debian has an older npm, with which an installation from a git URL must still work.
+  if (!hasSbomCommand()) return console.error('The package gets no bill of materials, because that needs npm 10.2 or later.');
   const { metadata, components, dependencies, ...header } = describeCheckout(root);
   const packed = new Set(packedFolders(root).map((folder) => referenceOf(join(root, folder))));
   const described = new Map(components.map((component) => [component['bom-ref'], component]));
@@ -24,15 +26,22 @@ export const writeBillOfMaterials = (root, target) => {
   writeFileSync(join(target, 'sbom.cdx.json'), `${JSON.stringify(bill, undefined, 2)}\n`);
 };
 
+const NPM = process.env.npm_execpath?.endsWith('npm-cli.js') ? [process.execPath, process.env.npm_execpath] : ['npm'];
+
+const hasSbomCommand = () => {
+  const [program, ...argv] = [...NPM, '--version'];
+  const [major, minor] = execFileSync(program, argv, { encoding: 'utf8' }).split('.').map(Number);
+  return major > 10 || (major === 10 && minor >= 2);
+};
+
 /** The options override those that an outer `npm install --global` or `--omit` passes on. Asks no registry. */
 const describeCheckout = (root) => {
-  const npm = process.env.npm_execpath?.endsWith('npm-cli.js') ? [process.execPath, process.env.npm_execpath] : ['npm'];
   const scope = ['--global=false', '--location=project', `--prefix=${root}`, '--include=dev', '--include=optional', '--include=peer'];
-  const [program, ...argv] = [...npm, 'sbom', '--sbom-format=cyclonedx', '--sbom-type=application', '--package-lock-only', '--loglevel=error', ...scope];
+  const [program, ...argv] = [...NPM, 'sbom', '--sbom-format=cyclonedx', '--sbom-type=application', '--package-lock-only', '--loglevel=error', ...scope];
   try {
     return JSON.parse(execFileSync(program, argv, { cwd: root, encoding: 'utf8', maxBuffer: 64 * 1024 ** 2 }));
   } catch (cause) {
-    throw new Error(`The bill of materials cannot be made: npm sbom failed in ${root}. It needs npm 10.2 or later, and package-lock.json.`, { cause });
+    throw new Error(`The bill of materials cannot be made: npm sbom failed in ${root}. It needs package-lock.json.`, { cause });
   }
 };
 
