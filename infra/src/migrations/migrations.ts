@@ -324,4 +324,14 @@ export const MIGRATIONS: readonly Migration[] = [
   { breaksOlderPrograms: false, sql: 'alter table node_health.readings add column if not exists peer jsonb' },
   // Why the floating address or the pool does not answer, and what a failover waits for.
   { breaksOlderPrograms: false, sql: 'alter table node_health.readings add column if not exists troubles jsonb' },
+  // When a secret's value was last replaced. A trigger records it, so that processes of the previous release do too.
+  {
+    breaksOlderPrograms: false,
+    sql: `
+      alter table secrets.secrets add column if not exists changed_at timestamptz;
+      create or replace function secrets.note_change() returns trigger language plpgsql as $$ begin new.changed_at = now(); return new; end $$;
+      drop trigger if exists changed on secrets.secrets;
+      create trigger changed before update on secrets.secrets
+        for each row when (new.version <> old.version) execute function secrets.note_change();`,
+  },
 ];

@@ -4,6 +4,7 @@ import type { Pool, PoolClient } from 'pg';
 import { inTransaction } from '../event-store-support/transaction.js';
 
 export { KeyFileError, loadOrCreateKeyFile } from '../configuration/index.js';
+export { readSecretAges, type SecretAges } from './ages.js';
 
 /** The key file is not the one with which the secrets in the database were sealed. */
 export class SecretsKeyReplaced extends Error {

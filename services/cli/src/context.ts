@@ -125,7 +125,7 @@ export class CliContext {
 const inProject = (option: string | undefined, text: string): string => (option !== undefined && PROJECT_NAME.test(option) ? withCommandsIn(option, text) : text);
 
 /** They act on the installation on this computer, never on a context's server. */
-export const LOCAL_COMMANDS = 'demo up down status logs reset doctor install service control-plane recover event-store projections images'.split(' ');
+export const LOCAL_COMMANDS = 'demo up down status logs reset doctor install service control-plane recover event-store secrets projections images'.split(' ');
 
 const REMOTE_COMMAND = new RegExp(`\\./holdfast (?!(?:${[...LOCAL_COMMANDS, 'login', 'context', 'help'].join('|')})(?![\\w-]))(?=[a-z-])`, 'g');
 

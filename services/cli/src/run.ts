@@ -99,6 +99,7 @@ const GROUPS: readonly { readonly words: readonly string[]; readonly load: () =>
   { words: ['control-plane'], load: async () => (await import('./spread/index.js')).addControlPlaneCommands },
   { words: ['recover'], load: async () => single((await import('./system/recover.js')).recoverCommand) },
   { words: ['event-store'], load: async () => (await import('./system/event-store.js')).addEventStoreCommands },
+  { words: ['secrets'], load: async () => (await import('./secrets/index.js')).addSecretCommands },
   { words: ['catalogue'], load: async () => (await import('./catalogue/index.js')).addCatalogueCommands },
   { words: ['clusters'], load: async () => (await import('./clusters/index.js')).addClusterCommands },
   { words: ['apply'], load: async () => single((await import('./apply/index.js')).applyCommand) },

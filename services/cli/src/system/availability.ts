@@ -1,7 +1,7 @@
 import { CliFailure, EXIT } from '../problem.js';
 
 /** They run or inspect Holdfast's services on this computer. */
-const NEED_LINUX = ['demo', 'up', 'down', 'status', 'logs', 'reset', 'install', 'service', 'control-plane', 'recover', 'event-store', 'projections'];
+const NEED_LINUX = ['demo', 'up', 'down', 'status', 'logs', 'reset', 'install', 'service', 'control-plane', 'recover', 'event-store', 'secrets', 'projections'];
 
 /** The script `holdfast` of a checkout runs them, so they never get here from one. */
 const NEED_CHECKOUT = ['test', 'bench'];

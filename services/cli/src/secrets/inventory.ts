@@ -1,0 +1,89 @@
+// Every secret of an installation: in files, in the environment and in the database.
+import { lstatSync } from 'node:fs';
+import { join } from 'node:path';
+import { clusterStream, hostStream, type EventStore } from '@holdfast/domain';
+import { embeddedStoreDirectory, readHomeFile, type Configuration } from '@holdfast/infra/configuration';
+import { readSecretAges, type SecretAges } from '@holdfast/infra/secrets';
+import type { Storage } from '@holdfast/infra/storage';
+import { parseCodecKeys } from '@holdfast/infra/temporal';
+import type { StackPlaces } from '../stack/stack-places.js';
+import { purposeOf } from './purposes.js';
+
+export interface ListedSecret {
+  readonly name: string;
+  /** `installation`, `cluster NAME` or `host ADDRESS`. */
+  readonly owner: string;
+  /** A file, `environment` or `database`. */
+  readonly keptIn: string;
+  /** Since when it has its value, RFC 3339 UTC. Null if that was not recorded. */
+  readonly since: string | null;
+  readonly opens: string;
+}
+
+const INSTALLATION = 'installation';
+
+const VARIABLES = {
+  HOLDFAST_DATABASE_URL: "Holdfast's database",
+  HOLDFAST_EVENT_STORE_URL: 'The event store',
+  HOLDFAST_SMTP_URL: 'The mail server',
+  HOLDFAST_WEBHOOK_SECRET: "The installation's webhook: it signs the requests",
+  HOLDFAST_OIDC_CLIENT_SECRET: "The OpenID provider, as Holdfast's client",
+  TEMPORAL_API_KEY: 'Temporal',
+  TEMPORAL_TLS_CLIENT_KEY_PATH: 'Temporal',
+  TEMPORAL_TLS_CLIENT_KEY_DATA: 'Temporal',
+};
+
+export const listSecrets = async ({ configuration, env }: StackPlaces, { pool, store }: Storage): Promise<ListedSecret[]> => {
+  const ages = await readSecretAges(pool);
+  return [...inFiles(configuration, ages), ...inEnvironment(env), ...(await inDatabase(store, ages))];
+};
+
+const ofInstallation = (name: string, keptIn: string, since: Date | undefined, opens: string): ListedSecret => ({
+  name,
+  owner: INSTALLATION,
+  keptIn,
+  since: since?.toISOString() ?? null,
+  opens,
+});
+
+/** The time of a file is not used: copying the file changes it. */
+const inFiles = ({ home, keys, tokenFile }: Configuration, { installedAt, payloadKeys, tokens }: SecretAges): ListedSecret[] => {
+  const codecText = readHomeFile(home, keys.codec);
+  const payloadIds = codecText === undefined ? [] : [...parseCodecKeys(codecText, keys.codec).byId.keys()];
+  const tokenId = /^hf_[a-z]+_([0-9a-f]+)_/.exec(readHomeFile(home, tokenFile) ?? '')?.[1] ?? '';
+  return [
+    ofInstallation('master-key', keys.secrets, installedAt, 'Every secret in the database; calls from the API to workers'),
+    ofInstallation('audit-key', keys.secrets, installedAt, "The audit's checkpoints: it signs them"),
+    ...payloadIds.map((id) => ofInstallation(`payload-key/${id}`, keys.codec, payloadKeys.get(id), "Temporal's payloads: it signs and encrypts them")),
+    ofInstallation('answer-key', keys.answerSigning, undefined, 'Stuck operations: it signs the answers to them'),
+    ofInstallation('admin-token', tokenFile, tokens.get(tokenId), 'The API'),
+    ofInstallation('database-password', join(embeddedStoreDirectory(home), 'password'), undefined, "Holdfast's embedded database"),
+  ].filter(({ keptIn }) => lstatSync(keptIn, { throwIfNoEntry: false }) !== undefined);
+};
+
+/** A URL is a secret only if it has a password. */
+const inEnvironment = (env: NodeJS.ProcessEnv): ListedSecret[] =>
+  Object.entries(VARIABLES)
+    .filter(([name]) => (name.endsWith('_URL') ? /:\/\/[^/]*:[^/]*@|[?&]password=/.test(env[name] ?? '') : Boolean(env[name])))
+    .map(([name, opens]) => ofInstallation(name, 'environment', undefined, opens));
+
+const inDatabase = async (store: EventStore, { stored }: SecretAges): Promise<ListedSecret[]> => {
+  const owners = new Map<string, string>();
+  const listed: ListedSecret[] = [];
+  for (const { reference, since } of stored) {
+    const prefix = reference.split('/', 2).join('/');
+    const owner = owners.get(prefix) ?? (await ownerOf(store, prefix));
+    owners.set(prefix, owner);
+    listed.push({ name: reference, owner, keptIn: 'database', since: since?.toISOString() ?? null, opens: purposeOf(reference) });
+  }
+  return listed.sort((one, other) => Number(other.owner === INSTALLATION) - Number(one.owner === INSTALLATION) || one.owner.localeCompare(other.owner));
+};
+
+/** Uses the id if the owner has no event yet. */
+const ownerOf = async (store: EventStore, prefix: string): Promise<string> => {
+  const [kind = '', id = ''] = prefix.split('/');
+  const firstOf = async (stream: string): Promise<{ name?: string; address?: string }> => (await store.readStream(stream, { limit: 1 }))[0]?.data ?? {};
+  if (kind === 'host') return `host ${(await firstOf(hostStream(id))).address ?? id}`;
+  if (['cluster', 'backup', 'cloud'].includes(kind)) return `cluster ${(await firstOf(clusterStream(id))).name ?? id}`;
+  return INSTALLATION;
+};

@@ -1,0 +1,47 @@
+import { randomUUID } from 'node:crypto';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, afterEach, beforeAll } from '@jest/globals';
+import { loadOrCreateKeyFile, readConfiguration, type Configuration } from '@holdfast/infra/configuration';
+import { createPool } from '@holdfast/infra/event-store-postgres';
+import { openStorage, type Storage } from '@holdfast/infra/storage';
+import { runCommandLine } from '../../support/command-line.js';
+import { startEventStoreServer, type EventStoreServer } from '../../support/event-store-server.js';
+import { REPOSITORY_ROOT } from '../../support/repository-root.js';
+
+/** A home with a master key, and a database without tables. */
+export interface Installation {
+  readonly env: NodeJS.ProcessEnv;
+  readonly configuration: Configuration;
+  readonly storage: Storage;
+  /** The master key with which it began. */
+  readonly key: Buffer;
+  /** Runs before the database is closed. */
+  readonly atEnd: (work: () => unknown) => void;
+  readonly holdfast: (...argv: string[]) => ReturnType<typeof runCommandLine>;
+}
+
+/** Registers the hooks of a test file. Returns the function that creates an installation, which ends with its test. */
+export const useInstallations = (): ((variables?: NodeJS.ProcessEnv) => Promise<Installation>) => {
+  let server: EventStoreServer;
+  const endings: (() => unknown)[] = [];
+  beforeAll(async () => void (server = await startEventStoreServer()), 60_000);
+  afterEach(async () => {
+    for (const end of endings.splice(0).reverse()) await end();
+  }, 60_000);
+  afterAll(() => server.stop());
+
+  return async (variables) => {
+    const name = `of_${randomUUID().replaceAll('-', '')}`;
+    const admin = createPool(server.url);
+    await admin.query(`create database ${name}`).finally(() => admin.end());
+    const home = mkdtempSync(join(tmpdir(), 'holdfast-secrets-'));
+    const env = { HOLDFAST_HOME: home, HOLDFAST_CONFIG_DIR: join(home, 'config'), HOLDFAST_DATABASE_URL: new URL(name, server.url).href, ...variables };
+    const configuration = readConfiguration(env, REPOSITORY_ROOT);
+    const storage = openStorage(configuration);
+    endings.push(() => storage.close().then(() => rmSync(home, { recursive: true })));
+    const key = loadOrCreateKeyFile(configuration.keys.secrets);
+    return { env, configuration, storage, key, atEnd: (work) => void endings.push(work), holdfast: (...argv) => runCommandLine(env, ...argv) };
+  };
+};
