@@ -7,7 +7,7 @@ import { readConfiguration, type Configuration } from '@holdfast/infra/configura
 import type { EventStore } from '@holdfast/domain';
 import { PostgresEventStore } from '@holdfast/infra/event-store-postgres';
 import { openStorage, type Storage } from '@holdfast/infra/storage';
-import { loadOrCreateKeyFile, PostgresSecrets } from '@holdfast/infra/secrets';
+import { MasterKeys, PostgresSecrets } from '@holdfast/infra/secrets';
 import { ensureAdminToken } from '../../services/cli/src/system/up.js';
 import { destroyMachines } from '../../services/cli/src/stack/machines.js';
 import type { PartName } from '../../services/cli/src/stack/part.js';
@@ -65,7 +65,7 @@ export class TestStack {
     // An installation of an earlier version lacks the tables that the storage's own store needs.
     const facts = configuration.eventStoreUrl === configuration.databaseUrl ? new PostgresEventStore(storage.pool) : storage.store;
     const store = Object.assign(facts, { pool: storage.pool, close: () => storage.close() });
-    const secrets = new PostgresSecrets(store.pool, loadOrCreateKeyFile(configuration.keys.secrets));
+    const secrets = new PostgresSecrets(store.pool, MasterKeys.loadPlain(configuration));
     return new TestStack(stack, configuration, new TestApi(configuration.api.url, token), store, secrets);
   }
 

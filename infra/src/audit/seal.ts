@@ -87,9 +87,12 @@ const PKCS8_PREFIX = Buffer.from('302e020100300506032b657004220420', 'hex');
 const signingKeyFrom = (secretsKey: Buffer): KeyObject =>
   createPrivateKey({ key: Buffer.concat([PKCS8_PREFIX, Buffer.from(hkdfSync('sha256', secretsKey, '', 'holdfast audit checkpoints', 32))]), format: 'der', type: 'pkcs8' });
 
-/** Returns the private key, and writes the public key's file if it is missing. */
-export const loadAuditKey = (keys: Pick<Configuration['keys'], 'secrets' | 'auditVerifying'>): KeyObject => {
-  const privateKey = signingKeyFrom(loadOrCreateKeyFile(keys.secrets));
+/**
+ * Returns the private key, and writes the public key's file if it is missing.
+ * @param firstMasterKey must be given if the master key may have been rotated; the audit's key outlives rotations
+ */
+export const loadAuditKey = (keys: Pick<Configuration['keys'], 'secrets' | 'auditVerifying'>, firstMasterKey?: Buffer): KeyObject => {
+  const privateKey = signingKeyFrom(firstMasterKey ?? loadOrCreateKeyFile(keys.secrets));
   loadOrCreateFile(keys.auditVerifying, 0o644, () => createPublicKey(privateKey).export({ type: 'spki', format: 'pem' }));
   return privateKey;
 };
@@ -106,8 +109,9 @@ export class Sealer {
   constructor(
     private readonly storage: AuditStorage,
     { keys, auditDirectory }: { readonly keys: Pick<Configuration['keys'], 'secrets' | 'auditVerifying'>; readonly auditDirectory: string },
+    firstMasterKey?: Buffer,
   ) {
-    this.privateKey = loadAuditKey(keys);
+    this.privateKey = loadAuditKey(keys, firstMasterKey);
     this.publicKey = createPublicKey(this.privateKey);
     this.file = checkpointsFile(auditDirectory, this.publicKey);
   }

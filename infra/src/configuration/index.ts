@@ -95,7 +95,7 @@ export interface OidcSettings {
 }
 
 export interface KeyFiles {
-  /** AES-256 key that wraps the keys of secrets. */
+  /** The master key, which wraps the keys of secrets, and those that it has replaced. */
   readonly secrets: string;
   /** AES-256 key of Temporal payloads. */
   readonly codec: string;

@@ -1,5 +1,5 @@
 import { randomBytes } from 'node:crypto';
-import { closeSync, existsSync, fchmodSync, fsyncSync, linkSync, lstatSync, mkdirSync, openSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { closeSync, existsSync, fchmodSync, fsyncSync, linkSync, lstatSync, mkdirSync, openSync, readFileSync, realpathSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { encodingOf } from '@holdfast/domain/grammar';
 
@@ -14,9 +14,32 @@ const KEY_BYTES = 32;
 export const loadOrCreateKeyFile = (path: string): Buffer => {
   const key = loadOrCreateFile(path, 0o600, () => randomBytes(KEY_BYTES));
   if (key.length !== KEY_BYTES) throw new KeyFileError(`${path} has ${key.length} bytes; a key has ${KEY_BYTES}. Restore the file from a backup.`);
-  if ((statSync(path).mode & 0o077) !== 0) throw new KeyFileError(`${path} is readable by other users. Run: chmod 0600 ${path}`);
+  requirePrivate(path);
   return key;
 };
+
+/** Throws KeyFileError if users other than its owner may read the file. */
+export const requirePrivate = (path: string): void => {
+  if ((statSync(path).mode & 0o077) !== 0) throw new KeyFileError(`${path} is readable by other users. Run: chmod 0600 ${path}`);
+};
+
+/** Replaces a key file, or the file that it links to, atomically and durably. Throws KeyFileError if it no longer has the content `before`. */
+export const replaceKeyFile = (path: string, before: Buffer, content: Buffer): void => {
+  const target = realpathSync(path);
+  const draft = `${target}.new`;
+  rmSync(draft, { force: true });
+  try {
+    writeSynced(draft, 0o600, content);
+    if (!readFileSync(target).equals(before)) throw new KeyFileError(`Another program changed ${path} meanwhile. Repeat the command.`);
+    renameSync(draft, target);
+    syncFolder(dirname(target));
+  } finally {
+    rmSync(draft, { force: true });
+  }
+};
+
+/** Makes a file durable that another process wrote, or that was copied. */
+export const syncKeyFile = (path: string): void => [realpathSync(path), dirname(realpathSync(path))].forEach((each) => syncFolder(each));
 
 /**
  * Returns the file's content, creating it with `create` if it is missing. Concurrent processes all read the same content.

@@ -334,4 +334,12 @@ export const MIGRATIONS: readonly Migration[] = [
       create trigger changed before update on secrets.secrets
         for each row when (new.version <> old.version) execute function secrets.note_change();`,
   },
+  // Which master keys each running process has: see infra/src/secrets/key-holders.ts.
+  {
+    breaksOlderPrograms: false,
+    sql: `
+      create table if not exists secrets.key_holders (
+        id uuid primary key, service text not null, host text not null, key_ids text[] not null, problem text, until timestamptz not null
+      )`,
+  },
 ];

@@ -16,6 +16,9 @@ export class CallFailed extends Error {
   override readonly name = 'CallFailed';
 }
 
+/** One key, or a function that returns those in use: the first encrypts, and all decrypt. */
+export type RelayKeys = Uint8Array | (() => readonly [Uint8Array, ...Uint8Array[]]);
+
 interface Call {
   readonly id: string;
   readonly name: CallName;
@@ -40,7 +43,7 @@ export class RelayCaller {
   private readonly waiting = new Map<string, (reply: Reply) => void>();
   private readonly channel: Channel<Reply>;
 
-  constructor(pool: Pool, key: Uint8Array) {
+  constructor(pool: Pool, key: RelayKeys) {
     this.channel = new Channel(pool, key, this.name, (reply) => this.waiting.get(reply.id)?.(reply));
   }
 
@@ -67,7 +70,7 @@ export class RelayCaller {
 const RETRY_MS = 1_000;
 
 /** Answers calls until the signal is aborted. */
-export const serveCalls = async (pool: Pool, key: Uint8Array, handlers: CallHandlers, signal: AbortSignal, onFailure: (error: unknown) => void): Promise<void> => {
+export const serveCalls = async (pool: Pool, key: RelayKeys, handlers: CallHandlers, signal: AbortSignal, onFailure: (error: unknown) => void): Promise<void> => {
   const channel = new Channel<Call>(pool, key, CALLS, ({ id, name, request, replyTo }) => {
     // An API of a newer version may know more calls.
     const answered = Object.hasOwn(handlers, name) ? handlers[name](request) : undefined;
@@ -89,19 +92,21 @@ const PULSE_MS = 5_000;
 const IV_BYTES = 12;
 const TAG_BYTES = 16;
 
+const keyFrom = (secret: Uint8Array): Buffer => Buffer.from(hkdfSync('sha256', secret, '', 'holdfast relay', 32));
+
 /** Receives the messages of one channel, and sends to any. They are encrypted, since the server may log statements, and a terminal's input may be a password. */
 class Channel<Message> {
-  private readonly key: Buffer;
+  private readonly secrets: Exclude<RelayKeys, Uint8Array>;
   private listening: Promise<() => void> | undefined;
   private isClosed = false;
 
   constructor(
     private readonly pool: Pool,
-    secret: Uint8Array,
+    secret: RelayKeys,
     private readonly name: string,
     private readonly onMessage: (message: Message) => void,
   ) {
-    this.key = Buffer.from(hkdfSync('sha256', secret, '', 'holdfast relay', 32));
+    this.secrets = typeof secret === 'function' ? secret : () => [secret];
   }
 
   /** Connects unless it is connected. */
@@ -117,7 +122,7 @@ class Channel<Message> {
   /** The notifications of one transaction arrive together and in order. Each piece begins with the number of those that follow. */
   async send(channel: string, message: object): Promise<void> {
     const iv = randomBytes(IV_BYTES);
-    const cipher = createCipheriv('aes-256-gcm', this.key, iv);
+    const cipher = createCipheriv('aes-256-gcm', keyFrom(this.secrets()[0]), iv);
     const text = Buffer.concat([iv, cipher.update(JSON.stringify(message)), cipher.final(), cipher.getAuthTag()]).toString('base64');
     const count = Math.ceil(text.length / PIECE_CHARACTERS);
     const pieces = Array.from({ length: count }, (_, at) => `${count - at - 1} ${text.slice(at * PIECE_CHARACTERS, (at + 1) * PIECE_CHARACTERS)}`);
@@ -160,15 +165,16 @@ class Channel<Message> {
       const [following, piece = ''] = payload.split(' ');
       pieces.push(piece);
       if (Number(following) > 0) return;
-      const message = this.decrypt(Buffer.from(pieces.splice(0).join(''), 'base64'));
+      const bytes = Buffer.from(pieces.splice(0).join(''), 'base64');
+      const message = this.secrets().reduce<Message | undefined>((found, secret) => found ?? this.decrypt(keyFrom(secret), bytes), undefined);
       if (message !== undefined) this.onMessage(message);
     });
   }
 
-  /** Returns undefined for what was not sent with this installation's key. */
-  private decrypt(bytes: Buffer): Message | undefined {
+  /** Returns undefined for what was not sent with this key. */
+  private decrypt(key: Buffer, bytes: Buffer): Message | undefined {
     try {
-      const decipher = createDecipheriv('aes-256-gcm', this.key, bytes.subarray(0, IV_BYTES), { authTagLength: TAG_BYTES }).setAuthTag(bytes.subarray(-TAG_BYTES));
+      const decipher = createDecipheriv('aes-256-gcm', key, bytes.subarray(0, IV_BYTES), { authTagLength: TAG_BYTES }).setAuthTag(bytes.subarray(-TAG_BYTES));
       return JSON.parse(Buffer.concat([decipher.update(bytes.subarray(IV_BYTES, -TAG_BYTES)), decipher.final()]).toString()) as Message;
     } catch {
       return undefined;

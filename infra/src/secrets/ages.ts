@@ -1,9 +1,12 @@
 // When secrets were stored. Nothing here needs a key or reads a value.
 import type { Pool } from 'pg';
+import { ROTATION_MARK } from './master-keys.js';
 
 export interface SecretAges {
   /** When the tables were first created. */
   readonly installedAt: Date;
+  /** When the master key was last replaced. */
+  readonly rotatedAt: Date | undefined;
   /** When each payload key first signed, by id. */
   readonly payloadKeys: ReadonlyMap<string, Date>;
   /** When each token was created, by id. */
@@ -19,10 +22,12 @@ export const readSecretAges = async (pool: Pool): Promise<SecretAges> => {
   const timesOf = async (sql: string): Promise<Map<string, Date>> => new Map((await pool.query<[string, Date]>({ text: sql, rowMode: 'array' })).rows);
   const [installed] = (await pool.query<{ at: Date }>('select at from public.event_store_migrations order by version limit 1')).rows;
   if (installed === undefined) throw new Error('The database has no record of its migrations.');
+  const { rows } = await pool.query<SecretAges['stored'][number]>(STORED);
   return {
     installedAt: installed.at,
+    rotatedAt: rows.find(({ reference }) => reference === ROTATION_MARK)?.since ?? undefined,
     payloadKeys: await timesOf('select id, at from secrets.payload_keys'),
     tokens: await timesOf('select id, created_at from access.api_tokens'),
-    stored: (await pool.query<SecretAges['stored'][number]>(STORED)).rows,
+    stored: rows.filter(({ reference }) => reference !== ROTATION_MARK),
   };
 };

@@ -18,7 +18,7 @@ import { readLastCheckpoint } from '@holdfast/infra/audit';
 import { RelayCaller } from '@holdfast/infra/relay';
 import { AlertTables, AuditTrail, NodeSamples, PostgresBackupReadings, PostgresMigrationReadings, PostgresReadModels } from '@holdfast/infra/read-models';
 import { createBackupRepositories } from '@holdfast/infra/repositories';
-import { loadOrCreateKeyFile, PostgresSecrets } from '@holdfast/infra/secrets';
+import { holdMasterKeys, MasterKeyMissing, MasterKeys, PostgresSecrets } from '@holdfast/infra/secrets';
 import { openStorage } from '@holdfast/infra/storage';
 import { checkPayloadKeys, CodecEndpoint, connectTemporal, createDataConverter, EncryptionCodec, loadOrCreateCodecKeys, loadOrCreateSigningKeys, PayloadKeyMissing, type TemporalClient } from '@holdfast/infra/temporal';
 import { CloudInventory, cloudSoftwareVersions } from '@holdfast/infra/providers/cloud';
@@ -40,18 +40,20 @@ const repository = join(dirname(fileURLToPath(import.meta.url)), '..', '..', '..
 const logger = pino({ name: 'api', redact: ['req.headers.authorization', 'headers.authorization'] });
 const configuration = readConfiguration(process.env, repository);
 refuseWhileRecovering(configuration.home);
+const exitWith = ({ message }: Error): never => {
+  logger.fatal(message);
+  process.exit(1);
+};
+const masterKeys = await MasterKeys.load(configuration).catch(exitWith);
 const stopping = stopOnSignals(configuration.shutdownGraceMs, logger);
 
 // A repeated request is answered from what its first attempt wrote. On a user's own server, reads must work while its standby is away.
 const readsReplicated = readMember(process.env) !== undefined;
 const storage = openStorage(configuration, { maxConnections: DATABASE_CONNECTIONS, queryTimeoutMs: DATABASE_TIMEOUT_MS, readsReplicated });
 const { store, pool } = storage;
-void storage.whenWrong().then(({ message }) => {
-  logger.fatal(message);
-  process.exit(1);
-});
+void storage.whenWrong().then(exitWith);
 const temporal = connectTemporal({ ...configuration.temporal, dataConverter: createDataConverter(configuration.keys.codec, configuration.temporal.encrypt) });
-const secrets = new PostgresSecrets(pool, loadOrCreateKeyFile(configuration.keys.secrets));
+const secrets = new PostgresSecrets(pool, masterKeys);
 const dockerMachines = new DockerProvider({ recipes: PACKAGE_RECIPES, makerSources: configuration.makerSources, installation: configuration.installation });
 const packages = { recipes: PACKAGE_RECIPES, makerSources: configuration.makerSources };
 const registry = new EventStoreHostRegistry(store, secrets, { actor: 'system:api', correlationId: 'ssh' });
@@ -108,7 +110,7 @@ function dependenciesOf({ keys, tools, home, backupsDirectory, temporal: { ui } 
       ssh: (software) => sshHosts.softwareVersions(software),
       docker: (software) => dockerMachines.softwareVersions(software),
     },
-    nodes: { samples: new NodeSamples(pool), workers: new RelayCaller(pool, loadOrCreateKeyFile(keys.secrets)), terminals: configuration.terminals },
+    nodes: { samples: new NodeSamples(pool), workers: new RelayCaller(pool, () => masterKeys.inUse()), terminals: configuration.terminals },
     allowedProviders: configuration.providers,
     trustedProxies: configuration.trustedProxies,
     supplies: { ssh: (ports, scope) => sshHosts.supply(ports, scope) },
@@ -126,9 +128,10 @@ async function makeTables(log: Logger, signal: AbortSignal): Promise<void> {
     try {
       await storage.migrate();
       await checkPayloadKeys(pool, configuration.keys.codec);
+      await holdMasterKeys(pool, masterKeys, { service: 'api', logger: log, onMissing: exitWith });
       return;
     } catch (error) {
-      if (error instanceof PayloadKeyMissing || error instanceof DatabaseTooNew) {
+      if (error instanceof PayloadKeyMissing || error instanceof MasterKeyMissing || error instanceof DatabaseTooNew) {
         // Only another key file or another program can help.
         log.fatal(error.message);
         process.exit(1);

@@ -44,7 +44,7 @@ export const addLeaf = <Options>(parent: Command, running: Running, leaf: Leaf<O
     const typed = Object.entries(own).filter(([name]) => command.getOptionValueSource(name) === 'cli');
     const options = { ...own, ...running.leading, ...Object.fromEntries(typed), ...(running.project !== undefined && { project: running.project }) };
     running.context = options.context;
-    const isLocal = LOCAL_COMMANDS.includes(parent.parent === null ? command.name() : parent.name());
+    const isLocal = LOCAL_COMMANDS.includes(topOf(command).name());
     if (isLocal && options.context !== undefined && leaf.isAlsoRemote !== true) {
       throw malformed('This command acts on this computer only: leave out --context, or run it on the server.');
     }
@@ -52,6 +52,8 @@ export const addLeaf = <Options>(parent: Command, running: Running, leaf: Leaf<O
     running.exitCode = (await leaf.run(new CliContext(running.streams, { ...options, isLocal }), given, options)) ?? EXIT.ok;
   });
 };
+
+const topOf = (command: Command): Command => (command.parent?.parent ? topOf(command.parent) : command);
 
 /** Lets an option's choices be written in any case. */
 const inAnyCase = (option: Option): Option => {

@@ -1,10 +1,11 @@
 // The worker's second process. It runs what may take long and what no failover needs, so that none of it can delay one.
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { loadOrCreateKeyFile, readConfiguration } from '@holdfast/infra/configuration';
+import { readConfiguration } from '@holdfast/infra/configuration';
 import { stopOnSignals } from '@holdfast/infra/monitoring';
 import { notifiersFor, ProjectChannels } from '@holdfast/infra/notifiers';
 import { NodeSamples, UpdateReports } from '@holdfast/infra/read-models';
+import { keepHoldingMasterKeys, MasterKeys } from '@holdfast/infra/secrets';
 import { pino } from 'pino';
 import { Alerting } from './background/alerts/alerting.js';
 import { Auditing } from './background/auditing.js';
@@ -21,23 +22,29 @@ const repository = join(dirname(fileURLToPath(import.meta.url)), '..', '..', '..
 const logger = pino({ name: 'worker' }).child({ process: 'background' });
 const configuration = readConfiguration(process.env, repository);
 const stopping = stopOnSignals(configuration.shutdownGraceMs, logger);
-const { storage, secrets, ports, activities, workerHost, close } = wire(configuration, logger, BACKGROUND_CONNECTIONS);
+const exitWith = ({ message }: Error): never => {
+  logger.fatal(message);
+  process.exit(1);
+};
+const masterKeys = await MasterKeys.load(configuration).catch(exitWith);
+const { storage, secrets, ports, activities, workerHost, close } = wire(configuration, masterKeys, logger, BACKGROUND_CONNECTIONS);
 const { store, pool } = storage;
 
 const alerting = new Alerting(storage, ports.clock, logger, configuration.backsUpByDefault, secrets);
-const auditing = new Auditing(storage, configuration, logger);
+const auditing = new Auditing(storage, configuration, logger, masterKeys.first);
 const { clusters, idle } = linkToWorker({ alerts: async () => alerting.check(), audit: async () => auditing.check() }, activities, logger);
 const observing = { clusters, secrets, engines: ports.drivers.engines, providers: ports.drivers.providers, logger };
 const sampler = new Sampler({ ...observing, samples: new NodeSamples(pool) });
 const channels = new ProjectChannels(secrets, configuration.notifications.channelNetworks);
 
+void keepHoldingMasterKeys(pool, masterKeys, { service: 'background process', logger, onMissing: exitWith });
 await Promise.all([
   new Notifications(storage, notifiersFor(configuration.notifications), ports.clock, logger, channels).run(stopping),
   alerting.run(stopping),
   auditing.run(stopping),
   sampler.run(stopping),
   new UpdateWatch({ ...observing, reports: new UpdateReports(pool), clock: ports.clock }).run(stopping),
-  new NodeAccess({ ...observing, store, pool, sampler }).run(loadOrCreateKeyFile(configuration.keys.secrets), stopping),
+  new NodeAccess({ ...observing, store, pool, sampler }).run(() => masterKeys.inUse(), stopping),
   observeMigrations(ports, workerHost, logger, stopping),
   keepBackups({ ...ports, pool }, workerHost, logger, stopping),
 ]);

@@ -8,6 +8,7 @@ import { checkTables, DatabaseTooNew } from '@holdfast/infra/migrations';
 import { createRegistry, serveMonitoring, stopOnSignals } from '@holdfast/infra/monitoring';
 import { untilMemberLeads } from '@holdfast/infra/member';
 import { NodeReadings } from '@holdfast/infra/read-models';
+import { holdMasterKeys, MasterKeyMissing, MasterKeys } from '@holdfast/infra/secrets';
 import { checkPayloadKeys, checkTemporal, PayloadKeyMissing } from '@holdfast/infra/temporal';
 import { pino } from 'pino';
 import { Gauge, Histogram } from 'prom-client';
@@ -31,24 +32,25 @@ const repository = join(dirname(fileURLToPath(import.meta.url)), '..', '..', '..
 const logger = pino({ name: 'worker' });
 const configuration = readConfiguration(process.env, repository);
 refuseWhileRecovering(configuration.home);
+const exitWith = ({ message }: Error): never => {
+  logger.fatal(message);
+  process.exit(1);
+};
+const masterKeys = await MasterKeys.load(configuration).catch(exitWith);
 const bundle = readWorkflowBundle(configuration.temporal.encrypt);
 const stopping = stopOnSignals(configuration.shutdownGraceMs, logger);
 // The SDK's exporter can only listen by itself, so /metrics fetches from it.
 const exporterAddress = configuration.monitoring && (await freeLoopbackAddress());
 installRuntime(logger, exporterAddress);
 const { storage, secrets, client, dataConverter, ports, activities, providers, catalogue, readerGate, dnsNames, workerHost, close } =
-  wire(configuration, logger);
+  wire(configuration, masterKeys, logger);
 const { store, pool } = storage;
-void storage.whenWrong().then(({ message }) => {
-  logger.fatal(message);
-  process.exit(1);
-});
+void storage.whenWrong().then(exitWith);
 
 /** Exits instead of retrying, since only another key file or another program can help. */
 const exitIfPermanent = (error: unknown): never => {
-  if (!(error instanceof PayloadKeyMissing || error instanceof DatabaseTooNew)) throw error;
-  logger.fatal(error.message);
-  process.exit(1);
+  if (!(error instanceof PayloadKeyMissing || error instanceof MasterKeyMissing || error instanceof DatabaseTooNew)) throw error;
+  return exitWith(error);
 };
 
 let temporalProblem: Error | undefined = new Error('The worker has not started polling Temporal for tasks.');
@@ -105,6 +107,7 @@ const ready = new AbortController();
 // The event store may start after the worker. Wait until its tables exist.
 await repeat({ name: 'Creating the tables', intervalMs: SCHEMA_RETRY_MS, signal: AbortSignal.any([stopping, ready.signal]), logger }, async () => {
   await storage.migrate().then(() => checkPayloadKeys(pool, configuration.keys.codec)).catch(exitIfPermanent);
+  await holdMasterKeys(pool, masterKeys, { service: 'worker', logger, onMissing: exitWith }).catch(exitIfPermanent);
   ready.abort();
 });
 

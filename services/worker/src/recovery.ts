@@ -10,6 +10,7 @@ import {
   type ClusterEvent, type ClusterNode, type ControlPlaneRecovered, type ExistingCluster, type Provider, type RecoveryDifference,
 } from '@holdfast/domain';
 import { Sealer } from '@holdfast/infra/audit';
+import { MasterKeys } from '@holdfast/infra/secrets';
 import { readConfiguration } from '@holdfast/infra/configuration';
 import { digestOf } from '@holdfast/infra/digest';
 import { listAvailable, readEpoch, readStandings } from '@holdfast/infra/providers';
@@ -190,12 +191,13 @@ const openOperations = ({ busyWith, backupWork }: ExistingCluster): { operationI
 try {
   const [backupAt = '', confirmed] = process.argv.slice(2);
   const configuration = readConfiguration(process.env, fileURLToPath(new URL('../../..', import.meta.url)));
-  const wiring = wire(configuration);
+  const masterKeys = await MasterKeys.load(configuration);
+  const wiring = wire(configuration, masterKeys);
   const recovery = new Recovery(wiring, backupAt);
   const compared = await recovery.compare();
   const takeover = compared.confirmation === confirmed ? await recovery.takeOver() : undefined;
   // A recovery must not fail because of the audit. Without the declaration, a verification reports a rollback.
-  const declare = async (): Promise<void> => new Sealer(wiring.storage, configuration).declareRecovery(backupAt);
+  const declare = async (): Promise<void> => new Sealer(wiring.storage, configuration, masterKeys.first).declareRecovery(backupAt);
   const auditProblem = takeover && (await declare().catch(messageOf));
   process.stdout.write(JSON.stringify({ backupAt, ...compared, takeover, auditProblem }), () => process.exit(0));
 } catch (error) {

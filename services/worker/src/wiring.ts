@@ -20,7 +20,7 @@ import { LocalProvider } from '@holdfast/infra/providers/local';
 import { SshProvider } from '@holdfast/infra/providers/ssh';
 import { NodeReadings, PostgresBackupReadings, PostgresMigrationReadings, UpdateReports } from '@holdfast/infra/read-models';
 import { createBackupRepositories } from '@holdfast/infra/repositories';
-import { loadOrCreateKeyFile, PostgresSecrets } from '@holdfast/infra/secrets';
+import { loadOrCreateKeyFile, MasterKeys, PostgresSecrets } from '@holdfast/infra/secrets';
 import { openStorage, type Storage, type StorageOptions } from '@holdfast/infra/storage';
 import { AnswerVerifier, connectTemporal, createDataConverter, type TemporalClient } from '@holdfast/infra/temporal';
 import { LOCAL_SOFTWARE } from '@holdfast/engines/programs';
@@ -57,11 +57,16 @@ export interface Wiring {
 }
 
 /** Connects activities to adapters; a new provider is one line here. Opens no connection yet. */
-export const wire = (configuration: Configuration, logger?: Pick<Logger, 'warn'>, connections?: StorageOptions): Wiring => {
+export const wire = (
+  configuration: Configuration,
+  masterKeys = MasterKeys.of(loadOrCreateKeyFile(configuration.keys.secrets)),
+  logger?: Pick<Logger, 'warn'>,
+  connections?: StorageOptions,
+): Wiring => {
   const { keys, temporal } = configuration;
   const storage = openStorage(configuration, { maxConnections: DATABASE_CONNECTIONS, ...connections, readsReplicated: true });
   const { store, pool } = storage;
-  const secrets = new PostgresSecrets(pool, loadOrCreateKeyFile(keys.secrets));
+  const secrets = new PostgresSecrets(pool, masterKeys);
   const dataConverter = createDataConverter(keys.codec, temporal.encrypt);
   const workerHost = workerHostOf(configuration);
   const packages = { recipes: PACKAGE_RECIPES, makerSources: configuration.makerSources };

@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll } from '@jest/globals';
 import { loadOrCreateKeyFile, readConfiguration, type Configuration } from '@holdfast/infra/configuration';
 import { createPool } from '@holdfast/infra/event-store-postgres';
+import { holdMasterKeys, MasterKeys, PostgresSecrets } from '@holdfast/infra/secrets';
 import { openStorage, type Storage } from '@holdfast/infra/storage';
 import { runCommandLine } from '../../support/command-line.js';
 import { startEventStoreServer, type EventStoreServer } from '../../support/event-store-server.js';
@@ -44,4 +45,20 @@ export const useInstallations = (): ((variables?: NodeJS.ProcessEnv) => Promise<
     const key = loadOrCreateKeyFile(configuration.keys.secrets);
     return { env, configuration, storage, key, atEnd: (work) => void endings.push(work), holdfast: (...argv) => runCommandLine(env, ...argv) };
   };
+};
+
+export const ROTATE = ['secrets', 'rotate', 'master-key'];
+
+/** Holds the keys of a home as a running API does. `missing` resolves when that API would exit. */
+export const holdOn = async (
+  { storage: { pool }, configuration, atEnd }: Installation,
+  place = configuration,
+): Promise<{ keys: MasterKeys; secrets: PostgresSecrets; missing: Promise<Error> }> => {
+  const keys = await MasterKeys.load(place);
+  const stopping = new AbortController();
+  atEnd(() => stopping.abort());
+  let onMissing: (error: Error) => void = () => undefined;
+  const missing = new Promise<Error>((resolve) => (onMissing = resolve));
+  await holdMasterKeys(pool, keys, { service: 'api', logger: { warn: () => undefined }, onMissing, signal: stopping.signal });
+  return { keys, secrets: new PostgresSecrets(pool, keys), missing };
 };

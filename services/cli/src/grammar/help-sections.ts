@@ -57,7 +57,7 @@ const OVERVIEW: Readonly<Record<string, Readonly<Record<string, string>>>> = {
     install: 'Install missing programs without starting anything',
     service: 'Run Holdfast as a systemd service',
     'control-plane': 'Run Holdfast on three servers, and back up its own state',
-    secrets: "List the installation's secrets",
+    secrets: 'List all secrets, and replace the master key',
     recover: 'Restore Holdfast from a backup of its state',
     reset: 'Delete all state, including clusters and their data',
   },

@@ -4,10 +4,12 @@ import { addLeaf, type Leaf, type Running } from '../leaf.js';
 import { showDuration } from '../output/format.js';
 import { onInstallation } from './installation.js';
 import { listSecrets } from './inventory.js';
+import { masterKeyCommand } from './master-key.js';
 
 export const addSecretCommands = (program: Command, running: Running): void => {
-  const noun = program.command('secrets').summary("List the installation's secrets").description("List the installation's secrets.");
+  const noun = program.command('secrets').summary('List all secrets, and replace the master key');
   addLeaf(noun, running, listCommand);
+  addLeaf(noun.command('rotate').summary('Replace a key').description('Replace a key. See docs/how-to/replace-secrets.md.'), running, masterKeyCommand);
 };
 
 const listCommand: Leaf<object> = {

@@ -47,12 +47,12 @@ const ofInstallation = (name: string, keptIn: string, since: Date | undefined, o
 });
 
 /** The time of a file is not used: copying the file changes it. */
-const inFiles = ({ home, keys, tokenFile }: Configuration, { installedAt, payloadKeys, tokens }: SecretAges): ListedSecret[] => {
+const inFiles = ({ home, keys, tokenFile }: Configuration, { installedAt, rotatedAt, payloadKeys, tokens }: SecretAges): ListedSecret[] => {
   const codecText = readHomeFile(home, keys.codec);
   const payloadIds = codecText === undefined ? [] : [...parseCodecKeys(codecText, keys.codec).byId.keys()];
   const tokenId = /^hf_[a-z]+_([0-9a-f]+)_/.exec(readHomeFile(home, tokenFile) ?? '')?.[1] ?? '';
   return [
-    ofInstallation('master-key', keys.secrets, installedAt, 'Every secret in the database; calls from the API to workers'),
+    ofInstallation('master-key', keys.secrets, rotatedAt ?? installedAt, 'Every secret in the database; calls from the API to workers'),
     ofInstallation('audit-key', keys.secrets, installedAt, "The audit's checkpoints: it signs them"),
     ...payloadIds.map((id) => ofInstallation(`payload-key/${id}`, keys.codec, payloadKeys.get(id), "Temporal's payloads: it signs and encrypts them")),
     ofInstallation('answer-key', keys.answerSigning, undefined, 'Stuck operations: it signs the answers to them'),

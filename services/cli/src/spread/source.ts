@@ -7,13 +7,13 @@ import {
   asOwnerOfHome,
   embeddedStoreDirectory,
   hasMoved,
-  loadOrCreateKeyFile,
   movedStoreDirectory,
   ownerOfHome,
   readHomeFile,
   refuseWhileRecovering,
 } from '@holdfast/infra/configuration';
 import { HostLedger } from '@holdfast/infra/hosts';
+import { MasterKeys } from '@holdfast/infra/secrets';
 import { MEMBER } from '@holdfast/infra/member';
 import { runProgram } from '@holdfast/infra/toolchain';
 import type { CliContext } from '../context.js';
@@ -140,10 +140,7 @@ export class Source {
   }
 
   private get identity(): string {
-    return createHash('sha256')
-      .update('source')
-      .update(this.asOwner(() => loadOrCreateKeyFile(this.stack.places.configuration.keys.secrets)))
-      .digest('hex');
+    return createHash('sha256').update('source').update(MasterKeys.loadPlain(this.stack.places.configuration).first).digest('hex');
   }
 
   private asOwner<T>(work: () => T): T {

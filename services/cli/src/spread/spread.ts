@@ -9,6 +9,7 @@ import { machine, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { loadAuditKey } from '@holdfast/infra/audit';
 import { asOwnerOfHome, loadOrCreateKeyFile, ownerOfHome } from '@holdfast/infra/configuration';
+import { MasterKeys } from '@holdfast/infra/secrets';
 import { MEMBER, MEMBER_PORTS, MEMBER_UNITS } from '@holdfast/infra/member';
 import { loadOrCreateCodecKeys, loadOrCreateSigningKeys } from '@holdfast/infra/temporal';
 import { allEnded } from '@holdfast/infra/waiting';
@@ -172,12 +173,14 @@ const createKeys = async (members: Members): Promise<void> => {
 
 /** Creates the missing keys first, or each member would create its own. */
 const shareKeys = async ({ servers, session }: Members, home: string): Promise<void> => {
-  const { keys } = session.context.configuration({ HOLDFAST_HOME: home });
+  const configuration = session.context.configuration({ HOLDFAST_HOME: home });
+  const { keys } = configuration;
+  const { first } = MasterKeys.loadPlain(configuration);
   asOwnerOfHome(home, keys.secrets, () => {
-    for (const file of [keys.secrets, join(home, 'worker-host')]) loadOrCreateKeyFile(file);
+    loadOrCreateKeyFile(join(home, 'worker-host'));
     loadOrCreateCodecKeys(keys.codec);
     loadOrCreateSigningKeys(keys);
-    loadAuditKey(keys);
+    loadAuditKey(keys, first);
   });
   const argv = ['--dereference', '-C', home, ...SHARED_FILES.filter((name) => existsSync(join(home, name)))];
   await allEnded(servers.map((server) => server.run('Copying the keys', ['merge', MEMBER.home], archiveOf(argv, ownerOfHome(home)))));

@@ -1,7 +1,7 @@
 import { existsSync } from 'node:fs';
 import type { MachineListing, MachineStanding, Provider } from '@holdfast/domain';
 import { PACKAGE_RECIPES } from '@holdfast/engines/packages';
-import { asOwnerOfHome, loadOrCreateKeyFile, readConfiguration } from '@holdfast/infra/configuration';
+import { readConfiguration } from '@holdfast/infra/configuration';
 import type { DockerProvider } from '@holdfast/infra/providers/docker';
 import type { LocalProvider } from '@holdfast/infra/providers/local';
 import type { StackPlaces } from './stack-places.js';
@@ -108,17 +108,17 @@ const LIMITS = { connectMs: 5_000, keepAliveMs: 5_000, keepAliveCountMax: 2, idl
 const onOwnHosts = async <T>({ env, repository }: StackPlaces, work: (provider: Provider) => Promise<T>): Promise<T> => {
   // Reread the configuration: the event store's password may have just been created.
   const configuration = readConfiguration(env, repository);
-  const [{ openStorage }, { EventStoreHostRegistry }, { SshProvider: Ssh }, { PostgresSecrets }, { inEpoch }] = await Promise.all([
+  const [{ openStorage }, { EventStoreHostRegistry }, { SshProvider: Ssh }, { MasterKeys, PostgresSecrets }, { inEpoch }] = await Promise.all([
     import('@holdfast/infra/storage'),
     import('@holdfast/infra/hosts'),
     import('@holdfast/infra/providers/ssh'),
     import('@holdfast/infra/secrets'),
     import('@holdfast/infra/providers'),
   ]);
-  const key = asOwnerOfHome(configuration.home, configuration.keys.secrets, () => loadOrCreateKeyFile(configuration.keys.secrets));
+  const keys = await MasterKeys.load(configuration);
   const storage = openStorage(configuration, { maxConnections: 2 });
   const { store, pool } = storage;
-  const secrets = new PostgresSecrets(pool, key);
+  const secrets = new PostgresSecrets(pool, keys);
   const provider = new Ssh({ recipes: PACKAGE_RECIPES, registry: new EventStoreHostRegistry(store, secrets, ACTOR), limits: LIMITS });
   try {
     return await work(inEpoch(provider, store));

@@ -32,6 +32,7 @@ export class Auditing {
     private readonly storage: AuditStorage,
     private readonly configuration: ConstructorParameters<typeof Sealer>[1],
     private readonly logger: Pick<Logger, 'warn' | 'error'>,
+    private readonly firstMasterKey?: Buffer,
   ) {}
 
   /** Runs until the signal is aborted. */
@@ -73,7 +74,7 @@ export class Auditing {
 
   /** Made at its first use: a key file that cannot be read must not stop the worker. */
   private get sealer(): Sealer {
-    return (this.madeSealer ??= new Sealer(this.storage, this.configuration));
+    return (this.madeSealer ??= new Sealer(this.storage, this.configuration, this.firstMasterKey));
   }
 
   private async areNewFactsIntact(signal: AbortSignal): Promise<boolean> {

@@ -7,7 +7,7 @@ import {
   credentialsStream, findNode, machineSizeOf, messageOf, TERMINAL_IDLE_MS, type DatabaseLocale,
   type EventStore, type ExistingCluster, type Machine, type ServiceLogLine, type TerminalEnd, type TerminalEvent, type TerminalKey, type TerminalOutput, type TerminalSize,
 } from '@holdfast/domain';
-import { serveCalls, type CallHandlers, type RequestOf } from '@holdfast/infra/relay';
+import { serveCalls, type CallHandlers, type RequestOf, type RelayKeys } from '@holdfast/infra/relay';
 import { quoteForShell } from '@holdfast/infra/scripts';
 import type { Pool } from 'pg';
 import { CaptureReader } from './capture-reader.js';
@@ -47,7 +47,7 @@ export class NodeAccess {
   constructor(private readonly parts: NodeAccessParts) {}
 
   /** Runs until the signal is aborted, and then ends the terminals. */
-  async run(key: Uint8Array, signal: AbortSignal): Promise<void> {
+  async run(key: RelayKeys, signal: AbortSignal): Promise<void> {
     const { pool, logger } = this.parts;
     const ended = new AbortController();
     const served = serveCalls(pool, key, this.handlers(), ended.signal, (error) => logger.warn({ err: error }, 'API requests for logs and terminals cannot be served; retrying.'));
