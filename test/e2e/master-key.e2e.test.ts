@@ -5,13 +5,17 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, it } from '@jest/globals';
+import { primaryOf } from '@holdfast/domain';
 import { findSoftware } from '@holdfast/infra/toolchain';
 import { isolatedEnvironment } from '../../services/cli/src/stack/stack-places.js';
 import { Stack } from '../../services/cli/src/stack/stack.js';
 import { eventually } from '../support/api-client.js';
 import { freePorts } from '../support/free-ports.js';
+import { loseMachine } from '../support/lose-machine.js';
 import { REPOSITORY_ROOT } from '../support/repository-root.js';
 import { TestStack } from '../support/test-stack.js';
+import { readCluster } from '../support/truth.js';
+import { startVault, type Vault } from '../support/vault-server.js';
 
 const PATIENCE_MS = 120_000;
 const TEST_MS = 300_000;
@@ -21,6 +25,7 @@ const folder = mkdtempSync(join(tmpdir(), 'holdfast-master-key-'));
 const identity = join(folder, 'identity');
 const backups: string[] = [];
 let stack: TestStack;
+let vault: Vault;
 let recipient: string;
 
 const holdfastIn = async (env: NodeJS.ProcessEnv, ...argv: string[]): Promise<string> =>
@@ -34,14 +39,16 @@ const expectWorkerAnswers = async (): Promise<void> =>
 
 beforeAll(async () => {
   chmodSync(folder, 0o755);
-  stack = await TestStack.start();
+  vault = await startVault();
+  stack = await TestStack.start(vault.env);
   const keygen = join((await findSoftware('age', 'any', stack.configuration.tools)).binDirectory, 'age-keygen');
   await run(keygen, ['-o', identity]);
   recipient = (await run(keygen, ['-y', identity])).stdout.trim();
-  await stack.deploy('keyed', { nodes: 2 });
+  await stack.deploy('keyed', { nodes: 3 });
 }, TEST_MS);
 
 afterAll(async () => {
+  await vault.stop();
   await stack.stop();
   rmSync(folder, { recursive: true });
 }, TEST_MS);
@@ -84,6 +91,34 @@ it.each([
     } finally {
       await new Stack(env, REPOSITORY_ROOT).stop();
     }
+  },
+  TEST_MS,
+);
+
+it(
+  'fails a cluster over while Vault is away, and a starting service says what is wrong',
+  async () => {
+    await holdfast('secrets', 'rotate', 'master-key', '--keep-in', 'vault:transit/holdfast');
+    await stack.kill('api');
+    await stack.startPart('api');
+    await expectWorkerAnswers();
+    await vault.kill();
+
+    const lost = primaryOf(await readCluster(stack, 'keyed'));
+    if (lost === undefined) throw new Error('The cluster has no primary.');
+    await loseMachine(stack, lost, 'local');
+    await eventually('another node is the primary', PATIENCE_MS, async () => {
+      const primary = primaryOf(await readCluster(stack, 'keyed'));
+      return primary?.id === lost.id ? undefined : primary;
+    });
+    await eventually('it takes writes', PATIENCE_MS, () => holdfast('psql', 'keyed', '--', '-c', 'create table if not exists written ()'));
+
+    for (const service of ['api', 'worker']) {
+      const starting = run(process.execPath, [join(REPOSITORY_ROOT, 'services', service, 'dist/main.js')], { env: stack.env, timeout: PATIENCE_MS });
+      await expect(starting).rejects.toMatchObject({ code: 1, stdout: expect.stringMatching(/cannot be decrypted with vault:transit.*does not answer/) });
+    }
+    await holdfast('status');
+    await holdfast('down');
   },
   TEST_MS,
 );

@@ -11,7 +11,7 @@ export interface CloudSettings {
 }
 
 /** Credentials are sent there, so plain HTTP must stay on this computer. */
-const originOf = (text: string): string | undefined => {
+export const originOf = (text: string): string | undefined => {
   if (!/^https?:\/\/[^/@?#]+\/?$/.test(text) || !URL.canParse(text)) return undefined;
   const { protocol, hostname, origin } = new URL(text);
   return protocol === 'https:' || /^(?:127(?:\.\d+){3}|localhost|\[::1\])$/.test(hostname) ? origin : undefined;

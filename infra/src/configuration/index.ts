@@ -8,6 +8,7 @@ import { digestOf, resolveHome } from './default-places.js';
 import { readDnsSettings, type DnsSettings } from './dns.js';
 import { asOwnerOfHome, readHomeFile } from './key-file.js';
 import { readUnlinkedFile } from './unlinked-file.js';
+import { readVaultSettings, type VaultSettings } from './vault.js';
 
 export * from './default-places.js';
 export * from './installed-package.js';
@@ -22,6 +23,7 @@ export interface Configuration {
   /** Programs installed by `./holdfast up`. Absolute. */
   readonly tools: string;
   readonly keys: KeyFiles;
+  readonly vault: VaultSettings | undefined;
   /** Where the facts are, with the password: never to be logged. */
   readonly eventStoreUrl: string;
   /** postgresql:// of Holdfast's database, which holds everything else, with the password: never to be logged. */
@@ -139,6 +141,7 @@ export const readConfiguration = (given: NodeJS.ProcessEnv, repository: string):
       answerVerifying: join(keys, 'answer-signing.pub'),
       auditVerifying: join(keys, 'audit-signing.pub'),
     },
+    vault: readVaultSettings(env, ConfigurationError),
     eventStoreUrl: env['HOLDFAST_EVENT_STORE_URL'] || databaseUrl,
     databaseUrl,
     temporal: {

@@ -8,6 +8,8 @@ import { keyIdOf, open, seal, type SealedSecret } from './sealing.js';
 export { KeyFileError, loadOrCreateKeyFile } from '../configuration/index.js';
 export { readSecretAges, type SecretAges } from './ages.js';
 export { holdMasterKeys, keepHoldingMasterKeys, MasterKeyMissing } from './key-holders.js';
+export { IN_FILE, isKeyKeeper, KeyServiceFailed } from './key-services.js';
+export { readKeeper } from './master-keys.js';
 export { rotateMasterKey, RotationRefused, type Rotation } from './rotation.js';
 export { MasterKeys, open, type SealedSecret };
 

@@ -68,7 +68,7 @@ class Holder {
     const { signal, logger, onMissing } = this.options;
     let isFailing = false;
     while (signal?.aborted !== true) {
-      // Not awaited: the lease must not end while the file is slow to open.
+      // Not awaited: the lease must not end while a key service is slow to answer.
       void this.reload();
       try {
         await this.announce();

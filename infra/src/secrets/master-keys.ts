@@ -1,11 +1,9 @@
 // The master keys of one process. The key file says which keys there are, and the database says which of them is in use.
 import { readFileSync } from 'node:fs';
 import type { Pool } from 'pg';
-import { asOwnerOfHome, loadOrCreateFile, requirePrivate, type Configuration } from '../configuration/index.js';
-import { newKey, parseRing, type KeyRing } from './key-ring-file.js';
+import { asOwnerOfHome, loadOrCreateFile, requirePrivate } from '../configuration/index.js';
+import { keeperOf, newKey, openRing, parseRing, type KeyPlace, type KeyRing } from './key-ring-file.js';
 import { keyIdOf } from './sealing.js';
-
-export type KeyPlace = Pick<Configuration, 'home' | 'keys'>;
 
 /** An empty secret that each rotation stores, so that the table names the key in use even if it has no other secret. */
 export const ROTATION_MARK = 'installation/master-key';
@@ -30,13 +28,13 @@ export class MasterKeys {
     return new MasterKeys([key]);
   }
 
-  /** Reads the key file, or creates it with one key. Throws KeyFileError. */
+  /** Reads the key file, or creates it with one key. Throws KeyFileError and KeyServiceFailed. */
   static async load(place: KeyPlace): Promise<MasterKeys> {
     const content = loadOrCreateKeys(place);
-    return new MasterKeys(await openKeys(place, content), { place, content });
+    return new MasterKeys(await openRing(place, content), { place, content });
   }
 
-  /** Like `load`, but synchronous. */
+  /** Like `load`, but synchronous. Throws KeyFileError if a key service keeps the key. */
   static loadPlain(place: KeyPlace): MasterKeys {
     const content = loadOrCreateKeys(place);
     return new MasterKeys(parseRing(place.keys.secrets, content), { place, content });
@@ -84,7 +82,7 @@ export class MasterKeys {
     const { place } = this.file;
     const content = readKeys(place);
     if (content.equals(this.file.content)) return;
-    const ring = await openKeys(place, content);
+    const ring = await openRing(place, content);
     if (!ring.some((key) => key.equals(this.current))) {
       throw new Error(`${place.keys.secrets} no longer has the key ${keyIdOf(this.current)}. Restore the file, or restart this process to use it as it is.`);
     }
@@ -108,7 +106,8 @@ export const readKeys = ({ home, keys }: KeyPlace): Buffer =>
     return readFileSync(keys.secrets);
   });
 
-export const openKeys = async ({ keys }: KeyPlace, content: Buffer): Promise<KeyRing> => parseRing(keys.secrets, content);
+/** Returns `file`, or the key of the service that keeps the master key. Does not call that service. */
+export const readKeeper = (place: KeyPlace): string => keeperOf(place.keys.secrets, readKeys(place));
 
 const loadOrCreateKeys = (place: KeyPlace): Buffer => {
   asOwnerOfHome(place.home, place.keys.secrets, () => loadOrCreateFile(place.keys.secrets, 0o600, newKey));

@@ -7,8 +7,8 @@ import { messageOf } from '@holdfast/domain';
 import type { Pool, PoolClient } from 'pg';
 import { replaceKeyFile, syncKeyFile } from '../configuration/index.js';
 import { processesWithout } from './key-holders.js';
-import { formatRing, newKey, type KeyRing } from './key-ring-file.js';
-import { openKeys, readKeyInUse, readKeys, ROTATION_MARK, type KeyPlace } from './master-keys.js';
+import { formatRing, keeperOf, newKey, openRing, type KeyPlace, type KeyRing } from './key-ring-file.js';
+import { readKeyInUse, readKeys, ROTATION_MARK } from './master-keys.js';
 import { keyIdOf, rewrap, seal } from './sealing.js';
 
 /** No secret was changed, and the key in use is the same. */
@@ -25,6 +25,8 @@ export class RotationRefused extends Error {
 
 export interface Rotation {
   readonly keyId: string;
+  /** `file`, or the key of a key service. */
+  readonly keptIn: string;
   /** How many secrets were moved to it. */
   readonly secrets: number;
   /** Whether an earlier run had added the key. */
@@ -34,6 +36,8 @@ export interface Rotation {
 export interface RotationOptions {
   /** How long to wait for running processes. */
   readonly waitMs: number;
+  /** By default the new key is kept where the last one is. */
+  readonly keepIn?: string | undefined;
 }
 
 const ROTATION_LOCK = 7_400_057;
@@ -42,7 +46,7 @@ const POLL_MS = 250;
 const LOCK_WAIT_MS = 500;
 const LOCK_NOT_AVAILABLE = '55P03';
 
-/** Throws RotationRefused, KeyFileError, and the driver's errors. */
+/** Throws RotationRefused, KeyFileError, KeyServiceFailed, and the driver's errors. */
 export const rotateMasterKey = async (pool: Pool, place: KeyPlace, options: RotationOptions): Promise<Rotation> => {
   const client = await pool.connect();
   // Without a listener, a lost connection would crash the process. The next query throws.
@@ -51,34 +55,36 @@ export const rotateMasterKey = async (pool: Pool, place: KeyPlace, options: Rota
     if ((await client.query('select where pg_try_advisory_lock($1)', [ROTATION_LOCK])).rowCount === 0) {
       throw new RotationRefused('rotation-running', 'Another rotation of the master key is running. Wait until it has ended.');
     }
-    const { ring, resumed } = await addKey(client, place);
+    const { ring, keptIn, resumed } = await addKey(client, place, options.keepIn);
     syncKeyFile(place.keys.secrets);
-    return { keyId: keyIdOf(ring[0]), secrets: await switchWhenHeld(client, place, ring, options.waitMs), resumed };
+    return { keyId: keyIdOf(ring[0]), keptIn, secrets: await switchWhenHeld(client, place, ring, options.waitMs), resumed };
   } finally {
     // The lock and an unfinished transaction end with the connection.
     client.release(true);
   }
 };
 
-const addKey = async (client: PoolClient, place: KeyPlace): Promise<{ ring: KeyRing; resumed: boolean }> => {
+const addKey = async (client: PoolClient, place: KeyPlace, keepIn?: string): Promise<{ ring: KeyRing; keptIn: string; resumed: boolean }> => {
   const path = place.keys.secrets;
   const before = readKeys(place);
-  const known = await openKeys(place, before);
+  const known = await openRing(place, before);
   const { id } = await readKeyInUse(client);
   const position = id === undefined ? known.length - 1 : known.map(keyIdOf).indexOf(id);
   if (position < 0) {
     throw new RotationRefused('key-file-outdated', `${path} lacks the key ${id}, which encrypts the secrets. Copy the file from a host that has it.`);
   }
-  if (position > 0) return { ring: known, resumed: true };
+  const keptIn = keepIn ?? keeperOf(path, before);
+  // A key that has been in a plain file is not moved into a key service: copies of that file may exist.
+  if (position > 0 && keptIn === keeperOf(path, before)) return { ring: known, keptIn, resumed: true };
   const ring: KeyRing = [newKey(), ...known];
-  const content = formatRing(ring);
+  const content = await formatRing(place, ring, keptIn);
   try {
     replaceKeyFile(path, before, content);
   } catch (cause) {
     const remedy = 'Run this command where the file and its folder can be written.';
     throw new RotationRefused('key-file-unwritable', `${path} cannot be replaced (${messageOf(cause)}). ${remedy}`, { cause });
   }
-  return { ring, resumed: false };
+  return { ring, keptIn, resumed: false };
 };
 
 const switchWhenHeld = async (client: PoolClient, place: KeyPlace, ring: KeyRing, waitMs: number): Promise<number> => {

@@ -157,6 +157,7 @@ const KNOWN: Readonly<Record<string, readonly [exitCode: 1 | 2, code: string, ti
   RecoveryNotConfirmed: [EXIT.refused, 'recovery-not-confirmed', 'The recovery is not confirmed'],
   InstallationMoved: [EXIT.refused, 'installation-moved', 'The installation has moved'],
   KeyFileError: [EXIT.failed, 'key-file-unusable', 'A key file cannot be used'],
+  KeyServiceFailed: [EXIT.failed, 'key-service-failed', 'The key service cannot be used'],
   PortInUse: [EXIT.failed, 'port-in-use', 'A port is in use'],
   PartNotReady: [EXIT.failed, 'part-not-ready', 'A service did not start'],
   ServiceFailure: [EXIT.failed, 'service-failed', 'The service cannot be installed, started or stopped'],

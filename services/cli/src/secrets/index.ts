@@ -19,7 +19,7 @@ const listCommand: Leaf<object> = {
   run: async (context) => {
     context.rows(await onInstallation(context, listSecrets), [
       { header: 'owner', cell: ({ owner }) => owner },
-      { header: 'secret', cell: ({ name }) => name },
+      { header: 'secret', cell: ({ name, wrappedBy }) => (wrappedBy === undefined ? name : `${name} (${wrappedBy})`) },
       { header: 'age', cell: ({ since }) => (since === null ? 'unknown' : showAge(Date.now() - Date.parse(since))) },
       { header: 'opens', cell: ({ opens }) => opens },
     ]);

@@ -3,7 +3,7 @@ import { lstatSync } from 'node:fs';
 import { join } from 'node:path';
 import { clusterStream, hostStream, type EventStore } from '@holdfast/domain';
 import { embeddedStoreDirectory, readHomeFile, type Configuration } from '@holdfast/infra/configuration';
-import { readSecretAges, type SecretAges } from '@holdfast/infra/secrets';
+import { IN_FILE, readKeeper, readSecretAges, type SecretAges } from '@holdfast/infra/secrets';
 import type { Storage } from '@holdfast/infra/storage';
 import { parseCodecKeys } from '@holdfast/infra/temporal';
 import type { StackPlaces } from '../stack/stack-places.js';
@@ -15,6 +15,8 @@ export interface ListedSecret {
   readonly owner: string;
   /** A file, `environment` or `database`. */
   readonly keptIn: string;
+  /** The key of the key service that has encrypted the file. */
+  readonly wrappedBy?: string;
   /** Since when it has its value, RFC 3339 UTC. Null if that was not recorded. */
   readonly since: string | null;
   readonly opens: string;
@@ -47,13 +49,17 @@ const ofInstallation = (name: string, keptIn: string, since: Date | undefined, o
 });
 
 /** The time of a file is not used: copying the file changes it. */
-const inFiles = ({ home, keys, tokenFile }: Configuration, { installedAt, rotatedAt, payloadKeys, tokens }: SecretAges): ListedSecret[] => {
+const inFiles = (configuration: Configuration, { installedAt, rotatedAt, payloadKeys, tokens }: SecretAges): ListedSecret[] => {
+  const { home, keys, tokenFile, vault } = configuration;
+  const keeper = readKeeper(configuration);
+  const wrapping = keeper === IN_FILE ? {} : { wrappedBy: keeper };
   const codecText = readHomeFile(home, keys.codec);
   const payloadIds = codecText === undefined ? [] : [...parseCodecKeys(codecText, keys.codec).byId.keys()];
   const tokenId = /^hf_[a-z]+_([0-9a-f]+)_/.exec(readHomeFile(home, tokenFile) ?? '')?.[1] ?? '';
   return [
-    ofInstallation('master-key', keys.secrets, rotatedAt ?? installedAt, 'Every secret in the database; calls from the API to workers'),
-    ofInstallation('audit-key', keys.secrets, installedAt, "The audit's checkpoints: it signs them"),
+    { ...ofInstallation('master-key', keys.secrets, rotatedAt ?? installedAt, 'Every secret in the database; calls from the API to workers'), ...wrapping },
+    { ...ofInstallation('audit-key', keys.secrets, installedAt, "The audit's checkpoints: it signs them"), ...wrapping },
+    ...(vault === undefined ? [] : [ofInstallation('vault-token', vault.tokenFile, undefined, 'Vault, which can decrypt the master key')]),
     ...payloadIds.map((id) => ofInstallation(`payload-key/${id}`, keys.codec, payloadKeys.get(id), "Temporal's payloads: it signs and encrypts them")),
     ofInstallation('answer-key', keys.answerSigning, undefined, 'Stuck operations: it signs the answers to them'),
     ofInstallation('admin-token', tokenFile, tokens.get(tokenId), 'The API'),
