@@ -18,7 +18,7 @@ export const GATE = {
     ...of('contract', 'event-store', 'event-store-postgres', 'event-store-kurrentdb', 'unreplicated-events', 'projections', 'secrets', 'audit'),
   ],
   installation: ['machines/compose', 'e2e/package', 'contract/stack'],
-  upgrades: of('e2e', 'upgrade 738a419b', 'upgrade b7a1cc57', 'upgrade 0c016c71', 'recover', 'recover-switch'),
+  upgrades: of('e2e', 'upgrade 738a419b', 'upgrade b7a1cc57', 'upgrade 0c016c71', 'recover', 'recover-switch', 'master-key'),
   postgresql: [
     'journey/postgresql',
     ...of('contract', 'engine-postgresql 18', 'backups-postgresql postgresql-18', 'migration-postgresql 14-postgresql-18', 'pool', 'endpoint'),
