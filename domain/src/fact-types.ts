@@ -29,6 +29,7 @@ type FactType =
 /** The compiler finds a type that is missing here. */
 const TYPES: Readonly<Record<FactType | CloudAccountEvent['type'] | DnsEvent['type'] | DefaultRepositoryEvent['type'] | ProjectEvent['type'] | SessionEvent['type'], true>> = {
   ...{ AuditExported: true, AuditVerificationFailed: true, ProposalMade: true, ProposalApproved: true, ApprovalVoided: true, ProposalRejected: true, ProposalWithdrawn: true, FourEyesTurnedOn: true, FourEyesTurnedOff: true },
+  ...{ PolicyTurnedOn: true, PolicyTurnedOff: true, ProposalUsed: true },
   UpgradePauseMeasured: true,
   ...{ NodeResized: true, NodeSuperseded: true, ClusterResized: true },
   ...{ AuthorityAnnounced: true, AuthorityReplaced: true },

@@ -6,6 +6,8 @@ export * from './alert/alerts.decide.js';
 export * from './alert/alerts.state.js';
 export * from './alert/authority-alerts.js';
 export * from './alert/control-plane-alert.js';
+export * from './approval/held-requests.js';
+export * from './approval/policies.js';
 export * from './approval/proposals.js';
 export * from './backup/backup-choice.js';
 export * from './backup/backups.rules.js';

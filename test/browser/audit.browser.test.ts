@@ -93,8 +93,8 @@ describe('approvals', () => {
   it('with four eyes turn a dangerous operation into a proposal that its author cannot approve', async () => {
     const { nodes } = await deploy('guarded');
     const page = await browser.open(origin, '/approvals', api.token);
-    await page.getByRole('button', { name: 'Turn on' }).click();
-    await page.getByRole('button', { name: 'Turn off' }).waitFor();
+    await page.getByRole('button', { name: 'Turn on', exact: true }).click();
+    await page.getByRole('button', { name: 'Turn off', exact: true }).waitFor();
     await page.goto('/clusters/guarded/nodes');
     await page.getByRole('button', { name: `Promote ${nodes[1]!.name}` }).click();
     await page.getByRole('list', { name: 'Steps' }).waitFor();
@@ -104,5 +104,25 @@ describe('approvals', () => {
     await page.getByText('token:admin has proposed this').first().waitFor();
     await page.getByRole('button', { name: 'Withdraw' }).click();
     await page.getByText('Withdrawn', { exact: true }).waitFor();
+  });
+});
+
+describe('policies', () => {
+  it('are turned on, name the clusters that break them, and hold a request until it is approved', async () => {
+    await deploy('open');
+    await api.request('PUT', '/four-eyes', { enabled: true });
+    const page = await browser.open(origin, '/approvals', api.token);
+    await page.getByRole('button', { name: 'Turn on: require-allowlist' }).click();
+    await page.getByText('open admits every address').waitFor();
+    await page.getByRole('button', { name: 'Turn on: approve-settings' }).click();
+    await page.getByText('approve-settings: on').waitFor();
+    const faults = await checkScreen(page, 'policies');
+    const sender = bearer((await api.newToken()).token);
+    const invite = () => api.post('/members', { name: 'carol', role: 'admin' }, sender);
+    await page.goto(`/approvals/${(await invite()).body.proposalId}`);
+    await page.getByText('Invite this person.').waitFor();
+    await page.getByRole('button', { name: 'Approve', exact: true }).click();
+    await page.getByText('its sender must repeat the request').waitFor();
+    expect([faults, (await invite()).status]).toEqual([[], 201]);
   });
 });

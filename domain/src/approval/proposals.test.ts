@@ -1,8 +1,10 @@
 import { describe, expect, it } from '@jest/globals';
 import type { DomainEvent } from '../kernel/fact.js';
 import type { OperationPlan } from '../operation/operation.state.js';
+import { findHeldRequest, needsSecondPerson, planOfHeldRequest } from './held-requests.js';
 import {
   aboutProposal, decideFourEyes, decideProposal, FOUR_EYES_NOTICE_MS, hasFourEyes, OPEN_PER_PROPOSER_MAX, OPEN_PROPOSALS_MAX, PROPOSAL_VALID_MS, PROPOSALS_FOLD, proposalsStream, stateOfProposal,
+  decidePolicy, policiesInForce,
   AGENT_PERMISSIONS, isAgentToken, PROPOSE_ONLY, whyClosed, whySameParty, type Party, type Proposals,
 } from './proposals.js';
 
@@ -90,4 +92,46 @@ describe('four eyes', () => {
 it('a token is an agent’s only if it can propose and cannot act', () => {
   const lists = [AGENT_PERMISSIONS, PROPOSE_ONLY, [...PROPOSE_ONLY, 'token.write'], ['cluster.read'], undefined];
   expect(lists.map((permissions) => isAgentToken({ permissions }))).toEqual([true, true, false, false, false]);
+});
+
+describe('a policy', () => {
+  const turn = (state: Proposals, enabled: boolean, by: Party): Proposals => applied(state, decidePolicy(state, 'p', 'require-sync', { enabled, by }, NOW));
+  const on = turn(PROPOSALS_FOLD.initial, true, ana);
+
+  it('is off until it is turned on, and without four eyes ends at once', () => {
+    const states = [PROPOSALS_FOLD.initial, turn(PROPOSALS_FOLD.initial, false, ana), on, turn(on, false, ana), turn(turn(on, false, ana), true, ana)];
+    expect(states.map((state) => policiesInForce(state, NOW))).toEqual([[], [], ['require-sync'], [], ['require-sync']]);
+  });
+
+  it('ends under four eyes after a day, or with a second person', () => {
+    const ending = turn(after(on, { type: 'FourEyesTurnedOn', data: {} }), false, ana);
+    expect([-1, 0].map((ms) => policiesInForce(ending, later(FOUR_EYES_NOTICE_MS + ms)).length)).toEqual([1, 0]);
+    expect([bob, ana, agent].map((second) => policiesInForce(turn(ending, false, second), NOW).length)).toEqual([0, 1, 1]);
+  });
+});
+
+describe('the policy approve-settings', () => {
+  const turn = (state: Proposals, enabled: boolean) => decidePolicy(state, 'p', 'approve-settings', { enabled, by: ana }, NOW);
+  const fourEyes = after(PROPOSALS_FOLD.initial, { type: 'FourEyesTurnedOn', data: {} });
+  const on = applied(fourEyes, turn(fourEyes, true));
+
+  it('needs four eyes to begin, and a notice to end even when they have ended', () => {
+    expect(turn(PROPOSALS_FOLD.initial, true)).toMatchObject({ refusal: { code: 'four-eyes-off' } });
+    expect(turn({ ...on, fourEyes: undefined }, false)).toMatchObject({ events: [{ data: { endsAt: later(FOUR_EYES_NOTICE_MS).toISOString() } }] });
+  });
+
+  it('adds the operations that change a setting to those that need a second person', () => {
+    const guarded = (state: Proposals): string[] =>
+      ['dangerous', 'setting', 'safe'].filter((kind) => needsSecondPerson(state, kind === 'setting' ? 'allowlist' : undefined, kind === 'dangerous', NOW));
+    expect([PROPOSALS_FOLD.initial, fourEyes, on].map(guarded)).toEqual([[], ['dangerous'], ['dangerous', 'setting']]);
+  });
+
+  it('holds a request for its sender until it is used, rejected or expired', () => {
+    const open = proposed(1, () => ana, proposed(1, () => bob));
+    const [approved, rejected] = ['ProposalApproved', 'ProposalRejected'].map((type) => after(open, { type, data: { proposalId: 'ana-0' } }));
+    const used = after(approved!, { type: 'ProposalUsed', data: { proposalId: 'ana-0' } });
+    expect([open, approved!, rejected!, used].map((state) => findHeldRequest(state, ana, 'h', NOW)?.proposalId)).toEqual(['ana-0', 'ana-0', undefined, undefined]);
+    expect([findHeldRequest(approved!, ana, 'other', NOW), findHeldRequest(approved!, ana, 'h', later(PROPOSAL_VALID_MS))]).toEqual([undefined, undefined]);
+    expect(planOfHeldRequest('Invite.')).toMatchObject({ steps: [], warnings: ['Invite.'] });
+  });
 });

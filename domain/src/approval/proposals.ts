@@ -3,6 +3,7 @@ import { accept, refuse, type Decision, type Refusal } from '../kernel/decision.
 import type { RecordedFact } from '../kernel/fact.js';
 import type { OperationPlan } from '../operation/operation.state.js';
 import type { StateFold } from '../ports/event-store.js';
+import { POLICIES, type Policy } from './policies.js';
 
 /** Somebody who proposes or decides. */
 export interface Party {
@@ -31,6 +32,8 @@ export interface Proposed {
   readonly planHash: string;
   /** Once approved, it waits for the cluster's maintenance window. */
   readonly inWindow?: true;
+  /** Present for a held request, which starts no operation. Its approver needs the `permissions`. */
+  readonly request?: { readonly summary: string; readonly permissions: readonly string[] };
   readonly proposer: Party;
   readonly expiresAt: string;
 }
@@ -41,19 +44,31 @@ type AboutProposal = { project: string } & Pick<Proposed, 'proposalId' | 'kind' 
 export type ProposalEvent =
   | { type: 'ProposalMade'; data: { project: string } & Proposed }
   /** Recorded before the operation is accepted. `planHash` differs from the proposal's if a newer plan was approved. */
-  | { type: 'ProposalApproved'; data: AboutProposal & { planHash: string; operationId: string } }
+  | { type: 'ProposalApproved'; data: AboutProposal & { planHash: string; operationId?: string } }
+  /** The sender of a held request has repeated it after its approval, which is now spent. */
+  | { type: 'ProposalUsed'; data: AboutProposal }
   /** The cluster changed between the approval and the acceptance, and nothing was done. The proposal is open again. */
   | { type: 'ApprovalVoided'; data: AboutProposal & { cause: string } }
   | { type: 'ProposalRejected'; data: AboutProposal }
   | { type: 'ProposalWithdrawn'; data: AboutProposal }
   | { type: 'FourEyesTurnedOn'; data: { project: string } }
   /** The rule holds until `endsAt`. */
-  | { type: 'FourEyesTurnedOff'; data: { project: string; endsAt: string; by: Party } };
+  | { type: 'FourEyesTurnedOff'; data: { project: string; endsAt: string; by: Party } }
+  | { type: 'PolicyTurnedOn'; data: { project: string; policy: Policy } }
+  /** The policy holds until `endsAt`. */
+  | { type: 'PolicyTurnedOff'; data: { project: string; policy: Policy; endsAt: string; by: Party } };
+
+/** Four eyes or a policy, once turned on. */
+export interface Rule {
+  readonly endsAt?: string;
+  readonly endedBy?: Party;
+}
 
 export interface Proposal extends Proposed {
   readonly actor: string;
   readonly reason?: string | undefined;
   readonly proposedAt: string;
+  readonly usedAt?: string;
   readonly decision?: {
     readonly verdict: 'approved' | 'rejected' | 'withdrawn';
     readonly actor: string;
@@ -68,7 +83,8 @@ export interface Proposals {
   /** Newest first: all that are open, and CLOSED_MAX others. */
   readonly proposals: readonly Proposal[];
   /** Absent if it was never turned on. */
-  readonly fourEyes?: { readonly endsAt?: string; readonly endedBy?: Party };
+  readonly fourEyes?: Rule;
+  readonly policies?: Readonly<Partial<Record<Policy, Rule>>>;
 }
 
 export const proposalsStream = (project: string): string => `proposals-${project}`;
@@ -98,11 +114,16 @@ export type ProposalState = 'open' | 'expired' | NonNullable<Proposal['decision'
 
 export const stateOfProposal = ({ decision, expiresAt }: Proposal, now: Date): ProposalState => decision?.verdict ?? (Date.parse(expiresAt) <= now.getTime() ? 'expired' : 'open');
 
-export const hasFourEyes = ({ fourEyes }: Proposals, now: Date): boolean => fourEyes !== undefined && (fourEyes.endsAt === undefined || now.getTime() < Date.parse(fourEyes.endsAt));
+export const isInForce = (rule: Rule | undefined, now: Date): boolean =>
+  rule !== undefined && (rule.endsAt === undefined || now.getTime() < Date.parse(rule.endsAt));
+
+export const hasFourEyes = ({ fourEyes }: Proposals, now: Date): boolean => isInForce(fourEyes, now);
+
+export const policiesInForce = ({ policies }: Proposals, now: Date): Policy[] => POLICIES.filter((policy) => isInForce(policies?.[policy], now));
 
 export const PROPOSALS_FOLD: StateFold<Proposals> = {
   name: 'proposals',
-  shape: 1,
+  shape: 2,
   initial: { proposals: [] },
   evolve: (state, fact) => {
     const event = fact as unknown as ProposalEvent;
@@ -113,6 +134,8 @@ export const PROPOSALS_FOLD: StateFold<Proposals> = {
         return { ...state, proposals: [{ ...event.data, ...by, proposedAt: fact.at }, ...withoutOldest(state.proposals, fact)] };
       case 'ProposalApproved':
         return decided(event.data.proposalId, { verdict: 'approved', ...by, at: fact.at, planHash: event.data.planHash, operationId: event.data.operationId });
+      case 'ProposalUsed':
+        return { ...state, proposals: state.proposals.map((each) => (each.proposalId === event.data.proposalId ? { ...each, usedAt: fact.at } : each)) };
       case 'ApprovalVoided':
         return decided(event.data.proposalId, undefined);
       case 'ProposalRejected':
@@ -123,6 +146,10 @@ export const PROPOSALS_FOLD: StateFold<Proposals> = {
         return { ...state, fourEyes: {} };
       case 'FourEyesTurnedOff':
         return { ...state, fourEyes: { endsAt: event.data.endsAt, endedBy: event.data.by } };
+      case 'PolicyTurnedOn':
+        return { ...state, policies: { ...state.policies, [event.data.policy]: {} } };
+      case 'PolicyTurnedOff':
+        return { ...state, policies: { ...state.policies, [event.data.policy]: { endsAt: event.data.endsAt, endedBy: event.data.by } } };
       default:
         return state;
     }
@@ -168,11 +195,35 @@ const sharedBy = (one: Party, other: Party): string | undefined => one.lineage.f
 
 export const aboutProposal = (project: string, { proposalId, kind, clusterId, clusterName, nodeId }: Proposed): AboutProposal => ({ project, proposalId, kind, clusterId, clusterName, nodeId });
 
+interface Turn {
+  readonly enabled: boolean;
+  readonly by: Party;
+}
+
 /** Turning the rule off takes a second person or a day's notice. Otherwise one person could turn it off, act, and turn it on again. */
-export const decideFourEyes = (state: Proposals, project: string, { enabled, by }: { readonly enabled: boolean; readonly by: Party }, now: Date): Decision<ProposalEvent> => {
-  const isOn = hasFourEyes(state, now);
-  const first = state.fourEyes?.endedBy;
-  if (enabled) return isOn && first === undefined ? accept() : accept({ type: 'FourEyesTurnedOn', data: { project } });
-  if (!isOn || (first !== undefined && sharedBy(first, by) !== undefined)) return accept();
-  return accept({ type: 'FourEyesTurnedOff', data: { project, by, endsAt: new Date(now.getTime() + (first === undefined ? FOUR_EYES_NOTICE_MS : 0)).toISOString() } });
+export const decideFourEyes = (state: Proposals, project: string, turn: Turn, now: Date): Decision<ProposalEvent> => {
+  if (!changesRule(state.fourEyes, turn, now)) return accept();
+  if (turn.enabled) return accept({ type: 'FourEyesTurnedOn', data: { project } });
+  return accept({ type: 'FourEyesTurnedOff', data: { project, by: turn.by, endsAt: endOf(state.fourEyes, true, now) } });
 };
+
+/** A policy ends as four eyes do. Where nothing needs a second person it ends at once, since one person could delete the clusters too. */
+export const decidePolicy = (state: Proposals, project: string, policy: Policy, turn: Turn, now: Date): Decision<ProposalEvent> => {
+  const rule = state.policies?.[policy];
+  if (!changesRule(rule, turn, now)) return accept();
+  if (turn.enabled && policy === 'approve-settings' && !hasFourEyes(state, now)) {
+    return refuse('conflict', 'four-eyes-off', 'The policy approve-settings extends four eyes. Run ./holdfast proposals four-eyes on first.');
+  }
+  const needsNotice = hasFourEyes(state, now) || isInForce(state.policies?.['approve-settings'], now);
+  if (turn.enabled) return accept({ type: 'PolicyTurnedOn', data: { project, policy } });
+  return accept({ type: 'PolicyTurnedOff', data: { project, policy, by: turn.by, endsAt: endOf(rule, needsNotice, now) } });
+};
+
+const changesRule = (rule: Rule | undefined, { enabled, by }: Turn, now: Date): boolean => {
+  const first = rule?.endedBy;
+  if (enabled) return rule === undefined || first !== undefined;
+  return isInForce(rule, now) && (first === undefined || sharedBy(first, by) === undefined);
+};
+
+const endOf = (rule: Rule | undefined, needsNotice: boolean, now: Date): string =>
+  new Date(now.getTime() + (needsNotice && rule?.endedBy === undefined ? FOUR_EYES_NOTICE_MS : 0)).toISOString();

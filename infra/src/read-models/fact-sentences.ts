@@ -250,10 +250,13 @@ const OF_PEOPLE: Sentences = {
   ProposalMade: (data, names) => `${proposal(data, names)} was made`,
   ProposalApproved: (data, names) => `${proposal(data, names)} was approved, for plan ${data.planHash.slice(0, 12)}`,
   ApprovalVoided: (data, names) => `${proposal(data, names)} is open again, since its operation was refused: ${data.cause}`,
+  ProposalUsed: (data, names) => `${proposal(data, names)} was used by its sender`,
   ProposalRejected: (data, names) => `${proposal(data, names)} was rejected`,
   ProposalWithdrawn: (data, names) => `${proposal(data, names)} was withdrawn`,
   FourEyesTurnedOn: () => 'Four-eyes approval was turned on',
   FourEyesTurnedOff: ({ endsAt }) => `Four-eyes approval was turned off, effective ${endsAt}`,
+  PolicyTurnedOn: ({ policy }) => `The policy ${policy} was turned on`,
+  PolicyTurnedOff: ({ policy, endsAt }) => `The policy ${policy} was turned off, effective ${endsAt}`,
 };
 
 const OF_MIGRATIONS: Sentences = {

@@ -232,6 +232,13 @@ describe('a scheduled operation', () => {
     expect(await scene.accepted()).toMatchObject([{ meta: { actor: `person:${scene.project}/bob` } }]);
   });
 
+  it('is refused if it breaks a policy that was turned on later', async () => {
+    await scene.api.facts.append(scene.clusterId, { type: 'ReplicationChanged', data: { clusterId: scene.clusterId, replication: 'sync' } });
+    await schedule('replication', { to: 'async' });
+    await put('/policies/require-sync', { enabled: true });
+    await expectRefused('require-sync');
+  });
+
   it('ends with its cluster, and does not hit a later one of that name', async () => {
     const { clusterId } = scene;
     await schedule();

@@ -1,4 +1,6 @@
-import type { BackupSubject, Caller, ClusterEvent, ClusterNode, ClusterShape, Fault, NodeReading, Offer, OperationPlan, Refusal } from '@holdfast/domain';
+import type {
+  BackupSubject, Caller, ClusterEvent, ClusterNode, ClusterShape, Fault, NodeReading, Offer, OperationPlan, Refusal, Setting,
+} from '@holdfast/domain';
 import type { PeersActivities } from '../contracts/peers-activities.js';
 import type { RehearsalActivities } from '../contracts/rehearsal-activities.js';
 import type { UpgradeActivities } from '../contracts/upgrade-activities.js';
@@ -50,6 +52,8 @@ export interface Operation<F extends Fields = Fields, I extends object = object>
   readonly takesOver?: true;
   /** Whether it is a way back that loses nothing, and so needs no second person in a project with four eyes although it asks for a name. */
   readonly isWayBack?: true;
+  /** The setting that it changes, which the project's policies may restrict. */
+  readonly sets?: Setting;
   /** Whether it may run on a cluster whose deployment has not finished. */
   readonly evenWhenNotDeployed?: true;
   /** Whether it may begin on a cluster that is stopped. */

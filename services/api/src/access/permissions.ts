@@ -118,6 +118,7 @@ export const PERMISSIONS = {
   'GET /v1/proposals/{proposal}': 'proposal.read',
   /** The operation's own permissions are needed, too. */
   'POST /v1/proposals/{proposal}/approve': 'proposal.decide',
+  'POST /v1/proposals/{proposal}/permit': 'proposal.decide',
   'POST /v1/proposals/{proposal}/reject': 'proposal.decide',
   'POST /v1/proposals/{proposal}/withdraw': 'proposal.create',
   'GET /v1/costs': 'cluster.read',
@@ -125,6 +126,9 @@ export const PERMISSIONS = {
   'DELETE /v1/costs/limits/{currency}': 'project.cost-limit',
   'GET /v1/four-eyes': 'proposal.read',
   'PUT /v1/four-eyes': 'project.four-eyes',
+  'GET /v1/policies': 'cluster.read',
+  /** Turning one off, or approve-settings on, needs `project.four-eyes`, too. */
+  'PUT /v1/policies/{policy}': 'settings.protect',
   'GET /v1/facts/{stream}': 'audit.read',
   'GET /v1/events': 'cluster.read',
   'GET /v1/codec/sign-in': 'codec.decode',

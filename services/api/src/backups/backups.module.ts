@@ -18,6 +18,7 @@ import {
   DEFAULT_SCHEDULE,
   DELETION,
   deploymentFaults,
+  evolveBackups,
   HOUR_MS,
   importedBelongings,
   loginTraitsOf,
@@ -31,9 +32,11 @@ import {
   repositoryOf,
   setUpPendingDefault,
   traitsOfProvider,
+  violationsOfChange,
   withNewLogin,
   type BackupEvent,
   type ClusterBackups,
+  type ClusterWithBackups,
   type Decision,
   type DeployClusterInput,
   type ExistingCluster,
@@ -56,9 +59,11 @@ import { Answers, Context, factOf, metaOf, reason, type RequestContext } from '.
 import { cleanLocation } from '../http/repository-location.js';
 import { asDuration, readBy } from '../http/values.js';
 import { Problem, refused } from '../problems/problem.js';
+import { requirePolicies } from '../proposals/policy-checks.js';
+import { requireSecondPerson } from '../proposals/second-person.js';
 import { backupsView, repositoryKind, viewBackups, type BackupsView } from '../views/backups.view.js';
 import { DefaultRepositoriesController } from './default-repositories.controller.js';
-import { location, login, refuseBorrowedRole, text } from './repository-input.js';
+import { location, login, refuseBorrowedRole, shownOf, text } from './repository-input.js';
 import { savedBelongings } from './saved-belongings.js';
 
 const MANIFESTS_LENGTH_MAX = 32 * 2 ** 20;
@@ -147,10 +152,12 @@ export class BackupsController {
     }
     if (cluster.status === 'deploying') throw new Problem(409, 'cluster-not-running', `Cluster ${cluster.name} is not deployed yet.`);
     requireUsableByNodes(cluster, { ...place, url }, given);
+    const request = { kind: 'set-repository', cluster, input: shownOf({ ...place, url }, given), permissions: ['backup.configure'], reason: why } as const;
+    const approve = (): Promise<void> => requireSecondPerson(this.ports, context, request);
     const newId = newRepositoryId(cluster.id, v4());
     await this.record(context, cluster.id, why, async (state) => {
       requireMatch(context, { cluster, backups: state });
-      if (areBackupsClosed(cluster, state)) return this.replaceLogin(cluster, state, { ...place, url }, given);
+      if (areBackupsClosed(cluster, state)) return this.replaceLogin({ cluster, backups: state }, { ...place, url }, given, approve);
       const before = currentRepository(state, place.kind);
       const same = state.repositories.find(({ location: other }) => other.kind === place.kind && other.url === url && other.endpoint === place.endpoint);
       const id = same !== undefined && (same === before || state.backups.some(({ repositoryId }) => repositoryId === same.id)) ? same.id : newId;
@@ -158,9 +165,11 @@ export class BackupsController {
       const updated = withNewLogin(state, { ...place, url }, given);
       const repository: Repository = updated?.repository ?? { id, location: { ...place, url }, ...traits };
       const events = updated?.events ?? eventsOf(decideRepository(specOf(cluster.engine), cluster, state, repository));
+      await this.requireBackups(context, { cluster, backups: state }, events, 'kind');
       // A new key would make the existing backups unreadable.
       const key = await (state.repositories.length > 0 ? secrets.get(backupKeyReference(cluster.id)) : secrets.ensure(backupKeyReference(cluster.id), () => backups.repositories.generateKey()));
       await backups.repositories.open({ clusterId: repository.id, location: repository.location, login: given, key }).check({ mustExist: state.backups.some(({ repositoryId }) => repositoryId === repository.id) });
+      await approve();
       await secrets.put(repositoryLoginReference(cluster.id, repository.id), JSON.stringify(given));
       return events;
     });
@@ -172,13 +181,13 @@ export class BackupsController {
   async schedule(@Context() context: RequestContext, @Param('cluster') name: string, @Body({ schema: scheduleBody }) { kind, everyMs, at, reason: why }: z.infer<typeof scheduleBody>): Promise<BackupsView> {
     const { cluster } = await this.locator.findOr404(context, name);
     await this.setUpDefault(context, cluster);
-    await this.record(context, cluster.id, why, (state) => {
+    await this.record(context, cluster.id, why, async (state) => {
       requireMatch(context, { cluster, backups: state });
       const repository = currentRepository(state, kind);
       if (repository === undefined) throw new Problem(409, 'no-repository', `Cluster ${cluster.name} has no ${kind} repository. Run ./holdfast backups configure ${cluster.name} ${kind} URL first.`);
       const offsetMs = at === undefined ? DEFAULT_SCHEDULE.offsetMs : Date.parse(`1970-01-01T${at}:00Z`);
       const { schedule: _, ...unscheduled } = repository;
-      return eventsOf(
+      const events = eventsOf(
         decideRepository(
           specOf(cluster.engine),
           cluster,
@@ -187,6 +196,10 @@ export class BackupsController {
           'BackupScheduleChanged',
         ),
       );
+      await this.requireBackups(context, { cluster, backups: state }, events, 'everyMs');
+      const input = { kind, everyMs, at };
+      await requireSecondPerson(this.ports, context, { kind: 'set-backup-schedule', cluster, input, permissions: ['backup.configure'], reason: why });
+      return events;
     });
     return this.show(context, cluster.id);
   }
@@ -195,7 +208,12 @@ export class BackupsController {
   @Answers(200, 'Abandons a lost repository and its backups. Nothing in it is deleted. Refused while objects there are locked.', backupsView)
   async forget(@Context() context: RequestContext, @Param('cluster') name: string, @Body({ schema: forgetBody }) body: z.infer<typeof forgetBody>): Promise<BackupsView> {
     const subject = await this.locator.findBackups(context, name);
-    await this.record(context, subject.cluster.id, body.reason, (backups) => eventsOf(decideForget({ ...subject, backups }, body.repositoryId)));
+    await this.record(context, subject.cluster.id, body.reason, async (backups) => {
+      const events = eventsOf(decideForget({ ...subject, backups }, body.repositoryId));
+      const about = { cluster: subject.cluster, input: { repositoryId: body.repositoryId }, reason: body.reason };
+      await requireSecondPerson(this.ports, context, { kind: 'forget-repository', ...about, permissions: ['backup.destroy'] });
+      return events;
+    });
     return this.show(context, subject.cluster.id);
   }
 
@@ -206,6 +224,8 @@ export class BackupsController {
     const chosen = chooseBackup(subject, backupId);
     if ('refusal' in chosen) throw refused(chosen.refusal);
     const repository = this.ports.backups.repositories.open(await accessTo(this.ports.secrets, subject.cluster.id, repositoryOf(subject.backups, chosen.backup)));
+    const input = { backupId: chosen.backup.id };
+    await requireSecondPerson(this.ports, context, { kind: 'download-backup', cluster: subject.cluster, input, permissions: ['backup.download'] });
     await this.record(context, subject.cluster.id, undefined, () => [{ type: 'BackupDownloaded', data: { backupId } }]);
     const objects = chainOf(subject.backups, chosen.backup).flatMap(({ id, parts }) => parts.flatMap((part) => part.objects.map((object) => ({ backupId: id, name: object.name }))));
     return { items: await Promise.all(objects.map(async (object) => ({ ...object, command: await repository.downloadCommand(object.name) }))) };
@@ -216,7 +236,7 @@ export class BackupsController {
   async reveal(@Context() context: RequestContext, @Param('cluster') name: string): Promise<RecoveryFile> {
     const { cluster } = await this.locator.findBackups(context, name);
     await this.setUpDefault(context, cluster);
-    const revealed = await this.record(context, cluster.id, undefined, (state) => {
+    const revealed = await this.record(context, cluster.id, undefined, async (state) => {
       if (state.repositories.length === 0) throw new Problem(409, 'no-repository', `Cluster ${cluster.name} has no backup repository.`);
       if (state.isRevealed === true) {
         throw new Problem(
@@ -225,6 +245,7 @@ export class BackupsController {
           `The recovery file of ${cluster.name} has already been shown. If it is lost, configure a repository again.`,
         );
       }
+      await requireSecondPerson(this.ports, context, { kind: 'show-recovery-file', cluster, input: {}, permissions: ['backup.key'] });
       return [{ type: 'RecoveryFileRevealed', data: {} }];
     });
     const repositories = repositoriesToRecover(revealed);
@@ -261,17 +282,29 @@ export class BackupsController {
     return this.show(context, clusterId);
   }
 
+  /** Throws 422 if the events would end the last schedule in a project that requires backups. */
+  private requireBackups(context: RequestContext, { cluster, backups }: ClusterWithBackups, events: readonly BackupEvent[], field: string): Promise<void> {
+    const after = events.reduce((state, event) => evolveBackups(state, event, ''), backups);
+    return requirePolicies(this.ports.store, context.project, violationsOfChange({ cluster, backups }, { cluster, backups: after }, field));
+  }
+
   /** For a request that comes just after the deployment, before the keeper. */
   private async setUpDefault(context: RequestContext, cluster: ExistingCluster): Promise<void> {
     if (cluster.status === 'deploying' || cluster.busyWith?.kind === DELETION) return;
     await setUpPendingDefault(specOf(cluster.engine), this.ports, cluster, { meta: metaOf(context), newId: v4 });
   }
 
-  private async replaceLogin(cluster: ExistingCluster, state: ClusterBackups, place: RepositoryLocation, given: RepositoryLogin): Promise<BackupEvent[]> {
+  private async replaceLogin(
+    { cluster, backups: state }: ClusterWithBackups,
+    place: RepositoryLocation,
+    given: RepositoryLogin,
+    approve: () => Promise<void>,
+  ): Promise<BackupEvent[]> {
     const { secrets, backups } = this.ports;
     const chosen = chooseForNewLogin(cluster, state, place);
     if ('refusal' in chosen) throw refused(chosen.refusal);
     await backups.repositories.open({ ...(await accessTo(secrets, cluster.id, chosen.repository)), login: given }).check({ mustExist: true });
+    await approve();
     await secrets.put(repositoryLoginReference(cluster.id, chosen.repository.id), JSON.stringify(given));
     return [{ type: 'RepositoryLoginChanged', data: { repositoryId: chosen.repository.id, ...loginTraitsOf(given) } }];
   }

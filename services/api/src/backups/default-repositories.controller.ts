@@ -30,10 +30,14 @@ import { requireMatch } from '../clusters/precondition.js';
 import { cleanLocation } from '../http/repository-location.js';
 import { Answers, Context, factOf, metaOf, reason, type RequestContext } from '../http/requests.js';
 import { notFound, Problem, refused } from '../problems/problem.js';
+import { requireSecondPerson } from '../proposals/second-person.js';
 import { backupsView, repositoryKind, viewBackups, type BackupsView } from '../views/backups.view.js';
 import { defaultBackupsOn } from './new-clusters.js';
-import { location, login, refuseBorrowedRole } from './repository-input.js';
+import { location, login, refuseBorrowedRole, shownOf } from './repository-input.js';
 import { refuseSharedLoginAfterShell } from './shared-login.js';
+
+/** What the second person needs under the policy approve-settings. */
+const FOR_APPROVAL = ['backup.configure'];
 
 const defaultBody = location.extend({ login: login.optional(), reason }).meta({ id: 'DefaultRepositoryBody' });
 type DefaultBody = z.infer<typeof defaultBody>;
@@ -107,8 +111,9 @@ export class DefaultRepositoriesController {
   async use(@Context() context: RequestContext, @Param('cluster') name: string, @Body({ schema: reasonBody }) body: ReasonBody): Promise<BackupsView> {
     const { cluster } = await this.locator.findOr404(context, name);
     if (cluster.status === 'deploying') throw new Problem(409, 'cluster-not-running', `Cluster ${cluster.name} is not deployed yet.`);
-    const confirm = async ({ defaultOf, hasMachineRole }: Repository): Promise<void> => {
+    const confirm = async ({ defaultOf, hasMachineRole, location: input }: Repository): Promise<void> => {
       if (defaultOf === 'installation' || hasMachineRole === true) await refuseSharedLoginAfterShell(this.ports.store, context, cluster);
+      await requireSecondPerson(this.ports, context, { kind: 'use-default-repository', cluster, input, permissions: FOR_APPROVAL, reason: body?.reason });
     };
     await adoptDefault(specOf(cluster.engine), this.ports, cluster, { meta: metaOf(context, body?.reason), newId: v4, confirm }, async (state) => {
       requireMatch(context, { cluster, backups: state });
@@ -132,6 +137,9 @@ export class DefaultRepositoriesController {
     const refusal = nestingRefusal(at);
     if (refusal !== undefined) throw refused(refusal);
     await this.test(at, given);
+    if (project !== undefined) {
+      await requireSecondPerson(this.ports, context, { kind: 'set-default-repository', input: shownOf(at, given), permissions: FOR_APPROVAL, reason: why });
+    }
     // A new secret each time, so that no crash can pair a location with the login of another.
     const loginReference = `default-repository/${v4()}/login`;
     await this.ports.secrets.put(loginReference, JSON.stringify(given));
@@ -144,6 +152,9 @@ export class DefaultRepositoriesController {
   }
 
   private async remove(context: RequestContext, project: string | undefined, why: string | undefined): Promise<DefaultsView> {
+    const input = project === undefined ? undefined : (await readDefaultRepository(this.ports.store, project))?.location;
+    if (input !== undefined)
+      await requireSecondPerson(this.ports, context, { kind: 'remove-default-repository', input, permissions: FOR_APPROVAL, reason: why });
     await this.record(context, project, why, (before) => {
       if (before === undefined)
         throw notFound('no-repository', `${project === undefined ? 'The installation' : `Project ${project}`} has no default repository.`);

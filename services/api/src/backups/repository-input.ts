@@ -1,4 +1,4 @@
-import type { RepositoryLogin } from '@holdfast/domain';
+import type { RepositoryLocation, RepositoryLogin } from '@holdfast/domain';
 import { cleanPem } from '@holdfast/domain/grammar';
 import { z } from 'zod';
 import { allows } from '../access/permissions.js';
@@ -52,3 +52,9 @@ export const refuseBorrowedRole = ({ token }: RequestContext, { machineRole }: R
   const advice = 'Use an access key, or ask the installation’s administrator to set up this repository.';
   throw new Problem(403, 'forbidden', `The machines’ own role needs an installation token with the permission project.manage. ${advice}`);
 };
+
+/** What an approver sees of a repository: its location, and the parts of its login that say where that is used. */
+export const shownOf = (place: RepositoryLocation, { machineRole, roleArn, stsEndpoint, metadataEndpoint }: RepositoryLogin): object => ({
+  ...place,
+  ...{ machineRole, roleArn, stsEndpoint, metadataEndpoint },
+});

@@ -2,7 +2,7 @@ import {
   CLUSTER_STATUS_WORDS, CLUSTER_STREAM_PREFIX, clusterStream, decideMaintenance, decideSettings, FAILOVERS_PER_HOUR_MAX, findNode, MAINTENANCE_MS_MAX,
   VersionConflict, type ClusterEvent, type Decision, type EventStore, type ExistingCluster, type MaintenanceOrder, type Position, type RecordedFact,
   clusterNameOfNode, MAX_LAG_RANGE_MS, type SettingsChange, EMPTY_JOURNAL, evolveJournal, howToResolve, operationStream, type OperationEvent,
-  allNodesOf, dedicatedEndpointOf,
+  allNodesOf, dedicatedEndpointOf, readBackups, violationsOfChange,
 } from '@holdfast/domain';
 import { Body, Controller, Get, Inject, Injectable, Module, Param, Put, Query } from '@nestjs/common';
 import { ApiTags } from '@nestjs/swagger';
@@ -14,6 +14,8 @@ import { Answers, commaList, Context, factOf, flag, instant, listOf, pageFields,
 import { asDuration, asList, asName, asSize } from '../http/values.js';
 import { JOURNAL_TYPES } from '../operations/view-operation.js';
 import { notFound, refused } from '../problems/problem.js';
+import { requirePolicies } from '../proposals/policy-checks.js';
+import { requireSecondPerson } from '../proposals/second-person.js';
 import { allowlistView, clusterRow, clusterView, nodeView, viewAllowlist, viewCluster, viewNode, type AllowlistView, type ClusterRow, type ClusterView, type NodeView } from '../views/cluster.view.js';
 import { addressToReach, callerAt, ClusterLocator, type ExistingHistory } from './cluster-locator.js';
 import { viewUpgrade } from '../views/upgrade.view.js';
@@ -98,21 +100,41 @@ class ClustersService {
   }
 
   async changeSettings(context: RequestContext, cluster: string, { reason, ...settings }: SettingsChange & { readonly reason?: string | undefined }): Promise<ClusterView> {
-    for (const [name, permission] of [...Object.entries(SETTINGS), ['replaceAfterMs', 'node.add'] as const]) {
-      if (settings[name as keyof SettingsChange] !== undefined) requirePermission(context.token, permission);
+    const permissions = [...Object.entries(SETTINGS), ['replaceAfterMs', 'node.add'] as const]
+      .filter(([name]) => settings[name as keyof SettingsChange] !== undefined)
+      .map(([, permission]) => permission);
+    for (const permission of permissions) requirePermission(context.token, permission);
+    if (settings.supportLevel !== undefined) {
+      const history = await this.locator.findOr404(context, cluster);
+      const before = { cluster: history.cluster, backups: await readBackups(this.store, history.clusterId) };
+      const after = { ...before, cluster: { ...before.cluster, supportLevel: settings.supportLevel } };
+      await requirePolicies(this.store, context.project, violationsOfChange(before, after, 'supportLevel'));
     }
-    return this.change(context, cluster, reason, (state) => decideSettings(state, settings, new Date()));
+    return this.change(context, cluster, reason, async (state) => {
+      const decision = decideSettings(state, settings, new Date());
+      const { clusterId: _, ...input } = (decision.accepted && decision.events[0]?.data) || { clusterId: state.id };
+      // Protection against deletion never waits.
+      if (Object.entries<unknown>(input).some(([name, value]) => name !== 'terminationProtection' || value !== true)) {
+        await requireSecondPerson(this.dependencies, context, { kind: 'change-settings', cluster: state, input, permissions, reason });
+      }
+      return decision;
+    });
   }
 
   maintain(context: RequestContext, cluster: string, { reason, ...order }: MaintenanceOrder & { readonly reason?: string | undefined }): Promise<ClusterView> {
     return this.change(context, cluster, reason, (state) => decideMaintenance(state, order, new Date()));
   }
 
-  private async change(context: RequestContext, cluster: string, reason: string | undefined, decide: (state: ExistingCluster) => Decision<ClusterEvent>): Promise<ClusterView> {
+  private async change(
+    context: RequestContext,
+    cluster: string,
+    reason: string | undefined,
+    decide: (state: ExistingCluster) => Decision<ClusterEvent> | Promise<Decision<ClusterEvent>>,
+  ): Promise<ClusterView> {
     for (let attempt = 1; ; attempt += 1) {
       const history = await this.locator.findOr404(context, cluster);
       await requireUnchanged(this.store, context, history.cluster);
-      const decision = decide(history.cluster);
+      const decision = await decide(history.cluster);
       if (!decision.accepted) throw refused(decision.refusal);
       if (decision.events.length === 0) return this.view(history);
       try {

@@ -8,6 +8,7 @@ import {
   type DefaultRepository,
   type ExistingCluster,
   type NamePage,
+  type Policy,
 } from '@holdfast/domain';
 import { traitsOf } from '@holdfast/engines/specs';
 import { compareCluster, exportCluster, listsSqlObjects } from '@holdfast/workflows/operations';
@@ -22,6 +23,7 @@ import { LIMIT_MAX, type RequestContext } from '../http/requests.js';
 import { OperationPlanner } from '../operations/accept-operation.js';
 import { requestOf } from '../operations/operation-request.js';
 import { Problem, toProblem } from '../problems/problem.js';
+import { readPolicies } from '../proposals/policy-checks.js';
 import { SqlNodes } from '../sql/sql-nodes.js';
 import type { ComparisonBody } from './cluster-file.js';
 import { viewComparison, type ClusterExport, type Comparison } from './comparison.view.js';
@@ -37,6 +39,7 @@ const READ_PERMISSIONS = { users: 'database.read', databases: 'database.read', b
 interface Terms {
   readonly allow: readonly Consent[];
   readonly budget: PlanBudget;
+  readonly policies: readonly Policy[];
 }
 
 /** Gathers what the pure comparison needs. It changes nothing, and reads no secret of a cluster. */
@@ -52,11 +55,12 @@ export class ComparisonsService {
 
   async compare(context: RequestContext, { clusters, allow = [] }: ComparisonBody, budget: PlanBudget): Promise<Comparison[]> {
     requirePermission(context.token, 'cluster.read');
+    const terms = { allow, budget, policies: await readPolicies(this.ports.store, context.project) };
     const items: Comparison[] = [];
     const waiting = [...clusters.entries()].reverse();
     const work = async (): Promise<void> => {
       try {
-        for (let next = waiting.pop(); next !== undefined; next = waiting.pop()) items[next[0]] = await this.compareOne(context, next[1], { allow, budget });
+        for (let next = waiting.pop(); next !== undefined; next = waiting.pop()) items[next[0]] = await this.compareOne(context, next[1], terms);
       } finally {
         // After a failure the others stop, too.
         waiting.length = 0;
@@ -106,13 +110,14 @@ export class ComparisonsService {
   private async compareWith(
     context: RequestContext,
     wanted: ClusterDocument,
-    { allow, budget }: Terms,
+    { allow, budget, policies }: Terms,
     history: ExistingHistory | undefined,
     present: ClusterState | undefined,
   ): Promise<ClusterComparison> {
     const cluster = present?.cluster;
     const surroundings = {
       allow,
+      policies,
       now: new Date(),
       defaultFolder: this.ports.backups.defaultFolder,
       defaultRepository: await this.defaultRepositoryFor(context, wanted, present),

@@ -1,8 +1,8 @@
 import {
-  acceptanceFacts, clusterStream, clusterToPlan, decideOperation, DEFAULT_PROJECT, DuplicateFact, hasFourEyes, inputReference, makesCluster, modeWithNodes,
+  acceptanceFacts, clusterStream, clusterToPlan, decideOperation, DEFAULT_PROJECT, DuplicateFact, inputReference, makesCluster, modeWithNodes,
   operationIdOf, portsOfNode, PROPOSALS_FOLD, proposalsStream, scopeOfAddition, scopeOfBorrowing, VersionConflict, withoutPriceDate, type Cluster,
   type ClusterEvent, type DeployClusterInput, type EventStore, type ExpectedVersion, type OperationContext, type OperationPlan, type OperationRequest,
-  type OperatorVerb, type RecordedFact, type Secrets, type SupplyScope,
+  needsSecondPerson, type OperatorVerb, type RecordedFact, type Secrets, type SupplyScope,
 } from '@holdfast/domain';
 import { specOf } from '@holdfast/engines/specs';
 import { digestOf } from '@holdfast/infra/digest';
@@ -204,9 +204,12 @@ export class OperationAcceptance {
 
   /** Throws 403 if the project requires four eyes for the request, and nobody has approved it. */
   async requireApproval({ kind, body, context: { project }, recordApproval, scheduled }: Omit<OperationOrder, 'target' | 'request'>): Promise<void> {
-    if (recordApproval !== undefined || scheduled?.isApproved === true || !needsFourEyes(operationNamed(kind), body)) return;
+    if (recordApproval !== undefined || scheduled?.isApproved === true) return;
+    const operation = operationNamed(kind);
+    const isDangerous = needsFourEyes(operation, body);
+    if (!isDangerous && operation.sets === undefined) return;
     const known = await this.store.readState(proposalsStream(project), PROPOSALS_FOLD);
-    if (known === undefined || !hasFourEyes(known.state, await this.store.now())) return;
+    if (known === undefined || !needsSecondPerson(known.state, operation.sets, isDangerous, await this.store.now())) return;
     throw new Problem(403, 'approval-required', `Project ${project} requires four eyes for ${kind}. Propose it, and ask a second person to approve: on the command line, add --propose.`);
   }
 

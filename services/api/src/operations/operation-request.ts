@@ -1,4 +1,4 @@
-import { ALLOWLIST_ENTRIES_MAX, findNode, type Cluster, type OperationRequest } from '@holdfast/domain';
+import { ALLOWLIST_ENTRIES_MAX, findNode, HELD_REQUEST, type Cluster, type OperationRequest } from '@holdfast/domain';
 import { cleanName, cleanPem } from '@holdfast/domain/grammar';
 import { canonicalNetworks } from '@holdfast/infra/networks';
 import { isAboutNode, nameToConfirm, OPERATIONS, type Field, type Operation } from '@holdfast/workflows/operations';
@@ -8,7 +8,7 @@ import { asDuration, asList, asName, cleanedBy, trimmed } from '../http/values.j
 import { acrossFields, textField, textsField, withAllowlist, withExactTimes } from './clean-input.js';
 
 /** Names of all operations, for response schemas. */
-export const operationKind = z.enum(OPERATIONS.map(({ name }) => name)).meta({ id: 'OperationKind' });
+export const operationKind = z.enum([...OPERATIONS.map(({ name }) => name), HELD_REQUEST]).meta({ id: 'OperationKind' });
 
 /** Bounds the input echoed in a refusal; the rules' own limits are far below. */
 const TEXT_MAX = 1000;

@@ -20,6 +20,7 @@ import { withMonthlyLimit } from '../costs/limited-planner.js';
 import { waitFor } from '../facts/wait-for-position.js';
 import { Answers, Context, flag, listOf, pageFields, pageOf, reason, validated, type RequestContext } from '../http/requests.js';
 import { notFound } from '../problems/problem.js';
+import { withPolicies } from '../proposals/policy-checks.js';
 import { Schedules } from '../schedule/schedules.service.js';
 import { failoverReport, type FailoverReport } from '../views/cluster.view.js';
 import { operationRow, operationState, operationView, operatorVerb, planAnswer, type OperationRow, type OperationView, type PlanAnswer, workflowView } from '../views/operation.view.js';
@@ -262,7 +263,8 @@ class PlansController {
       provide: OperationPlanner,
       inject: [Offers, ClusterLocator, API_DEPENDENCIES],
       useFactory: (offers: Offers, locator: ClusterLocator, ports: ApiDependencies) => {
-        const Planner = withMonthlyLimit(withEndpointChecks(ports.backsUpByDefault === true ? PatientPlanner : OperationPlanner, ports), ports.store);
+        const WithinPolicies = withPolicies(ports.backsUpByDefault === true ? PatientPlanner : OperationPlanner, ports.store);
+        const Planner = withMonthlyLimit(withEndpointChecks(WithinPolicies, ports), ports.store);
         const measured = withMachineSizes.bind(undefined, new NodeGateway(ports, locator));
         return new Planner(offers, locator, (project, request) => withDefaultBackups(ports, project, request), measured, new CloudOrders(ports, offers, locator));
       },

@@ -9,7 +9,8 @@ import { allows, permissionsOf } from '../access/permissions.js';
 import { API_DEPENDENCIES, type ApiDependencies } from '../api-dependencies.js';
 import { Answers, Context, metaOf, reason, reasonQuery, type RequestContext } from '../http/requests.js';
 import { asName } from '../http/values.js';
-import { Problem, refused } from '../problems/problem.js';
+import { notFound, Problem, refused } from '../problems/problem.js';
+import { requireSecondPerson } from '../proposals/second-person.js';
 import { DeviceLoginsController } from './device-logins.controller.js';
 import { OidcController } from './oidc.controller.js';
 import { SessionsController } from './sessions.controller.js';
@@ -77,6 +78,7 @@ class PeopleController {
   @Post('members')
   @Answers(201, 'Invites a person. An owner can give any role, an admin only operator and viewer.', invitation)
   async invite(@Context() context: RequestContext, @Req() request: FastifyRequest, @Body({ schema: memberBody }) { reason: why, ...wish }: z.infer<typeof memberBody>): Promise<z.infer<typeof invitation>> {
+    await this.awaitApproval(context, 'invite-member', wish, why);
     const added = accepted(await this.ports.members.add(changeBy(context, why), { ...wish, kind: 'person' }));
     return { url: `${originOf(request, this.ports)}/sign-in#invitation=${added.invitation}` };
   }
@@ -84,7 +86,12 @@ class PeopleController {
   @Put('members/:member')
   @Answers(204, 'Changes a person’s role, also for their tokens and sessions. The last owner cannot be demoted.')
   async changeRole(@Context() context: RequestContext, @Param('member') member: string, @Body({ schema: roleBody }) body: z.infer<typeof roleBody>): Promise<void> {
-    accepted(await this.ports.members.changeRole(changeBy(context, body.reason), 'person', member, body.role));
+    const people = (await this.ports.members.list(context.project)).filter(({ kind }) => kind === 'person');
+    const found = people.find(({ id, name }) => id === member || name === member);
+    if (found === undefined) throw notFound('unknown-member', `There is no member ${member}.`);
+    const input = { memberId: found.id, name: found.name, role: body.role };
+    await this.awaitApproval(context, 'change-role', input, body.reason);
+    accepted(await this.ports.members.changeRole(changeBy(context, body.reason), 'person', found.id, body.role));
   }
 
   @Delete('members/:member')
@@ -115,6 +122,12 @@ class PeopleController {
   @Answers(204, 'Removes a service account, and revokes its tokens.')
   async removeServiceAccount(@Context() context: RequestContext, @Param('account') account: string, @Query({ schema: reasonQuery }) query: z.infer<typeof reasonQuery>): Promise<void> {
     accepted(await this.ports.members.changeRole(changeBy(context, query.reason), 'service-account', account, undefined));
+  }
+
+  /** A new or promoted person can approve proposals, so one person alone must not make one. Throws 403. */
+  private async awaitApproval(context: RequestContext, kind: 'invite-member' | 'change-role', input: { role: Role }, why?: string): Promise<void> {
+    changeBy(context, why).authorize(context.token.role, input.role);
+    await requireSecondPerson(this.ports, context, { kind, input, permissions: ['member.write'], reason: why });
   }
 
   private async list({ project, token }: RequestContext, wanted: MemberKind): Promise<z.infer<typeof memberList>> {

@@ -12,7 +12,9 @@ import { OperationsModule } from '../operations/operations.module.js';
 import { Problem } from '../problems/problem.js';
 import { withSubjects } from '../operations/plan-subjects.js';
 import { operationPlan } from '../views/operation.view.js';
-import { findProposal, mayWithdraw, operationOf, ProposalsService, type ProposalsNow, type ProposalWish } from './proposals.service.js';
+import { PoliciesController } from './policies.controller.js';
+import type { ProposalsNow } from './proposal-stream.js';
+import { findProposal, mayWithdraw, operationOf, ProposalsService, type ProposalWish } from './proposals.service.js';
 
 const cluster = z.string().max(200).optional().meta({ description: 'Id or name; absent for a deployment.' });
 const reuse = z.boolean().optional().meta({ description: 'If the same is already proposed and open, returns that proposal instead of a new one.' });
@@ -43,6 +45,10 @@ const proposalRow = z
     byAgent: z.literal(true).optional().meta({ description: 'It was proposed with a token that can only read and propose.' }),
     reason: z.string().optional(),
     inWindow: z.literal(true).optional().meta({ description: 'Once approved, it waits for the maintenance window.' }),
+    request: z
+      .object({ summary: z.string(), usedAt: z.iso.datetime().optional() })
+      .optional()
+      .meta({ description: 'It is a request that the policy approve-settings holds. If it concerns no cluster, `cluster.name` is the project’s.' }),
     proposedAt: z.iso.datetime(),
     expiresAt: z.iso.datetime(),
     planHash: z.string(),
@@ -106,10 +112,11 @@ class ProposalsController {
     if (row.state !== 'open') return view;
     const found: Partial<ProposalView> = {};
     try {
-      const { plan, planHash, needs } = await this.proposals.plan(context, proposal);
+      const { plan, planHash, needs } = proposal.request ? { ...view, needs: undefined } : await this.proposals.plan(context, proposal);
       if (planHash !== proposal.planHash) found.newPlan = { plan: plan as ProposalView['plan'], planHash };
       else found.plan = plan as ProposalView['plan'];
-      if (operationOf(proposal.kind).confirm) found.nameToType = nameToConfirm(operationOf(proposal.kind), proposal.input) ?? proposal.nodeName ?? proposal.clusterName;
+      const operation = proposal.request ? undefined : operationOf(proposal.kind);
+      if (operation?.confirm) found.nameToType = nameToConfirm(operation, proposal.input) ?? proposal.nodeName ?? proposal.clusterName;
       await this.proposals.requireApprover(context, proposal, current);
       for (const permission of ['proposal.decide', needs?.permission]) if (permission !== undefined) requirePermission(context.token, permission);
     } catch (error) {
@@ -123,6 +130,18 @@ class ProposalsController {
   @Answers(202, "Approves the plan with this hash, and accepts the operation. Needs a person other than the proposer, with the operation's permissions.", acceptedOperation)
   approve(@Context() context: RequestContext, @Param('proposal') id: string, @Body({ schema: approvalBody }) body: z.infer<typeof approvalBody>): Promise<AcceptedOperation> {
     return this.proposals.approve(context, id, body);
+  }
+
+  @Post('proposals/:proposal/permit')
+  @ApiBody({ required: false })
+  @Answers(200, 'Approves a request that the policy approve-settings holds. Its sender can repeat it once, until the proposal expires.', proposalView)
+  async permit(
+    @Context() context: RequestContext,
+    @Param('proposal') id: string,
+    @Body({ schema: reasonBody }) body: z.infer<typeof reasonBody>,
+  ): Promise<ProposalView> {
+    await this.proposals.permit(context, id, body?.reason);
+    return this.show(context, id);
   }
 
   @Post('proposals/:proposal/reject')
@@ -162,10 +181,11 @@ class ProposalsController {
     const isInterrupted = isMissing && !(await this.proposals.wasScheduled(context, proposal, dueAt));
     const decided = decision && { actor: decision.actor, at: decision.at, reason: decision.reason, planHash: decision.planHash, operationId: isInterrupted ? undefined : decision.operationId };
     const state = isInterrupted ? 'interrupted' : stateOfProposal(proposal, now);
-    const subject = { cluster: { id: clusterId, name: clusterName }, node };
+    const request = proposal.request && { summary: proposal.request.summary, usedAt: proposal.usedAt };
+    const subject = { cluster: { id: clusterId, name: clusterName }, node, request };
     return { id, state, kind, ...subject, inWindow, actor, byAgent: proposal.proposer.isAgent, reason: because, proposedAt, expiresAt, planHash, decision: decided };
   }
 }
 
-@Module({ imports: [ClustersModule, OperationsModule], controllers: [ProposalsController], providers: [ProposalsService] })
+@Module({ imports: [ClustersModule, OperationsModule], controllers: [ProposalsController, PoliciesController], providers: [ProposalsService] })
 export class ProposalsModule {}

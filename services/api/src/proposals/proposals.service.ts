@@ -1,6 +1,6 @@
 import {
-  aboutProposal, accept, decideFourEyes, decideProposal, findNode, findScheduled, hasFourEyes, PROPOSALS_FOLD, proposalsStream, VersionConflict,
-  isAgentToken, stateOfProposal, whyClosed, whySameParty,
+  aboutProposal, accept, decideFourEyes, decideProposal, findNode, findScheduled, needsSecondPerson, VersionConflict,
+  decidePolicy, stateOfProposal, whyClosed, whySameParty, type Policy,
   type Cluster, type Decision, type EventStore, type OperationRequest, type Party, type Proposal, type ProposalEvent, type Proposals, type Proposed,
 } from '@holdfast/domain';
 import { ApiTokens, type AuthenticatedToken } from '@holdfast/infra/access';
@@ -12,12 +12,13 @@ import { allows, requirePermission } from '../access/permissions.js';
 import { EVENT_STORE } from '../api-dependencies.js';
 import { ClusterLocator } from '../clusters/cluster-locator.js';
 import { requireUnchanged } from '../clusters/precondition.js';
-import { factOf, type RequestContext } from '../http/requests.js';
+import type { RequestContext } from '../http/requests.js';
 import { needsFourEyes, OperationAcceptance, OperationPlanner, type AcceptedOperation, type PlannedOperation } from '../operations/accept-operation.js';
 import { withExactTimes } from '../operations/clean-input.js';
 import { requestOf, splitSecrets } from '../operations/operation-request.js';
 import { malformed, notFound, Problem, refused } from '../problems/problem.js';
 import { Schedules } from '../schedule/schedules.service.js';
+import { holderOfAgent, identityOf, partyOf, readProposals, recordProposals, type ProposalsNow } from './proposal-stream.js';
 
 export interface ProposalWish {
   readonly operation: string;
@@ -31,16 +32,6 @@ export interface ProposalWish {
   readonly reason?: string | undefined;
 }
 
-/** A project's proposals at a time of the event store's clock, which all APIs share. */
-export interface ProposalsNow {
-  readonly state: Proposals;
-  readonly now: Date;
-  readonly version: number | 'no-stream';
-}
-
-/** In each round one of the concurrent requests succeeds. */
-const ATTEMPTS_MAX = 30;
-
 /** Proposes plans and decides about them. Every decision is one append at the version that was read, so of two at once only one counts. */
 @Injectable()
 export class ProposalsService {
@@ -53,9 +44,8 @@ export class ProposalsService {
     @Inject(Schedules) private readonly schedules: Schedules,
   ) {}
 
-  async read({ project }: RequestContext): Promise<ProposalsNow> {
-    const [known, now] = await Promise.all([this.store.readState(proposalsStream(project), PROPOSALS_FOLD), this.store.now()]);
-    return { state: known?.state ?? PROPOSALS_FOLD.initial, version: known?.last.version ?? 'no-stream', now };
+  read(context: RequestContext): Promise<ProposalsNow> {
+    return readProposals(this.store, context);
   }
 
   /** Returns the proposal's id. Throws what the operation's plan would be refused with. */
@@ -91,17 +81,31 @@ export class ProposalsService {
 
   /** Throws 403 unless the caller may approve this proposal now. Acceptance checks the permissions that depend on the cluster's state. */
   async requireApprover({ token }: RequestContext, proposal: Proposal, { state, now }: ProposalsNow): Promise<void> {
-    const operation = operationOf(proposal.kind);
+    const { kind, input, request, proposer } = proposal;
+    const operation = request === undefined ? operationOf(kind) : undefined;
     requirePerson(token);
-    const why = whySameParty(proposal.proposer, await this.partyOf(token), needsFourEyes(operation, proposal.input) && hasFourEyes(state, now));
+    const needsTwo = operation === undefined || needsSecondPerson(state, operation.sets, needsFourEyes(operation, input), now);
+    const why = whySameParty(proposer, await this.partyOf(token), needsTwo);
     if (why !== undefined) throw new Problem(403, 'own-proposal', why);
-    for (const permission of [operation.permission, operation.furtherPermission?.(proposal.input as never)]) if (permission !== undefined) requirePermission(token, permission);
+    const permissions = request?.permissions ?? [operation?.permission, operation?.furtherPermission?.(input as never)];
+    for (const permission of permissions) if (permission !== undefined) requirePermission(token, permission);
+  }
+
+  /** Approves a held request, which its sender can then repeat once. */
+  async permit(context: RequestContext, id: string, reason: string | undefined): Promise<void> {
+    const current = await this.read(context);
+    const proposal = openProposal(current, id);
+    if (proposal.request === undefined) throw wrongApproval(id, 'starts an operation', 'approve');
+    await this.requireApprover(context, proposal, current);
+    const data = { ...aboutProposal(context.project, proposal), planHash: proposal.planHash };
+    await this.record(context, reason, (then) => (openProposal(then, id), accept({ type: 'ProposalApproved', data })));
   }
 
   /** Accepts the operation in the approver's name. Throws 412 with the present plan if that does not have the given hash. */
   async approve(context: RequestContext, id: string, { planHash, confirm = '', reason }: { planHash: string; confirm?: string | undefined; reason?: string | undefined }): Promise<AcceptedOperation> {
     const current = await this.read(context);
     const proposal = openProposal(current, id);
+    if (proposal.request !== undefined) throw wrongApproval(id, 'starts no operation', 'permit');
     await this.requireApprover(context, proposal, current);
     const about = aboutProposal(context.project, proposal);
     let approved: string | undefined;
@@ -151,6 +155,11 @@ export class ProposalsService {
     await this.record(context, reason, ({ state, now }) => decideFourEyes(state, context.project, { enabled, by }, now));
   }
 
+  async setPolicy(context: RequestContext, policy: Policy, enabled: boolean, reason: string | undefined): Promise<void> {
+    const by = await this.partyOf(context.token);
+    await this.record(context, reason, ({ state, now }) => decidePolicy(state, context.project, policy, { enabled, by }, now));
+  }
+
   async wasAccepted(operationId: string): Promise<boolean> {
     return (await this.store.readOperationBounds(operationId)).length > 0;
   }
@@ -177,33 +186,12 @@ export class ProposalsService {
     return { kind, input, clusterId: cluster.id, clusterName: cluster.name, nodeId: found?.id, nodeName: found?.name };
   }
 
-  private async partyOf(caller: AuthenticatedToken): Promise<Party> {
-    const holder = holderOfAgent(caller);
-    if (holder !== undefined) return { identity: caller.actor, lineage: [caller.actor, holder], isAgent: true, holder };
-    const lineage = [identityOf(caller)];
-    let token = caller.member?.kind === 'person' ? undefined : await this.tokens.findByActor(caller.actor);
-    // Parts of the system create the first tokens of an installation, which are not related by that.
-    while (token?.createdBy !== undefined && token.member?.kind !== 'person' && !token.createdBy.startsWith('system:')) {
-      const creator = token.createdBy;
-      token = await this.tokens.findByActor(creator);
-      lineage.push(token === undefined ? creator : identityOf(token));
-    }
-    return { identity: identityOf(caller), lineage, ...(isAgentToken(caller) && { isAgent: true }) };
+  private partyOf(caller: AuthenticatedToken): Promise<Party> {
+    return partyOf(this.tokens, caller);
   }
 
-  private async record(context: RequestContext, reason: string | undefined, decide: (current: ProposalsNow) => Decision<ProposalEvent>): Promise<void> {
-    for (let attempt = 1; ; attempt += 1) {
-      const current = await this.read(context);
-      const decision = decide(current);
-      if (!decision.accepted) throw refused(decision.refusal);
-      if (decision.events.length === 0) return;
-      try {
-        await this.store.append(proposalsStream(context.project), current.version, decision.events.map((event) => factOf(event, context, reason)));
-        return;
-      } catch (error) {
-        if (!(error instanceof VersionConflict) || attempt === ATTEMPTS_MAX) throw error;
-      }
-    }
+  private record(context: RequestContext, reason: string | undefined, decide: (current: ProposalsNow) => Decision<ProposalEvent>): Promise<void> {
+    return recordProposals(this.store, context, reason, decide);
   }
 }
 
@@ -228,6 +216,9 @@ export const operationOf = (kind: string): Operation => {
   return operation;
 };
 
+const wrongApproval = (id: string, what: string, route: string): Problem =>
+  new Problem(409, 'wrong-approval', `Proposal ${id} ${what}. Use POST /v1/proposals/${id}/${route}, or the CLI of this version.`);
+
 /** Throws 404. */
 export const findProposal = ({ state }: ProposalsNow, id: string): Proposal => {
   const proposal = state.proposals.find(({ proposalId }) => proposalId === id);
@@ -242,12 +233,6 @@ const openProposal = (current: ProposalsNow, id: string): Proposal => {
   if (refusal !== undefined) throw refused(refusal);
   return proposal;
 };
-
-const identityOf = ({ member, actor }: AuthenticatedToken): string => member?.actor ?? actor;
-
-/** A person's other tokens are that person. Their agent is a party of its own, so that they can approve what it proposes. */
-const holderOfAgent = (caller: AuthenticatedToken): string | undefined =>
-  isAgentToken(caller) && caller.member?.kind === 'person' ? caller.member.actor : undefined;
 
 /** A person may withdraw the proposals of their agent, but not the other way round. */
 export const mayWithdraw = (caller: AuthenticatedToken, { actor, proposer }: Proposal): boolean =>

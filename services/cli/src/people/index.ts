@@ -6,6 +6,7 @@ import { insist, type CliContext } from '../context.js';
 import { addLeaf, reasonOption, type Leaf, type Running } from '../leaf.js';
 import { escapeLine, showTime } from '../output/format.js';
 import { malformed } from '../problem.js';
+import { addPolicyCommands } from '../proposals/policies.js';
 
 type Member = components['schemas']['Member'];
 type Why = { reason?: string };
@@ -167,11 +168,12 @@ const signInLink: Leaf<object> = {
 };
 
 export const addPeopleCommands = (program: Command, running: Running): void => {
-  const add = (noun: string, summary: string, ...leaves: Leaf<never>[]): void => {
+  const add = (noun: string, summary: string, ...leaves: Leaf<never>[]): Command => {
     const command = program.command(noun).summary(summary).description(`${summary}.`);
     for (const leaf of leaves) addLeaf(command, running, leaf);
+    return command;
   };
-  add('projects', 'Projects: create, list', createProject, listProjects);
+  addPolicyCommands(add('projects', 'Projects: create, list, policies, policy', createProject, listProjects), running);
   add(
     'members',
     'Project members: invite, list, change, remove',

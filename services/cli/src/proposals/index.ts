@@ -51,11 +51,13 @@ const showProposal: Leaf<object> = {
 };
 
 const renderProposal = (proposal: Proposal): string => {
-  const { id, state, kind, actor, reason, input, proposedAt, expiresAt, decision, newPlan, whyNot } = proposal;
+  const { id, state, kind, actor, reason, input, proposedAt, expiresAt, decision, newPlan, whyNot, request } = proposal;
   const head = [
     `Proposal ${id} is ${state}${state === 'open' ? ` until ${expiresAt}` : ''}: ${kind} of ${subjectOf(proposal)}`,
     `Proposed by ${actor}${proposal.byAgent ? ' (an agent)' : ''} at ${proposedAt}${reason === undefined ? '' : `: ${reason}`}`,
     `Input: ${toSafeJsonLine(input)}`,
+    request?.summary,
+    request && (request.usedAt ? `Its sender used it at ${request.usedAt}.` : `Once approved, its sender can repeat it once, before ${expiresAt}.`),
     proposal.inWindow && 'Once approved, it waits for the maintenance window.',
     decision && `Decided by ${decision.actor} at ${decision.at}${decision.reason === undefined ? '' : `: ${decision.reason}`}`,
     decision?.operationId && `Operation: ${decision.operationId}`,
@@ -65,7 +67,7 @@ const renderProposal = (proposal: Proposal): string => {
   const [before, now] = [linesOf(proposal), newPlan && linesOf(newPlan)];
   const marked = (mark: string, lines: readonly string[], other: readonly string[]): string[] => lines.map((line) => `${other.includes(line) ? ' ' : mark} ${line}`);
   const plans = now === undefined ? before : ['The plan has changed. Proposed plan:', ...marked('-', before, now), '', 'Current plan:', ...marked('+', now, before)];
-  return `${[...head.flatMap((line) => (line === undefined ? [] : [escapeLine(line)])), '', ...plans].join('\n')}\n`;
+  return `${[...head.flatMap((line) => (line === undefined ? [] : [escapeLine(line)])), ...(request ? [] : ['', ...plans])].join('\n')}\n`;
 };
 
 const approve: Leaf<OperationOptions> = {
@@ -84,6 +86,7 @@ const approve: Leaf<OperationOptions> = {
     const proposal = await read(api, id);
     // The API says why it cannot be approved, with its code.
     const isHopeless = proposal.state !== 'open' || proposal.whyNot !== undefined;
+    if (proposal.request !== undefined) return permit(context, api, proposal, isHopeless, options);
     const planHash = options.planHash ?? (isHopeless ? proposal.planHash : await agreedHash(context, proposal));
     const { nameToType, node } = proposal;
     const what = node === undefined ? (nameToType === proposal.cluster.name ? 'cluster' : 'database or user') : 'node';
@@ -91,6 +94,17 @@ const approve: Leaf<OperationOptions> = {
     const accepted = await api.POST('/v1/proposals/{proposal}/approve', { params: { path: { proposal: id } }, body: { planHash, confirm, reason: options.reason } });
     return reportAccepted(context, api, accepted, options);
   },
+};
+
+/** A held request never changes, so its id says what is approved. */
+const permit = async (context: CliContext, api: HoldfastApi, proposal: Proposal, isHopeless: boolean, options: OperationOptions): Promise<void> => {
+  if (!isHopeless && options.planHash !== proposal.planHash) {
+    context.streams.err.write(renderProposal(proposal));
+    await insist(context, 'Approve this request?');
+  }
+  const approved = await api.POST('/v1/proposals/{proposal}/permit', { params: { path: { proposal: proposal.id } }, body: { reason: options.reason } });
+  context.document(approved);
+  context.print(`Proposal ${approved.id} is approved. ${escapeLine(approved.actor)} can repeat the request once, before ${approved.expiresAt}.\n`);
 };
 
 /** `--yes` agrees to the proposed plan only: nobody has seen a newer one. */

@@ -9,6 +9,7 @@ import { PlanComparison, PlanView, Warning } from '../operations/plan-view.js';
 import { ActionButton, Copyable } from '../parts/controls.js';
 import { State, Time, useNow, type Look } from '../parts/format.js';
 import { DataTable, Empty, Facts, Link, Loaded, Page, Problem, Row, Section, useParameter } from '../parts/page.js';
+import { Policies } from './policies.js';
 
 type Proposal = Schemas['Proposal'];
 type ProposalRow = Schemas['ProposalRow'];
@@ -55,6 +56,7 @@ export const ApprovalsPage = (): ReactNode => {
         }}
       </Loaded>
       <FourEyes />
+      <Policies />
     </Page>
   );
 };
@@ -95,7 +97,7 @@ export const ProposalPage = (): ReactNode => {
 };
 
 const Details = ({ proposal }: { proposal: Proposal }): ReactNode => {
-  const { state, reason, cluster, input, proposedAt, expiresAt, plan, planHash, newPlan, decision } = proposal;
+  const { state, reason, cluster, input, proposedAt, expiresAt, plan, planHash, newPlan, decision, request } = proposal;
   const isOtherApproved = decision?.planHash !== undefined && decision.planHash !== planHash;
   return (
     <>
@@ -103,13 +105,15 @@ const Details = ({ proposal }: { proposal: Proposal }): ReactNode => {
       <Section title="Request">
         <Facts>
           {{
-            Cluster: cluster.id === undefined ? cluster.name : <Link to={`/clusters/${cluster.id}`}>{cluster.name}</Link>,
+            What: request?.summary,
+            [request && cluster.id === undefined ? 'Project' : 'Cluster']: cluster.id === undefined ? cluster.name : <Link to={`/clusters/${cluster.id}`}>{cluster.name}</Link>,
             'Proposed by': <>{proposerOf(proposal)}, <Time at={proposedAt} /></>,
             Why: reason,
             Starts: proposal.inWindow && <Link to={`/clusters/${cluster.id}/maintenance`}>In the maintenance window after its approval</Link>,
             Input: Object.keys(input).length > 0 && <Code block style={{ whiteSpace: 'pre-wrap', overflowWrap: 'anywhere' }}>{JSON.stringify(input, undefined, 2)}</Code>,
             Expires: decision === undefined && <Time at={expiresAt} exact />,
             'Decided by': decision && <>{decision.actor}, <Time at={decision.at} />{decision.reason !== undefined && `: ${decision.reason}`}</>,
+            Used: request && state === 'approved' && (request.usedAt ? <Time at={request.usedAt} /> : 'Not yet: its sender must repeat the request.'),
             Operation: !proposal.inWindow && decision?.operationId !== undefined &&
               <Link to={`/operations/${decision.operationId}`}>{isOtherApproved ? 'Open it; a newer plan than this one was approved' : 'Open it'}</Link>,
           }}
@@ -117,7 +121,7 @@ const Details = ({ proposal }: { proposal: Proposal }): ReactNode => {
       </Section>
       {newPlan && <PlanComparison before={plan} now={newPlan.plan} />}
       <SimpleGrid cols={{ base: 1, md: newPlan === undefined ? 1 : 2 }}>
-        <Section title="Proposed plan"><PlanView plan={plan} /></Section>
+        {!request && <Section title="Proposed plan"><PlanView plan={plan} /></Section>}
         {newPlan && <Section title="Plan now"><PlanView plan={newPlan.plan} /></Section>}
       </SimpleGrid>
       {state === 'open' && <Decide proposal={proposal} />}
@@ -134,7 +138,7 @@ const Decide = ({ proposal }: { proposal: Proposal }): ReactNode => {
   const [typed, setTyped] = useState('');
   const [text, setText] = useState('');
   const [params, reason] = [{ path: { proposal: id } }, text.trim() || undefined];
-  const decide = useChange(async (verb: 'approve' | 'reject' | 'withdraw') => {
+  const decide = useChange(async (verb: 'approve' | 'permit' | 'reject' | 'withdraw') => {
     if (verb !== 'approve') return void (await answer(api.POST(`/v1/proposals/{proposal}/${verb}`, { params, body: { reason } })));
     try {
       const { operation } = await answer(api.POST('/v1/proposals/{proposal}/approve', { params, body: { planHash: acknowledged, confirm: typed.trim(), reason } }));
@@ -144,10 +148,12 @@ const Decide = ({ proposal }: { proposal: Proposal }): ReactNode => {
       await queryClient.invalidateQueries({ queryKey: ['proposal', id] });
     }
   });
+  const approval = proposal.request ? 'permit' : 'approve';
+  const start = `the operation starts ${proposal.inWindow ? 'in the next window' : 'at once'}, in your name`;
   const isUnread = acknowledged !== planHash;
   const refusal = whyNot ?? (isUnread ? 'Read the changed plan first.' : nameToType !== undefined && typed.trim() !== nameToType ? `Type ${nameToType} first.` : undefined);
   return (
-    <Section title="Decision" description={`If you approve, the operation starts ${proposal.inWindow ? 'in the next window' : 'at once'}, in your name.`}>
+    <Section title="Decision" description={`If you approve, ${proposal.request ? 'its sender can repeat the request once' : start}.`}>
       {whyNot !== undefined && <Warning title="You cannot approve it now">{whyNot}</Warning>}
       {isUnread && whyNot === undefined && (
         <Alert color="orange" title="The plan has changed while this page was open">
@@ -160,7 +166,7 @@ const Decide = ({ proposal }: { proposal: Proposal }): ReactNode => {
       </SimpleGrid>
       <Problem error={decide.error} />
       <Group gap="xs">
-        <ActionButton permission="proposal.decide" whyNot={refusal} loading={decide.isPending} onClick={() => decide.mutate('approve')}>{newPlan === undefined ? 'Approve' : 'Approve the new plan'}</ActionButton>
+        <ActionButton permission="proposal.decide" whyNot={refusal} loading={decide.isPending} onClick={() => decide.mutate(approval)}>{newPlan === undefined ? 'Approve' : 'Approve the new plan'}</ActionButton>
         <ActionButton permission={isYours ? 'proposal.create' : 'proposal.decide'} variant="default" disabled={decide.isPending} onClick={() => decide.mutate(isYours ? 'withdraw' : 'reject')}>{isYours ? 'Withdraw' : 'Reject'}</ActionButton>
       </Group>
       <Stack gap={2}>

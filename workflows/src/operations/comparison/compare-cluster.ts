@@ -1,5 +1,6 @@
 // Compares a document with a cluster. See docs/reference/cluster-file.md.
-import { DELETION, supplyRefusal, type ExistingCluster, type Fault, type Offer, type OperationPlan, type Refusal } from '@holdfast/domain';
+import { DELETION, policyRefusal, supplyRefusal, violationsOfChange } from '@holdfast/domain';
+import type { ExistingCluster, Fault, Offer, OperationPlan, Refusal } from '@holdfast/domain';
 import { givenOf, readRunbook } from '../../lib/plan-operation.js';
 import { allowlist, alternativeNames, pool, protectionOff, protectionOn, settings, supportLevel, window } from './settings.js';
 import { addressOn } from './address.js';
@@ -108,7 +109,7 @@ const ASKED_CONSENTS: Readonly<Record<string, Asked>> = {
 };
 
 /** The operations' names of fields that the document calls otherwise. */
-const DOCUMENT_FIELDS: Readonly<Record<string, string>> = { allow: 'allowlist', preview: 'version' };
+const DOCUMENT_FIELDS: Readonly<Record<string, string>> = { allow: 'allowlist', preview: 'version', noBackups: 'backups' };
 
 const faultsIn = ({ code, detail, extra }: Refusal): readonly Partial<Fault>[] => (extra?.['errors'] as Fault[] | undefined) ?? [{ code, detail }];
 
@@ -157,7 +158,7 @@ class Walk {
       return { findings: [{ refusal: { field: step.field, code: 'contradicting-fields', detail }, isFinal: true }] };
     }
     const before = this.refusedOn.get(step.key);
-    if (before?.cluster === state.cluster) return before.attempt;
+    if (before?.cluster === state.cluster && !('route' in step.call)) return before.attempt;
     const attempt = await this.attempt(step, state);
     this.refusedOn.set(step.key, { cluster: state.cluster, attempt });
     return attempt;
@@ -167,9 +168,12 @@ class Walk {
   private async attempt(step: Step, state: ClusterState | undefined, reasons: readonly (readonly [Consent, string, string])[] = []): Promise<Attempt> {
     const { after, explain, review, ...change } = step;
     if ('route' in step.call) {
+      const changed = after(state as ClusterState, {});
+      const refusal = policyRefusal(this.surroundings.policies ?? [], violationsOfChange(state as ClusterState, changed, step.field));
+      if (refusal !== undefined) return { findings: [refusedAt(step.field, refusal)] };
       this.requireOwnConsents(step);
       this.changes.push(change);
-      return { state: after(state as ClusterState, {}) };
+      return { state: changed };
     }
     const mayLose = step.maySwitchOver === true && this.surroundings.allow.includes('data-loss');
     const call = { ...step.call, input: { ...step.call.input, ...(mayLose && { allowDataLoss: true }) } };

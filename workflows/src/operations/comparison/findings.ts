@@ -9,6 +9,7 @@ import {
   type ExistingCluster,
   type Fault,
   type OperationPlan,
+  type Policy,
   type Refusal,
   type SqlDatabase,
   type SqlUser,
@@ -33,6 +34,8 @@ export interface ClusterState {
 /** What a comparison needs besides the state. Each field may be absent if the document does not concern it. */
 export interface Surroundings {
   readonly allow: readonly Consent[];
+  /** Those of the project that are in force. */
+  readonly policies?: readonly Policy[];
   readonly now: Date;
   readonly unhealthyIds?: readonly string[] | undefined;
   /** The zones of the nodes' hosts or machines, by node id. */

@@ -44,6 +44,7 @@ export const configureCluster = operation({
     'shop',
   ],
   confirm: false,
+  sets: 'parameters',
   input: INPUT,
   refuse: ({ cluster, input }) => {
     const [fault] = faultsOf(cluster, input);

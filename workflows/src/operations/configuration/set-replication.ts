@@ -21,6 +21,7 @@ export const setReplication = operation({
   command: 'clusters set-replication <cluster>',
   examples: ['shop --to sync --wait', 'shop --to async --plan-only'],
   confirm: false,
+  sets: 'replication',
   duringMigration: 'never',
   input: INPUT,
   refuse: ({ cluster, input }) => {

@@ -31,6 +31,7 @@ export const restrictAccess = operation<typeof INPUT, AllowlistOrder>({
   command: 'access allow <cluster>',
   examples: ['shop 203.0.113.0/24 2001:db8::7 --wait', 'shop 203.0.113.5 --plan-only', 'shop 198.51.100.0/24 --allow-lockout --reason "only the application"'],
   confirm: false,
+  sets: 'allowlist',
   duringMigration: 'always',
   input: INPUT,
   expand: (input) => ({ faults: wishFaults(input) }),

@@ -1,0 +1,85 @@
+import { describe, expect, it } from '@jest/globals';
+import { NO_BACKUPS, type Repository } from '../backup/backups.state.js';
+import type { ExistingCluster } from '../cluster/cluster.state.js';
+import { POLICIES, policyRefusal, violationsOfChange, violationsOfCluster, violationsOfOperation, type ClusterWithBackups, type Setting } from './policies.js';
+
+const GOOD = { name: 'shop', engine: 'postgresql', mode: 'primary-replica', replication: 'sync', allowlist: ['203.0.113.0/24'], supportLevel: 1 };
+const SCHEDULED = { defaultBackups: { outcome: 'scheduled' } };
+const S3: Repository = { id: 'r', location: { kind: 's3', url: 's3://b' }, schedule: { everyMs: 1, offsetMs: 0 } };
+const clusterOf = (changes: object = {}): ExistingCluster => ({ ...GOOD, status: 'running', ...changes }) as unknown as ExistingCluster;
+const stateOf = (changes: object = {}, repositories = [S3]): ClusterWithBackups => ({ cluster: clusterOf(changes), backups: { ...NO_BACKUPS, repositories } });
+const ofNew = (changes: object, kind = 'deploy-cluster') => violationsOfOperation({ status: 'absent' }, { kind, input: { ...GOOD, ...SCHEDULED, ...changes } });
+
+describe('a new cluster', () => {
+  it.each<[string[] | undefined, boolean]>([
+    [undefined, true],
+    [['0.0.0.0/0'], true],
+    [['::/0'], true],
+    [['0.0.0.0/1', '128.0.0.0/1'], true],
+    [Array.from({ length: 16 }, (_, at) => `${at * 2 + 1}.0.0.0/8`), true],
+    [['2000::/3'], true],
+    [['::/64'], true],
+    [['10.0.0.0/8', '100.64.0.0/10', '172.16.0.0/12', '192.168.0.0/16', '203.0.113.5', '::1', '::/127', '2001:db8::/32', 'fc00::/7'], false],
+  ])('with the allowlist %j is open: %s', (allowlist, isOpen) => {
+    expect(ofNew({ allowlist }).map(({ policy }) => policy)).toEqual(isOpen ? ['require-allowlist'] : []);
+  });
+
+  it.each<[object, string]>([
+    [{ defaultBackups: { outcome: 'declined' } }, 'Leave out --no-backups.'],
+    [{ defaultBackups: { outcome: 'declined' }, source: { isUndeletion: true } }, 'backups restore'],
+    [{ defaultBackups: { outcome: 'no-repository' } }, 'set-default'],
+    [{ defaultBackups: { outcome: 'no-repository', cause: 'A folder.' } }, 'A folder.'],
+    [{ defaultBackups: undefined }, 'HOLDFAST_DEFAULT_BACKUPS'],
+    [{ replication: 'async' }, '--sync'],
+    [{ replication: 'async', source: {} }, 'from its source'],
+  ])('with %j is told %s', (changes, advice) => {
+    expect(ofNew(changes)).toMatchObject([{ detail: expect.stringContaining(advice) }]);
+  });
+
+  it('may inherit its schedules, and needs no setting in a group or among peers', () => {
+    expect(ofNew({ defaultBackups: { outcome: 'inherited' } }, 'undelete-cluster')).toEqual([]);
+    for (const engine of ['mysql', 'cassandra']) expect(ofNew({ engine, mode: 'multi-primary', replication: 'async' })).toEqual([]);
+  });
+
+  it('needs only an allowlist in a rehearsal', () => {
+    const violations = ofNew({ allowlist: undefined, replication: 'async', defaultBackups: { outcome: 'declined' } }, 'rehearse-upgrade');
+    expect(violations).toMatchObject([{ policy: 'require-allowlist' }]);
+  });
+});
+
+it.each<[Setting | undefined, object, object, string[]]>([
+  ['allowlist', { allow: [] }, {}, ['require-allowlist']],
+  ['allowlist', { allow: ['0.0.0.0/1'] }, {}, ['require-allowlist']],
+  ['allowlist', { allow: [] }, { allowlist: ['0.0.0.0/1'] }, ['require-allowlist']],
+  ['allowlist', { allow: ['0.0.0.0/1'] }, { allowlist: ['0.0.0.0/1', '128.0.0.0/2'] }, []],
+  ['allowlist', { allow: [] }, { allowlist: undefined }, []],
+  ['allowlist', { allow: ['10.0.0.1'] }, { allowlist: undefined }, []],
+  ['replication', { to: 'async' }, {}, ['require-sync']],
+  ['replication', { to: 'async' }, { replication: 'async' }, []],
+  ['replication', { to: 'sync' }, { replication: 'async' }, []],
+  [undefined, {}, { replication: 'async', allowlist: undefined }, []],
+  ['allowlist', { allow: [] }, { status: 'absent' }, []],
+])('setting %s to %j on a cluster with %j breaks %j', (setting, input, changes, policies) => {
+  expect(violationsOfOperation(clusterOf(changes), { kind: 'any', input }, setting).map(({ policy }) => policy)).toEqual(policies);
+});
+
+it('a cluster is backed up while a schedule makes backups that are kept, or its default is still to come', () => {
+  const folder: Repository = { ...S3, location: { kind: 'local', url: '/b' } };
+  const good = [stateOf(), stateOf(SCHEDULED, []), stateOf({ supportLevel: 2 }, [folder])];
+  const bad = [stateOf({}, [{ ...S3, isRetired: true }]), stateOf({}, [{ id: 'r', location: S3.location }]), stateOf({}, [folder])];
+  expect(good.flatMap(violationsOfCluster)).toEqual([]);
+  for (const state of bad) {
+    expect([violationsOfCluster(state), violationsOfChange(stateOf(), state, 'f')]).toMatchObject([[{ policy: 'require-backups' }], [{ field: 'f' }]]);
+    expect(violationsOfChange(state, state, 'f')).toEqual([]);
+  }
+});
+
+it('a refusal names every policy in force that is broken, and no other', () => {
+  const violations = violationsOfCluster(stateOf({ allowlist: undefined, mode: 'single', replication: 'async' }));
+  expect(policyRefusal(['require-backups'], violations)).toBeUndefined();
+  expect(policyRefusal(POLICIES, violations)).toMatchObject({
+    code: 'policy-violated',
+    detail: expect.stringMatching(/require-allowlist.*access allow shop.*require-sync.*nodes add shop/),
+    extra: { errors: [{ field: 'allow' }, { field: 'replication' }] },
+  });
+});

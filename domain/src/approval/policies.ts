@@ -1,0 +1,138 @@
+// What a project can require of its clusters, and whether a cluster or a change meets it.
+import { isDefaultPending, keepsSnapshots, RETENTION } from '../backup/backups.rules.js';
+import type { ClusterBackups } from '../backup/backups.state.js';
+import type { Cluster, ExistingCluster } from '../cluster/cluster.state.js';
+import type { DeployClusterInput } from '../cluster/deployment.rules.js';
+import { makesCluster, REHEARSAL, type OperationRequest } from '../cluster/operation.decide.js';
+import { isSingleNode, topologyOf } from '../cluster/topology.js';
+import { refuse, type Refusal } from '../kernel/decision.js';
+
+/** No cluster can break approve-settings: see held-requests.ts. */
+export const POLICIES = ['require-allowlist', 'require-backups', 'require-sync', 'approve-settings'] as const;
+export type Policy = (typeof POLICIES)[number];
+
+/** What an operation sets, if it changes a setting of its cluster. */
+export type Setting = 'allowlist' | 'replication' | 'parameters';
+
+/** How a cluster or a request breaks a policy. */
+export interface Violation {
+  readonly policy: Policy;
+  /** The field of the request that causes it. */
+  readonly field: string;
+  /** What is wrong, and what to do. */
+  readonly detail: string;
+}
+
+export interface ClusterWithBackups {
+  readonly cluster: ExistingCluster;
+  readonly backups: ClusterBackups;
+}
+
+/** Returns the refusal for those violations whose policy is in force. */
+export const policyRefusal = (inForce: readonly Policy[], violations: readonly Violation[]): Refusal | undefined => {
+  const errors = violations
+    .filter(({ policy }) => inForce.includes(policy))
+    .map(({ policy, field, detail }) => ({ field, code: 'policy-violated', detail: `The project has the policy ${policy}. ${detail}` }));
+  return errors.length === 0 ? undefined : refuse('invalid', 'policy-violated', errors.map(({ detail }) => detail).join(' '), { errors }).refusal;
+};
+
+/** Returns the policies that a cluster breaks as it is. */
+export const violationsOfCluster = (state: ClusterWithBackups): Violation[] => {
+  const { name, allowlist } = state.cluster;
+  const replica = isSingleNode(state.cluster) ? `Add a node with ./holdfast nodes add ${name}, then run` : 'Run';
+  return [
+    ...when(isOpen(allowlist), 'require-allowlist', 'allow', `${name} admits ${whom(allowlist)}. Run ./holdfast access allow ${name} ADDRESS.`),
+    ...when(!isBackedUp(state), 'require-backups', 'backups', `${name} has no scheduled backups. See ./holdfast backups show ${name}.`),
+    ...when(
+      lacksSync(state.cluster),
+      'require-sync',
+      'replication',
+      `${name} has no synchronous replica. ${replica} ./holdfast clusters set-replication ${name} --to sync.`,
+    ),
+  ];
+};
+
+/** Returns the policies that an operation would break. What a cluster breaks already does not count, unless the operation makes it worse. */
+export const violationsOfOperation = (cluster: Cluster, { kind, input }: OperationRequest, setting?: Setting): Violation[] => {
+  if (makesCluster(kind)) return violationsOfNew(input as DeployClusterInput, kind === REHEARSAL);
+  if (cluster.status === 'absent') return [];
+  const { name, allowlist = [] } = cluster;
+  if (setting === 'allowlist') {
+    const { allow } = input as { readonly allow: readonly string[] };
+    const listed = new Set(allowlist);
+    const isNoWider = allow.length === 0 ? listed.size === 0 : allow.every((entry) => listed.has(entry));
+    return when(isOpen(allow) && !isNoWider, 'require-allowlist', 'allow', `${name} would admit ${whom(allow)}. List only its clients' addresses.`);
+  }
+  const endsSync = setting === 'replication' && (input as { readonly to: string }).to === 'async' && cluster.replication === 'sync';
+  const advice = `If writes wait for a lost replica, repair or replace it, or ask an owner to run ./holdfast projects policy require-sync off.`;
+  return when(endsSync, 'require-sync', 'to', `${name} would be asynchronous. ${advice}`);
+};
+
+/** Returns the policies that a change of a cluster's settings, repositories or schedules would break. */
+export const violationsOfChange = (before: ClusterWithBackups, after: ClusterWithBackups, field: string): Violation[] => {
+  const detail = `${after.cluster.name} would have no scheduled backups. Schedule them in another repository first.`;
+  return when(isBackedUp(before) && !isBackedUp(after), 'require-backups', field, detail);
+};
+
+/** The copy of a rehearsal takes no writes and is soon removed, but it holds the data. */
+const violationsOfNew = (input: DeployClusterInput, isRehearsal: boolean): Violation[] => {
+  const { name, allowlist, source } = input;
+  const ofCopy = (what: string): string => `A copy gets this from its source: ${what} first. If the source is deleted, an owner must turn the policy off.`;
+  const listing = source === undefined ? "List its clients' addresses with --allow." : ofCopy('give that an allowlist');
+  const syncing = source === undefined ? 'Deploy it with a replica and --sync.' : `It needs 2 nodes or more. ${ofCopy('make that synchronous')}`;
+  const open = when(isOpen(allowlist), 'require-allowlist', 'allow', `${name} would admit ${whom(allowlist)}. ${listing}`);
+  if (isRehearsal) return open;
+  const remedy = remedyForBackups(input);
+  return [
+    ...open,
+    ...when(remedy !== undefined, 'require-backups', 'noBackups', `${name} would have no scheduled backups. ${remedy}`),
+    ...when(lacksSync(input), 'require-sync', 'replication', `${name} would have no synchronous replica. ${syncing}`),
+  ];
+};
+
+/** Undefined if the new cluster gets a schedule. */
+const remedyForBackups = ({ defaultBackups, source }: DeployClusterInput): string | undefined => {
+  switch (defaultBackups?.outcome) {
+    case 'scheduled':
+    case 'inherited':
+      return undefined;
+    case 'declined':
+      return `Leave out --no-backups${source?.isUndeletion ? '. If it had no schedule, use ./holdfast backups restore instead' : ''}.`;
+    case 'no-repository':
+      return `${defaultBackups.cause ?? 'There is no default repository.'} Run ./holdfast backups set-default first.`;
+    default:
+      return 'This installation schedules none for new clusters: its operator must set HOLDFAST_DEFAULT_BACKUPS=yes.';
+  }
+};
+
+const when = (isBroken: boolean, policy: Policy, field: string, detail: string): Violation[] => (isBroken ? [{ policy, field, detail }] : []);
+
+const whom = (allowlist: readonly string[] = []): string => (allowlist.length === 0 ? 'every address' : 'a large part of the internet');
+
+/** A list that admits as many addresses as one range with such a prefix restricts too little, however it is split. */
+const OPEN_PREFIX_BITS = { ipv4: 4, ipv6: 12 } as const;
+
+/** @param allowlist in canonical form, so no two entries overlap */
+const isOpen = (allowlist: readonly string[] = []): boolean => {
+  const shares = { ipv4: 0, ipv6: 0 };
+  for (const entry of allowlist) {
+    const [address, prefix] = entry.split('/') as [string, string?];
+    // Single addresses add up to nothing, and no address of the internet is in f000::/4.
+    if (prefix === undefined || /^f[\da-f]{3}:/.test(address)) continue;
+    // Such a range can hold ::ffff:0:0/96, which stands for every IPv4 address.
+    if (address.startsWith('::') && Number(prefix) < 96) return true;
+    shares[address.includes(':') ? 'ipv6' : 'ipv4'] += 2 ** -Number(prefix);
+  }
+  return allowlist.length === 0 || shares.ipv4 >= 2 ** -OPEN_PREFIX_BITS.ipv4 || shares.ipv6 >= 2 ** -OPEN_PREFIX_BITS.ipv6;
+};
+
+/** A schedule counts only if the support level keeps its backups. */
+const isBackedUp = ({ cluster, backups }: ClusterWithBackups): boolean =>
+  isDefaultPending(cluster, backups) ||
+  backups.repositories.some(
+    (each) => each.schedule !== undefined && each.isRetired !== true && (!keepsSnapshots(each) || RETENTION[cluster.supportLevel].snapshots > 0),
+  );
+
+/** A group agrees on each commit, and peers leave the choice to each table or topic. */
+const lacksSync = (cluster: Pick<DeployClusterInput, 'engine' | 'mode' | 'replication'>): boolean =>
+  topologyOf(cluster).offersSync && cluster.replication !== 'sync';
