@@ -179,6 +179,19 @@ describe('at Hetzner', () => {
 
 describe('at AWS', () => {
   useCloud('aws');
+
+  it('proposes a public address as the allowlist once, and says who is admitted without one', async () => {
+    const page = await open('/');
+    await page.route('**/v1/me/address', (route) => route.fulfill({ json: { address: '203.0.113.5', isPublic: true } }));
+    await page.goto(`${WIZARD}&name=listed&provider=aws`);
+    await section(page, 'Summary').getByText('203.0.113.5').waitFor();
+    await page.getByLabel('IP allowlist').fill('');
+    await section(page, 'Summary').getByText('The whole internet').waitFor();
+    await page.reload();
+    await button(page, 'Add my address (203.0.113.5)').waitFor();
+    await page.getByText('The whole internet can connect and try to log in.').waitFor();
+    expect(await page.getByLabel('IP allowlist').inputValue()).toBe('');
+  });
   beforeAll(() => scene.add('main'));
   afterEach(() => api.request('DELETE', '/costs/limits/USD'));
 

@@ -3,6 +3,7 @@ import { isDefaultPending, keepsSnapshots, RETENTION } from '../backup/backups.r
 import type { ClusterBackups } from '../backup/backups.state.js';
 import type { Cluster, ExistingCluster } from '../cluster/cluster.state.js';
 import type { DeployClusterInput } from '../cluster/deployment.rules.js';
+import { isWideOpen } from '../cluster/needed-allowlist.js';
 import { makesCluster, REHEARSAL, type OperationRequest } from '../cluster/operation.decide.js';
 import { isSingleNode, topologyOf } from '../cluster/topology.js';
 import { refuse, type Refusal } from '../kernel/decision.js';
@@ -41,7 +42,7 @@ export const violationsOfCluster = (state: ClusterWithBackups): Violation[] => {
   const { name, allowlist } = state.cluster;
   const replica = isSingleNode(state.cluster) ? `Add a node with ./holdfast nodes add ${name}, then run` : 'Run';
   return [
-    ...when(isOpen(allowlist), 'require-allowlist', 'allow', `${name} admits ${whom(allowlist)}. Run ./holdfast access allow ${name} ADDRESS.`),
+    ...when(isWideOpen(allowlist), 'require-allowlist', 'allow', `${name} admits ${whom(allowlist)}. Run ./holdfast access allow ${name} ADDRESS.`),
     ...when(!isBackedUp(state), 'require-backups', 'backups', `${name} has no scheduled backups. See ./holdfast backups show ${name}.`),
     ...when(
       lacksSync(state.cluster),
@@ -61,7 +62,7 @@ export const violationsOfOperation = (cluster: Cluster, { kind, input }: Operati
     const { allow } = input as { readonly allow: readonly string[] };
     const listed = new Set(allowlist);
     const isNoWider = allow.length === 0 ? listed.size === 0 : allow.every((entry) => listed.has(entry));
-    return when(isOpen(allow) && !isNoWider, 'require-allowlist', 'allow', `${name} would admit ${whom(allow)}. List only its clients' addresses.`);
+    return when(isWideOpen(allow) && !isNoWider, 'require-allowlist', 'allow', `${name} would admit ${whom(allow)}. List only its clients' addresses.`);
   }
   const endsSync = setting === 'replication' && (input as { readonly to: string }).to === 'async' && cluster.replication === 'sync';
   const advice = `If writes wait for a lost replica, repair or replace it, or ask an owner to run ./holdfast projects policy require-sync off.`;
@@ -80,7 +81,7 @@ const violationsOfNew = (input: DeployClusterInput, isRehearsal: boolean): Viola
   const ofCopy = (what: string): string => `A copy gets this from its source: ${what} first. If the source is deleted, an owner must turn the policy off.`;
   const listing = source === undefined ? "List its clients' addresses with --allow." : ofCopy('give that an allowlist');
   const syncing = source === undefined ? 'Deploy it with a replica and --sync.' : `It needs 2 nodes or more. ${ofCopy('make that synchronous')}`;
-  const open = when(isOpen(allowlist), 'require-allowlist', 'allow', `${name} would admit ${whom(allowlist)}. ${listing}`);
+  const open = when(isWideOpen(allowlist), 'require-allowlist', 'allow', `${name} would admit ${whom(allowlist)}. ${listing}`);
   if (isRehearsal) return open;
   const remedy = remedyForBackups(input);
   return [
@@ -108,23 +109,6 @@ const remedyForBackups = ({ defaultBackups, source }: DeployClusterInput): strin
 const when = (isBroken: boolean, policy: Policy, field: string, detail: string): Violation[] => (isBroken ? [{ policy, field, detail }] : []);
 
 const whom = (allowlist: readonly string[] = []): string => (allowlist.length === 0 ? 'every address' : 'a large part of the internet');
-
-/** A list that admits as many addresses as one range with such a prefix restricts too little, however it is split. */
-const OPEN_PREFIX_BITS = { ipv4: 4, ipv6: 12 } as const;
-
-/** @param allowlist in canonical form, so no two entries overlap */
-const isOpen = (allowlist: readonly string[] = []): boolean => {
-  const shares = { ipv4: 0, ipv6: 0 };
-  for (const entry of allowlist) {
-    const [address, prefix] = entry.split('/') as [string, string?];
-    // Single addresses add up to nothing, and no address of the internet is in f000::/4.
-    if (prefix === undefined || /^f[\da-f]{3}:/.test(address)) continue;
-    // Such a range can hold ::ffff:0:0/96, which stands for every IPv4 address.
-    if (address.startsWith('::') && Number(prefix) < 96) return true;
-    shares[address.includes(':') ? 'ipv6' : 'ipv4'] += 2 ** -Number(prefix);
-  }
-  return allowlist.length === 0 || shares.ipv4 >= 2 ** -OPEN_PREFIX_BITS.ipv4 || shares.ipv6 >= 2 ** -OPEN_PREFIX_BITS.ipv6;
-};
 
 /** A schedule counts only if the support level keeps its backups. */
 const isBackedUp = ({ cluster, backups }: ClusterWithBackups): boolean =>

@@ -4,6 +4,7 @@ import {
   clusterNameOfNode, MAX_LAG_RANGE_MS, type SettingsChange, EMPTY_JOURNAL, evolveJournal, howToResolve, operationStream, type OperationEvent,
   allNodesOf, dedicatedEndpointOf, readBackups, violationsOfChange,
 } from '@holdfast/domain';
+import { inNetworks } from '@holdfast/infra/networks';
 import { Body, Controller, Get, Inject, Injectable, Module, Param, Put, Query } from '@nestjs/common';
 import { ApiTags } from '@nestjs/swagger';
 import { z } from 'zod';
@@ -237,7 +238,13 @@ const maintenanceBody = z
     error: 'Give a reason, so that whoever is on call knows why.',
   })
   .meta({ id: 'MaintenanceBody' });
-const ownAddress = z.object({ address: z.string() }).meta({ id: 'OwnAddress' });
+const ownAddress = z
+  .object({ address: z.string(), isPublic: z.literal(true).optional().meta({ description: 'It is neither a private nor a loopback address.' }) })
+  .meta({ id: 'OwnAddress' });
+const isPrivate = inNetworks([
+  ...['10.0.0.0/8', '100.64.0.0/10', '127.0.0.0/8', '169.254.0.0/16', '172.16.0.0/12', '192.168.0.0/16'],
+  ...['::1', 'fc00::/7', 'fe80::/10'],
+]);
 const nodeList = z.object({ items: z.array(nodeView) }).meta({ id: 'NodeList' });
 const foundNode = nodeView.extend({ cluster: z.object({ id: z.string(), name: z.string() }) }).meta({ id: 'FoundNode' });
 
@@ -289,7 +296,7 @@ class ClustersController {
   @Get('me/address')
   @Answers(200, 'Shows the address from which the request came; behind a proxy, the proxy’s.', ownAddress)
   address(@Context() { address }: RequestContext): z.infer<typeof ownAddress> {
-    return { address };
+    return { address, ...(!isPrivate(address) && { isPublic: true }) };
   }
 
   @Get('clusters/:cluster/nodes')

@@ -9,6 +9,7 @@ import { addLeaf, type Leaf, type Running } from '../leaf.js';
 import { escapeLine } from '../output/format.js';
 import { malformed } from '../problem.js';
 import { withFlagged } from './flagged-leaf.js';
+import { proposeAllowlist } from './propose-allowlist.js';
 
 /** Adds the operation commands of a command group, such as `promote <node>` to `nodes`. */
 export const addOperationsOf = (noun: Command, running: Running): void => {
@@ -53,6 +54,7 @@ const leafOf = (operation: Operation): Leaf<Values> => {
       const said = Object.fromEntries(fields.flatMap(([name, field]) => (options[keyOf(name, field)] === undefined ? [] : [[name, valueOf(name, field, options[keyOf(name, field)])]])));
       const input = { ...(argument in operation.input ? { [argument]: subject } : {}), ...(listed === undefined ? {} : { [listed[0]]: listed[1].type === 'text' ? rest[0] : rest }), ...said };
       const isNew = !path.includes('{cluster}');
+      if (isNew) Object.assign(input, await proposeAllowlist(context, api, input, options));
       return requestOperation(
         context,
         api,

@@ -1,5 +1,5 @@
 import { Badge, Button, Checkbox, Group, NativeSelect, NumberInput, Radio, SimpleGrid, Stack, Text, TextInput } from '@mantine/core';
-import { useState, type ReactNode } from 'react';
+import { useEffect, useState, type ReactNode } from 'react';
 import { answer, api, faultOf, type Cluster, type Schemas } from '../api/client.js';
 import { useLive } from '../api/live.js';
 import { describeEngine } from '../clusters/engines.js';
@@ -207,16 +207,25 @@ const Machines = ({ catalogue: { engine, providers, plans }, input, error }: For
 const Allowed = ({ input, error }: FormProps): ReactNode => {
   const [choices, change] = useUrlState();
   const [text, setText] = useState(choices['allow'] ?? '');
-  const address = useLive({ key: ['own-address'], load: () => answer(api.GET('/v1/me/address')) }).data?.address;
+  const { address, isPublic } = useLive({ key: ['own-address'], load: () => answer(api.GET('/v1/me/address')) }).data ?? {};
+  const onCloud = isCloud(input.provider);
   const set = (allow: string): void => {
     setText(allow);
-    change({ allow });
+    // The mark keeps a list that the user has emptied from being proposed again.
+    change({ allow, allowChosen: 'yes' });
   };
+  const proposed = onCloud && isPublic === true && text === '' && choices['allowChosen'] === undefined ? address : undefined;
+  useEffect(() => {
+    if (proposed !== undefined) set(proposed);
+  }, [proposed]);
   return (
     <>
       <TextInput label="IP allowlist" description="Addresses and ranges, separated by commas. If empty, every address can connect." placeholder="203.0.113.0/24" value={text} error={faultOf(error, 'allow')} onChange={(event) => set(event.target.value)} />
+      {onCloud && input.allow === undefined && (
+        <Text size="sm" fw={600}>The whole internet can connect and try to log in. Enter the public addresses of your clients.</Text>
+      )}
       <Group justify="space-between" gap="xs">
-        {address !== undefined && <Button variant="subtle" size="compact-sm" onClick={() => set([...new Set([...(input.allow ?? []), address])].join(', '))}>Add my address ({address})</Button>}
+        {address !== undefined && (isPublic === true || !onCloud) && <Button variant="subtle" size="compact-sm" onClick={() => set([...new Set([...(input.allow ?? []), address])].join(', '))}>Add my address ({address})</Button>}
         {input.allow && <Checkbox label="Deploy even if this locks me out" checked={input.allowLockout === true} onChange={({ target }) => change({ allowLockout: target.checked ? 'yes' : undefined })} />}
       </Group>
     </>

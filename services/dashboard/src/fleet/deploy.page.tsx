@@ -189,7 +189,7 @@ const Summary = ({ catalogue: { engine, providers }, input, plan, isRefused }: S
           Nodes: `${count} × ${size}`,
           Location: provider?.cloud ? `${provider.title}, ${input.region}` : provider?.title,
           Account: input.account,
-          Access: input.allow?.join(', ') ?? 'Every address',
+          Access: input.allow?.join(', ') ?? (provider?.cloud ? 'The whole internet' : 'Every address'),
           Backups: <PlannedBackups input={input} />,
           Failover: <>{promiseOf(input)} {input.replication === 'sync' && engine.capabilities[input.version]?.syncPromise}</>,
         }}

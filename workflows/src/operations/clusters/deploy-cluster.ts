@@ -1,7 +1,7 @@
 import {
   byTopology, DEFAULT_PROVIDER, shapeOfPeers, allowlistFaults, canonicalEndpointChoice, canonicalLocaleChoice, DEFAULT_PLAN, defaultVersionOf, DEPLOYMENT,
   deploymentFaults, defaultPlanFor, findProvider, isSingleNode, MEMBERS_MIN, SHARDS_MIN, topologyOf, extensionNames, previewFaults, supportWarnings,
-  type ClusterNode, type ClusterShape, type DeployClusterInput, type Fault, bucketChoiceOf,
+  type ClusterNode, type ClusterShape, type DeployClusterInput, type Fault, bucketChoiceOf, internetWarnings,
 } from '@holdfast/domain';
 import { ENGINES, findEngine, specOf } from '@holdfast/engines/specs';
 import { BUCKET_FIELDS, bucketWarningsOf, requireWholeKey } from '../shared/fields/bucket-fields.js';
@@ -98,7 +98,7 @@ export const deployCluster = operation<typeof INPUT, DeployClusterInput>({
     const { warnings = [], ...summary } = deploy(given);
     const engine = findEngine(cluster.engine);
     const support = engine === undefined ? [] : [...supportWarnings(engine, given.input), ...bucketWarningsOf(given.input)];
-    const enforcement = cluster.restricted === true ? enforcementOf(cluster) : [];
+    const enforcement = [...internetWarnings(given.input), ...(cluster.restricted === true ? enforcementOf(cluster) : [])];
     return { ...summary, warnings: [...support, ...warnings, ...endpointWarnings(cluster), ...enforcement, ...backupWarningsOf(given.input)] };
   },
 });
