@@ -2743,6 +2743,40 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/v1/policies": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Lists the policies of the project, and the clusters that break them. */
+        get: operations["policies.list"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/policies/{policy}": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        /** Turns a policy on or off. Only an owner turns it off, and under four eyes that takes a day or a second owner. */
+        put: operations["policies.set"];
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/v1/projects": {
         parameters: {
             query?: never;
@@ -2807,6 +2841,23 @@ export interface paths {
         put?: never;
         /** Approves the plan with this hash, and accepts the operation. Needs a person other than the proposer, with the operation's permissions. */
         post: operations["proposals.approve"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/proposals/{proposal}/permit": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Approves a request that the policy approve-settings holds. Its sender can repeat it once, until the proposal expires. */
+        post: operations["proposals.permit"];
         delete?: never;
         options?: never;
         head?: never;
@@ -7314,7 +7365,7 @@ export interface components {
             undone?: string[];
         };
         /** @enum {string} */
-        OperationKind: "deploy-cluster" | "add-node" | "promote-node" | "remove-node" | "drain-node" | "undrain-node" | "reboot-node" | "inspect-node" | "end-inspection" | "resync-cluster" | "enable-pool" | "disable-pool" | "fail-over-cluster" | "repair-cluster" | "replace-endpoint" | "configure-cluster" | "restrict-access" | "renew-certificates" | "stop-cluster" | "start-cluster" | "delete-cluster" | "add-extensions" | "reboot-cluster" | "set-replication" | "set-priority" | "release-cluster" | "retune-cluster" | "resize-cluster" | "update-cluster" | "move-endpoint" | "upgrade-cluster" | "roll-back-upgrade" | "finish-upgrade" | "restore-in-place" | "revert-restore" | "accept-restore" | "inspect-backup" | "end-backup-inspection" | "enable-cdc" | "disable-cdc" | "drop-cdc-slot" | "rotate-credentials" | "retire-credentials" | "rotate-ca" | "retire-ca" | "create-database" | "drop-database" | "create-user" | "drop-user" | "reset-user-password" | "back-up-cluster" | "verify-backup" | "restore-backup" | "delete-backup" | "undelete-cluster" | "clone-cluster" | "rehearse-upgrade" | "configure-migration" | "validate-migration" | "start-migration" | "compare-migration" | "cut-over-migration" | "roll-back-migration" | "finish-migration" | "cancel-migration";
+        OperationKind: "deploy-cluster" | "add-node" | "promote-node" | "remove-node" | "drain-node" | "undrain-node" | "reboot-node" | "inspect-node" | "end-inspection" | "resync-cluster" | "enable-pool" | "disable-pool" | "fail-over-cluster" | "repair-cluster" | "replace-endpoint" | "configure-cluster" | "restrict-access" | "renew-certificates" | "stop-cluster" | "start-cluster" | "delete-cluster" | "add-extensions" | "reboot-cluster" | "set-replication" | "set-priority" | "release-cluster" | "retune-cluster" | "resize-cluster" | "update-cluster" | "move-endpoint" | "upgrade-cluster" | "roll-back-upgrade" | "finish-upgrade" | "restore-in-place" | "revert-restore" | "accept-restore" | "inspect-backup" | "end-backup-inspection" | "enable-cdc" | "disable-cdc" | "drop-cdc-slot" | "rotate-credentials" | "retire-credentials" | "rotate-ca" | "retire-ca" | "create-database" | "drop-database" | "create-user" | "drop-user" | "reset-user-password" | "back-up-cluster" | "verify-backup" | "restore-backup" | "delete-backup" | "undelete-cluster" | "clone-cluster" | "rehearse-upgrade" | "configure-migration" | "validate-migration" | "start-migration" | "compare-migration" | "cut-over-migration" | "roll-back-migration" | "finish-migration" | "cancel-migration" | "repeat-request";
         OperationList: {
             items: components["schemas"]["OperationRow"][];
             nextCursor?: string;
@@ -7375,6 +7426,11 @@ export interface components {
         };
         OwnAddress: {
             address: string;
+            /**
+             * @description It is neither a private nor a loopback address.
+             * @enum {boolean}
+             */
+            isPublic?: true;
         };
         PartialDeleteBackupBody: {
             /**
@@ -7542,6 +7598,34 @@ export interface components {
             /** @description Whether the operation creates or destroys it, or was requested for this node. */
             target: boolean;
         };
+        Policy: {
+            enabled: boolean;
+            endedBy?: string;
+            /**
+             * Format: date-time
+             * @description One owner has turned it off; a second can make that take effect sooner.
+             */
+            endsAt?: string;
+            /** @description One of require-allowlist, require-backups, require-sync, approve-settings. */
+            name: string;
+            summary: string;
+            /** @description The clusters that break it, also while it is off, as far as the caller may read that. */
+            violations: {
+                cluster: {
+                    id: string;
+                    name: string;
+                };
+                detail: string;
+            }[];
+        };
+        PolicyBody: {
+            enabled: boolean;
+            /** @description The reason, recorded in the events. */
+            reason?: string;
+        };
+        PolicyList: {
+            items: components["schemas"]["Policy"][];
+        };
         Problem: {
             /** @description Stable; for programs. */
             code: string;
@@ -7656,6 +7740,12 @@ export interface components {
             /** Format: date-time */
             proposedAt: string;
             reason?: string;
+            /** @description It is a request that the policy approve-settings holds. If it concerns no cluster, `cluster.name` is the project’s. */
+            request?: {
+                summary: string;
+                /** Format: date-time */
+                usedAt?: string;
+            };
             /**
              * @description `interrupted`: it was approved, but the API failed before it accepted the operation. Nothing was done.
              * @enum {string}
@@ -9632,6 +9722,12 @@ export interface components {
             /** Format: date-time */
             proposedAt: string;
             reason?: string;
+            /** @description It is a request that the policy approve-settings holds. If it concerns no cluster, `cluster.name` is the project’s. */
+            request?: {
+                summary: string;
+                /** Format: date-time */
+                usedAt?: string;
+            };
             /**
              * @description `interrupted`: it was approved, but the API failed before it accepted the operation. Nothing was done.
              * @enum {string}
@@ -17541,6 +17637,70 @@ export interface operations {
             };
         };
     };
+    "policies.list": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Lists the policies of the project, and the clusters that break them. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["PolicyList"];
+                };
+            };
+            /** @description A problem. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    "policies.set": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                policy: string;
+            };
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["PolicyBody"];
+            };
+        };
+        responses: {
+            /** @description Turns a policy on or off. Only an owner turns it off, and under four eyes that takes a day or a second owner. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Policy"];
+                };
+            };
+            /** @description A problem. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
     "people.projects": {
         parameters: {
             query?: never;
@@ -17727,6 +17887,44 @@ export interface operations {
                 };
                 content: {
                     "application/json": components["schemas"]["AcceptedOperation"];
+                };
+            };
+            /** @description A problem. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    "proposals.permit": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                proposal: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: {
+            content: {
+                "application/json": {
+                    /** @description The reason, recorded in the events. */
+                    reason?: string;
+                };
+            };
+        };
+        responses: {
+            /** @description Approves a request that the policy approve-settings holds. Its sender can repeat it once, until the proposal expires. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Proposal"];
                 };
             };
             /** @description A problem. */

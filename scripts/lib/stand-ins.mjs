@@ -27,6 +27,7 @@ export const STAND_INS = [
   ['the images `node`, `postgres` and `temporalio/*`', 'images built locally', '`temporal-ui`; the Compose files for other servers'],
   ['two hosts of the control plane', 'both on one host', 'your own Patroni or Temporal cluster, managed or asynchronous databases, multi-host URLs with TLS'],
   ['the CLI on macOS and Windows', 'a simulation on Linux', 'those systems'],
+  ['AWS KMS; OpenBao', 'moto; Vault', 'IAM and key policies; OpenBao’s own server'],
   ['updates of the Java engines', 'two builds with the same files', 'a change of the release'],
 ];
 
