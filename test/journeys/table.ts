@@ -50,7 +50,7 @@ export const JOURNEYS: readonly Journey[] = [
     versions: ['8', '9'],
     replication: 'async',
     repository: 'borg',
-    kills: [...COPIES, 'upgrade', 'replication', 'backup'],
+    kills: [...COPIES, 'upgrade', 'replication', 'ca', 'backup'],
   },
   {
     ...REPLICATED,
@@ -87,7 +87,7 @@ export const JOURNEYS: readonly Journey[] = [
     engine: 'mysql',
     versions: ['9.7'],
     repository: 'local',
-    kills: ['users', 'credentials', 'access', 'resync', 'stop', 'backup'],
+    kills: ['users', 'credentials', 'ca', 'access', 'resync', 'stop', 'backup'],
   },
   { name: 'shards', engine: 'redis', versions: ['7', '8'], mode: 'sharded', provider: 'local', endpoint: 'none', repository: 'local', kills: 'all' },
   {

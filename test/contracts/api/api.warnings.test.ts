@@ -129,10 +129,10 @@ it('a CA without a name comes with the remedy for Java clients', async () => {
     jest.spyOn(api.dependencies.secrets, 'get').mockImplementation(async (reference) => (reference.endsWith('/authority') ? pem : 'password'));
     return said('clusters connect older');
   };
-  const nameless = 'req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout - -subj /';
+  const nameless = 'req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 3650 -keyout - -subj /';
   expect(await saidWith(execFileSync('openssl', nameless.split(' '), { encoding: 'utf8', stdio: 'pipe' }))).toMatch(/Java.*clusters rotate-ca older/);
   scene.workers = [new Alerting({ store: api.store, pool: api.store.pool }, scene.clock, pino({ level: 'silent' }), false, api.dependencies.secrets)];
-  expect(await alertsOf('older')).toMatchObject([{ rule: 'certificate', advice: expect.stringContaining('clusters clone older --name') }]);
+  expect(await alertsOf('older')).toMatchObject([{ rule: 'certificate', advice: expect.stringContaining('clusters rotate-ca older') }]);
   expect(await saidWith((await new X509Issuer().makeAuthority({ name: 'a', issuedAt: new Date(), expiresAt: new Date() })).certificate)).toBe('');
 });
 

@@ -12,6 +12,7 @@ const PURPOSES: readonly (readonly [RegExp, string])[] = [
   [/^cluster\/pool$/, "The pool's lookup of users and their password hashes"],
   [/^cluster\/check$/, "The cluster's servers, as the endpoint's health check"],
   [/^cluster\/authority$/, "The cluster's CA: it signs the servers' certificates"],
+  [/^cluster\/next-authority\//, "The cluster's next CA: clients are told to trust it"],
   [/^cluster\/group-identity$/, "The group of the cluster's nodes, where the engine derives a secret from it"],
   [/^cluster\/input\//, "What an operation was given access to, such as a migration's source"],
   [/^cluster\/rehears/, "Nothing: statements and plans of an upgrade's rehearsal"],

@@ -1,6 +1,7 @@
 import type { AuthorityStage, ClusterShape, NextAuthority } from '@holdfast/domain';
 import { operation } from '../../lib/operation.js';
 import { conflict } from '../../lib/plan-operation.js';
+import { whyNoReplacement } from './rotate-ca.js';
 
 const STAGES: readonly (readonly [name: string, AuthorityStage, title: string])[] = [
   ['trust-next-ca', 'trusted', 'Make every server trust both CAs.'],
@@ -21,6 +22,8 @@ export const retireCa = operation({
   input: {},
   refuse: ({ cluster }) => {
     const { name, nextAuthority } = cluster;
+    const refusal = whyNoReplacement(cluster);
+    if (refusal !== undefined) return refusal;
     if (nextAuthority === undefined) return conflict('nothing-to-retire', `${name} has only one CA. To replace it, run ./holdfast clusters rotate-ca ${name}`);
     const why = whoWouldBeLeftOut(cluster);
     return why === undefined ? undefined : conflict('node-not-certified', why);

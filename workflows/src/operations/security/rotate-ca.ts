@@ -74,7 +74,7 @@ export const rotateCa = operation<typeof INPUT, Input>({
   },
 });
 
-const whyNoReplacement = (cluster: ClusterShape): Refusal | undefined => {
+export const whyNoReplacement = (cluster: ClusterShape): Refusal | undefined => {
   const { name } = cluster;
   // Peers would have to be restarted at each stage.
   if (!byTopology(cluster, { 'primary-replica': true, group: true, slots: true, peers: false })) {
