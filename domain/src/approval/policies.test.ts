@@ -31,7 +31,7 @@ describe('a new cluster', () => {
     [{ defaultBackups: { outcome: 'no-repository', cause: 'A folder.' } }, 'A folder.'],
     [{ defaultBackups: undefined }, 'HOLDFAST_DEFAULT_BACKUPS'],
     [{ replication: 'async' }, '--sync'],
-    [{ replication: 'async', source: {} }, 'from its source'],
+    [{ replication: 'async', source: {} }, 'from --nodes'],
   ])('with %j is told %s', (changes, advice) => {
     expect(ofNew(changes)).toMatchObject([{ detail: expect.stringContaining(advice) }]);
   });

@@ -78,9 +78,8 @@ export const violationsOfChange = (before: ClusterWithBackups, after: ClusterWit
 /** The copy of a rehearsal takes no writes and is soon removed, but it holds the data. */
 const violationsOfNew = (input: DeployClusterInput, isRehearsal: boolean): Violation[] => {
   const { name, allowlist, source } = input;
-  const ofCopy = (what: string): string => `A copy gets this from its source: ${what} first. If the source is deleted, an owner must turn the policy off.`;
-  const listing = source === undefined ? "List its clients' addresses with --allow." : ofCopy('give that an allowlist');
-  const syncing = source === undefined ? 'Deploy it with a replica and --sync.' : `It needs 2 nodes or more. ${ofCopy('make that synchronous')}`;
+  const listing = isRehearsal ? 'Give its source an allowlist first.' : "List its clients' addresses with --allow.";
+  const syncing = source === undefined ? 'Deploy it with a replica and --sync.' : 'Add --sync. It needs 2 nodes or more, which a restore takes from --nodes.';
   const open = when(isWideOpen(allowlist), 'require-allowlist', 'allow', `${name} would admit ${whom(allowlist)}. ${listing}`);
   if (isRehearsal) return open;
   const remedy = remedyForBackups(input);

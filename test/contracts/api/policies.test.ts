@@ -38,10 +38,13 @@ describe('a new cluster that breaks a policy', () => {
     const [good, bad] = [await deploy('good'), await deploy('bad', { allow: [], replication: 'async' })];
     for (const id of [good, bad]) await backUp(id);
     await turnAllOn();
+    const stricter = { allow: ['198.51.100.0/24'], replication: 'sync' };
     for (const [path, copy] of [['clones', { name: 'clone' }] as const, ['restores', { name: 'restored', backup: 'b-1' }] as const]) {
       await expectViolation(() => post(`/clusters/bad/${path}`, copy), 'require-allowlist', 'require-sync');
       await expectViolation(() => post(`/clusters/good/${path}`, { ...copy, nodes: 1, noBackups: true }), 'require-backups', 'require-sync');
+      expect((await post(`/clusters/good/${path}`, { ...copy, ...stricter })).body.code).toBe('allowlist-is-inherited');
       expect((await post(`/clusters/good/${path}`, copy)).status).toBe(202);
+      expect((await post(`/clusters/bad/${path}`, { ...copy, name: `${copy.name}-strict`, ...stricter })).status).toBe(202);
     }
     for (const id of [good, bad]) {
       expect((await put(`/clusters/${id}/backup-repository`, { kind: 's3', url: 's3://b/p', login: { accessKeyId: 'k', secretAccessKey: 's' } })).status).toBe(
@@ -52,6 +55,7 @@ describe('a new cluster that breaks a policy', () => {
     await expectViolation(() => post('/clusters/bad/undelete'), 'require-allowlist', 'require-sync');
     await expectViolation(() => post('/clusters/good/undelete', { noBackups: true }), 'require-backups');
     expect((await post('/clusters/good/undelete')).status).toBe(202);
+    expect((await post('/clusters/bad/undelete', stricter)).status).toBe(202);
   });
 });
 

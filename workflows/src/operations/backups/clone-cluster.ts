@@ -14,6 +14,7 @@ import { operation, type InputOf, type Resolved } from '../../lib/operation.js';
 import { conflict, invalid } from '../../lib/plan-operation.js';
 import { requireWholeKey } from '../shared/fields/bucket-fields.js';
 import { withInheritance } from '../shared/copies/inheritance.js';
+import { refuseWiderCopy } from '../shared/fields/stricter-copy.js';
 import { deploymentFrom, deploymentOf, refuseDeployment, RESTORE_INPUT, restoreBackup } from './restore-backup.js';
 
 const { backup: _, ...AS_RESTORE } = RESTORE_INPUT;
@@ -56,7 +57,7 @@ export const cloneCluster = operation<typeof INPUT, DeployClusterInput>({
 });
 
 const deploymentOfPresent = (subject: BackupSubject, asked: InputOf<typeof RESTORE_INPUT>): Resolved<DeployClusterInput> => {
-  const refusal = whyNoPresent(subject);
+  const refusal = refuseWiderCopy(subject.cluster, asked) ?? whyNoPresent(subject);
   if (refusal !== undefined) return { refusal };
   const { cluster, backups } = subject;
   const { version, mode, supportLevel } = cluster;

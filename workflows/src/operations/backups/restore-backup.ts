@@ -15,6 +15,7 @@ import { deployCluster } from '../clusters/deploy-cluster.js';
 import { withInheritance } from '../shared/copies/inheritance.js';
 import { refuseGrowth } from '../shared/peers-rules.js';
 import { inheritedPlacement, PLACEMENT_FIELDS, placementOf } from '../shared/fields/placement-fields.js';
+import { refuseWiderCopy, STRICTER_FIELDS, stricterChoiceOf } from '../shared/fields/stricter-copy.js';
 
 export const RESTORE_POINT = {
   backup: { type: 'text', description: 'The backup’s id. Without an id or a time, the latest data is restored.' },
@@ -33,6 +34,7 @@ export const RESTORE_INPUT = {
   noBackups: NO_BACKUPS_FIELD,
   ...PLACEMENT_FIELDS,
   ...BUCKET_FIELDS,
+  ...STRICTER_FIELDS,
 } as const;
 
 export const refuseDeployment: NonNullable<Operation<never, DeployClusterInput>['refuse']> = ({ input, offer }) => {
@@ -61,6 +63,8 @@ export const restoreBackup = operation<typeof RESTORE_INPUT, DeployClusterInput>
 });
 
 export const deploymentFrom = (subject: BackupSubject, asked: InputOf<typeof RESTORE_INPUT>, transfer: NewClusterTransfer): Resolved<DeployClusterInput> => {
+  const refusal = refuseWiderCopy(subject.cluster, asked);
+  if (refusal !== undefined) return { refusal };
   const point = chooseRestorePoint(specOf(subject.cluster.engine), subject, asked);
   if ('refusal' in point) return point;
   const { backup, at } = point;
@@ -101,6 +105,7 @@ export const deploymentOf = (
     ...(asked.region !== undefined && { region: asked.region }),
     ...cloudChoiceOf(asked),
     ...bucketChoiceOf(asked),
+    ...stricterChoiceOf(asked),
     ...(noBackups && DECLINED),
     ...((provider ?? like.provider) === like.provider && inheritedPlacement(cluster, count)),
     ...placementOf(asked),

@@ -6,6 +6,7 @@ import { operation } from '../../lib/operation.js';
 import { conflict } from '../../lib/plan-operation.js';
 import { PLACEMENT_FIELDS } from '../shared/fields/placement-fields.js';
 import { ENDPOINT_FIELDS } from '../shared/fields/endpoint-choice.js';
+import { STRICTER_FIELDS } from '../shared/fields/stricter-copy.js';
 import { deploymentFrom, refuseDeployment, restoreBackup } from './restore-backup.js';
 
 const INPUT = {
@@ -14,6 +15,7 @@ const INPUT = {
   ...PLACEMENT_FIELDS,
   ...CLOUD_FIELDS,
   ...BUCKET_FIELDS,
+  ...STRICTER_FIELDS,
 } as const;
 
 /** A cluster keeps its schedules, and also the decision to have none. One that had neither is treated as a new cluster. */

@@ -16,6 +16,11 @@ const BACKUP: FieldDesign = { label: 'Backup', pick: 'backup', fallback: 'Automa
 
 const NAME: FieldDesign = { label: 'Name of the new cluster', hint: '3 to 63 lower-case letters, digits and hyphens.', refusals: ['name-in-use'] };
 
+const STRICTER: Readonly<Record<string, FieldDesign>> = {
+  allow: { label: 'Allowlist', hint: 'One address or range per line. Only if the source is open to all; by default, as the source.' },
+  replication: { label: 'Replication', choices: { sync: 'Synchronous' }, fallback: 'as the source' },
+};
+
 const NEW_CLUSTER: Readonly<Record<string, FieldDesign>> = {
   nodes: { label: 'Nodes', fallback: 'as many as the source had' },
   plan: SIZE,
@@ -35,6 +40,7 @@ const NEW_CLUSTER: Readonly<Record<string, FieldDesign>> = {
   ...PLACEMENT,
   ...BUCKET,
   noBackups: { label: 'Do not back up the new cluster', hint: 'Otherwise it is backed up to the default repository immediately, then daily.' },
+  ...STRICTER,
 };
 
 export const BACKUP_FORMS: Readonly<Record<string, Form>> = {
@@ -94,7 +100,7 @@ export const BACKUP_FORMS: Readonly<Record<string, Form>> = {
   'clusters undelete': {
     intro: 'Restores the cluster with its name, topology, passwords and backup schedules.',
     fields: {
-      ...{ account: ACCOUNT, ...CLOUD_SIZE, ...PLACEMENT, ...BUCKET },
+      ...{ account: ACCOUNT, ...CLOUD_SIZE, ...PLACEMENT, ...BUCKET, ...STRICTER },
       noBackups: { label: 'Do not resume backups', hint: 'Its backup schedules are not restored.' },
     },
   },
