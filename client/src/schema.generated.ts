@@ -1815,6 +1815,23 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/v1/clusters/{cluster}/security": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Asks the machines and servers of a running cluster what is open or unencrypted. */
+        get: operations["security.security"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/v1/clusters/{cluster}/settings": {
         parameters: {
             query?: never;
@@ -3768,6 +3785,8 @@ export interface components {
              * @enum {string}
              */
             addressOn?: "primary" | "replica";
+            /** @description An address or range that may connect, if the source is open to all. */
+            allow?: string[];
             /**
              * @description Copy the data as it was at this time. Default: now.
              * @example 2026-11-21T12:00:01Z
@@ -3830,6 +3849,11 @@ export interface components {
             reason?: string;
             /** @description Default: the source’s region, or the first one of another provider. */
             region?: string;
+            /**
+             * @description Synchronous replication. Default: as the source.
+             * @enum {string}
+             */
+            replication?: "sync";
             /** @description Clouds: the machine type. Default: the cheapest that fits the plan, or that of the existing nodes. */
             size?: string;
             /** @description Provider ssh: the minimum number of zones that the nodes must span, even after later changes. */
@@ -5167,6 +5191,8 @@ export interface components {
                  * @enum {string}
                  */
                 addressOn?: "primary" | "replica";
+                /** @description An address or range that may connect, if the source is open to all. */
+                allow?: string[];
                 /**
                  * @description Restore every commit up to this time, and none after it.
                  * @example 2026-11-21T12:00:01Z
@@ -5223,6 +5249,11 @@ export interface components {
                 provider?: string;
                 /** @description Default: the source’s region, or the first one of another provider. */
                 region?: string;
+                /**
+                 * @description Synchronous replication. Default: as the source.
+                 * @enum {string}
+                 */
+                replication?: "sync";
                 /** @description Clouds: the machine type. Default: the cheapest that fits the plan, or that of the existing nodes. */
                 size?: string;
                 /** @description Provider ssh: the minimum number of zones that the nodes must span, even after later changes. */
@@ -5254,6 +5285,8 @@ export interface components {
                  * @enum {string}
                  */
                 addressOn?: "primary" | "replica";
+                /** @description An address or range that may connect, if the source is open to all. */
+                allow?: string[];
                 /** @description Engines with their data in a bucket: s3://bucket/prefix. Default for a restore: that of the source. */
                 bucket?: string;
                 /** @description The address of the bucket’s service, as https://host. Default: Amazon’s. */
@@ -5290,6 +5323,11 @@ export interface components {
                  * @enum {boolean}
                  */
                 noBackups?: true;
+                /**
+                 * @description Synchronous replication. Default: as the source.
+                 * @enum {string}
+                 */
+                replication?: "sync";
                 /** @description Clouds: the machine type. Default: the cheapest that fits the plan, or that of the existing nodes. */
                 size?: string;
                 /** @description Provider ssh: the minimum number of zones that the nodes must span, even after later changes. */
@@ -5311,6 +5349,8 @@ export interface components {
                  * @enum {string}
                  */
                 addressOn?: "primary" | "replica";
+                /** @description An address or range that may connect, if the source is open to all. */
+                allow?: string[];
                 /**
                  * @description Copy the data as it was at this time. Default: now.
                  * @example 2026-11-21T12:00:01Z
@@ -5367,6 +5407,11 @@ export interface components {
                 provider?: string;
                 /** @description Default: the source’s region, or the first one of another provider. */
                 region?: string;
+                /**
+                 * @description Synchronous replication. Default: as the source.
+                 * @enum {string}
+                 */
+                replication?: "sync";
                 /** @description Clouds: the machine type. Default: the cheapest that fits the plan, or that of the existing nodes. */
                 size?: string;
                 /** @description Provider ssh: the minimum number of zones that the nodes must span, even after later changes. */
@@ -5574,6 +5619,30 @@ export interface components {
                 /** @enum {string} */
                 state: "yes" | "some-shards" | "no" | "unknown";
             };
+        };
+        ClusterSecurity: {
+            findings: {
+                advice: string;
+                /** @enum {string} */
+                check: "not-checked" | "allowlist" | "unfiltered-port" | "unknown-port" | "other-programs" | "no-tls" | "disk" | "passwordless" | "superusers" | "plaintext";
+                found: string;
+                /** @description Empty if it is about the whole cluster. */
+                readonly machines: string[];
+                /**
+                 * @description A note may be intended.
+                 * @enum {string}
+                 */
+                verdict: "bad" | "note";
+            }[];
+            listeners: {
+                address: string;
+                machine: string;
+                port: number;
+                /** @enum {string} */
+                protocol: "tcp" | "udp";
+                /** @description Absent if Holdfast does not know the port. */
+                purpose?: string;
+            }[];
         };
         ClusterTuning: {
             items: {
@@ -9201,6 +9270,8 @@ export interface components {
                  * @enum {string}
                  */
                 addressOn?: "primary" | "replica";
+                /** @description An address or range that may connect, if the source is open to all. */
+                allow?: string[];
                 /**
                  * @description Restore every commit up to this time, and none after it.
                  * @example 2026-11-21T12:00:01Z
@@ -9257,6 +9328,11 @@ export interface components {
                 provider?: string;
                 /** @description Default: the source’s region, or the first one of another provider. */
                 region?: string;
+                /**
+                 * @description Synchronous replication. Default: as the source.
+                 * @enum {string}
+                 */
+                replication?: "sync";
                 /** @description Clouds: the machine type. Default: the cheapest that fits the plan, or that of the existing nodes. */
                 size?: string;
                 /** @description Provider ssh: the minimum number of zones that the nodes must span, even after later changes. */
@@ -9308,6 +9384,8 @@ export interface components {
                  * @enum {string}
                  */
                 addressOn?: "primary" | "replica";
+                /** @description An address or range that may connect, if the source is open to all. */
+                allow?: string[];
                 /** @description Engines with their data in a bucket: s3://bucket/prefix. Default for a restore: that of the source. */
                 bucket?: string;
                 /** @description The address of the bucket’s service, as https://host. Default: Amazon’s. */
@@ -9344,6 +9422,11 @@ export interface components {
                  * @enum {boolean}
                  */
                 noBackups?: true;
+                /**
+                 * @description Synchronous replication. Default: as the source.
+                 * @enum {string}
+                 */
+                replication?: "sync";
                 /** @description Clouds: the machine type. Default: the cheapest that fits the plan, or that of the existing nodes. */
                 size?: string;
                 /** @description Provider ssh: the minimum number of zones that the nodes must span, even after later changes. */
@@ -9375,6 +9458,8 @@ export interface components {
                  * @enum {string}
                  */
                 addressOn?: "primary" | "replica";
+                /** @description An address or range that may connect, if the source is open to all. */
+                allow?: string[];
                 /**
                  * @description Copy the data as it was at this time. Default: now.
                  * @example 2026-11-21T12:00:01Z
@@ -9431,6 +9516,11 @@ export interface components {
                 provider?: string;
                 /** @description Default: the source’s region, or the first one of another provider. */
                 region?: string;
+                /**
+                 * @description Synchronous replication. Default: as the source.
+                 * @enum {string}
+                 */
+                replication?: "sync";
                 /** @description Clouds: the machine type. Default: the cheapest that fits the plan, or that of the existing nodes. */
                 size?: string;
                 /** @description Provider ssh: the minimum number of zones that the nodes must span, even after later changes. */
@@ -10071,6 +10161,8 @@ export interface components {
              * @enum {string}
              */
             addressOn?: "primary" | "replica";
+            /** @description An address or range that may connect, if the source is open to all. */
+            allow?: string[];
             /**
              * @description Restore every commit up to this time, and none after it.
              * @example 2026-11-21T12:00:01Z
@@ -10133,6 +10225,11 @@ export interface components {
             reason?: string;
             /** @description Default: the source’s region, or the first one of another provider. */
             region?: string;
+            /**
+             * @description Synchronous replication. Default: as the source.
+             * @enum {string}
+             */
+            replication?: "sync";
             /** @description Clouds: the machine type. Default: the cheapest that fits the plan, or that of the existing nodes. */
             size?: string;
             /** @description Provider ssh: the minimum number of zones that the nodes must span, even after later changes. */
@@ -10718,6 +10815,8 @@ export interface components {
              * @enum {string}
              */
             addressOn?: "primary" | "replica";
+            /** @description An address or range that may connect, if the source is open to all. */
+            allow?: string[];
             /** @description Engines with their data in a bucket: s3://bucket/prefix. Default for a restore: that of the source. */
             bucket?: string;
             /** @description The address of the bucket’s service, as https://host. Default: Amazon’s. */
@@ -10760,6 +10859,11 @@ export interface components {
             planHash?: string;
             /** @description The reason, recorded in the events. */
             reason?: string;
+            /**
+             * @description Synchronous replication. Default: as the source.
+             * @enum {string}
+             */
+            replication?: "sync";
             /** @description Clouds: the machine type. Default: the cheapest that fits the plan, or that of the existing nodes. */
             size?: string;
             /** @description Provider ssh: the minimum number of zones that the nodes must span, even after later changes. */
@@ -15408,6 +15512,37 @@ export interface operations {
                 };
                 content: {
                     "application/json": components["schemas"]["Schedule"];
+                };
+            };
+            /** @description A problem. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    "security.security": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                cluster: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Asks the machines and servers of a running cluster what is open or unencrypted. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["ClusterSecurity"];
                 };
             };
             /** @description A problem. */

@@ -149,3 +149,5 @@ export * from './ports/statement-planner.js';
 export * from './upgrade/rehearsal.js';
 export * from './cluster/peers.rules.js';
 export { DAY_MS, GIB, HOUR_MS, KIB, MIB, MINUTE_MS } from './grammar/quantities.js';
+export * from './security/exposure.js';
+export * from './security/known-ports.js';

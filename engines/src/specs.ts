@@ -46,3 +46,5 @@ export const captureSupportOf = (cluster: ClusterShape): ReturnType<CaptureTrait
 
 /** The prefix of the node names of earlier releases. A plan also names the nodes of an engine that it goes on to refuse. */
 export const nodePrefixOf = (engine: string): string => findTraits(engine)?.shortName ?? engine;
+
+export { knownPortsOf } from './ports.js';

@@ -30,7 +30,7 @@ export const FULL_MATRIX_ONLY = [
   ...of('clouds', 'hetzner.peers', 'hetzner.provider', 'hetzner.vendor-client', 'server.containers', 'several-accounts'),
 
   ...of('e2e', 'add-node', 'alerts', 'apply-upgrade', 'apply', 'background-process', 'backup-faults', 'backups', 'cdc'),
-  ...of('e2e', 'change-capture-postgresql', 'clone', 'data-bucket', 'databases', 'default-backups', 'disk-full'),
+  ...of('e2e', 'change-capture-postgresql', 'clone', 'data-bucket', 'databases', 'default-backups', 'disk-full', 'doctor-security'),
   ...of('e2e', 'enable-pool', 'every-engine', 'extensions', 'failover-and-restore', 'failover-report', 'filling-disk-engines', 'filling-disk'),
   ...of('e2e', 'five-members', 'groups-and-shards', 'health', 'inspect-backup', 'kurrentdb', 'locale', 'losses', 'lost-meanwhile'),
   ...of('e2e', 'major-upgrade-faults', 'major-upgrade-in-place', 'major-upgrade', 'migration-fast', 'migration-faults', 'migration'),

@@ -103,6 +103,15 @@ export class Life {
     }
     await this.expectOnEveryServer();
     await this.capture.expectComplete();
+    await this.findUnknownPorts();
+  }
+
+  /** All that listens on the cluster's machines is in docs/reference/ports.generated.md, and behind the allowlist. */
+  private async findUnknownPorts(): Promise<void> {
+    await holdsSoon(async () => {
+      const { findings } = await this.operator.get('/security');
+      expect(findings.filter(({ check, verdict }: Json) => verdict === 'bad' || check === 'not-checked')).toEqual([]);
+    }, WORKER_START_MS).catch((problem: Error) => this.findings.push(problem.message));
   }
 
   /** Where each server has a whole copy. */

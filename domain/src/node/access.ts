@@ -5,6 +5,7 @@ import type { DatabaseLocale } from '../cluster/locale.js';
 import type { ExtensionVersions } from '../catalogue/extensions.js';
 import type { MachineSize } from '../catalogue/tuning-spec.js';
 import type { NamePage, RunningQuery, SqlDatabase, SqlUser, StatementOrder, TopStatements } from '../ports/sql-administration.js';
+import type { MachineExposure } from '../security/exposure.js';
 import type { NodeSample } from './samples.js';
 
 /** The calls about databases, users and queries. Without `withTexts`, no text of a query leaves the worker. */
@@ -24,6 +25,8 @@ export interface NodeCalls extends SqlNodeCalls {
   readLocales: [NodeAddress, readonly DatabaseLocale[]];
   readCapture: [NodeAddress, CaptureStatus];
   readMachineSize: [NodeAddress, MachineSize];
+  /** Also takes the id of the endpoint's machine. */
+  readExposure: [NodeAddress, MachineExposure];
   readExtensions: [NodeAddress, ExtensionVersions];
   openTerminal: [NodeAddress & TerminalKey & { actor: string; size: TerminalSize }, null];
   /** Waits a few seconds for output after this many characters. */

@@ -1,3 +1,4 @@
+import type { WeakAccounts } from '../security/exposure.js';
 import type { DatabaseLocale } from '../cluster/locale.js';
 import type { EngineCredentials, NodeProbe, ServerAddress } from '../ports/engine.js';
 import type { MachineUsage } from '../ports/machine.js';
@@ -57,6 +58,8 @@ export interface EngineMonitor {
   probe(node: ServerAddress, superuser: EngineCredentials['superuser']): NodeProbe<ServerActivity | { readonly reachable: false }>;
   /** The locales of the users' databases. Absent where databases have none. */
   readonly locales?: (node: ServerAddress, superuser: EngineCredentials['superuser']) => Promise<readonly DatabaseLocale[]>;
+  /** Absent where a server admits only TLS and passwords, whatever its accounts. */
+  readonly weakAccounts?: (node: ServerAddress, superuser: EngineCredentials['superuser']) => Promise<WeakAccounts>;
 }
 
 /** A reading with the time of a monotonic clock. */

@@ -273,6 +273,8 @@ export interface Firewall {
   restrict(ports: readonly number[], allowed: readonly string[]): Promise<void>;
   /** Whether the rules cover this port. */
   guards(port: number): Promise<boolean>;
+  /** The ports that the loaded rules cover: none if somebody has flushed them. */
+  filteredPorts(): Promise<readonly number[]>;
   /** Removes Holdfast's rules, so that any address can connect. */
   open(): Promise<void>;
   /** Ends the connections from this address to these ports, also if it does not answer. It may connect again. */

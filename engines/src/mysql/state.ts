@@ -1,10 +1,12 @@
 import { MachineUnreachable, PROBE_TIMEOUT_MS, type EngineCredentials, type EngineNode, type NodeHealth, type NodeProbe, type OwnHealth, type ReplicaView, type ServerAddress, type EngineMonitor, type ServerActivity } from '@holdfast/domain';
+import { isOnLoopback } from '../kit/connection-checks.js';
 import { KeptProbe, PROBE_CONNECT_MS, unreachable } from '../kit/kept-probe.js';
 import { NodeNotAnswering } from '../kit/node-errors.js';
 import type { Dialect, Upstream } from './dialect.js';
 import { replicaNameOf, roleOf, SERVICE } from './layout.js';
 import { bytesUpTo, LogMeter, type LogPlace } from './log-meter.js';
 import { errorCode, type Row, type Session, withSession } from './session.js';
+import { readWeakAccounts } from './weak-accounts.js';
 
 /** Where a server stands in replication. Columns: https://mariadb.com/kb/en/show-replica-status/, https://dev.mysql.com/doc/refman/9.7/en/show-replica-status.html */
 export interface ReplicationState {
@@ -178,4 +180,8 @@ const activityOf = async (session: Session): Promise<ServerActivity> => {
   };
 };
 
-export const mysqlMonitor = (dialect: Dialect): EngineMonitor => ({ service: SERVICE, probe: (node, superuser) => new KeptProbe((work) => withSession(dialect, node, superuser, work, PROBE), activityOf) });
+export const mysqlMonitor = (dialect: Dialect): EngineMonitor => ({
+  service: SERVICE,
+  probe: (node, superuser) => new KeptProbe((work) => withSession(dialect, node, superuser, work, PROBE), activityOf),
+  weakAccounts: (node, superuser) => withSession(dialect, node, superuser, (session) => readWeakAccounts(session, isOnLoopback(node)), PROBE),
+});

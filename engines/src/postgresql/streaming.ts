@@ -14,6 +14,7 @@ import { lagBytes, parseLsn } from './log-position.js';
 import { findRefusal, type Server } from './server.js';
 import { pendingRestartSince } from './settings-pending.js';
 import { CANNOT_CONNECT_NOW, errorCode, inEachDatabase, isConnectionProblem, oneRow, OWN_APPLICATION_NAME, SQLSTATE, TOO_MANY_CONNECTIONS, withSession, type Session } from './sql.js';
+import { readWeakAccounts } from './weak-accounts.js';
 
 /** A replica that can stream does so within a second; one that first replays much is waited for elsewhere. */
 const STREAMING_TIMEOUT_MS = 10_000;
@@ -260,6 +261,7 @@ const ACTIVITY = `
 
 export const POSTGRESQL_MONITOR: EngineMonitor = {
   service: SERVICE,
+  weakAccounts: (node, superuser) => withSession(node, superuser, readWeakAccounts, PROBE),
   locales: (node, superuser) => withSession(node, superuser, readLocales, PROBE),
   probe: (node, superuser) => new KeptProbe((work) => withSession(node, superuser, work, PROBE), (session: Session) => oneRow<ServerActivity & Record<string, unknown>>(session, ACTIVITY)),
 };

@@ -5,6 +5,7 @@ import { grantReplayRights } from './application-user.js';
 import { SERVICE } from './layout.js';
 import { FULL, type Session, withSession } from './session.js';
 import { replicaNameOf } from './users.js';
+import { readWeakAccounts } from './weak-accounts.js';
 
 /** Parses the `name:value` lines of INFO. Of a repeated name the first value counts. */
 export const parseInfo = (text: string): ReadonlyMap<string, string> => {
@@ -204,6 +205,7 @@ const activityOf = async (session: Session): Promise<ServerActivity> => {
 /** The monitor connects to every node soon after an upgrade, so it also protects those of earlier versions against a loss at their next start. */
 export const REDIS_MONITOR: EngineMonitor = {
   service: SERVICE,
+  weakAccounts: (node, superuser) => withSession(node, superuser, (session) => readWeakAccounts(session, superuser.user), PROBE),
   probe: (node, superuser) =>
     new KeptProbe((work) => withSession(node, superuser, (session) => grantReplayRights(session).then(() => work(session)), PROBE), activityOf),
 };

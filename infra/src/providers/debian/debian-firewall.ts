@@ -37,6 +37,12 @@ export class DebianFirewall implements Firewall {
     return exitCode === 0;
   }
 
+  async filteredPorts(): Promise<readonly number[]> {
+    // Prints nothing without nft, or without the table.
+    const { stdout } = await capture(this.runner, { argv: ['sh', '-c', `nft -nn list chain ${TABLE} input`], as: 'root', isShort: true, timeoutMs: ASK_MS });
+    return (/tcp dport ([{}\d, ]+) goto clients/.exec(stdout)?.[1]?.match(/\d+/g) ?? []).map(Number);
+  }
+
   async open(): Promise<void> {
     await this.change('open', FIREWALL, ['open']);
   }

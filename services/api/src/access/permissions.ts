@@ -28,6 +28,7 @@ export const PERMISSIONS = {
   'GET /v1/clusters/{cluster}/extensions': 'cluster.read',
   'GET /v1/clusters/{cluster}/tuning': 'cluster.metrics',
   'GET /v1/clusters/{cluster}/locales': 'cluster.metrics',
+  'GET /v1/clusters/{cluster}/security': 'cluster.logs',
   'GET /v1/clusters/{cluster}/databases': 'database.read',
   'GET /v1/clusters/{cluster}/users': 'database.read',
   'GET /v1/clusters/{cluster}/users/password': 'credentials.administrator',

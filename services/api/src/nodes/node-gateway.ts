@@ -16,6 +16,12 @@ export interface FoundNode {
   readonly node: ClusterNode;
 }
 
+/** A node, or the endpoint's machine. */
+interface AskedMachine {
+  readonly cluster: ExistingCluster;
+  readonly node: { readonly name: string; readonly address?: string | undefined };
+}
+
 /** Below the command line's limit for an answer. */
 const CALL_MS_MAX = 8_000;
 const RETRY_MS = 1_000;
@@ -43,7 +49,7 @@ export class NodeGateway {
   }
 
   /** Throws 503 if no worker answers, and 409 if the worker could not do it. */
-  async call<Name extends CallName>({ cluster, node }: FoundNode, name: Name, request: RequestOf<Name>): Promise<AnswerOf<Name>> {
+  async call<Name extends CallName>({ cluster, node }: AskedMachine, name: Name, request: RequestOf<Name>): Promise<AnswerOf<Name>> {
     if (cluster.status === 'deleted' || node.address === undefined) throw new Problem(409, 'no-machine', `Node ${node.name} has no machine.`);
     try {
       return await this.dependencies.nodes.workers.call(name, request, CALL_MS_MAX);

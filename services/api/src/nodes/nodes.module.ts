@@ -18,6 +18,7 @@ import { ExtensionsController } from './extensions.controller.js';
 import { TuningController } from './tuning.controller.js';
 import { LocalesController } from './locales.controller.js';
 import { NodeGateway, type FoundNode } from './node-gateway.js';
+import { SecurityController } from './security.controller.js';
 import { Terminals } from './terminals.js';
 
 const POINTS_MAX = 1_000;
@@ -181,7 +182,7 @@ class NodesController {
 
 @Module({
   imports: [ClustersModule],
-  controllers: [NodesController, LocalesController, CaptureController, ExtensionsController, TuningController],
+  controllers: [NodesController, LocalesController, CaptureController, ExtensionsController, TuningController, SecurityController],
   providers: [NodeGateway, Logs, Terminals],
   exports: [NodeGateway],
 })

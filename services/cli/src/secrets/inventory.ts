@@ -1,13 +1,14 @@
 // Every secret of an installation: in files, in the environment and in the database.
 import { lstatSync } from 'node:fs';
 import { join } from 'node:path';
-import { clusterStream, hostStream, type EventStore } from '@holdfast/domain';
+import { CLUSTER_FOLD, clusterStream, hostStream, type EventStore } from '@holdfast/domain';
 import { embeddedStoreDirectory, readHomeFile, type Configuration } from '@holdfast/infra/configuration';
 import { IN_FILE, readKeeper, readSecretAges, type SecretAges } from '@holdfast/infra/secrets';
 import type { Storage } from '@holdfast/infra/storage';
 import { parseCodecKeys } from '@holdfast/infra/temporal';
 import type { StackPlaces } from '../stack/stack-places.js';
 import { purposeOf } from './purposes.js';
+import { replacementOf } from './replacements.js';
 
 export interface ListedSecret {
   readonly name: string;
@@ -20,6 +21,8 @@ export interface ListedSecret {
   /** Since when it has its value, RFC 3339 UTC. Null if that was not recorded. */
   readonly since: string | null;
   readonly opens: string;
+  /** The command that replaces it. Absent if there is none. */
+  readonly replaceWith?: string;
 }
 
 const INSTALLATION = 'installation';
@@ -46,6 +49,7 @@ const ofInstallation = (name: string, keptIn: string, since: Date | undefined, o
   keptIn,
   since: since?.toISOString() ?? null,
   opens,
+  ...replacementOf(name),
 });
 
 /** The time of a file is not used: copying the file changes it. */
@@ -74,22 +78,34 @@ const inEnvironment = (env: NodeJS.ProcessEnv): ListedSecret[] =>
     .map(([name, opens]) => ofInstallation(name, 'environment', undefined, opens));
 
 const inDatabase = async (store: EventStore, { stored }: SecretAges): Promise<ListedSecret[]> => {
-  const owners = new Map<string, string>();
+  const owners = new Map<string, Owner>();
   const listed: ListedSecret[] = [];
   for (const { reference, since } of stored) {
     const prefix = reference.split('/', 2).join('/');
     const owner = owners.get(prefix) ?? (await ownerOf(store, prefix));
     owners.set(prefix, owner);
-    listed.push({ name: reference, owner, keptIn: 'database', since: since?.toISOString() ?? null, opens: purposeOf(reference) });
+    const replacement = owner.isGone === true ? {} : replacementOf(reference, owner.name, owner.project);
+    listed.push({ name: reference, owner: owner.label, keptIn: 'database', since: since?.toISOString() ?? null, opens: purposeOf(reference), ...replacement });
   }
   return listed.sort((one, other) => Number(other.owner === INSTALLATION) - Number(one.owner === INSTALLATION) || one.owner.localeCompare(other.owner));
 };
 
+interface Owner {
+  readonly label: string;
+  readonly name?: string;
+  readonly project?: string | undefined;
+  readonly isGone?: boolean;
+}
+
 /** Uses the id if the owner has no event yet. */
-const ownerOf = async (store: EventStore, prefix: string): Promise<string> => {
+const ownerOf = async (store: EventStore, prefix: string): Promise<Owner> => {
   const [kind = '', id = ''] = prefix.split('/');
-  const firstOf = async (stream: string): Promise<{ name?: string; address?: string }> => (await store.readStream(stream, { limit: 1 }))[0]?.data ?? {};
-  if (kind === 'host') return `host ${(await firstOf(hostStream(id))).address ?? id}`;
-  if (['cluster', 'backup', 'cloud'].includes(kind)) return `cluster ${(await firstOf(clusterStream(id))).name ?? id}`;
-  return INSTALLATION;
+  if (kind === 'host') {
+    const { address = id }: { address?: string } = (await store.readStream(hostStream(id), { limit: 1 }))[0]?.data ?? {};
+    return { label: `host ${address}`, name: address };
+  }
+  if (!['cluster', 'backup', 'cloud'].includes(kind)) return { label: INSTALLATION };
+  const cluster = (await store.readState(clusterStream(id), CLUSTER_FOLD))?.state;
+  if (cluster === undefined || cluster.status === 'absent') return { label: `cluster ${id}`, isGone: true };
+  return { label: `cluster ${cluster.name}`, name: cluster.name, project: cluster.project, isGone: cluster.status === 'deleted' };
 };

@@ -24,19 +24,24 @@ import { checkDatabaseReplication } from './doctor-database.js';
 import { checkMembers, checkMembersDirectly } from './doctor-members.js';
 import { checkOrigins, withOrigin } from './doctor-programs.js';
 import { checkClusters, checkOperations, checkThroughApi } from './doctor-remote.js';
+import { checkSecurityOfClusters } from './doctor-security.js';
 import { bad, good, note, type Finding } from './finding.js';
 import { scheduleStatus } from './own-backup.js';
 import { checkSharedAccount } from './shared-account.js';
 
-export const doctorCommand: Leaf<{ remote?: boolean }> = {
+export const doctorCommand: Leaf<{ remote?: boolean; security?: boolean }> = {
   usage: 'doctor',
   summary: 'Check what is installed, running and reachable, and suggest fixes',
-  examples: ['./holdfast doctor', './holdfast doctor --json', './holdfast doctor --context prod'],
-  options: [new Option('--remote', 'check the server that other commands use, through its API, instead of this computer')],
+  examples: ['./holdfast doctor', './holdfast doctor --json', './holdfast doctor --context prod', './holdfast doctor --security'],
+  options: [
+    new Option('--remote', 'check the server that other commands use, through its API, instead of this computer'),
+    new Option('--security', 'instead, ask the servers what is open, old or unencrypted'),
+  ],
   isAlsoRemote: true,
-  run: async (context, _, { remote }) => {
+  run: async (context, _, { remote, security }) => {
     const afar = new CliContext(context.streams, { ...context.options, isLocal: false });
-    const found = await (remote === true || meansServer(afar) ? checkThroughApi(afar) : checkComputer(context));
+    const [fromAfar, fromHere] = security === true ? [checkSecurityFromAfar, checkSecurity] : [checkThroughApi, checkComputer];
+    const found = await (remote === true || meansServer(afar) ? fromAfar(afar) : fromHere(context));
     // Most urgent findings first.
     const findings = found.toSorted((one, other) => URGENCY.indexOf(one.verdict) - URGENCY.indexOf(other.verdict));
     const isHealthy = findings.every((finding) => finding.verdict !== 'bad');
@@ -74,6 +79,18 @@ const checkComputer = async (context: CliContext): Promise<readonly Finding[]> =
   refuseWhileRecovering(places.home);
   const checks = [checkParts(context, stack), checkSupervision(stack), checkReadiness(stack), checkOperations(context), checkInstallation(places)];
   return [...(await Promise.all(checks)).flat(), checkOwnBackup(places)].map((finding) => (isInContainer(places) ? forCompose(finding) : finding));
+};
+
+const checkSecurityFromAfar = async (context: CliContext): Promise<readonly Finding[]> => [
+  ...(await checkSecurityOfClusters(context)),
+  note('Holdfast', 'its own ports and the age of secrets were not checked', "Run on Holdfast's server: ./holdfast doctor --security"),
+];
+
+const checkSecurity = async (context: CliContext): Promise<readonly Finding[]> => {
+  const { checkOwnSecurity } = await import('./doctor-own-security.js');
+  const stack = new Stack(context.env, context.repository);
+  const findings = [...(await checkOwnSecurity(stack.places, await stack.status())), ...(await checkSecurityOfClusters(context))];
+  return isInContainer(stack.places) ? findings.map(forCompose) : findings;
 };
 
 const URGENCY: readonly Finding['verdict'][] = ['bad', 'note', 'good'];

@@ -11,12 +11,14 @@ import { Time } from '../parts/format.js';
 import { splitList } from '../parts/grammar.js';
 import { Loaded, Row, Section, useUrlState } from '../parts/page.js';
 import { useAllowlist, useCluster } from './cluster.js';
+import { SecurityCheck } from './security-check.js';
 import { useSettings } from './settings-rows.js';
 import { offersOf } from './wishes.js';
 
 export const SecurityTab = (): ReactNode => {
   const cluster = useCluster();
   const [{ at }] = useUrlState();
+  const mayCheck = useRefusal('cluster.logs') === undefined;
   return (
     <>
       <Section title="IP allowlist" description="Only the listed addresses and ranges can connect. With an empty list, every address can.">
@@ -31,6 +33,7 @@ export const SecurityTab = (): ReactNode => {
         </div>
       </Section>
       <Certificates cluster={cluster} />
+      {mayCheck && at === undefined && cluster.status === 'running' && <SecurityCheck cluster={cluster} />}
     </>
   );
 };

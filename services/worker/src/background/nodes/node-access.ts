@@ -11,6 +11,7 @@ import { serveCalls, type CallHandlers, type RequestOf, type RelayKeys } from '@
 import { quoteForShell } from '@holdfast/infra/scripts';
 import type { Pool } from 'pg';
 import { CaptureReader } from './capture-reader.js';
+import { readExposure } from './exposure-reader.js';
 import { serverAndLogin } from '../../shared/node-probe.js';
 import { repeat } from '../../shared/repeat.js';
 import type { Sampler, SamplerParts } from './sampler.js';
@@ -43,6 +44,8 @@ export class NodeAccess {
   private readonly logReads = new Queues();
   /** By node id. */
   private readonly localeReads = new SharedRuns();
+  /** By machine id. */
+  private readonly exposureReads = new SharedRuns();
 
   constructor(private readonly parts: NodeAccessParts) {}
 
@@ -88,6 +91,8 @@ export class NodeAccess {
       readLog: (request) => ifWatched(request.clusterId, (cluster) => this.readLog(cluster, request)),
       readLocales: (request) => ifWatched(request.clusterId, (cluster) => this.readLocales(cluster, request)),
       readCapture: (request) => ifWatched(request.clusterId, (cluster) => captures.read(cluster, request.nodeId)),
+      readExposure: ({ clusterId, nodeId }) =>
+        ifWatched(clusterId, (cluster) => this.exposureReads.run(nodeId, async () => readExposure(this.parts, cluster, await this.machineOf(cluster, nodeId)))),
       readExtensions: ({ clusterId, nodeId }) =>
         ifWatched(clusterId, async (cluster) => findDriver(this.parts.engines, cluster)?.extensions?.versionsOn(await this.machineOf(cluster, nodeId)) ?? {}),
       readMachineSize: ({ clusterId, nodeId }) =>

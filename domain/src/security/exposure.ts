@@ -1,0 +1,162 @@
+// Judges what a cluster's machines and servers say about themselves: what is open, and what is not encrypted.
+import { traitsOfProvider } from '../catalogue/providers.js';
+import type { ClusterShape } from '../cluster/cluster.shape.js';
+import { isWideOpen } from '../cluster/needed-allowlist.js';
+import { describeListener, findKnownPort, isLoopback, type KnownPort, type Listener } from './known-ports.js';
+
+/** The names of a server's accounts that deserve a look. Holdfast's own superuser is not among them. */
+export interface WeakAccounts {
+  /** They log in without a password or a certificate. */
+  readonly passwordless: readonly string[];
+  readonly superusers: readonly string[];
+  /** They may log in over the network without TLS. */
+  readonly plaintext: readonly string[];
+}
+
+export interface MachineExposure {
+  readonly listeners: readonly Listener[];
+  /** The TCP ports that the loaded rules of the allowlist cover. Absent without a firewall. */
+  readonly filteredPorts?: readonly number[];
+  /** Whether dm-crypt lies under the data. Absent if the machine does not show its disks. */
+  readonly isDiskEncrypted?: boolean;
+  /** Absent without a server, or if its engine cannot admit such accounts. */
+  readonly accounts?: WeakAccounts;
+  /** Why the server did not list its accounts. */
+  readonly accountsProblem?: string;
+}
+
+export type ExaminedMachine = { readonly name: string } & ({ readonly exposure: MachineExposure } | { readonly problem: string });
+
+export const SECURITY_CHECKS = [
+  'not-checked',
+  'allowlist',
+  'unfiltered-port',
+  'unknown-port',
+  'other-programs',
+  'no-tls',
+  'disk',
+  'passwordless',
+  'superusers',
+  'plaintext',
+] as const;
+
+export interface SecurityFinding {
+  readonly check: (typeof SECURITY_CHECKS)[number];
+  /** `note`: it may be intended. */
+  readonly verdict: 'bad' | 'note';
+  /** The machines for which it holds. Empty if it is about the cluster. */
+  readonly machines: readonly string[];
+  readonly found: string;
+  readonly advice: string;
+}
+
+type Subject = Pick<ClusterShape, 'name' | 'provider' | 'nodes'> & { readonly allowlist?: readonly string[] };
+type Found = Omit<SecurityFinding, 'machines'>;
+
+/** What several machines have in common is one finding. */
+export const judgeExposure = (cluster: Subject, known: readonly KnownPort[], machines: readonly ExaminedMachine[]): SecurityFinding[] => {
+  const findings = new Map<string, SecurityFinding>();
+  for (const machine of machines) {
+    const all = 'problem' in machine ? [notChecked(cluster, machine.problem)] : ofMachine(cluster, known, machine.exposure);
+    for (const found of all) findings.set(found.found, { ...found, machines: [...(findings.get(found.found)?.machines ?? []), machine.name] });
+  }
+  return [...ofCluster(cluster), ...findings.values()];
+};
+
+const ofCluster = ({ name, provider, nodes, allowlist = [] }: Subject): SecurityFinding[] => {
+  const { isCloud, isOnLoopback } = traitsOfProvider(provider);
+  const open: SecurityFinding = {
+    check: 'allowlist',
+    verdict: isCloud ? 'bad' : 'note',
+    machines: [],
+    found: `${allowlist.length === 0 ? 'every address that can reach it' : 'a large part of the internet'} may try to log in`,
+    advice: `Run: ./holdfast access allow ${name} ADDRESS`,
+  };
+  const clear: SecurityFinding = {
+    check: 'no-tls',
+    verdict: isOnLoopback ? 'note' : 'bad',
+    machines: nodes.filter(({ status, certificate }) => status === 'active' && certificate === undefined).map((node) => node.name),
+    found: 'the server has no certificate, so its connections are not encrypted',
+    advice: `Run: ./holdfast clusters renew-certificates ${name}`,
+  };
+  return [...(isWideOpen(allowlist) && !isOnLoopback ? [open] : []), ...(clear.machines.length > 0 ? [clear] : [])];
+};
+
+const notChecked = ({ name }: Subject, problem: string): Found => ({
+  check: 'not-checked',
+  verdict: 'note',
+  found: `not checked: ${problem}`,
+  advice: `See: ./holdfast clusters show ${name}`,
+});
+
+const ofMachine = (cluster: Subject, known: readonly KnownPort[], exposure: MachineExposure): Found[] => {
+  const { accounts, accountsProblem, isDiskEncrypted } = exposure;
+  const disk: Found = {
+    check: 'disk',
+    verdict: 'note',
+    found: 'the data is not on dm-crypt',
+    advice: 'Unless the storage below encrypts it, move the nodes to machines with an encrypted disk.',
+  };
+  return [
+    ...ofPorts(cluster, known, exposure),
+    ...(accounts === undefined ? [] : ofAccounts(cluster, accounts)),
+    ...(accountsProblem === undefined ? [] : [notChecked(cluster, accountsProblem)]),
+    ...(isDiskEncrypted === false ? [disk] : []),
+  ];
+};
+
+const ofPorts = ({ name, provider, allowlist = [] }: Subject, known: readonly KnownPort[], { listeners, filteredPorts }: MachineExposure): Found[] => {
+  const unknown = listeners.filter((listener) => findKnownPort(known, listener) === undefined);
+  const foreign = unknown.filter(({ isOwn, address }) => !isOwn && !isLoopback(address));
+  const reachable = listeners.filter(({ isOwn, protocol, address }) => isOwn && protocol === 'tcp' && !isLoopback(address));
+  const unfiltered = allowlist.length === 0 || filteredPorts === undefined ? [] : reachable.filter(({ port }) => !filteredPorts.includes(port));
+  return [
+    ...naming(
+      unfiltered.map(({ port }) => String(port)),
+      { check: 'unfiltered-port', verdict: 'bad', found: 'the packet filter does not apply the allowlist to these ports' },
+      `Run: ./holdfast clusters repair ${name}`,
+    ),
+    ...naming(
+      traitsOfProvider(provider).isOnLoopback ? reachable.map(describeListener) : [],
+      { check: 'unfiltered-port', verdict: 'note', found: 'other computers can reach these ports' },
+      "Close them in this computer's firewall.",
+    ),
+    ...naming(
+      unknown.filter(({ isOwn }) => isOwn).map(describeListener),
+      { check: 'unknown-port', verdict: 'bad', found: "the servers' account listens where Holdfast opens no port" },
+      'Find the program on the machine: ss -lntup',
+    ),
+    ...naming(
+      foreign.map(({ port, protocol }) => `${port}${protocol === 'udp' ? ' (UDP)' : ''}`),
+      { check: 'other-programs', verdict: 'note', found: 'other programs listen outside the allowlist' },
+      'Stop those that are not needed; see on the machine: ss -lntup',
+    ),
+  ];
+};
+
+const ofAccounts = ({ name }: Subject, { passwordless, superusers, plaintext }: WeakAccounts): Found[] => [
+  ...naming(
+    passwordless,
+    { check: 'passwordless', verdict: 'bad', found: 'these accounts need no password' },
+    `Give them one. For Holdfast's own, run: ./holdfast clusters configure ${name}`,
+  ),
+  ...naming(
+    superusers,
+    { check: 'superusers', verdict: 'bad', found: 'these accounts are superusers, which Holdfast never grants' },
+    'Find out who made them, and see docs/how-to/replace-secrets.md#after-a-theft',
+  ),
+  ...naming(
+    plaintext,
+    { check: 'plaintext', verdict: 'note', found: 'these accounts may log in without TLS' },
+    'Have their clients verify the server: see docs/how-to/secure-a-cluster.md#connect-with-tls',
+  ),
+];
+
+const NAMES_SHOWN = 10;
+
+/** No finding without a name. */
+const naming = (all: readonly string[], finding: Omit<Found, 'advice'>, advice: string): Found[] => {
+  const names = [...new Set(all)].sort();
+  const more = names.length > NAMES_SHOWN ? ` and ${names.length - NAMES_SHOWN} more` : '';
+  return names.length === 0 ? [] : [{ ...finding, found: `${finding.found}: ${names.slice(0, NAMES_SHOWN).join(', ')}${more}`, advice }];
+};

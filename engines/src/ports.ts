@@ -1,0 +1,58 @@
+// Every port on which a cluster's machines listen. `doctor --security` and the journeys fail for one that is missing here.
+import { backupInspectionPort, NODE_PORT_OFFSET, POOL_PORT, type EngineSpec, type KnownPort } from '@holdfast/domain';
+import { STORAGE_PORT } from './cassandra/spec.js';
+import { PORTS as CLICKHOUSE } from './clickhouse/spec/ports.js';
+import { CLIENT_PORT, listenersAt, SANDBOX_PORT } from './kafka/spec/ports.js';
+import { TRANSPORT_PORT } from './opensearch/spec.js';
+
+const LISTED = 'the allowlist';
+const PASSWORD = 'TLS and a password';
+const CERTIFICATE = "a certificate of the cluster's CA";
+
+const port = (ports: KnownPort['ports'], purpose: string, login: string): KnownPort => ({
+  ports,
+  purpose,
+  from: ports === 'free' ? 'loopback' : LISTED,
+  login,
+});
+
+const LOCAL_GROUP: KnownPort = {
+  ports: Array.from({ length: 20_000 }, (_, at) => 10_000 + at),
+  purpose: 'Group Replication on `local`, one for each node',
+  from: 'any address',
+  login: CERTIFICATE,
+};
+
+/** By engine: the ports besides those that its traits name for clients. */
+const BETWEEN_NODES: Readonly<Record<string, (peerPorts: readonly number[], isOnLoopback: boolean) => readonly KnownPort[]>> = {
+  mysql: (ports, isOnLoopback) => [port(ports, 'Group Replication', CERTIFICATE), ...(isOnLoopback ? [LOCAL_GROUP] : [])],
+  mariadb: (ports) => [port(ports, "Galera's replication, increments and full copies", CERTIFICATE)],
+  ...Object.fromEntries(['valkey', 'redis', 'keydb'].map((id) => [id, (ports: readonly number[]) => [port(ports, 'the bus between shards', CERTIFICATE)]])),
+  opensearch: () => [port([TRANSPORT_PORT], 'transport between nodes', CERTIFICATE), port('free', "a backup's verification", PASSWORD)],
+  cassandra: () => [port([STORAGE_PORT], 'storage between nodes', CERTIFICATE), port('free', "JMX; a backup's verification", 'a password')],
+  kafka: () => [
+    port([listenersAt(CLIENT_PORT).CONTROLLER, listenersAt(CLIENT_PORT).PEERS], 'controllers; replication', PASSWORD),
+    port(Object.values(listenersAt(SANDBOX_PORT)), "a backup's verification", PASSWORD),
+  ],
+  clickhouse: () => [
+    port([CLICKHOUSE.native], 'the native protocol', PASSWORD),
+    port([CLICKHOUSE.parts], 'copies of parts', PASSWORD),
+    port([CLICKHOUSE.keeper, CLICKHOUSE.raft], "Keeper's clients and peers", 'none'),
+  ],
+  influxdb: () => [port('free', "a backup's verification or restore, in version 2", 'a token')],
+};
+
+/** The ports of an engine's nodes and endpoints, in any mode. */
+export const knownPortsOf = (spec: EngineSpec, isOnLoopback: boolean): KnownPort[] => {
+  const { serverPort, adminPort, inspectionPort, endpointPorts, peerPorts = {}, peers } = spec.traits;
+  const addresses = [endpointPorts.readWrite, endpointPorts.readOnly];
+  const ofEndpoint = [...addresses.filter((each) => each !== serverPort), ...addresses.map((each) => each + NODE_PORT_OFFSET)];
+  return [
+    port([serverPort], peers === undefined ? 'the server; the read-write address' : 'the server', PASSWORD),
+    ...(peers === undefined ? [port(ofEndpoint, 'the read-only address; both addresses on a node without `--address`', 'as at the server')] : []),
+    ...(spec.capabilities.pool === 'works' ? [port([POOL_PORT], 'the pooled address', PASSWORD)] : []),
+    ...(adminPort === undefined ? [] : [port([adminPort], 'the server, when clients have taken all connections', PASSWORD)]),
+    ...(inspectionPort === undefined ? [] : [port([inspectionPort, backupInspectionPort(spec)], 'inspecting a node or a backup', PASSWORD)]),
+    ...(BETWEEN_NODES[spec.id]?.([...new Set(Object.values(peerPorts).flat())], isOnLoopback) ?? []),
+  ].filter(({ ports }) => ports.length > 0);
+};
