@@ -31,6 +31,7 @@ const TYPES: Readonly<Record<FactType | CloudAccountEvent['type'] | DnsEvent['ty
   ...{ AuditExported: true, AuditVerificationFailed: true, ProposalMade: true, ProposalApproved: true, ApprovalVoided: true, ProposalRejected: true, ProposalWithdrawn: true, FourEyesTurnedOn: true, FourEyesTurnedOff: true },
   ...{ PolicyTurnedOn: true, PolicyTurnedOff: true, ProposalUsed: true },
   UpgradePauseMeasured: true,
+  ...{ InstallationKeyRotated: true, InstallationKeysRetired: true },
   ...{ NodeResized: true, NodeSuperseded: true, ClusterResized: true },
   ...{ AuthorityAnnounced: true, AuthorityReplaced: true },
   ...{ CredentialsRotated: true, CredentialsRetired: true, ReplicationChanged: true, ExtensionsChanged: true, NodeTuned: true, ClusterRetuned: true },
@@ -81,7 +82,11 @@ export const FACT_TYPES: readonly string[] = Object.keys({ ...TYPES, ...HOLDINGS
 /** What happens to the audit, in stream `audit-{project}`. A verification covers all projects, and is recorded in the stream of the default project. */
 export type AuditEvent =
   | { type: 'AuditExported'; data: { project: string; format: string; filter: object } }
+  | { type: 'InstallationKeyRotated'; data: { key: InstallationKey; keyId: string } }
+  | { type: 'InstallationKeysRetired'; data: { key: InstallationKey; keyIds: readonly string[] } }
   | { type: 'AuditVerificationFailed'; data: { findingCount: number; kinds: readonly string[] } };
+
+export type InstallationKey = 'master-key' | 'payload-key' | 'answer-key';
 
 export const auditStream = (project: string): string => `audit-${project}`;
 

@@ -57,7 +57,7 @@ it(
   'replaces the master key under running services, which also start with it',
   async () => {
     expect(await holdfast('secrets', 'list')).not.toContain('Not known');
-    const publicKey = readFileSync(stack.configuration.keys.auditVerifying);
+    const publicKey = readFileSync(stack.configuration.keys.auditVerifying, 'utf8');
     await backUp();
     await holdfast('secrets', 'rotate', 'master-key');
     const { rows } = await stack.store.pool.query('select service, cardinality(key_ids) as keys from secrets.key_holders order by service');
@@ -71,7 +71,7 @@ it(
     const sealed = async (): Promise<unknown> =>
       expect(JSON.parse(await holdfast('audit', 'verify', '--json'))).toMatchObject({ verdict: 'intact', unsealedFacts: 0 });
     await eventually('the restarted worker seals the events', PATIENCE_MS, () => sealed().then(() => true));
-    expect(readFileSync(stack.configuration.keys.auditVerifying)).toEqual(publicKey);
+    expect(readFileSync(stack.configuration.keys.auditVerifying, 'utf8').split(publicKey)).toEqual(['', expect.stringContaining('PUBLIC KEY')]);
   },
   TEST_MS,
 );

@@ -22,7 +22,7 @@ export const FULL_MATRIX_ONLY = [
   ...of('machines', 'host-setup.ssh', 'images.docker', 'lost-servers.ssh', 'major-upgrade.ssh', 'maker-sources.ssh', 'peers.ssh', 'pinned-software.ssh'),
   ...of('machines', 'placement.ssh', 'reaper.docker', 'service.docker', 'silent-primary.docker', 'silent-primary.ssh', 'soak.ssh', 'ssh-faults'),
   ...of('machines', 'tuning.ssh', 'updates.ssh', 'address-place.ssh', 'borrowed-servers.ssh', 'no-replica-matters.ssh', 'release.ssh'),
-  ...of('machines', 'member.ssh', 'three-servers.ssh', 'shared-servers-data.ssh'),
+  ...of('machines', 'member.ssh', 'three-servers.ssh', 'three-servers-keys.ssh', 'shared-servers-data.ssh'),
 
   ...of('clouds', 'aws.cluster-addresses', 'aws.cluster-resize', 'aws.cluster', 'aws.orders', 'aws.provider', 'aws.traps', 'aws.vendor-client', 'costs'),
   ...of('clouds', 'digitalocean.cluster-engines', 'digitalocean.cluster', 'digitalocean.orders', 'digitalocean.provider', 'digitalocean.selftest'),
@@ -37,7 +37,7 @@ export const FULL_MATRIX_ONLY = [
   ...of('e2e', 'multi-primary-cluster', 'operations', 'parameters', 'peers-lost', 'peers', 'rehearsal', 'resize-cluster', 'restore-in-place'),
   ...of('e2e', 'resync-cluster', 'rolling-change', 'rotate-ca', 'rotate-credentials', 'selftest', 'several-workers', 'sharded-cluster', 'synchronous-shards'),
   ...of('e2e', 'temporal-ui', 'terraform-faults', 'terraform-machines', 'tutorial', 'undelete-cluster', 'unknown-machines', 'update-kills'),
-  ...of('e2e', 'without-temporal'),
+  ...of('e2e', 'without-temporal', 'payload-key'),
 
   ...of('browser', 'alerts', 'audit', 'cloud-accounts', 'clouds', 'data', 'default-backups', 'hosts', 'maintenance', 'new-cluster', 'node', 'peers'),
   ...of('browser', 'preview'),

@@ -1,10 +1,12 @@
 // Seals facts after they were appended: a hash chain for each stream, and signed checkpoints over all hashes. docs/explanation/audit.md has the format.
 import { createHash, createPrivateKey, createPublicKey, hkdfSync, randomUUID, sign, verify, type KeyObject } from 'node:crypto';
-import { appendFile, mkdir, rename, rm, writeFile } from 'node:fs/promises';
+import { readFileSync } from 'node:fs';
+import { appendFile, chmod, mkdir, rename, rm, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
+import { isDeepStrictEqual } from 'node:util';
 import { POSITION_START, PositionLost, type EventStore, type Position, type RecordedFact } from '@holdfast/domain';
 import type { Pool } from 'pg';
-import { loadOrCreateFile, loadOrCreateKeyFile, type Configuration } from '../configuration/index.js';
+import { loadOrCreateFile, loadOrCreateKeyFile, pemBlocksIn, type Configuration } from '../configuration/index.js';
 import { canonicalJson, digestOf } from '../digest/index.js';
 import { linesIn } from './lines.js';
 
@@ -23,6 +25,8 @@ export interface Checkpoint {
   readonly at: string;
   /** Only of a checkpoint that a recovery made: when its backup was taken. */
   readonly recoveredFrom?: string;
+  /** Only of a handover: the public key that signs all later checkpoints, as base64 of its SPKI. */
+  readonly nextKey?: string;
   readonly signature: string;
 }
 
@@ -46,7 +50,10 @@ const signedBytes = (checkpoint: Omit<Checkpoint, 'signature'>): Buffer => Buffe
 /** Accepts any JSON object, since a checkpoint may have been edited. */
 export const isSignedBy = (checkpoint: Checkpoint, key: KeyObject): boolean => verify(null, signedBytes(checkpoint), key, Buffer.from(String(checkpoint.signature), 'base64'));
 
-/** The file of the checkpoints that are kept outside the database. It is named after the key, so that installations can share a folder. */
+/** A public key as `nextKey` has it. */
+export const textOfKey = (publicKey: KeyObject): string => publicKey.export({ type: 'spki', format: 'der' }).toString('base64');
+
+/** The file of the checkpoints that are kept outside the database. It is named after the first key, so that installations can share a folder. */
 export const checkpointsFile = (folder: string, publicKey: KeyObject): string => join(folder, `checkpoints-${digestOf(publicKey.export({ format: 'jwk' })).slice(0, 16)}.jsonl`);
 
 export const readLastCheckpoint = async (pool: Pool): Promise<Checkpoint> => {
@@ -88,8 +95,8 @@ const signingKeyFrom = (secretsKey: Buffer): KeyObject =>
   createPrivateKey({ key: Buffer.concat([PKCS8_PREFIX, Buffer.from(hkdfSync('sha256', secretsKey, '', 'holdfast audit checkpoints', 32))]), format: 'der', type: 'pkcs8' });
 
 /**
- * Returns the private key, and writes the public key's file if it is missing.
- * @param firstMasterKey must be given if the master key may have been rotated; the audit's key outlives rotations
+ * Returns the first private key, and writes the public key's file if it is missing.
+ * @param firstMasterKey must be given if the master key may have been rotated
  */
 export const loadAuditKey = (keys: Pick<Configuration['keys'], 'secrets' | 'auditVerifying'>, firstMasterKey?: Buffer): KeyObject => {
   const privateKey = signingKeyFrom(firstMasterKey ?? loadOrCreateKeyFile(keys.secrets));
@@ -97,10 +104,22 @@ export const loadAuditKey = (keys: Pick<Configuration['keys'], 'secrets' | 'audi
   return privateKey;
 };
 
+/** Each master key gives one key of the audit. */
+export interface MasterKeyRing {
+  readonly oldestFirst: readonly Buffer[];
+  /** Throws if this process lacks the key that the database uses. */
+  readInUse(pool: Pool): Promise<Buffer>;
+}
+
+const ringOf = (key: Buffer): MasterKeyRing => ({ oldestFirst: [key], readInUse: async () => key });
+
 /** Follows the facts and seals them. Nothing waits for it, and any number may run at once. */
 export class Sealer {
-  private readonly privateKey: KeyObject;
+  /** The first one. */
   readonly publicKey: KeyObject;
+  private readonly publicKeyFile: string;
+  /** How many keys have had their turn. It does not fall when the database is rolled back. */
+  private keyCount: number;
   readonly file: string;
   /** The signature of the checkpoint that this process has written to the file last. */
   private kept = NO_CHECKPOINT.signature;
@@ -109,20 +128,42 @@ export class Sealer {
   constructor(
     private readonly storage: AuditStorage,
     { keys, auditDirectory }: { readonly keys: Pick<Configuration['keys'], 'secrets' | 'auditVerifying'>; readonly auditDirectory: string },
-    firstMasterKey?: Buffer,
+    private readonly masterKeys = ringOf(loadOrCreateKeyFile(keys.secrets)),
   ) {
-    this.privateKey = loadAuditKey(keys, firstMasterKey);
-    this.publicKey = createPublicKey(this.privateKey);
+    this.publicKey = createPublicKey(loadAuditKey(keys, masterKeys.oldestFirst[0]));
+    this.publicKeyFile = keys.auditVerifying;
+    this.keyCount = Math.max(1, pemBlocksIn(readFileSync(keys.auditVerifying, 'utf8')).length);
     this.file = checkpointsFile(auditDirectory, this.publicKey);
+  }
+
+  /** The keys that sign or have signed, oldest first. */
+  get publicKeys(): KeyObject[] {
+    return this.privateKeys.slice(0, this.keyCount).map((key) => createPublicKey(key));
   }
 
   /** Seals the next facts, and reports whether more may be waiting. The newest checkpoint is in the file afterwards, whoever made it. */
   async seal(): Promise<boolean> {
-    const last = await readLastCheckpoint(this.storage.pool);
+    const last = await this.handOver();
     const { facts, next } = await this.factsAfter(last.position);
     if (facts.length > 0) await this.store(last, await this.linksOf(facts, last.size), { position: next });
     await this.keep(facts.length > 0 ? await readLastCheckpoint(this.storage.pool) : last);
     return facts.length === FACTS_PER_CHECKPOINT;
+  }
+
+  /** If the master key was rotated, lets the former key name its successor, and adds that to the public key's file. Returns the newest checkpoint. */
+  async handOver(): Promise<Checkpoint> {
+    for (let before: Checkpoint | undefined; ; ) {
+      const last = await readLastCheckpoint(this.storage.pool);
+      if (isDeepStrictEqual(last, before)) throw new Error(`No audit checkpoint can follow number ${last.number}. Run: ./holdfast audit verify`);
+      before = last;
+      const turn = await this.turnAfter(last);
+      const successor = this.privateKeys[turn + 1];
+      if (successor === undefined || (await this.turnInUse()) <= turn) {
+        if (turn >= this.keyCount) await this.publish(turn + 1);
+        return last;
+      }
+      await this.store(last, [], { position: last.position, nextKey: textOfKey(createPublicKey(successor)) });
+    }
   }
 
   /**
@@ -165,7 +206,41 @@ export class Sealer {
     }
     await this.storage.pool.query('delete from audit.links where index >= $1', [last.size]);
     await this.store(last, [], { position: last.position, recoveredFrom: backupAt });
+    // A backup takes the key files after the database, so they may name a later key.
+    const keyCount = (await this.turnAfter(last)) + 1;
+    if (keyCount !== this.keyCount) await this.publish(keyCount);
     await this.keep(await readLastCheckpoint(this.storage.pool));
+  }
+
+  private get privateKeys(): KeyObject[] {
+    return this.masterKeys.oldestFirst.map(signingKeyFrom);
+  }
+
+  /** Returns the index of the key that signs the next checkpoint. */
+  private async turnAfter(last: Checkpoint): Promise<number> {
+    if (last === NO_CHECKPOINT) return 0;
+    const isNext = (key: KeyObject): boolean => (last.nextKey === undefined ? isSignedBy(last, key) : last.nextKey === textOfKey(createPublicKey(key)));
+    const turn = this.privateKeys.findLastIndex(isNext);
+    // Either the checkpoint was edited, or this process has not read the newest key yet and must not sign with an earlier one.
+    return turn < 0 ? this.turnInUse() : turn;
+  }
+
+  private async turnInUse(): Promise<number> {
+    const inUse = await this.masterKeys.readInUse(this.storage.pool);
+    return this.masterKeys.oldestFirst.findIndex((key) => key.equals(inUse));
+  }
+
+  /** The count is noted first, so that a file that cannot be written is reported once and does not stop the sealing. */
+  private async publish(keyCount: number): Promise<void> {
+    this.keyCount = keyCount;
+    const draft = `${this.publicKeyFile}.${randomUUID()}`;
+    try {
+      await writeFile(draft, this.publicKeys.map((key) => key.export({ type: 'spki', format: 'pem' }).toString()).join(''), { flush: true });
+      await chmod(draft, 0o644);
+      await rename(draft, this.publicKeyFile);
+    } finally {
+      await rm(draft, { force: true });
+    }
   }
 
   /** Starts over if the event store has lost the position. The lost facts stay sealed, so a verification reports them. */
@@ -195,17 +270,19 @@ export class Sealer {
     return links;
   }
 
-  private async store(last: Checkpoint, links: readonly Link[], rest: Pick<Checkpoint, 'position' | 'recoveredFrom'>): Promise<void> {
+  private async store(last: Checkpoint, links: readonly Link[], rest: Pick<Checkpoint, 'position' | 'recoveredFrom' | 'nextKey'>): Promise<void> {
+    const turn = await this.turnAfter(last);
     const root = links.reduce((folded, { hash }) => nextRoot(folded, hash), last.root);
     const unsigned = { number: last.number + 1, size: last.size + links.length, root, previous: last.signature, at: new Date().toISOString(), ...rest };
-    const checkpoint = { ...unsigned, signature: sign(null, signedBytes(unsigned), this.privateKey).toString('base64') };
+    const checkpoint = { ...unsigned, signature: sign(null, signedBytes(unsigned), this.privateKeys[turn] as KeyObject).toString('base64') };
     await this.storage.pool.query(STORE, [checkpoint.number, checkpoint, JSON.stringify(links)]);
   }
 
   /** Only after the commit: the file must never have a checkpoint that the database did not have. */
   private async keep(checkpoint: Checkpoint): Promise<void> {
     if (checkpoint.signature === this.kept || checkpoint === NO_CHECKPOINT) return;
-    if (!isSignedBy(checkpoint, this.publicKey)) throw new Error(`Audit checkpoint ${checkpoint.number} is not signed with this worker's key. Give all workers the same keys, and run: ./holdfast audit verify`);
+    const isOurs = this.privateKeys.some((key) => isSignedBy(checkpoint, key));
+    if (!isOurs) throw new Error(`Audit checkpoint ${checkpoint.number} is not signed with this worker's key. Give all workers the same keys, and run: ./holdfast audit verify`);
     await mkdir(dirname(this.file), { recursive: true, mode: 0o700 });
     // The line break comes first, so that a line that a crash has cut short does not spoil the next one.
     await appendFile(this.file, `\n${canonicalJson(checkpoint)}`, { flush: true });

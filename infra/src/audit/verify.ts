@@ -1,5 +1,5 @@
 // Compares the facts with their hashes, the hashes with the signed checkpoints, and those with the copies outside the database.
-import type { KeyObject } from 'node:crypto';
+import { createPublicKey, type KeyObject } from 'node:crypto';
 import { POSITION_START, type Position, type RecordedFact } from '@holdfast/domain';
 import { AuditTrail, type AuditNames } from '../read-models/index.js';
 import { checkpointsIn, hashOfFact, isSignedBy, nextRoot, NO_CHECKPOINT, signaturesOf, type AuditStorage, type Checkpoint, type Link } from './seal.js';
@@ -45,8 +45,13 @@ const PAGE = 1_000;
 /** Workers seal every second. */
 const UNSEALED_MS_MAX = 60_000;
 
-/** Reads everything once, in pages, and changes nothing. Facts may be appended and sealed meanwhile. @param files of kept checkpoints */
-export const verifyAudit = (storage: AuditStorage, publicKey: KeyObject, files: readonly string[]): Promise<Verification> => new Verifier(storage, publicKey).run(files);
+/**
+ * Reads everything once, in pages, and changes nothing. Facts may be appended and sealed meanwhile.
+ * @param publicKeys the first key, and those that are known to have replaced it
+ * @param files of kept checkpoints
+ */
+export const verifyAudit = (storage: AuditStorage, publicKeys: KeyObject | readonly KeyObject[], files: readonly string[]): Promise<Verification> =>
+  new Verifier(storage, [publicKeys].flat()).run(files);
 
 /** How far a verification has come. */
 export interface Verified {
@@ -54,6 +59,8 @@ export interface Verified {
   readonly checkpoint: Checkpoint;
   /** Of the last fact that it covers. */
   readonly position: Position;
+  /** The keys up to the one that signs the next checkpoint. */
+  readonly keys: readonly KeyObject[];
 }
 
 export interface VerifierOptions {
@@ -75,6 +82,16 @@ const LINKS_OF_FACTS = `
     (select encode(hash, 'hex') from audit.links where stream = link.stream and version = link.version - 1 and index < link.index order by links.index desc limit 1) as before
   from audit.links link where event_id = any($1::uuid[]) and index < $2`;
 
+const NOT_SIGNED = "It is not signed with the installation's key.";
+
+/** Empty unless the checkpoint names a key that can sign checkpoints. */
+const nextKeysOf = ({ nextKey }: Checkpoint): KeyObject[] => {
+  if (nextKey === undefined || !ED25519_SPKI.test(nextKey)) return [];
+  return [createPublicKey({ key: Buffer.from(nextKey, 'base64'), format: 'der', type: 'spki' })];
+};
+
+const ED25519_SPKI = /^MCowBQYDK2VwAyEA[A-Za-z0-9+/]{43}=$/;
+
 const placeOf = ({ stream, version }: Pick<RecordedFact, 'stream' | 'version'>): string => `version ${version} of stream ${stream}`;
 
 /** One verification. */
@@ -85,6 +102,10 @@ export class Verifier {
   /** The newest checkpoint with a valid signature. */
   private last: Checkpoint;
   private position: Position;
+  /** The first key, and those that valid checkpoints have handed over to. */
+  private keys: readonly KeyObject[];
+  /** The index of the key that signed each recovery. */
+  private readonly recoveryTurns = new Map<Recovery, number>();
   private readonly start: Verified;
   private readonly page: number;
   /** The facts since the last sealed one. Only the first are held. */
@@ -93,15 +114,16 @@ export class Verifier {
 
   constructor(
     private readonly storage: AuditStorage,
-    private readonly key: KeyObject,
+    private readonly knownKeys: readonly KeyObject[],
     private readonly options: VerifierOptions = {},
   ) {
-    this.start = options.since ?? { checkpoint: NO_CHECKPOINT, position: POSITION_START };
+    this.start = options.since ?? { checkpoint: NO_CHECKPOINT, position: POSITION_START, keys: knownKeys.slice(0, 1) };
+    this.keys = this.start.keys;
     [this.last, this.position, this.page] = [this.start.checkpoint, this.start.position, options.page ?? PAGE];
   }
 
   get verified(): Verified {
-    return { checkpoint: this.last, position: this.position };
+    return { checkpoint: this.last, position: this.position, keys: this.keys };
   }
 
   async run(files: readonly string[]): Promise<Verification> {
@@ -131,8 +153,9 @@ export class Verifier {
     for await (const { key, checkpoint } of this.rowsOf<{ key: number; checkpoint: Checkpoint }>('select number::float8 as key, checkpoint from audit.checkpoints where number > $1 order by number', first.number || -1)) {
       if (key > newest) break;
       const where = `checkpoint ${key}`;
-      if (checkpoint?.number !== key || !isSignedBy(checkpoint, this.key)) {
-        this.report('checkpoint-forged', where, "It is not signed with the installation's key.");
+      const fault = checkpoint?.number === key ? this.faultOf(checkpoint) : NOT_SIGNED;
+      if (fault !== undefined) {
+        this.report('checkpoint-forged', where, fault);
         continue;
       }
       const { last } = this;
@@ -140,9 +163,27 @@ export class Verifier {
       let { root } = last;
       for (; link.done !== true && link.value.key < checkpoint.size; link = await hashes.next()) root = nextRoot(root, link.value.hash);
       if (root !== checkpoint.root) this.report('hashes-changed', where, `The hashes of events ${last.size + 1} to ${checkpoint.size}, sealed at ${checkpoint.at}, do not match the signed ones.`);
-      if (checkpoint.recoveredFrom !== undefined) this.recoveries.push({ at: checkpoint.at, backupAt: checkpoint.recoveredFrom, number: key, size: checkpoint.size });
+      if (checkpoint.recoveredFrom !== undefined) {
+        const recovery = { at: checkpoint.at, backupAt: checkpoint.recoveredFrom, number: key, size: checkpoint.size };
+        this.recoveries.push(recovery);
+        this.recoveryTurns.set(recovery, this.keys.length - 1);
+      }
+      this.keys = [...this.keys, ...nextKeysOf(checkpoint)];
       this.last = checkpoint;
     }
+    if (this.keys.length < this.knownKeys.length) {
+      const detail = 'The database lacks the checkpoint that hands over to it. Only after a recovery from an older backup, use the recovered public keys.';
+      this.report('rolled-back', `key ${this.keys.length + 1}`, detail);
+    }
+  }
+
+  private faultOf(checkpoint: Checkpoint): string | undefined {
+    const turn = this.keys.findLastIndex((key) => isSignedBy(checkpoint, key));
+    if (turn < 0) return NOT_SIGNED;
+    if (turn < this.keys.length - 1) return 'It is signed with a key that had been replaced.';
+    if (checkpoint.nextKey === undefined) return undefined;
+    const [next] = nextKeysOf(checkpoint);
+    return next?.equals(this.knownKeys[turn + 1] ?? next) === true ? undefined : "It hands over to a key that is not the installation's.";
   }
 
   /** Returns how many checkpoints of the file the database has too. */
@@ -153,9 +194,15 @@ export class Verifier {
       await this.options.pace?.();
       const signatures = await signaturesOf(this.storage.pool, page);
       for (const kept of page) {
-        if (signatures.has(kept.signature)) confirmed += 1;
-        else if (!isSignedBy(kept, this.key)) this.report('checkpoint-forged', `checkpoint ${kept.number} in ${file}`, "It is not signed with the installation's key.");
-        else if (!this.isLostByRecovery(kept)) lost = { first: lost?.first ?? kept, last: kept };
+        if (signatures.has(kept.signature)) {
+          confirmed += 1;
+          continue;
+        }
+        // A recovery also loses the keys that were newer than its backup.
+        const turn = [...this.keys, ...this.knownKeys.slice(this.keys.length)].findIndex((key) => isSignedBy(kept, key));
+        if (this.isLostByRecovery(kept, turn)) continue;
+        if (turn < 0) this.report('checkpoint-forged', `checkpoint ${kept.number} in ${file}`, NOT_SIGNED);
+        else lost = { first: lost?.first ?? kept, last: kept };
       }
     }
     if (lost === undefined) return confirmed;
@@ -164,9 +211,9 @@ export class Verifier {
     return confirmed;
   }
 
-  /** A recovery explains only checkpoints that were signed before it, and that are newer than its backup. */
-  private isLostByRecovery({ number, at, size }: Checkpoint): boolean {
-    const recovery = this.recoveries.find((each) => number >= each.number && at <= each.at);
+  /** A recovery explains only checkpoints that were signed before it, and that are newer than its backup. A replaced key cannot explain its successor's. */
+  private isLostByRecovery({ number, at, size }: Checkpoint, turn: number): boolean {
+    const recovery = this.recoveries.find((each) => number >= each.number && at <= each.at && turn <= (this.recoveryTurns.get(each) ?? 0));
     if (recovery !== undefined && at >= (recovery.lost?.until ?? '')) recovery.lost = { facts: size - recovery.size, until: at };
     return recovery !== undefined;
   }

@@ -101,11 +101,11 @@ export interface KeyFiles {
   readonly secrets: string;
   /** AES-256 key of Temporal payloads. */
   readonly codec: string;
-  /** Ed25519 private key that signs answers to operations; the API's alone. */
+  /** Ed25519 private key that signs answers to operations and Holdfast's own backups; workers do not have it. */
   readonly answerSigning: string;
   /** Its public half, for workers. */
   readonly answerVerifying: string;
-  /** Ed25519 public key of the audit's checkpoints. The private key is derived from `secrets`. */
+  /** Ed25519 public keys of the audit's checkpoints, oldest first. The private keys are derived from `secrets`. */
   readonly auditVerifying: string;
 }
 

@@ -8,6 +8,9 @@ export class KeyFileError extends Error {
   override readonly name = 'KeyFileError';
 }
 
+/** The installation uses a key that this process lacks. The process must exit, so that others take its work. */
+export class KeyMissing extends Error {}
+
 const KEY_BYTES = 32;
 
 /** 32 random bytes, in a file that only its owner may read; created by the first caller. Throws KeyFileError. */
@@ -24,12 +27,12 @@ export const requirePrivate = (path: string): void => {
 };
 
 /** Replaces a key file, or the file that it links to, atomically and durably. Throws KeyFileError if it no longer has the content `before`. */
-export const replaceKeyFile = (path: string, before: Buffer, content: Buffer): void => {
+export const replaceKeyFile = (path: string, before: Buffer, content: Buffer, mode = 0o600): void => {
   const target = realpathSync(path);
   const draft = `${target}.new`;
   rmSync(draft, { force: true });
   try {
-    writeSynced(draft, 0o600, content);
+    writeSynced(draft, mode, content);
     if (!readFileSync(target).equals(before)) throw new KeyFileError(`Another program changed ${path} meanwhile. Repeat the command.`);
     renameSync(draft, target);
     syncFolder(dirname(target));
@@ -37,6 +40,9 @@ export const replaceKeyFile = (path: string, before: Buffer, content: Buffer): v
     rmSync(draft, { force: true });
   }
 };
+
+/** Returns the PEM blocks of a file with several public keys. */
+export const pemBlocksIn = (text: string): string[] => text.match(/-----BEGIN [^]+?-----END [A-Z ]+-----/g) ?? [];
 
 /** Makes a file durable that another process wrote, or that was copied. */
 export const syncKeyFile = (path: string): void => [realpathSync(path), dirname(realpathSync(path))].forEach((each) => syncFolder(each));

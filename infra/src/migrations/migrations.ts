@@ -342,4 +342,11 @@ export const MIGRATIONS: readonly Migration[] = [
         id uuid primary key, service text not null, host text not null, key_ids text[] not null, problem text, until timestamptz not null
       )`,
   },
+  // What each running process says of its other keys, and the keys that no process may accept any more.
+  {
+    breaksOlderPrograms: false,
+    sql: `
+      alter table secrets.key_holders add column if not exists claims text[] not null default '{}';
+      create table if not exists secrets.retired_keys (kind text, id text, at timestamptz not null default now(), primary key (kind, id))`,
+  },
 ];

@@ -229,6 +229,8 @@ const OF_INSTALLATION: Sentences = {
   ControlPlaneMoveStarted: ({ from, to }) => `Holdfast began to move from ${from}, whose server a cluster needs, to ${to}`,
   ControlPlaneBackedUp: () => 'The control plane was backed up',
   ControlPlaneRecovered: ({ backupAt, differences }) => `The control plane was recovered from its backup of ${backupAt}, with ${count(differences.length, 'difference')}; later events were lost`,
+  InstallationKeyRotated: ({ key, keyId }) => `Holdfast's ${key.replace('-', ' ')} was replaced by ${keyId}`,
+  InstallationKeysRetired: ({ key, keyIds }) => `Holdfast now refuses its earlier ${key.replace('-', ' ')}s (${list(keyIds)})`,
   AuditVerificationFailed: ({ kinds }) => `Verification found that the audit log differs from what was sealed (${list(kinds)})`,
   AuditExported: ({ format, filter }) => `The audit log was exported as ${format.toUpperCase()}${members(filter) === '' ? '' : ` (${members(filter)})`}`,
 };

@@ -9,6 +9,10 @@ export interface SecretAges {
   readonly rotatedAt: Date | undefined;
   /** When each payload key first signed, by id. */
   readonly payloadKeys: ReadonlyMap<string, Date>;
+  /** When each payload key was retired, by id. */
+  readonly retiredPayloadKeys: ReadonlyMap<string, Date>;
+  /** When the key that signs answers was last replaced. */
+  readonly answerKeyRotatedAt: Date | undefined;
   /** When each token was created, by id. */
   readonly tokens: ReadonlyMap<string, Date>;
   /** By reference. `since` is null for a value that was replaced before such times were recorded. */
@@ -27,6 +31,8 @@ export const readSecretAges = async (pool: Pool): Promise<SecretAges> => {
     installedAt: installed.at,
     rotatedAt: rows.find(({ reference }) => reference === ROTATION_MARK)?.since ?? undefined,
     payloadKeys: await timesOf('select id, at from secrets.payload_keys'),
+    retiredPayloadKeys: await timesOf("select id, at from secrets.retired_keys where kind = 'payload-key'"),
+    answerKeyRotatedAt: (await timesOf('select kind, max(at) from secrets.retired_keys group by kind')).get('answer-key'),
     tokens: await timesOf('select id, created_at from access.api_tokens'),
     stored: rows.filter(({ reference }) => reference !== ROTATION_MARK),
   };

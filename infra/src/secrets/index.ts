@@ -7,10 +7,11 @@ import { keyIdOf, open, seal, type SealedSecret } from './sealing.js';
 
 export { KeyFileError, loadOrCreateKeyFile } from '../configuration/index.js';
 export { readSecretAges, type SecretAges } from './ages.js';
-export { holdMasterKeys, keepHoldingMasterKeys, MasterKeyMissing } from './key-holders.js';
+export { hasEarlierWorker, holdMasterKeys, keepHoldingMasterKeys, MasterKeyMissing, type OtherKeys } from './key-holders.js';
 export { IN_FILE, isKeyKeeper, KeyServiceFailed } from './key-services.js';
 export { readKeeper } from './master-keys.js';
-export { rotateMasterKey, RotationRefused, type Rotation } from './rotation.js';
+export { addMasterKey, type MovedSecrets } from './next-master-key.js';
+export { changeKeys, RotationRefused, useNextKey, withKeysLocked, writeKeyFile, type ChangeOptions, type NextKey } from './rotation.js';
 export { MasterKeys, open, type SealedSecret };
 
 /** The key file is not the one with which the secrets in the database were sealed. */

@@ -49,6 +49,10 @@ export class MasterKeys {
     return this.ring.at(-1) ?? this.newest;
   }
 
+  get oldestFirst(): Buffer[] {
+    return this.ring.toReversed();
+  }
+
   get ids(): string[] {
     return this.ring.map(keyIdOf);
   }
@@ -57,6 +61,14 @@ export class MasterKeys {
   async find(id: string): Promise<Buffer | undefined> {
     if (!this.ids.includes(id)) await this.reload();
     return this.ring.find((key) => keyIdOf(key) === id);
+  }
+
+  /** Asks the database which key encrypts the secrets. Throws if the file lacks it. */
+  async readInUse(database: Pick<Pool, 'query'>): Promise<Buffer> {
+    const { id } = await readKeyInUse(database);
+    const key = id === undefined ? this.first : await this.find(id);
+    if (key === undefined) throw new Error(`keys/secrets.key lacks the master key ${id}, which the database uses. Copy that file from a host that has it.`);
+    return key;
   }
 
   /** The keys for messages between processes: the one in use, those that may replace it at any moment, and briefly the one that it has replaced. */

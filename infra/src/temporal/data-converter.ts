@@ -10,10 +10,11 @@ export const FAILURE_CONVERTER_PATH = fileURLToPath(new URL(`failure-converter${
 /**
  * Returns the data converter that every client and worker must use. Creates the key file if it is missing. Payloads are always signed,
  * and encrypted payloads can always be read.
+ * @param source the key file, or keys that follow rotations
  * @param encrypt whether new payloads are encrypted in Temporal's database and web UI
  */
-export const createDataConverter = (codecKeyFile: string, encrypt = true): DataConverter => {
-  const keys = loadOrCreateCodecKeys(codecKeyFile);
+export const createDataConverter = (source: string | CodecKeys, encrypt = true): DataConverter => {
+  const keys = typeof source === 'string' ? loadOrCreateCodecKeys(source) : source;
   const [signing, encryption] = [new SigningCodec(keys), new EncryptionCodec(keys)];
   // Encoded from first to last, and decoded from last to first.
   if (encrypt) return { payloadCodecs: [signing, encryption], failureConverterPath: FAILURE_CONVERTER_PATH };
@@ -125,9 +126,7 @@ export class SigningCodec implements PayloadCodec {
   /** Node takes far longer to check a plain buffer than to sign with it. */
   private readonly keys = new Map<string, KeyObject>();
 
-  constructor(private readonly codecKeys: CodecKeys) {
-    for (const [id, key] of codecKeys.byId) this.keys.set(id, createSecretKey(createHmac('sha256', key).update(PURPOSE).digest()));
-  }
+  constructor(private readonly codecKeys: CodecKeys) {}
 
   async encode(payloads: Payload[], context?: SerializationContext): Promise<Payload[]> {
     const { currentId } = this.codecKeys;
@@ -144,6 +143,7 @@ export class SigningCodec implements PayloadCodec {
     // Dropped and not passed on, so that a stranger gains no more by sending it than by sending nothing.
     if (keyId === undefined && context?.type === 'activity' && NOT_STARTED.equals(Buffer.from(first.data ?? NOTHING))) return [];
     if (keyId === undefined) throw new PayloadRefused(`A payload${place} is not signed: it does not come from this installation of Holdfast, or from a version that did not sign.`);
+    if (this.codecKeys.retiredIds?.has(keyId) === true) throw new PayloadRefused(`A payload${place} is signed with the retired key ${keyId}.`);
     const plain = payloads.map(withoutSignature);
     const expected = this.sign(plain, keyId, context);
     if (!payloads.every((payload) => isSame(expected, text(payload, SIGNATURE)))) {
@@ -153,8 +153,7 @@ export class SigningCodec implements PayloadCodec {
   }
 
   private sign(payloads: readonly Payload[], keyId: string, context: SerializationContext | undefined): Buffer {
-    const key = this.keys.get(keyId);
-    if (key === undefined) throw new PayloadRefused(`The payload key ${JSON.stringify(keyId)} is not known here.`);
+    const key = this.keyOf(keyId);
     const activity = context?.type === 'activity' ? [context.activityId ?? null] : [];
     const parts = payloads.map(({ metadata, data }) => [...Object.entries(metadata ?? {}).sort(([one], [other]) => (one < other ? -1 : 1)), ['', data ?? NOTHING] as const]);
     // With the length of each part, so that no two lists give the same bytes.
@@ -162,6 +161,14 @@ export class SigningCodec implements PayloadCodec {
     // Temporal's SDK gives an empty array for no bytes.
     for (const [, part] of parts.flat()) if (part.length > 0) hmac.update(part);
     return hmac.digest();
+  }
+
+  private keyOf(id: string): KeyObject {
+    const secret = this.codecKeys.byId.get(id);
+    if (secret === undefined) throw new PayloadRefused(`The payload key ${JSON.stringify(id)} is not known here.`);
+    const key = this.keys.get(id) ?? createSecretKey(createHmac('sha256', secret).update(PURPOSE).digest());
+    this.keys.set(id, key);
+    return key;
   }
 }
 

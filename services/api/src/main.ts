@@ -20,7 +20,7 @@ import { AlertTables, AuditTrail, NodeSamples, PostgresBackupReadings, PostgresM
 import { createBackupRepositories } from '@holdfast/infra/repositories';
 import { holdMasterKeys, MasterKeyMissing, MasterKeys, PostgresSecrets } from '@holdfast/infra/secrets';
 import { openStorage } from '@holdfast/infra/storage';
-import { checkPayloadKeys, CodecEndpoint, connectTemporal, createDataConverter, EncryptionCodec, loadOrCreateCodecKeys, loadOrCreateSigningKeys, PayloadKeyMissing, type TemporalClient } from '@holdfast/infra/temporal';
+import { checkPayloadKeys, CodecEndpoint, connectTemporal, createDataConverter, EncryptionCodec, loadOrCreateSigningKeys, PayloadKeyMissing, PayloadKeys, type TemporalClient } from '@holdfast/infra/temporal';
 import { CloudInventory, cloudSoftwareVersions } from '@holdfast/infra/providers/cloud';
 import { DockerProvider } from '@holdfast/infra/providers/docker';
 import { listSoftware } from '@holdfast/engines/programs';
@@ -52,7 +52,8 @@ const readsReplicated = readMember(process.env) !== undefined;
 const storage = openStorage(configuration, { maxConnections: DATABASE_CONNECTIONS, queryTimeoutMs: DATABASE_TIMEOUT_MS, readsReplicated });
 const { store, pool } = storage;
 void storage.whenWrong().then(exitWith);
-const temporal = connectTemporal({ ...configuration.temporal, dataConverter: createDataConverter(configuration.keys.codec, configuration.temporal.encrypt) });
+const [payloadKeys, signer] = [new PayloadKeys(configuration.keys.codec), loadOrCreateSigningKeys(configuration.keys)];
+const temporal = connectTemporal({ ...configuration.temporal, dataConverter: createDataConverter(payloadKeys, configuration.temporal.encrypt) });
 const secrets = new PostgresSecrets(pool, masterKeys);
 const dockerMachines = new DockerProvider({ recipes: PACKAGE_RECIPES, makerSources: configuration.makerSources, installation: configuration.installation });
 const packages = { recipes: PACKAGE_RECIPES, makerSources: configuration.makerSources };
@@ -78,8 +79,8 @@ await storage.close();
 // Temporal's client cannot abort a pending connection attempt.
 process.exit(0);
 
-function dependenciesOf({ keys, tools, home, backupsDirectory, temporal: { ui } }: Configuration, client: TemporalClient): ApiDependencies {
-  const codec = new CodecEndpoint(new EncryptionCodec(loadOrCreateCodecKeys(keys.codec)));
+function dependenciesOf({ tools, home, backupsDirectory, temporal: { ui } }: Configuration, client: TemporalClient): ApiDependencies {
+  const codec = new CodecEndpoint(new EncryptionCodec(payloadKeys));
   return {
     store,
     secrets,
@@ -117,7 +118,7 @@ function dependenciesOf({ keys, tools, home, backupsDirectory, temporal: { ui } 
     hosts: { secrets, check: (host, meta, agreedKey) => new SshHosts(new EventStoreHostRegistry(store, secrets, meta)).check(host, undefined, agreedKey) },
     startWorkflow: startWith(client),
     temporalWorkflowsUrl: ui && `${ui}/namespaces/${configuration.temporal.namespace}/workflows`,
-    temporal: new TemporalClientGateway(client, loadOrCreateSigningKeys(keys), codec),
+    temporal: new TemporalClientGateway(client, signer, codec),
     codecOrigins: ui === undefined ? [] : [new URL(ui).origin, new URL(ui.replace('127.0.0.1', 'localhost')).origin],
   };
 }
@@ -128,7 +129,7 @@ async function makeTables(log: Logger, signal: AbortSignal): Promise<void> {
     try {
       await storage.migrate();
       await checkPayloadKeys(pool, configuration.keys.codec);
-      await holdMasterKeys(pool, masterKeys, { service: 'api', logger: log, onMissing: exitWith });
+      await holdMasterKeys(pool, masterKeys, { service: 'api', others: [payloadKeys, signer], logger: log, onMissing: exitWith });
       return;
     } catch (error) {
       if (error instanceof PayloadKeyMissing || error instanceof MasterKeyMissing || error instanceof DatabaseTooNew) {

@@ -27,17 +27,17 @@ const exitWith = ({ message }: Error): never => {
   process.exit(1);
 };
 const masterKeys = await MasterKeys.load(configuration).catch(exitWith);
-const { storage, secrets, ports, activities, workerHost, close } = wire(configuration, masterKeys, logger, BACKGROUND_CONNECTIONS);
+const { storage, secrets, otherKeys, ports, activities, workerHost, close } = wire(configuration, masterKeys, logger, BACKGROUND_CONNECTIONS);
 const { store, pool } = storage;
 
 const alerting = new Alerting(storage, ports.clock, logger, configuration.backsUpByDefault, secrets);
-const auditing = new Auditing(storage, configuration, logger, masterKeys.first);
+const auditing = new Auditing(storage, configuration, logger, masterKeys);
 const { clusters, idle } = linkToWorker({ alerts: async () => alerting.check(), audit: async () => auditing.check() }, activities, logger);
 const observing = { clusters, secrets, engines: ports.drivers.engines, providers: ports.drivers.providers, logger };
 const sampler = new Sampler({ ...observing, samples: new NodeSamples(pool) });
 const channels = new ProjectChannels(secrets, configuration.notifications.channelNetworks);
 
-void keepHoldingMasterKeys(pool, masterKeys, { service: 'background process', logger, onMissing: exitWith });
+void keepHoldingMasterKeys(pool, masterKeys, { service: 'background process', others: otherKeys, logger, onMissing: exitWith });
 await Promise.all([
   new Notifications(storage, notifiersFor(configuration.notifications), ports.clock, logger, channels).run(stopping),
   alerting.run(stopping),

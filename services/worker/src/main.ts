@@ -42,7 +42,7 @@ const stopping = stopOnSignals(configuration.shutdownGraceMs, logger);
 // The SDK's exporter can only listen by itself, so /metrics fetches from it.
 const exporterAddress = configuration.monitoring && (await freeLoopbackAddress());
 installRuntime(logger, exporterAddress);
-const { storage, secrets, client, dataConverter, ports, activities, providers, catalogue, readerGate, dnsNames, workerHost, close } =
+const { storage, secrets, client, dataConverter, otherKeys, ports, activities, providers, catalogue, readerGate, dnsNames, workerHost, close } =
   wire(configuration, masterKeys, logger);
 const { store, pool } = storage;
 void storage.whenWrong().then(exitWith);
@@ -107,7 +107,7 @@ const ready = new AbortController();
 // The event store may start after the worker. Wait until its tables exist.
 await repeat({ name: 'Creating the tables', intervalMs: SCHEMA_RETRY_MS, signal: AbortSignal.any([stopping, ready.signal]), logger }, async () => {
   await storage.migrate().then(() => checkPayloadKeys(pool, configuration.keys.codec)).catch(exitIfPermanent);
-  await holdMasterKeys(pool, masterKeys, { service: 'worker', logger, onMissing: exitWith }).catch(exitIfPermanent);
+  await holdMasterKeys(pool, masterKeys, { service: 'worker', others: otherKeys, logger, onMissing: exitWith }).catch(exitIfPermanent);
   ready.abort();
 });
 

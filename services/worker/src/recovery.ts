@@ -197,7 +197,7 @@ try {
   const compared = await recovery.compare();
   const takeover = compared.confirmation === confirmed ? await recovery.takeOver() : undefined;
   // A recovery must not fail because of the audit. Without the declaration, a verification reports a rollback.
-  const declare = async (): Promise<void> => new Sealer(wiring.storage, configuration, masterKeys.first).declareRecovery(backupAt);
+  const declare = async (): Promise<void> => new Sealer(wiring.storage, configuration, masterKeys).declareRecovery(backupAt);
   const auditProblem = takeover && (await declare().catch(messageOf));
   process.stdout.write(JSON.stringify({ backupAt, ...compared, takeover, auditProblem }), () => process.exit(0));
 } catch (error) {

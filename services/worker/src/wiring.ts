@@ -20,9 +20,9 @@ import { LocalProvider } from '@holdfast/infra/providers/local';
 import { SshProvider } from '@holdfast/infra/providers/ssh';
 import { NodeReadings, PostgresBackupReadings, PostgresMigrationReadings, UpdateReports } from '@holdfast/infra/read-models';
 import { createBackupRepositories } from '@holdfast/infra/repositories';
-import { loadOrCreateKeyFile, MasterKeys, PostgresSecrets } from '@holdfast/infra/secrets';
+import { loadOrCreateKeyFile, MasterKeys, PostgresSecrets, type OtherKeys } from '@holdfast/infra/secrets';
 import { openStorage, type Storage, type StorageOptions } from '@holdfast/infra/storage';
-import { AnswerVerifier, connectTemporal, createDataConverter, type TemporalClient } from '@holdfast/infra/temporal';
+import { AnswerVerifier, connectTemporal, createDataConverter, PayloadKeys, type TemporalClient } from '@holdfast/infra/temporal';
 import { LOCAL_SOFTWARE } from '@holdfast/engines/programs';
 import { unprivilegedUser } from '@holdfast/infra/toolchain';
 import type { DataConverter } from '@temporalio/common';
@@ -43,6 +43,8 @@ export interface Wiring {
   readonly secrets: PostgresSecrets;
   readonly client: TemporalClient;
   readonly dataConverter: DataConverter;
+  /** They follow rotations once they are passed to `holdMasterKeys`. */
+  readonly otherKeys: readonly OtherKeys[];
   /** What the activities act through. */
   readonly ports: ActivityPorts;
   readonly activities: AllActivities;
@@ -67,7 +69,8 @@ export const wire = (
   const storage = openStorage(configuration, { maxConnections: DATABASE_CONNECTIONS, ...connections, readsReplicated: true });
   const { store, pool } = storage;
   const secrets = new PostgresSecrets(pool, masterKeys);
-  const dataConverter = createDataConverter(keys.codec, temporal.encrypt);
+  const [payloadKeys, signatures] = [new PayloadKeys(keys.codec), new AnswerVerifier(keys.answerVerifying)];
+  const dataConverter = createDataConverter(payloadKeys, temporal.encrypt);
   const workerHost = workerHostOf(configuration);
   const packages = { recipes: PACKAGE_RECIPES, makerSources: configuration.makerSources };
   const registry = new EventStoreHostRegistry(store, secrets, SSH_PROVIDER);
@@ -93,7 +96,7 @@ export const wire = (
   const ports = {
     store, secrets: guardDeletedClusters(secrets, store), backups, migrations: new PostgresMigrationReadings(pool),
     whyNotSource: sourceRule(configuration.migrationNetworks, ownServices(configuration)), certificates: new X509Issuer(),
-    clock: { now: () => new Date() }, signatures: new AnswerVerifier(keys.answerVerifying), drivers, watches: new NodeReadings(pool),
+    clock: { now: () => new Date() }, signatures, drivers, watches: new NodeReadings(pool),
     updateReports: new UpdateReports(pool), controlPlane: openControlPlane(process.env, store, registry),
   };
   const client = connectTemporal({ ...temporal, dataConverter });
@@ -103,6 +106,7 @@ export const wire = (
     secrets,
     client,
     dataConverter,
+    otherKeys: [payloadKeys, signatures],
     ports,
     activities: createActivities(ports),
     workerHost,

@@ -1,8 +1,9 @@
 import { randomUUID } from 'node:crypto';
-import { mkdtempSync, rmSync } from 'node:fs';
+import { cpSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll } from '@jest/globals';
+import { auditStream, DEFAULT_PROJECT, type RecordedFact } from '@holdfast/domain';
 import { loadOrCreateKeyFile, readConfiguration, type Configuration } from '@holdfast/infra/configuration';
 import { createPool } from '@holdfast/infra/event-store-postgres';
 import { holdMasterKeys, MasterKeys, PostgresSecrets } from '@holdfast/infra/secrets';
@@ -48,6 +49,14 @@ export const useInstallations = (): ((variables?: NodeJS.ProcessEnv) => Promise<
 };
 
 export const ROTATE = ['secrets', 'rotate', 'master-key'];
+
+/** A home with a copy of the keys as they are now. */
+export const otherHost = ({ env, configuration: { home } }: Installation, name = 'other'): Configuration => {
+  cpSync(join(home, 'keys'), join(home, name, 'keys'), { recursive: true });
+  return readConfiguration({ ...env, HOLDFAST_HOME: join(home, name) }, REPOSITORY_ROOT);
+};
+
+export const keyEventsOf = ({ storage }: Installation): Promise<readonly RecordedFact[]> => storage.store.readStream(auditStream(DEFAULT_PROJECT));
 
 /** Holds the keys of a home as a running API does. `missing` resolves when that API would exit. */
 export const holdOn = async (

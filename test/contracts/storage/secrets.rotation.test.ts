@@ -2,17 +2,16 @@
 import { spawn } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
-import { copyFileSync, cpSync, existsSync, lstatSync, readFileSync, renameSync, symlinkSync, writeFileSync } from 'node:fs';
+import { copyFileSync, existsSync, lstatSync, readFileSync, renameSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from '@jest/globals';
-import { readConfiguration, type Configuration } from '@holdfast/infra/configuration';
 import { NoAnswer } from '@holdfast/infra/networks';
 import { RelayCaller, serveCalls, type CallHandlers } from '@holdfast/infra/relay';
 import { holdMasterKeys, MasterKeyMissing, MasterKeys, open, PostgresSecrets, SecretsKeyReplaced, type SealedSecret } from '@holdfast/infra/secrets';
 import { eventually } from '../../support/api-client.js';
 import { runCommandLine } from '../../support/command-line.js';
 import { REPOSITORY_ROOT } from '../../support/repository-root.js';
-import { holdOn, ROTATE, useInstallations, type Installation } from './secrets.installation.js';
+import { holdOn, keyEventsOf, otherHost, ROTATE, useInstallations, type Installation } from './secrets.installation.js';
 
 const PATIENCE_MS = 40_000;
 const installEmpty = useInstallations();
@@ -22,11 +21,6 @@ const install = async (): Promise<Installation> => {
   await installation.storage.migrate();
   await new PostgresSecrets(installation.storage.pool, installation.key).put('kept', 'value');
   return installation;
-};
-
-const otherHost = ({ env, configuration: { home } }: Installation): Configuration => {
-  cpSync(join(home, 'keys'), join(home, 'other', 'keys'), { recursive: true });
-  return readConfiguration({ ...env, HOLDFAST_HOME: join(home, 'other') }, REPOSITORY_ROOT);
 };
 
 const afterRestart = async ({ storage, configuration }: Installation): Promise<PostgresSecrets> =>
@@ -61,7 +55,7 @@ it('moves every secret while a process reads and writes, and leaves nothing for 
   for (const [reference, value] of written) expect(await restarted.get(reference)).toBe(value);
   expect(await ages()).toMatchObject({
     kept: before['kept'],
-    'audit-key': before['audit-key'],
+    'audit-key': expect.not.stringMatching(`${before['audit-key']}`),
     'master-key': expect.not.stringMatching(`${before['master-key']}`),
   });
   await restarted.activateNext('kept');
@@ -135,6 +129,7 @@ it.each([
 
   expect(JSON.parse((await holdfast(...ROTATE, '--json')).out)).toMatchObject({ resumed: true });
   expect((await MasterKeys.load(configuration)).ids).toHaveLength(2);
+  expect(await keyEventsOf(installation)).toMatchObject([{ type: 'InstallationKeyRotated', data: { key: 'master-key' } }]);
   expect(await (await afterRestart(installation)).get('kept')).toBe('value');
 });
 
@@ -179,6 +174,7 @@ it('changes no secret if it is refused', async () => {
   const installation = await install();
   const { storage, key, holdfast, env, configuration } = installation;
   expect(await runCommandLine({ ...env, HOLDFAST_MEMBER: '/member.json' }, ...ROTATE)).toMatchObject(refusal('rotation-on-members'));
+  expect(await holdfast(...ROTATE, '--via', '127.0.0.1', '--keep-in', 'vault:transit/key')).toMatchObject(refusal('rotation-on-members'));
   expect(await holdfast(...ROTATE, '--context', 'remote')).toMatchObject({ code: 2, err: expect.stringContaining('this computer only') });
   expect(readFileSync(configuration.keys.secrets)).toEqual(key);
 

@@ -44,6 +44,7 @@ const checkpointView = z
     position: z.string().meta({ description: 'Of the newest sealed event.' }),
     at: z.iso.datetime(),
     recoveredFrom: z.string().optional(),
+    nextKey: z.string().optional().meta({ description: 'The public key that signs all later checkpoints.' }),
     signature: z.string(),
   })
   .meta({ id: 'AuditCheckpoint' });

@@ -3,6 +3,7 @@ import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { Writable } from 'node:stream';
 import type { Recovery, Verification } from '@holdfast/infra/audit';
+import { pemBlocksIn } from '@holdfast/infra/configuration';
 import { Option, type Command } from 'commander';
 import { pastTime, secretIn } from '../client/arguments.js';
 import { HoldfastApi, listOptions, pageQuery, unreachable, type ListOptions } from '../client/holdfast-api.js';
@@ -95,12 +96,12 @@ const verify: Leaf<{ against?: string[]; key?: string }> = {
       throw new CliFailure(EXIT.refused, { title: 'A file is missing', code: 'file-missing', detail: `${missing} does not exist.` }, 'Run this where a worker has run, or pass --key and --against.');
     }
     const { checkpointsFile, checkpointsIn, verifyAudit } = await import('@holdfast/infra/audit');
-    const publicKey = publicKeyIn(keyFile);
+    const publicKeys = publicKeysIn(keyFile);
     for (const file of against) {
       if (!(await holdsAny(checkpointsIn(file, 1)))) throw unusable(`${file} contains no checkpoint. Expected one per line, as ./holdfast audit checkpoint prints it.`);
     }
-    const files = [checkpointsFile(places.configuration.auditDirectory, publicKey), ...against].filter((file) => existsSync(file));
-    const verification = await withStorage(places, (storage) => verifyAudit(storage, publicKey, files));
+    const files = [checkpointsFile(places.configuration.auditDirectory, publicKeys[0]), ...against].filter((file) => existsSync(file));
+    const verification = await withStorage(places, (storage) => verifyAudit(storage, publicKeys, files));
     context.document(verification);
     context.print(linesOf(verification).map((line) => `${escapeLine(line)}\n`).join(''));
     return verification.verdict === 'intact' ? EXIT.ok : EXIT.failed;
@@ -109,9 +110,10 @@ const verify: Leaf<{ against?: string[]; key?: string }> = {
 
 const unusable = (detail: string): CliFailure => new CliFailure(EXIT.refused, { title: 'A file cannot be used', code: 'file-unusable', detail });
 
-const publicKeyIn = (file: string): KeyObject => {
+const publicKeysIn = (file: string): [KeyObject, ...KeyObject[]] => {
   try {
-    return createPublicKey(secretIn(file));
+    const [first = '', ...later] = pemBlocksIn(secretIn(file));
+    return [createPublicKey(first), ...later.map((pem) => createPublicKey(pem))];
   } catch (error) {
     throw unusable(`${file} is not a public key in PEM format, such as audit-signing.pub: ${(error as Error).message}`);
   }

@@ -1,11 +1,13 @@
 // The commands of main.ts, apart from `follow`.
 import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
+import type { InstallationKey } from '@holdfast/domain';
 import { admitMembers, MEMBER, MEMBER_PORTS, MemberFailure, memberStatuses, moveLeader, ownStore, readMemberFile } from '@holdfast/infra/member';
 import type { TemporalClient } from '@holdfast/infra/temporal';
 import { REPOSITORY } from '../context.js';
+import type { KeyWork } from '../secrets/key-changes.js';
 import { runAlone } from '../stack/processes.js';
-import { stackPlaces, type StackPlaces } from '../stack/stack-places.js';
+import { stackPlaces, withStorage, type StackPlaces } from '../stack/stack-places.js';
 import { memberEnvironment } from './environment.js';
 import { uiLoginOf } from './gateway-settings.js';
 import { runsTemporal } from './temporal-settings.js';
@@ -35,6 +37,11 @@ export const COMMANDS: Readonly<Record<string, (...args: string[]) => Promise<ob
     const places = await activePlaces();
     return { token: await (await import('../system/up.js')).ensureAdminToken(places), file: places.configuration.tokenFile };
   },
+  // The parts of `secrets rotate` and `secrets retire`: see ../spread/keys.ts.
+  'add-key KEY': (key) => withKeys((work) => work.add(key as InstallationKey)),
+  'use-key KEY ID WAIT_MS REASON': (key, keyId, waitMs, reason) =>
+    withKeys((work) => work.rotate(key as InstallationKey, { waitMs: Number(waitMs), reason, keyId })),
+  'retire-keys WAIT_MS REASON': (waitMs, reason) => withKeys((work) => work.retire({ waitMs: Number(waitMs), reason })),
   'history WORKFLOW_ID': (id) => withTemporal((client) => client.workflow.getHandle(id).fetchHistory()),
   ui: async () => {
     const member = readMemberFile();
@@ -73,6 +80,12 @@ const activePlaces = async (): Promise<StackPlaces> => {
   if ((await ownStore(member)) !== 'leader') throw new MemberFailure(`${member.name} is not the active member. To find that: ${MEMBER.programs}/member status`);
   becomeAccount();
   return stackPlaces(memberEnvironment(member), REPOSITORY);
+};
+
+const withKeys = async <T>(work: (keys: KeyWork) => Promise<T>): Promise<T> => {
+  const { KeyWork } = await import('../secrets/key-changes.js');
+  const places = await activePlaces();
+  return withStorage(places, (storage) => work(new KeyWork(places.configuration, storage)));
 };
 
 const withTemporal = async <T>(work: (client: TemporalClient) => Promise<T>): Promise<T> => {

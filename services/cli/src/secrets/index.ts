@@ -4,12 +4,14 @@ import { addLeaf, type Leaf, type Running } from '../leaf.js';
 import { showDuration } from '../output/format.js';
 import { onInstallation } from './installation.js';
 import { listSecrets } from './inventory.js';
-import { masterKeyCommand } from './master-key.js';
+import { retireCommand, ROTATE_COMMANDS } from './key-commands.js';
 
 export const addSecretCommands = (program: Command, running: Running): void => {
-  const noun = program.command('secrets').summary('List all secrets, and replace the master key');
+  const noun = program.command('secrets').summary("List all secrets, and replace Holdfast's own keys");
   addLeaf(noun, running, listCommand);
-  addLeaf(noun.command('rotate').summary('Replace a key').description('Replace a key. See docs/how-to/replace-secrets.md.'), running, masterKeyCommand);
+  const rotate = noun.command('rotate').summary('Replace a key').description('Replace a key. See docs/how-to/replace-secrets.md.');
+  for (const leaf of ROTATE_COMMANDS) addLeaf(rotate, running, leaf);
+  addLeaf(noun.command('retire').summary('Have replaced keys refused'), running, retireCommand);
 };
 
 const listCommand: Leaf<object> = {

@@ -53,19 +53,20 @@ const ofInstallation = (name: string, keptIn: string, since: Date | undefined, o
 });
 
 /** The time of a file is not used: copying the file changes it. */
-const inFiles = (configuration: Configuration, { installedAt, rotatedAt, payloadKeys, tokens }: SecretAges): ListedSecret[] => {
+const inFiles = (configuration: Configuration, ages: SecretAges): ListedSecret[] => {
+  const { installedAt, rotatedAt, payloadKeys, retiredPayloadKeys, answerKeyRotatedAt, tokens } = ages;
   const { home, keys, tokenFile, vault } = configuration;
   const keeper = readKeeper(configuration);
   const wrapping = keeper === IN_FILE ? {} : { wrappedBy: keeper };
   const codecText = readHomeFile(home, keys.codec);
-  const payloadIds = codecText === undefined ? [] : [...parseCodecKeys(codecText, keys.codec).byId.keys()];
+  const payloadIds = codecText === undefined ? [] : [...parseCodecKeys(codecText, keys.codec).byId.keys()].filter((id) => !retiredPayloadKeys.has(id));
   const tokenId = /^hf_[a-z]+_([0-9a-f]+)_/.exec(readHomeFile(home, tokenFile) ?? '')?.[1] ?? '';
   return [
     { ...ofInstallation('master-key', keys.secrets, rotatedAt ?? installedAt, 'Every secret in the database; calls from the API to workers'), ...wrapping },
-    { ...ofInstallation('audit-key', keys.secrets, installedAt, "The audit's checkpoints: it signs them"), ...wrapping },
+    { ...ofInstallation('audit-key', keys.secrets, rotatedAt ?? installedAt, "The audit's checkpoints: it signs them"), ...wrapping },
     ...(vault === undefined ? [] : [ofInstallation('vault-token', vault.tokenFile, undefined, 'Vault, which can decrypt the master key')]),
     ...payloadIds.map((id) => ofInstallation(`payload-key/${id}`, keys.codec, payloadKeys.get(id), "Temporal's payloads: it signs and encrypts them")),
-    ofInstallation('answer-key', keys.answerSigning, undefined, 'Stuck operations: it signs the answers to them'),
+    ofInstallation('answer-key', keys.answerSigning, answerKeyRotatedAt, "Answers to stuck operations, and Holdfast's own backups: it signs them"),
     ofInstallation('admin-token', tokenFile, tokens.get(tokenId), 'The API'),
     ofInstallation('database-password', join(embeddedStoreDirectory(home), 'password'), undefined, "Holdfast's embedded database"),
   ].filter(({ keptIn }) => lstatSync(keptIn, { throwIfNoEntry: false }) !== undefined);

@@ -80,7 +80,7 @@ export const configure = async (members: Members, options: SettingOptions): Prom
   return roll(members, (member) => members.softwareOn(member));
 };
 
-const lockAll = async (members: Members): Promise<void> => {
+export const lockAll = async (members: Members): Promise<void> => {
   const { replaced, members: all } = members.roster;
   if (replaced !== undefined)
     throw refused('spread-incomplete', `A replacement was interrupted. Repeat: ./holdfast control-plane replace ${replaced.host} ${all.at(-1)?.host}`);

@@ -23,7 +23,10 @@ const accessOptions = (): Option[] => [
   new Option('--accept-key <fingerprint...>', 'accept a changed host key; read the fingerprint on the server itself'),
 ];
 
-const memberOptions = (): Option[] => [new Option('--via <host>', 'any member, unless this computer knows exactly one installation'), ...accessOptions()];
+export const memberOptions = (): Option[] => [
+  new Option('--via <host>', 'any member, unless this computer knows exactly one installation'),
+  ...accessOptions(),
+];
 
 const networkOption = (): Option => new Option('--network <cidr>', 'the network in which members reach each other, if not at their SSH addresses');
 
@@ -38,7 +41,7 @@ const settingOptions = (): Option[] => [
   new Option('--watchdog <device>', 'the device that resets a frozen leader, or none; at first /dev/watchdog'),
 ];
 
-const withMembers = async <T>(context: CliContext, options: AccessOptions, work: (members: Members) => Promise<T>): Promise<T> => {
+export const withMembers = async <T>(context: CliContext, options: AccessOptions, work: (members: Members) => Promise<T>): Promise<T> => {
   const [{ Session }, { Members }] = await Promise.all([import('./session.js'), import('./members.js')]);
   return Session.run(context, options, async (session) => work(await Members.find(session)));
 };

@@ -32,7 +32,7 @@ export class Auditing {
     private readonly storage: AuditStorage,
     private readonly configuration: ConstructorParameters<typeof Sealer>[1],
     private readonly logger: Pick<Logger, 'warn' | 'error'>,
-    private readonly firstMasterKey?: Buffer,
+    private readonly masterKeys?: ConstructorParameters<typeof Sealer>[2],
   ) {}
 
   /** Runs until the signal is aborted. */
@@ -74,7 +74,7 @@ export class Auditing {
 
   /** Made at its first use: a key file that cannot be read must not stop the worker. */
   private get sealer(): Sealer {
-    return (this.madeSealer ??= new Sealer(this.storage, this.configuration, this.firstMasterKey));
+    return (this.madeSealer ??= new Sealer(this.storage, this.configuration, this.masterKeys));
   }
 
   private async areNewFactsIntact(signal: AbortSignal): Promise<boolean> {
@@ -88,7 +88,7 @@ export class Auditing {
 
   private async verifySince(since: Verified | undefined, files: readonly string[], signal: AbortSignal): Promise<Verification> {
     const pace = (): Promise<void> => pause(VERIFY_PAUSE_MS, signal).then(() => signal.throwIfAborted());
-    const verifier = new Verifier(this.storage, this.sealer.publicKey, { page: VERIFY_PAGE, pace, ...(since && { since }) });
+    const verifier = new Verifier(this.storage, this.sealer.publicKeys, { page: VERIFY_PAGE, pace, ...(since && { since }) });
     const found = await verifier.run(files);
     [this.verified, this.gap] = [verifier.verified, found.gaps[0]];
     return found;
