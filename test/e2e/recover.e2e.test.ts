@@ -5,12 +5,13 @@ import { chmodSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, renameSyn
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import { ControlPlaneSuperseded, primaryOf, replicasOf, type ClusterNode, type RecoveryDifference } from '@holdfast/domain';
+import { ApiTokens, Sessions } from '@holdfast/infra/access';
 import { readConfiguration } from '@holdfast/infra/configuration';
 import { inEpoch } from '@holdfast/infra/providers';
 import { LocalProvider } from '@holdfast/infra/providers/local';
 import { findSoftware } from '@holdfast/infra/toolchain';
 import { REPOSITORY } from '../../services/cli/src/context.js';
-import { isolatedEnvironment, stackPlaces } from '../../services/cli/src/stack/stack-places.js';
+import { isolatedEnvironment, stackPlaces, withStorage } from '../../services/cli/src/stack/stack-places.js';
 import { Stack } from '../../services/cli/src/stack/stack.js';
 import { endSupervisors } from '../../services/cli/src/stack/supervisor.js';
 import { eventually } from '../support/api-client.js';
@@ -27,6 +28,7 @@ let former: TestStack;
 let env: NodeJS.ProcessEnv;
 let target: string[];
 let [backup, openOperation, confirmation] = ['', '', ''];
+let [token, cookie] = ['', ''];
 let first: ClusterNode;
 let second: ClusterNode;
 
@@ -45,6 +47,11 @@ const doctorSays = (pattern: RegExp): Promise<boolean> =>
     expect((await former.cli('doctor')).stdout).toMatch(pattern);
     return true;
   });
+/** Whether the token and its session, which the backup has, are valid there. */
+const accessIn = (where: NodeJS.ProcessEnv): Promise<boolean[]> =>
+  withStorage(stackPlaces(where, REPOSITORY), async (storage) =>
+    [await new ApiTokens(storage).authenticate(token), await new Sessions(storage).authenticate(cookie)].map((caller) => caller !== undefined),
+  );
 const tokenFile = ({ id }: ClusterNode): string => join(former.configuration.machinesDirectory, 'machines', id, 'fencing-token');
 const tokens = (): string[] => [first, second].map((node) => readFileSync(tokenFile(node), 'utf8'));
 
@@ -71,6 +78,12 @@ afterAll(async () => {
 
 describe("the control plane's backup", () => {
   it('is one encrypted file, also while an operation is open', async () => {
+    token = (await succeeds(former.env, 'tokens', 'create', 'leaked')).trim();
+    cookie = await withStorage(stackPlaces(former.env, REPOSITORY), async (storage) => {
+      const holder = await new ApiTokens(storage).authenticate(token);
+      if (holder === undefined) throw new Error('The new token is not valid.');
+      return new Sessions(storage).start({ token: holder }, 'link', { address: '127.0.0.1', userAgent: 'test', correlationId: 'test' });
+    });
     await former.kill('worker');
     openOperation = await former.api.accepted('POST', '/clusters/rescued/nodes', {});
     backup = (await succeeds(former.env, 'control-plane', 'backup', ...target)).trim();
@@ -115,6 +128,25 @@ describe('a recovery from a backup that misses a new node and a switchover', () 
     expect(await holdfast(env, 'recover', join(folder, 'short'), '--identity', identity)).toEqual(refusal('failed to decrypt'));
   }, TEST_MS);
 
+  it('refuses, with --signed-by, a backup that somebody else has encrypted for the same key', async () => {
+    const signedBy = ['--identity', identity, '--signed-by', former.configuration.keys.answerVerifying];
+    const age = join((await findSoftware('age', 'any', former.configuration.tools)).binDirectory, 'age');
+    const repacked = (change: string): string => {
+      const work = mkdtempSync(join(folder, 'repacked-'));
+      const script = `"$0" -d -i "$1" "$2" | tar -x && ${change} && tar -c * | "$0" -r "$3" > "$PWD.age"`;
+      execFileSync('sh', ['-ec', script, age, identity, backup, target[3] ?? ''], { cwd: work });
+      return `${work}.age`;
+    };
+    expect(await holdfast(env, 'recover', repacked('echo >> event-store.dump'), ...signedBy)).toEqual(refusal('"event-store.dump" was changed'));
+    expect(await holdfast(env, 'recover', backup, '--identity', identity, '--signed-by', identity)).toEqual(refusal('file-unusable'));
+    // As the releases wrote them.
+    const unsigned = repacked(`rm manifest.sig && sed -i 's/,"files":.*/}/' manifest.json`);
+    expect(await holdfast(env, 'recover', unsigned, ...signedBy)).toEqual(refusal('backup-not-signed'));
+    expect(readdirSync(env['HOLDFAST_HOME'] ?? '')).not.toContain('keys');
+    expect(await succeeds(env, 'recover', unsigned, '--identity', identity)).toMatch(/Valid tokens: 2\..*--revoke-tokens/s);
+    await succeeds(env, 'recover', '--discard');
+  }, TEST_MS);
+
   it('can be repeated after it was killed, shows the differences, and lets nothing act', async () => {
     const before = tokens();
     const killed = execFile(process.execPath, [join(REPOSITORY, 'services/cli/dist/main.js'), 'recover', backup, '--identity', identity], { env });
@@ -122,7 +154,8 @@ describe('a recovery from a backup that misses a new node and a switchover', () 
     killed.kill('SIGKILL');
     expect(await holdfast(env, 'up')).toEqual(refusal('recovery-not-confirmed'));
 
-    const report = JSON.parse(await succeeds(env, 'recover', backup, '--identity', identity, '--json')) as { differences: RecoveryDifference[]; confirmation: string };
+    const signedBy = ['--signed-by', former.configuration.keys.answerVerifying];
+    const report = JSON.parse(await succeeds(env, 'recover', backup, '--identity', identity, ...signedBy, '--json')) as { differences: RecoveryDifference[]; confirmation: string };
     ({ confirmation } = report);
     expect(report.differences.map(({ kind, subject }) => `${kind} ${subject}`)).toEqual(
       expect.arrayContaining([`open-operation ${openOperation}`, `wrong-role ${first.name}`, `wrong-role ${second.name}`, `changed-since-backup ${first.name}`, expect.stringMatching(/^unknown-machine rescued-\d/)]),
@@ -135,7 +168,9 @@ describe('a recovery from a backup that misses a new node and a switchover', () 
   }, TEST_MS);
 
   it('takes over when confirmed, ends the open operation, and operates the cluster', async () => {
+    expect(await accessIn(env)).toEqual([true, true]);
     expect(JSON.parse(await succeeds(env, 'recover', '--confirm', confirmation, '--json'))).toMatchObject({ takeover: { epoch: 1, machines: 4, inMaintenance: ['rescued'] } });
+    expect(await accessIn(env)).toEqual([true, false]);
     await succeeds(env, 'up');
     expect((await holdfast(env, 'operations', 'show', openOperation, '--json')).text).toContain('control-plane-recovered');
     await succeeds(env, 'clusters', 'fail-over', 'rescued', '--confirm', 'rescued', '--wait');
@@ -178,10 +213,11 @@ describe('a recovery from a backup that misses a new node and a switchover', () 
     forge(['9000000000000000000\n', '19999999999999998\n']);
     try {
       const report = JSON.parse(await succeeds(third, 'recover', backup, '--identity', identity, '--json')) as { confirmation: string };
-      expect(JSON.parse(await succeeds(third, 'recover', '--confirm', report.confirmation, '--json'))).toMatchObject({
+      expect(JSON.parse(await succeeds(third, 'recover', '--confirm', report.confirmation, '--revoke-tokens', '--json'))).toMatchObject({
         takeover: { epoch: 2, machines: 2, inMaintenance: ['rescued'] },
         differences: expect.arrayContaining([expect.objectContaining({ kind: 'implausible-epoch', subject: first.name }), expect.objectContaining({ kind: 'not-taken-over', subject: second.name })]),
       });
+      expect(await accessIn(third)).toEqual([false, false]);
     } finally {
       forge(before);
       await new Stack(third, REPOSITORY).stop();

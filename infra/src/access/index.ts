@@ -3,3 +3,4 @@ export { Sessions, type Browser, type SessionHolder, type SessionListing } from 
 export { ApiTokens, isDatabaseUnavailable, type AuthenticatedToken, type NewToken, type RepeatableRequest, type TokenCreation, type TokenDatabase, type TokenListing } from './tokens.js';
 export * from './device-logins.js';
 export * from './recorded-responses.js';
+export * from './recovered-access.js';

@@ -145,6 +145,16 @@ it('a new machine makes a scheduled backup due before its operation ends', async
   await holdsSoon(async () => expect(await lacksChanges(places)).toBe(true), 10_000);
 });
 
+it('a revoked token makes a scheduled backup due, since a recovery would revive it', async () => {
+  const [places, { tokens }, meta] = [stackPlaces(env, REPOSITORY_ROOT), api.dependencies, { actor: 'test', correlationId: 'test' }];
+  const { id } = (await tokens.create({ name: 'leaked' }, meta)) as { id: string };
+  await scene.projected();
+  notePosition(places, await api.store.head());
+  expect(await lacksChanges(places)).toBe(false);
+  await tokens.revoke(id, meta);
+  await holdsSoon(async () => expect(await lacksChanges(places)).toBe(true), 10_000);
+});
+
 it('machines that no backup of the control plane has are an alert until the next', async () => {
   const keygen = join((await findSoftware('age', 'any', toolsDirectory())).binDirectory, 'age-keygen');
   const [recipient] = /age1\w+/.exec(execFileSync(keygen, { encoding: 'utf8', stdio: 'pipe' }));

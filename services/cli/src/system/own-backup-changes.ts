@@ -1,4 +1,5 @@
 // A recovery cannot operate machines that its backup lacks, so the schedule does not wait for its interval once a cluster has changed.
+// Nor does it once access was withdrawn or a key was replaced, which a recovery would undo.
 import { randomUUID } from 'node:crypto';
 import { existsSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -10,6 +11,8 @@ const CHANGES = {
   streamPrefix: CLUSTER_STREAM_PREFIX,
   limit: 1000,
 };
+
+const WITHDRAWALS = { types: ['TokenRevoked', 'MemberRemoved', 'MemberRoleChanged', 'InstallationKeyRotated', 'InstallationKeysRetired'], limit: 1 };
 
 const positionFile = ({ home }: StackPlaces): string => join(home, 'run', 'backup-position');
 
@@ -24,6 +27,7 @@ export const recordBackup = async (places: StackPlaces, backupAt: Date): Promise
 };
 
 const hasChangedSince = async (store: EventStore, after: Position): Promise<boolean> => {
+  if ((await store.readAll({ ...WITHDRAWALS, after })).facts.length > 0) return true;
   const { facts } = await store.readAll({ ...CHANGES, after });
   return facts.length === CHANGES.limit || facts.some(({ data }) => !isBackupWork((data as { kind?: string }).kind ?? ''));
 };

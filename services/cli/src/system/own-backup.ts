@@ -1,5 +1,6 @@
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
+import { isDeepStrictEqual } from 'node:util';
 import { HOUR_MS, messageOf } from '@holdfast/domain';
 import { readConfiguration, refuseWhileRecovering } from '@holdfast/infra/configuration';
 import { MEMBER_PROGRAMS, readMember } from '@holdfast/infra/member';
@@ -15,14 +16,17 @@ import { runAlone } from '../stack/processes.js';
 import { scheduleFile, stackPlaces, withStorage, type StackPlaces } from '../stack/stack-places.js';
 import { hasOnlyMembers } from './only-members.js';
 import { reportOwnBackups } from './own-backup-alert.js';
+import { digestsOf, MANIFEST_FILE, signManifest, type Digests } from './own-backup-signature.js';
 
-/** Describes a backup, which is an age-encrypted tar archive of manifest.json, event-store.dump, keys/ and worker-host, and in format 2 facts.jsonl. */
+/** Describes a backup, which is an age-encrypted tar archive of manifest.json, its signature, and `files`. */
 export interface Manifest {
   readonly format: number;
   readonly takenAt: string;
   readonly installation: string;
   /** Above every transaction number in the dump. */
   readonly nextTransaction: string;
+  /** event-store.dump, keys/ and worker-host, and in format 2 facts.jsonl. Earlier releases did not list them. */
+  readonly files?: Digests;
 }
 
 interface Target {
@@ -135,11 +139,12 @@ type Origin = 'manual' | 'scheduled';
 
 const prefixOf = ({ configuration }: StackPlaces, origin: Origin): string => `holdfast-${configuration.installation}-${origin}-`;
 
-const PACK = 'umask 077; tar -c -C "$1" manifest.json event-store.dump $6 -C "$2" --dereference keys worker-host | age --recipient "$3" > "$4" && sync -d "$4" && mv "$4" "$5" && sync -d "${5%/*}/"';
+const OF_HOME = ['keys', 'worker-host'];
+const PACK = 'umask 077; tar -c --dereference --no-recursion "${@:3}" | age --recipient "$1" > "$2" && sync -d "$2"';
 
 /** Returns the file, which gets its name only when it is complete and on the disk. */
 const backUp = async (places: StackPlaces, { to, recipient }: Target, origin: Origin): Promise<string> => {
-  const { home, configuration: { installation } } = places;
+  const { home, configuration: { installation, keys } } = places;
   refuseWhileRecovering(home);
   becomeOwnerOfHome(places);
   requireRecipient(recipient);
@@ -159,9 +164,16 @@ const backUp = async (places: StackPlaces, { to, recipient }: Target, origin: Or
       const isApart = await withStorage(places, (storage) => storage.exportFacts(join(work, FACTS_FILE)));
       const exclusion = isApart ? '--exclude-table-data=event_store.events --exclude-table-data=kurrentdb.*' : '';
       await runScript(places, 'Dumping the event store', 'set -f; pg_dump --no-password --format=custom --exclude-table-data=node_health.samples $2 --dbname="$STORE" --file="$1/event-store.dump" && psql -XAtw -o "$1/next" -c "select pg_current_xact_id()" "$STORE"', work, exclusion);
-      const manifest: Manifest = { format: isApart ? FORMATS.apart : FORMATS.together, takenAt, installation, nextTransaction: readFileSync(join(work, 'next'), 'utf8').trim() };
-      writeFileSync(join(work, 'manifest.json'), JSON.stringify(manifest));
-      await runScript(places, `Writing ${file}`, PACK, work, home, recipient, draft, file, isApart ? FACTS_FILE : '');
+      const dumps = await digestsOf(work, ['event-store.dump', ...(isApart ? [FACTS_FILE] : [])]);
+      const ofHome = await digestsOf(home, OF_HOME);
+      const [format, nextTransaction] = [isApart ? FORMATS.apart : FORMATS.together, readFileSync(join(work, 'next'), 'utf8').trim()];
+      const manifest: Manifest = { format, takenAt, installation, nextTransaction, files: { ...dumps, ...ofHome } };
+      writeFileSync(join(work, MANIFEST_FILE), JSON.stringify(manifest));
+      const contents = ['-C', work, ...signManifest(work, keys.answerSigning), ...Object.keys(dumps), '-C', home, 'keys', ...Object.keys(ofHome)];
+      await runScript(places, `Writing ${file}`, PACK, recipient, draft, ...contents);
+      // The signature would not fit what was packed.
+      if (!isDeepStrictEqual(await digestsOf(home, OF_HOME), ofHome)) throw refused('rotation-running', 'A key was replaced during the backup. Repeat it.');
+      await runScript(places, `Writing ${file}`, 'mv "$1" "$2" && sync -d "${2%/*}/"', draft, file);
       await recordBackup(places, backupAt);
       if (origin === 'scheduled') notePosition(places, position);
       return file;

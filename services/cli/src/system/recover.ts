@@ -1,8 +1,10 @@
 import { execFile } from 'node:child_process';
+import { randomUUID, type KeyObject } from 'node:crypto';
 import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
-import type { RecoveryDifference } from '@holdfast/domain';
+import { messageOf, type RecoveryDifference } from '@holdfast/domain';
+import { countAccess, endRestoredAccess } from '@holdfast/infra/access';
 import { embeddedStoreDirectory, recoveryFolder } from '@holdfast/infra/configuration';
 import { locatePostgres, unprivilegedUser } from '@holdfast/infra/toolchain';
 import { Option } from 'commander';
@@ -14,6 +16,7 @@ import { withStorage, type StackPlaces } from '../stack/stack-places.js';
 import { checkEntrance, makeHome, Stack } from '../stack/stack.js';
 import { identityArgument } from './age-identity.js';
 import { FACTS_FILE, FORMATS, refused, runScript, type Manifest } from './own-backup.js';
+import { faultOfBackup, readSigners } from './own-backup-signature.js';
 import { installTools } from './up.js';
 
 const LIMIT_MS = 3_600_000;
@@ -31,34 +34,50 @@ interface RecoveryReport {
   readonly auditProblem?: string;
 }
 
-export const recoverCommand: Leaf<{ identity?: string; confirm?: string; discard?: boolean }> = {
+export const recoverCommand: Leaf<{ identity?: string; signedBy?: string; confirm?: string; revokeTokens?: boolean; discard?: boolean }> = {
   usage: 'recover [backup]',
   summary: 'Restore a backup of the control plane, show how machines differ from it, and take over once that is confirmed',
   examples: ['./holdfast recover /mnt/backups/holdfast-….tar.age --identity holdfast.key', './holdfast recover', './holdfast recover --confirm 3f9a1c2b', './holdfast recover --discard'],
   options: [
     new Option('--identity <file>', 'the private key that decrypts the backup'),
+    new Option('--signed-by <file>', 'your copy of answer-signing.pub; a backup that its key has not signed is refused'),
     new Option('--confirm <code>', 'take over, if the differences are still those that were shown with this code').conflicts('identity'),
+    new Option('--revoke-tokens', 'with --confirm: revoke all API tokens, since some may have been revoked after the backup'),
     new Option('--discard', 'remove what was restored, without taking over').conflicts(['identity', 'confirm']),
   ],
-  run: async (context, [backup], { identity, confirm, discard }) => {
+  run: async (context, [backup], { identity, signedBy, confirm, revokeTokens = false, discard }) => {
     const stack = new Stack(context.env, context.repository);
     const { home, elsewhere, configuration } = stack.places;
     refuseHomeAsRoot(stack.places, 'recover …');
     if ((backup === undefined) !== (identity === undefined)) throw refused('malformed-command', 'Give the backup and --identity together.');
+    if (signedBy !== undefined && backup === undefined) throw refused('malformed-command', 'Give --signed-by together with the backup.');
+    if (revokeTokens && confirm === undefined) throw refused('malformed-command', 'Give --revoke-tokens together with --confirm.');
+    const signers = signedBy === undefined ? undefined : signersIn(signedBy);
     if (configuration.eventStoreUrl !== configuration.databaseUrl) {
       throw refused('recovery-needs-own-parts', 'A recovery restores the events into the database. Unset HOLDFAST_EVENT_STORE_URL.');
     }
     // The former control plane's workers and workflows may still be there.
     if (elsewhere.temporal) throw refused('recovery-needs-own-parts', 'A recovery must not use the former Temporal namespace. Unset TEMPORAL_ADDRESS, and use an empty namespace afterwards.');
     await runAlone(home, LOCK_MS, async () => {
-      if (backup !== undefined && identity !== undefined) await restore(context, stack, () => unpack(stack, resolve(backup), resolve(identity)));
+      if (backup !== undefined && identity !== undefined) {
+        if (signers === undefined) context.say('Warning: without --signed-by, this runs the SQL of any file that was encrypted for your key.');
+        await restore(context, stack, () => unpack(stack, resolve(backup), resolve(identity), signers));
+      }
       if (!existsSync(recoveryFolder(home))) throw refused('nothing-restored', `No recovery is in progress in ${home}. To start one: ./holdfast recover BACKUP --identity FILE`);
-      if (discard !== true) return compare(context, stack, confirm);
+      if (discard !== true) return compare(context, stack, confirm, revokeTokens);
       await removeRestored(stack);
       context.document({ discarded: true });
       context.print(`What was restored into ${home} was removed.${elsewhere.database ? ' Drop the database yourself.' : ''}\n`);
     });
   },
+};
+
+const signersIn = (file: string): KeyObject[] => {
+  try {
+    return readSigners(file);
+  } catch (error) {
+    throw refused('file-unusable', `${file} cannot be used for --signed-by. ${messageOf(error)} Name your copy of keys/answer-signing.pub.`);
+  }
 };
 
 /** The manifest gets this name when the restore is complete. */
@@ -101,12 +120,16 @@ const restore = async (context: CliContext, stack: Stack, fill: Fill): Promise<v
   }
 };
 
-const unpack = async (stack: Stack, backup: string, identity: string): Promise<string> => {
+const unpack = async (stack: Stack, backup: string, identity: string, signers: readonly KeyObject[] | undefined): Promise<string> => {
   const { places } = stack;
   const [home, work] = [places.home, recoveryFolder(places.home)];
   // With --ignore-zeros tar reads to the end, so that age authenticates the whole file.
   const opening = `age --decrypt --identity ${identityArgument(identity)} "$2" | tar -x --ignore-zeros --no-same-owner -C "$3"`;
   await runScript(places, `Opening ${backup}`, opening, identity, backup, work);
+  const fault = signers && (await faultOfBackup(work, signers));
+  if (fault !== undefined) {
+    throw refused('backup-not-signed', `${backup} was not restored: ${fault}. Use another backup, or the public key from the time of this one.`);
+  }
   const manifest = JSON.parse(readFileSync(join(work, 'manifest.json'), 'utf8')) as Manifest;
   if (!Object.values(FORMATS).includes(manifest.format)) throw refused('unknown-format', `${backup} has format ${manifest.format}. Use the version of Holdfast that wrote it.`);
   for (const name of ['keys', 'worker-host']) renameSync(join(work, name), join(home, name));
@@ -167,7 +190,7 @@ const removeRestored = async (stack: Stack): Promise<void> => {
 };
 
 /** Shows the differences, and takes over if `confirm` is their code. */
-const compare = async (context: CliContext, stack: Stack, confirm: string | undefined): Promise<void> => {
+const compare = async (context: CliContext, stack: Stack, confirm: string | undefined, revokesTokens = false): Promise<void> => {
   const { home, env, repository } = stack.places;
   if (!existsSync(restoredFile(home))) throw refused('restore-incomplete', 'The restore was interrupted. Repeat it: ./holdfast recover BACKUP --identity FILE');
   const { takenAt } = JSON.parse(readFileSync(restoredFile(home), 'utf8')) as Manifest;
@@ -177,6 +200,8 @@ const compare = async (context: CliContext, stack: Stack, confirm: string | unde
   const report = JSON.parse(stdout) as RecoveryReport;
   const { differences, confirmation, takeover } = report;
   if (takeover !== undefined) {
+    const meta = { actor: 'system:recovery', reason: `The control plane was recovered from its backup of ${takenAt}.`, correlationId: randomUUID() };
+    await withStorage(stack.places, (storage) => endRestoredAccess(storage, meta, revokesTokens));
     rmSync(recoveryFolder(home), { recursive: true });
     context.document(report);
     context.print(`This control plane has taken over ${takeover.machines} machines, with epoch ${takeover.epoch}.\n`);
@@ -190,5 +215,8 @@ const compare = async (context: CliContext, stack: Stack, confirm: string | unde
   }
   context.print(`The events are restored as of ${takenAt}. Differences: ${differences.length}. No cluster was changed.\n`);
   context.rows(differences, (['cluster', 'subject', 'kind', 'detail'] as const).map((header) => ({ header, cell: (difference: RecoveryDifference) => difference[header] })), report);
+  const { tokens, people } = await withStorage(stack.places, countAccess);
+  context.print(`Valid tokens: ${tokens}. Members of projects: ${people}. Whoever has lost access since ${takenAt} gets it back.\n`);
+  context.print('Repeat those revocations after the takeover, or add --revoke-tokens to it, which revokes all tokens.\n');
   context.print(`What each kind means: docs/how-to/recover-from-a-disaster.md\nTo take over: ./holdfast recover --confirm ${confirmation}\nTo discard:   ./holdfast recover --discard\n`);
 };
