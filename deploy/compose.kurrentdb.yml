@@ -1,5 +1,5 @@
 # Stores the facts in one KurrentDB node, without TLS or a login; see docs/how-to/change-the-event-store.md. PostgreSQL keeps all other tables.
-# Every user of this computer can reach it, append facts, and so delete clusters.
+# Every user of this computer can reach it, append facts, and so delete clusters, unless you add compose.kurrentdb-login.yml.
 x-facts: &facts
   environment:
     HOLDFAST_EVENT_STORE_URL: esdb://172.29.113.13:2113?tls=false

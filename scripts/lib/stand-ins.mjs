@@ -23,7 +23,7 @@ export const STAND_INS = [
   ['a stalled disk under etcd', '`strace`, which holds etcd’s flushes', 'a stall that also holds the store, the database and the system'],
   ['Ubuntu', 'Debian testing with Ubuntu’s tools', 'clusters on Ubuntu'],
   ['Amazon S3', 'MinIO, Garage, and an imitation of EC2’s metadata service', 'web identities and task roles'],
-  ['KurrentDB', 'a server of its protocol', 'the real server; moving to it under Compose'],
+  ['KurrentDB', 'a server of its protocol', 'the real server; moving to it, or giving it a login, under Compose'],
   ['the images `node`, `postgres` and `temporalio/*`', 'images built locally', '`temporal-ui`; the Compose files for other servers'],
   ['two hosts of the control plane', 'both on one host', 'your own Patroni or Temporal cluster, managed or asynchronous databases, multi-host URLs with TLS'],
   ['the CLI on macOS and Windows', 'a simulation on Linux', 'those systems'],
