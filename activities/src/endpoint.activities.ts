@@ -9,6 +9,7 @@ import { endpointIdOf, endpointMachine, isGone, type ClusterAccess, type OpenClu
 import { pointName } from './lib/endpoints/dns-name.js';
 import { ConditionNotMet, problemOf } from './lib/calls/failures.js';
 import { addressesAmong, findMachines } from './lib/security/firewall.js';
+import { memberPortsOf } from './lib/security/member-ports.js';
 import { assignHolder, onEveryMachine, openOnHolder, openProxy, prepareForRoles, releaseFormer, towardsPrimary } from './lib/endpoints/holder.js';
 import { unlessHung } from './lib/failover/hung-calls.js';
 import { isLeftToCloud, whileEndpointLives } from './lib/failover/lost-node.js';
@@ -17,6 +18,7 @@ import { expectNoLostSwitch } from './lib/copies/lost-switch.js';
 import { readUntil, forAll } from './lib/calls/poll.js';
 import { PAUSE_NOTICES, restorePool, startPoolAhead, withPool } from './lib/endpoints/pool.js';
 import { backendOf, orderFor, recordedOrder, recordPending, recordRouting, routingOf, type RoutingOrder } from './lib/endpoints/routing.js';
+import { secureCheck } from './lib/endpoints/secure-check.js';
 import { firstAnswering, unlessSilent } from './lib/failover/silence.js';
 import { waitDeadline } from './lib/calls/wait-deadline.js';
 
@@ -53,8 +55,12 @@ export class EndpointActivitiesOnDriver implements Omit<EndpointActivities, keyo
     if (silent.length > 0) throw new MachineUnreachable(`Cannot check whether ${silent.join(', ')} can take ${address}: the machine is unreachable.`);
   }
 
-  async openEndpoint(context: StepContext): Promise<Told> {
-    const open = await this.clusters.open(context);
+  async openEndpoint(context: StepContext, how?: 'secure-check'): Promise<Told> {
+    const { open, told } = await secureCheck(this.clusters, context, how !== undefined);
+    return allTold(told, await this.#open(context, open));
+  }
+
+  async #open(context: StepContext, open: OpenCluster): Promise<Told> {
     const { endpoint, endpointOnNodes, pool, status } = open.cluster;
     // An endpoint whose conversion has only begun stays on its machine.
     if (endpointOnNodes !== undefined && (endpoint === undefined || holderOf(open.cluster) !== undefined)) {
@@ -227,8 +233,11 @@ export class AccessActivities implements Pick<MachineActivities, 'enforceAllowli
         await unlessHung(open, () => this.clusters.drivers.endpoint.admit(proxy, hasPool ? withPool(proxy, clients) : clients));
         if (hasPool) await unlessHung(open, () => this.clusters.drivers.pool.admit(proxy, clients));
       }
+      if (!isEndpoint && open.cluster.migration !== undefined) await open.engine.migrator?.admit?.(machine, clients);
       // The cluster's own machines need no access to the endpoint.
-      await (clients.length === 0 ? machine.firewall?.open() : machine.firewall?.restrict(ports, isEndpoint ? clients : [...clients, ...peers]));
+      if (clients.length === 0) await machine.firewall?.open();
+      else if (isEndpoint) await machine.firewall?.restrict(ports, clients);
+      else await machine.firewall?.restrict(ports, [...clients, ...peers], memberPortsOf(open.cluster, peers));
     });
     await this.clusters.ledger.record(context, [{ type: 'AllowlistEnforced', data: { clusterId: context.clusterId, missing: silent.map(({ id }) => id) } }]);
     if (silent.length === 0) return {};

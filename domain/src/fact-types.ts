@@ -43,7 +43,7 @@ const TYPES: Readonly<Record<FactType | CloudAccountEvent['type'] | DnsEvent['ty
   ...{ NodeReserved: true, NodeReleased: true, NodeProvisioned: true, NodeConfigured: true, NodeCertified: true, NodeAdded: true, NodeRemoved: true },
   ...{ PrimaryStarted: true, ReplicaJoined: true, MemberJoined: true, ShardNodeJoined: true, SlotsSpread: true },
   ...{ NodeFenced: true, NodeUnfenced: true, NodePromoted: true, NodeRejoined: true, NodesSwapped: true },
-  ...{ EndpointChosen: true, EndpointMoved: true, EndpointReleased: true, MachineAddressChanged: true },
+  ...{ EndpointChosen: true, EndpointCheckSecured: true, EndpointMoved: true, EndpointReleased: true, MachineAddressChanged: true },
   ...{ EndpointProvisioned: true, EndpointRouted: true, EndpointClosed: true, PoolOpened: true, PoolClosed: true },
   ...{ ClusterCompared: true, ClusterResynced: true, NodeCompared: true, NodeReturning: true },
   ...{ OperationAccepted: true, OperationSucceeded: true, OperationFailed: true, OperationCancelled: true, OperationUndone: true },

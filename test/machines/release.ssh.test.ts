@@ -180,9 +180,8 @@ if (isPostgresql) {
 
   it('refuses the former passwords of the pool and, once the owner has changed it, of the health check', async () => {
     await expect(logIn('holdfast_pool', former.pool)).rejects.toThrow('authentication failed');
-    const sent = 'grep -m 1 -oP "send-binary \\K.*" haproxy.cfg | basenc --base16 -d';
     await asOwner(primary, `PRIMARY=${primary}\n${page("Change the health check's password")}`);
-    expect(await asOwner(primary, `exec 3<> /dev/tcp/$ADDRESS/$PORT; ${sent} >&3; cat <&3`)).toContain('SELECT 1');
+    await logIn('holdfast_check', '$(cat check-password)');
     await expect(logIn('holdfast_check', former.check)).rejects.toThrow('authentication failed');
     await expectServing();
   });

@@ -167,6 +167,8 @@ export type ClusterNodeEvent =
   | { type: 'NodeRemoved'; data: NodeData }
   /** Where the endpoint is to be from now on; without `onNodes`, on a machine of its own. It gets there with EndpointMoved. */
   | { type: 'EndpointChosen'; data: { clusterId: string; onNodes?: EndpointOnNodes } }
+  /** Recorded before the servers and the endpoint are changed. */
+  | { type: 'EndpointCheckSecured'; data: { clusterId: string } }
   | { type: 'EndpointProvisioned'; data: ProvisionedMachine & EndpointPlace }
   /** Recorded before the new holder opens the addresses: the endpoint is pending until the next EndpointRouted. */
   | { type: 'EndpointMoved'; data: EndpointPlace }

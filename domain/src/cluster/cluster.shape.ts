@@ -236,6 +236,8 @@ export interface ClusterShape extends ClusterSettings, PlacementRules {
   readonly endpoint?: ClusterEndpoint;
   /** Absent if the endpoint has a machine of its own. During a conversion, `endpoint` still names that machine. */
   readonly endpointOnNodes?: EndpointOnNodes;
+  /** The endpoint's health check proves its password, and the servers require that. */
+  readonly isCheckSecured?: true;
   readonly pool?: ClusterPool;
   /** Present while change data capture is on: what Holdfast has created for it. Consumers may have created more slots. */
   readonly changeCapture?: CaptureObjects;

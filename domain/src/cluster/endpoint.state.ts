@@ -13,6 +13,8 @@ export const evolveEndpoint = <C extends ClusterShape>(cluster: C, event: Endpoi
       const { endpointOnNodes: _, ...onMachine } = cluster;
       return (event.data.onNodes === undefined ? onMachine : { ...cluster, endpointOnNodes: event.data.onNodes }) as C;
     }
+    case 'EndpointCheckSecured':
+      return { ...cluster, isCheckSecured: true };
     case 'EndpointProvisioned': {
       const { clusterId: _, workerHost, ...made } = event.data;
       const pending = endpoint?.isPending && { isPending: true };
@@ -73,8 +75,10 @@ export const distrustLeases = ({ id: clusterId, endpoint, endpointOnNodes }: Clu
 };
 
 /** True when the state already says what the event would say. */
-export const isEndpointRecorded = ({ endpoint, endpointOnNodes }: ClusterShape, event: EndpointEvent): boolean => {
+export const isEndpointRecorded = ({ endpoint, endpointOnNodes, isCheckSecured }: ClusterShape, event: EndpointEvent): boolean => {
   switch (event.type) {
+    case 'EndpointCheckSecured':
+      return isCheckSecured === true;
     case 'EndpointChosen': {
       const { onNodes } = event.data;
       const isSame = (['address', 'dnsName', 'addressOn'] as const).every((field) => onNodes?.[field] === endpointOnNodes?.[field]);

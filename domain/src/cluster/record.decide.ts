@@ -83,6 +83,7 @@ const isRecorded = (cluster: ExistingCluster, event: ClusterEvent): boolean => {
     case 'NodePromoted':
       return isPrimaryRole(findNode(cluster, event.data.nodeId)?.role ?? 'replica');
     case 'EndpointChosen':
+    case 'EndpointCheckSecured':
     case 'EndpointProvisioned':
     case 'EndpointMoved':
     case 'EndpointReleased':

@@ -17,7 +17,7 @@ export interface Backend {
 export type MemberCheck = SqlCheck | RedisCheck;
 
 interface Check {
-  /** May only run the check. Checks send fixed bytes, so the account has no password unless the server accepts cleartext passwords. */
+  /** May only run the check. */
   readonly account: string;
 }
 
@@ -26,6 +26,10 @@ interface Question extends Check {
   readonly question: string;
   /** The value that means healthy. It must not occur in any other result or in a column name. */
   readonly yes: string;
+  /** Set per cluster (see `EngineCredentials`); absent in the catalogue. */
+  readonly password?: string;
+  /** The check answers the server's challenge. If absent it sends fixed bytes: no password to MySQL, and a cleartext one to PostgreSQL. */
+  readonly provesPassword?: true;
 }
 
 export interface MysqlCheck extends Question {
@@ -39,8 +43,6 @@ export interface MysqlCheck extends Question {
 export interface PostgresqlCheck extends Question {
   readonly protocol: 'postgresql';
   readonly database: string;
-  /** Set per cluster (see `EngineCredentials`); absent in the catalogue. */
-  readonly password?: string;
 }
 
 export type SqlCheck = MysqlCheck | PostgresqlCheck;

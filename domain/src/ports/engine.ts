@@ -58,8 +58,10 @@ export interface EngineCredentials {
   readonly administrator?: { readonly username: string; readonly password: string };
   /** Of the accounts whose credentials were rotated. */
   readonly rotated?: Readonly<Partial<Record<LoginWithOwnPassword, AcceptedLogins>>>;
-  /** Password of the endpoint's health check on PostgreSQL. Absent if there is no such check. */
+  /** Password of the endpoint's health check on SQL servers. Absent if there is no such check. */
   readonly checkPassword?: string;
+  /** The endpoint's check cannot prove a password yet: see `hasOpenCheck`. */
+  readonly isCheckOpen?: true;
   /** Random text from which a new group's name is derived. If absent, the driver chooses. An existing group keeps its name. */
   readonly groupIdentity?: string;
 }

@@ -3,6 +3,7 @@ import { type EngineCredentials, type EngineNode, type MemberCheck, type Passwor
 import { MYSQL_OPEN_IN_SQL as MYSQL_OPEN } from './spec/variables.js';
 import { MYSQL_REPLICA_CHECK } from './spec/checks.js';
 import { escape, escapeId } from 'mysql2';
+import { checkLoginOf } from './check-account.js';
 import type { Dialect } from './dialect.js';
 import { REPLICA_PREFIX, replicaAccount } from './layout.js';
 import { withSession, type Session } from './session.js';
@@ -41,10 +42,10 @@ export const renderAccounts = (dialect: Dialect, credentials: EngineCredentials)
 const CHECK_CONNECTIONS_MAX = 10;
 
 /**
- * Statements that create the endpoints' health check account, one per line; not logged if they follow `renderAccounts`. The account has no
- * password: it can read nothing secret, and can change only its own password (see `openCheckAccount`).
+ * Statements that create the endpoints' health check account, one per line; not logged if they follow `renderAccounts`. The account
+ * can read nothing secret, and can change only its own password.
  *
- * @param identified the dialect's clause for an account without a password
+ * @param identified see `checkIdentifiedBy`
  */
 export const renderCheckAccount = ({ account: user }: MemberCheck, identified: string, rights: readonly string[] = []): string => {
   const name = `${escape(user)}@'%'`;
@@ -68,7 +69,7 @@ export const ensureUsers = async (session: Session, credentials: EngineCredentia
     await session.query(`GRANT ALL PRIVILEGES ON ${pattern}.* TO ${name}`);
   }
   await ensureAdministrator(session, credentials);
-  await openCheckAccount(session);
+  if (checkLoginOf(credentials) === undefined) await openCheckAccount(session);
 };
 
 /** Clears the check account's password, which any client could have set and so broken the health checks. A locked account stays locked. */

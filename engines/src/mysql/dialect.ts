@@ -100,7 +100,7 @@ export interface Dialect {
   /** Removes accounts that a new server has without a password. */
   readonly removeOpenAccounts: readonly string[];
   /** Statements that create the account with which endpoints check replicas. */
-  readonly checkAccount: string;
+  checkAccount(credentials: EngineCredentials): string;
   /** Statements that give an administrator's account its rights. @param name the account, quoted */
   administration(credentials: EngineCredentials, name: string): readonly string[];
   /** Right that keeps an administrator from changing the accounts that have it; undefined where there is none. */

@@ -52,7 +52,7 @@ const inReplication: Adoption = async (session, node, _, theirs) => {
     await session.query(change, [toolPassword(theirs)]);
     await session.query('START REPLICA');
   }
-  return `${renderAccounts(dialect, theirs)}${dialect.checkAccount}`;
+  return `${renderAccounts(dialect, theirs)}${dialect.checkAccount(theirs)}`;
 };
 
 const inGroupReplication: Adoption = async (session, _node, _ours, theirs) => {

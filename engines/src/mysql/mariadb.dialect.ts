@@ -2,6 +2,7 @@ import { createHash } from 'node:crypto';
 import { MARIADB_REPLICA_CHECK } from './spec/checks.js';
 import { NotASyncPolicy } from '../kit/node-errors.js';
 import { mariadbAdministration, renderCheckAccount } from './accounts.js';
+import { checkIdentifiedBy } from './check-account.js';
 import { OWN_SQL_MODE, OWN_VARIABLES, type Dialect, type Gap, type Row } from './dialect.js';
 import { pathsOf } from './layout.js';
 import { copyByBackup } from './mariadb-copy.js';
@@ -139,7 +140,7 @@ export const MARIADB: Dialect = {
   passwords,
   noPassword: NO_PASSWORD,
   clearPassword: (name) => `ALTER USER ${name} ${NO_PASSWORD}`,
-  checkAccount: renderCheckAccount(MARIADB_REPLICA_CHECK, NO_PASSWORD, ['SLAVE MONITOR ON *.*']),
+  checkAccount: (credentials) => renderCheckAccount(MARIADB_REPLICA_CHECK, checkIdentifiedBy(MARIADB, credentials), ['SLAVE MONITOR ON *.*']),
   administration: mariadbAdministration,
   protection: undefined,
   // A year, since 0 stands for the server's limit.

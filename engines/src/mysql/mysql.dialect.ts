@@ -5,6 +5,7 @@ import { MYSQL_REPLICA_CHECK } from './spec/checks.js';
 import { escape } from 'mysql2';
 import { NotASyncPolicy, WrongNodeState } from '../kit/node-errors.js';
 import { mysqlAdministration, renderCheckAccount } from './accounts.js';
+import { checkIdentifiedBy } from './check-account.js';
 import { OWN_SQL_MODE, OWN_VARIABLES, type Dialect, type Row, type Session, type Setting } from './dialect.js';
 import { pathsOf } from './layout.js';
 import { prepareCompletion } from './complete-clone.js';
@@ -139,7 +140,7 @@ export const MYSQL: Dialect = {
   noPassword: NO_PASSWORD,
   // MySQL 8 logs an ALTER USER without its empty password, and replicas then mark the password as expired.
   clearPassword: (name) => `SET PASSWORD FOR ${name} = ''`,
-  checkAccount: renderCheckAccount(MYSQL_REPLICA_CHECK, NO_PASSWORD, ['REPLICATION CLIENT, SYSTEM_USER ON *.*']),
+  checkAccount: (credentials) => renderCheckAccount(MYSQL_REPLICA_CHECK, checkIdentifiedBy(MYSQL, credentials), ['REPLICATION CLIENT, SYSTEM_USER ON *.*']),
   administration: mysqlAdministration,
   protection: 'SYSTEM_USER',
   withoutTimeLimit: undefined,

@@ -7,6 +7,7 @@ import { checkRestored } from '../kit/backup-workspace.js';
 import { EngineNodeError, LOG_TAIL_LINES, ServerDidNotStart, StopTimedOut, WrongNodeState } from '../kit/node-errors.js';
 import { waitFor, whileWriting } from '@holdfast/infra/waiting';
 import { ensureUsers, renderAccounts } from './accounts.js';
+import { closeCheckAccount } from './check-account.js';
 import { installComponents, tryToInstallComponents } from './components.js';
 import type { Dialect, Setting } from './dialect.js';
 import { adminPortOf, KEPT_DEFAULTS_FILE, LAYOUT, pathOn, pathsOf, roleOf, SERVICE, type Role, type ServerPaths } from './layout.js';
@@ -78,7 +79,7 @@ export class Server {
     if (await node.machine.fileExists(LAYOUT.unfinished)) throw new WrongNodeState(node.name, 'its copy of the data is incomplete.');
     const role = await roleOf(node);
     if (role === undefined) throw new WrongNodeState(node.name, 'it has no data directory yet.');
-    await node.machine.writeFile(LAYOUT.accounts, `${renderAccounts(this.dialect, credentials)}${this.dialect.checkAccount}`, { mode: 0o600 });
+    await node.machine.writeFile(LAYOUT.accounts, `${renderAccounts(this.dialect, credentials)}${this.dialect.checkAccount(credentials)}`, { mode: 0o600 });
     // Rewrite the role and the configuration: an interrupted call may have left them inconsistent.
     await this.saveRole(node, role);
     await this.guardShutdown(node, credentials);
@@ -192,8 +193,11 @@ export const configureServer = (
   keepsUsers: boolean,
 ): Promise<Configured> =>
   withSession(dialect, node, credentials.superuser, async (session) => {
+    const isGalera = await isGaleraMember(session);
+    // In a session of its own, which logs nothing.
+    await withSession(dialect, node, credentials.superuser, (unlogged) => closeCheckAccount(unlogged, node, credentials, isGalera));
     const lacking = await tryToInstallComponents(session);
-    const loadsZones = keepsUsers || (await isGaleraMember(session));
+    const loadsZones = keepsUsers || isGalera;
     const hasZones = !loadsZones || (await loadTimeZones(session));
     if (!loadsZones) await awaitTimeZones(session, parameters['time_zone'] ?? 'SYSTEM');
     await setParameters(session, node, parameters);

@@ -105,10 +105,10 @@ describe('who may connect', () => {
     .filter((line) => line.startsWith('host') && !line.includes(' samehost '));
 
   it('lets nobody in without SCRAM, and only from the given networks', () => {
-    for (const line of lines.slice(1)) expect(line).toMatch(/ 127\.0\.0\.0\/8 (scram-sha-256|reject)$/);
+    for (const line of lines) expect(line).toMatch(/ 127\.0\.0\.0\/8 (scram-sha-256|reject)$/);
   });
-  it('takes a password in clear from the role that endpoints ask with alone, which gets into one database only', () => {
-    expect(lines.slice(0, 2)).toEqual(['host postgres "holdfast_check" 127.0.0.0/8 password', 'host all "holdfast_check" 127.0.0.0/8 reject']);
+  it('lets the role that endpoints ask with into one database only', () => {
+    expect(lines.slice(0, 2)).toEqual(['host postgres "holdfast_check" 127.0.0.0/8 scram-sha-256', 'host all "holdfast_check" 127.0.0.0/8 reject']);
   });
   it('keeps the replication user out of every database but the one pg_rewind needs, before others are let in', () => {
     expect(lines.slice(2)).toEqual([

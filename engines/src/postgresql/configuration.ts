@@ -201,7 +201,7 @@ export const renderSyncConfig = (policy: SyncPolicy): string => `synchronous_sta
 const quoteHba = (value: string): string => `"${value.replaceAll('"', '""')}"`;
 
 /**
- * Who may connect: everybody by password (SCRAM, but for endpoints), from the given networks only, and a backup from its own node. The replication user
+ * Who may connect: everybody by password (SCRAM), from the given networks only, and a backup from its own node. The replication user
  * reaches nothing but replication and, for pg_rewind, the database `postgres`.
  *
  * @param onlyEncrypted rejects unencrypted connections, except local ones
@@ -212,8 +212,8 @@ export const renderHba = (credentials: EngineCredentials, networks: readonly str
   const rules = networks.flatMap((network) => {
     const host = onlyEncrypted && !network.startsWith('127.') ? 'hostssl' : 'host';
     return [
-      // Cleartext password: see ensureCheckRole.
-      `host ${POSTGRESQL_CHECK.database} ${check} ${network} password`,
+      // HAProxy cannot begin TLS the way PostgreSQL does.
+      `host ${POSTGRESQL_CHECK.database} ${check} ${network} ${credentials.isCheckOpen ? 'password' : 'scram-sha-256'}`,
       `host all ${check} ${network} reject`,
       `${host} replication ${replication} ${network} scram-sha-256`,
       `${host} postgres ${replication} ${network} scram-sha-256`,

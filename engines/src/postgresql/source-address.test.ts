@@ -11,6 +11,6 @@ it.each(['10.0.0.5', '2001:db8::5'])('lets no source address read or change more
   const rules = renderHba(CREDENTIALS, networks, true).trim().split('\n').slice(1);
   // For backups. It needs the password that reads the same from any address.
   expect(rules.pop()).toBe('hostnossl replication "replicator" samehost scram-sha-256');
-  expect(new Set(rules.map((rule) => rule.split(' ').slice(3).join(' ')))).toEqual(new Set(['all password', 'all reject', 'all scram-sha-256']));
+  expect(new Set(rules.map((rule) => rule.split(' ').slice(3).join(' ')))).toEqual(new Set(['all reject', 'all scram-sha-256']));
   expect(rules.filter((rule) => !/^hostssl |reject$/.test(rule))).toEqual([expect.stringContaining('"holdfast_check"')]);
 });

@@ -85,8 +85,8 @@ const FILLING_FUNCTIONS = `
 const CHECK_SETTINGS = ['temp_file_limit = 0', `statement_timeout = '5s'`, `idle_session_timeout = '10s'`, `default_transaction_isolation = 'read committed'`];
 
 /**
- * Creates the role with which endpoints check that a server follows its primary. HAProxy sends fixed bytes, so the password is in cleartext.
- * To make it useless to an eavesdropper, PUBLIC loses CREATE, TEMPORARY and FILLING_FUNCTIONS in the database `postgres`.
+ * Creates the role with which endpoints check that a server follows its primary. Its sessions are not encrypted.
+ * To make one useless to whoever takes it over, PUBLIC loses CREATE, TEMPORARY and FILLING_FUNCTIONS in the database `postgres`.
  *
  * @param session in that database
  * @param password absent if no endpoint runs the check; the role then has no known password

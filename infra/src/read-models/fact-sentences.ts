@@ -115,6 +115,7 @@ const OF_CLUSTERS: Sentences = {
   DnsHookFailed: ({ name, problem }) => `The DNS name ${name} could not be changed: ${problem}`,
   EndpointChosen: ({ onNodes }, { cluster }) =>
     `The endpoint of ${cluster} was assigned to ${onNodes === undefined ? 'a dedicated machine' : `its ${onNodes.addressOn ? 'primary' : 'nodes'}`}`,
+  EndpointCheckSecured: (_, { cluster }) => `The health check of ${cluster} was secured`,
   EndpointMoved: ({ machineId, address }, { cluster, of }) => `The endpoint of ${cluster} moved to ${of(machineId)}, at ${address}`,
   EndpointReleased: ({ machineId }, { cluster, of }) => `The former endpoint of ${cluster} on ${of(machineId)} was closed`,
   EndpointRouted: ({ readWriteNodeId }, { cluster, of }) => `Writes to ${cluster} were routed to ${of(readWriteNodeId)}`,

@@ -22,6 +22,8 @@ const PORTS = { readWrite: 24_306, readOnly: 24_307 };
 const LOOKS = 8;
 const TEST_TIMEOUT_MS = 300_000;
 
+const LOGIN = { password: POSTGRESQL_CREDENTIALS.checkPassword ?? '', provesPassword: true } as const;
+
 const CASES: readonly Case[] = [
   {
     engine: 'Valkey',
@@ -31,19 +33,19 @@ const CASES: readonly Case[] = [
   },
   {
     engine: 'MariaDB',
-    check: MARIADB_REPLICA_CHECK,
+    check: { ...MARIADB_REPLICA_CHECK, ...LOGIN },
     makeHarness: ({ provider, destroy }) => mysqlHarness('mariadb', '10.11', (name, port) => provider.create({ ...request([port], name) }), destroy),
     addressOf: ({ machine, port }, from) => addressBehind(machine.address, port, from),
   },
   {
     engine: 'MySQL',
-    check: MYSQL_REPLICA_CHECK,
+    check: { ...MYSQL_REPLICA_CHECK, ...LOGIN },
     makeHarness: ({ provider, destroy }) => mysqlHarness('mysql', '9.7', (name, port) => provider.create({ ...request([port], name) }), destroy),
     addressOf: ({ machine, port }, from) => addressBehind(machine.address, port, from),
   },
   {
     engine: 'PostgreSQL',
-    check: { ...POSTGRESQL_CHECK, password: POSTGRESQL_CREDENTIALS.checkPassword ?? '' },
+    check: { ...POSTGRESQL_CHECK, ...LOGIN },
     makeHarness: ({ provider, destroy }) => postgresqlHarness('18', (name, port) => provider.create({ ...request([port], name) }), destroy),
     addressOf: async (node) => {
       const client = await connectToPostgresql(node, POSTGRESQL_CREDENTIALS.superuser);

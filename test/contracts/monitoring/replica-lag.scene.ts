@@ -46,7 +46,8 @@ export class LagScene {
     const endpoint = await local.provider.create(request([...Object.values(PORTS), POOLED_PORT]));
     const backend = ({ name, machine, port }: EngineNode): Backend => ({ name, host: machine.address, port });
     const asked = traitsOf(engine).memberChecks?.[mode];
-    const check = asked?.protocol === 'postgresql' ? { ...asked, password: credentials.checkPassword ?? '' } : asked;
+    const check =
+      asked !== undefined && asked.protocol !== 'redis' ? { ...asked, password: credentials.checkPassword ?? '', provesPassword: true as const } : asked;
     await new HaproxyEndpoint().open(endpoint, PORTS, {
       readWrite: backend(first),
       readOnly: others.map(backend),

@@ -64,8 +64,11 @@ export interface EndpointActivities extends PoolActivities, ConversionActivities
   handAddressOver(context: StepContext, nodeId: string): Promise<Told>;
   /** On nodes: takes the leases off these machines. The primary serves without if no other replica can grant them. */
   moveLeases(context: StepContext, move: Pick<EndpointMove, 'awayFrom'>): Promise<Told>;
-  /** Opens the addresses, then installs and starts the pool. Returns a notice if leases or the pool could not be set up. Fact EndpointRouted. */
-  openEndpoint(context: StepContext): Promise<Told>;
+  /**
+   * Opens the addresses, then installs and starts the pool. Returns a notice if leases or the pool could not be set up. Fact EndpointRouted.
+   * @param how first gives an older cluster's health check its login. Fact EndpointCheckSecured.
+   */
+  openEndpoint(context: StepContext, how?: 'secure-check'): Promise<Told>;
   /** Fact EndpointRouted, unless `writesTo` is NOBODY. */
   routeEndpoint(context: StepContext, change?: RoutingChange): Promise<Told>;
   /**

@@ -1,7 +1,7 @@
 import { randomUUID } from 'node:crypto';
 import {
   authorityReference, checkPasswordReference, CLIENT_LOGINS, endpointMachineId, findNode, findPlan, identityIn, localeChoiceOf, LOGINS, MachineUnreachable,
-  requireWorkerHost, sameAddresses, SecretNotFound, secretReference, silentNodeIds, DEFAULT_PLAN, HOST_PLAN, serverSizeOf,
+  requireWorkerHost, sameAddresses, SecretNotFound, secretReference, silentNodeIds, DEFAULT_PLAN, HOST_PLAN, serverSizeOf, hasOpenCheck,
   ENDPOINT_REPLACEMENT, FAILOVER, lostEndpoint, primaryOf, type AcceptedLogins, type ClientLogin, type ClientLogins, type Cluster, type ClusterNode,
   type EndpointDriver, type EngineCredentials, type EngineNode, type EngineRegistry, type ExistingCluster, type FencingOptions, type Identity, type LoginKind,
   type Machine, type ModeDriver, type PasswordLogin, type PoolDriver, type Provider, type Secrets, type StoredLogin,
@@ -105,8 +105,9 @@ export class ClusterAccess {
   }
 
   async credentials(context: StepContext, options?: CredentialsOptions): Promise<EngineCredentials> {
-    const { logins } = this.opened.get(context) ?? (await this.ledger.held(context));
-    return ensureCredentials(this.secrets, context.clusterId, () => this.ledger.held(context), { ...options, logins });
+    const cluster = this.opened.get(context) ?? (await this.ledger.held(context));
+    const credentials = await ensureCredentials(this.secrets, context.clusterId, () => this.ledger.held(context), { ...options, logins: cluster.logins });
+    return hasOpenCheck(cluster, traitsOf(cluster.engine).memberChecks?.[cluster.mode]) ? { ...credentials, isCheckOpen: true } : credentials;
   }
 }
 

@@ -5,6 +5,7 @@ import {
   grantorOf,
   hasManagedFailover,
   holderOf,
+  logsIn,
   peerAddressOf,
   topologyOf,
   type Backend,
@@ -101,7 +102,9 @@ export const recordPending = async (clusters: ClusterAccess, context: StepContex
 /** Returns the endpoint's health check, with its password. */
 const checkOf = async ({ secrets }: ClusterAccess, { cluster }: OpenCluster): Promise<MemberCheck | undefined> => {
   const check = traitsOf(cluster.engine).memberChecks?.[cluster.mode];
-  if (check?.protocol === 'postgresql') return { ...check, password: await secrets.ensure(checkPasswordReference(cluster.id)) };
+  const password = (): Promise<string> => secrets.ensure(checkPasswordReference(cluster.id));
+  if (logsIn(check) && cluster.isCheckSecured === true) return { ...check, password: await password(), provesPassword: true };
+  if (check?.protocol === 'postgresql') return { ...check, password: await password() };
   const isEncrypted = cluster.nodes.some(({ certificate }) => certificate !== undefined);
   return check?.protocol === 'redis' && isEncrypted ? { ...check, encrypted: true } : check;
 };

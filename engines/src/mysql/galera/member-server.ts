@@ -7,6 +7,7 @@ import { KeptProbe } from '../../kit/kept-probe.js';
 import { asUnreachable, ServerDidNotStart, StopTimedOut, WrongNodeState } from '../../kit/node-errors.js';
 import { runWhileWriting, waitFor, whileWriting } from '@holdfast/infra/waiting';
 import { renderAccounts, renderCheckAccount } from '../accounts.js';
+import { checkIdentifiedBy } from '../check-account.js';
 import { LAYOUT, pathOn, pathsOf, SERVICE } from '../layout.js';
 import { MARIADB } from '../mariadb.dialect.js';
 import { endClients } from '../primary.js';
@@ -29,7 +30,7 @@ const SYSTEM_PATH = '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bi
 
 /** The driver's accounts and the health check account, which needs no privilege to read the server status. */
 export const renderMemberAccounts = (credentials: EngineCredentials): string =>
-  `${renderAccounts(MARIADB, credentials)}${renderCheckAccount(GALERA_CHECK, MARIADB.noPassword)}`;
+  `${renderAccounts(MARIADB, credentials)}${renderCheckAccount(GALERA_CHECK, checkIdentifiedBy(MARIADB, credentials))}`;
 
 /** The server of one member: its programs, files and service. */
 export class MemberServer {

@@ -3,6 +3,7 @@ import { type EngineCredentials, type EngineNode, MIB } from '@holdfast/domain';
 import { GROUP_REPLICATION_CHECK } from '../spec/checks.js';
 import { escape } from 'mysql2';
 import { backupLogin, renderAccounts, renderCheckAccount } from '../accounts.js';
+import { checkIdentifiedBy } from '../check-account.js';
 import type { Setting } from '../dialect.js';
 import { MYSQL } from '../mysql.dialect.js';
 import { includeParameters, renderServer, serverIdOf, type NamedServer, type ServerSource } from '../server.js';
@@ -167,7 +168,7 @@ export const renderMemberAccounts = (credentials: EngineCredentials): string => 
   return [
     'SET GLOBAL super_read_only = 0;',
     renderAccounts(MYSQL, credentials).trimEnd(),
-    renderCheckAccount(GROUP_REPLICATION_CHECK, MYSQL.noPassword, [SEES_ITS_GROUP, `${MYSQL.protection ?? ''} ON *.*`]).trimEnd(),
+    renderCheckAccount(GROUP_REPLICATION_CHECK, checkIdentifiedBy(MYSQL, credentials), [SEES_ITS_GROUP, `${MYSQL.protection ?? ''} ON *.*`]).trimEnd(),
     // CONNECTION_ADMIN lets the account connect while applications are locked out.
     `GRANT REPLICATION SLAVE, CONNECTION_ADMIN ON *.* TO ${escape(user)}@'%';`,
     `CHANGE REPLICATION SOURCE TO SOURCE_USER = ${escape(user)}, SOURCE_PASSWORD = ${escape(password)} FOR CHANNEL '${RECOVERY_CHANNEL}';`,

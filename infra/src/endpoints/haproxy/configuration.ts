@@ -1,5 +1,6 @@
 import { isIP } from 'node:net';
 import type { Backend, MemberCheck, MysqlCheck, PostgresqlCheck, RedisCheck, Routing } from '@holdfast/domain';
+import { askByScript, CANNOT_ASK, loginGlobals, provesPassword, tlsRelay } from './check-login.js';
 import { AFFINITY_SCRIPT_FILE, chooseReader, REMEMBER_SERVER, TRACK_CLIENTS, USE_CHOSEN } from './reader-affinity.js';
 
 export const CONFIG_FILE = 'haproxy.cfg';
@@ -41,7 +42,7 @@ global
   stats timeout 30s
 ${state.check?.protocol === 'redis' && state.check.encrypted === true ? "  # For checks alone, which tell nothing: clients' connections are passed through, and they check the server themselves.\n  ssl-server-verify none\n" : ''}  lua-load ${WAIT_SCRIPT_FILE}
   lua-load ${AFFINITY_SCRIPT_FILE}
-.if version_atleast(2.6)
+${loginGlobals(state.check)}.if version_atleast(2.6)
   # Nothing uses the HTTP client, and loading the system's CAs for it would take most of a start.
   httpclient.ssl.verify none
 .endif
@@ -90,7 +91,7 @@ ${chooseReader(state.check?.protocol === 'mysql')}  use_backend ${insteadOfRepli
 ${state.allTakeWrites === true ? checkedWriters(state) : `${UNCHECKED_WRITER}\n${server(PRIMARY_SLOT, state.readWrite)}`}
 
 ${readers(state)}
-`;
+${tlsRelay(state.check)}`;
 
 /** Reports whether a file of `renderConfig` has this address. */
 export const listensAt = (config: string, address: string): boolean =>
@@ -234,6 +235,15 @@ export const WAIT_MS = 10_000;
  * marking it down would move all its clients to the next server and exhaust that one too.
  */
 export const renderCheck = (check: MemberCheck): string => {
+  if (provesPassword(check)) {
+    const answers = check.protocol === 'mysql' ? mysqlAnswers(check) : postgresqlAnswers(check);
+    return tcpCheck(check.question, askByScript(check, SOCKET_FILE), [...answers, hex(CANNOT_ASK)]);
+  }
+  return renderFixedCheck(check);
+};
+
+/** For Valkey, and for the SQL servers of clusters whose check has not been secured. */
+const renderFixedCheck = (check: MemberCheck): string => {
   switch (check.protocol) {
     case 'mysql':
       return rules(check.question, mysqlWords(check), mysqlAnswers(check));
@@ -244,11 +254,12 @@ export const renderCheck = (check: MemberCheck): string => {
   }
 };
 
-const rules = (question: string, words: Buffer, answers: readonly string[], connection = ''): string => `  option tcp-check
+const rules = (question: string, words: Buffer, answers: readonly string[], connection = ''): string =>
+  tcpCheck(question, `  tcp-check connect${connection}\n  tcp-check send-binary ${hex(words)}\n`, answers);
+
+const tcpCheck = (question: string, asking: string, answers: readonly string[]): string => `  option tcp-check
   # Asked: ${question}
-  tcp-check connect${connection}
-  tcp-check send-binary ${hex(words)}
-  tcp-check expect rbinary ${answers.join('|')}
+${asking}  tcp-check expect rbinary ${answers.join('|')}
 `;
 
 const hex = (text: Buffer | string): string => Buffer.from(text as string).toString('hex').toUpperCase();

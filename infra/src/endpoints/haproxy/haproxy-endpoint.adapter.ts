@@ -4,6 +4,7 @@ import { readIfThere } from '../../machine-files/index.js';
 import { inNetworks, SOCKET_UNREACHABLE_CODES } from '../../networks/index.js';
 import { readScript } from '../../scripts/index.js';
 import { waitFor } from '../../waiting/index.js';
+import { LOGIN_FILES, writeLoginFiles } from './check-login.js';
 import {
   asksReplicas, CLIENTS_FILE, CONFIG_FILE, listensAt, NOWHERE, planSlots, PRIMARY_SLOT, READ_ONLY, READ_STALE, READ_WRITE, readState, renderConfig, replicaSlot,
   REVISION, rulesOf, sameServer, SOCKET_FILE, WAIT_SCRIPT_FILE, type Ports, type RoutingState,
@@ -60,7 +61,7 @@ export class HaproxyEndpoint implements EndpointDriver, ReaderGate {
     const state: RoutingState = { ...planSlots(before.ports, wanted, before), ...(before.checksClients === true ? { checksClients: true } : {}) };
     if (!hasSameRules(before, state)) return this.open(machine, before.ports, wanted);
     await this.settle(machine, state, running ?? (await this.start(machine)), options);
-    await this.save(machine, state);
+    await this.save(machine, state, isDeepStrictEqual(before.check, state.check));
     await this.settle(machine, state, (await this.runningServers(machine)) ?? (await this.start(machine)), options);
   }
 
@@ -93,7 +94,7 @@ export class HaproxyEndpoint implements EndpointDriver, ReaderGate {
   async close(machine: Machine): Promise<void> {
     await machine.stopService(SERVICE, { timeoutMs: STOP_TIMEOUT_MS, killAfterTimeout: true });
     await machine.removeService(SERVICE);
-    for (const file of [CONFIG_FILE, CLIENTS_FILE, WAIT_SCRIPT_FILE, AFFINITY_SCRIPT_FILE, SOCKET_FILE]) await machine.removePath(file);
+    for (const file of [CONFIG_FILE, CLIENTS_FILE, WAIT_SCRIPT_FILE, AFFINITY_SCRIPT_FILE, SOCKET_FILE, ...LOGIN_FILES]) await machine.removePath(file);
   }
 
   async inspect(machine: Machine): Promise<{ running: boolean; routing: Routing }> {
@@ -177,9 +178,9 @@ export class HaproxyEndpoint implements EndpointDriver, ReaderGate {
     return text === undefined ? undefined : readState(text);
   }
 
-  private async save(machine: Machine, state: RoutingState): Promise<void> {
+  private async save(machine: Machine, state: RoutingState, hasLoginFiles = false): Promise<void> {
     // An endpoint that an earlier version opened needs the script at its next start.
-    await machine.writeFile(AFFINITY_SCRIPT_FILE, AFFINITY_SCRIPT);
+    await Promise.all([machine.writeFile(AFFINITY_SCRIPT_FILE, AFFINITY_SCRIPT), hasLoginFiles || writeLoginFiles(machine, state.check)]);
     await machine.writeFile(CONFIG_FILE, renderConfig(machine.addresses.bind, state), { mode: 0o600 });
   }
 }
@@ -191,7 +192,7 @@ const routingOf = (state: RoutingState): Routing => ({ ...(state.readWrite ? { r
 const hasSameRules = (one: RoutingState, other: RoutingState): boolean =>
   isDeepStrictEqual([one.ports, one.checksClients, one.allTakeWrites], [other.ports, other.checksClients, other.allTakeWrites]) && asksTheSame(one.check, other.check);
 
-/** Ignores the password, to avoid a restart that would close all connections. Until the next start, servers that reject it count as healthy. */
+/** Ignores the password, to avoid a restart that would close all connections. A check that `provesPassword` reads the new one by itself. */
 const asksTheSame = (one: MemberCheck | undefined, other: MemberCheck | undefined): boolean => isDeepStrictEqual({ ...one, password: '' }, { ...other, password: '' });
 
 /** The check stays what it was when the endpoint was opened: the servers may not have its account, and a restart of HAProxy would end all connections. */

@@ -44,7 +44,7 @@ export const galeraHarness = async (): Promise<GroupHarness> => {
     powerOn: ({ machine }) => local.provider.reboot(machine.id),
     tracesOf,
     kill: async ({ machine }) => void process.kill((await machine.serviceStatus(SERVICE)).pid ?? NaN, 'SIGKILL'),
-    check: GALERA_CHECK,
+    check: { ...GALERA_CHECK, password: MYSQL_CREDENTIALS.checkPassword ?? '', provesPassword: true },
     createEndpoint: (ports) => local.provider.create(request(ports)),
     addressBehind,
     stepOut: (node) => isolate(node, true),

@@ -40,7 +40,7 @@ export const onLocalMachines = async (): Promise<GroupHarness> => {
     powerOn: ({ machine }) => local.provider.reboot(machine.id),
     tracesOf,
     kill: async ({ machine }) => void process.kill((await machine.serviceStatus(SERVICE)).pid ?? NaN, 'SIGKILL'),
-    check: GROUP_REPLICATION_CHECK,
+    check: { ...GROUP_REPLICATION_CHECK, password: MYSQL_CREDENTIALS.checkPassword ?? '', provesPassword: true },
     createEndpoint: (ports) => local.provider.create(request(ports)),
     addressBehind,
     stepOut: async (node) => void (await ask(node, 'STOP GROUP_REPLICATION')),

@@ -81,10 +81,11 @@ export const administration = (context: MysqlContext): void => {
     (await connectTo(machine.address, port, application)).close();
   }, TEST_TIMEOUT_MS);
 
-  it('opens the account that endpoints ask with again, after somebody has given it a password', async () => {
+  it('admits nobody to the account that endpoints ask with but by its password, and restores that after a change', async () => {
     const { harness, cluster, replica, words } = context;
-    const asking = { user: MYSQL_REPLICA_CHECK.account, password: '' };
-    const asStranger = async ({ machine, port }: EngineNode, statement?: string): Promise<void> => {
+    const asking = { user: MYSQL_REPLICA_CHECK.account, password: harness.credentials.checkPassword ?? '' };
+    for (const { machine, port } of [cluster.primary, replica]) await expect(connectTo(machine.address, port, { ...asking, password: '' })).rejects.toThrow(/denied/);
+    const asChecker = async ({ machine, port }: EngineNode, statement?: string): Promise<void> => {
       const client = await connectTo(machine.address, port, asking);
       try {
         await client.query(statement ?? MYSQL_REPLICA_CHECK.question);
@@ -92,11 +93,13 @@ export const administration = (context: MysqlContext): void => {
         client.close();
       }
     };
-    await expect(asStranger(replica, words.ownPassword('mine'))).rejects.toThrow(/read-only/);
-    await asStranger(cluster.primary, words.ownPassword('mine'));
-    await expect(asStranger(cluster.primary)).rejects.toThrow(/denied/);
-    await harness.engine.configure(cluster.primary, {}, harness.credentials);
+    await expect(asChecker(replica, words.ownPassword('mine'))).rejects.toThrow(/read-only/);
+    await asChecker(cluster.primary, words.ownPassword('mine'));
+    await expect(asChecker(cluster.primary)).rejects.toThrow(/denied/);
     await harness.engine.waitUntilCaughtUp(replica, cluster.primary, harness.credentials, never());
-    for (const node of [cluster.primary, replica]) await asStranger(node);
+    for (const node of [cluster.primary, replica]) {
+      await harness.engine.configure(node, {}, harness.credentials);
+      await asChecker(node);
+    }
   }, TEST_TIMEOUT_MS);
 };

@@ -1,9 +1,9 @@
 import {
-  bucketFaults, byTopology, changesAddresses, findNode, replicasOf, servingPrimaryOf, topologyOf, type ClusterNode, type ClusterShape,
+  bucketFaults, byTopology, changesAddresses, findNode, logsIn, replicasOf, servingPrimaryOf, topologyOf, type ClusterNode, type ClusterShape,
 } from '@holdfast/domain';
-import { findEngine } from '@holdfast/engines/specs';
+import { findEngine, traitsOf } from '@holdfast/engines/specs';
 import { operation, type InputOf, type RunbookGiven, type RunbookSummary, type StepUndo } from '../../lib/operation.js';
-import { invalid, notFound } from '../../lib/plan-operation.js';
+import { conflict, invalid, notFound } from '../../lib/plan-operation.js';
 import { BUCKET_KEY_FIELDS, requireWholeKey } from '../shared/fields/bucket-fields.js';
 import { updateAddresses } from '../shared/cloud-steps.js';
 import { peersWarnings } from '../shared/peers-rules.js';
@@ -16,6 +16,7 @@ const INPUT = {
   withoutSilent: { type: 'flag', description: 'Do not wait for unreachable nodes. Data that exists only on them is lost.' },
   addressesOnly: { type: 'flag', description: 'On AWS: only update the addresses and certificates of instances that were stopped and started.' },
   rebalance: { type: 'flag', description: 'Clusters of peers: also spread the data over the nodes, for example after that step was skipped.' },
+  healthCheck: { type: 'flag', description: 'Older SQL clusters: only secure the health check’s login. Connections through the endpoint drop once.' },
   ...BUCKET_KEY_FIELDS,
 } as const;
 
@@ -37,6 +38,16 @@ export const repairCluster = operation({
   refuse: ({ cluster, input: { leaveOut = [], addressesOnly, ...input } }) => {
     const [ofKey] = bucketFaults(findEngine(cluster.engine), input, true);
     if (ofKey !== undefined) return invalid(ofKey);
+    if (input.healthCheck === true) {
+      const hasOthers = leaveOut.length > 0 || [addressesOnly, input.rebalance, input.withoutSilent].includes(true);
+      if (hasOthers) return invalid({ field: 'healthCheck', code: 'contradicting-options', detail: 'healthCheck cannot be combined with other options.' });
+      if (!logsIn(traitsOf(cluster.engine).memberChecks?.[cluster.mode])) {
+        return invalid({ field: 'healthCheck', code: 'no-check-login', detail: `Cluster ${cluster.name} has no health check that needs a password.` });
+      }
+      if ((cluster.aside ?? cluster.upgrade) !== undefined) {
+        return conflict('two-sets-of-nodes', `Cluster ${cluster.name} has a second set of nodes. First finish its upgrade or restore.`);
+      }
+    }
     if (input.bucketKeyId !== undefined && addressesOnly === true) {
       return invalid({ field: 'addressesOnly', code: 'contradicting-options', detail: 'A new key needs a whole repair. Leave out addressesOnly.' });
     }
@@ -55,6 +66,7 @@ export const repairCluster = operation({
   runbook: (given) => {
     const { cluster, input, step, forwardStep } = given;
     const restricting = { title: 'Apply the allowlist on every reachable machine.', nodes: cluster.nodes, deadline: '5m' } as const;
+    if (input.healthCheck === true) return secureHealthCheck(given);
     updateAddresses(given);
     if (input.addressesOnly === true && cluster.restricted === true) {
       step('restrict-access', { ...restricting, do: ({ machines }) => machines.enforceAllowlist(), noUndo: 'The former addresses are gone.' });
@@ -87,6 +99,18 @@ export const repairCluster = operation({
     } satisfies RunbookSummary;
   },
 });
+
+const secureHealthCheck = ({ cluster, step }: Pick<RunbookGiven, 'cluster' | 'step'>): RunbookSummary => {
+  step('secure-check', {
+    title: 'Make the servers require the health check’s password, and restart the proxy with a check that proves it.',
+    nodes: cluster.nodes,
+    deadline: '5m',
+    do: ({ endpoint }) => endpoint.openEndpoint('secure-check'),
+    noUndo: 'Clients are served with either check. Repeat the operation to complete the change.',
+  });
+  const warnings = cluster.isCheckSecured === true ? [] : ['The proxy restarts, so all connections through the endpoint drop once.'];
+  return { nodesTouched: cluster.nodes, whenLate: 'undo', dataAtRisk: 'Nothing.', undo: 'There is nothing to undo.', warnings };
+};
 
 /** How its steps are undone, or why they need not be. */
 type Undoing = { readonly undo: StepUndo } | { readonly noUndo: string };

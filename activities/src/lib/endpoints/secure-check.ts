@@ -1,0 +1,35 @@
+import { hasOpenCheck, logsIn, type Told } from '@holdfast/domain';
+import { traitsOf } from '@holdfast/engines/specs';
+import type { StepContext } from '@holdfast/workflows/contracts';
+import { ConditionNotMet, problemOf } from '../calls/failures.js';
+import { claimedNode, nodesInReach, type ClusterAccess, type OpenCluster } from '../cluster/cluster-access.js';
+
+/** The operation that opens the endpoint of a cluster which has no clients yet. */
+const START = 'start-cluster';
+
+/**
+ * Makes the servers require the health check's password. The endpoint must be opened next, which restarts the proxy.
+ * Unless it is asked for, this therefore happens only while no client is connected: at a deployment and at a start.
+ */
+export const secureCheck = async (clusters: ClusterAccess, context: StepContext, isAsked: boolean): Promise<{ open: OpenCluster; told?: Told }> => {
+  const before = await clusters.open(context);
+  const { cluster } = before;
+  const check = traitsOf(cluster.engine).memberChecks?.[cluster.mode];
+  const isNew = cluster.status !== 'running' && !hasOpenCheck(cluster, check);
+  // The other set of an upgrade or a restore would keep the former account.
+  const isStart = cluster.busyWith?.kind === START && hasOpenCheck(cluster, check) && cluster.aside === undefined && cluster.upgrade === undefined;
+  if (!logsIn(check) || !(isAsked || isNew || isStart)) return { open: before };
+  const ids = isNew ? [] : cluster.nodes.filter(({ status }) => status === 'active').map(({ id }) => id);
+  if (isAsked && (await nodesInReach(before, ids)).length < ids.length) {
+    throw new ConditionNotMet('machine-unreachable', `A node of ${cluster.name} is unreachable. Bring it back or remove it, and try again.`, undefined, true);
+  }
+  await clusters.ledger.record(context, [{ type: 'EndpointCheckSecured', data: { clusterId: cluster.id } }]);
+  const open = await clusters.open(context);
+  const problems: string[] = [];
+  for (const id of ids) {
+    const problem = await problemOf(async () => open.engine.server.configure(await claimedNode(open, id), {}, await clusters.credentials(context)));
+    if (problem !== undefined) problems.push(problem);
+  }
+  const again = `Repair the node, and run ./holdfast clusters repair ${cluster.name} --health-check.`;
+  return { open, ...(problems.length > 0 && { told: { notice: `A server keeps its former health check account: ${problems.join(' ')} ${again}` } }) };
+};
