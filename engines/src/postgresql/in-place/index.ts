@@ -2,6 +2,7 @@ import { allTold, type InPlaceUpgrader } from '@holdfast/domain';
 import { newNode, oldNode, timed } from '../../kit/in-place.js';
 import { removeShipper } from '../archiving.js';
 import type { Editions } from '../editions.js';
+import { warnOfLoadedFunctions } from '../loaded-functions.js';
 import type { Server } from '../server.js';
 import { leaveColumnVersions } from './column-versions.js';
 import { finish } from './finish.js';
@@ -25,7 +26,8 @@ export const postgresqlInPlace = (server: Server, editions: Editions | undefined
     await setUp(server, job);
     await leaveColumnVersions(server, job);
     const work = await timed('pg_upgrade’s check and a dump of the schema', () => checkWhileServing(job));
-    const notices = [await noteIndexes(job)];
+    const functions = await warnOfLoadedFunctions(job.node, job.credentials.superuser, 'definitions');
+    const notices = [functions === undefined ? {} : { notice: functions }, await noteIndexes(job)];
     const risks = await findRisks(server, job, (notice) => notices.push({ notice }));
     return { ...work, ...allTold(...notices), risks };
   },

@@ -2,6 +2,7 @@
 import { z } from 'zod';
 import { MIB, type MigrationMethod, type Precheck, type Validation } from '@holdfast/domain';
 import { majorOf } from '../layout.js';
+import { loadedFunctions } from '../loaded-functions.js';
 import { type Server, TOOL_TIMEOUT_MS } from '../server.js';
 import { quoteIdentifier, quoteLiteral } from '../sql.js';
 import { inWords, NAME, RELATIONS } from './catalog.js';
@@ -120,7 +121,7 @@ type Database = Awaited<ReturnType<typeof readDatabase>>;
 
 const readDatabase = async (job: Job, wanted: MigrationMethod | undefined, name: string, source: Link, target: Link) => {
   const ofChecks = objectChecks(job, wanted).flatMap(({ id, sql, subjects }) => [[id, sql], ...(subjects === undefined ? [] : [[`${id} subjects`, subjects]])]);
-  const queries = [...ofChecks, ...Object.entries(inventory(job))];
+  const queries = [...ofChecks, ...Object.entries({ ...inventory(job), loadedFunctions: loadedFunctions('rows') })];
   const { lists, bytes, ...facts } = await source.row(
     `select json_build_object(${queries.map(([id, sql]) => `'${id}', array(select value::text from (${sql}) as found(value) limit 100000)`).join(',')}) as lists,
        pg_database_size(oid) as bytes, pg_get_userbyid(datdba) as owner, pg_has_role(datdba, 'usage') as "isOwner",
@@ -146,8 +147,12 @@ const objectFindings = (job: Job, method: MigrationMethod, databases: readonly D
       return noneOf(id, level, found, withDatabase(databases, id), statements ? `${fix} ${statements}` : fix);
     }),
   noneOf('unknown-tables', 'red', 'Excluded tables that the source does not have', job.source.excludedTables.filter((name) => !listed(databases, 'tables').includes(name)), 'Write each as schema.table, without quotes.'),
+  functionsCheck(withDatabase(databases, 'loadedFunctions')),
   check('sequences', 'green', `Sequences, which are synced at the cut-over: ${listed(databases, 'sequences').length || 'none'}.`, ''),
 ];
+
+const functionsCheck = (names: readonly string[]): Precheck =>
+  check('functions', 'green', `Functions that the copy can run with the rights of all migrated roles: ${inWords(names) || 'none'}.`, '');
 
 const OPEN = z.union([z.object({ pid: z.int(), user: z.string().nullable(), since: z.string() }), z.object({ gid: z.string(), database: NAME })]);
 

@@ -2,6 +2,7 @@
 import { z } from 'zod';
 import type { Precheck, UpgradeFindings } from '@holdfast/domain';
 import { versionsOn } from '../extensions/overlay.js';
+import { warnOfLoadedFunctions } from '../loaded-functions.js';
 import { belongsToExtension, FUNCTIONS, relations } from '../migration/catalog.js';
 import { check, noneOf } from '../migration/checks.js';
 import { onSource, SideFailed, sourceConninfo, withLink } from '../migration/links.js';
@@ -174,6 +175,8 @@ export const checkNew = async (server: Server, job: Upgrade): Promise<Precheck[]
   const conninfoOf = (database: string): string => sourceConninfo(asSuperuser(job), database, {}, ['role=none']);
   const fresh = { node, env: { PGPASSWORD: credentials.superuser.password }, conninfoOf };
   const warn = (text: string): void => job.log({ side: 'target', level: 'warning', text });
+  const functions = await warnOfLoadedFunctions(old, credentials.superuser, 'rows');
+  if (functions !== undefined) warn(functions);
   return [...checks, ...(await tryUpgrade(server, { method: 'live', old, fresh, credentials, signal }, warn))];
 };
 
