@@ -308,7 +308,7 @@ const migrationJobOf = async (
   ]);
   const { method = 'live', databases = migration.source.databases, address } = migration.validation ?? {};
   const source = { ...migration.source, databases, password, ...(authority !== undefined && { authority }), ...(address !== undefined && { address }) };
-  const reverse = { reversePassword, reversePort: reversePortOf(cluster) };
+  const reverse = { reversePassword, reversePort: reversePortOf(cluster), allowlist: cluster.allowlist };
   const job = { ...parts, ...open.fencing, id: migrationIdOf(migration), source, target, replicas: replicas.flatMap((node) => node ?? []), ...reverse, method };
   return { migrator, migration, name: cluster.name, job };
 };

@@ -64,6 +64,8 @@ export interface MigrationJob {
   readonly reversePassword: string;
   /** The only port, besides the server's, at which the source can reach the target's machine. Absent if the migrator may choose. */
   readonly reversePort?: number | undefined;
+  /** The cluster's. A port that the migrator opens admits only these addresses and the source. */
+  readonly allowlist?: readonly string[] | undefined;
   readonly method: MigrationMethod;
   /** The token that the machines of `target` and `replicas` carry. The target's machine has recorded it before the call. */
   readonly fencingToken?: number;
@@ -84,6 +86,8 @@ export type OnTables = (tables: readonly TableProgress[]) => void;
  * side that took writes before. At no time do both sides take writes of clients.
  */
 export interface Migrator {
+  /** Gives a changed allowlist to the ports that the migrator has opened on this machine. */
+  admit?(machine: EngineNode['machine'], allowlist: readonly string[]): Promise<void>;
   /**
    * Runs every precheck and changes nothing. A source that cannot be reached is a red check, not an error.
    * @param wanted absent: `live` if the source can replicate, else `offline` with an amber check that says why

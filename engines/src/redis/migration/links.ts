@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto';
-import { type EngineMessage, type EngineNode, MigrationRefused, type ReplicationReading, type Side } from '@holdfast/domain';
+import { type EngineMessage, type EngineNode, type Machine, MigrationRefused, type ReplicationReading, type Side } from '@holdfast/domain';
 import { CERTIFICATE_FILES } from '../../kit/connection-checks.js';
 import { ensureSweeper } from '../../kit/kept-data.js';
 import type { Address } from '../../kit/members.js';
@@ -19,6 +19,10 @@ import { lastingRefusal, whyDown } from './standstill.js';
 const [FIRST_PORT, PORT_PAIRS] = [20_000, 5_000];
 const LOG_LINES = 100;
 const CALL_BACK_MS = 60_000;
+/** The cluster's allowlist, which the relay to the source reads at each connection. */
+const ALLOWLIST_FILE = 'migration-allowlist';
+
+export const admitToRelay = (machine: Machine, allowlist: readonly string[]): Promise<void> => machine.writeFile(ALLOWLIST_FILE, allowlist.join('\n'));
 
 /** Where the side connects as a replica. Each direction has a relay of its own on the target's machine. */
 export const relayFor = ({ id, target, reversePort }: Job, reader: Side): Address => ({
@@ -38,7 +42,7 @@ export const startRelay = async (job: Job, reader: Side): Promise<void> => {
   const { port } = relayFor(job, reader);
   const open: Setting[] = [
     ['mode', 'relay'],
-    ['listen', target.machine.addresses.bind, port, reader === 'source' && source.tls !== 'disable' ? CERTIFICATE_FILES.identity : ''],
+    ['listen', target.machine.addresses.bind, port, reader === 'source' && source.tls !== 'disable' ? CERTIFICATE_FILES.identity : '', `${serviceFor(job, reader)}.sock`],
     ['announce', MIGRATION_HOST],
     ['allowed', ...commands],
     ['no-full-copy', canLoad(own, theirs) ? '' : `${own.title} cannot load a full copy from ${theirs.title}, so none was made.`],
@@ -46,6 +50,9 @@ export const startRelay = async (job: Job, reader: Side): Promise<void> => {
   if (reader === 'target') {
     open.push(['source-run', `${serviceFor(job, reader)}.run`, `${LAYOUT.data}/appendonlydir`]);
     await ensureSweeper(target.machine);
+  } else {
+    open.push(['callers', source.address ?? source.host, ALLOWLIST_FILE, `${serviceFor(job, reader)}.caller`]);
+    await admitToRelay(target.machine, job.allowlist ?? []);
   }
   // Through a replica, the source does not count for WAIT and min-replicas-to-write on the primary.
   const upstreams = reader === 'target' ? [sourceServer(job)] : [...replicas, target].map((node) => nodeServer(job, node));
@@ -71,8 +78,9 @@ export const runRelay = async (job: Job, reader: Side, open: readonly Setting[],
 export const removeRelays = async (job: Job, node: EngineNode): Promise<void> => {
   for (const name of [serviceFor(job, 'target'), serviceFor(job, 'source')]) {
     await node.machine.removeService(name);
-    for (const file of [`${name}.pl`, `${name}.run`]) await node.machine.removePath(file);
+    for (const file of ['pl', 'run', 'sock', 'caller']) await node.machine.removePath(`${name}.${file}`);
   }
+  await node.machine.removePath(ALLOWLIST_FILE);
   await withSession(node, job.credentials.superuser, async (session) => {
     if ((await session.ask('ACL', 'DELUSER', accountOf(job))) !== 0) await session.ask('ACL', 'SAVE');
   });
@@ -173,7 +181,8 @@ export const prepareWayBack = async (job: Job): Promise<void> => {
 };
 
 /**
- * Has the source connect to the port of the way back while it still takes writes. Holdfast's own firewall rules do not cover that port, but others may.
+ * Has the source connect to the port of the way back while it still takes writes. A firewall may block that port.
+ * The relay later admits the address from which the source has come, which behind NAT is not the one at which it is reached.
  * A source that refuses the commands for this is tried only when replication is turned.
  */
 const tryWayBack = async (job: Job): Promise<void> => {
@@ -186,7 +195,9 @@ const tryWayBack = async (job: Job): Promise<void> => {
   if (result === 'blocked') {
     throw new MigrationRefused(`The source cannot connect to TCP port ${port} of ${host} (${job.target.name}), which reverse replication needs. Open that port for ${job.source.host} in the firewalls, or cut over without reverse replication.`);
   }
-  if (result !== 'reached') job.log({ side: 'source', level: 'warning', text: `Port ${port} of ${host}, for reverse replication, cannot be tested before fencing: ${result.replace('untried ', '')}` });
+  const [, caller] = /^reached ([\da-f.:]*)/.exec(result) ?? [];
+  if (caller !== undefined) await job.target.machine.writeFile(`${serviceFor(job, 'source')}.caller`, caller);
+  else job.log({ side: 'source', level: 'warning', text: `Port ${port} of ${host}, for reverse replication, cannot be tested before fencing: ${result.replace('untried ', '')}` });
 };
 
 /** Returns the command that undoes `prepareWayBack` on the source, if there is anything to undo. */

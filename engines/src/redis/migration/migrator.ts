@@ -14,6 +14,7 @@ import { admitPeople } from '../users.js';
 import { compare } from './compare.js';
 import { admitAgain, copy, waitUntilLevel } from './copy.js';
 import {
+  admitToRelay,
   closeTarget, follows, type Link, onReplicas, prepareWayBack, readLink, relayFor, relayMessages, removeRelays, restoreSettings, startRelay, unconnected, undoWayBack, whyIncomplete,
 } from './links.js';
 import { mayFence, validate } from './prechecks.js';
@@ -31,6 +32,7 @@ const RECONNECT_POLL_MS = 200;
 export class RedisMigrator implements Migrator {
   readonly validate = validate;
   readonly compare = compare;
+  readonly admit = admitToRelay;
 
   constructor(private readonly server: Server) {}
 

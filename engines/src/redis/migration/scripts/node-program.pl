@@ -5,7 +5,7 @@
 # - `ask`: sends each `command` to the `upstream`, and prints the replies as JSON.
 # - `copy`: copies the functions, and the keys of each `database` from the `upstream` to the `downstream`. It ends by printing the latter's `run-id`.
 # - `sift`: scans a `database` for a while, and prints the keys that may differ between the `upstream` and the `downstream`.
-# - `call-back`: has the `upstream` connect to the address `listen`, and prints whether it has.
+# - `call-back`: has the `upstream` connect to the address `listen`, and prints whether it has, and from where.
 # - `relay`: serves the `downstream` as a replica, with the replication stream of the first `upstream` that has it.
 #
 # Protocols: https://valkey.io/topics/protocol/ and https://valkey.io/topics/replication/
@@ -61,12 +61,13 @@ sub mode_call_back {
   my $ready = '';
   vec($ready, fileno $_, 1) = 1 for $listener, $c->{socket};
   select $ready, undef, undef, $c->{patience};
-  my $has_called = vec $ready, fileno $listener, 1;
-  close $listener;
+  my $caller = vec($ready, fileno $listener, 1) && $listener->accept;
+  my $address = $caller && $caller->peerhost;
+  close $_ for $listener, $caller || ();
   $answer = reply($c);
   demand($c, 'DEL', $key);
   my $error = ref $answer ? $answer->{error} : harmless($answer);
-  print $has_called ? 'reached' : $error =~ /^IOERR/ ? 'blocked' : "untried $error";
+  print $caller ? "reached $address" : $error =~ /^IOERR/ ? 'blocked' : "untried $error";
 }
 
 my ($mode) = one('mode');

@@ -191,17 +191,74 @@ sub serve {
   pass_commands($c, $replica);
 }
 
+sub lines_in { open my $file, '<', shift or return; map { split } <$file> }
+sub bits_of { my $address = shift =~ s/^::ffff:(?=\d+\.)//ir; unpack 'B*', Socket::inet_pton($address =~ /:/ ? AF_INET6 : AF_INET, $address) // '' }
+
+# Besides this machine, only `callers` may connect: the source's host, and the addresses and ranges in some files. The first file is the
+# cluster's allowlist; if it is empty, so may anybody.
+sub is_admitted {
+  my $client = shift;
+  my @networks = ($client->sockhost, '127.0.0.1', '::1');
+  if (my ($host, $allowlist, @files) = one('callers')) {
+    my @allowed = lines_in($allowlist) or return 1;
+    my (undef, @found) = getaddrinfo $host, '', { socktype => SOCK_STREAM };
+    push @networks, @allowed, (map { lines_in($_) } @files), map { (Socket::getnameinfo($_->{addr}, Socket::NI_NUMERICHOST))[1] } @found;
+  }
+  my $peer = bits_of($client->peerhost // return);
+  grep {
+    my ($address, $length) = split m{/};
+    my $bits = bits_of($address);
+    length $bits == length $peer && substr($bits, 0, $length // 128) eq substr($peer, 0, $length // 128);
+  } @networks;
+}
+
+sub next_client {
+  my $listener = shift;
+  while (1) {
+    my $client = $listener->accept or pause(0.02), next;
+    setsockopt $client, IPPROTO_TCP, TCP_NODELAY, 1;
+    return $client if is_admitted($client);
+  }
+}
+
+# openssl cannot take over an accepted connection, so a child passes the bytes to its socket and back. Returns that child's id.
+sub pump {
+  my ($client, $path, @others) = @_;
+  my $child = fork // die "Cannot start a process: $!.\n";
+  return $child if $child;
+  $SIG{TERM} = 'DEFAULT';
+  close $_ for @others;
+  socket my $server, AF_UNIX, SOCK_STREAM, 0;
+  for (1 .. 500) { last if connect $server, pack_sockaddr_un $path; pause(0.01) }
+  while (1) {
+    my $ready = '';
+    vec($ready, fileno $_, 1) = 1 for $client, $server;
+    select $ready, undef, undef, undef;
+    for my $way (grep { vec $ready, fileno $_->[0], 1 } [$client, $server], [$server, $client]) {
+      # An exit would also end the parent's children.
+      sysread $way->[0], my $bytes, 1 << 18 or kill 'KILL', $$;
+      substr $bytes, 0, syswrite($way->[1], $bytes) || kill('KILL', $$), '' while length $bytes;
+    }
+  }
+}
+
 sub mode_relay {
-  my ($host, $port, $identity) = one('listen');
+  my ($host, $port, $identity, $tls_socket) = one('listen');
   my ($title) = one('downstream');
   require IO::Socket::IP;
-  my $listener = $identity || IO::Socket::IP->new(LocalHost => $host, LocalPort => $port, Listen => 8, ReuseAddr => 1) || die "Port $port of $host is not free: $@.\n";
+  my $listener = IO::Socket::IP->new(LocalHost => $host, LocalPort => $port, Listen => 8, ReuseAddr => 1) || die "Port $port of $host is not free: $@.\n";
+  my $pump;
   while (1) {
+    unlink $tls_socket if $identity;
     my $replica = $identity
-      ? openssl($title, 's_server', '-accept', endpoint($host, $port), '-naccept', 1, '-cert', $identity)
-      : connection($title, socket => scalar $listener->accept);
-    setsockopt $replica->{socket}, IPPROTO_TCP, TCP_NODELAY, 1;
-    # Anybody can connect, so what fails before the login is not logged.
+      ? openssl($title, 's_server', '-unix', $tls_socket, '-naccept', 1, '-cert', $identity)
+      : connection($title, socket => next_client($listener));
+    if ($identity) {
+      my $client = next_client($listener);
+      kill('KILL', $pump), waitpid $pump, 0 if $pump;
+      $pump = pump($client, $tls_socket, $listener, $replica->{socket});
+    }
+    # Others than the replica may connect, so what fails before the login is not logged.
     my @position = eval { local $SIG{ALRM} = sub { die }; local $replica->{patience} = 20; alarm 20; greet($replica) };
     alarm 0;
     @position or pause(0.02), next;
