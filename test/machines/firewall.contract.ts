@@ -68,6 +68,11 @@ export const firewallContract = (name: string, make: () => Promise<FirewallHarne
       await eventually('the former friend is cut, too', staying.ended);
       expect(await served()).toEqual([false, true]);
     });
+    it('admits only members to their ports, although the list has others', async () => {
+      await firewall.restrict([PORT, OTHER_PORT], [friend.address, stranger.address], { ports: [PORT], addresses: [friend.address, '2001:db8::1'] });
+      expect(await served()).toEqual([true, false]);
+      expect([await isServed(stranger, OTHER_PORT), await firewall.guards(PORT)]).toEqual([true, true]);
+    });
     it('holds after a restart of the machine, and of its own filter', async () => {
       await firewall.restrict([PORT], [friend.address]);
       await harness.provider.reboot(server.id);

@@ -68,6 +68,8 @@ export interface EngineTraits {
   readonly driverPorts?: readonly number[];
   /** By mode: ports for traffic between nodes, besides the server port. */
   readonly peerPorts?: Readonly<Partial<Record<ClusterMode, readonly number[]>>>;
+  /** Those of `peerPorts` that cannot tell a member from a removed one, or from a stranger. An allowlist admits no client to them. */
+  readonly memberPorts?: Readonly<Partial<Record<ClusterMode, readonly number[]>>>;
   /** By mode: the endpoint's health check. Absent if a TCP check is enough. */
   readonly memberChecks?: Readonly<Partial<Record<ClusterMode, MemberCheck>>>;
   /** Ports that clients connect to. Each endpoint has its own address, so all clusters of an engine use the same ports. */
@@ -107,6 +109,8 @@ export interface EngineTraits {
   readonly hasLocales: boolean;
   /** Whether a user can have two passwords at once. If not, a rotation with a grace period alternates between two users. */
   readonly hasDualPasswords: boolean;
+  /** The versions whose driver follows `RestoreJob.locksUsers`. */
+  readonly locksUsersIn?: 'every-version' | readonly string[];
   /** Whether a server takes encrypted and unencrypted connections on one port. If not, TLS cannot be added to a running cluster. */
   readonly mixesEncryption: boolean;
   /** Whether a server has a memory limit of its own, which its metrics report in place of the machine's memory. */

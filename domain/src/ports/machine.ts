@@ -265,12 +265,18 @@ export class MachineGone extends MachineUnreachable {
  * Controls access to the TCP ports of a machine's servers. Leaves the rules of the machine's owner and of other programs
  * unchanged. Every call is idempotent.
  */
+export interface MemberPorts {
+  readonly ports: readonly number[];
+  readonly addresses: readonly string[];
+}
+
 export interface Firewall {
   /**
    * Restricts these ports to these addresses and ranges (canonical form), the machine itself, and every computer from which Holdfast has managed it.
    * The rules apply atomically, and are restored before servers start after a reboot. Other connections are closed.
+   * @param members these of the ports admit only its addresses in place of `allowed`
    */
-  restrict(ports: readonly number[], allowed: readonly string[]): Promise<void>;
+  restrict(ports: readonly number[], allowed: readonly string[], members?: MemberPorts): Promise<void>;
   /** Whether the rules cover this port. */
   guards(port: number): Promise<boolean>;
   /** The ports that the loaded rules cover: none if somebody has flushed them. */

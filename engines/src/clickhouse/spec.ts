@@ -87,6 +87,7 @@ const TRAITS: EngineTraits = {
   shortName: 'ch',
   serverPort: PORTS.https,
   peerPorts: { single: [PORTS.native], sharded: [PORTS.native], 'multi-primary': [PORTS.native, PORTS.parts, PORTS.keeper, PORTS.raft] },
+  memberPorts: { 'multi-primary': [PORTS.keeper, PORTS.raft] },
   endpointPorts: { readWrite: PORTS.https, readOnly: PORTS.https },
   peers: PEERS,
   client: CLIENT,

@@ -32,6 +32,7 @@ export const MYSQL_TRAITS: EngineTraits = {
   hasLocales: false,
   contents: CONTENTS,
   hasDualPasswords: true,
+  locksUsersIn: 'every-version',
   mixesEncryption: true,
   limitsOwnMemory: false,
   hasDefaultUser: false,
@@ -88,6 +89,7 @@ export const MYSQL_FAMILY: readonly CatalogueEngine[] = [
       // Data can go back to an earlier release of its series only from 8.0.35 on.
       oldestReaderOf: (exactVersion) => (exactVersion.localeCompare('8.0.35', 'en', { numeric: true }) < 0 ? exactVersion : '8.0.35'),
       peerPorts: { 'multi-primary': GROUP_REPLICATION_PORTS },
+      memberPorts: { 'multi-primary': GROUP_REPLICATION_PORTS },
       memberChecks: { ...checksOfReplicas(MYSQL_REPLICA_CHECK), 'multi-primary': GROUP_REPLICATION_CHECK },
     },
   },
@@ -114,6 +116,7 @@ export const MYSQL_FAMILY: readonly CatalogueEngine[] = [
       groupChangePauseMs: 2_000,
       firstCertificateRestarts: true,
       peerPorts: { 'multi-primary': GALERA_PORTS },
+      memberPorts: { 'multi-primary': GALERA_PORTS },
       memberChecks: { ...checksOfReplicas(MARIADB_REPLICA_CHECK), 'multi-primary': GALERA_CHECK },
     },
   },

@@ -15,6 +15,7 @@ import type { OpenCluster } from '../cluster/cluster-access.js';
 import { isEndpointLost } from '../failover/lost-node.js';
 import { forAll } from '../calls/poll.js';
 import { ifAnswers, unlessSilent } from '../failover/silence.js';
+import { memberPortsOf } from './member-ports.js';
 
 /** Lets the nodes whose machines answer admit only each other and Holdfast, on all their ports. */
 export const admitOnlyPeers = async (open: OpenCluster): Promise<void> => {
@@ -37,8 +38,8 @@ export const admitClientsTo = async (open: OpenCluster, nodeIds: readonly string
   await forAll(own, (place) => applyAllowlist(open, place, addressesAmong([...found, ...silent])));
 };
 
-const applyAllowlist = async ({ cluster: { allowlist = [] } }: OpenCluster, { machine, ports }: FoundPlace, peers: readonly string[]): Promise<void> =>
-  allowlist.length === 0 ? machine.firewall?.open() : machine.firewall?.restrict(ports, [...allowlist, ...peers]);
+const applyAllowlist = async ({ cluster }: OpenCluster, { machine, ports }: FoundPlace, peers: readonly string[]): Promise<void> =>
+  cluster.allowlist?.length ? machine.firewall?.restrict(ports, [...cluster.allowlist, ...peers], memberPortsOf(cluster, peers)) : machine.firewall?.open();
 
 /**
  * Gives the current rules to those of these nodes that missed a change, so that peers added since can connect. Call it before data moves between them.

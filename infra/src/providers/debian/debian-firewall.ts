@@ -1,5 +1,5 @@
 import { isIP } from 'node:net';
-import { CommandFailed, type Firewall } from '@holdfast/domain';
+import { CommandFailed, type Firewall, type MemberPorts } from '@holdfast/domain';
 import { ROOT_DIRECTORY } from './transport.js';
 import type { DebianSoftware } from './debian-software.js';
 import { capture, type MachineRunner } from './machine-runner.js';
@@ -22,8 +22,8 @@ export class DebianFirewall implements Firewall {
     private readonly fencingToken?: bigint,
   ) {}
 
-  async restrict(ports: readonly number[], allowed: readonly string[]): Promise<void> {
-    const [argv, input] = [['restrict', ...ports.map(String)], renderRules(ports, allowed)];
+  async restrict(ports: readonly number[], allowed: readonly string[], members?: MemberPorts): Promise<void> {
+    const [argv, input] = [['restrict', ...ports.map(String)], renderRules(ports, allowed, members)];
     if ((await this.change('restrict', FIREWALL, argv, input)) !== NFT_MISSING) return;
     await this.software.ensure('nftables', 'any');
     await this.change('restrict', FIREWALL, argv, input);
@@ -85,7 +85,7 @@ export const NFT_MISSING = 44;
  * Renders an nft file that replaces the whole table. Every packet is filtered, not only a connection's first: a client that is no longer allowed
  * is cut off immediately, and nothing depends on connection tracking, whose table can overflow in an attack.
  */
-const renderRules = (ports: readonly number[], allowed: readonly string[]): string => {
+const renderRules = (ports: readonly number[], allowed: readonly string[], members: MemberPorts | undefined): string => {
   const elements = (isOf6: boolean): string => {
     const own = allowed.filter((network) => network.includes(':') === isOf6);
     return own.length === 0 ? '' : `elements = { ${own.join(', ')} }; `;
@@ -99,10 +99,10 @@ table ${TABLE} {
   set holdfast6 { type ipv6_addr; }
   chain clients {
     iif lo accept
-    ip saddr @allowed4 accept
-    ip6 saddr @allowed6 accept
     ip saddr @holdfast4 accept
     ip6 saddr @holdfast6 accept
+${members === undefined ? '' : memberRules(members)}    ip saddr @allowed4 accept
+    ip6 saddr @allowed6 accept
     reject with tcp reset
   }
   chain input {
@@ -112,6 +112,13 @@ table ${TABLE} {
 }
 include "${CONTROLLERS}"
 `;
+};
+
+const memberRules = ({ ports, addresses }: MemberPorts): string => {
+  if (ports.length === 0) return '';
+  const match = `    tcp dport { ${ports.join(', ')} }`;
+  const admitted = addresses.map((address) => `${match} ${address.includes(':') ? 'ip6' : 'ip'} saddr ${address} accept\n`);
+  return `${admitted.join('')}${match} reject with tcp reset\n`;
 };
 
 /** Arguments: ADDRESS FILTER. Does nothing on a kernel without CONFIG_INET_DIAG_DESTROY. */
