@@ -6,6 +6,7 @@ import { isInRecovery } from '../server.js';
 import { errorCode, quoteIdentifier, quoteLiteral, SQLSTATE, withReplicationSession, withSession, type Session } from '../sql.js';
 import { awaitedSlots, awaitSlots, physicalSlots } from './awaited-replicas.js';
 import { CAPTURE_ROLES, endSessions } from './consumers.js';
+import { lockOutImpostors } from './impostors.js';
 import { type ConsumerPositions, hasRecord, recordConsumersAhead, updateRecord } from './slot-record.js';
 import { BRIEFLY, judgeSlots, slotsOnPrimary, slotsOnReplica, slotsOnReplicas, whyLostOn, type PrimarySlot, type ReplicaSlots } from './slot-status.js';
 
@@ -33,6 +34,7 @@ export class Tending implements SlotTending {
     this.primaryName = primary.name;
     const work = async (session: Session): Promise<SlotReading[] | undefined> => {
       if ((await isInRecovery(session)) || !(await hasRecord(session))) return undefined;
+      await lockOutImpostors(session, primary.name, replicas);
       await this.awaitStreaming(session, replicas);
       await updateRecord(session);
       this.positions = await recordConsumersAhead(session, this.positions);
