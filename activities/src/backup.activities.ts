@@ -230,7 +230,8 @@ export class BackupActivitiesOnRepositories implements Omit<BackupActivities, ke
       const key = `${context.operationId} ${context.step}`;
       const job = { ...(await restoreJob(source, context, node, backupId, part, work.elapsedMs, peers)), credentials, key, ...(at !== undefined && { at }) };
       const purpose = { ...((rehearsal ?? withoutJobs) && { withoutJobs: true as const }), ...((open.cluster.clonedFrom ?? isBesideSource) && { isClone: true as const }) };
-      await work.onNode(() => source.driver(open.cluster).restore({ ...job, ...purpose, ...(clusterId === context.clusterId && { isInPlace: true }) }));
+      const locking = from.locksUsers && { locksUsers: from.locksUsers };
+      await work.onNode(() => source.driver(open.cluster).restore({ ...job, ...purpose, ...locking, ...(clusterId === context.clusterId && { isInPlace: true }) }));
     });
     // The new cluster must not keep the key and login of the source.
     const state = await source.read();

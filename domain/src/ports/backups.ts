@@ -206,6 +206,8 @@ export interface BackupJob extends TransferOptions {
 export interface RestoreJob extends BackupJob {
   /** Disables the scheduled jobs that could reach other servers or delete restored rows. */
   readonly withoutJobs?: true;
+  /** Users other than Holdfast's keep their rights, and lose their passwords before the server takes clients. */
+  readonly locksUsers?: true;
   /** The source runs the same jobs until the swap. A driver with `releaseJobs` holds them back. */
   readonly isInPlace?: true;
   /** The source keeps running, so the copy must not take its messages from a queue. */

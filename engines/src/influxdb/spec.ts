@@ -50,6 +50,7 @@ const TRAITS: EngineTraits = {
   tuning: TUNING,
   migration: noMigration('Holdfast cannot migrate into InfluxDB. Export the source as line protocol, and load it with influx -import.'),
   hasDualPasswords: false,
+  locksUsersIn: ['1'],
   limitsOwnMemory: false,
   namedDatabases: true,
   administeredBy: 'users',

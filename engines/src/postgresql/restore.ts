@@ -41,6 +41,7 @@ export const restore = async (server: Server, job: RestoreJob): Promise<void> =>
     throw new WrongNodeState(node.name, 'it already has data. A backup can only be restored to a new node.');
   }
   await withRestored(server, job, 'restore', async (sandbox) => {
+    if (job.locksUsers) await sandbox.session.query('update pg_authid set rolpassword = null where rolpassword is not null');
     await detachFromSource(sandbox.session, credentials, majorOf(node.engineVersion));
     await protectSuperuser(sandbox.session, node, credentials);
     if (job.withoutJobs) await disableJobs(sandbox, node);

@@ -34,6 +34,7 @@ const POSTGRESQL_TRAITS: EngineTraits = {
   hasLocales: true,
   contents: CONTENTS,
   hasDualPasswords: false,
+  locksUsersIn: 'every-version',
   mixesEncryption: true,
   limitsOwnMemory: false,
   hasDefaultUser: false,

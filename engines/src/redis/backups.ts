@@ -31,6 +31,8 @@ const SANDBOX_MEMORY_RATIO = 1.25;
 const DAMAGE = /Wrong RDB checksum|RDB CRC error|Internal error in RDB reading|Wrong signature trying to load/;
 
 /** A server with an append-only file ignores dump.rdb, so the snapshot becomes the base of that file. */
+/** In a file of users. One who has neither cannot log in. */
+const PASSWORDS = / (?:#[\da-f]{64}|nopass)(?= |$)/gm;
 const AS_APPEND_ONLY = `cd ${WORKSPACE_DATA} && rm ${LAYOUT.users} && mkdir appendonlydir && mv ${SNAPSHOT} ${LOG_BASE} &&
 echo 'file appendonly.aof.1.base.rdb seq 1 type b' > appendonlydir/appendonly.aof.manifest`;
 const AS_SINGLE_LOG = `cd ${WORKSPACE_DATA} && rm ${LAYOUT.users} && mv ${SNAPSHOT} ${SINGLE_LOG}`;
@@ -71,7 +73,8 @@ export class RedisBackups implements EngineBackups {
     const { machine } = job.node;
     const { slots } = this.backupOf(job).details;
     await restoreOnce(job, { service: SERVICE, data: LAYOUT.data }, async (resumed) => {
-      await machine.writeFile(LAYOUT.users, furtherUsers(await unpackSnapshot(resumed), job.credentials), { mode: 0o600 });
+      const users = furtherUsers(await unpackSnapshot(resumed), job.credentials);
+      await machine.writeFile(LAYOUT.users, job.locksUsers ? users.replaceAll(PASSWORDS, '') : users, { mode: 0o600 });
       const writer = dialectOf(job.node).hasLogFolder ? await releaseOfSnapshot(job.node, `${WORKSPACE_DATA}/${LOG_BASE}`) : undefined;
       if (writer !== undefined) await matchRelease(this.server, job.node, writer);
       if (slots !== undefined) await machine.writeFile(LAYOUT.restoredSlots, slots);

@@ -41,6 +41,7 @@ const REDIS_TRAITS: EngineTraits = {
     volatileData: { ...ALWAYS_KEPT, ...inRestores({ is: 'left', says: 'Keys that have expired since the backup are gone, as are cached scripts.' }) },
   },
   hasDualPasswords: true,
+  locksUsersIn: 'every-version',
   mixesEncryption: false,
   limitsOwnMemory: true,
   hasDefaultUser: true,

@@ -28,7 +28,8 @@ export const VERSION_1: Edition = {
     const { machine, name } = node;
     const path = `${WORKSPACE_DATA}/meta.db`;
     const saved = await downloadAtMost(node, path, recordedBytes(job));
-    const metadata = await restoredMetadata(saved, credentials.superuser, managedUsers(credentials)).catch((error: unknown) => {
+    const locked = job.locksUsers ? 'all' : managedUsers(credentials);
+    const metadata = await restoredMetadata(saved, credentials.superuser, locked).catch((error: unknown) => {
       throw error instanceof MetadataDamaged ? new BackupDamaged(name, [error.message]) : error;
     });
     await machine.writeFile(path, metadata, { mode: 0o600 });

@@ -82,8 +82,9 @@ export const firstMetadata = async (superuser: PasswordLogin, others: readonly P
  * A backup's metadata for another cluster. Subscriptions are removed, since they would send the copy's writes to the source's receivers.
  * @param locked users who keep their privileges and lose their passwords
  */
-export const restoredMetadata = async (saved: Buffer, superuser: PasswordLogin, locked: readonly string[]): Promise<Buffer> => {
+export const restoredMetadata = async (saved: Buffer, superuser: PasswordLogin, locked: readonly string[] | 'all'): Promise<Buffer> => {
   const unsubscribe = (database: Field[]): Field[] => within(database, POLICY_OF_DATABASE, (policy) => without(policy, SUBSCRIPTION_OF_POLICY));
-  const lock = (user: Field[]): Field[] => (locked.includes(nameOf(user)) ? [...without(user, USER.hash), [USER.hash, MATCHES_NO_PASSWORD]] : user);
+  const lock = (user: Field[]): Field[] =>
+    locked === 'all' || locked.includes(nameOf(user)) ? [...without(user, USER.hash), [USER.hash, MATCHES_NO_PASSWORD]] : user;
   return withSuperuser(within(within(decode(saved), DATA.database, unsubscribe), DATA.user, lock), superuser);
 };

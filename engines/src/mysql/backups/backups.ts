@@ -1,10 +1,11 @@
+import { randomUUID } from 'node:crypto';
 import { type BackupInspector, type BackupJob, type EngineBackups, type EngineNode, type LogArchiving, MIB, type RestoreJob, type ServerBackup } from '@holdfast/domain';
 import { readIfThere } from '@holdfast/infra/machine-files';
 import { escape, escapeId } from 'mysql2';
 import { backupFor, BackupRefused, inResumedWorkspace, restoreOnce, runFor, stopSandbox, timeOn, withinRoom } from '../../kit/backup-workspace.js';
 import { isOnLoopback } from '../../kit/connection-checks.js';
 import { once, removeReadBack } from '../../kit/resumable.js';
-import { releaseAllReplicas } from '../accounts.js';
+import { releaseAllReplicas, SERVERS_OWN } from '../accounts.js';
 import { admitClients } from '../admit-clients.js';
 import { forgetCaptureLogin } from '../change-capture.js';
 import { howToResumeJobs, notePausedEvents } from '../events/paused.js';
@@ -54,6 +55,7 @@ export class MysqlBackups implements EngineBackups {
         await forgetReplication(sandbox);
         await forgetMigrations(sandbox);
         await forgetCaptureLogin(sandbox);
+        if (job.locksUsers) await lockUsers(sandbox, job);
         await setPasswords(sandbox, job);
         await (this.mode === 'multi-primary' ? gatherEvents(sandbox, backup) : noteDisabledEvents(sandbox, node, backup));
       });
@@ -99,6 +101,18 @@ const forgetReplication = async (sandbox: Sandbox): Promise<void> => {
   await sandbox.query('RESET REPLICA ALL');
   // RESET REPLICA ALL skips the channels of Group Replication.
   for (const { name } of await sandbox.query("SELECT Channel_name AS name FROM mysql.slave_master_info WHERE Channel_name <> ''")) await sandbox.query('RESET REPLICA ALL FOR CHANNEL ?', [name]);
+};
+
+/** Gives them a password that nobody knows. ACCOUNT LOCK would outlast a new password. */
+const lockUsers = async (sandbox: Sandbox, { credentials }: RestoreJob): Promise<void> => {
+  const { dialect } = sandbox;
+  const kept = [...SERVERS_OWN, credentials.superuser.user, credentials.replication.user];
+  // Roles cannot log in.
+  const isUser = dialect.software === 'mariadb' ? "is_role = 'N'" : "NOT (account_locked = 'Y' AND authentication_string = '')";
+  const accounts = await sandbox.query(`SELECT User AS user, Host AS host FROM mysql.user WHERE ${isUser} AND User NOT IN (${escape(kept)})`);
+  const clauses = dialect.passwords.clauses([{ user: '', password: randomUUID() }], credentials);
+  const statements = accounts.flatMap(({ user, host }) => clauses.map((clause) => `ALTER USER ${escape(user)}@${escape(host)} ${clause};`));
+  if (statements.length > 0) await sandbox.query(statements.join('\n'));
 };
 
 /** Holdfast's own accounts got their passwords when the sandbox started. */

@@ -12,7 +12,7 @@ import { endpointLike } from '../shared/endpoint-steps.js';
 import { operation, type InputOf, type Operation, type Resolved } from '../../lib/operation.js';
 import { invalid } from '../../lib/plan-operation.js';
 import { deployCluster } from '../clusters/deploy-cluster.js';
-import { withInheritance } from '../shared/copies/inheritance.js';
+import { lockingFaults, withInheritance } from '../shared/copies/inheritance.js';
 import { refuseGrowth } from '../shared/peers-rules.js';
 import { inheritedPlacement, PLACEMENT_FIELDS, placementOf } from '../shared/fields/placement-fields.js';
 import { refuseWiderCopy, STRICTER_FIELDS, stricterChoiceOf } from '../shared/fields/stricter-copy.js';
@@ -32,13 +32,14 @@ export const RESTORE_INPUT = {
   region: { type: 'text', description: 'Default: the source’s region, or the first one of another provider.' },
   ...CLOUD_FIELDS,
   noBackups: NO_BACKUPS_FIELD,
+  lockUsers: { type: 'flag', description: 'Take the passwords from your own database users in the copy. They keep their rights.' },
   ...PLACEMENT_FIELDS,
   ...BUCKET_FIELDS,
   ...STRICTER_FIELDS,
 } as const;
 
 export const refuseDeployment: NonNullable<Operation<never, DeployClusterInput>['refuse']> = ({ input, offer }) => {
-  const faults = deploymentFaults(ENGINES, input, offer);
+  const faults = [...deploymentFaults(ENGINES, input, offer), ...lockingFaults(input)];
   return faults.length === 0 ? undefined : invalid(...(faults as [Fault, ...Fault[]]));
 };
 
@@ -82,7 +83,7 @@ const otherShapeOfPeers = (like: DeployClusterInput, count: number): Partial<Dep
 
 export const deploymentOf = (
   cluster: BackupSubject['cluster'],
-  { name, nodes, provider, plan, noBackups, ...asked }: InputOf<typeof RESTORE_INPUT>,
+  { name, nodes, provider, plan, noBackups, lockUsers, ...asked }: InputOf<typeof RESTORE_INPUT>,
   backup: Parameters<typeof deploymentLike>[1],
   source: Omit<RestoreSource, 'clusterId'>,
 ): DeployClusterInput => {
@@ -109,6 +110,6 @@ export const deploymentOf = (
     ...(noBackups && DECLINED),
     ...((provider ?? like.provider) === like.provider && inheritedPlacement(cluster, count)),
     ...placementOf(asked),
-    source: { clusterId, ...source, ...(parameters && { parameters }) },
+    source: { clusterId, ...source, ...(parameters && { parameters }), ...(lockUsers && { locksUsers: true }) },
   };
 };

@@ -39,6 +39,7 @@ const NEW_CLUSTER: Readonly<Record<string, FieldDesign>> = {
   ...CLOUD_SIZE,
   ...PLACEMENT,
   ...BUCKET,
+  lockUsers: { label: 'Lock my own database users', hint: 'Otherwise their passwords open both clusters.' },
   noBackups: { label: 'Do not back up the new cluster', hint: 'Otherwise it is backed up to the default repository immediately, then daily.' },
   ...STRICTER,
 };

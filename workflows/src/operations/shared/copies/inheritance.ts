@@ -9,6 +9,7 @@ import {
   type Backup,
   type BackupSubject,
   type DeployClusterInput,
+  type Fault,
   type NewClusterTransfer,
   type RestoreSource,
 } from '@holdfast/domain';
@@ -30,7 +31,10 @@ export const withInheritance = (transfer: NewClusterTransfer, subject: BackupSub
   const lacking = Object.entries({ ...cluster.parameters }).filter(([name, value]) => value !== null && source.parameters?.[name] === undefined);
   const { refused = [], ...checked } = backups.isImported && source.parameters ? checkImported(input) : {};
   const warnings = [
-    ...transferWarnings(spec, transfer, cluster, { target: input.name, ...(backup && { parts: backup.parts }) }),
+    ...transferWarnings(spec, transfer, source.locksUsers ? { ...cluster, userPasswords: [] } : cluster, {
+      target: input.name,
+      ...(backup && { parts: backup.parts }),
+    }).map((text) => (text === spec.traits.contents.accounts[transfer].says ? ofUsers(text, input, transfer) : text)),
     ...(losesLimit ? [`Disks do not grow automatically on ${input.provider}.`] : []),
     ...(lacking.length > 0 ? [`Version ${input.version} lacks these parameters, so they are left out: ${lacking.map(([name]) => name).join(', ')}.`] : []),
     ...(refused.length > 0 ? [`Holdfast does not accept these imported parameters or their values, so they are left out: ${refused.join(', ')}.`] : []),
@@ -40,6 +44,21 @@ export const withInheritance = (transfer: NewClusterTransfer, subject: BackupSub
   const { supportLevel = input.supportLevel, alternativeNames: _, ...settings } = losesLimit ? offCloud : { ...inherited.settings };
   const jobs = pausesJobs(spec, transfer, cluster) && { withoutJobs: true as const };
   return { ...input, supportLevel, source: { ...source, ...checked, inherited: { ...inherited, settings }, warnings, ...jobs } };
+};
+
+const canLockUsers = ({ engine, version }: DeployClusterInput): boolean => {
+  const { locksUsersIn = [] } = specOf(engine).traits;
+  return locksUsersIn === 'every-version' || locksUsersIn.includes(version);
+};
+
+const ofUsers = (kept: string, input: DeployClusterInput, transfer: NewClusterTransfer): string => {
+  if (input.source?.locksUsers) return 'Your own database users keep their rights, but cannot log in to the copy until you give them new passwords.';
+  return transfer !== 'undelete' && canLockUsers(input) ? `${kept} With --lock-users, they get none there.` : kept;
+};
+
+export const lockingFaults = (input: DeployClusterInput): Fault[] => {
+  const detail = `Holdfast cannot lock the users of ${input.engine} ${input.version}. Leave out lockUsers, and change or drop them in the copy.`;
+  return input.source?.locksUsers && !canLockUsers(input) ? [{ field: 'lockUsers', code: 'locking-not-built', detail }] : [];
 };
 
 /** A manifest's parameters reach configuration files, so they pass the rules that a user's would. A refusal would withhold the data. */
