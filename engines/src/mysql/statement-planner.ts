@@ -46,6 +46,24 @@ const explainIn = async (session: Session, { database, text, sample }: Expensive
   }
 };
 
+/** Through these, a stored function runs with the rights of whoever sends the statement. */
+const RUN_AS_CALLER = `SELECT ROUTINE_NAME AS name FROM information_schema.ROUTINES WHERE ROUTINE_TYPE = 'FUNCTION' AND SECURITY_TYPE = 'INVOKER' AND ROUTINE_SCHEMA <> 'sys'
+  UNION SELECT TABLE_NAME FROM information_schema.VIEWS WHERE SECURITY_TYPE = 'INVOKER' AND TABLE_SCHEMA <> 'sys'`;
+
+/** The server ignores case and accents in a function's name. A versioned comment puts digits before a word. */
+const wordsOf = (text: string): string[] =>
+  text
+    .normalize('NFD')
+    .replaceAll(/\p{M}/gu, '')
+    .replaceAll('ß', 's')
+    .toUpperCase()
+    .match(/[A-Z]+/g) ?? [];
+
+const findRunAsCaller = async (session: Session, { text, sample = text }: ExpensiveStatement): Promise<string | undefined> => {
+  const words = wordsOf(sample);
+  return (await session.query(RUN_AS_CALLER)).map(({ name }) => name ?? '').find((name) => wordsOf(name).every((word) => words.includes(word)));
+};
+
 export const mysqlPlanner = (dialect: Dialect): StatementPlanner => ({
   expensive: (node, { superuser }, limit) => {
     const read = async (session: Session): Promise<ExpensiveStatement[] | undefined> => {
@@ -54,7 +72,9 @@ export const mysqlPlanner = (dialect: Dialect): StatementPlanner => ({
     };
     return withSession(dialect, node, superuser, read, REPORT);
   },
-  explain: (node, { administrator, application }, statement) => {
+  explain: async (node, { superuser, administrator, application }, statement) => {
+    const name = await withSession(dialect, node, superuser, (session) => findRunAsCaller(session, statement), REPORT);
+    if (name !== undefined) return { error: `It was not planned, since ${name} has SQL SECURITY INVOKER and would get the administrator's rights.` };
     const login = administrator ? { user: administrator.username, password: administrator.password } : application;
     const ownSession = dialect.software === 'mariadb' ? `SET max_statement_time = ${EXPLAIN_SECONDS}` : `SET max_execution_time = ${EXPLAIN_SECONDS * 1000}`;
     return withSession({ ...dialect, ownSession }, node, login, (session) => explainIn(session, statement));

@@ -56,6 +56,11 @@ it.each((process.env['HOLDFAST_TEST_PLANNER'] ?? 'postgresql-14,mariadb-10.11').
       { verdict: 'same' },
     ]);
     expect(JSON.stringify(await send('select count(*) from items'))).toContain('500');
+    if (id === 'postgresql') return;
+    const tells = `begin declare who text default concat('ran as ', current_user()); signal sqlstate '45000' set message_text = who; return 1; end`;
+    await send(`create function who2() returns int deterministic sql security invoker ${tells}`);
+    const call = { database: 'app', calls: 1, totalMs: 1, text: 'select * from items where id = WHÖ2()' };
+    expect(await planner.explain(node, credentials, call)).toEqual({ error: expect.stringContaining('who2 has SQL SECURITY INVOKER') });
   },
   300_000,
 );
