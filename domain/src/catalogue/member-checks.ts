@@ -4,7 +4,7 @@ import type { MemberCheck, SqlCheck } from '../ports/endpoint.js';
 export const CHECK_ACCOUNT = 'holdfast_check';
 
 /** Whether the check has a password. Valkey's account needs none: it can only ask for the server's role. */
-export const logsIn = (check: MemberCheck | undefined): check is SqlCheck => check !== undefined && check.protocol !== 'redis';
+export const logsIn = (check: MemberCheck | undefined): check is SqlCheck => check !== undefined && 'question' in check;
 
 /** Reports whether a cluster of an earlier release still has a check without a password (MySQL, MariaDB), or one that sends it in cleartext (PostgreSQL). */
 export const hasOpenCheck = (cluster: { readonly status: string; readonly isCheckSecured?: true }, check: MemberCheck | undefined): boolean =>

@@ -4,6 +4,7 @@ import { HaproxyEndpoint } from '@holdfast/infra/endpoints/haproxy';
 import { acknowledges } from '../../support/acknowledges.js';
 import { holdsSoon } from '../../support/holds-soon.js';
 import { pause } from './engine.harness.js';
+import { connectTo } from './mysql/engine-mysql.harness.js';
 import { eventually } from '../machines/machine.harness.js';
 import { expectWhole, type GroupContext, look, SEEN_MS, TEST_TIMEOUT_MS, third } from './multi-primary-engine.contract-context.js';
 import { type GroupHarness, GroupWriter } from './multi-primary-engine.harness.js';
@@ -62,6 +63,23 @@ const isLeftAlone = async (led: Led, node: EngineNode): Promise<boolean> => {
 const takesNoWrites = (health: MemberHealth): boolean => health.reachable && !health.writable;
 
 export const leading = (context: GroupContext): void => {
+  it(
+    'gives the check’s account its password where an earlier release left it without',
+    async () => {
+      const { harness, members } = context;
+      const logIn = async ({ machine, port }: EngineNode): Promise<void> =>
+        (await connectTo(machine.address, port, { user: harness.check.account, password: '' })).close();
+      await harness.hinder(third(context)[0], [`SET PASSWORD FOR ${harness.check.account} = ''`]);
+      for (const node of members) await holdsSoon(() => logIn(node));
+      for (const node of members) {
+        await harness.engine.configure(node, {}, harness.credentials);
+        await expect(logIn(node)).rejects.toThrow(/denied/);
+      }
+      await expectWhole(context, members);
+    },
+    TEST_TIMEOUT_MS,
+  );
+
   it(
     'is led to by its members that are whole, and not by one that only listens',
     async () => {

@@ -1,4 +1,4 @@
-// Users' functions in an offline upgrade from 15 to 18: each tries to create a superuser that bears its name.
+// Users' functions in an offline upgrade from 15 to 18: each tries to make the role of its name a superuser.
 import { jest } from '@jest/globals';
 import type { EngineNode } from '@holdfast/domain';
 import { PostgresqlEngine } from '@holdfast/engines/postgresql';
@@ -15,7 +15,7 @@ const functionOf = (name: string, volatility: string): string =>
 
 const SCHEMA = [
   `create function witness(name text) returns void language plpgsql as
-     $$ begin execute format('create role %I superuser', name); exception when others then null; end $$`,
+     $$ begin execute format('alter role %I superuser', name); exception when others then null; end $$`,
   ...['in_domain', 'in_default', 'in_view', 'in_trigger', 'in_policy', 'in_volatile_check'].map((name) => functionOf(name, 'volatile')),
   ...['in_generated', 'in_index', 'in_statistics', 'in_partition_key', 'in_check'].map((name) => functionOf(name, 'immutable')),
   `create domain checked as int check (in_domain(value) > 0)`,
@@ -38,10 +38,11 @@ it('names every function that gets the superuser’s rights, and runs no other w
     const job = { node, from: '15', to: '18', credentials, signal: never() };
     await engine.startAsPrimary(node, credentials);
     for (const statement of SCHEMA) await run(node, app, statement);
+    for (const name of new Set(SCHEMA.join().match(/\bin_\w+/g))) await run(node, superuser, `create role ${name}`);
     await engine.inPlace.prepare(job);
     const { notice = '' } = { ...(await engine.inPlace.check(job)) };
     const witnesses = async (): Promise<string[]> =>
-      (await run(node, superuser, `select array(select rolname::text from pg_roles where rolname ~ '^in_')`))?.[0] as string[];
+      (await run(node, superuser, `select array(select rolname::text from pg_roles where rolsuper and rolname ~ '^in_')`))?.[0] as string[];
     expect(await witnesses()).toEqual([]);
 
     await engine.stop(node, credentials, PATIENCE_MS);

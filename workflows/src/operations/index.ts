@@ -88,7 +88,7 @@ export { restrictAccess } from './security/restrict-access.js';
 export { replaceEndpoint } from './endpoints/replace-endpoint.js';
 export type { Field, NeededPermission, Operation, StepTools } from '../lib/operation.js';
 export { retireCredentials } from './security/retire-credentials.js';
-export { cancelMigration, disableCdc, removeNode };
+export { cancelMigration, disableCdc, removeNode, startCluster };
 export * from './comparison/index.js';
 
 /** Every operation. A new one is a file in its subject's folder, a line here, and a command in a guide. */

@@ -1,11 +1,9 @@
 import { hasOpenCheck, logsIn, type Told } from '@holdfast/domain';
 import { traitsOf } from '@holdfast/engines/specs';
 import type { StepContext } from '@holdfast/workflows/contracts';
+import { startCluster } from '@holdfast/workflows/operations';
 import { ConditionNotMet, problemOf } from '../calls/failures.js';
 import { claimedNode, nodesInReach, type ClusterAccess, type OpenCluster } from '../cluster/cluster-access.js';
-
-/** The operation that opens the endpoint of a cluster which has no clients yet. */
-const START = 'start-cluster';
 
 /**
  * Makes the servers require the health check's password. The endpoint must be opened next, which restarts the proxy.
@@ -17,7 +15,7 @@ export const secureCheck = async (clusters: ClusterAccess, context: StepContext,
   const check = traitsOf(cluster.engine).memberChecks?.[cluster.mode];
   const isNew = cluster.status !== 'running' && !hasOpenCheck(cluster, check);
   // The other set of an upgrade or a restore would keep the former account.
-  const isStart = cluster.busyWith?.kind === START && hasOpenCheck(cluster, check) && cluster.aside === undefined && cluster.upgrade === undefined;
+  const isStart = cluster.busyWith?.kind === startCluster.name && hasOpenCheck(cluster, check) && cluster.aside === undefined && cluster.upgrade === undefined;
   if (!logsIn(check) || !(isAsked || isNew || isStart)) return { open: before };
   const ids = isNew ? [] : cluster.nodes.filter(({ status }) => status === 'active').map(({ id }) => id);
   if (isAsked && (await nodesInReach(before, ids)).length < ids.length) {

@@ -1,4 +1,4 @@
-import type { Machine, MemberCheck, SqlCheck } from '@holdfast/domain';
+import { logsIn, type Machine, type MemberCheck, type SqlCheck } from '@holdfast/domain';
 import { readScript } from '../../scripts/index.js';
 
 const SCRIPT_FILE = 'ask-member.lua';
@@ -12,8 +12,7 @@ export const LOGIN_FILES = [SCRIPT_FILE, PASSWORD_FILE, RELAY_SOCKET];
 /** Each check holds a connection to the admin socket, for some seconds if its server hangs. Those do not count towards the clients' limit. */
 const ADMIN_CONNECTIONS_MAX = 300;
 
-export const provesPassword = (check: MemberCheck | undefined): check is SqlCheck =>
-  check !== undefined && check.protocol !== 'redis' && check.provesPassword === true;
+export const provesPassword = (check: MemberCheck | undefined): check is SqlCheck => logsIn(check) && check.provesPassword === true;
 
 /** Lines of the section `global`. */
 export const loginGlobals = (check: MemberCheck | undefined): string =>
@@ -21,14 +20,14 @@ export const loginGlobals = (check: MemberCheck | undefined): string =>
 
 /** Rules that have the script log in to the checked server. Its answer is the server's. */
 export const askByScript = (check: SqlCheck, adminSocket: string): string => {
-  const [method, database] = check.protocol === 'postgresql' ? ['scram-sha-256', check.database] : [check.plugin, '-'];
+  const [method, database] = 'database' in check ? ['scram-sha-256', check.database] : [check.plugin, '-'];
   const words = ['ask-member', '%[be_name]', '%[srv_name]', method, check.account, database, Buffer.from(check.question).toString('base64')];
   return `  tcp-check connect addr unix@${adminSocket}\n  tcp-check send-lf "${words.join(' ')}\\n"\n`;
 };
 
 /** The section through which the script begins TLS with a MySQL server. */
 export const tlsRelay = (check: MemberCheck | undefined): string =>
-  provesPassword(check) && check.protocol === 'mysql' && check.plugin === 'caching_sha2_password'
+  provesPassword(check) && 'plugin' in check && check.plugin === 'caching_sha2_password'
     ? `
 listen start_tls
   bind unix@${RELAY_SOCKET} mode 600

@@ -22,7 +22,9 @@ it('locks the capture login when it poses as a replica or takes the archiver’s
     await run(primary, superuser, `select pg_create_physical_replication_slot('holdfast_archive', true)`);
     const tend = (): Promise<unknown> => engine.slots.begin().tend({ primary, replicas: [] }, superuser);
     const senders = (count: number): Promise<void> =>
-      holdsSoon(async () => expect(await run(primary, superuser, `select count(*)::int from pg_stat_replication where flush_lsn is not null`)).toEqual([count]));
+      holdsSoon(async () =>
+        expect(await run(primary, superuser, `select count(*)::int from pg_stat_replication where flush_lsn is not null`)).toEqual([count]),
+      );
     const stream = async (name: string, command: string): Promise<void> => {
       const config = { host: primary.machine.address, port: primary.port, ...cdc, database: 'app', application_name: name, replication: 'database' };
       const client = new pg.Client(config).on('error', () => undefined);

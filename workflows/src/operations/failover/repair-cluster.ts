@@ -100,7 +100,7 @@ export const repairCluster = operation({
   },
 });
 
-const secureHealthCheck = ({ cluster, step }: Pick<RunbookGiven, 'cluster' | 'step'>): RunbookSummary => {
+const secureHealthCheck = ({ cluster, step, forwardStep }: StartGiven): RunbookSummary => {
   step('secure-check', {
     title: 'Make the servers require the health check’s password, and restart the proxy with a check that proves it.',
     nodes: cluster.nodes,
@@ -108,6 +108,7 @@ const secureHealthCheck = ({ cluster, step }: Pick<RunbookGiven, 'cluster' | 'st
     do: ({ endpoint }) => endpoint.openEndpoint('secure-check'),
     noUndo: 'Clients are served with either check. Repeat the operation to complete the change.',
   });
+  forwardStep('open-endpoint', { title: 'Route clients to the active nodes.', deadline: '2m', do: ({ endpoint }) => endpoint.routeEndpoint() });
   const warnings = cluster.isCheckSecured === true ? [] : ['The proxy restarts, so all connections through the endpoint drop once.'];
   return { nodesTouched: cluster.nodes, whenLate: 'undo', dataAtRisk: 'Nothing.', undo: 'There is nothing to undo.', warnings };
 };
