@@ -1,11 +1,11 @@
 import { createHmac, randomUUID } from 'node:crypto';
 import {
   allTold,
-  backupKeyReference,
   backupSecretPrefix,
   currentRepository,
   DAY_MS,
   decideRepository,
+  ensureBackupKeys,
   eraOf,
   findBackup,
   newRepositoryId,
@@ -36,7 +36,7 @@ import {
   type TakenBackup,
 } from '@holdfast/domain';
 import { specOf } from '@holdfast/engines/specs';
-import type { BackupActivities, BackupInspectionActivities, BackupOrder, InheritanceActivities, StepContext } from '@holdfast/workflows/contracts';
+import type { BackupActivities, BackupInspectionActivities, BackupKeyActivities, BackupOrder, InheritanceActivities, StepContext } from '@holdfast/workflows/contracts';
 import { afterPromotion, attachEra, type BackupAccess } from './lib/backups/backup-access.js';
 import {
   ATTEMPTS_MAX, CATCH_UP_MS_MAX, chooseNodes, ensureManifestKey, expectSameSlots, findCompleted, givingUp, objectNamesOf,
@@ -58,6 +58,7 @@ import { admitPeerClients } from './lib/peers/peer-clients.js';
 
 /** Takes, verifies, restores and deletes backups. */
 export class BackupActivitiesOnRepositories implements Omit<BackupActivities, keyof BackupInspectionActivities | keyof InheritanceActivities |
+  keyof BackupKeyActivities |
   'captureSource' | 'shutOutClients' | 'adoptSettings' | 'endArchiving' | 'stopReplaced' | 'expectUnrouted' | 'hasNode' | 'areNodesUp'> {
   constructor(
     private readonly clusters: ClusterAccess,
@@ -379,10 +380,10 @@ const ensureRepository = async (access: BackupAccess, cluster: ExistingCluster, 
 
 /** Does nothing if the cluster already has a repository of this kind. */
 const addRepository = async (access: BackupAccess, cluster: ExistingCluster, settings: Omit<Repository, 'id'>, login: string): Promise<void> => {
-  const { secrets, backups } = access.ports;
+  const { secrets } = access.ports;
   await access.record(async (state) => {
     if (currentRepository(state, settings.location.kind) !== undefined) return [];
-    const key = await secrets.ensure(backupKeyReference(cluster.id), () => backups.repositories.generateKey());
+    const { key } = await ensureBackupKeys(access.ports, cluster.id, state);
     // The same in each attempt, so that none leaves a folder or a login behind.
     const repository = { ...settings, id: newRepositoryId(cluster.id, createHmac('sha256', key).update(`${access.meta.correlationId} ${settings.location.kind}`).digest('hex')) };
     const decision = decideRepository(specOf(cluster.engine), cluster, state, repository);

@@ -4,6 +4,7 @@ import type {
   ChainJournalActivities, ConversionActivities, MigrationActivities, PeersActivities, PoolActivities, RehearsalActivities, ShardActivities, UpgradeActivities,
 } from '@holdfast/workflows/contracts';
 import { BackupInspectionActivitiesOnDriver } from './backup-inspection.activities.js';
+import { BackupKeyRotation } from './backup-key.activities.js';
 import { BackupActivitiesOnRepositories } from './backup.activities.js';
 import { CaptureActivities } from './capture.activities.js';
 import { PeersActivitiesOnDriver } from './peers.activities.js';
@@ -99,9 +100,8 @@ export const createActivities = (ports: ActivityPorts): AllActivities => {
     ...methodsOf<Pick<MachineActivities, keyof UpdateActivitiesOnMachines>>(new UpdateActivitiesOnMachines(clusters, ports)),
     ...methodsOf<Pick<MachineActivities, keyof AccessActivities>>(new AccessActivities(clusters)),
     ...methodsOf<BackupInspectionActivities>(new BackupInspectionActivitiesOnDriver(clusters, ports)),
-    ...methodsOf<Omit<BackupActivities, keyof BackupInspectionActivities | keyof SwapActivities | keyof CloneActivities | keyof InheritanceActivitiesOnDriver>>(
-      new BackupActivitiesOnRepositories(clusters, ports),
-    ),
+    ...methodsOf<Pick<BackupActivities, keyof BackupActivitiesOnRepositories>>(new BackupActivitiesOnRepositories(clusters, ports)),
+    ...methodsOf<Pick<BackupActivities, keyof BackupKeyRotation>>(new BackupKeyRotation(clusters, ports)),
     ...methodsOf<Pick<BackupActivities, keyof CloneActivities>>(new CloneActivities(ledger, ports)),
     ...methodsOf<Pick<BackupActivities, keyof SwapActivities>>(new SwapActivities(clusters, store)),
     ...methodsOf<Pick<BackupActivities, keyof InheritanceActivitiesOnDriver>>(

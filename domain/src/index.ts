@@ -10,6 +10,7 @@ export * from './approval/held-requests.js';
 export * from './approval/policies.js';
 export * from './approval/proposals.js';
 export * from './backup/backup-choice.js';
+export * from './backup/backup-keys.js';
 export * from './backup/backups.rules.js';
 export * from './backup/moments.js';
 export * from './backup/backups.state.js';

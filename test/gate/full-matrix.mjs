@@ -15,7 +15,7 @@ export const FULL_MATRIX_ONLY = [
   ...of('contract', 'pg-upgrade', 'pinned-software', 'postgresql-any-data', 'postgresql-defaults', 'power-cut', 'private-network', 'redis-applications'),
   ...of('contract', 'backups-locked-users', 'pg-upgrade-functions', 'postgresql-capture-impostor', 'redis-relay-allowlist'),
   ...of('e2e', 'check-and-locked-users'),
-  ...of('contract', 'redis-migrated-writes', 'replica-lag', 'repositories-batches', 'repositories-hosted-borg'),
+  ...of('contract', 'redis-migrated-writes', 'replica-lag', 'repositories-batches', 'repositories-keys', 'repositories-hosted-borg'),
   ...of('contract', 'repositories-logins', 'repositories-rclone', 'shared-work', 'statement-planner', 'switchover', 'terminal-clients'),
   ...of('contract', 'toolchain', 'updates', 'hand-over', 'release-guide', 'imported-authority'),
 

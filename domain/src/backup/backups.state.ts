@@ -2,6 +2,7 @@ import type { DeployClusterInput } from '../cluster/deployment.rules.js';
 import type { FactMetadata } from '../kernel/fact.js';
 import type { RepositoryAccess, RepositoryLocation, RepositoryLogin, ServerBackup, ShownCopy } from '../ports/backups.js';
 import type { DefaultScope, RepositoryKind } from './backup-choice.js';
+import { backupSecretPrefix, readBackupKeys, withNextKey, type KeyState } from './backup-keys.js';
 import { VersionConflict, type EventStore, type StateFold } from '../ports/event-store.js';
 import type { Secrets } from '../ports/secrets.js';
 
@@ -117,15 +118,19 @@ export type BackupEvent =
   | { type: 'BackupProblemFound'; data: { problem: string } }
   | { type: 'BackupProblemSolved'; data: object }
   | { type: 'RecoveryFileRevealed'; data: object }
+  | { type: 'BackupKeyRotated'; data: { keyId: string } }
+  /** Every node that archives has this key, so backups that begin later need no former one. */
+  | { type: 'BackupKeyDelivered'; data: { keyId: string } }
+  | { type: 'FormerBackupKeyDestroyed'; data: { keyId: string } }
   /** The backups belong to another installation and are read-only. */
-  | { type: 'BackupsImported'; data: object }
+  | { type: 'BackupsImported'; data: KeyState & Pick<ClusterBackups, 'lacksNewerKey'> }
   /** The cluster was deleted. Its backups are purged once `until` has passed and `days` days have been counted. */
   | { type: 'BackupsRetained'; data: { until: string; days: number; isHostGone?: true } }
   | { type: 'RetentionDayCounted'; data: { countedAt: string } }
   | { type: 'BackupKeysDestroyed'; data: object };
 
 /** The backups of one cluster. They outlive it. */
-export interface ClusterBackups {
+export interface ClusterBackups extends KeyState {
   readonly repositories: readonly Repository[];
   /** Oldest first. */
   readonly backups: readonly Backup[];
@@ -147,7 +152,10 @@ export interface ClusterBackups {
   /** Whether a recovery file was shown that names every repository. */
   readonly isRevealed?: boolean;
   readonly inspection?: BackupInspection | undefined;
+  readonly keyRotatedAt?: string;
   readonly isImported?: true;
+  /** They were imported with a recovery file from before a rotation, so later backups are missing. */
+  readonly lacksNewerKey?: true;
   /** A schedule was set or ended at some time, so none is set by default any more. */
   readonly wasScheduled?: true;
   /** Its nodes may hold a login that other projects use too: that of the installation's default repository, or the machines' own role. */
@@ -224,8 +232,16 @@ export const evolveBackups = (state: ClusterBackups, { type, data }: BackupEvent
       return { ...state, problem: undefined };
     case 'RecoveryFileRevealed':
       return { ...state, isRevealed: true };
-    case 'BackupsImported':
-      return { ...state, isImported: true, isRevealed: true };
+    case 'BackupKeyRotated':
+      return { ...state, ...withNextKey(state, data.keyId), keyRotatedAt: at, isRevealed: false };
+    case 'BackupKeyDelivered':
+      return { ...state, formerKeys: formerKeysOf(state).map((former) => ({ neededBy: backupIdsOf(state), ...former })) };
+    case 'FormerBackupKeyDestroyed':
+      return { ...state, formerKeys: formerKeysOf(state).filter(({ id }) => id !== data.keyId) };
+    case 'BackupsImported': {
+      const keys = data.keyId !== undefined && { keyId: data.keyId, formerKeys: formerKeysOf(data) };
+      return { ...state, ...keys, ...(data.lacksNewerKey && { lacksNewerKey: true }), isImported: true, isRevealed: true };
+    }
     case 'BackupsRetained':
       return { ...state, retention: { since: at, until: data.until, isHostGone: data.isHostGone === true, daysLeft: data.days } };
     case 'RetentionDayCounted':
@@ -237,6 +253,14 @@ export const evolveBackups = (state: ClusterBackups, { type, data }: BackupEvent
   }
 };
 
+const formerKeysOf = ({ formerKeys = [] }: KeyState): NonNullable<KeyState['formerKeys']> => formerKeys;
+
+/** Of all backups whose objects may be in a repository. */
+export const backupIdsOf = ({ backups, started, toPurge }: ClusterBackups): string[] => [
+  ...backups.map(({ id }) => id),
+  ...[started ?? [], toPurge].flat().map(({ backupId }) => backupId),
+];
+
 export const BACKUPS_STREAM_PREFIX = 'backups-';
 export const backupsStream = (clusterId: string): string => `${BACKUPS_STREAM_PREFIX}${clusterId}`;
 const withProof = ({ wasProven, ...backup }: Backup, proof: Proof): Backup => {
@@ -246,7 +270,7 @@ const withProof = ({ wasProven, ...backup }: Backup, proof: Proof): Backup => {
   return { ...backup, proof: backup.proof?.isSuspect ? { ...proof, isSuspect: true } : proof };
 };
 
-export const BACKUPS_FOLD: StateFold<ClusterBackups> = { name: 'backups', shape: 4, initial: NO_BACKUPS, evolve: (state, fact) => evolveBackups(state, fact as unknown as BackupEvent, fact.at) };
+export const BACKUPS_FOLD: StateFold<ClusterBackups> = { name: 'backups', shape: 5, initial: NO_BACKUPS, evolve: (state, fact) => evolveBackups(state, fact as unknown as BackupEvent, fact.at) };
 
 export const readBackups = async (store: Pick<EventStore, 'readState'>, clusterId: string): Promise<ClusterBackups> => (await store.readState(backupsStream(clusterId), BACKUPS_FOLD))?.state ?? NO_BACKUPS;
 
@@ -303,16 +327,13 @@ export const objectPrefix = (backupId: string): string => `base/${backupId}/`;
 /** Written last, and read by an installation that imports the backups. */
 export const MANIFEST = 'manifest.json';
 
-/** These secrets are not under the cluster's prefix, since they outlive it. */
-export const backupSecretPrefix = (clusterId: string): string => `backup/${clusterId}/`;
-export const backupKeyReference = (clusterId: string): string => `${backupSecretPrefix(clusterId)}key`;
 export const repositoryLoginReference = (clusterId: string, repositoryId: string): string => `${backupSecretPrefix(clusterId)}login/${repositoryId}`;
 
-export const accessTo = async (secrets: Pick<Secrets, 'get'>, clusterId: string, { id, location }: Repository): Promise<RepositoryAccess> => ({
+export const accessTo = async (secrets: Pick<Secrets, 'get'>, clusterId: string, { id, location }: Repository, keys: KeyState): Promise<RepositoryAccess> => ({
   clusterId: id,
   location,
   login: JSON.parse(await secrets.get(repositoryLoginReference(clusterId, id))) as RepositoryLogin,
-  key: await secrets.get(backupKeyReference(clusterId)),
+  ...(await readBackupKeys(secrets, clusterId, keys)),
 });
 
 /** Backup status that changes too often to be recorded as facts. */

@@ -9,16 +9,8 @@ import type { DefaultScope } from './backup-choice.js';
 import type { EventStore, StateFold } from '../ports/event-store.js';
 import type { Secrets } from '../ports/secrets.js';
 import { DEFAULT_SCHEDULE, isDefaultPending, isSamePlace, repositoryEvents } from './backups.rules.js';
-import {
-  backupKeyReference,
-  backupSecretPrefix,
-  loginTraitsOf,
-  newRepositoryId,
-  recordBackups,
-  repositoryLoginReference,
-  type ClusterBackups,
-  type Repository,
-} from './backups.state.js';
+import { backupSecretPrefix, ensureBackupKeys } from './backup-keys.js';
+import { loginTraitsOf, newRepositoryId, recordBackups, repositoryLoginReference, type ClusterBackups, type Repository } from './backups.state.js';
 import { requireUsableByNodes } from './cloud-repository.js';
 
 /** The facts of `defaultRepositoryStream`. Those of the installation have no `project`. */
@@ -108,15 +100,13 @@ export const adoptDefault = (
     // Stored, so that repeated and concurrent attempts make the same folder.
     const suffix = await secrets.ensure(`${backupSecretPrefix(cluster.id)}folder/${JSON.stringify([kind, url, endpoint])}`, async () => recording.newId());
     const id = state.repositories.find((other) => isSamePlace(other.location, location))?.id ?? newRepositoryId(cluster.id, suffix);
-    // A new key would make the existing backups unreadable.
-    const keyReference = backupKeyReference(cluster.id);
-    const key = await (state.repositories.length > 0 ? secrets.get(keyReference) : secrets.ensure(keyReference, () => backups.repositories.generateKey()));
+    const keys = await ensureBackupKeys({ secrets, backups }, cluster.id, state);
     const login = loginReference === undefined ? '{}' : await secrets.get(loginReference);
     const given = JSON.parse(login) as RepositoryLogin;
     requireUsableByNodes(cluster, location, given);
     const repository: Repository = { id, location, schedule: DEFAULT_SCHEDULE, defaultOf: scope, keepsDays: true, ...loginTraitsOf(given) };
     const mustExist = state.backups.some(({ repositoryId }) => repositoryId === id);
-    await backups.repositories.open({ clusterId: id, location, key, login: given }).check({ mustExist });
+    await backups.repositories.open({ clusterId: id, location, ...keys, login: given }).check({ mustExist });
     await recording.confirm?.(repository);
     await secrets.put(repositoryLoginReference(cluster.id, id), login);
     return repositoryEvents(spec, cluster, state, repository);

@@ -206,8 +206,10 @@ export const OPERATION_OUTCOMES = {
 /** The state must not grow with the age of a cluster. */
 const OPERATIONS_MAX = 20;
 
+export const KEY_ROTATION = 'rotate-backup-key';
+
 /** Whether the operation takes the lock of the backups instead of the cluster's. */
-export const isBackupWork = (kind: string): boolean => [BACKUP, 'verify-backup', 'delete-backup', 'inspect-backup', 'end-backup-inspection'].includes(kind);
+export const isBackupWork = (kind: string): boolean => [BACKUP, KEY_ROTATION, 'verify-backup', 'delete-backup', 'inspect-backup', 'end-backup-inspection'].includes(kind);
 
 /** A repair that fails has used up the request, or the watcher would repeat it without end. */
 const evolveRepairRequest = (cluster: ExistingCluster, { type, data }: OperationBoundaryEvent): ExistingCluster => {

@@ -37,13 +37,21 @@ export interface RepositoryLogin {
   readonly sshPrivateKey?: string;
 }
 
+/** A recovery file holds these fields. */
+export interface BackupKeys {
+  /** From `BackupRepositories.generateKey`. New objects are encrypted with it alone. */
+  readonly key: string;
+  /** Absent until the first rotation. */
+  readonly keyId?: string | undefined;
+  /** They open older objects. Newest first. */
+  readonly formerKeys?: readonly { readonly id: string; readonly key: string }[] | undefined;
+}
+
 /** All that is needed to read and write one cluster's objects. They lie under `{url}/{clusterId}`; nothing else is touched. */
-export interface RepositoryAccess {
+export interface RepositoryAccess extends BackupKeys {
   readonly clusterId: string;
   readonly location: RepositoryLocation;
   readonly login: RepositoryLogin;
-  /** From `BackupRepositories.generateKey`. */
-  readonly key: string;
 }
 
 export interface BackupRepositories {
@@ -74,6 +82,8 @@ export interface BackupRepository {
    * If locked objects are left, returns when the last of their locks ends.
    */
   purge(prefix: string): Promise<string | undefined>;
+  /** Removes what is stored apart for this key, with its objects. Only Borg stores anything so. Does nothing for a key that the access lacks. */
+  dropKey(keyId: string): Promise<void>;
   /** Removes what killed transfers have left under the prefix, and no object. None may be running there. */
   removeUnfinished(prefix: string): Promise<void>;
   /**
@@ -89,7 +99,7 @@ export interface BackupRepository {
   ): Promise<Protection | undefined>;
   /** Frees the repository of the locks of removed machines: those whose ids have the prefix and are not in the list. Only Borg in a folder needs it. */
   releaseRemoved(idPrefix: string, machineIds: readonly string[]): Promise<void>;
-  /** A shell pipeline of standard tools that prints the object's content, given the key in the file `backup.key`. For S3 it holds an address that is signed for an hour. */
+  /** A shell pipeline of standard tools that prints the object's content, given the keys in the file `backup.key`, newest first. For S3 it holds an address that is signed for an hour. */
   downloadCommand(name: string): Promise<string>;
   /** Installs the tools, login and key on a machine, so that data moves directly between it and the repository. Cheap when repeated. */
   attach(machine: Machine): Promise<AttachedRepository>;

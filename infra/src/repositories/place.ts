@@ -1,5 +1,5 @@
 import { lookup } from 'node:dns/promises';
-import { OBJECT_NAME, RepositoryFailed, type RepositoryAccess, type RepositoryKind, type RepositoryLocation, type RepositoryLogin } from '@holdfast/domain';
+import { allKeysOf, OBJECT_NAME, RepositoryFailed, type RepositoryAccess, type RepositoryKind, type RepositoryLocation, type RepositoryLogin } from '@holdfast/domain';
 import { isLinkLocal } from '../networks/index.js';
 import { quoteForShell, readScript } from '../scripts/index.js';
 import { awsProfile, DEFAULT_REGION, rcloneConfiguration, roleEnvironment, S3_CREDENTIAL, usesRole } from './s3-login.js';
@@ -27,7 +27,8 @@ const RELATIVE_START = /^(ssh:\/\/[^/]+)(\/[.~])(?=\/\w|\/\.[\w-])/;
 export const readPlace = (access: RepositoryAccess): Place => {
   const { location, login } = access;
   match(access.clusterId, /^\w[\w-]*$/, 'A cluster id consists of letters, digits and hyphens.');
-  match(access.key, /^AGE-SECRET-KEY-1[0-9A-Z]{58}$/, 'The backup key is malformed. Copy it again from the recovery file.');
+  const keyRule = 'The backup key is malformed. Copy it again from the recovery file.';
+  for (const { id, key } of allKeysOf(access)) match(`${id} ${key}`, /^\w[\w-]* AGE-SECRET-KEY-1[0-9A-Z]{58}$/, keyRule);
   const isBorgOverSsh = location.kind === 'borg' && location.url.startsWith('ssh:');
   const relative = (isBorgOverSsh ? RELATIVE_START.exec(location.url)?.[2] : undefined) ?? '';
   const url = relative === '' ? location.url : location.url.replace(RELATIVE_START, '$1');
@@ -128,6 +129,8 @@ const STORE_FILES: Readonly<Record<RepositoryKind, Record<string, string>>> = {
 export const programFiles = async (place: Place, ensure: (software: string) => Promise<{ binDirectory: string }>, machine: string, cache = ''): Promise<Readonly<Record<string, string>>> => {
   const { kind } = place.location;
   const settings: Record<string, string> = { cluster: place.clusterId, base: kind === 'borg' && place.ssh ? `ssh://repository${place.base}` : place.base, machine, cache };
+  const keys = allKeysOf(place);
+  settings['key_ids'] = keys.map(({ id }) => id).join(' ');
   const isRenewing = usesRole(place) && machine !== 'control-plane';
   if (isRenewing) settings['role_environment'] = roleEnvironment(place);
   if (place.location.remotePath !== undefined) settings['remote_path'] = place.location.remotePath;
@@ -135,6 +138,8 @@ export const programFiles = async (place: Place, ensure: (software: string) => P
     settings[`${software}_bin`] = isNeeded ? (await ensure(software)).binDirectory : '';
   }
   return {
+    // In this order, so that a running transfer can read whatever it writes.
+    keys: keys.map(({ id, key }) => `# ${id}\n${key}\n`).join(''),
     key: `${place.key}\n`,
     ...sshFiles(place),
     ...(kind === 's3' ? await s3Files(place, isRenewing) : {}),
@@ -180,8 +185,10 @@ const s3Files = async (place: Place, isRenewing: boolean): Promise<Record<string
 };
 
 /** Turns the program's report into an error. */
-export const programFailure = ({ location, login, key }: Place, doing: string, stderr: string): RepositoryFailed => {
-  const text = [key, login.secretAccessKey].reduce<string>((rest, secret) => (secret ? rest.replaceAll(secret, '***') : rest), stderr);
+export const programFailure = (place: Place, doing: string, stderr: string): RepositoryFailed => {
+  const { location, login } = place;
+  const secrets = [...allKeysOf(place).map(({ key }) => key), login.secretAccessKey];
+  const text = secrets.reduce<string>((rest, secret) => (secret ? rest.replaceAll(secret, '***') : rest), stderr);
   const [, code = 'repository-unreachable', reason = text] = new RegExp(`^(${Object.keys(ADVICE).join('|')}): (.*)`, 'ms').exec(text) ?? [];
   return failure(location, code as RepositoryFailed['code'], doing, reason.trim() === '' ? 'The transfer was killed' : reason);
 };

@@ -5,7 +5,7 @@ import { constants, lchown, mkdir, mkdtemp, open, readdir, realpath, rmdir, writ
 import { basename, dirname, join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import {
-  CommandFailed, type AttachedRepository, type BackupRepositories, type BackupRepository, type ListPage, type Machine, type PipedCommand,
+  allKeysOf, CommandFailed, FIRST_KEY, type AttachedRepository, type BackupRepositories, type BackupRepository, type ListPage, type Machine, type PipedCommand,
   type Protection, type StoredObject, type TransferOptions,
 } from '@holdfast/domain';
 import { digestOf } from '../digest/index.js';
@@ -83,6 +83,8 @@ class Repository implements BackupRepository {
     if (this.isOnThisComputer && !mustExist) await this.prepareFolder();
     if (this.isBucket) await this.inBucket('Opening the bucket', (bucket) => bucket.list('check-'));
     else if (!mustExist) await this.run('Preparing', 'create');
+    // The Borg repositories of the present key may be missing beside those of a former one.
+    else if (this.place.location.kind === 'borg' && this.place.keyId !== undefined) await this.run('Preparing', 'extend');
     const name = `check-${randomUUID()}`;
     await this.writeText(name, name);
     await this.readText(name);
@@ -116,6 +118,10 @@ class Repository implements BackupRepository {
     if (names.length === 0) return;
     if (this.isBucket) await this.inBucket('Removing objects', (bucket) => bucket.remove(names), REMOVAL_MS);
     else await this.run('Removing objects', 'remove', '', lines);
+  }
+
+  async dropKey(keyId: string): Promise<void> {
+    if (this.place.location.kind === 'borg' && allKeysOf(this.place).some(({ id }) => id === keyId)) await this.run('Removing a key', 'drop', keyId);
   }
 
   async removeUnfinished(prefix: string): Promise<void> {
@@ -154,9 +160,12 @@ class Repository implements BackupRepository {
     const { location, ssh, clusterId } = this.place;
     const found = (await this.run(`Finding ${name}`, 'find', checkedName(name))).trim();
     if (location.kind === 'borg') {
-      const archive = `${location.url.replace(/\/$/, '')}/${clusterId}/${found.includes('@stream-') ? 'streams' : 'files'}::${found}`;
+      const [keyId = '', stored = ''] = found.split(/\s/);
+      const repository = `${stored.includes('@stream-') ? 'streams' : 'files'}${keyId === FIRST_KEY ? '' : `-${keyId}`}`;
+      const archive = `${location.url.replace(/\/$/, '')}/${clusterId}/${repository}::${stored}`;
+      const line = this.place.keyId === undefined ? 'cat' : `sed -n ${allKeysOf(this.place).findIndex(({ id }) => id === keyId) + 1}p`;
       const program = location.remotePath === undefined ? '' : ` --remote-path ${quoteForShell([location.remotePath])}`;
-      return `BORG_PASSCOMMAND='cat backup.key' borg extract${program} --stdout ${quoteForShell([archive])}`;
+      return `BORG_PASSCOMMAND='${line} backup.key' borg extract${program} --stdout ${quoteForShell([archive])}`;
     }
     const decode = 'age -d -i backup.key | zstd -d';
     if (this.isBucket) return `curl -fsS ${quoteForShell([await this.inBucket('Signing a URL', (bucket) => bucket.sign(name))])} | ${decode}`;
@@ -206,7 +215,7 @@ class Repository implements BackupRepository {
         await handOver(join(folder, file));
       }
       await handOver(folder);
-      const { isDone, stdout, stderr } = await runIn(folder, [action, name], ['remove', 'purge'].includes(action) ? REMOVAL_MS : CALL_MS);
+      const { isDone, stdout, stderr } = await runIn(folder, [action, name], ['remove', 'purge', 'drop'].includes(action) ? REMOVAL_MS : CALL_MS);
       if (!isDone) throw programFailure(this.place, `${doing} from the control plane`, stderr);
       return stdout;
     } finally {

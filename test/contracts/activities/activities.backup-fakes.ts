@@ -82,6 +82,7 @@ export class FakeBackups {
       readText: async (name) => String((await reached()).get(root + name)),
       purge: async (prefix) => this.lockedUntil ?? remove(await list(prefix)),
       protect: async () => (this.lockedUntil === undefined ? undefined : { uncovered: 0, lockedUntil: this.lockedUntil }),
+      dropKey: async () => void (await reached()),
       removeUnfinished: async () => undefined,
       releaseRemoved: async () => undefined,
       downloadCommand: async () => '',

@@ -31,6 +31,7 @@ export const backedUp = (scene: Scene): Promise<void> => serving(scene).then(() 
 const restoring = (scene: Scene): Promise<void> => installed(scene).then(() => configure(scene, sourceOf(scene.context()).clusterId, 'b-1'));
 const taken = (scene: Scene): Promise<void> => withBucket(scene).then(() => scene.run(async (a, c) => void (await a.takeBackup(c, { origin: 'manual' }))));
 const givenUp = (scene: Scene): Promise<void> => backedUp(scene).then(() => scene.run(async (a, c) => void (await a.retainBackups(c, 0))));
+const prepared = (scene: Scene): Promise<void> => backedUp(scene).then(() => scene.run((a, c) => a.prepareBackupKey(c)));
 const inspect: Call = (a, c) => a.inspectBackup(c, { backup: 'b-1', at: AT, forMs: 60_000 });
 const inspected = (scene: Scene): Promise<void> => backedUp(scene).then(async () => void (await scene.run(inspect)));
 
@@ -58,6 +59,10 @@ export const BACKUP_ACTIVITIES: readonly (readonly [keyof AllActivities, (scene:
   ['publishProof', backedUp, (a, c) => a.publishProof(c, 'b-1', PROOF), ['BackupVerified']],
   ['expectUnneeded', backedUp, (a, c) => a.expectUnneeded(c, 'b-1'), []],
   ['deleteBackup', backedUp, (a, c) => a.deleteBackup(c, 'b-1'), ['BackupDeleted', 'BackupPurged']],
+  ['prepareBackupKey', backedUp, (a, c) => a.prepareBackupKey(c), []],
+  ['discardBackupKey', prepared, (a, c) => a.discardBackupKey(c), []],
+  ['switchBackupKey', prepared, (a, c) => a.switchBackupKey(c), ['BackupKeyRotated']],
+  ['handOutBackupKey', backedUp, (a, c) => a.handOutBackupKey(c), []],
   ['retainBackups', backedUp, (a, c) => a.retainBackups(c, 15), ['BackupsRetained']],
   ['purgeBackups', givenUp, (a, c) => a.purgeBackups(c), ['BackupDeleted', 'RepositoryPurged', 'BackupKeysDestroyed']],
   ['inspectBackup', backedUp, inspect, ['BackupInspected']],

@@ -239,6 +239,55 @@ it('a purge waits for locked objects, says so, and keeps the key until they are 
   expect(left()).toEqual([0, false]);
 });
 
+describe('a rotation of the keys', () => {
+  const rotate = (): Promise<string> =>
+    scene.run(async (a, c) => {
+      await a.prepareBackupKey(c);
+      await a.switchBackupKey(c);
+      return (await a.handOutBackupKey(c)).notice;
+    });
+  const hasFirstKey = (): boolean => scene.world.passwords.has(backupKeyReference(scene.clusterId));
+
+  it('keeps the former key while a node lacks the new one, and while a backup from that time is left', async () => {
+    await backedUp(scene);
+    await rotate();
+    await scene.run((a, c) => a.deleteBackup(c, 'b-1'));
+    const start = jest.spyOn(scene.backups.driver.log!, 'start').mockRejectedValue(new Error('The node is down.'));
+    const lookTwice = async (): Promise<void> => {
+      for (let count = 0; count < 2; count += 1) await keeper.look(await clusterOf(scene));
+    };
+    await lookTwice();
+    expect(hasFirstKey()).toBe(true);
+    start.mockRestore();
+    const { id } = await scene.run(async (a, c) => a.takeBackup(c, { origin: 'manual' }).then((backup) => a.publishBackup(c, backup).then(() => backup)));
+    await lookTwice();
+    expect([hasFirstKey(), (await state()).formerKeys]).toEqual([true, [{ id: 'first', neededBy: [id] }]]);
+    await scene.run((a, c) => a.deleteBackup(c, id));
+    await lookTwice();
+    expect([hasFirstKey(), (await state()).formerKeys]).toEqual([false, []]);
+  });
+
+  it('records a complete backup that only the former signing key can recognise, and replaces that key', async () => {
+    await withBucket(scene);
+    const backup = await scene.run((a, c) => a.takeBackup(c, { origin: 'manual' }));
+    const reference = `backup/${scene.clusterId}/manifest`;
+    await scene.nextOperation('rotate-backup-key');
+    await scene.run((a, c) => a.prepareBackupKey(c));
+    scene.world.passwords.set(reference, 'former');
+    await scene.run((a, c) => a.switchBackupKey(c));
+    expect([(await state()).backups, scene.world.passwords.get(reference)]).toEqual([[backup], expect.stringMatching(/^canary/)]);
+  });
+
+  it('changes nothing while a repository is away', async () => {
+    await backedUp(scene);
+    const before = [await state(), [...scene.world.passwords]];
+    scene.backups.isAway = true;
+    await expect(rotate()).rejects.toThrow('It is away.');
+    await scene.run((a, c) => a.discardBackupKey(c));
+    expect([await state(), [...scene.world.passwords]]).toEqual(before);
+  });
+});
+
 it('a long purge runs once, and the sweeps of object lock go on beside it', async () => {
   await withBucket(scene);
   const purge = jest.spyOn(BackupAccess.prototype, 'purge').mockReturnValue(new Promise(() => undefined));

@@ -28,12 +28,15 @@ const IN_A_COPY: readonly NamedChange[] = [
 export const BACKUPS: readonly Chapter[] = [
   {
     name: 'backup',
-    operations: ['back-up-cluster', 'verify-backup', 'delete-backup'],
+    operations: ['back-up-cluster', 'rotate-backup-key', 'verify-backup', 'delete-backup'],
     run: async (life) => {
       // The archive needs a minute to reach this point.
       if (archivesLog(life.journey)) life.restorePoint = await markRestorePoint(life);
       const listed = async () => (await life.operator.get('/backups')).items;
       const backup = await backUp(life);
+      // The later chapters restore across this rotation.
+      await life.operator.run('rotate-backup-key');
+      expect(await life.operator.get('/backups')).toMatchObject({ formerKeyCount: 1, needsRecoveryFile: true });
       await life.operator.run('verify-backup', { backup });
       expect((await listed()).find(({ id }) => id === backup)).toMatchObject({ proof: { outcome: 'proven' } });
       await life.operator.run('delete-backup', { backup });

@@ -36,7 +36,17 @@ export interface InheritanceActivities {
   resumeDirectWrites(context: StepContext): Promise<Told>;
 }
 
-export interface BackupActivities extends BackupInspectionActivities, InheritanceActivities {
+export interface BackupKeyActivities {
+  /** Makes this operation's key, and tests it in the repositories that get backups. */
+  prepareBackupKey(context: StepContext): Promise<void>;
+  discardBackupKey(context: StepContext): Promise<void>;
+  /** Makes that key the present one, and replaces the key that signs manifests. */
+  switchBackupKey(context: StepContext): Promise<void>;
+  /** Nodes that do not answer are named in the notice. */
+  handOutBackupKey(context: StepContext): Promise<{ notice: string }>;
+}
+
+export interface BackupActivities extends BackupInspectionActivities, BackupKeyActivities, InheritanceActivities {
   /** Throws unless the safest repository can be written to. */
   checkRepository(context: StepContext): Promise<void>;
   /** Disconnects the clients of all shards and refuses their logins, or admits them again. */

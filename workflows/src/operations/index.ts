@@ -62,6 +62,7 @@ import { undrainNode } from './nodes/undrain-node.js';
 import { updateCluster } from './clusters/update-cluster.js';
 import { upgradeCluster } from './upgrades/upgrade-cluster.js';
 import { validateMigration } from './migration/validate-migration.js';
+import { rotateBackupKey } from './backups/rotate-backup-key.js';
 import { verifyBackup } from './backups/verify-backup.js';
 import type { Cluster, OperationContext, OperationRequest } from '@holdfast/domain';
 import type { Operation } from '../lib/operation.js';
@@ -105,7 +106,7 @@ export const OPERATIONS: readonly Operation[] = [
   moveEndpoint,
   ...[upgradeCluster, rollBackUpgrade, finishUpgrade],
   ...[restoreInPlace, revertRestore, acceptRestore],
-  ...[inspectBackup, endBackupInspection],
+  ...[inspectBackup, endBackupInspection, rotateBackupKey],
   ...[enableCdc, disableCdc, dropCdcSlot],
   ...[rotateCredentials, retireCredentials, rotateCa, retireCa],
   ...[createDatabase, dropDatabase, createUser, dropUser, resetUserPassword],

@@ -91,7 +91,7 @@ export class BackupAccess {
   }
 
   async open(repository: Repository): Promise<BackupRepository> {
-    return this.ports.backups.repositories.open(await accessTo(this.ports.secrets, this.clusterId, repository));
+    return this.ports.backups.repositories.open(await accessTo(this.ports.secrets, this.clusterId, repository, await this.read()));
   }
 
   /** After a recovery, the facts may lack the cluster's release. */

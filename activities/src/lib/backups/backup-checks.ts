@@ -164,7 +164,15 @@ const MANIFESTS_MAX = 10;
 export const objectNamesOf = (parts: readonly ServerBackup[]): string[] => parts.flatMap(({ objects }) => objects.map(({ name }) => name));
 
 /** Nodes hold the key of the backups, and could write a manifest. This one they do not get. */
-export const ensureManifestKey = ({ ports, clusterId }: BackupAccess): Promise<string> => ports.secrets.ensure(`${backupSecretPrefix(clusterId)}manifest`);
+export const ensureManifestKey = ({ ports, clusterId }: BackupAccess): Promise<string> => ports.secrets.ensure(manifestKeyReference(clusterId));
+
+/** Only for a cluster without a begun backup. No other's signature is read again, so the former key is not kept. */
+export const replaceManifestKey = async (access: BackupAccess): Promise<void> => {
+  await access.ports.secrets.destroy(manifestKeyReference(access.clusterId));
+  await ensureManifestKey(access);
+};
+
+const manifestKeyReference = (clusterId: string): string => `${backupSecretPrefix(clusterId)}manifest`;
 
 /** The name holds the signature, so no manifest replaces another, and no node can take its name first. */
 const nameOf = async (access: BackupAccess, backupId: string, text: string): Promise<string> =>

@@ -1,17 +1,19 @@
 // What the owner of a released cluster finds on each node. docs/how-to/release-a-cluster.md describes the files.
 import {
+  allKeysOf,
   authorityReference,
-  backupKeyReference,
   certificateNames,
   identityIn,
   loginOf,
   peerAddressOf,
+  readBackupKeys,
   repositoriesToRecover,
   repositoryOf,
   SHOWN_LOGINS,
   timeOf,
   userPasswordReference,
   type Backup,
+  type BackupKeys,
   type ClusterBackups,
   type EngineCredentials,
   type EngineNode,
@@ -38,21 +40,23 @@ export const sharedOwnerFiles = async (secrets: Secrets, cluster: ExistingCluste
   return {
     'passwords.json': asJson(Object.fromEntries(passwords)),
     ...(authority !== undefined && { 'ca.pem': identityIn(authority).certificate, 'ca.key': identityIn(authority).key }),
-    ...(backups.repositories.length > 0 && backupFiles(cluster.name, backups, await secrets.get(backupKeyReference(cluster.id)))),
+    ...(backups.repositories.length > 0 && backupFiles(cluster.name, backups, await readBackupKeys(secrets, cluster.id, backups))),
   };
 };
 
 /** Without the repositories' logins, which other clusters may share. */
-const backupFiles = (cluster: string, state: ClusterBackups, key: string): Files => {
+const backupFiles = (cluster: string, state: ClusterBackups, keys: BackupKeys): Files => {
   const linesOf = (backup: Backup): string[] => {
     const { id, location } = repositoryOf(state, backup);
     const about = [timeOf(backup), backup.id, backup.parentId ?? 'full', backup.proof?.outcome ?? 'unverified', `${location.url.replace(/\/$/, '')}/${id}`];
     return backup.parts.map(({ objects: [data] }) => `${[...about, data?.name, inEra('log/', backup.era ?? 0)].join('\t')}\n`);
   };
   return {
-    'backup.key': `${key}\n`,
+    'backup.key': allKeysOf(keys)
+      .map(({ key }) => `${key}\n`)
+      .join(''),
     'backups.tsv': state.backups.flatMap(linesOf).join(''),
-    'recovery.json': asJson({ cluster, key, repositories: repositoriesToRecover(state).map(({ id, location }) => ({ id, location })) }),
+    'recovery.json': asJson({ cluster, ...keys, repositories: repositoriesToRecover(state).map(({ id, location }) => ({ id, location })) }),
   };
 };
 

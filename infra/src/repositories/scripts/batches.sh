@@ -98,7 +98,7 @@ push_together() {
 
 unseal() {
   local name=$prefix${names[$1]} sealed=$staged/${names[$1]}
-  { widely "$age_bin/age" -d -i "$here/key" < "$sealed" | expand file > "$sealed+"; } 2> /dev/null && mv -fT -- "$sealed+" "${files[$1]}" && finished "$1"
+  { widely "$age_bin/age" -d -i "$here/keys" < "$sealed" | expand file > "$sealed+"; } 2> /dev/null && mv -fT -- "$sealed+" "${files[$1]}" && finished "$1"
 }
 # Only what decrypts to its last byte counts, so rclone's own result does not matter.
 pull_together() {

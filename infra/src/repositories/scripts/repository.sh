@@ -1,14 +1,15 @@
 #!/bin/bash
 # The program that moves data between a computer and a repository. Machines and the control plane run the same one. Beside it lie
-# `settings`, `key`, and `store`, which defines the `store_…` functions (one of store-*.sh). It reports a failure as `CODE: text`,
-# with a code of RepositoryFailed.
+# `settings`, `key`, which encrypts, `keys`, which decrypt, and `store`, which defines the `store_…` functions (one of store-*.sh).
+# It reports a failure as `CODE: text`, with a code of RepositoryFailed.
 #
 # A pipe's reader cannot tell a finished writer from a killed one. A store therefore keeps what it has read only if the file `complete` exists.
 #
 # The store's functions differ by kind. They work on `$name`; a version is `file`, `text` or `stream-ID`.
 # - `store_write VERSION COMMAND…` stores the command's output, and `store_read VERSION` prints it.
 # - `store_find` prints a line if the object exists. `store_list [PATTERN]` prints at least the names with the prefix that do not match.
-# - `store_create`, `store_remove` (names on standard input) and `store_purge`, a folder's `store_abort` and Borg's `store_release`, are for the control plane.
+# - `store_create`, `store_remove` (names on standard input) and `store_purge`, a folder's `store_abort`, and Borg's `store_release`,
+#   `store_extend` and `store_drop` are for the control plane.
 #
 # Usage: repository ACTION [NAME [ARGUMENT...]]
 # shellcheck disable=SC1091,SC2154 # `settings` is written with the program
@@ -88,7 +89,7 @@ explain() {
     *'does not exist'* | *'not a valid repository'* | *NoSuchBucket* | *'directory not found'*) fail repository-missing "$text" ;;
     *'acquire the lock'*)
       text+=' Another transfer, or a machine that died during one, holds the lock.'
-      fail repository-unreachable "$text If that machine is off and no transfer runs, run borg break-lock on $cluster/files and $cluster/streams." ;;
+      fail repository-unreachable "$text If that machine is off and no transfer runs, run borg break-lock on the repositories in $cluster." ;;
   esac
   fail repository-unreachable "${text:-A process of the transfer ended with $status.}"
 }
@@ -116,7 +117,11 @@ save() { cat > "$1"; }
 read_file() { cat -- "$1" && ls -- "$1" > /dev/null; }
 compare() { cmp -s - "$1"; case $? in 0) ;; 1) : > "$tmp/differs"; cat > /dev/null ;; *) return 1 ;; esac; }
 require_same() {
-  store_read file | stage file compare "$1" || explain
+  if ! store_read file | stage file compare "$1"; then
+    # Archivers store a few small files again when they start. Those never expire, so they outlive a former key, and nothing reads them by then.
+    [[ $key_ids != *first && $(stat -Lc %s -- "$1") -le 65536 ]] && grep -qs 'no identity matched' "$tmp/decode.log" && return
+    explain
+  fi
   [ ! -e "$tmp/differs" ] || fail object-exists "The repository holds $name with other content." 3
 }
 
@@ -124,7 +129,7 @@ require_same() {
 
 part='[A-Za-z0-9_][A-Za-z0-9._-]*'
 case $action in
-  push-all | pull-all | list | page | purge | abort | create | remove) pattern="^($part/)*($part)?$" ;;
+  push-all | pull-all | list | page | purge | abort | create | extend | remove) pattern="^($part/)*($part)?$" ;;
   *) pattern="^($part/)*$part$" ;;
 esac
 [[ $name =~ $pattern && ${#name} -le 200 ]] || fail repository-refused 'That is not the name of an object.'
@@ -158,6 +163,6 @@ case $action in
   write) store_write text cat || explain ;;
   read) store_read text || explain_read ;;
   find) exists || fail object-missing "There is no object $name." 4; cat "$tmp/found" ;;
-  create | remove | purge | abort | release) must "store_$action" ;;
+  create | extend | remove | purge | abort | release | drop) must "store_$action" ;;
   *) echo 'Usage: push NAME FILE | pull NAME FILE | push-all FOLDER/ [NAME FILE]... | pull-all FOLDER/ [NAME FILE]... | list PREFIX [unsorted]' >&2; exit 1 ;;
 esac

@@ -24,4 +24,4 @@ store_write() {
     "${@:2}" | stage encode compress "$1" | stage encode "$age_bin/age" -e -i "$here/key" | stage count count 6> "$tmp/stored" && : > "$tmp/complete"
   } | stage store upload "$1"
 }
-store_read() { stage store download | stage decode widely "$age_bin/age" -d -i "$here/key" | stage decode expand "$1"; }
+store_read() { stage store download | stage decode widely "$age_bin/age" -d -i "$here/keys" | stage decode expand "$1"; }

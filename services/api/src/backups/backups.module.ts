@@ -3,6 +3,7 @@ import { Body, Controller, Get, Inject, Module, Param, Post, Put } from '@nestjs
 import { ApiTags } from '@nestjs/swagger';
 import {
   accessTo,
+  allKeysOf,
   areBackupsClosed,
   BACKUP_INTERVALS_HOURS,
   backupKeyReference,
@@ -18,13 +19,16 @@ import {
   DEFAULT_SCHEDULE,
   DELETION,
   deploymentFaults,
+  ensureBackupKeys,
   evolveBackups,
   HOUR_MS,
   importedBelongings,
   loginTraitsOf,
   MANIFEST,
   newRepositoryId,
+  readBackupKeys,
   recordBackups,
+  replacedKeyMark,
   repositoriesToRecover,
   RepositoryFailed,
   requireUsableByNodes,
@@ -85,7 +89,13 @@ const scheduleBody = z
   })
   .meta({ id: 'BackupScheduleBody' });
 
-const recoveryFile = z.strictObject({ cluster: text, key: text, repositories: z.array(z.strictObject({ id: identifier, location, login: login.optional() })).min(1).max(100) });
+const recoveryFile = z.strictObject({
+  cluster: text,
+  key: text,
+  keyId: identifier.optional().meta({ description: 'Only after a rotation.' }),
+  formerKeys: z.array(z.strictObject({ id: identifier, key: text })).max(1_000).optional().meta({ description: 'For older backups; newest first.' }),
+  repositories: z.array(z.strictObject({ id: identifier, location, login: login.optional() })).min(1).max(100),
+});
 type RecoveryFile = z.infer<typeof recoveryFile>;
 
 const downloadView = z.object({ items: z.array(z.object({ backupId: z.string(), name: z.string(), command: z.string() })) }).meta({ id: 'BackupDownload' });
@@ -166,9 +176,8 @@ export class BackupsController {
       const repository: Repository = updated?.repository ?? { id, location: { ...place, url }, ...traits };
       const events = updated?.events ?? eventsOf(decideRepository(specOf(cluster.engine), cluster, state, repository));
       await this.requireBackups(context, { cluster, backups: state }, events, 'kind');
-      // A new key would make the existing backups unreadable.
-      const key = await (state.repositories.length > 0 ? secrets.get(backupKeyReference(cluster.id)) : secrets.ensure(backupKeyReference(cluster.id), () => backups.repositories.generateKey()));
-      await backups.repositories.open({ clusterId: repository.id, location: repository.location, login: given, key }).check({ mustExist: state.backups.some(({ repositoryId }) => repositoryId === repository.id) });
+      const keys = await ensureBackupKeys(this.ports, cluster.id, state);
+      await backups.repositories.open({ clusterId: repository.id, location: repository.location, login: given, ...keys }).check({ mustExist: state.backups.some(({ repositoryId }) => repositoryId === repository.id) });
       await approve();
       await secrets.put(repositoryLoginReference(cluster.id, repository.id), JSON.stringify(given));
       return events;
@@ -223,7 +232,8 @@ export class BackupsController {
     const subject = await this.locator.findBackups(context, name);
     const chosen = chooseBackup(subject, backupId);
     if ('refusal' in chosen) throw refused(chosen.refusal);
-    const repository = this.ports.backups.repositories.open(await accessTo(this.ports.secrets, subject.cluster.id, repositoryOf(subject.backups, chosen.backup)));
+    const access = await accessTo(this.ports.secrets, subject.cluster.id, repositoryOf(subject.backups, chosen.backup), subject.backups);
+    const repository = this.ports.backups.repositories.open(access);
     const input = { backupId: chosen.backup.id };
     await requireSecondPerson(this.ports, context, { kind: 'download-backup', cluster: subject.cluster, input, permissions: ['backup.download'] });
     await this.record(context, subject.cluster.id, undefined, () => [{ type: 'BackupDownloaded', data: { backupId } }]);
@@ -232,7 +242,7 @@ export class BackupsController {
   }
 
   @Post('clusters/:cluster/recovery-file')
-  @Answers(200, 'Shows the backups’ key and locations, without the repositories’ logins: once, and once more after a repository was configured.', recoveryFile.meta({ id: 'RecoveryFile' }))
+  @Answers(200, 'Shows the backups’ key and locations, without the repositories’ logins: once, and once more after a repository was configured or the key was replaced.', recoveryFile.meta({ id: 'RecoveryFile' }))
   async reveal(@Context() context: RequestContext, @Param('cluster') name: string): Promise<RecoveryFile> {
     const { cluster } = await this.locator.findBackups(context, name);
     await this.setUpDefault(context, cluster);
@@ -249,7 +259,9 @@ export class BackupsController {
       return [{ type: 'RecoveryFileRevealed', data: {} }];
     });
     const repositories = repositoriesToRecover(revealed);
-    return { cluster: cluster.name, key: await this.ports.secrets.get(backupKeyReference(cluster.id)), repositories: repositories.map((each) => ({ id: each.id, location: each.location })) };
+    const { formerKeys, ...present } = await readBackupKeys(this.ports.secrets, cluster.id, revealed);
+    const keys = { ...present, ...(formerKeys && { formerKeys: [...formerKeys] }) };
+    return { cluster: cluster.name, ...keys, repositories: repositories.map((each) => ({ id: each.id, location: each.location })) };
   }
 
   @Post('backups/import')
@@ -258,8 +270,9 @@ export class BackupsController {
     const { store, secrets } = this.ports;
     if (context.token.permissions != null) throw new Problem(403, 'forbidden', 'An import needs an unrestricted token: a foreign backup can run programs on the machine that restores it.');
     for (const { login: given = {} } of file.repositories) refuseBorrowedRole(context, given);
-    const found = await this.readManifests(file);
+    const { found, lacksNewerKey } = await this.readManifests(file);
     const { cluster: newest, belongings } = found.at(-1) ?? {};
+    if (newest === undefined && lacksNewerKey) throw new Problem(404, 'unknown-backup', 'The key of this recovery file was replaced. Use a newer file.');
     if (newest === undefined) throw new Problem(404, 'unknown-backup', 'The repositories of this recovery file hold no complete backup.');
     const [fault] = deploymentFaults(ENGINES, { ...newest, replication: 'async' }, { engineVersions: [newest.version] }).filter(
       // The request to restore can give both.
@@ -268,7 +281,8 @@ export class BackupsController {
     if (fault !== undefined) throw new Problem(422, fault.code, `This version of Holdfast cannot restore these backups. ${fault.detail}`);
     // Use a random id instead of deriving it from the name: the original may still have machines, which must not look released.
     const clusterId = `cl-${randomBytes(8).toString('hex')}`;
-    await secrets.put(backupKeyReference(clusterId), file.key);
+    for (const { id, key } of allKeysOf(file)) await secrets.put(backupKeyReference(clusterId, id), key);
+    const keys = file.keyId !== undefined && { keyId: file.keyId, formerKeys: (file.formerKeys ?? []).map(({ id }) => ({ id })) };
     for (const { id, login: given = {} } of file.repositories) await secrets.put(repositoryLoginReference(clusterId, id), JSON.stringify(given));
     const requested = clusterRequested(newest, { clusterId, generation: 1, project: context.project });
     const events = [requested, ...(belongings ? importedBelongings(clusterId, belongings) : []), { type: 'ClusterDeleted', data: { clusterId } } as const];
@@ -277,7 +291,7 @@ export class BackupsController {
       ...file.repositories.map(({ id, location: place, login: given = {} }): BackupEvent =>
         ({ type: 'RepositoryConfigured', data: { repository: { id, location: place, ...loginTraitsOf(given) } } })),
       ...found.map(({ backup }): BackupEvent => ({ type: 'BackupTaken', data: { backup } })),
-      { type: 'BackupsImported', data: {} },
+      { type: 'BackupsImported', data: { ...keys, ...(lacksNewerKey && { lacksNewerKey }) } },
     ]);
     return this.show(context, clusterId);
   }
@@ -303,24 +317,30 @@ export class BackupsController {
     const { secrets, backups } = this.ports;
     const chosen = chooseForNewLogin(cluster, state, place);
     if ('refusal' in chosen) throw refused(chosen.refusal);
-    await backups.repositories.open({ ...(await accessTo(secrets, cluster.id, chosen.repository)), login: given }).check({ mustExist: true });
+    await backups.repositories.open({ ...(await accessTo(secrets, cluster.id, chosen.repository, state)), login: given }).check({ mustExist: true });
     await approve();
     await secrets.put(repositoryLoginReference(cluster.id, chosen.repository.id), JSON.stringify(given));
     return [{ type: 'RepositoryLoginChanged', data: { repositoryId: chosen.repository.id, ...loginTraitsOf(given) } }];
   }
 
-  /** Oldest first, and without incremental backups whose parent is gone. */
-  private async readManifests({ key, repositories }: RecoveryFile): Promise<Manifest[]> {
+  /** Oldest first, and without incremental backups whose parent is gone, or that were taken with a newer key. */
+  private async readManifests({ cluster: _, repositories, ...keys }: RecoveryFile): Promise<{ found: Manifest[]; lacksNewerKey: boolean }> {
     const found: Manifest[] = [];
-    let length = 0;
+    let [length, lacksNewerKey] = [0, false];
     for (const { id, ...place } of repositories) {
-      const repository = this.ports.backups.repositories.open({ clusterId: id, key, location: place.location, login: { ...place.login } });
+      const repository = this.ports.backups.repositories.open({ clusterId: id, ...keys, location: place.location, login: { ...place.login } });
       // What is visible must be imported even so. The keeper tries again, and `backups show` has its failure.
       await repository.protect(() => undefined).catch((error: unknown) => {
         if (!(error instanceof RepositoryFailed)) throw error;
       });
-      for (const name of (await repository.list('base/')).filter((each) => each.endsWith(`/${MANIFEST}`))) {
-        const content = await repository.readText(name);
+      const names = await repository.list('base/');
+      const isKeyReplaced = names.includes(replacedKeyMark(keys.keyId));
+      lacksNewerKey ||= isKeyReplaced;
+      for (const name of names.filter((each) => each.endsWith(`/${MANIFEST}`))) {
+        const content = await repository.readText(name).catch((error: unknown) => {
+          if (!isKeyReplaced || !(error instanceof RepositoryFailed) || error.code !== 'object-damaged') throw error;
+        });
+        if (typeof content !== 'string') continue;
         length += content.length;
         if (length > MANIFESTS_LENGTH_MAX) throw new Problem(422, 'unknown-manifest', `The backup manifests in ${place.location.url} are too large to import. Move backups that you do not need elsewhere.`);
         const { data } = manifestText.safeParse(content);
@@ -334,7 +354,8 @@ export class BackupsController {
       }
     }
     const known = new Set<string | undefined>([undefined]);
-    return found.sort((one, other) => one.backup.startedAt.localeCompare(other.backup.startedAt)).filter(({ backup }) => known.has(backup.parentId) && !known.has(backup.id) && known.add(backup.id));
+    found.sort((one, other) => one.backup.startedAt.localeCompare(other.backup.startedAt));
+    return { found: found.filter(({ backup }) => known.has(backup.parentId) && !known.has(backup.id) && known.add(backup.id)), lacksNewerKey };
   }
 
   private record({ actor, correlationId }: RequestContext, clusterId: string, why: string | undefined, decide: Parameters<typeof recordBackups>[2]): Promise<ClusterBackups> {

@@ -167,6 +167,8 @@ const recoveryFile: Leaf<object> = {
   },
 };
 
+const NEEDS_KEYS = "# Needs the keys of the newest recovery file: jq -r '.key, .formerKeys[]?.key' RECOVERY_FILE > backup.key";
+
 const download: Leaf<{ backup: string }> = {
   usage: 'download <cluster>',
   summary: 'Print a script that fetches and decrypts a backup with standard tools; S3 links expire after an hour',
@@ -177,7 +179,7 @@ const download: Leaf<{ backup: string }> = {
     const answer = await api.POST('/v1/clusters/{cluster}/backups/{backup}/download', { params: { path: { cluster, backup } } });
     context.document(answer);
     const lines = answer.items.map(({ name, command }) => `${command} > ${name.replaceAll(/[^\w.-]/g, '-')}\n`);
-    context.print(`#!/bin/bash\n# Needs the key: jq -r .key RECOVERY_FILE > backup.key\nset -euo pipefail\numask 077\n${lines.join('')}`);
+    context.print(`#!/bin/bash\n${NEEDS_KEYS}\nset -euo pipefail\numask 077\n${lines.join('')}`);
   },
 };
 
@@ -230,6 +232,7 @@ const print = (context: CliContext, view: Backups): void => {
       `Repository    ${kind}, ${url}${kind === 's3' ? `, ${hasObjectLock ? 'with' : 'no'} object lock` : ''}${isRetired ? ', no longer written to' : ''}${archivesLog ? ', with point-in-time recovery' : ''}`,
       runs && `              ${runs.words}, keeps ${runs.keeps}; next: ${runs.next.map((time) => time.slice(0, 16).replace('T', ' ')).join(', ')}`,
     ]),
+    view.keyRotatedAt && `Key           replaced at ${view.keyRotatedAt}; former keys kept for older backups: ${view.formerKeyCount}`,
     ...inspectionLines(view),
     view.needsRecoveryFile && `To do         ./holdfast backups recovery-file ${cluster.name} ${cluster.name}.recovery.json   (without it the backups are lost with this installation)`,
   ];

@@ -16,7 +16,7 @@ const PURPOSES: readonly (readonly [RegExp, string])[] = [
   [/^cluster\/group-identity$/, "The group of the cluster's nodes, where the engine derives a secret from it"],
   [/^cluster\/input\//, "What an operation was given access to, such as a migration's source"],
   [/^cluster\/rehears/, "Nothing: statements and plans of an upgrade's rehearsal"],
-  [/^backup\/key$/, "The cluster's backups: it decrypts them"],
+  [/^backup\/(key$|rotated-key\/)/, "The cluster's backups: it decrypts them"],
   [/^backup\/manifest$/, "The manifests of the cluster's backups: it signs them"],
   [/^backup\/login\//, "A repository of the cluster's backups"],
   [/^backup\/data-bucket$/, "The bucket with the cluster's data"],

@@ -3,7 +3,7 @@
 import { randomUUID } from 'node:crypto';
 import { existsSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { CLUSTER_STREAM_PREFIX, isBackupWork, OWN_BACKUPS_STREAM, PositionLost, type EventStore, type Position } from '@holdfast/domain';
+import { CLUSTER_STREAM_PREFIX, isBackupWork, KEY_ROTATION, OWN_BACKUPS_STREAM, PositionLost, type EventStore, type Position } from '@holdfast/domain';
 import { withStorage, type StackPlaces } from '../stack/stack-places.js';
 
 const CHANGES = {
@@ -29,7 +29,8 @@ export const recordBackup = async (places: StackPlaces, backupAt: Date): Promise
 const hasChangedSince = async (store: EventStore, after: Position): Promise<boolean> => {
   if ((await store.readAll({ ...WITHDRAWALS, after })).facts.length > 0) return true;
   const { facts } = await store.readAll({ ...CHANGES, after });
-  return facts.length === CHANGES.limit || facts.some(({ data }) => !isBackupWork((data as { kind?: string }).kind ?? ''));
+  const kinds = facts.map(({ data }) => (data as { kind?: string }).kind ?? '');
+  return facts.length === CHANGES.limit || kinds.some((kind) => kind === KEY_ROTATION || !isBackupWork(kind));
 };
 
 /** Also true if the position of the last backup is unknown. */

@@ -27,6 +27,7 @@ export const BackupsTab = (): ReactNode => {
           {backups.inspection && <Inspection cluster={cluster} inspection={backups.inspection} />}
           <BackupList cluster={cluster} backups={backups} />
           <Repositories cluster={cluster} backups={backups} />
+          {backups.repositories.length > 0 && <Key cluster={cluster} backups={backups} />}
         </>
       )}
     </Loaded>
@@ -67,6 +68,16 @@ const RecoveryFile = ({ cluster: { id, name } }: { cluster: Cluster }): ReactNod
         <Problem error={save.error} />
       </Stack>
     </Alert>
+  );
+};
+
+const Key = ({ cluster, backups: { keyRotatedAt, formerKeyCount } }: { cluster: Cluster; backups: Backups }): ReactNode => {
+  const wish = { command: 'backups rotate-key', verb: 'Rotate key', title: `Replace the key of the backups of ${cluster.name}`, cluster };
+  const state = keyRotatedAt && `Replaced ${showTime(keyRotatedAt)}. Former keys kept for older backups: ${formerKeyCount}.`;
+  return (
+    <Section title="Encryption key" description={state ?? 'It has never been replaced.'}>
+      <Group><OperationButton wish={wish} whyNot={whyDeleted(cluster)} /></Group>
+    </Section>
   );
 };
 

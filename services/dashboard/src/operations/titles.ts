@@ -46,6 +46,7 @@ export const OPERATION_TITLES: Readonly<Record<string, string>> = {
   'backups create': 'Back up cluster',
   'backups verify': 'Verify backup',
   'backups delete': 'Delete backup',
+  'backups rotate-key': 'Rotate backup key',
   'backups restore': 'Restore as a new cluster',
   'backups in-place': 'Restore in place',
   'backups revert': 'Revert restore',

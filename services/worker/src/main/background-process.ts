@@ -15,6 +15,7 @@ export type FromBackground = ActivityReport | { readonly kind: 'checks'; readonl
 const FORWARDED: readonly (keyof AllActivities)[] = [
   ...(['checkRepository', 'takeBackup', 'publishBackup', 'cleanUpBackup', 'verifyBackup'] as const),
   ...(['deleteBackup', 'retainBackups', 'purgeBackups', 'captureSource', 'restoreNode', 'inspectBackup'] as const),
+  ...(['prepareBackupKey', 'discardBackupKey', 'switchBackupKey', 'handOutBackupKey'] as const),
   'compareWithSource',
 ];
 /** When the cores are busy, the watcher goes first. `nice` sets the priority before Node starts its threads. */

@@ -1,4 +1,4 @@
-import { RepositoryFailed, type AttachedRepository, type BackupRepositories, type BackupRepository, type RepositoryAccess } from '@holdfast/domain';
+import { allKeysOf, RepositoryFailed, type AttachedRepository, type BackupRepositories, type BackupRepository, type RepositoryAccess } from '@holdfast/domain';
 import { pageOf } from '../../../support/generated-archive.js';
 import type { Host } from '../../world/host.js';
 import type { World } from '../../world/world.js';
@@ -9,7 +9,12 @@ export class Folder {
   /** The machines that have its login and key. */
   readonly attached = new Set<Host>();
 
-  constructor(readonly access: RepositoryAccess) {}
+  /** Those with which it was opened to be written. */
+  readonly keys: Set<string>;
+
+  constructor(readonly access: RepositoryAccess) {
+    this.keys = new Set([access.key]);
+  }
 
   names(prefix: string): string[] {
     return [...this.objects.keys()].filter((name) => name.startsWith(prefix)).sort();
@@ -44,7 +49,8 @@ export class Repositories implements BackupRepositories {
     const folder = this.folders.get(program) ?? new Folder(access);
     this.folders.set(program, folder);
     const check = async (): Promise<void> => {
-      if (folder.access.key !== access.key) throw new RepositoryFailed('object-damaged', 'The objects were encrypted with another key.');
+      if (!allKeysOf(access).some(({ key }) => folder.keys.has(key))) throw new RepositoryFailed('object-damaged', 'The objects have another key.');
+      folder.keys.add(access.key);
     };
     const listPage: BackupRepository['listPage'] = async (prefix, request) => pageOf(folder.names(prefix), prefix, request);
     const remove = async (names: readonly string[]): Promise<undefined> => {
@@ -62,6 +68,7 @@ export class Repositories implements BackupRepositories {
       downloadCommand: notSimulated,
       // Objects appear at once, and nothing is locked.
       removeUnfinished: async () => undefined,
+      dropKey: async () => undefined,
       releaseRemoved: async () => undefined,
       protect: async () => undefined,
       detach: async (machine) => void folder.attached.delete(world.command(machine)),

@@ -1,4 +1,4 @@
-import { objectPrefix, primaryOf, userPasswordReference, writerOf, type ExistingCluster } from '@holdfast/domain';
+import { objectPrefix, replacedKeyMark, primaryOf, userPasswordReference, writerOf, type ExistingCluster } from '@holdfast/domain';
 import type { Invariant } from '../../checks/violation.js';
 import type { Simulation } from '../../simulation.js';
 import { backupsOf } from '../backups/state.js';
@@ -37,7 +37,7 @@ export class EngineChecks {
     const { engines, world } = this.simulation;
     const { backups, inspection } = backupsOf(this.simulation, id);
     const folders = [...engines.backups.repositories.folders.values()].filter(({ access }) => access.clusterId.startsWith(id));
-    const stored = folders.flatMap((folder) => folder.names('base/'));
+    const stored = folders.flatMap((folder) => folder.names('base/')).filter((name) => !name.startsWith(replacedKeyMark('')));
     for (const name of stored) if (!backups.some((backup) => name.startsWith(objectPrefix(backup.id)))) yield ['left-behind', `the object ${name}`];
     for (const { name } of backups.flatMap(({ parts }) => parts.flatMap(({ objects }) => objects))) {
       if (!stored.includes(name)) yield ['events-disagree', `the object ${name} is missing`];

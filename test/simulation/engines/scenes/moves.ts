@@ -57,6 +57,7 @@ export const ENGINE_MOVES: readonly Move[] = [
   { operation: 'back-up-cluster', fields: withRepository(({ random }) => random.pick([{}, { incremental: true }])) },
   { operation: 'verify-backup', fields: anyBackup },
   { operation: 'delete-backup', fields: anyBackup },
+  { operation: 'rotate-backup-key' },
   { operation: 'inspect-backup', fields: afterBackup },
   { operation: 'restore-in-place', fields: anyPoint },
   { operation: 'restore-backup', fields: (simulation) => asCopy(simulation, anyPoint(simulation)) },

@@ -58,6 +58,7 @@ export const BACKUP_FORMS: Readonly<Record<string, Form>> = {
   },
   'backups verify': { intro: 'Restores the backup in a sandbox, starts it and checks it.', fields: { backup: { ...BACKUP, fallback: 'The latest' } } },
   'backups delete': { intro: 'Permanently deletes this backup.', fields: { backup: { ...BACKUP, fallback: 'Choose a backup' } } },
+  'backups rotate-key': { intro: 'Encrypts new backups with a new key. Existing ones can still be restored. Save the recovery file again afterwards.' },
   'backups restore': {
     intro: 'Creates a new cluster from the backups. This cluster is not changed.',
     fields: { name: NAME, at: TIME, backup: BACKUP, ...NEW_CLUSTER },

@@ -38,6 +38,7 @@ import { backUpCluster, endBackupInspection, planOperation, verifyBackup } from 
 import type { Logger } from 'pino';
 import { ArchiveWatch } from './archive-watch.js';
 import { BorgCapacity } from './borg-capacity.js';
+import { destroyUnneededKey, noteDelivery } from './former-keys.js';
 import { LastWork } from './last-backup-work.js';
 
 /** A cluster is checked at the next tick after a change, and otherwise at this interval. */
@@ -128,13 +129,15 @@ export class BackupKeeper {
     const before = (await this.ports.backups.readings.read(cluster.id)).restorableUntil ?? {};
     const restorableUntil = Object.fromEntries(Object.entries(before).filter(([id]) => state.backups.some((backup) => backup.id === id)));
     const nodes = cluster.status === 'running' ? cluster.nodes.filter(({ status }) => status === 'active') : [];
+    const settledIds = new Set<string>();
     await Promise.all([
-      ...nodes.map(({ id, name }) => check(`Archiving on ${name}`, () => this.setArchiving(cluster, state, id))),
+      ...nodes.map(({ id, name }) => check(`Archiving on ${name}`, () => this.setArchiving(cluster, state, id).then(() => void settledIds.add(id)))),
       ...state.repositories.map((repository) => check(subjectOf(repository), () => this.lookAtRepository(cluster, state, repository, restorableUntil))),
       ...state.repositories.map((repository) => check(`Locks in ${repository.location.url}`, () => this.releaseRemoved(cluster, repository))),
       check('Removing backups', () => this.purge()),
       this.beginCleanUps(cluster),
     ]);
+    if (nodes.length > 0 && cluster.nodes.every(({ id }) => settledIds.has(id))) await noteDelivery(this.access, state);
     // Also after a failed look, which an intruder can cause.
     for (const repository of (await this.access.read()).repositories) await check(subjectOf(repository), () => this.protect(cluster, state, repository));
 
@@ -189,6 +192,7 @@ export class BackupKeeper {
   private async purge(): Promise<string | undefined> {
     this.purging ??= this.access
       .purge()
+      .then(() => destroyUnneededKey(this.access))
       .then(() => undefined, (error: unknown) => toApplicationFailure(error).message)
       .then((problem) => void ([this.purging, this.purgeProblem] = [undefined, problem]));
     await Promise.race([this.purging, sleep(PURGE_WAIT_MS, undefined, { ref: false })]);
