@@ -12,6 +12,7 @@ export * from './approval/proposals.js';
 export * from './backup/backup-choice.js';
 export * from './backup/backup-keys.js';
 export * from './backup/backups.rules.js';
+export * from './backup/confinement.js';
 export * from './backup/moments.js';
 export * from './backup/backups.state.js';
 export * from './backup/default-repository.js';

@@ -4,8 +4,8 @@ import type { ExistingCluster } from '../cluster/cluster.state.js';
 import { POLICIES, policyRefusal, violationsOfChange, violationsOfCluster, violationsOfOperation, type ClusterWithBackups, type Setting } from './policies.js';
 
 const GOOD = { name: 'shop', engine: 'postgresql', mode: 'primary-replica', replication: 'sync', allowlist: ['203.0.113.0/24'], supportLevel: 1 };
-const SCHEDULED = { defaultBackups: { outcome: 'scheduled' } };
-const S3: Repository = { id: 'r', location: { kind: 's3', url: 's3://b' }, schedule: { everyMs: 1, offsetMs: 0 } };
+const SCHEDULED = { defaultBackups: { outcome: 'scheduled', kind: 's3', hasConfinedNodes: true } };
+const S3: Repository = { id: 'r', location: { kind: 's3', url: 's3://b' }, schedule: { everyMs: 1, offsetMs: 0 }, hasConfinedNodes: true };
 const clusterOf = (changes: object = {}): ExistingCluster => ({ ...GOOD, status: 'running', ...changes }) as unknown as ExistingCluster;
 const stateOf = (changes: object = {}, repositories = [S3]): ClusterWithBackups => ({ cluster: clusterOf(changes), backups: { ...NO_BACKUPS, repositories } });
 const ofNew = (changes: object, kind = 'deploy-cluster') => violationsOfOperation({ status: 'absent' }, { kind, input: { ...GOOD, ...SCHEDULED, ...changes } });
@@ -66,11 +66,19 @@ it.each<[Setting | undefined, object, object, string[]]>([
 it('a cluster is backed up while a schedule makes backups that are kept, or its default is still to come', () => {
   const folder: Repository = { ...S3, location: { kind: 'local', url: '/b' } };
   const good = [stateOf(), stateOf(SCHEDULED, []), stateOf({ supportLevel: 2 }, [folder])];
-  const bad = [stateOf({}, [{ ...S3, isRetired: true }]), stateOf({}, [{ id: 'r', location: S3.location }]), stateOf({}, [folder])];
+  const bad = [stateOf({}, [{ ...S3, isRetired: true }]), stateOf({}, [{ id: 'r', location: S3.location, hasConfinedNodes: true }]), stateOf({}, [folder])];
   expect(good.flatMap(violationsOfCluster)).toEqual([]);
   for (const state of bad) {
     expect([violationsOfCluster(state), violationsOfChange(stateOf(), state, 'f')]).toMatchObject([[{ policy: 'require-backups' }], [{ field: 'f' }]]);
     expect(violationsOfChange(state, state, 'f')).toEqual([]);
+  }
+});
+
+it('a repository in which nodes can destroy backups is a violation when it is new, or loses its confinement', () => {
+  const { hasConfinedNodes: _, ...shared } = S3;
+  for (const state of [stateOf({}, [shared]), stateOf({}, [{ ...S3, id: 'b', location: { kind: 'borg', url: 'ssh://b' } }])]) {
+    const broken = [{ policy: 'require-confined-nodes' }];
+    expect([violationsOfCluster(state), violationsOfChange(stateOf(), state, 'f'), violationsOfChange(state, state, 'f')]).toMatchObject([broken, broken, []]);
   }
 });
 

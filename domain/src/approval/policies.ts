@@ -1,6 +1,7 @@
 // What a project can require of its clusters, and whether a cluster or a change meets it.
 import { isDefaultPending, keepsSnapshots, RETENTION } from '../backup/backups.rules.js';
-import type { ClusterBackups } from '../backup/backups.state.js';
+import type { ClusterBackups, Repository } from '../backup/backups.state.js';
+import { nodeAccessOf } from '../backup/confinement.js';
 import type { Cluster, ExistingCluster } from '../cluster/cluster.state.js';
 import type { DeployClusterInput } from '../cluster/deployment.rules.js';
 import { isWideOpen } from '../cluster/needed-allowlist.js';
@@ -9,7 +10,7 @@ import { isSingleNode, topologyOf } from '../cluster/topology.js';
 import { refuse, type Refusal } from '../kernel/decision.js';
 
 /** No cluster can break approve-settings: see held-requests.ts. */
-export const POLICIES = ['require-allowlist', 'require-backups', 'require-sync', 'approve-settings'] as const;
+export const POLICIES = ['require-allowlist', 'require-backups', 'require-sync', 'approve-settings', 'require-confined-nodes'] as const;
 export type Policy = (typeof POLICIES)[number];
 
 /** What an operation sets, if it changes a setting of its cluster. */
@@ -50,6 +51,7 @@ export const violationsOfCluster = (state: ClusterWithBackups): Violation[] => {
       'replication',
       `${name} has no synchronous replica. ${replica} ./holdfast clusters set-replication ${name} --to sync.`,
     ),
+    ...inUse(state.backups).flatMap(({ location, hasConfinedNodes }) => violationsOfRepository(location, hasConfinedNodes, 'backups')),
   ];
 };
 
@@ -72,12 +74,26 @@ export const violationsOfOperation = (cluster: Cluster, { kind, input }: Operati
 /** Returns the policies that a change of a cluster's settings, repositories or schedules would break. */
 export const violationsOfChange = (before: ClusterWithBackups, after: ClusterWithBackups, field: string): Violation[] => {
   const detail = `${after.cluster.name} would have no scheduled backups. Schedule them in another repository first.`;
-  return when(isBackedUp(before) && !isBackedUp(after), 'require-backups', field, detail);
+  const isAsBefore = ({ id, hasConfinedNodes }: Repository): boolean =>
+    inUse(before.backups).some((other) => other.id === id && other.hasConfinedNodes === hasConfinedNodes);
+  const changed = inUse(after.backups).filter((each) => !isAsBefore(each));
+  return [
+    ...when(isBackedUp(before) && !isBackedUp(after), 'require-backups', field, detail),
+    ...changed.flatMap(({ location, hasConfinedNodes }) => violationsOfRepository(location, hasConfinedNodes, field)),
+  ];
 };
+
+/** Returns the policies that a cluster's repository, or a default one, breaks. */
+export const violationsOfRepository = (place: Pick<Repository['location'], 'kind' | 'url'>, hasConfinedNodes: true | undefined, field: string): Violation[] => {
+  const detail = `Nodes could destroy the backups in ${place.url}. Use a bucket or a folder over SSH, with --confine-nodes.`;
+  return when(nodeAccessOf(place, hasConfinedNodes) !== 'append-only', 'require-confined-nodes', field, detail);
+};
+
+const inUse = ({ repositories }: ClusterBackups): Repository[] => repositories.filter(({ isRetired }) => isRetired !== true);
 
 /** The copy of a rehearsal takes no writes and is soon removed, but it holds the data. */
 const violationsOfNew = (input: DeployClusterInput, isRehearsal: boolean): Violation[] => {
-  const { name, allowlist, source } = input;
+  const { name, allowlist, source, defaultBackups } = input;
   const listing = isRehearsal ? 'Give its source an allowlist first.' : "List its clients' addresses with --allow.";
   const syncing = source === undefined ? 'Deploy it with a replica and --sync.' : 'Add --sync. It needs 2 nodes or more, which a restore takes from --nodes.';
   const open = when(isWideOpen(allowlist), 'require-allowlist', 'allow', `${name} would admit ${whom(allowlist)}. ${listing}`);
@@ -87,6 +103,7 @@ const violationsOfNew = (input: DeployClusterInput, isRehearsal: boolean): Viola
     ...open,
     ...when(remedy !== undefined, 'require-backups', 'noBackups', `${name} would have no scheduled backups. ${remedy}`),
     ...when(lacksSync(input), 'require-sync', 'replication', `${name} would have no synchronous replica. ${syncing}`),
+    ...(defaultBackups?.outcome === 'scheduled' ? violationsOfRepository(defaultBackups, defaultBackups.hasConfinedNodes, 'noBackups') : []),
   ];
 };
 

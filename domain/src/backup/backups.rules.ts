@@ -118,7 +118,7 @@ export const withNewLogin = (
 ): { readonly repository: Repository; readonly events: readonly BackupEvent[] } | undefined => {
   const before = currentRepository(state, location.kind);
   if (before === undefined || !isSamePlace(before.location, location) || Object.keys(login).length === 0) return undefined;
-  const { schedule, defaultOf, hasMachineRole, ...kept } = before;
+  const { schedule, defaultOf, hasMachineRole, hasConfinedNodes: _, ...kept } = before;
   const unscheduled = { ...kept, location, ...loginTraitsOf(login) };
   const repository = { ...unscheduled, ...(schedule && { schedule }) };
   const fields = Object.keys({ ...before.location, ...location }) as (keyof RepositoryLocation)[];

@@ -3,6 +3,7 @@ import type { FactMetadata } from '../kernel/fact.js';
 import type { RepositoryAccess, RepositoryLocation, RepositoryLogin, ServerBackup, ShownCopy } from '../ports/backups.js';
 import type { DefaultScope, RepositoryKind } from './backup-choice.js';
 import { backupSecretPrefix, readBackupKeys, withNextKey, type KeyState } from './backup-keys.js';
+import { confinesNodes } from './confinement.js';
 import { VersionConflict, type EventStore, type StateFold } from '../ports/event-store.js';
 import type { Secrets } from '../ports/secrets.js';
 
@@ -25,10 +26,16 @@ export interface Repository {
   readonly keepsDays?: true;
   /** It was given the machines' own role as its login. */
   readonly hasMachineRole?: true;
+  /** See `RepositoryLogin.confineNodes`. */
+  readonly hasConfinedNodes?: true;
 }
 
 /** What the facts say of a login, which is itself a secret. */
-export const loginTraitsOf = ({ machineRole }: RepositoryLogin): Pick<Repository, 'hasMachineRole'> => (machineRole === true ? { hasMachineRole: true } : {});
+export const loginTraitsOf = (login: RepositoryLogin): LoginTraits => ({
+  ...(login.machineRole === true && { hasMachineRole: true }),
+  ...(confinesNodes(login) && { hasConfinedNodes: true }),
+});
+type LoginTraits = Pick<Repository, 'hasMachineRole' | 'hasConfinedNodes'>;
 
 export interface TakenBackup {
   readonly id: string;
@@ -94,8 +101,8 @@ export type BackupEvent =
   /** Retires another repository of the same kind, and a default one. */
   | { type: 'RepositoryConfigured'; data: { repository: Repository } }
   | { type: 'BackupScheduleChanged'; data: { repository: Repository } }
-  /** A user has changed nothing else, or the cluster's default now uses the machines' own role. */
-  | { type: 'RepositoryLoginChanged'; data: { repositoryId: string; hasMachineRole?: true } }
+  /** A user has changed nothing else, or the traits of the login of the cluster's default have changed. */
+  | { type: 'RepositoryLoginChanged'; data: { repositoryId: string } & LoginTraits }
   /** A listing has shown that nothing of Holdfast's is left there. */
   | { type: 'RepositoryPurged'; data: { repositoryId: string } }
   /** A user gave up the repository. Its objects were not touched. */
@@ -191,9 +198,11 @@ export const evolveBackups = (state: ClusterBackups, { type, data }: BackupEvent
     }
     case 'RepositoryLoginChanged': {
       const changed = { ...state, isRevealed: false, ...(repositoryOf(state, data).location.kind === 's3' && { attackedAt: undefined }) };
-      if (data.hasMachineRole !== true) return changed;
-      const repositories = state.repositories.map((each) => (each.id === data.repositoryId ? { ...each, hasMachineRole: true as const } : each));
-      return { ...changed, repositories, hasHadSharedLogin: true };
+      const { hasMachineRole, hasConfinedNodes } = data;
+      const traits = { ...(hasMachineRole && { hasMachineRole }), ...(hasConfinedNodes && { hasConfinedNodes }) };
+      const withTraits = ({ hasConfinedNodes: _, ...rest }: Repository): Repository => ({ ...rest, ...traits });
+      const repositories = state.repositories.map((each) => (each.id === data.repositoryId ? withTraits(each) : each));
+      return { ...changed, repositories, ...(hasMachineRole && { hasHadSharedLogin: true }) };
     }
     case 'RepositoryForgotten':
     case 'RepositoryPurged': {

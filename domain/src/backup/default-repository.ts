@@ -15,7 +15,7 @@ import { requireUsableByNodes } from './cloud-repository.js';
 
 /** The facts of `defaultRepositoryStream`. Those of the installation have no `project`. */
 export type DefaultRepositoryEvent =
-  | { type: 'DefaultRepositorySet'; data: { project?: string; location: RepositoryLocation; loginReference: string } }
+  | { type: 'DefaultRepositorySet'; data: { project?: string; location: RepositoryLocation; loginReference: string; hasConfinedNodes?: true } }
   | { type: 'DefaultRepositoryRemoved'; data: { project?: string } };
 
 export interface DefaultRepository {
@@ -23,6 +23,7 @@ export interface DefaultRepository {
   readonly location: RepositoryLocation;
   /** Of the secret that holds the login. The folder of provider `local` has none. */
   readonly loginReference?: string;
+  readonly hasConfinedNodes?: true;
 }
 
 /** @param project undefined for the installation */

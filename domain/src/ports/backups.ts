@@ -35,6 +35,12 @@ export interface RepositoryLogin {
   /** Default: Amazon's for Amazon's buckets, and otherwise the location's endpoint. */
   readonly stsEndpoint?: string;
   readonly sshPrivateKey?: string;
+  /** Nodes get another login, for their cluster's folder only. Holdfast makes it, unless a key for them is given. */
+  readonly confineNodes?: boolean;
+  readonly nodeAccessKeyId?: string;
+  readonly nodeSecretAccessKey?: string;
+  /** Only in a login that Holdfast has made for nodes. */
+  readonly sessionToken?: string;
 }
 
 /** A recovery file holds these fields. */
@@ -65,7 +71,10 @@ export interface BackupRepositories {
  * Every object is compressed and encrypted before it leaves its machine, and appears whole or not at all. Methods throw RepositoryFailed.
  */
 export interface BackupRepository {
-  /** Creates the cluster's folder if needed, then writes, reads and removes a test object. `mustExist` creates no folder: a missing one may only be unmounted. */
+  /**
+   * Creates the cluster's folder if needed, then writes, reads and removes a test object. `mustExist` creates no folder: a missing one may only be unmounted.
+   * Also tests that the login of confined nodes works, and reaches no further than it should.
+   */
   check(options?: { readonly mustExist?: boolean }): Promise<void>;
   /** Names that begin with the prefix, sorted. Throws, and never returns an empty list, when the repository cannot be reached. */
   list(prefix: string): Promise<readonly string[]>;
@@ -155,7 +164,7 @@ export type PipedCommand = Pick<Command, 'argv' | 'env' | 'cwd'>;
 
 /** A repository as one machine uses it. */
 export interface AttachedRepository {
-  /** Stores the producer's standard output, but only if it exits with 0. Replaces an earlier object of the name, and ends an earlier transfer of it. */
+  /** Stores the producer's standard output, but only if it exits with 0. Ends an earlier transfer of the name. Only a confined node may fail to replace an object. */
   put(name: string, producer: PipedCommand, options: TransferOptions): Promise<StoredObject>;
   /** Pipes an object into the consumer. Throws when it was changed, cut or swapped; the consumer's output must then be discarded. */
   get(object: StoredObject, consumer: PipedCommand, options: TransferOptions): Promise<void>;

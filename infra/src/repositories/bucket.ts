@@ -6,6 +6,7 @@ import { Deletions } from './deletions.js';
 import { ANSWER_BYTES_MAX, LISTING_BYTES_MAX, ListingTooLong, NAMES_MAX, overlapping, readAtMost, STREAMED_BYTES_MAX } from './limits.js';
 import { LogSweeps, SweepProgress } from './log-sweeps.js';
 import { KEYS_BEFORE_RANGE, rangeOf, skippedBy } from './name-ranges.js';
+import { findExcessRight, type RightsTest } from './node-rights.js';
 import { ignoringStatus, ObjectLocks, OBJECTS_PER_CALL, statusOf, type Findings, type KnownLocks } from './object-lock.js';
 import { failure, type Place } from './place.js';
 import { credentialsOf } from './s3-credentials.js';
@@ -165,6 +166,10 @@ export class Bucket {
     await overlapping(chained(prefixes.map((prefix) => pagesOf(this.keysPage(prefix)))), (keys) => this.deletions.deleteAll(keys.map((Key) => ({ Key }))));
     await this.deleteVersions(list);
     return undefined;
+  }
+
+  findExcessRight(test: RightsTest): Promise<string | undefined> {
+    return findExcessRight(this.client, this.name, this.root, test);
   }
 
   sign(name: string): Promise<string> {

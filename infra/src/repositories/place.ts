@@ -1,5 +1,5 @@
 import { lookup } from 'node:dns/promises';
-import { allKeysOf, OBJECT_NAME, RepositoryFailed, type RepositoryAccess, type RepositoryKind, type RepositoryLocation, type RepositoryLogin } from '@holdfast/domain';
+import { allKeysOf, confinesNodes, OBJECT_NAME, RepositoryFailed, type RepositoryAccess, type RepositoryKind, type RepositoryLocation, type RepositoryLogin } from '@holdfast/domain';
 import { isLinkLocal } from '../networks/index.js';
 import { quoteForShell, readScript } from '../scripts/index.js';
 import { awsProfile, DEFAULT_REGION, rcloneConfiguration, roleEnvironment, S3_CREDENTIAL, usesRole } from './s3-login.js';
@@ -9,6 +9,8 @@ export interface Place extends RepositoryAccess {
   /** The folder, or `bucket/prefix`, in which the clusters lie. */
   readonly base: string;
   readonly ssh?: { readonly user: string; readonly host: string; readonly port: string };
+  /** The login is that of confined nodes. */
+  readonly isConfined?: true;
 }
 
 const PART = String.raw`\w[\w.-]*`;
@@ -41,9 +43,13 @@ export const readPlace = (access: RepositoryAccess): Place => {
     if (location.endpoint !== undefined) checkEndpoint(location.endpoint, 'S3');
     match(location.region ?? DEFAULT_REGION, /^[\w-]+$/, 'Write the region like eu-central-1.');
     checkS3Login(login);
+    checkNodeKey(login);
     return { ...access, base };
   }
   if (usesRole(access)) throw new RepositoryFailed('repository-refused', 'Roles are for S3 repositories only.');
+  refuseIf((login.nodeAccessKeyId ?? login.nodeSecretAccessKey) !== undefined, 'A key for the nodes is for S3 repositories only.');
+  const sharing = 'Nodes cannot be confined in a shared folder, since all are the same user there. Use ssh://user@host/path, or a bucket.';
+  refuseIf(confinesNodes(login) && !location.url.startsWith('ssh:'), sharing);
   const rule = 'Write the address of the repository as /path or ssh://user@host:port/path, with letters, digits, dots, underscores and hyphens.';
   if (!location.url.startsWith('ssh:')) return { ...access, base: match(location.url, FOLDER_URL, rule)[1] ?? '' };
   const [, user = '', host = '', port = '22', base = ''] = match(url, SSH_URL, rule);
@@ -55,10 +61,17 @@ export const readPlace = (access: RepositoryAccess): Place => {
 const checkEndpoint = (endpoint: string, service: string): unknown =>
   match(URL.canParse(endpoint) ? endpoint : '', ENDPOINT, `Write the ${service} endpoint as https://host or https://host:port.`);
 
+const refuseIf = (isWrong: boolean, rule: string): void => {
+  if (isWrong) throw new RepositoryFailed('repository-refused', rule);
+};
+
+const checkNodeKey = ({ confineNodes, nodeAccessKeyId, nodeSecretAccessKey }: RepositoryLogin): void => {
+  if ((nodeAccessKeyId ?? nodeSecretAccessKey) === undefined) return;
+  for (const value of [nodeAccessKeyId, nodeSecretAccessKey]) match(value, S3_CREDENTIAL, "The nodes' key needs an id and a secret, without spaces or quotes.");
+  refuseIf(confineNodes === false, 'A key for the nodes is used only if they are confined.');
+};
+
 const checkS3Login = ({ accessKeyId, secretAccessKey, machineRole, metadataEndpoint, roleArn, externalId, stsEndpoint }: RepositoryLogin): void => {
-  const refuseIf = (isWrong: boolean, rule: string): void => {
-    if (isWrong) throw new RepositoryFailed('repository-refused', rule);
-  };
   const keyRule = 'An S3 repository needs an access key id and a secret access key, without spaces or quotes.';
   if (machineRole !== true) for (const value of [accessKeyId, secretAccessKey]) match(value, S3_CREDENTIAL, keyRule);
   refuseIf(machineRole === true && (accessKeyId ?? secretAccessKey) !== undefined, "Log in either with an access key or with the machines' own role.");
@@ -114,6 +127,7 @@ export const failure = (location: RepositoryLocation, code: RepositoryFailed['co
 export const PROGRAM = 'repository';
 const PROGRAM_SCRIPT = readScript(import.meta.url, 'scripts/repository.sh');
 const PAGE_SCRIPT = readScript(import.meta.url, 'scripts/page.pl');
+const GATED_STORE = readScript(import.meta.url, 'scripts/store-gated.sh');
 const STORE_FILES: Readonly<Record<RepositoryKind, Record<string, string>>> = {
   local: { store: readScript(import.meta.url, 'scripts/store-folder.sh') },
   s3: { store: readScript(import.meta.url, 'scripts/store-s3.sh') },
@@ -146,6 +160,7 @@ export const programFiles = async (place: Place, ensure: (software: string) => P
     settings: Object.entries(settings).map(([name, value]) => `${name}=${quoteForShell([value])}\n`).join(''),
     ...(machine === 'control-plane' && { 'page.pl': PAGE_SCRIPT }),
     ...STORE_FILES[kind],
+    ...(kind === 'local' && place.isConfined && { store: GATED_STORE }),
     [PROGRAM]: PROGRAM_SCRIPT,
   };
 };
@@ -178,10 +193,10 @@ LogLevel ERROR
 
 /** Nodes get and renew a role's credentials themselves. The control plane's may come from files and variables that its program cannot read. */
 const s3Files = async (place: Place, isRenewing: boolean): Promise<Record<string, string>> => {
-  const { accessKeyId = '', secretAccessKey = '' } = place.login;
+  const { accessKeyId = '', secretAccessKey = '', sessionToken } = place.login;
   if (isRenewing) return { 'aws.conf': awsProfile(place), 'rclone.conf': rcloneConfiguration(place, undefined) };
   const credentials = usesRole(place) ? await (await import('./s3-credentials.js')).credentialsOf(place) : { accessKeyId, secretAccessKey };
-  return { 'aws.conf': '', 'rclone.conf': rcloneConfiguration(place, credentials) };
+  return { 'aws.conf': '', 'rclone.conf': rcloneConfiguration(place, { ...credentials, ...(sessionToken !== undefined && { sessionToken }) }) };
 };
 
 /** Turns the program's report into an error. */

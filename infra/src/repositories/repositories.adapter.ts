@@ -1,12 +1,12 @@
 import { execFile, spawn } from 'node:child_process';
-import { randomUUID } from 'node:crypto';
+import { randomBytes, randomUUID } from 'node:crypto';
 import { once } from 'node:events';
 import { constants, lchown, mkdir, mkdtemp, open, readdir, realpath, rmdir, writeFile, type FileHandle } from 'node:fs/promises';
 import { basename, dirname, join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import {
-  allKeysOf, CommandFailed, FIRST_KEY, type AttachedRepository, type BackupRepositories, type BackupRepository, type ListPage, type Machine, type PipedCommand,
-  type Protection, type StoredObject, type TransferOptions,
+  allKeysOf, CommandFailed, confinesNodes, FIRST_KEY, RepositoryFailed, type AttachedRepository, type BackupRepositories, type BackupRepository,
+  type ListPage, type Machine, type PipedCommand, type Protection, type StoredObject, type TransferOptions,
 } from '@holdfast/domain';
 import { digestOf } from '../digest/index.js';
 import { execIn } from '../node-jobs/index.js';
@@ -16,6 +16,7 @@ import { quoteForShell } from '../scripts/index.js';
 import type { Bucket } from './bucket.js';
 import { ANSWER_BYTES_MAX, LISTING_BYTES_MAX, NAMES_MAX, readAtMost } from './limits.js';
 import { pageInput } from './name-ranges.js';
+import { authorizingScript, nodeKeyOf, type Authorization } from './node-keys.js';
 import type { KnownLocks } from './object-lock.js';
 import { checkedName, checkedPrefix, failure, modeOf, PROGRAM, programFailure, programFiles, readPlace, refuseLinkLocal, type Place } from './place.js';
 
@@ -48,6 +49,10 @@ const STANDSTILL_MINUTES = 30;
 
 /** By the address of a cluster's objects. */
 const knownLocks = new Map<string, KnownLocks>();
+
+/** When this process has last made sure that a server admits a cluster's confined nodes, by its address and their key. */
+const authorizedAtMs = new Map<string, number>();
+const AUTHORIZED_MS = 5 * 60_000;
 
 /** `open` throws RepositoryFailed for a malformed location, login or key. */
 export const createBackupRepositories = (options: BackupRepositoriesOptions): BackupRepositories => ({
@@ -89,6 +94,7 @@ class Repository implements BackupRepository {
     await this.writeText(name, name);
     await this.readText(name);
     await this.remove([name]);
+    if (confinesNodes(this.place.login)) await this.checkNodes();
   }
 
   async list(prefix: string): Promise<readonly string[]> {
@@ -150,6 +156,7 @@ class Repository implements BackupRepository {
       if (left !== undefined) throw failure(this.place.location, 'repository-refused', 'Purging', `${left} is still there; a machine may still be writing`);
     }
     if (prefix !== '') return undefined;
+    if (this.place.ssh !== undefined && confinesNodes(this.place.login)) await this.authorize('none');
     knownLocks.delete(this.address);
     await removeFolder(this.cache);
     if (this.isOnThisComputer) await rmdir(this.folder).catch(ignoring('ENOENT', 'ENOTEMPTY'));
@@ -174,11 +181,58 @@ class Repository implements BackupRepository {
 
   async attach(machine: Machine): Promise<AttachedRepository> {
     await refuseLinkLocal(this.place);
-    return attach(this.place, machine, this.listPage);
+    return attach(await this.placeOfNodes('only'), machine, this.listPage);
   }
 
   detach(machine: Machine): Promise<void> {
     return detach(this.place, machine);
+  }
+
+  /** Never falls back to the repository's own login. */
+  private async placeOfNodes(mode: Authorization): Promise<Place> {
+    const { place } = this;
+    if (!confinesNodes(place.login)) return place;
+    if (place.ssh !== undefined) {
+      const { privateKey: sshPrivateKey, publicKey } = nodeKeyOf(place);
+      const id = `${place.location.url} ${place.location.remotePath} ${publicKey}`;
+      for (const [each, atMs] of authorizedAtMs) if (performance.now() - atMs > AUTHORIZED_MS) authorizedAtMs.delete(each);
+      if (mode === 'add') await this.authorize(mode);
+      else if (!authorizedAtMs.has(id)) await this.authorize(mode).then(() => authorizedAtMs.set(id, performance.now()));
+      return { ...place, isConfined: true, login: { sshPrivateKey } };
+    }
+    const { nodeAccessKeyId: accessKeyId, nodeSecretAccessKey: secretAccessKey = '' } = place.login;
+    const login = accessKeyId === undefined ? await (await import('./s3-credentials.js')).nodeSessionOf(place, this.folder) : { accessKeyId, secretAccessKey };
+    return { ...place, isConfined: true, login };
+  }
+
+  private async authorize(mode: Authorization): Promise<void> {
+    const doing = "Changing the nodes' key in ~/.ssh/authorized_keys, which needs a shell and flock,";
+    const output = await this.run(doing, 'shell', this.place.clusterId, authorizingScript(this.place, mode));
+    if (!output.endsWith('authorized\n')) throw failure(this.place.location, 'repository-refused', doing, 'The server runs no script');
+  }
+
+  /** Over SSH it is enough that their key works, since the server knows it only with its forced command. */
+  private async checkNodes(): Promise<void> {
+    const at = (place: Place): Repository => new Repository(place, this.tools, this.work, this.own);
+    const asNode = at(await this.placeOfNodes('add'));
+    const [name, tested] = [`check-${randomUUID()}`, `check-${randomUUID()}`];
+    const neighbourId = `cl-${randomBytes(8).toString('hex')}-00000000`;
+    const neighbour = at({ ...this.place, clusterId: neighbourId });
+    try {
+      await asNode.run("Storing with the nodes' login", 'write', name, name);
+      await asNode.run("Reading with the nodes' login", 'read', name);
+      await asNode.run("Listing with the nodes' login", 'list', 'log/none/');
+      // An archiver asks so before each upload.
+      await asNode.run("Looking for a missing object with the nodes' login", 'find', tested).catch(ignoring('object-missing'));
+      if (!this.isBucket) return;
+      // The repository's own login may be limited to this cluster too.
+      await neighbour.writeText(tested, tested).catch(ignoring('repository-refused'));
+      const excess = await asNode.inBucket("Testing the nodes' login", (bucket) => bucket.findExcessRight({ name: tested, neighbourId }));
+      if (excess !== undefined) throw new RepositoryFailed('repository-refused', `The nodes cannot be confined in ${this.place.location.url}. ${excess}.`);
+    } finally {
+      await this.remove([name, tested]);
+      if (this.isBucket) await neighbour.remove([tested]).catch(ignoring('repository-refused'));
+    }
   }
 
   /** The SDK is large, so it is loaded on first use. */

@@ -21,10 +21,13 @@ export const usesRole = ({ login }: S3Access): boolean => login.machineRole === 
 
 export const usesPathStyle = ({ pathStyle, endpoint }: RepositoryLocation): boolean => pathStyle ?? endpoint !== undefined;
 
+export const isAmazon = ({ endpoint }: RepositoryLocation): boolean => endpoint === undefined || /\.amazonaws\.com(\.cn)?$/.test(new URL(endpoint).hostname);
+
 /** Other services answer STS requests at their S3 endpoint, and must not be mistaken for Amazon. */
-export const stsEndpointOf = ({ location: { endpoint, region = DEFAULT_REGION }, login }: S3Access): string => {
+export const stsEndpointOf = ({ location, login }: S3Access): string => {
+  const { endpoint, region = DEFAULT_REGION } = location;
   if (login.stsEndpoint !== undefined) return login.stsEndpoint;
-  if (endpoint !== undefined && !/\.amazonaws\.com(\.cn)?$/.test(new URL(endpoint).hostname)) return endpoint;
+  if (endpoint !== undefined && !isAmazon(location)) return endpoint;
   return `https://sts.${region}.amazonaws.com${region.startsWith('cn-') ? '.cn' : ''}`;
 };
 

@@ -164,5 +164,7 @@ case $action in
   read) store_read text || explain_read ;;
   find) exists || fail object-missing "There is no object $name." 4; cat "$tmp/found" ;;
   create | extend | remove | purge | abort | release | drop) must "store_$action" ;;
+  # For the control plane: runs standard input on the server.
+  shell) cd "$here" || exit; stage store "$ssh_bin/ssh" -F ssh_config repository sh || explain ;;
   *) echo 'Usage: push NAME FILE | pull NAME FILE | push-all FOLDER/ [NAME FILE]... | pull-all FOLDER/ [NAME FILE]... | list PREFIX [unsorted]' >&2; exit 1 ;;
 esac

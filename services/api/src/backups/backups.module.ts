@@ -67,7 +67,7 @@ import { requirePolicies } from '../proposals/policy-checks.js';
 import { requireSecondPerson } from '../proposals/second-person.js';
 import { backupsView, repositoryKind, viewBackups, type BackupsView } from '../views/backups.view.js';
 import { DefaultRepositoriesController } from './default-repositories.controller.js';
-import { location, login, refuseBorrowedRole, shownOf, text } from './repository-input.js';
+import { location, login, refuseBorrowedRole, replacing, shownOf, text } from './repository-input.js';
 import { savedBelongings } from './saved-belongings.js';
 
 const MANIFESTS_LENGTH_MAX = 32 * 2 ** 20;
@@ -171,15 +171,16 @@ export class BackupsController {
       const before = currentRepository(state, place.kind);
       const same = state.repositories.find(({ location: other }) => other.kind === place.kind && other.url === url && other.endpoint === place.endpoint);
       const id = same !== undefined && (same === before || state.backups.some(({ repositoryId }) => repositoryId === same.id)) ? same.id : newId;
-      const traits = { ...scheduleOfNew(cluster, state, place.kind), ...loginTraitsOf(given) };
-      const updated = withNewLogin(state, { ...place, url }, given);
+      const kept = await replacing(secrets, confinedLoginOf(cluster.id, same), given);
+      const traits = { ...scheduleOfNew(cluster, state, place.kind), ...loginTraitsOf(kept) };
+      const updated = withNewLogin(state, { ...place, url }, kept);
       const repository: Repository = updated?.repository ?? { id, location: { ...place, url }, ...traits };
       const events = updated?.events ?? eventsOf(decideRepository(specOf(cluster.engine), cluster, state, repository));
       await this.requireBackups(context, { cluster, backups: state }, events, 'kind');
       const keys = await ensureBackupKeys(this.ports, cluster.id, state);
-      await backups.repositories.open({ clusterId: repository.id, location: repository.location, login: given, ...keys }).check({ mustExist: state.backups.some(({ repositoryId }) => repositoryId === repository.id) });
+      await backups.repositories.open({ clusterId: repository.id, location: repository.location, login: kept, ...keys }).check({ mustExist: state.backups.some(({ repositoryId }) => repositoryId === repository.id) });
       await approve();
-      await secrets.put(repositoryLoginReference(cluster.id, repository.id), JSON.stringify(given));
+      await secrets.put(repositoryLoginReference(cluster.id, repository.id), JSON.stringify(kept));
       return events;
     });
     return this.show(context, cluster.id);
@@ -296,7 +297,7 @@ export class BackupsController {
     return this.show(context, clusterId);
   }
 
-  /** Throws 422 if the events would end the last schedule in a project that requires backups. */
+  /** Throws 422 if the events would break a policy, such as by ending the last schedule. */
   private requireBackups(context: RequestContext, { cluster, backups }: ClusterWithBackups, events: readonly BackupEvent[], field: string): Promise<void> {
     const after = events.reduce((state, event) => evolveBackups(state, event, ''), backups);
     return requirePolicies(this.ports.store, context.project, violationsOfChange({ cluster, backups }, { cluster, backups: after }, field));
@@ -317,10 +318,11 @@ export class BackupsController {
     const { secrets, backups } = this.ports;
     const chosen = chooseForNewLogin(cluster, state, place);
     if ('refusal' in chosen) throw refused(chosen.refusal);
-    await backups.repositories.open({ ...(await accessTo(secrets, cluster.id, chosen.repository, state)), login: given }).check({ mustExist: true });
+    const kept = await replacing(secrets, confinedLoginOf(cluster.id, chosen.repository), given);
+    await backups.repositories.open({ ...(await accessTo(secrets, cluster.id, chosen.repository, state)), login: kept }).check({ mustExist: true });
     await approve();
-    await secrets.put(repositoryLoginReference(cluster.id, chosen.repository.id), JSON.stringify(given));
-    return [{ type: 'RepositoryLoginChanged', data: { repositoryId: chosen.repository.id, ...loginTraitsOf(given) } }];
+    await secrets.put(repositoryLoginReference(cluster.id, chosen.repository.id), JSON.stringify(kept));
+    return [{ type: 'RepositoryLoginChanged', data: { repositoryId: chosen.repository.id, ...loginTraitsOf(kept) } }];
   }
 
   /** Oldest first, and without incremental backups whose parent is gone, or that were taken with a newer key. */
@@ -362,6 +364,9 @@ export class BackupsController {
     return recordBackups(this.ports.store, { clusterId, newId: v4, meta: { actor, correlationId, ...(why !== undefined && { reason: why }) } }, decide);
   }
 }
+
+const confinedLoginOf = (clusterId: string, repository: Repository | undefined): string | undefined =>
+  repository?.hasConfinedNodes && repositoryLoginReference(clusterId, repository.id);
 
 const eventsOf = (decision: Decision<BackupEvent>): readonly BackupEvent[] => {
   if (!decision.accepted) throw refused(decision.refusal);

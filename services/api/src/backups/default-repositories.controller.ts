@@ -7,12 +7,14 @@ import {
   DELETION,
   findDefaultRepository,
   isSamePlace,
+  loginTraitsOf,
   nestingRefusal,
   PROVIDERS,
   readBackups,
   readDefaultRepository,
   recordBackups,
   repositoryLoginReference,
+  violationsOfRepository,
   type DefaultRepository,
   type DefaultRepositoryEvent,
   type Repository,
@@ -30,10 +32,11 @@ import { requireMatch } from '../clusters/precondition.js';
 import { cleanLocation } from '../http/repository-location.js';
 import { Answers, Context, factOf, metaOf, reason, type RequestContext } from '../http/requests.js';
 import { notFound, Problem, refused } from '../problems/problem.js';
+import { requirePolicies } from '../proposals/policy-checks.js';
 import { requireSecondPerson } from '../proposals/second-person.js';
 import { backupsView, repositoryKind, viewBackups, type BackupsView } from '../views/backups.view.js';
 import { defaultBackupsOn } from './new-clusters.js';
-import { location, login, refuseBorrowedRole, shownOf } from './repository-input.js';
+import { location, login, refuseBorrowedRole, replacing, shownOf } from './repository-input.js';
 import { refuseSharedLoginAfterShell } from './shared-login.js';
 
 /** What the second person needs under the policy approve-settings. */
@@ -111,7 +114,8 @@ export class DefaultRepositoriesController {
   async use(@Context() context: RequestContext, @Param('cluster') name: string, @Body({ schema: reasonBody }) body: ReasonBody): Promise<BackupsView> {
     const { cluster } = await this.locator.findOr404(context, name);
     if (cluster.status === 'deploying') throw new Problem(409, 'cluster-not-running', `Cluster ${cluster.name} is not deployed yet.`);
-    const confirm = async ({ defaultOf, hasMachineRole, location: input }: Repository): Promise<void> => {
+    const confirm = async ({ defaultOf, hasMachineRole, hasConfinedNodes, location: input }: Repository): Promise<void> => {
+      await requirePolicies(this.ports.store, context.project, violationsOfRepository(input, hasConfinedNodes, 'kind'));
       if (defaultOf === 'installation' || hasMachineRole === true) await refuseSharedLoginAfterShell(this.ports.store, context, cluster);
       await requireSecondPerson(this.ports, context, { kind: 'use-default-repository', cluster, input, permissions: FOR_APPROVAL, reason: body?.reason });
     };
@@ -127,8 +131,12 @@ export class DefaultRepositoriesController {
     return viewBackups(await this.locator.withBackups(cluster));
   }
 
-  private async set(context: RequestContext, project: string | undefined, { login: given = {}, reason: why, ...typed }: DefaultBody): Promise<DefaultsView> {
-    refuseBorrowedRole(context, given);
+  private async set(context: RequestContext, project: string | undefined, { login: asked = {}, reason: why, ...typed }: DefaultBody): Promise<DefaultsView> {
+    refuseBorrowedRole(context, asked);
+    if ((asked.nodeAccessKeyId ?? asked.nodeSecretAccessKey) !== undefined) {
+      const advice = 'Give each cluster its own with ./holdfast backups configure.';
+      throw new Problem(422, 'repository-refused', `A default repository takes no key for nodes, since all clusters would share it. ${advice}`);
+    }
     const at = cleanLocation(typed);
     // A folder is opened on the control plane's computer, where the files of all projects are.
     if (context.token.role !== undefined && at.kind !== 's3' && !at.url.startsWith('ssh:')) {
@@ -136,6 +144,10 @@ export class DefaultRepositoriesController {
     }
     const refusal = nestingRefusal(at);
     if (refusal !== undefined) throw refused(refusal);
+    const before = await readDefaultRepository(this.ports.store, project);
+    const given = await replacing(this.ports.secrets, before?.hasConfinedNodes && isSamePlace(before.location, at) ? before.loginReference : undefined, asked);
+    const { hasConfinedNodes } = loginTraitsOf(given);
+    if (project !== undefined) await requirePolicies(this.ports.store, project, violationsOfRepository(at, hasConfinedNodes, 'login'));
     await this.test(at, given);
     if (project !== undefined) {
       await requireSecondPerson(this.ports, context, { kind: 'set-default-repository', input: shownOf(at, given), permissions: FOR_APPROVAL, reason: why });
@@ -145,7 +157,7 @@ export class DefaultRepositoriesController {
     await this.ports.secrets.put(loginReference, JSON.stringify(given));
     await this.record(context, project, why, () => ({
       type: 'DefaultRepositorySet',
-      data: { ...(project !== undefined && { project }), location: at, loginReference },
+      data: { ...(project !== undefined && { project }), location: at, loginReference, ...(hasConfinedNodes && { hasConfinedNodes }) },
     }));
     await this.handOutLogin(context, project, at, given);
     return this.show(context);
@@ -193,15 +205,20 @@ export class DefaultRepositoriesController {
       const clusterId = stream.slice(BACKUPS_STREAM_PREFIX.length);
       const using = (await readBackups(store, clusterId)).repositories.filter((each) => each.defaultOf === scope && isSamePlace(each.location, at));
       if (using.length === 0 || (project !== undefined && (await this.locator.load({ project }, clusterId)) === undefined)) continue;
-      // Recorded first, so that no terminal is opened beside the role.
-      if (given.machineRole === true) {
-        await recordBackups(store, { clusterId, meta: metaOf(context), newId: v4 }, ({ repositories }) =>
-          repositories
-            .filter(({ id, hasMachineRole }) => hasMachineRole !== true && using.some((each) => each.id === id))
-            .map(({ id }) => ({ type: 'RepositoryLoginChanged', data: { repositoryId: id, hasMachineRole: true } })),
+      const note = (isConfined: (repository: Repository) => boolean): Promise<unknown> =>
+        recordBackups(store, { clusterId, meta: metaOf(context), newId: v4 }, ({ repositories }) =>
+          repositories.flatMap((repository) => {
+            const traits = loginTraitsOf({ ...given, confineNodes: isConfined(repository) });
+            const isNews = traits.hasConfinedNodes !== repository.hasConfinedNodes || (traits.hasMachineRole && !repository.hasMachineRole);
+            return isNews && using.some(({ id }) => id === repository.id)
+              ? [{ type: 'RepositoryLoginChanged', data: { repositoryId: repository.id, ...traits } }]
+              : [];
+          }),
         );
-      }
+      // What the nodes gain is recorded first, so that no terminal is opened beside the role. What they lose is recorded last.
+      await note(({ hasConfinedNodes }) => hasConfinedNodes === true && given.confineNodes === true);
       for (const { id } of using) await secrets.put(repositoryLoginReference(clusterId, id), JSON.stringify(given));
+      await note(() => given.confineNodes === true);
     }
   }
 }

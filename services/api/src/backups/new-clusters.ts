@@ -27,5 +27,5 @@ export const defaultBackupsOn = async (ports: ApiDependencies, project: string, 
     const cause = whyUnusableOnCloud(location, JSON.parse(login) as RepositoryLogin);
     if (cause !== undefined) return { outcome: 'no-repository', cause };
   }
-  return { outcome: 'scheduled', scope, kind: location.kind, url: location.url };
+  return { outcome: 'scheduled', scope, kind: location.kind, url: location.url, ...(found.hasConfinedNodes && { hasConfinedNodes: true }) };
 };

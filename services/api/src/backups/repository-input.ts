@@ -1,4 +1,4 @@
-import type { RepositoryLocation, RepositoryLogin } from '@holdfast/domain';
+import { keepingConfinement, type RepositoryLocation, type RepositoryLogin, type Secrets } from '@holdfast/domain';
 import { cleanPem } from '@holdfast/domain/grammar';
 import { z } from 'zod';
 import { allows } from '../access/permissions.js';
@@ -28,10 +28,12 @@ export const location = z.strictObject({
 
 const TEMPORARY = 'Temporary credentials expire, and backups would then stop. Use a permanent access key, a role to assume, or the machines’ own role.';
 
+/** Amazon's temporary keys begin with ASIA. */
+const isPermanent = (id: string): boolean => !/^ASIA[A-Z0-9]{16,}$/.test(id);
+
 export const login = z
   .strictObject({
-    // Amazon's temporary keys begin with ASIA.
-    accessKeyId: text.refine((id) => !/^ASIA[A-Z0-9]{16,}$/.test(id), TEMPORARY),
+    accessKeyId: text.refine(isPermanent, TEMPORARY),
     secretAccessKey: text,
     sessionToken: z
       .string()
@@ -42,6 +44,9 @@ export const login = z
     roleArn: text.meta({ description: 'S3: a role to assume with the key or the machine’s role. Its credentials are renewed.' }),
     externalId: text,
     stsEndpoint: text.meta({ description: 'Default: Amazon’s for Amazon’s buckets, and otherwise the repository’s endpoint.' }),
+    confineNodes: z.boolean().meta({ description: 'Nodes get a login that reaches only their cluster’s backups. Default: as before, or false.' }),
+    nodeAccessKeyId: text.refine(isPermanent, TEMPORARY).meta({ description: 'S3: the key of confined nodes, where Holdfast cannot make one. It is tested.' }),
+    nodeSecretAccessKey: text,
     sshPrivateKey: cleanedBy(cleanPem, z.string().max(20_000)),
   })
   .partial();
@@ -53,8 +58,12 @@ export const refuseBorrowedRole = ({ token }: RequestContext, { machineRole }: R
   throw new Problem(403, 'forbidden', `The machines’ own role needs an installation token with the permission project.manage. ${advice}`);
 };
 
+/** @param reference of the login that the given one replaces, if that confines the nodes */
+export const replacing = async (secrets: Pick<Secrets, 'get'>, reference: string | undefined, given: RepositoryLogin): Promise<RepositoryLogin> =>
+  reference === undefined ? given : keepingConfinement(given, JSON.parse(await secrets.get(reference)) as RepositoryLogin);
+
 /** What an approver sees of a repository: its location, and the parts of its login that say where that is used. */
-export const shownOf = (place: RepositoryLocation, { machineRole, roleArn, stsEndpoint, metadataEndpoint }: RepositoryLogin): object => ({
+export const shownOf = (place: RepositoryLocation, { machineRole, roleArn, stsEndpoint, metadataEndpoint, confineNodes }: RepositoryLogin): object => ({
   ...place,
-  ...{ machineRole, roleArn, stsEndpoint, metadataEndpoint },
+  ...{ machineRole, roleArn, stsEndpoint, metadataEndpoint, confineNodes },
 });

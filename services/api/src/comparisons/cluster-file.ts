@@ -67,6 +67,8 @@ const repositoryLogin = fieldsOf(
   {},
   {
     ...{ accessKeyId: secretSource, secretAccessKey: secretSource, sshPrivateKey: secretSource },
+    ...{ nodeAccessKeyId: secretSource, nodeSecretAccessKey: secretSource },
+    confineNodes: onOrOff.meta({ description: 'Nodes get a login that reaches only their cluster’s backups. Default: as before, or off.' }),
     machineRole: onOrOff.meta({ description: 'S3, instead of a key: the control plane and each node use their own role. Needs `project.manage`.' }),
     ...taken(login.shape, ['metadataEndpoint', 'roleArn', 'externalId', 'stsEndpoint']),
   },

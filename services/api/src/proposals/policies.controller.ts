@@ -29,6 +29,7 @@ const SUMMARIES: Readonly<Record<Policy, string>> = {
   'require-allowlist': 'Every cluster has an allowlist.',
   'require-backups': 'Every cluster has scheduled backups.',
   'require-sync': 'Every cluster with a primary has a synchronous replica.',
+  'require-confined-nodes': 'A node reaches only its own cluster’s backups and data, and cannot destroy backups.',
   'approve-settings': 'Settings, allowlists, repositories, backup downloads and invitations need a second person.',
 };
 

@@ -1,6 +1,7 @@
 import {
   currentRepository, findNode, hasPointInTime, isDefaultPending, isReplacedDefault, justBefore, keepsSnapshots, nextRunsOf, openInspection, REPOSITORY_KINDS,
-  repositoryOf, restorableRanges, restoreCommandFor, RETENTION, scheduleInWords, timeOf, type Backup, type BackupSubject, type Repository,
+  NODE_ACCESSES, nodeAccessOf, repositoryOf, restorableRanges, restoreCommandFor, RETENTION, scheduleInWords, timeOf,
+  type Backup, type BackupSubject, type Repository,
 } from '@holdfast/domain';
 import { specOf } from '@holdfast/engines/specs';
 import { z } from 'zod';
@@ -33,6 +34,9 @@ const repositoryView = z.object({
   isDefault: z.boolean().meta({ description: 'Whether it came from a default. Configuring another repository then retires it.' }),
   archivesLog: z.boolean(),
   hasObjectLock: z.boolean().meta({ description: 'Whether a worker has found object lock on the bucket, and locks what is kept there.' }),
+  nodeAccess: z.enum(NODE_ACCESSES).meta({
+    description: '`shared`: nodes have the whole login. `own-cluster`: they reach only this folder. `append-only`: they cannot destroy backups there either.',
+  }),
   schedule: z.object({ words: z.string(), keeps: z.string(), next: z.array(z.iso.datetime()) }).optional(),
 });
 
@@ -58,6 +62,7 @@ export const backupsView = z
     hasPointInTime: z.boolean().meta({ description: 'Whether the engine, in this mode, can be restored to times between its backups.' }),
     restoreGives: z.string().optional().meta({ description: 'What a restore gives and what it does not, in sentences. Only for some engines.' }),
     needsRecoveryFile: z.boolean(),
+    areNodesConfined: z.boolean().meta({ description: 'Whether every repository, even a retired one, is `append-only` for the nodes.' }),
     keyRotatedAt: z.iso.datetime().optional().meta({ description: 'When the key was last replaced.' }),
     formerKeyCount: z.int().optional().meta({ description: 'How many former keys are kept for older backups.' }),
     isScheduled: z.boolean().meta({ description: 'Whether Holdfast takes backups automatically, or is about to.' }),
@@ -81,6 +86,7 @@ export const viewBackups = (subject: BackupSubject): BackupsView => {
     hasPointInTime: hasPointInTime(specOf(cluster.engine), cluster),
     ...(peers && { restoreGives: peers.restoreGives }),
     needsRecoveryFile: (backups.repositories.length > 0 || isDefaultPending(cluster, backups)) && backups.isRevealed !== true,
+    areNodesConfined: backups.repositories.every(({ location, hasConfinedNodes }) => nodeAccessOf(location, hasConfinedNodes) === 'append-only'),
     ...(backups.keyRotatedAt !== undefined && { keyRotatedAt: backups.keyRotatedAt, formerKeyCount: backups.formerKeys?.length }),
     isScheduled: isScheduled(subject),
     ...(backups.retention && { keptUntil: backups.retention.until }),
@@ -142,6 +148,7 @@ const viewRepository = ({ cluster, backups, reading }: BackupSubject, repository
   return {
     ...{ kind, url: `${url.replace(/\/+$/, '')}/${id}`, isRetired: isRetired === true, archivesLog: isInUse && backups.archiveId === id },
     isDefault: defaultOf !== undefined,
+    nodeAccess: nodeAccessOf({ kind }, repository.hasConfinedNodes),
     hasObjectLock: reading.lockedIds?.includes(id) === true,
     ...(isInUse && schedule && { schedule: { words: scheduleInWords(schedule), keeps: keepsSnapshots(repository) ? `the newest ${Math.max(snapshots, 1)}` : `${days} days`, next: nextRunsOf(schedule, now) } }),
   };

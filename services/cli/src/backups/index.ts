@@ -8,6 +8,7 @@ import { reasonOption, type Leaf, type Running } from '../leaf.js';
 import { addWithOperations } from '../operations/add-with-operations.js';
 import { escapeLine, millisecondsOf, showBytes, showDuration, type Column } from '../output/format.js';
 import { CliFailure, malformed } from '../problem.js';
+import { CONFINEMENT_OPTIONS, confinementOf, NODE_ACCESS_WORDS, type ConfinementOptions } from './confinement.js';
 import { setDefault, showDefaults, unsetDefault } from './defaults.js';
 import { awaitFirstBackup } from './first-backup.js';
 import { ROLE_OPTIONS, roleOf, s3Login, type RoleOptions } from './s3-login.js';
@@ -17,7 +18,7 @@ type Backups = components['schemas']['Backups'];
 /** The API talks to the repository before it answers. */
 const REPOSITORY_TIMEOUT_MS = 15 * 60_000;
 const TESTING = { text: 'Testing the repository. The first time, Holdfast installs the programs for it, which can take minutes …', afterMs: 4_000 };
-const SSH_KEY = new Option('--ssh-key <file>', 'ssh://: a private key without a passphrase; the nodes get a copy');
+const SSH_KEY = new Option('--ssh-key <file>', 'ssh://: a private key without a passphrase; nodes get a copy unless they are confined');
 const KINDS_OF_RESTORE = {
   inspect: 'starts a read-only copy, without creating a cluster',
   'in-place': 'replaces the data of the cluster, which keeps its name and addresses',
@@ -69,14 +70,16 @@ const show: Leaf<object> = {
   run: async (context, [cluster = '']) => print(context, await read(context, cluster)),
 };
 
-type RepositoryOptions = RoleOptions & {
+type RepositoryOptions = RoleOptions & ConfinementOptions & {
   endpoint?: string; region?: string; pathStyle?: boolean; checksums: boolean; sshKey?: string; hostKey?: string; remotePath?: string; reason?: string;
 };
 
-const putRepository = <View>(context: CliContext, path: string, [kind, url]: readonly string[], options: RepositoryOptions): Promise<View> => {
+const putRepository = async <View>(context: CliContext, path: string, [kind, url]: readonly string[], options: RepositoryOptions): Promise<View> => {
   const { endpoint, region, pathStyle, checksums, sshKey, hostKey, remotePath, reason } = options;
   // For another kind than s3, the API says why it takes no role.
-  const login = { ...roleOf(options), ...loginFor(context, kind, sshKey, options) };
+  const own = { ...roleOf(options), ...loginFor(context, kind, sshKey, options) };
+  const canConfine = kind === 's3' ? endpoint !== undefined && (options.machineRole ?? options.roleArn) === undefined : sshKey !== undefined;
+  const login = { ...own, ...(await confinementOf(context, options, canConfine)) };
   const body = { kind, url, endpoint, region, pathStyle, hostKey, remotePath, login, reason, ...(!checksums && { checksums }) };
   return new HoldfastApi(context, REPOSITORY_TIMEOUT_MS, TESTING).send<View>('PUT', path, body);
 };
@@ -107,6 +110,7 @@ const configure: Leaf<RepositoryOptions & { wait?: boolean }> = {
     new Option('--no-path-style', 's3: use virtual-hosted-style URLs'),
     new Option('--no-checksums', 's3: for services that refuse CRC32 headers'),
     ...ROLE_OPTIONS,
+    ...CONFINEMENT_OPTIONS,
     SSH_KEY,
     new Option('--host-key <key>', 'ssh://: the server’s public key'),
     new Option('--remote-path <program>', 'borg over ssh://: the name or path of Borg on the server (default: borg)'),
@@ -228,9 +232,10 @@ const print = (context: CliContext, view: Backups): void => {
     problem && `Problem       since ${problem.since}: ${problem.text}`,
     operationId && `Running       ./holdfast operations watch ${operationId}`,
     ...restorable.slice(0, -1).reverse().map(({ from, to }) => `Earlier       ${from === to ? `only ${from}` : `${from} to ${to}`}`),
-    ...repositories.flatMap(({ kind, url, isRetired, archivesLog, hasObjectLock, schedule: runs }) => [
+    ...repositories.flatMap(({ kind, url, isRetired, archivesLog, hasObjectLock, nodeAccess, schedule: runs }) => [
       `Repository    ${kind}, ${url}${kind === 's3' ? `, ${hasObjectLock ? 'with' : 'no'} object lock` : ''}${isRetired ? ', no longer written to' : ''}${archivesLog ? ', with point-in-time recovery' : ''}`,
       runs && `              ${runs.words}, keeps ${runs.keeps}; next: ${runs.next.map((time) => time.slice(0, 16).replace('T', ' ')).join(', ')}`,
+      nodeAccess in NODE_ACCESS_WORDS && `              ${NODE_ACCESS_WORDS[nodeAccess]}`,
     ]),
     view.keyRotatedAt && `Key           replaced at ${view.keyRotatedAt}; former keys kept for older backups: ${view.formerKeyCount}`,
     ...inspectionLines(view),

@@ -33,11 +33,18 @@ export const Repositories = ({ cluster, backups: { repositories, isScheduled } }
   </Section>
 );
 
-const describe = ({ isRetired, schedule, archivesLog, hasObjectLock }: Repository): string =>
+const NODE_ACCESS: Readonly<Record<Repository['nodeAccess'], string>> = {
+  shared: 'Nodes have its whole login.',
+  'own-cluster': 'Nodes reach only this cluster’s backups, but can delete them.',
+  'append-only': 'Nodes reach only this cluster’s backups, and cannot destroy them.',
+};
+
+const describe = ({ isRetired, schedule, archivesLog, hasObjectLock, nodeAccess }: Repository): string =>
   [
     isRetired ? 'Retired: its backups stay until they expire.' : schedule === undefined ? 'No schedule.' : `Backs up ${schedule.words}, and keeps ${schedule.keeps}. Next: ${schedule.next.map(showTime).join('; ')}.`,
     archivesLog && 'The log is archived here.',
     hasObjectLock && 'Objects are locked against deletion.',
+    NODE_ACCESS[nodeAccess],
   ].filter(Boolean).join(' ');
 
 const INTERVALS = [1, 2, 3, 4, 6, 8, 12, 24, 48, 72, 168, 0].map((hours) => ({ value: String(hours * HOUR_MS), label: hours === 0 ? 'Never' : `Every ${showDuration(hours * HOUR_MS)}` }));
@@ -103,6 +110,36 @@ const S3Login = ({ canUseRole }: { canUseRole: boolean }): ReactNode => {
   );
 };
 
+const CONFINEMENTS = [
+  { value: '', label: 'As before; in a new repository, this same login' },
+  { value: 'made', label: 'Confined, made by Holdfast (recommended)' },
+  { value: 'given', label: 'Confined, with a key that you give' },
+  { value: 'shared', label: 'This same login' },
+];
+
+/** @param takesKey only one cluster's bucket does */
+const NodeLogin = ({ takesKey, needs }: { takesKey: boolean; needs: string }): ReactNode => {
+  const [choice, setChoice] = useState('');
+  return (
+    <>
+      <NativeSelect
+        name="nodeLogin"
+        label="Access of the nodes"
+        description={`Unless they are confined, one node can delete the backups of every cluster here. ${needs}`}
+        data={CONFINEMENTS.filter(({ value }) => takesKey || value !== 'given')}
+        value={choice}
+        onChange={(event) => setChoice(event.target.value)}
+      />
+      {takesKey && choice === 'given' && (
+        <>
+          <TextInput name="nodeAccessKeyId" label="Key ID of the nodes" required autoComplete="off" />
+          <PasswordInput name="nodeSecretAccessKey" label="Secret of the nodes" required autoComplete="off" />
+        </>
+      )}
+    </>
+  );
+};
+
 /** @param provider the cluster's. `local` has a folder that needs no location; a cloud's machines have no shared folder and no role. */
 export const RepositoryForm = ({ provider, change, ...button }: FormProps & { provider?: string }): ReactNode => {
   const [kind, setKind] = useState<Kind>('s3');
@@ -114,7 +151,9 @@ export const RepositoryForm = ({ provider, change, ...button }: FormProps & { pr
     const own = { machineRole: form('login') === 'role' || undefined, metadataEndpoint: given('metadataEndpoint') };
     const role = { roleArn: given('roleArn'), externalId: given('externalId'), stsEndpoint: given('stsEndpoint') };
     const place = { kind, url: given('url'), endpoint: given('endpoint'), region: given('region'), hostKey: given('hostKey'), remotePath: given('remotePath') };
-    return { ...place, login: { ...login, ...own, ...role } };
+    const confineNodes = given('nodeLogin') === undefined ? undefined : form('nodeLogin') !== 'shared';
+    const nodes = { confineNodes, nodeAccessKeyId: given('nodeAccessKeyId'), nodeSecretAccessKey: given('nodeSecretAccessKey') };
+    return { ...place, login: { ...login, ...own, ...role, ...nodes } };
   };
   return (
     <FormButton errorsAt={['url']} {...button} verb="Test and save" change={change} submit={submit}>
@@ -133,6 +172,7 @@ export const RepositoryForm = ({ provider, change, ...button }: FormProps & { pr
           <TextInput name="endpoint" label="Endpoint" description="Leave it empty for Amazon S3." placeholder="https://s3.example.org" />
           <TextInput name="region" label="Region" />
           <S3Login canUseRole={!isCloud(provider)} />
+          <NodeLogin takesKey={provider !== undefined} needs="That needs versioning, and except on MinIO a second key." />
         </>
       )}
       {url.startsWith('ssh://') && (
@@ -140,6 +180,7 @@ export const RepositoryForm = ({ provider, change, ...button }: FormProps & { pr
           <TextInput name="hostKey" label="Server’s host key" placeholder="ssh-ed25519 AAAA…" required />
           <Textarea name="sshPrivateKey" label="SSH private key" required autoComplete="off" spellCheck={false} />
           {kind === 'borg' && <TextInput name="remotePath" label="Remote path" description="The name of Borg on the server." placeholder="borg" />}
+          <NodeLogin takesKey={false} needs="Holdfast then adds a key to the account’s authorized_keys." />
         </>
       )}
     </FormButton>

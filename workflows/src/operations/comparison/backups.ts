@@ -7,6 +7,7 @@ import {
   hasPointInTime,
   isDefaultPending,
   isSamePlace,
+  loginTraitsOf,
   RETENTION,
   traitsOfProvider,
   whyUnusableOnCloud,
@@ -126,7 +127,10 @@ const place = (
   const isSame = Object.entries(defined(given)).every(([name, value]) => before?.location[name as keyof RepositoryLocation] === value);
   const machineRole = login['machineRole'] === true;
   const stays = before?.defaultOf === undefined || !retiresDefault;
-  if (isSame && stays && (wanted.login === undefined || machineRole === (before?.hasMachineRole === true))) return [];
+  const wasConfined = isKept && before?.hasConfinedNodes === true;
+  const confineNodes = (login['confineNodes'] ?? (login['nodeAccessKeyId'] !== undefined || wasConfined)) === true;
+  const hasSameTraits = machineRole === (before?.hasMachineRole === true) && confineNodes === wasConfined;
+  if (isSame && stays && (wanted.login === undefined || hasSameTraits)) return [];
 
   const url = given.url ?? before?.location.url ?? (kind === 'local' && traitsOfProvider(cluster.provider).sharesComputer ? defaultFolder : undefined);
   if (url === undefined) return [wrong(`${field}.url`, 'no-url', `Specify where the ${kind} repository is: url is missing.`)];
@@ -141,10 +145,10 @@ const place = (
   const secrets = entries.flatMap(([name, source]) => (typeof source === 'object' ? [{ field: `login.${name}`, ...source }] : []));
   const body = { ...location, ...(entries.length > 0 && { login: Object.fromEntries(entries.filter(([, value]) => typeof value !== 'object')) }) };
   const step = { key: `repository:${kind}`, field, ...inWords(location, login), call: { route: `PUT ${ROUTE}/backup-repository`, body }, secrets };
-  const updated = withNewLogin(present, location, login);
+  const updated = withNewLogin(present, location, { ...login, ...(confineNodes && { confineNodes }) });
   if (updated !== undefined) return [withOutcome(step, state, updated.events)];
   const id = before !== undefined && isSamePlace(before.location, location) ? before.id : `new-${kind}`;
-  return [recording(step, state, { id, location, ...scheduleOfNew(cluster, present, kind), ...(machineRole && { hasMachineRole: true }) })];
+  return [recording(step, state, { id, location, ...scheduleOfNew(cluster, present, kind), ...loginTraitsOf({ machineRole, confineNodes }) })];
 };
 
 /** The fields of a login that say where it is used. No other value is shown. */
@@ -154,6 +158,7 @@ const SHOWN_OF_LOGIN: readonly string[] = ['roleArn', 'stsEndpoint', 'metadataEn
 const inWords = ({ url, endpoint }: RepositoryLocation, login: NonNullable<WantedRepository['login']>): Pick<Step, 'summary' | 'warnings'> => {
   const parts = Object.entries(login).flatMap(([name, value]) => {
     if (typeof value === 'object') return [`${name} from the ${value.env === undefined ? `file ${value.file}` : `variable ${value.env}`}`];
+    if (name === 'confineNodes') return [value === true ? 'confined nodes' : 'unconfined nodes'];
     if (name === 'machineRole') return value === true ? ['the machines’ own role'] : [];
     return SHOWN_OF_LOGIN.includes(name) ? [`${name} ${String(value)}`] : [];
   });

@@ -124,8 +124,11 @@ const sqlObjectsOf = ({ sql }: ClusterState, note: Note): Fields => {
 
 const needsLogin = ({ location: { kind, url }, defaultOf }: Repository): boolean => defaultOf === undefined && (kind === 's3' || url.startsWith('ssh:'));
 
-const repositoryOf = ({ location, defaultOf, schedule, hasMachineRole }: Repository): Fields => ({
-  ...(defaultOf === undefined ? { ...{ kind: location.kind }, ...location, ...(hasMachineRole && { login: { machineRole: true } }) } : { kind: 'default' }),
+const loginOf = ({ hasMachineRole: machineRole, hasConfinedNodes: confineNodes }: Partial<Repository>): Fields =>
+  (machineRole ?? confineNodes) ? { login: defined({ machineRole, confineNodes }) } : {};
+
+const repositoryOf = ({ location, defaultOf, schedule, ...traits }: Repository): Fields => ({
+  ...(defaultOf === undefined ? { ...{ kind: location.kind }, ...location, ...loginOf(traits) } : { kind: 'default' }),
   ...(schedule === undefined ? { every: 'off' } : { every: writeDuration(schedule.everyMs), at: timeOfDay(schedule.offsetMs) }),
 });
 

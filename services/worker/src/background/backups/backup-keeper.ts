@@ -68,6 +68,8 @@ export class BackupKeeper {
   private readonly begunAt = new Map<string, number>();
   /** Nodes that are known not to archive. */
   private readonly stopped = new Set<string>();
+  /** The pairs of a node and a repository whose confined login has replaced any former one. */
+  private readonly confined = new Set<string>();
   /** When each of the present problems was first seen, by its subject. */
   private problemsSince = new Map<string, number>();
   private reached: { readonly until: string | undefined; readonly atMs: number } = { until: undefined, atMs: 0 };
@@ -131,7 +133,10 @@ export class BackupKeeper {
     const nodes = cluster.status === 'running' ? cluster.nodes.filter(({ status }) => status === 'active') : [];
     const settledIds = new Set<string>();
     await Promise.all([
-      ...nodes.map(({ id, name }) => check(`Archiving on ${name}`, () => this.setArchiving(cluster, state, id).then(() => void settledIds.add(id)))),
+      ...nodes.map(async ({ id, name }) => {
+        await check(`Archiving on ${name}`, () => this.setArchiving(cluster, state, id).then(() => void settledIds.add(id)));
+        await check(`Confining ${name}`, () => this.confine(cluster, state, id));
+      }),
       ...state.repositories.map((repository) => check(subjectOf(repository), () => this.lookAtRepository(cluster, state, repository, restorableUntil))),
       ...state.repositories.map((repository) => check(`Locks in ${repository.location.url}`, () => this.releaseRemoved(cluster, repository))),
       check('Removing backups', () => this.purge()),
@@ -220,6 +225,18 @@ export class BackupKeeper {
     const machines = this.ports.drivers.providers[provider];
     const refusal = machines && (await Promise.all(nodes.filter(({ status }) => status === 'active').map(({ id }) => presentEpoch(machines, id)))).find(Boolean);
     if (refusal) throw refusal;
+  }
+
+  /** A node keeps the login that it got for its last backup, which may be the whole one. */
+  private async confine(cluster: ExistingCluster, { repositories }: ClusterBackups, nodeId: string): Promise<void> {
+    for (const repository of repositories) {
+      const pair = `${nodeId} ${repository.id}`;
+      if (repository.hasConfinedNodes !== true) this.confined.delete(pair);
+      else if (!this.confined.has(pair)) {
+        await (await this.access.open(repository)).attach((await this.access.node(cluster, nodeId)).machine);
+        this.confined.add(pair);
+      }
+    }
   }
 
   private async setArchiving(cluster: ExistingCluster, state: ClusterBackups, nodeId: string): Promise<void> {
