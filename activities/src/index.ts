@@ -85,7 +85,7 @@ export const createActivities = (ports: ActivityPorts): AllActivities => {
   const { store, secrets, certificates, clock, signatures, drivers, watches } = ports;
   const ledger = new ClusterLedger(store);
   const clusters = new ClusterAccess(ledger, drivers, secrets, watches);
-  const buckets = new DataBuckets(clusters, ports.backups);
+  const buckets = new DataBuckets(clusters, ports.backups, store);
   const certifier = new Certifier(clusters, certificates, clock);
   const endpoint = new EndpointActivitiesOnDriver(clusters, certifier);
   const plain: AllActivities = updatingAddressesOnFailure(certifier, {

@@ -1,7 +1,17 @@
 import { describe, expect, it } from '@jest/globals';
+import { findEngine } from '@holdfast/engines/specs';
 import { NO_BACKUPS, type Repository } from '../backup/backups.state.js';
 import type { ExistingCluster } from '../cluster/cluster.state.js';
-import { POLICIES, policyRefusal, violationsOfChange, violationsOfCluster, violationsOfOperation, type ClusterWithBackups, type Setting } from './policies.js';
+import {
+  POLICIES,
+  policyRefusal,
+  violationsOfBucketKey,
+  violationsOfChange,
+  violationsOfCluster,
+  violationsOfOperation,
+  type ClusterWithBackups,
+  type Setting,
+} from './policies.js';
 
 const GOOD = { name: 'shop', engine: 'postgresql', mode: 'primary-replica', replication: 'sync', allowlist: ['203.0.113.0/24'], supportLevel: 1 };
 const SCHEDULED = { defaultBackups: { outcome: 'scheduled', kind: 's3', hasConfinedNodes: true } };
@@ -80,6 +90,18 @@ it('a repository in which nodes can destroy backups is a violation when it is ne
     const broken = [{ policy: 'require-confined-nodes' }];
     expect([violationsOfCluster(state), violationsOfChange(stateOf(), state, 'f'), violationsOfChange(state, state, 'f')]).toMatchObject([broken, broken, []]);
   }
+});
+
+it.each<[string, object, number]>([
+  ['clone-cluster', {}, 1],
+  ['restore-backup', {}, 1],
+  ['restore-backup', { bucketKeyId: 'own' }, 0],
+  ['restore-backup', { engine: 'clickhouse' }, 0],
+  ['undelete-cluster', { source: { isUndeletion: true } }, 0],
+  ['rehearse-upgrade', {}, 0],
+  ['repair-cluster', {}, 0],
+])('%s of a cluster on a bucket with %j has %d violations for its key', (kind, changes, count) => {
+  expect(violationsOfBucketKey(findEngine, { kind, input: { engine: 'clickhouse-s3', source: {}, ...changes } })).toHaveLength(count);
 });
 
 it('a refusal names every policy in force that is broken, and no other', () => {

@@ -2,7 +2,9 @@
 import { isDefaultPending, keepsSnapshots, RETENTION } from '../backup/backups.rules.js';
 import type { ClusterBackups, Repository } from '../backup/backups.state.js';
 import { nodeAccessOf } from '../backup/confinement.js';
+import type { CatalogueEngine } from '../catalogue/engine-traits.js';
 import type { Cluster, ExistingCluster } from '../cluster/cluster.state.js';
+import { sharesBucketKey } from '../cluster/data-bucket.js';
 import type { DeployClusterInput } from '../cluster/deployment.rules.js';
 import { isWideOpen } from '../cluster/needed-allowlist.js';
 import { makesCluster, REHEARSAL, type OperationRequest } from '../cluster/operation.decide.js';
@@ -87,6 +89,13 @@ export const violationsOfChange = (before: ClusterWithBackups, after: ClusterWit
 export const violationsOfRepository = (place: Pick<Repository['location'], 'kind' | 'url'>, hasConfinedNodes: true | undefined, field: string): Violation[] => {
   const detail = `Nodes could destroy the backups in ${place.url}. Use a bucket or a folder over SSH, with --confine-nodes.`;
   return when(nodeAccessOf(place, hasConfinedNodes) !== 'append-only', 'require-confined-nodes', field, detail);
+};
+
+/** Returns the policy that a copy breaks with its source's key to a data bucket. No client reaches the copy of a rehearsal. */
+export const violationsOfBucketKey = (findEngine: (id: string) => CatalogueEngine | undefined, { kind, input }: OperationRequest): Violation[] => {
+  const copy = input as DeployClusterInput;
+  const detail = `${copy.name} would get its source's key to the data bucket. Give it another with --bucket, --bucket-key-id and --bucket-secret-file.`;
+  return when(makesCluster(kind) && kind !== REHEARSAL && sharesBucketKey(findEngine(copy.engine), copy), 'require-confined-nodes', 'bucketKeyId', detail);
 };
 
 const inUse = ({ repositories }: ClusterBackups): Repository[] => repositories.filter(({ isRetired }) => isRetired !== true);

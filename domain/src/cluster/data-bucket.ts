@@ -26,6 +26,10 @@ export const bucketChoiceOf = (asked: Asked): BucketChoice => Object.fromEntries
 
 export const needsBucket = (engine: CatalogueEngine | undefined): boolean => engine?.traits?.peers?.needsBucket === true;
 
+/** Whether a new cluster would get the key of its source, which goes on using it. An undeletion takes the source's place. */
+export const sharesBucketKey = (engine: CatalogueEngine | undefined, { bucketKeyId, source }: Asked & { readonly source?: { isUndeletion?: true } }): boolean =>
+  needsBucket(engine) && bucketKeyId === undefined && source !== undefined && source.isUndeletion !== true;
+
 /** @param hasBucket the cluster or its source has one, so the request may name none, or only another key */
 export const bucketFaults = (engine: CatalogueEngine | undefined, asked: Asked, hasBucket: boolean): Fault[] => {
   const given = givenIn(asked);

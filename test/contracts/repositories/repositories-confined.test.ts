@@ -8,8 +8,10 @@ import { promisify } from 'node:util';
 import { DeleteObjectCommand, GetObjectCommand, ListObjectsV2Command, PutBucketVersioningCommand, S3Client } from '@aws-sdk/client-s3';
 import { jest } from '@jest/globals';
 import type { AttachedRepository, BackupRepositories, BackupRepository, CommandResult, Machine, RepositoryLocation, RepositoryLogin } from '@holdfast/domain';
+import { SecretNotFound } from '@holdfast/domain';
 import { createBackupRepositories } from '@holdfast/infra/repositories';
 import { findSoftware } from '@holdfast/infra/toolchain';
+import { DataBuckets, dataBucketReference } from '../../../activities/src/lib/peers/data-buckets.js';
 import { condaProgram } from '../../support/conda-programs.js';
 import { BUCKET, LOCKED_BUCKET, lockedBucket, startS3, type S3Server } from '../../support/s3-server.js';
 import { startSshd, type Sshd } from '../../support/sshd.js';
@@ -65,7 +67,7 @@ describe('a bucket', () => {
   let s3: S3Server, user: { accessKeyId: string; secretAccessKey: string };
 
   const mc = async (login: string, ...args: string[]): Promise<unknown> => {
-    const env = { HOME: scratch, PATH: '/usr/bin:/bin', MC_UPDATE: 'off', MC_HOST_here: String(s3.location.endpoint).replace('//', `//${login}@`) };
+    const env = { HOME: scratch, PATH: '/usr/bin:/bin', MC_UPDATE: 'off', MC_HOST_here: String(s3.location.endpoint).replace('//', () => `//${login}@`) };
     return promisify(execFile)(await condaProgram('mc', 'minio-client'), ['--quiet', ...args], { env });
   };
   const userWith = async (policy: string): Promise<typeof user> => {
@@ -122,6 +124,26 @@ describe('a bucket', () => {
     ['"s3:PutObject", ', '', /Storing with the nodes' login/],
   ])('refuses a key whose policy has, instead of %s, %s', async (right, other, cause) => {
     await expect((await withNodeKey(nodePolicy.replace(right, other))).check()).rejects.toThrow(cause);
+  });
+
+  it("gives a copy no key that reaches its source's data, if the project requires that", async () => {
+    const adopt = async ({ accessKeyId: bucketKeyId, secretAccessKey }: RepositoryLogin, policies: object): Promise<unknown> => {
+      const input = { bucket: s3.location.url, bucketEndpoint: s3.location.endpoint, bucketKeyId, source: { clusterId: 'source' } };
+      const stored = new Map([[dataBucketReference('source'), JSON.stringify({ location: { ...s3.location, url: `s3://${BUCKET}/data` }, login: s3.login })]]);
+      const find = (reference: string): unknown => (reference.endsWith('bucketSecret') ? secretAccessKey : stored.get(reference));
+      const get = async (reference: string): Promise<unknown> => find(reference) ?? Promise.reject(new SecretNotFound(reference));
+      const clusters = { ledger: { accepted: async () => ({ input }) }, secrets: { get, put: async (name: string, value: string) => stored.set(name, value) } };
+      const store = { readState: async () => ({ state: { policies } }), now: async () => new Date() };
+      await new DataBuckets(clusters as never, { repositories }, store as never).adopt({} as never, {
+        cluster: { id: 'copy', engine: 'clickhouse-s3' } as never,
+      });
+      return stored.has(dataBucketReference('copy'));
+    };
+    const policies = { 'require-confined-nodes': {} };
+    const listing = '"Resource": "arn:aws:s3:::BUCKET", "Condition": { "StringLike": { "s3:prefix": "PREFIX/*" } }';
+    const own = await userWith(ownPolicy.replace(', "s3:ListBucketMultipartUploads"], "Resource": "arn:aws:s3:::BUCKET"', `], ${listing}`));
+    await expect(adopt(s3.login, policies)).rejects.toThrow("reaches the source's data");
+    expect([await adopt(s3.login, {}), await adopt(own, policies)]).toEqual([true, true]);
   });
 });
 

@@ -5,11 +5,16 @@ import {
   DELETION,
   inputReference,
   needsBucket,
+  policiesInForce,
+  projectOfCluster,
+  PROPOSALS_FOLD,
+  proposalsStream,
   RepositoryFailed,
   SecretNotFound,
   type BackupRepositories,
   type BackupRepository,
   type DeployClusterInput,
+  type EventStore,
   type NodeBucket,
   type RepositoryLocation,
 } from '@holdfast/domain';
@@ -39,6 +44,7 @@ export class DataBuckets {
   constructor(
     private readonly clusters: ClusterAccess,
     private readonly backups: { readonly repositories: BackupRepositories },
+    private readonly store: Pick<EventStore, 'readState' | 'now'>,
   ) {}
 
   /** Tests and stores the bucket or the key that the operation names, or else the bucket of its source. */
@@ -63,6 +69,8 @@ export class DataBuckets {
     }
     try {
       await (await this.open({ location, login }, cluster.id)).check();
+      const isCopy = source !== undefined && source.isUndeletion !== true && accessKeyId !== undefined;
+      if (isCopy && known !== undefined && (await this.requiresConfinement(cluster))) await this.expectNoAccess({ ...known, login }, source.clusterId);
     } catch (error) {
       if (!(error instanceof RepositoryFailed)) throw error;
       throw new ConditionNotMet('bucket-unusable', `The bucket for the data of ${cluster.name} cannot be used. ${error.message}`, undefined, true);
@@ -89,6 +97,29 @@ export class DataBuckets {
   async empty({ cluster }: Pick<OpenCluster, 'cluster'>, nodeId: string): Promise<void> {
     const bucket = needsBucket(findEngine(cluster.engine)) ? await this.find(cluster.id) : undefined;
     if (bucket !== undefined) await (await this.open(bucket, cluster.id)).purge(cluster.busyWith?.kind === DELETION ? NODES : `${NODES}${nodeId}/`);
+  }
+
+  private async requiresConfinement(cluster: OpenCluster['cluster']): Promise<boolean> {
+    const known = await this.store.readState(proposalsStream(projectOfCluster(cluster)), PROPOSALS_FOLD);
+    return known !== undefined && policiesInForce(known.state, await this.store.now()).includes('require-confined-nodes');
+  }
+
+  /** Another key may have the same rights, or be the source's again. */
+  private async expectNoAccess(bucket: DataBucket, sourceId: string): Promise<void> {
+    const folder = await this.open(bucket, sourceId);
+    const isAllowed = (attempt: Promise<unknown>): Promise<boolean> =>
+      attempt.then(
+        () => true,
+        (error: unknown) => {
+          if (!(error instanceof RepositoryFailed) || !['repository-refused', 'repository-missing'].includes(error.code)) throw error;
+          return false;
+        },
+      );
+    // No object has this name.
+    const allowed = await Promise.all([folder.listPage(NODES, { skip: [], limit: 1 }), folder.remove([`${NODES}none`])].map(isAllowed));
+    if (!allowed.includes(true)) return;
+    const problem = `The project has the policy require-confined-nodes, and the copy's key reaches the source's data in ${bucket.location.url}.`;
+    throw new ConditionNotMet('policy-violated', `${problem} Give the copy its own prefix, and a key for that prefix only.`, undefined, true);
   }
 
   /** Only the test object is encrypted with the key. */

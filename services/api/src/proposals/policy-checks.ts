@@ -4,11 +4,13 @@ import {
   policyRefusal,
   PROPOSALS_FOLD,
   proposalsStream,
+  violationsOfBucketKey,
   violationsOfOperation,
   type EventStore,
   type Policy,
   type Violation,
 } from '@holdfast/domain';
+import { findEngine } from '@holdfast/engines/specs';
 import { operationNamed } from '@holdfast/workflows/operations';
 import type { OperationPlanner, PlannedOperation } from '../operations/accept-operation.js';
 import { refused } from '../problems/problem.js';
@@ -32,7 +34,8 @@ export const withPolicies = (Planner: typeof OperationPlanner, store: Store): ty
     override async plan(...order: Parameters<OperationPlanner['plan']>): Promise<PlannedOperation> {
       const planned = await super.plan(...order);
       const { cluster, request } = planned;
-      await requirePolicies(store, order[2].project, violationsOfOperation(cluster, request, operationNamed(request.kind).sets));
+      const violations = [...violationsOfOperation(cluster, request, operationNamed(request.kind).sets), ...violationsOfBucketKey(findEngine, request)];
+      await requirePolicies(store, order[2].project, violations);
       return planned;
     }
   };

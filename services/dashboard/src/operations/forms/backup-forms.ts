@@ -1,5 +1,5 @@
 import { CLOUD_CHOICES } from '../../clouds/providers.js';
-import { BUCKET } from './bucket-fields.js';
+import { BUCKET, BUCKET_OF_COPY } from './bucket-fields.js';
 import type { FieldDesign, Form } from './form.js';
 import { ACCOUNT, BORROW_SERVERS, CLOUD_SIZE, HOSTS, PLACEMENT, REGION, SINGLE_COPY, SIZE, WITHOUT_UNREACHABLE } from './shared-fields.js';
 
@@ -38,7 +38,7 @@ const NEW_CLUSTER: Readonly<Record<string, FieldDesign>> = {
   region: REGION,
   ...CLOUD_SIZE,
   ...PLACEMENT,
-  ...BUCKET,
+  ...BUCKET_OF_COPY,
   lockUsers: { label: 'Lock my own database users', hint: 'Otherwise their passwords open both clusters.' },
   noBackups: { label: 'Do not back up the new cluster', hint: 'Otherwise it is backed up to the default repository immediately, then daily.' },
   ...STRICTER,

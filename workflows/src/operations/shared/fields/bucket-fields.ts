@@ -1,4 +1,4 @@
-import { needsBucket, type DeployClusterInput } from '@holdfast/domain';
+import { needsBucket, sharesBucketKey, type DeployClusterInput } from '@holdfast/domain';
 import { findEngine } from '@holdfast/engines/specs';
 import type { Expansion } from '../../../lib/operation.js';
 
@@ -34,7 +34,7 @@ export const requireWholeKey = (input: object): Expansion => {
 
 export const bucketWarningsOf = ({ engine, bucket = 'the bucket of the source', bucketEndpoint, bucketKeyId, source }: DeployClusterInput): string[] => {
   if (!needsBucket(findEngine(engine))) return [];
-  const sharesKey = bucketKeyId === undefined && source?.isUndeletion !== true;
+  const sharesKey = sharesBucketKey(findEngine(engine), { bucketKeyId, ...(source && { source }) });
   return [
     `Each node keeps its data in a new folder of ${bucket}, which is emptied when the node is destroyed.`,
     'The bucket is no backup: its objects cannot be restored without the nodes’ disks.',
