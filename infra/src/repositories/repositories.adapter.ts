@@ -1,5 +1,5 @@
 import { execFile, spawn } from 'node:child_process';
-import { randomBytes, randomUUID } from 'node:crypto';
+import { createHash, randomBytes, randomUUID } from 'node:crypto';
 import { once } from 'node:events';
 import { constants, lchown, mkdir, mkdtemp, open, readdir, realpath, rmdir, writeFile, type FileHandle } from 'node:fs/promises';
 import { basename, dirname, join, resolve } from 'node:path';
@@ -281,11 +281,11 @@ class Repository implements BackupRepository {
 const attach = async (place: Place, machine: Machine, listPage: ListPage): Promise<AttachedRepository> => {
   const folder = folderOn(machine, place);
   const files = await programFiles(place, (software) => machine.ensureSoftware(software, 'any'), machine.id);
-  const digest = digestOf(files);
-  const installed = await machine.run({ argv: ['sh', '-c', 'umask 077; mkdir -p "$0" && cd "$0" && if [ -e settings ] && [ -e digest ]; then cat digest; fi', folder], timeoutMs: COMMAND_MS });
-  if (installed.stdout !== digest) {
-    await machine.removePath(`${folder}/digest`);
-    for (const [file, text] of Object.entries({ ...files, digest })) await machine.writeFile(`${folder}/${file}`, text, { mode: modeOf(file) });
+  // Of the files themselves: two calls at once, around a change of the key or the login, may leave some of each.
+  const script = 'umask 077; mkdir -p "$0" && cd "$0" && cat "$@" 2> /dev/null | sha256sum';
+  const installed = await machine.run({ argv: ['sh', '-c', script, folder, ...Object.keys(files)], timeoutMs: COMMAND_MS });
+  if (!installed.stdout.startsWith(createHash('sha256').update(Object.values(files).join('')).digest('hex'))) {
+    for (const [file, text] of Object.entries(files)) await machine.writeFile(`${folder}/${file}`, text, { mode: modeOf(file) });
   }
   return new Transfers(place, machine, `${folder}/${PROGRAM}`, listPage);
 };

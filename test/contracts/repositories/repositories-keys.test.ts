@@ -42,6 +42,9 @@ describe.each(['local', 's3', 'borg'])('%s', (variant) => {
 
     await after.check({ mustExist: true });
     attached = await after.attach(machine);
+    // What a late call with the former key would leave.
+    await machine.writeFile(join(attached.program, '..', 'key'), first.key);
+    await after.attach(machine);
     const objects = { old, new: await write('new') };
     expect([await exitOf('push', 'log/old', 'old'), await exitOf('push', 'log/old', 'new')]).toEqual([0, 3]);
     expect(await after.list('')).toEqual(['base/new', 'base/old', 'log/new', 'log/old']);
