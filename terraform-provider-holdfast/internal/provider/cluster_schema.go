@@ -123,8 +123,9 @@ var repositoryAttributes = attributes{
 	"remote_path": kept.text("Borg over SSH: the program on the server."),
 	"every":       kept.text("The time between backups, such as `1d`, or `off`."),
 	"at":          kept.text("The time of day in UTC, such as `02:00`."),
-	"login": kept.object("The parts of an S3 login that are not secret.", attributes{
+	"login": kept.object("The parts of a login that are not secret.", attributes{
 		"machine_role":      plain.flag("Use each machine's own role instead of a key."),
+		"confine_nodes":     plain.flag("Give the nodes a login that reaches only their cluster's backups."),
 		"role_arn":          plain.text("A role to assume."),
 		"sts_endpoint":      plain.text("The service that grants the role."),
 		"metadata_endpoint": plain.text("The nodes' metadata service, if it is not the usual one."),
@@ -137,6 +138,9 @@ var loginAttributes = attributes{
 	"secret_access_key": secret("S3: its secret."),
 	"external_id":       secret("S3: the external id of the role."),
 	"ssh_private_key":   secret("Over SSH: the key."),
+
+	"node_access_key_id":     secret("S3: the id of the key of confined nodes."),
+	"node_secret_access_key": secret("S3: its secret."),
 }
 
 var addressAttributes = attributes{

@@ -72,7 +72,7 @@ const RecoveryFile = ({ cluster: { id, name } }: { cluster: Cluster }): ReactNod
 };
 
 const Key = ({ cluster, backups: { keyRotatedAt, formerKeyCount } }: { cluster: Cluster; backups: Backups }): ReactNode => {
-  const wish = { command: 'backups rotate-key', verb: 'Rotate key', title: `Replace the key of the backups of ${cluster.name}`, cluster };
+  const wish: OperationWish = { command: 'backups rotate-key', verb: 'Rotate key', title: `Replace the key of the backups of ${cluster.name}`, cluster };
   const state = keyRotatedAt && `Replaced ${showTime(keyRotatedAt)}. Former keys kept for older backups: ${formerKeyCount}.`;
   return (
     <Section title="Encryption key" description={state ?? 'It has never been replaced.'}>
