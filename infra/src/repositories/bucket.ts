@@ -1,5 +1,5 @@
 import { addAbortSignal, type Readable } from 'node:stream';
-import { AbortMultipartUploadCommand, GetObjectCommand, ListMultipartUploadsCommand, ListObjectsV2Command, S3Client } from '@aws-sdk/client-s3';
+import { AbortMultipartUploadCommand, GetObjectCommand, ListMultipartUploadsCommand, ListObjectsV2Command, S3Client, type MultipartUpload } from '@aws-sdk/client-s3';
 import { getSignedUrl } from '@aws-sdk/s3-request-presigner';
 import { RepositoryFailed, type LogScope, type ObjectLock, type PageRequest, type Protection } from '@holdfast/domain';
 import { Deletions } from './deletions.js';
@@ -138,6 +138,7 @@ export class Bucket {
       const backups = atMost(versionsOf(this.versions.pages('base/')), STREAMED_BYTES_MAX);
       await this.locks.protect(backups, (key) => key.startsWith(`${this.root}base/`), (key) => lockOf(key.slice(this.root.length)), findings).catch(note);
       await (log === undefined ? sweeps.protectShort() : sweeps.advance(this.progress.sweeps, log)).catch(note);
+      if (log !== undefined) await this.abortRivalUploads().catch(note);
     }
     const untilMs = this.locks.lastKnownEnd();
     const protection = { uncovered: findings.uncovered, ...(untilMs > 0 && { lockedUntil: new Date(untilMs).toISOString() }) };
@@ -222,13 +223,32 @@ export class Bucket {
     };
   }
 
-  /** Lists the uploads of the whole bucket: MinIO takes a prefix for a complete name. */
   async abortUploads(...prefixes: string[]): Promise<void> {
+    await this.abort(await this.uploadsBelow(prefixes));
+  }
+
+  /** A version is dated by the start of its upload. One that is completed after its name was stored could so become the oldest, and count as the original. */
+  private async abortRivalUploads(): Promise<void> {
+    const uploads = await this.uploadsBelow(['log/']);
+    if (uploads.length === 0) return;
+    const stored = new Set<string | undefined>();
+    for await (const { versions } of this.versions.pagesOfNames([...new Set(uploads.map(({ Key }) => this.versions.nameOf(Key)))])) {
+      for (const { Key } of versions) stored.add(Key);
+    }
+    await this.abort(uploads.filter(({ Key }) => stored.has(Key)));
+  }
+
+  /** Lists the uploads of the whole bucket: MinIO takes a prefix for a complete name. */
+  private async uploadsBelow(prefixes: readonly string[]): Promise<MultipartUpload[]> {
     const uploads = await allPages(async (after) => {
       const page = await this.client.send(new ListMultipartUploadsCommand({ Bucket: this.name, ...after }));
       return { items: page.Uploads ?? [], next: page.IsTruncated === true && { KeyMarker: page.NextKeyMarker, UploadIdMarker: page.NextUploadIdMarker } };
     });
-    for (const { Key, UploadId } of uploads.filter((upload) => prefixes.some((prefix) => upload.Key?.startsWith(this.root + prefix)))) {
+    return uploads.filter((upload) => prefixes.some((prefix) => upload.Key?.startsWith(this.root + prefix)));
+  }
+
+  private async abort(uploads: readonly MultipartUpload[]): Promise<void> {
+    for (const { Key, UploadId } of uploads) {
       await this.client.send(new AbortMultipartUploadCommand({ Bucket: this.name, Key, UploadId })).catch(ignoringStatus(404));
     }
   }

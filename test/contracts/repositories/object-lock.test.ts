@@ -1,6 +1,8 @@
 // Buckets with object lock on MinIO. The intruder has the administrator's login, which is more than a node should have.
 import { randomBytes, randomUUID } from 'node:crypto';
-import { DeleteObjectCommand, GetObjectRetentionCommand, PutObjectCommand, PutObjectLockConfigurationCommand } from '@aws-sdk/client-s3';
+import {
+  CreateMultipartUploadCommand, DeleteObjectCommand, GetObjectRetentionCommand, ListMultipartUploadsCommand, PutObjectCommand, PutObjectLockConfigurationCommand,
+} from '@aws-sdk/client-s3';
 import { jest } from '@jest/globals';
 import type { AttachedRepository, BackupRepository, Machine, ObjectLock, StoredObject } from '@holdfast/domain';
 import { holdsSoon } from '../../support/holds-soon.js';
@@ -127,6 +129,14 @@ it('removes the expired objects of a short log, and locks the others', async () 
   const log = { settled: [], expiredAmong: () => ['log/a'], onRemoved: (name: string) => void removed.push(name) };
   await repository.protect(forDays(7), undefined, log);
   expect([removed, await stored(), await lockOf('log/b')]).toEqual([['log/a'], ['log/b'], ['COMPLIANCE', 7]]);
+});
+
+it('aborts an upload that could later count as the original of a stored log object, and no other', async () => {
+  for (const name of ['log/a', 'log/b']) await s3.client.send(new CreateMultipartUploadCommand({ Bucket, Key: root + name }));
+  await repository.writeText('log/a', 'text');
+  await repository.protect(forDays(7), undefined, { settled: [], expiredAmong: () => [], onRemoved: () => undefined });
+  const { Uploads = [] } = await s3.client.send(new ListMultipartUploadsCommand({ Bucket }));
+  expect(Uploads.map(({ Key }) => Key)).toEqual([`${root}log/b`]);
 });
 
 describeLongLogs(() => ({ s3, access: tools.access }));
