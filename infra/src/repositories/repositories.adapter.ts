@@ -16,7 +16,7 @@ import { quoteForShell } from '../scripts/index.js';
 import type { Bucket } from './bucket.js';
 import { ANSWER_BYTES_MAX, LISTING_BYTES_MAX, NAMES_MAX, readAtMost } from './limits.js';
 import { pageInput } from './name-ranges.js';
-import { authorizingScript, nodeKeyOf, type Authorization } from './node-keys.js';
+import { authorize, placeOfNodes, type ServerShell } from './node-login.js';
 import type { KnownLocks } from './object-lock.js';
 import { checkedName, checkedPrefix, failure, modeOf, PROGRAM, programFailure, programFiles, readPlace, refuseLinkLocal, type Place } from './place.js';
 
@@ -49,10 +49,6 @@ const STANDSTILL_MINUTES = 30;
 
 /** By the address of a cluster's objects. */
 const knownLocks = new Map<string, KnownLocks>();
-
-/** When this process has last made sure that a server admits a cluster's confined nodes, by its address and their key. */
-const authorizedAtMs = new Map<string, number>();
-const AUTHORIZED_MS = 5 * 60_000;
 
 /** `open` throws RepositoryFailed for a malformed location, login or key. */
 export const createBackupRepositories = (options: BackupRepositoriesOptions): BackupRepositories => ({
@@ -156,7 +152,7 @@ class Repository implements BackupRepository {
       if (left !== undefined) throw failure(this.place.location, 'repository-refused', 'Purging', `${left} is still there; a machine may still be writing`);
     }
     if (prefix !== '') return undefined;
-    if (this.place.ssh !== undefined && confinesNodes(this.place.login)) await this.authorize('none');
+    if (this.place.ssh !== undefined && confinesNodes(this.place.login)) await authorize(this.place, 'none', this.shell);
     knownLocks.delete(this.address);
     await removeFolder(this.cache);
     if (this.isOnThisComputer) await rmdir(this.folder).catch(ignoring('ENOENT', 'ENOTEMPTY'));
@@ -181,40 +177,19 @@ class Repository implements BackupRepository {
 
   async attach(machine: Machine): Promise<AttachedRepository> {
     await refuseLinkLocal(this.place);
-    return attach(await this.placeOfNodes('only'), machine, this.listPage);
+    return attach(await placeOfNodes(this.place, 'only', this.shell), machine, this.listPage);
   }
 
   detach(machine: Machine): Promise<void> {
     return detach(this.place, machine);
   }
 
-  /** Never falls back to the repository's own login. */
-  private async placeOfNodes(mode: Authorization): Promise<Place> {
-    const { place } = this;
-    if (!confinesNodes(place.login)) return place;
-    if (place.ssh !== undefined) {
-      const { privateKey: sshPrivateKey, publicKey } = nodeKeyOf(place);
-      const id = `${place.location.url} ${place.location.remotePath} ${publicKey}`;
-      for (const [each, atMs] of authorizedAtMs) if (performance.now() - atMs > AUTHORIZED_MS) authorizedAtMs.delete(each);
-      if (mode === 'add') await this.authorize(mode);
-      else if (!authorizedAtMs.has(id)) await this.authorize(mode).then(() => authorizedAtMs.set(id, performance.now()));
-      return { ...place, isConfined: true, login: { sshPrivateKey } };
-    }
-    const { nodeAccessKeyId: accessKeyId, nodeSecretAccessKey: secretAccessKey = '' } = place.login;
-    const login = accessKeyId === undefined ? await (await import('./s3-credentials.js')).nodeSessionOf(place, this.folder) : { accessKeyId, secretAccessKey };
-    return { ...place, isConfined: true, login };
-  }
-
-  private async authorize(mode: Authorization): Promise<void> {
-    const doing = "Changing the nodes' key in ~/.ssh/authorized_keys, which needs a shell and flock,";
-    const output = await this.run(doing, 'shell', this.place.clusterId, authorizingScript(this.place, mode));
-    if (!output.endsWith('authorized\n')) throw failure(this.place.location, 'repository-refused', doing, 'The server runs no script');
-  }
+  private readonly shell: ServerShell = (doing, script) => this.run(doing, 'shell', this.place.clusterId, script);
 
   /** Over SSH it is enough that their key works, since the server knows it only with its forced command. */
   private async checkNodes(): Promise<void> {
     const at = (place: Place): Repository => new Repository(place, this.tools, this.work, this.own);
-    const asNode = at(await this.placeOfNodes('add'));
+    const asNode = at(await placeOfNodes(this.place, 'add', this.shell));
     const [name, tested] = [`check-${randomUUID()}`, `check-${randomUUID()}`];
     const neighbourId = `cl-${randomBytes(8).toString('hex')}-00000000`;
     const neighbour = at({ ...this.place, clusterId: neighbourId });

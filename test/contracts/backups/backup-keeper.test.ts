@@ -288,6 +288,19 @@ describe('a rotation of the keys', () => {
   });
 });
 
+it('gives every node its confined login once, also for a repository that gets no log', async () => {
+  await withBucket(scene);
+  await accessOf(scene).record(() => [{ type: 'LogArchiveChosen', data: {} }]);
+  const [{ repositories }, attached] = [scene.backups.ports, [] as string[]];
+  const { open } = repositories;
+  repositories.open = (access) => ({ ...open(access), attach: (machine) => open(access).attach(machine).finally(() => attached.push(machine.id)) });
+  await keeper.look(await clusterOf(scene));
+  await accessOf(scene).record(() => [{ type: 'RepositoryLoginChanged', data: { repositoryId: BUCKET.id, hasConfinedNodes: true } }]);
+  expect(attached).toEqual([]);
+  for (let count = 0; count < 2; count += 1) await keeper.look(await clusterOf(scene));
+  expect(attached.sort()).toEqual([1, 2, 3].map(scene.id));
+});
+
 it('a long purge runs once, and the sweeps of object lock go on beside it', async () => {
   await withBucket(scene);
   const purge = jest.spyOn(BackupAccess.prototype, 'purge').mockReturnValue(new Promise(() => undefined));

@@ -32,7 +32,9 @@ case $action in
     rm -f "$received"
     exit $status ;;
   read) exec tail -c "+$word" "$name" ;;
-  find) found=$(ls -d "$name" 2>&1) && echo "$name" || case $found in *'No such file'*) ;; *) echo "$found" >&2; exit 1 ;; esac ;;
+  find)
+    found=$(ls -d "$name" 2>&1)
+    case $found in "$name") echo "$name" ;; *'No such file'*) ;; *) echo "$found" >&2; exit 1 ;; esac ;;
   list) exec find . -ignore_readdir_race -name '.?*' -prune -o -type f -path "./$name*" -printf '%P\n' ;;
   *) refuse ;;
 esac

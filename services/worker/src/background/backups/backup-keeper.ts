@@ -40,6 +40,7 @@ import { ArchiveWatch } from './archive-watch.js';
 import { BorgCapacity } from './borg-capacity.js';
 import { destroyUnneededKey, noteDelivery } from './former-keys.js';
 import { LastWork } from './last-backup-work.js';
+import { NodeConfinement } from './node-confinement.js';
 
 /** A cluster is checked at the next tick after a change, and otherwise at this interval. */
 const LOOK_INTERVAL_MS = 30_000;
@@ -62,14 +63,13 @@ export class BackupKeeper {
   looking: Promise<unknown> | undefined;
   private readonly access: BackupAccess;
   private readonly lastWork: LastWork;
+  private readonly confinement: NodeConfinement;
   private isFinished = false;
   private hasTriedDefault = false;
   private last = { atMs: -Infinity, digest: '' };
   private readonly begunAt = new Map<string, number>();
   /** Nodes that are known not to archive. */
   private readonly stopped = new Set<string>();
-  /** The pairs of a node and a repository whose confined login has replaced any former one. */
-  private readonly confined = new Set<string>();
   /** When each of the present problems was first seen, by its subject. */
   private problemsSince = new Map<string, number>();
   private reached: { readonly until: string | undefined; readonly atMs: number } = { until: undefined, atMs: 0 };
@@ -93,6 +93,7 @@ export class BackupKeeper {
   ) {
     this.access = new BackupAccess(ports, clusterId, { actor: KEEPER, correlationId: `keep-backups.${clusterId}` });
     this.lastWork = new LastWork(ports.store);
+    this.confinement = new NodeConfinement(this.access);
   }
 
   /** Does not wait for the check: a repository that hangs must not delay other clusters. */
@@ -135,7 +136,7 @@ export class BackupKeeper {
     await Promise.all([
       ...nodes.map(async ({ id, name }) => {
         await check(`Archiving on ${name}`, () => this.setArchiving(cluster, state, id).then(() => void settledIds.add(id)));
-        await check(`Confining ${name}`, () => this.confine(cluster, state, id));
+        await check(`Confining ${name}`, () => this.confinement.apply(cluster, state, id));
       }),
       ...state.repositories.map((repository) => check(subjectOf(repository), () => this.lookAtRepository(cluster, state, repository, restorableUntil))),
       ...state.repositories.map((repository) => check(`Locks in ${repository.location.url}`, () => this.releaseRemoved(cluster, repository))),
@@ -225,18 +226,6 @@ export class BackupKeeper {
     const machines = this.ports.drivers.providers[provider];
     const refusal = machines && (await Promise.all(nodes.filter(({ status }) => status === 'active').map(({ id }) => presentEpoch(machines, id)))).find(Boolean);
     if (refusal) throw refusal;
-  }
-
-  /** A node keeps the login that it got for its last backup, which may be the whole one. */
-  private async confine(cluster: ExistingCluster, { repositories }: ClusterBackups, nodeId: string): Promise<void> {
-    for (const repository of repositories) {
-      const pair = `${nodeId} ${repository.id}`;
-      if (repository.hasConfinedNodes !== true) this.confined.delete(pair);
-      else if (!this.confined.has(pair)) {
-        await (await this.access.open(repository)).attach((await this.access.node(cluster, nodeId)).machine);
-        this.confined.add(pair);
-      }
-    }
   }
 
   private async setArchiving(cluster: ExistingCluster, state: ClusterBackups, nodeId: string): Promise<void> {
