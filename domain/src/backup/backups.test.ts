@@ -210,7 +210,7 @@ describe('a repository', () => {
   });
   it('has a folder of its own, and secrets that outlive the cluster', async () => {
     const id = domain.newRepositoryId('cl-1', '0123456789');
-    const access = await domain.accessTo({ get: (reference) => Promise.resolve(JSON.stringify(reference)) }, 'cl-1', { ...S3, id });
+    const access = await domain.accessTo({ get: (reference) => Promise.resolve(JSON.stringify(reference)) }, 'cl-1', { ...S3, id }, {});
     expect(access).toMatchObject({ clusterId: 'cl-1-01234567', key: '"backup/cl-1/key"', login: 'backup/cl-1/login/cl-1-01234567' });
     expect(domain.objectPrefix('b10').startsWith(domain.objectPrefix('b1'))).toBe(false);
   });

@@ -42,7 +42,7 @@ const deploy = async (name: string, changes: object = {}, caller: Headers = {}):
 const setDefault = (scope: string, url: string, key: string, caller: Headers = {}): Promise<Reply> =>
   api.request('PUT', `/default-repositories/${scope}`, { kind: 's3', url, login: { accessKeyId: key, secretAccessKey: `secret-of-${key}` } }, caller);
 const placesOf = async (id: string): Promise<string[]> => {
-  const accesses = await Promise.all((await readBackups(api.store, id)).repositories.map((repository) => accessTo(secrets, id, repository)));
+  const accesses = await Promise.all((await readBackups(api.store, id)).repositories.map((repository) => accessTo(secrets, id, repository, {})));
   return accesses.map(({ location, login }) => `${location.url} ${login.accessKeyId}`);
 };
 
