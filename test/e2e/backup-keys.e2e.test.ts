@@ -38,7 +38,7 @@ beforeAll(async () => {
   await s3.client.send(new PutBucketVersioningCommand({ Bucket: BUCKET, VersioningConfiguration: { Status: 'Enabled' } }));
   stack = await TestStack.start({ AWS_ACCESS_KEY_ID: String(s3.login.accessKeyId), AWS_SECRET_ACCESS_KEY: String(s3.login.secretAccessKey) });
   search = await SecretSearch.start(stack);
-  await stack.deploy('keyed', { nodes: 1 });
+  await stack.deploy('keyed', { mode: 'single', nodes: 1 });
   await query('keyed', 'create table orders as select 1 as id');
 }, LIMIT_MS);
 afterAll(async () => {
