@@ -2,15 +2,13 @@ import {
   LOGINS, loginOf, rotationReference, type AcceptedLogins, type ClusterNode, type EngineCredentials, type EngineNode, type ShownLogin, type StoredLogin,
 } from '@holdfast/domain';
 import type { CredentialCalls, Rotation, StepContext } from '@holdfast/workflows/contracts';
-import { Context } from '@temporalio/activity';
 import { readUntil } from './lib/calls/poll.js';
-import { tolerating } from './lib/backups/backup-checks.js';
-import { closeInspection } from './lib/backups/backup-inspection.js';
-import { accessFor, type Ports } from './lib/backups/backup-jobs.js';
-import { acceptedLogins, claimedNode, hasServed, unknownPassword, type ClusterAccess, type OpenCluster } from './lib/cluster/cluster-access.js';
-import { partOf, replicated } from './lib/cluster/engine-drivers.js';
-import { ConditionNotMet, problemOf, Refused } from './lib/calls/failures.js';
+import type { Ports } from './lib/backups/backup-jobs.js';
+import { acceptedLogins, hasServed, unknownPassword, type ClusterAccess, type OpenCluster } from './lib/cluster/cluster-access.js';
+import { partOf } from './lib/cluster/engine-drivers.js';
+import { ConditionNotMet, Refused } from './lib/calls/failures.js';
 import { ensureOperationPassword } from './lib/security/operation-password.js';
+import { endInspections, problemsOn } from './lib/security/password-changes.js';
 import { disconnectPool } from './lib/endpoints/pool.js';
 
 /** Time allowed for a replica to apply a password. Short, since a failover may be waiting for the cluster's lock. */
@@ -137,29 +135,6 @@ const enforce = async ({ open, name, nodes, writers, credentials }: Account, log
     problems.push(...failed);
   }
   return problems;
-};
-
-/** The server of an inspection is read-only, and keeps the passwords that it was started with. Returns what went wrong. */
-const endInspections = async ({ ledger }: ClusterAccess, ports: Ports, context: StepContext, open: OpenCluster): Promise<string[]> => {
-  const problems = Object.values(await tolerating(() => closeInspection(accessFor(ports, context), open.cluster), 'The backup inspection could not be ended.'));
-  for (const inspected of open.cluster.nodes.filter(({ inspectionPort }) => inspectionPort !== undefined)) {
-    const failed = await problemsOn(open, [inspected], async (node) => replicated(open).endInspection?.(node));
-    if (failed.length === 0) await ledger.record(context, [{ type: 'InspectionEnded', data: { clusterId: context.clusterId, nodeId: inspected.id } }]);
-    problems.push(...failed);
-  }
-  return problems;
-};
-
-/** Does the work on all nodes at once, and returns a sentence for each on which it failed: a broken node must not keep a leaked password valid on the others. */
-const problemsOn = async (open: OpenCluster, nodes: readonly ClusterNode[], work: (node: EngineNode) => Promise<void>): Promise<string[]> => {
-  const attempt = async ({ id, name }: ClusterNode): Promise<string[]> => {
-    const problem = await problemOf(async () => work(await claimedNode(open, id)));
-    if (problem === undefined) return [];
-    return [problem.includes(name) ? problem : `${name}: ${problem}`];
-  };
-  const problems = await Promise.all(nodes.map(attempt));
-  Context.current().cancellationSignal.throwIfAborted();
-  return problems.flat();
 };
 
 const remedyFor = ({ cluster }: OpenCluster): string => `Run ./holdfast clusters repair ${cluster.name}, or remove the node.`;

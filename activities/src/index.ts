@@ -10,6 +10,7 @@ import { CaptureActivities } from './capture.activities.js';
 import { PeersActivitiesOnDriver } from './peers.activities.js';
 import { SqlActivities } from './sql.activities.js';
 import { AuthorityReplacement } from './authority.activities.js';
+import { PasswordRotationActivities } from './password.activities.js';
 import { CertificateActivities } from './certificate.activities.js';
 import { CloneActivities } from './clone.activities.js';
 import { CloudActivitiesOnProviders } from './cloud.activities.js';
@@ -54,6 +55,7 @@ export type { SignatureCheck } from './journal.activities.js';
 export { activityInterceptors, outsideTemporal, ownCallsOnly } from './lib/calls/activity.interceptor.js';
 export { ClusterLedger, deterministicUuid, factId } from './lib/cluster/cluster-ledger.js';
 export type { Drivers, ProviderRegistry } from './lib/cluster/cluster-access.js';
+export { internalLogin } from './lib/cluster/cluster-access.js';
 export { DnsNames, pointName } from './lib/endpoints/dns-name.js';
 export { findDriver } from './lib/cluster/engine-drivers.js';
 export * from './lib/calls/inner-calls.js';
@@ -128,6 +130,7 @@ export const createActivities = (ports: ActivityPorts): AllActivities => {
     ...methodsOf<Pick<EngineActivities, keyof CertificateActivities>>(new CertificateActivities(certifier)),
     ...methodsOf<Pick<EngineActivities, keyof ConfigurationActivities>>(new ConfigurationActivities(clusters, ports)),
     ...methodsOf<Pick<EngineActivities, keyof CredentialActivities>>(new CredentialActivities(clusters, ports)),
+    ...methodsOf<Pick<EngineActivities, keyof PasswordRotationActivities>>(new PasswordRotationActivities(certifier, ports)),
     ...methodsOf<Pick<EngineActivities, keyof CaptureActivities>>(new CaptureActivities(clusters)),
     ...methodsOf<Pick<EngineActivities, keyof SqlActivities>>(new SqlActivities(clusters)),
     ...methodsOf<Pick<EngineActivities, keyof ReleaseActivitiesOnHosts>>(new ReleaseActivitiesOnHosts(clusters, ports, watches)),

@@ -51,7 +51,7 @@ export class RehearsalActivitiesOnDriver implements RehearsalActivities {
     const problem = await problemOf(async () => {
       // Without this operation's fencing token, which would shut out the source's own operations.
       const node = await writerOf({ cluster, provider, fencing: {}, authority: (await findAuthority(secrets, cluster))?.certificate });
-      const credentials = await ensureCredentials(secrets, sourceId, () => Promise.resolve(cluster), { logins: cluster.logins });
+      const credentials = await ensureCredentials(secrets, sourceId, () => Promise.resolve(cluster), cluster);
       statements = await planner.expensive(node, credentials, STATEMENTS_MAX);
     });
     if (statements === undefined) return { notice: `No statements are compared. ${problem ?? `${cluster.name} keeps no statistics of them.`}` };

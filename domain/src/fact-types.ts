@@ -33,7 +33,7 @@ const TYPES: Readonly<Record<FactType | CloudAccountEvent['type'] | DnsEvent['ty
   UpgradePauseMeasured: true,
   ...{ InstallationKeyRotated: true, InstallationKeysRetired: true },
   ...{ NodeResized: true, NodeSuperseded: true, ClusterResized: true },
-  ...{ AuthorityAnnounced: true, AuthorityReplaced: true },
+  ...{ AuthorityAnnounced: true, AuthorityReplaced: true, PasswordRotationBegun: true, PasswordRotationFinished: true },
   ...{ CredentialsRotated: true, CredentialsRetired: true, ReplicationChanged: true, ExtensionsChanged: true, NodeTuned: true, ClusterRetuned: true },
   ...{ ChangeCaptureEnabled: true, ChangeCaptureDisabled: true, CaptureSlotDropped: true, UserPasswordsChecked: true },
   ...{ ClusterRequested: true, ClusterDeployed: true, SettingsChanged: true, ParametersChanged: true, SyncPolicyChanged: true, AllowlistChanged: true, AllowlistEnforced: true, CredentialsRevealed: true, ClusterDiscarded: true, ClusterDeleted: true },

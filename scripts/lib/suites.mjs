@@ -121,6 +121,11 @@ const CHOICES = {
   'e2e/rolling-change': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['postgresql', 'valkey-sharded', 'mariadb-group'] },
   'e2e/five-members': { setting: 'HOLDFAST_TEST_ENGINES', further: ['mariadb', 'mysql'] },
   'e2e/rotate-ca': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['postgresql'], further: ['mariadb', 'valkey', 'valkey-sharded', 'mariadb-group', 'mysql-group'] },
+  'e2e/rotate-passwords': {
+    setting: 'HOLDFAST_TEST_ENGINES',
+    usual: ['postgresql'],
+    further: ['mariadb', 'mysql', 'valkey', 'valkey-sharded', 'mariadb-group', 'mysql-group'],
+  },
   'e2e/rotate-credentials': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['postgresql'], further: ['valkey-sharded', 'mariadb-group'] },
   'e2e/upgrade': { setting: 'HOLDFAST_TEST_UPGRADE_FROM', usual: ['0c016c71', 'b7a1cc57', '738a419b'] },
   'e2e/unknown-machines': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['postgresql'], further: ['mariadb', 'mysql', 'valkey'] },

@@ -49,7 +49,7 @@ export const FULL_MATRIX_ONLY = [
   ...of('e2e', 'multi-primary-cluster', 'operations', 'parameters', 'peers-lost', 'peers', 'rehearsal', 'resize-cluster', 'restore-in-place'),
   ...of('e2e', 'resync-cluster', 'rolling-change', 'rotate-ca', 'rotate-credentials', 'selftest', 'several-workers', 'sharded-cluster', 'synchronous-shards'),
   ...of('e2e', 'temporal-ui', 'terraform-faults', 'terraform-machines', 'tutorial', 'undelete-cluster', 'unknown-machines', 'update-kills'),
-  ...of('e2e', 'without-temporal', 'payload-key'),
+  ...of('e2e', 'rotate-passwords', 'without-temporal', 'payload-key'),
 
   ...of('browser', 'alerts', 'audit', 'cloud-accounts', 'clouds', 'data', 'default-backups', 'hosts', 'maintenance', 'new-cluster', 'node', 'peers'),
   ...of('browser', 'preview'),

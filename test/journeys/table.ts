@@ -33,7 +33,7 @@ export const JOURNEYS: readonly Journey[] = [
     versions: ['17', '18'],
     repository: 's3',
     extensions: ['vector', 'auto_explain'],
-    kills: [...RESTARTS, 'switchover', 'extensions', 'pool', 'capture', 'failover', 'stop', 'inspect', 'upgrade-in-place'],
+    kills: [...RESTARTS, 'switchover', 'extensions', 'pool', 'passwords', 'capture', 'failover', 'stop', 'inspect', 'upgrade-in-place'],
   },
   {
     ...REPLICATED,
@@ -87,7 +87,7 @@ export const JOURNEYS: readonly Journey[] = [
     engine: 'mysql',
     versions: ['9.7'],
     repository: 'local',
-    kills: ['users', 'credentials', 'ca', 'access', 'resync', 'stop', 'backup'],
+    kills: ['users', 'credentials', 'ca', 'passwords', 'access', 'resync', 'stop', 'backup'],
   },
   { name: 'shards', engine: 'redis', versions: ['7', '8'], mode: 'sharded', provider: 'local', endpoint: 'none', repository: 'local', kills: 'all' },
   {

@@ -1,6 +1,7 @@
 // When the backups and proofs that Holdfast begins by itself give way to a user's request. See docs/explanation/backups.md.
 import type { ClusterShape } from '../cluster/cluster.shape.js';
-import { endsCluster, FAILOVER, isBackupWork, type ExistingCluster } from '../cluster/cluster.state.js';
+import { FAILOVER, isBackupWork, type ExistingCluster } from '../cluster/cluster.state.js';
+import { needsBothLocks } from '../cluster/operation.decide.js';
 import type { ClusterBackups } from './backups.state.js';
 
 /** The actor of scheduled backups and proofs, and of their cancellation in favour of a request. */
@@ -28,9 +29,9 @@ export interface RunningBackupWork {
  */
 export const mustGiveWay = (cluster: ExistingCluster, work: RunningBackupWork, kind: string): 'required' | 'preferred' | undefined => {
   if (work.actor !== KEEPER) return undefined;
-  if (isBackupWork(kind)) return isBackedUpByDefault(cluster) && !endsCluster(cluster.busyWith?.kind) ? 'required' : undefined;
+  if (isBackupWork(kind)) return isBackedUpByDefault(cluster) && !needsBothLocks(cluster.busyWith?.kind) ? 'required' : undefined;
   // A request that is refused anyway cancels nothing, and a failover waits for nothing.
   if (cluster.busyWith !== undefined || kind === FAILOVER) return undefined;
-  if (endsCluster(kind)) return 'required';
+  if (needsBothLocks(kind)) return 'required';
   return work.isFirst ? 'preferred' : undefined;
 };

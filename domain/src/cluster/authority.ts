@@ -1,6 +1,6 @@
 // Replacing a cluster's CA. Its secret holds the signing key, that key's certificate chain, and then any further certificates that are trusted.
 import type { AuthorityDescription, Identity } from '../ports/secrets.js';
-import { secretPrefix } from './logins.js';
+import { secretPrefix, type WithPasswordRotation } from './logins.js';
 
 /** A CA that clients are given beside the present one, and that signs nothing yet. */
 export interface NextAuthority extends AuthorityDescription {
@@ -26,8 +26,9 @@ export const authorityAtStage = (present: Identity, next: Identity, stage: Autho
   return { key: signer.key, certificate: [...new Set(certificates)].join('') };
 };
 
-/** Changes whenever a connection that is kept for long must read the CA again. */
-export const trustVersionOf = ({ authority, nextAuthority }: WithAuthority): string => [authority?.fingerprint, nextAuthority?.fingerprint].join();
+/** Changes whenever a connection that is kept for long must read the CA or the superuser's password again. */
+export const trustVersionOf = ({ authority, nextAuthority, passwordRotation }: WithAuthority & WithPasswordRotation): string =>
+  [authority?.fingerprint, nextAuthority?.fingerprint, passwordRotation?.id].join();
 
 /** The cluster once its next CA is the only one. */
 export const withAuthorityReplaced = <C extends WithAuthority>(cluster: C): C => {

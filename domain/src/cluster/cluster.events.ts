@@ -83,6 +83,10 @@ export type ClusterLifeEvent =
   | { type: 'AuthorityAnnounced'; data: { clusterId: string } & NextAuthority }
   /** Every server has a certificate of the announced CA, and trusts no other. */
   | { type: 'AuthorityReplaced'; data: { clusterId: string } }
+  /** Holdfast logs in with the new passwords of this rotation from now on, and with the former ones where a server lacks them. */
+  | { type: 'PasswordRotationBegun'; data: { clusterId: string; id: string } }
+  /** Every server refuses the former passwords of Holdfast, replication and the pool. */
+  | { type: 'PasswordRotationFinished'; data: { clusterId: string } }
   /** Clients are given this login from now on. */
   | { type: 'CredentialsRotated'; data: { clusterId: string; login: ShownLogin } & ClientLogin }
   /** Every server refuses the login's former passwords. */

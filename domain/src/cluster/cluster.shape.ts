@@ -7,7 +7,7 @@ import type { MachineAddresses } from '../ports/machine.js';
 import type { CaptureObjects } from './change-capture.js';
 import type { AuthorityDescription } from '../ports/secrets.js';
 import type { NextAuthority } from './authority.js';
-import type { ClientLogins } from './logins.js';
+import type { ClientLogins, PasswordRotation } from './logins.js';
 import type { ReleasedServer } from './release.js';
 import type { Upgrade } from '../upgrade/upgrade.state.js';
 import type { Migration } from '../migration/migration.state.js';
@@ -214,6 +214,7 @@ export interface ClusterShape extends ClusterSettings, PlacementRules {
   readonly extensions?: readonly string[];
   /** Logins that were rotated. Read them with `loginOf`. */
   readonly logins?: ClientLogins;
+  readonly passwordRotation?: PasswordRotation;
   /** Absent while the cluster has the CA with which it was deployed. */
   readonly authority?: AuthorityDescription;
   readonly nextAuthority?: NextAuthority;

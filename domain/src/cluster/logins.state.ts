@@ -5,7 +5,7 @@ import type { ClusterLifeEvent } from './cluster.events.js';
 import type { ClusterShape } from './cluster.shape.js';
 import { evolveUserPasswords, type UserPassword } from './user-passwords.js';
 
-/** Folds a fact about clients' logins, the CA or change data capture into the cluster. */
+/** Folds a fact about logins, the CA or change data capture into the cluster. */
 export const evolveLogins = <C extends ClusterShape & { readonly userPasswords?: readonly UserPassword[] }>(cluster: C, event: ClusterLifeEvent): C => {
   switch (event.type) {
     case 'CredentialsRotated': {
@@ -16,6 +16,10 @@ export const evolveLogins = <C extends ClusterShape & { readonly userPasswords?:
       const { user, reference } = loginOf(cluster, event.data.login);
       return { ...cluster, logins: { ...cluster.logins, [event.data.login]: { user, reference } } };
     }
+    case 'PasswordRotationBegun':
+      return { ...cluster, passwordRotation: { id: event.data.id, isUnfinished: true } };
+    case 'PasswordRotationFinished':
+      return { ...cluster, ...(cluster.passwordRotation && { passwordRotation: { id: cluster.passwordRotation.id } }) };
     case 'AuthorityAnnounced': {
       const { clusterId: _, ...nextAuthority } = event.data;
       return { ...cluster, nextAuthority };

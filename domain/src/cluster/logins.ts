@@ -73,3 +73,14 @@ export const loginsToRetire = (cluster: WithLogins, now: Date): ShownLogin[] =>
     const { formerValidUntil } = loginOf(cluster, login);
     return formerValidUntil !== undefined && Date.parse(formerValidUntil) <= now.getTime();
   });
+
+/** The latest rotation of Holdfast's own passwords. While it is unfinished, a server may have the new passwords, the former ones, or both. */
+export interface PasswordRotation {
+  /** Of the operation that began it. */
+  readonly id: string;
+  readonly isUnfinished?: true;
+}
+
+export interface WithPasswordRotation {
+  readonly passwordRotation?: PasswordRotation | undefined;
+}

@@ -92,9 +92,13 @@ export const decideOperation = (cluster: Cluster, request: OperationRequest, con
   return makesCluster(request.kind) ? accept<ClusterEvent>(clusterRequested(request.input as DeployClusterInput, context), accepted) : accept<ClusterEvent>(accepted);
 };
 
-/** A deletion or a release needs both locks. */
+export const PASSWORD_ROTATION = 'rotate-passwords';
+
+/** A deletion or a release needs both locks. So does a rotation of the passwords, with which a backup's programs log in for hours. */
+export const needsBothLocks = (kind: string | undefined): boolean => endsCluster(kind) || kind === PASSWORD_ROTATION;
+
 const holderAgainst = ({ busyWith, backupWork }: ExistingCluster, kind: string): ExistingCluster['busyWith'] => {
-  if (endsCluster(kind) || endsCluster(busyWith?.kind)) return busyWith ?? backupWork;
+  if (needsBothLocks(kind) || needsBothLocks(busyWith?.kind)) return busyWith ?? backupWork;
   return isBackupWork(kind) ? backupWork : busyWith;
 };
 

@@ -5,6 +5,7 @@ import { aboutAside, withinAside, type ClusterEvent } from './cluster.events.js'
 import { eraOf, exchangeNodes, type ClusterNode, type NodeRole } from './cluster.shape.js';
 import { findNode, isBackupWork, type Cluster, type ExistingCluster } from './cluster.state.js';
 import { isEndpointRecorded, whyNotRouted } from './endpoint.state.js';
+import { unfinishedRotationId } from './internal-passwords.js';
 import { loginOf } from './logins.js';
 
 /**
@@ -104,6 +105,11 @@ const isRecorded = (cluster: ExistingCluster, event: ClusterEvent): boolean => {
       return loginOf(cluster, event.data.login).reference === event.data.reference;
     case 'CredentialsRetired':
       return loginOf(cluster, event.data.login).formerValidUntil === undefined;
+    // An operation that finishes a rotation begins none.
+    case 'PasswordRotationBegun':
+      return unfinishedRotationId(cluster) !== undefined || cluster.passwordRotation?.id === event.data.id;
+    case 'PasswordRotationFinished':
+      return unfinishedRotationId(cluster) === undefined;
     case 'AuthorityAnnounced':
       return cluster.nextAuthority?.reference === event.data.reference;
     case 'AuthorityReplaced':

@@ -125,7 +125,7 @@ export interface PoolSettings {
   readonly port: number;
   /** The pool reaches the primary through the read-write address on the same machine, so it has no routing of its own. */
   readonly readWritePort: number;
-  /** Of `POOL_LOOKUP.user`. */
+  /** Of the user that `poolUserOf` names. */
   readonly password: string;
   /** The pool's certificate, and the authority with which it verifies servers. Absent if the servers do not use TLS. */
   readonly identity?: Identity & { readonly authority: string };

@@ -50,8 +50,8 @@ export interface ServerIdentity extends Identity {
 
 /** Passwords, resolved from references inside the activity; never part of a fact or a workflow payload. */
 export interface EngineCredentials {
-  readonly superuser: { readonly user: string; readonly password: string };
-  readonly replication: { readonly user: string; readonly password: string };
+  readonly superuser: PasswordLogin;
+  readonly replication: PasswordLogin;
   /** The user may change this password. Drivers set it when they create the user, and later only if `configure` is told to. */
   readonly application: { readonly user: string; readonly password: string; readonly database: string };
   /** Manages databases and users, but not the server or replication. If absent, no such user is created. */
@@ -69,6 +69,8 @@ export interface EngineCredentials {
 export interface PasswordLogin {
   readonly user: string;
   readonly password: string;
+  /** Only of Holdfast's own accounts, during their rotation. A server that can is given both; any other may have either. */
+  readonly otherPassword?: string;
 }
 
 /** The valid logins of an account: the current one and, during a grace period, the previous one. */

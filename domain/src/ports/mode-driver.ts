@@ -7,6 +7,7 @@ import type { ClientPasswords, EngineHandOver, ReplicatedEngine } from './engine
 import type { EngineExtensions } from './extensions.js';
 import type { MultiPrimaryEngine, ShardedEngine } from './group-engines.js';
 import type { InPlaceUpgrader } from './in-place-upgrader.js';
+import type { InternalPasswords } from './internal-passwords.js';
 import type { JobKeeper } from './job-keeper.js';
 import type { Migrator } from './migrator.js';
 import type { TerminalStartup } from '../node/access.js';
@@ -30,6 +31,7 @@ export interface ServerPorts {
 /** What an engine may offer in any topology. An activity that needs an absent part is refused. */
 export interface DriverParts {
   readonly passwords?: ClientPasswords;
+  readonly internalPasswords?: InternalPasswords;
   readonly handOver?: EngineHandOver;
   readonly monitor?: EngineMonitor;
   readonly disk?: DiskKeeper;

@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto';
-import { type EngineCredentials, type EngineNode, type MemberCheck, type PasswordLogin } from '@holdfast/domain';
+import { withOtherPassword, type EngineCredentials, type EngineNode, type MemberCheck, type PasswordLogin } from '@holdfast/domain';
 import { MYSQL_OPEN_IN_SQL as MYSQL_OPEN } from './spec/variables.js';
 import { MYSQL_REPLICA_CHECK } from './spec/checks.js';
 import { escape, escapeId } from 'mysql2';
@@ -13,17 +13,26 @@ import { killConnection, listConnections } from './state.js';
  * The password of accounts that only servers and tools use. It is derived from the replication password, because a replica's is truncated to 32
  * characters (https://dev.mysql.com/doc/refman/9.4/en/change-replication-source-to.html) and an option file cannot hold every character.
  */
-export const toolPassword = ({ replication }: EngineCredentials): string => createHash('sha256').update(`holdfast ${replication.password}`).digest('base64url').slice(0, 32);
+export const toolPassword = ({ replication }: EngineCredentials): string => derived(replication.password);
+
+const derived = (password: string): string => createHash('sha256').update(`holdfast ${password}`).digest('base64url').slice(0, 32);
+
+/** An account with that password; during a rotation, with both. */
+export const toolLogin = (user: string, { replication: { password, otherPassword } }: EngineCredentials): PasswordLogin =>
+  withOtherPassword({ user, password: derived(password) }, otherPassword && derived(otherPassword));
 
 /** The account that copies are made with. */
-export const backupLogin = (credentials: EngineCredentials): PasswordLogin => ({ user: credentials.replication.user, password: toolPassword(credentials) });
+export const backupLogin = (credentials: EngineCredentials): PasswordLogin => toolLogin(credentials.replication.user, credentials);
 
 /** Returns statements that create or update one of the driver's accounts. */
 const account = (dialect: Dialect, login: PasswordLogin, credentials: EngineCredentials, rights: readonly string[]): string[] => {
   const name = `${escape(login.user)}@'%'`;
   const by = dialect.identifiedBy(login, credentials);
   const { protection } = dialect;
-  return [`CREATE USER IF NOT EXISTS ${name} ${by}`, `ALTER USER ${name} ${by}`, ...[...rights, ...(protection ? [`GRANT ${protection} ON *.* TO $`] : [])].map((right) => right.replace('$', () => name))];
+  // Also removes a second password, which a backup from the time of a rotation has.
+  const clauses = dialect.passwords.clauses(login.otherPassword === undefined ? [login] : [login, { ...login, password: login.otherPassword }], credentials);
+  const changes = clauses.map((clause) => `ALTER USER ${name} ${clause}`);
+  return [`CREATE USER IF NOT EXISTS ${name} ${by}`, ...changes, ...[...rights, ...(protection ? [`GRANT ${protection} ON *.* TO $`] : [])].map((right) => right.replace('$', () => name))];
 };
 
 /** One statement per line, run at each server start without binary logging. Also removes the default accounts that have no password. */
@@ -87,7 +96,7 @@ export const reserveReplica = async (dialect: Dialect, upstream: EngineNode, rep
 export const admitReader = (dialect: Dialect, upstream: EngineNode, user: string, credentials: EngineCredentials): Promise<void> =>
   withSession(dialect, upstream, credentials.superuser, (session) =>
     dialect.editAccounts(session, async () => {
-      const login = { user, password: toolPassword(credentials) };
+      const login = toolLogin(user, credentials);
       for (const statement of account(dialect, login, credentials, ['GRANT REPLICATION SLAVE ON *.* TO $'])) await session.query(statement);
       // A replica stops for good if one of the queries with which it connects is interrupted.
       if (dialect.withoutTimeLimit !== undefined) await session.query(`ALTER USER ${escape(login.user)}@'%' ${dialect.withoutTimeLimit}`);
@@ -99,9 +108,11 @@ export const releaseReplica = (dialect: Dialect, upstream: EngineNode, replicaNa
   withSession(dialect, upstream, credentials.superuser, (session) => removeReplicas(session, [replicaAccount(replicaName)]));
 
 /** Drops the replica accounts left on a former primary or on a copy of a primary. */
-export const releaseAllReplicas = async (session: Session): Promise<void> => {
+export const releaseAllReplicas = async (session: Session): Promise<void> => removeReplicas(session, await listReplicaAccounts(session));
+
+export const listReplicaAccounts = async (session: Session): Promise<string[]> => {
   const rows = await session.query('SELECT User AS user FROM mysql.user WHERE LEFT(User, ?) = ?', [REPLICA_PREFIX.length, REPLICA_PREFIX]);
-  await removeReplicas(session, rows.map((row) => row['user'] ?? ''));
+  return rows.map((row) => row['user'] ?? '');
 };
 
 /** Drops the accounts before terminating their connections, so that they cannot reconnect. */

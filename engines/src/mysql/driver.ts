@@ -9,6 +9,7 @@ import { GaleraEngine } from './galera/galera.adapter.js';
 import { GroupReplicationEngine } from './group-replication/group-replication.adapter.js';
 import { groupHandOver, replicatedHandOver } from './hand-over.js';
 import { mysqlInPlace } from './in-place/index.js';
+import { groupPasswords, replicatedPasswords } from './internal-passwords.js';
 import { mysqlLag } from './lag.js';
 import { MARIADB } from './mariadb.dialect.js';
 import { MysqlEngine } from './mysql.adapter.js';
@@ -34,10 +35,11 @@ const driversOf = (dialect: Dialect, group: GaleraEngine | GroupReplicationEngin
   const changeCapture = mysqlChangeCapture(dialect, replicated.passwords);
   const tuning = mysqlTuning(dialect, 'primary-replica');
   const moves = { migrator: replicated.migrator, upgrader: mysqlUpgrader(dialect), handOver: replicatedHandOver(dialect) };
+  const own = { internalPasswords: replicatedPasswords(dialect), jobs: replicaJobs(dialect) };
   // Members of a Galera group run no events.
   const groupJobs = dialect.software === 'mysql' && { jobs: GROUP_JOBS };
   return [
-    { ...shared, topology: 'primary-replica', server: replicated, backups: replicated.backups, ...moves, changeCapture, tuning, jobs: replicaJobs(dialect) },
+    { ...shared, topology: 'primary-replica', server: replicated, backups: replicated.backups, ...moves, changeCapture, tuning, ...own },
     {
       ...shared,
       topology: 'group',
@@ -45,6 +47,7 @@ const driversOf = (dialect: Dialect, group: GaleraEngine | GroupReplicationEngin
       backups: group.backups,
       tuning: mysqlTuning(dialect, 'group'),
       handOver: groupHandOver(dialect),
+      internalPasswords: groupPasswords(dialect),
       ...groupJobs,
     },
   ];

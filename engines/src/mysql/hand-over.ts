@@ -8,13 +8,11 @@ import { renderMemberAccounts as renderGaleraAccounts } from './galera/member-se
 import { RECOVERY_CHANNEL, renderMemberAccounts as renderGroupAccounts } from './group-replication/configuration.js';
 import { LAYOUT } from './layout.js';
 import { Server } from './server.js';
-import { errorCode, withSession, type Session } from './session.js';
+import { isAccessDenied, withSession, type Session } from './session.js';
 import { readState } from './state.js';
 
 /** Gives the new passwords to what logs in with them, and returns the statements that set up the accounts at each start. */
 type Adoption = (session: Session, node: EngineNode, ours: EngineCredentials, theirs: EngineCredentials) => Promise<string>;
-
-const isRefusal = (error: unknown): boolean => errorCode(error) === 'ER_ACCESS_DENIED_ERROR';
 
 export const replicatedHandOver = (dialect: Dialect): EngineHandOver => handOver(dialect, inReplication);
 export const groupHandOver = (dialect: Dialect): EngineHandOver => handOver(dialect, dialect.software === 'mysql' ? inGroupReplication : inGalera);
@@ -23,7 +21,7 @@ export const groupHandOver = (dialect: Dialect): EngineHandOver => handOver(dial
 const handOver = (dialect: Dialect, adopt: Adoption): EngineHandOver => ({
   replicationPasswordOf: toolPassword,
   apply: async (node, ours, theirs) => {
-    const { superuser } = await acceptedOf(ours, theirs, (login) => withSession(dialect, node, login, (session) => session.query('SELECT 1')), isRefusal);
+    const { superuser } = await acceptedOf(ours, theirs, (login) => withSession(dialect, node, login, (session) => session.query('SELECT 1')), isAccessDenied);
     await withSession(dialect, node, superuser, async (session) => {
       if (adopt === inGalera) await session.query('SET SESSION wsrep_on = OFF');
       await dialect.editAccounts(session, async () => {

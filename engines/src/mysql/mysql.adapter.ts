@@ -178,8 +178,9 @@ export class MysqlEngine implements ReplicatedEngine {
 const passwordsOf = (dialect: Dialect): ClientPasswords => {
   const compare: ClientPasswords['compare'] = async (node, account, logins, credentials) => {
     const stored = await withSession(dialect, node, credentials.superuser, (session) => dialect.passwords.storedHashes(session, account));
-    const wanted = logins.map((login) => dialect.passwords.hashOf(login, credentials));
-    return { hasAll: wanted.every((hash) => stored.includes(hash)), hasOthers: stored.some((hash) => !wanted.includes(hash)) };
+    // With the stored salt, which may come from a former replication password.
+    const has = stored.map((hash) => logins.filter((login) => dialect.passwords.hashOf(login, credentials, hash) === hash));
+    return { hasAll: logins.every((login) => has.flat().includes(login)), hasOthers: has.some((matching) => matching.length === 0) };
   };
   return {
     areReplicated: true,

@@ -61,7 +61,8 @@ const lockNameOf = ({ password }: PasswordLogin): string => `holdfast-${createHm
 
 /** Falls back to the admin port when all connections are taken. For a server started without that port, throws the original error. */
 const connect = async ({ host, port }: Address, login: PasswordLogin, connectTimeout: number, authority: string | undefined): Promise<Connection> => {
-  const to = (at: number): Promise<Connection> => createConnection({ host, port: at, ...login, ...encrypted(host, at, authority), connectTimeout, supportBigNumbers: true, bigNumberStrings: true, dateStrings: true, ...TEXT_ONLY });
+  const { otherPassword: _, ...used } = login;
+  const to = (at: number): Promise<Connection> => createConnection({ host, port: at, ...used, ...encrypted(host, at, authority), connectTimeout, supportBigNumbers: true, bigNumberStrings: true, dateStrings: true, ...TEXT_ONLY });
   try {
     return await to(port);
   } catch (error) {
@@ -94,6 +95,8 @@ export const messageOf = (error: unknown): string => fieldOf(error, 'message') |
 
 /** The server's error name (`ER_…`), else the system's code (`ECONNREFUSED`), else empty. */
 export const errorCode = (error: unknown): string => fieldOf(error, 'code');
+
+export const isAccessDenied = (error: unknown): boolean => errorCode(error) === 'ER_ACCESS_DENIED_ERROR';
 
 /** Transient error codes of the system, the client, and a server that is starting or stopping. */
 const PASSING = [

@@ -3,6 +3,7 @@ import { waitFor } from '@holdfast/infra/waiting';
 import { ReplicaNotReady } from '../kit/node-errors.js';
 import { primaryConninfoOf } from './configuration.js';
 import { withKeptSession } from './kept-session.js';
+import { alignPassfile } from './passfile.js';
 import { reloadAndWait } from './settings.js';
 import { quoteLiteral } from './sql.js';
 import { upstreamSettings } from './start.js';
@@ -14,6 +15,7 @@ import { hasMore } from './switchover.js';
  */
 export const catchUpFrom: ReplicatedEngine['catchUpFrom'] = async (node, donor, credentials, timeoutMs) => {
   const onTimeout = (): Error => new ReplicaNotReady(node.name, `it did not receive the WAL of ${donor.name} within ${timeoutMs} ms.`);
+  await alignPassfile(node, donor, credentials);
   try {
     await withKeptSession(node, credentials.superuser, async (session) => {
       await session.query(`alter system set primary_slot_name = ''`);

@@ -4,10 +4,11 @@ import { LOG_TAIL_LINES, NodeNotAnswering, NotEnoughDisk, ReplicaNotReady } from
 import { isInterruption } from '../kit/resumable.js';
 import { readIfThere } from '@holdfast/infra/machine-files';
 import { STALL_MS, waitFor } from '@holdfast/infra/waiting';
-import { conninfoOf, renderPassfile } from './configuration.js';
+import { conninfoOf } from './configuration.js';
 import { ensureOverlay } from './extensions/overlay.js';
 import { withKeptSession } from './kept-session.js';
 import { COPY_SERVICE, LAYOUT, pathOn, slotNameOf } from './layout.js';
+import { alignPassfile, writePassfile } from './passfile.js';
 import { renameDirectory, upstreamSettings } from './start.js';
 import type { Server } from './server.js';
 import { oneRow, type Session, withSession } from './sql.js';
@@ -95,7 +96,7 @@ const begin = async ({ node, upstream, credentials }: Copy, argv: Argv): Promise
   if (neededBytes > diskFreeBytes) throw new NotEnoughDisk(node.name, upstream.name, neededBytes, diskFreeBytes);
   await claimSlot(upstream, node.name, credentials);
   await Promise.all([
-    machine.writeFile(LAYOUT.passfile, renderPassfile(credentials.replication), { mode: 0o600 }),
+    writePassfile(node, credentials.replication).then(() => alignPassfile(node, upstream, credentials)),
     machine.writeFile(LAYOUT.copyScript, COPY_SCRIPT),
     machine.writeFile(LAYOUT.copyOrder, JSON.stringify(argv)),
   ]);

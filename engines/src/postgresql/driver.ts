@@ -2,6 +2,7 @@ import type { EngineDrivers, EngineRegistry } from '@holdfast/domain';
 import { POSTGRESQL_ADMINISTRATION } from './administration/index.js';
 import { POSTGRESQL_DISK } from './disk.js';
 import { POSTGRESQL_HAND_OVER } from './hand-over.js';
+import { POSTGRESQL_INTERNAL_PASSWORDS } from './internal-passwords.js';
 import { POSTGRESQL_LAG } from './lag.js';
 import { FLAVOURS, type PostgresqlFlavour } from './layout.js';
 import { PostgresqlEngine } from './postgresql.adapter.js';
@@ -23,6 +24,7 @@ const driversOf = (flavour: PostgresqlFlavour): EngineDrivers => {
       monitor: POSTGRESQL_MONITOR,
       disk: POSTGRESQL_DISK,
       handOver: POSTGRESQL_HAND_OVER,
+      internalPasswords: POSTGRESQL_INTERNAL_PASSWORDS,
       lag: POSTGRESQL_LAG,
       sql: POSTGRESQL_ADMINISTRATION,
     },

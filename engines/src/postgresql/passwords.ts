@@ -1,4 +1,7 @@
-import { alternateUser, CLIENT_LOGINS, POOL_LOOKUP, type AcceptedLogins, type ClientPasswords, type EngineCredentials, type EngineNode, type LoginWithOwnPassword } from '@holdfast/domain';
+import {
+  alternateUser, CLIENT_LOGINS, POOL_LOOKUP, POOL_USERS, poolUserOf, type AcceptedLogins, type ClientPasswords, type EngineCredentials, type EngineNode,
+  type LoginWithOwnPassword,
+} from '@holdfast/domain';
 import { ALTERNATE_MARK as MARK, shareAlternateSessions } from './alternate-role.js';
 import { inEachDatabase, oneRow, quoteIdentifier, quoteLiteral, withSession, type Session } from './sql.js';
 import { clientUserOf, ensureUser, resetPassword, userOf, verifierMatches } from './users.js';
@@ -108,15 +111,18 @@ export const POOL_LOOKUP_FUNCTION = `
   create or replace function ${ROUTINE}(wanted text) returns table (name text, verifier text)
   language sql stable security definer set search_path = pg_catalog, pg_temp as $$
     select rolname::text, rolpassword from pg_authid
-    where session_user = '${ROLE}' and rolname = wanted and rolcanlogin and coalesce(rolvaliduntil > now(), true)
+    where (session_user = '${ROLE}' or (session_user = '${POOL_USERS[1]}' and pg_has_role(session_user, '${ROLE}', 'member')))
+      and rolname = wanted and rolcanlogin and coalesce(rolvaliduntil > now(), true)
       and not rolsuper and not rolreplication and rolname !~ '^holdfast(_|$)'
   $$`;
 
 /** PgBouncer 1.18 looks a user up in the database that the client names, so each database gets the function; later ones inherit it from template1. */
 export const admitPool = async (primary: EngineNode, password: string, { superuser }: EngineCredentials): Promise<void> => {
   await withSession(primary, superuser, async (session) => {
-    await ensureUser(session, { user: ROLE, password }, 'nosuperuser', 'always');
-    await session.query(`alter role ${ROLE} login; alter role ${ROLE} set search_path = pg_catalog, pg_temp`);
+    const user = poolUserOf(password);
+    if (user !== ROLE) await ensurePoolAlternate(session, user);
+    await ensureUser(session, { user, password }, 'nosuperuser', 'always');
+    await session.query(`alter role ${user} login; alter role ${user} set search_path = pg_catalog, pg_temp`);
   });
   await inEachDatabase(primary, superuser, async (session) => {
     const { database } = await oneRow<{ database: string }>(session, 'select current_database() as database');
@@ -124,6 +130,23 @@ export const admitPool = async (primary: EngineNode, password: string, { superus
     // A session in the template would make CREATE DATABASE fail.
     if (database !== 'template1') await session.query(`grant connect on database ${quoteIdentifier(database)} to ${ROLE}`);
   });
+};
+
+/** It inherits the privileges of the pool's first role. A role of its name that is no member was made by a user, who could otherwise act as the pool. */
+const ensurePoolAlternate = async (session: Session, alternate: string): Promise<void> => {
+  if ((await session.query('select from pg_roles where rolname = $1', [ROLE])).length === 0) await session.query(`create role ${ROLE}`);
+  const own = await session.query(`select from pg_roles where rolname = $1 and pg_has_role(oid, '${ROLE}', 'member')`, [alternate]);
+  if (own.length === 0) await session.query(`drop role if exists ${alternate}; create role ${alternate} in role ${ROLE}`);
+};
+
+const poolRoles = async (session: Session): Promise<string[]> =>
+  (await session.query<{ name: string }>('select rolname as name from pg_roles where rolname = any($1)', [POOL_USERS])).map(({ name }) => name);
+
+/** Of the role that this password is not for. */
+export const clearOtherPoolPassword = async (session: Session, password: string): Promise<void> => {
+  for (const role of await poolRoles(session)) {
+    if (role !== poolUserOf(password)) await session.query(`set synchronous_commit = local; alter role ${role} password null`);
+  }
 };
 
 /** For a database after a major upgrade: pg_dump and pg_upgrade leave out pg_catalog. */
@@ -134,6 +157,5 @@ export const restorePoolLookup = async (session: Session): Promise<void> => {
 /** The function stays: it returns nothing to other roles. */
 export const dismissPool = (primary: EngineNode, { superuser }: EngineCredentials): Promise<void> =>
   withSession(primary, superuser, async (session) => {
-    const found = await session.query('select from pg_roles where rolname = $1', [ROLE]);
-    if (found.length > 0) await session.query(`set synchronous_commit = local; alter role ${ROLE} nologin`);
+    for (const role of await poolRoles(session)) await session.query(`set synchronous_commit = local; alter role ${role} nologin`);
   });

@@ -23,6 +23,7 @@ import {
   wasReplica,
 } from './log-position.js';
 import { removeMigrationFiles } from './migration/leftovers.js';
+import { alignPassfile } from './passfile.js';
 import { followUpstream, renameDirectory, upstreamSettings } from './start.js';
 import { findRefusal, isInRecovery, TOOL_TIMEOUT_MS } from './server.js';
 import { oneRow, type Session, withSession } from './sql.js';
@@ -47,6 +48,7 @@ export const rejoinAsReplica = async (rejoin: Rejoin): Promise<Rejoined> => {
   const log = await withSession(upstream, credentials.superuser, (session) => readUpstreamLog(upstream, session));
   const memory = new Memory(rejoin, log);
   await reserveReplica(upstream, node.name, credentials);
+  await alignPassfile(node, upstream, credentials);
   const isCondemned = await node.machine.fileExists(LAYOUT.condemned);
   if (!isCondemned && (await isFollowing(node, upstream, credentials))) return memory.finished();
 

@@ -1,4 +1,4 @@
-import { CLIENT_LOGINS, CommandFailed, type EngineCredentials, MIB, POOL_LOOKUP, type RestoreJob, type ServerBackup, type StoredObject } from '@holdfast/domain';
+import { CLIENT_LOGINS, CommandFailed, type EngineCredentials, MIB, POOL_USERS, type RestoreJob, type ServerBackup, type StoredObject } from '@holdfast/domain';
 import { readScript } from '@holdfast/infra/scripts';
 import { POSTGRESQL_CHECK } from './spec/check.js';
 import { BackupDamaged, BackupRefused, requireWitness, withinRoom } from '../kit/backup-workspace.js';
@@ -213,7 +213,7 @@ const targetAfter = async (sandbox: Sandbox, archive: Record<string, string>, ti
 const detachFromSource = async (session: Session, credentials: EngineCredentials, major: number): Promise<void> => {
   // A subscription would take changes away from the source's, and dropping it would drop the slot that the source uses.
   await session.query('update pg_subscription set subenabled = false, subslotname = null');
-  await session.query('update pg_authid set rolpassword = null where rolname = any($1)', [[POOL_LOOKUP.user, POSTGRESQL_CHECK.account]]);
+  await session.query('update pg_authid set rolpassword = null where rolname = any($1)', [[...POOL_USERS, POSTGRESQL_CHECK.account]]);
   await session.query(`update pg_authid set rolpassword = null where rolname in ${CAPTURE_ROLES}`);
   for (const own of [credentials.superuser, credentials.replication]) await resetPassword(session, own);
   for (const login of CLIENT_LOGINS) {

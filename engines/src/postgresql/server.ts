@@ -90,7 +90,10 @@ export class Server {
       machine.writeFile(LAYOUT.config, config, { mode: 0o600 }),
       machine.writeFile(LAYOUT.hba, renderHba(credentials, defaultClientNetworks(node), node.onlyEncrypted), { mode: 0o600 }),
       machine.writeFile(LAYOUT.ident, '', { mode: 0o600 }),
-      machine.writeFile(LAYOUT.passfile, renderPassfile(credentials.replication), { mode: 0o600 }),
+      // During a rotation, `alignPassfile` chooses the password.
+      credentials.replication.otherPassword === undefined
+        ? machine.writeFile(LAYOUT.passfile, renderPassfile(credentials.replication), { mode: 0o600 })
+        : this.writeIfMissing(node, LAYOUT.passfile, renderPassfile(credentials.replication)),
       machine.writeFile(LAYOUT.standbyConfig, isStandby ? STANDBY_CONFIG : '', { mode: 0o600 }),
       this.clearAutoConfig(node),
       shared

@@ -18,6 +18,8 @@ export const OWN_APPLICATION_NAME = 'holdfast';
 export interface Login {
   readonly user: string;
   readonly password: string;
+  /** See `PasswordLogin`. */
+  readonly otherPassword?: string;
   readonly database?: string;
   /** Leaves out the settings that only a superuser may change. */
   readonly isUnprivileged?: true;
@@ -59,6 +61,8 @@ export const CANNOT_CONNECT_NOW = '57P03';
 
 /** `sorry, too many clients already`. */
 export const TOO_MANY_CONNECTIONS = '53300';
+
+export const isWrongPassword = (error: unknown): boolean => errorCode(error) === '28P01';
 
 export const SQLSTATE = { undefinedObject: '42704', duplicateObject: '42710', duplicateDatabase: '42P04', undefinedDatabase: '3D000', objectInUse: '55006' } as const;
 
@@ -113,7 +117,24 @@ export const withReplicationSession = <T>(
 ): Promise<T> =>
   withConnection(node, login, work, options, { replication: 'database' });
 
-const withConnection = async <T>(
+/** During a rotation the server has one of two passwords. It may get the new one between two attempts, so that is tried again last. */
+const withConnection: typeof withPassword = async (node, login, work, options, kind) => {
+  let isAdmitted = false;
+  const admitted: typeof work = (session) => {
+    isAdmitted = true;
+    return work(session);
+  };
+  for (const password of login.otherPassword === undefined ? [] : [login.password, login.otherPassword]) {
+    try {
+      return await withPassword(node, { ...login, password }, admitted, options, kind);
+    } catch (error) {
+      if (isAdmitted || !isWrongPassword(error)) throw error;
+    }
+  }
+  return withPassword(node, login, work, options, kind);
+};
+
+const withPassword = async <T>(
   node: ServerAddress,
   login: Login,
   work: (session: Session) => Promise<T>,

@@ -9,6 +9,7 @@ import { withKeptSession } from './kept-session.js';
 import { LAYOUT, pathOn, slotNameOf } from './layout.js';
 import { completeLocale, localeOptions } from './locale.js';
 import { compareLsn } from './log-position.js';
+import { alignPassfile } from './passfile.js';
 import { isInRecovery, TOOL_TIMEOUT_MS, type Server } from './server.js';
 import { raiseToUpstream } from './settings-limits.js';
 import { prepareForUsers, reloadConfiguration, waitUntilInForce } from './settings.js';
@@ -92,6 +93,7 @@ export const followUpstream = async (
   credentials: EngineCredentials,
   { isProvisional } = { isProvisional: false },
 ): Promise<void> => {
+  await alignPassfile(node, upstream, credentials);
   const settings = upstreamSettings(node, upstream, credentials);
   const prepared = withKeptSession(upstream, credentials.superuser, async (session) => {
     if (!isProvisional) await endFirstLogFile(session);

@@ -9,6 +9,7 @@ import { LAYOUT } from './layout.js';
 import { compareLsn, historyFileOf, isAhead, isCleanlyStopped, parseLsn, parseTimelineHistory, type ReceivedLog, restPosition, segmentSuffix } from './log-position.js';
 import { isInRecovery, type Server, TOOL_TIMEOUT_MS } from './server.js';
 import { errorCode, isConnectionProblem, oneRow, type Session, withSession } from './sql.js';
+import { alignPassfile } from './passfile.js';
 import { stopSummarizer } from './settings.js';
 import { allEnded, waitFor } from '@holdfast/infra/waiting';
 
@@ -308,6 +309,8 @@ export const promote = async (server: Server, node: EngineNode, credentials: Eng
     },
     { timeoutMs: PROMOTE_TIMEOUT_MS, intervalMs: 50, onTimeout: tooLate },
   );
+  // For its archiver.
+  await alignPassfile(node, node, credentials);
 };
 
 const promoteBySession = async (node: EngineNode, session: Session, onTimeout: () => Promise<Error>): Promise<true> => {

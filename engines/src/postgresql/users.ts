@@ -1,5 +1,5 @@
 import { createHash, createHmac, pbkdf2Sync, randomBytes, randomUUID, timingSafeEqual } from 'node:crypto';
-import { type EngineCredentials, type LoginWithOwnPassword } from '@holdfast/domain';
+import { passwordsOf, type EngineCredentials, type LoginWithOwnPassword, type PasswordLogin } from '@holdfast/domain';
 import { POSTGRESQL_CHECK } from './spec/check.js';
 import { shareAlternateSessions } from './alternate-role.js';
 import { errorCode, quoteIdentifier, quoteLiteral, type Session, SQLSTATE } from './sql.js';
@@ -120,17 +120,18 @@ export const clientUserOf = (credentials: EngineCredentials, login: LoginWithOwn
   return account && { ...account, user: credentials.rotated?.[login]?.[0].user ?? account.user };
 };
 
-export const ensureUser = async (session: Session, { user, password }: User, attributes: string, setPassword: 'always' | 'when-created'): Promise<void> => {
+export const ensureUser = async (session: Session, login: PasswordLogin, attributes: string, setPassword: 'always' | 'when-created'): Promise<void> => {
+  const { user, password } = login;
   const stored = await storedVerifier(session, user);
   if (stored === undefined) {
     await queryUnseen(session, `create role ${quoteIdentifier(user)} login ${attributes} password ${quoteLiteral(scramVerifier(password))}`);
-  } else if (setPassword === 'always' && !verifierMatches(stored, password)) {
+  } else if (setPassword === 'always' && !passwordsOf(login).some((each) => verifierMatches(stored, each))) {
     await resetPassword(session, { user, password });
   }
 };
 
 /** Undefined when there is no such user. */
-const storedVerifier = async (session: Session, user: string): Promise<string | null | undefined> =>
+export const storedVerifier = async (session: Session, user: string): Promise<string | null | undefined> =>
   (await session.query<{ rolpassword: string | null }>('select rolpassword from pg_authid where rolname = $1', [user]))[0]?.rolpassword;
 
 export const resetPassword = async (session: Session, { user, password }: User): Promise<void> => {

@@ -3,6 +3,7 @@ import { surveyOf } from '../kit/disk-survey.js';
 import { REDIS_HAND_OVER } from './hand-over.js';
 import { redisInPlace } from './in-place/index.js';
 import { REDIS_MONITOR } from './info.js';
+import { REDIS_INTERNAL_PASSWORDS } from './internal-passwords.js';
 import { REDIS_LAG } from './lag.js';
 import { FLAVOURS, LAYOUT, SINGLE_LOG, type RedisFlavour } from './layout.js';
 import { RedisShardedEngine } from './redis-sharded.adapter.js';
@@ -16,6 +17,7 @@ const partsOf = (flavour: RedisFlavour): DriverParts => ({
   // Replicas are served from memory, and the server rewrites its append-only file by itself.
   disk: { survey: surveyOf(LAYOUT.data, 'appendonlydir/*.incr.aof', SINGLE_LOG) },
   handOver: REDIS_HAND_OVER,
+  internalPasswords: REDIS_INTERNAL_PASSWORDS,
   lag: REDIS_LAG,
   inPlace: redisInPlace(FLAVOURS[flavour]),
   tuning,

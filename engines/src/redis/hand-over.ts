@@ -1,26 +1,18 @@
 import type { EngineHandOver } from '@holdfast/domain';
 import { acceptedOf, removeOwnTools } from '../kit/hand-over.js';
-import { quoteWord } from './configuration.js';
+import { isWrongPassword, saveUpstreamPassword } from './internal-passwords.js';
 import { LAYOUT, roleOf } from './layout.js';
 import { STARTER } from './server.js';
-import { errorCode, withSession } from './session.js';
+import { withSession } from './session.js';
 import { removeShardKeeper } from './shard-keeper.js';
 import { hashOf, reserveReplica } from './users.js';
-
-const isRefusal = (error: unknown): boolean => errorCode(error) === 'WRONGPASS';
 
 export const REDIS_HAND_OVER: EngineHandOver = {
   apply: async (node, ours, theirs) => {
     const { machine } = node;
     const { superuser, replication } = theirs;
-    const accepted = await acceptedOf(ours, theirs, (login) => withSession(node, login, (session) => session.ask('PING')), isRefusal);
-    const config = await machine.readFile(LAYOUT.config);
-    const setting = `masterauth ${quoteWord(replication.password)}`;
-    await machine.writeFile(
-      LAYOUT.config,
-      config.replace(/^masterauth .*$/m, () => setting),
-      { mode: 0o600 },
-    );
+    const accepted = await acceptedOf(ours, theirs, (login) => withSession(node, login, (session) => session.ask('PING')), isWrongPassword);
+    await saveUpstreamPassword(node, replication.password);
     await withSession(node, accepted.superuser, async (session) => {
       const replicas = ((await session.ask('ACL', 'USERS')) as string[]).filter((user) => user.startsWith(replication.user));
       for (const user of replicas) await session.ask('ACL', 'SETUSER', user, 'resetpass', hashOf(replication.password));

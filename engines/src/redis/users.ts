@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto';
-import { type ClientPasswords, type EngineCredentials, type EngineNode, type LoginWithOwnPassword } from '@holdfast/domain';
+import { passwordsOf, type ClientPasswords, type EngineCredentials, type EngineNode, type LoginWithOwnPassword, type PasswordLogin } from '@holdfast/domain';
 import { readIfThere } from '@holdfast/infra/machine-files';
 import { LAYOUT } from './layout.js';
 import { REDIS_CHECK } from './spec/check.js';
@@ -40,6 +40,7 @@ export const replicaNameOf = (credentials: EngineCredentials, user: string): str
 };
 
 const rule = (password: string, rights: readonly string[]): string[] => ['reset', 'on', hashOf(password), ...rights];
+const ownRule = (login: PasswordLogin, rights: readonly string[]): string[] => ['reset', 'on', ...passwordsOf(login).map(hashOf), ...rights];
 
 /** Reports whether the name, or its prefix, is reserved for the servers or Holdfast. */
 const isReserved = (user: string, { superuser, replication }: EngineCredentials): boolean =>
@@ -60,12 +61,12 @@ export const renderUsers = (credentials: EngineCredentials, former = '', sharded
   const inGrace = (login: LoginWithOwnPassword): string[] => credentials.rotated?.[login]?.slice(1).map(({ password }) => hashOf(password)) ?? [];
   const others = [
     line(REDIS_CHECK.account, CHECK_RULE),
-    line(superuser.user, rule(superuser.password, SUPERUSER_RIGHTS)),
+    line(superuser.user, ownRule(superuser, SUPERUSER_RIGHTS)),
     ...(isThere(application.user) ? [] : [line(application.user, rule(application.password, [...inGrace('application'), ...applicationRights(dialect)]))]),
     ...(administrator === undefined || isThere(administrator.username)
       ? []
       : [line(administrator.username, rule(administrator.password, [...inGrace('administrator'), ...administratorRights(dialect)]))]),
-    ...(sharded ? [line(replication.user, rule(replication.password, MEMBER_RIGHTS))] : []),
+    ...(sharded ? [line(replication.user, ownRule(replication, MEMBER_RIGHTS))] : []),
     ...before.filter((text) => replicaNameOf(credentials, nameIn(text)) !== undefined),
     ...people,
   ];
@@ -85,7 +86,7 @@ export const furtherUsers = (file: string, credentials: EngineCredentials): stri
 /** Creates the replica's user and saves the ACL file. */
 export const reserveReplica = async (upstream: EngineNode, replicaName: string, credentials: EngineCredentials): Promise<void> => {
   await withSession(upstream, credentials.superuser, async (session) => {
-    await session.ask('ACL', 'SETUSER', replicaUser(credentials, replicaName), ...rule(credentials.replication.password, REPLICATION_RIGHTS));
+    await session.ask('ACL', 'SETUSER', replicaUser(credentials, replicaName), ...ownRule(credentials.replication, REPLICATION_RIGHTS));
     await saveUsers(upstream, session, credentials);
   });
 };
@@ -108,7 +109,7 @@ const removeUsers = async (session: Session, users: readonly string[]): Promise<
   users.length > 0 && (await session.ask('ACL', 'DELUSER', ...users)) !== 0;
 
 /** Saves the ACL file. Users that `admitPeople` has switched off are on in the file, and stay off for clients: the transaction is atomic. */
-const saveUsers = async (node: EngineNode, session: Session, credentials: EngineCredentials): Promise<void> => {
+export const saveUsers = async (node: EngineNode, session: Session, credentials: EngineCredentials): Promise<void> => {
   const lines = (await session.ask('ACL', 'LIST')) as string[];
   const off = disabledIn(lines, credentials);
   const disabledByOwner = off.includes(credentials.application.user) ? await readIfThere(node.machine, LAYOUT.disabledUsers) : undefined;

@@ -127,6 +127,8 @@ describe('every activity', () => {
     others.push(...Object.keys(REHEARSAL_TIMEOUTS));
     // The simulation repeats and interrupts these.
     others.push(...Object.keys(RELEASE_TIMEOUTS), 'prepareAuthority', 'discardAuthority', 'stageAuthority', 'certifyAll');
+    others.push('preflightPasswords', 'addNextPasswords', 'withdrawNextPasswords', 'useNextPasswords', 'switchPoolPassword');
+    others.push('refuseFormerPasswords', 'finishPasswordRotation');
     expect([...new Set(ACTIVITIES.map(([name]) => name)), ...others].sort()).toEqual(Object.keys(activitiesOf()).sort());
   });
 

@@ -6,12 +6,13 @@ import { END } from './end.js';
 import { LOSSES } from './losses.js';
 import { MIGRATION } from './migration.js';
 import { NODES } from './nodes.js';
+import { PASSWORDS } from './passwords.js';
 import { SETTINGS } from './settings.js';
 import { UPGRADES } from './upgrades.js';
 import { UPKEEP } from './upkeep.js';
 
 /** In the order of a cluster's life. */
-export const CHAPTERS: readonly Chapter[] = [BEGINNING, MIGRATION, SETTINGS, NODES, LOSSES, UPKEEP, BACKUPS, UPGRADES, END].flat();
+export const CHAPTERS: readonly Chapter[] = [BEGINNING, MIGRATION, SETTINGS, PASSWORDS, NODES, LOSSES, UPKEEP, BACKUPS, UPGRADES, END].flat();
 
 /** The journey's chapters, or only those that are wanted. Throws if it lacks one of these. */
 export const chaptersOf = (journey: Journey, wanted?: readonly string[]): Chapter[] => {

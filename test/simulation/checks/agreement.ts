@@ -1,6 +1,7 @@
 // Where the events of a cluster at rest differ from the world, in any topology.
-import { CLIENT_LOGINS, findNode, grantorIdsOf, isAddressAstray, LOGINS, type ClusterNode, type ExistingCluster } from '@holdfast/domain';
+import { CLIENT_LOGINS, findNode, grantorIdsOf, isAddressAstray, LOGINS, secretReference, type ClusterNode, type ExistingCluster } from '@holdfast/domain';
 import { loginsOn } from '../replicated/common.js';
+import { passwordsOn } from '../replicated/internal-passwords.js';
 import type { Simulation } from '../simulation.js';
 
 export const disagreements = (simulation: Simulation, cluster: ExistingCluster): string[] => [
@@ -25,6 +26,9 @@ function* ofNode({ world, secrets }: Simulation, cluster: ExistingCluster, node:
   for (const name of Object.keys({ ...cluster.parameters, ...server.parameters })) {
     if ((server.parameters[name] ?? null) !== (cluster.parameters?.[name] ?? null)) yield `has another value of ${name}`;
   }
+  const [stored, own] = [secrets.values.get(secretReference(cluster.id, 'superuser'))?.current, passwordsOn(server)];
+  if (own?.some((password) => password === stored) === false) yield 'refuses the stored password of the superuser';
+  if (cluster.passwordRotation?.isUnfinished === true) yield 'may accept the former password of the superuser';
   for (const kind of CLIENT_LOGINS) {
     const [login, accepted] = [cluster.logins?.[kind], loginsOn(server, LOGINS[kind].user)];
     if (login === undefined || accepted === undefined) continue;

@@ -2,6 +2,7 @@ import { guardDeletedClusters, type ActivityPorts } from '@holdfast/activities';
 import type { ModeDriver } from '@holdfast/domain';
 import { ENGINE_DRIVERS } from '@holdfast/engines/drivers';
 import { commonParts } from '../replicated/common.js';
+import { internalPasswords } from '../replicated/internal-passwords.js';
 import type { Simulation } from '../simulation.js';
 import { simulatedEndpoint, simulatedPool } from '../world/endpoint.js';
 import { simulatedProvider } from '../world/provider.js';
@@ -44,7 +45,8 @@ const modelOf = ({ ports, world, engines, topologies }: Simulation, engine: stri
   const { topology, passwords } = real;
   const server = topologies[topology]?.driver(engine);
   if (server === undefined) return [];
-  const parts = Object.entries({ ...commonParts(world, passwords?.areReplicated ?? false), ...engines.parts(engine, topology), server })
+  const own = { internalPasswords: internalPasswords(world, real.internalPasswords?.accept !== undefined) };
+  const parts = Object.entries({ ...commonParts(world, passwords?.areReplicated ?? false), ...own, ...engines.parts(engine, topology), server })
     .filter(([name, part]) => part !== undefined && Reflect.get(real, name) !== undefined)
     .map(([name, part]) => [name, ports.wrap(name, part as object)]);
   return [{ topology, ...Object.fromEntries(parts) } as ModeDriver];

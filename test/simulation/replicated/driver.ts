@@ -4,6 +4,7 @@ import { Data } from '../world/data.js';
 import type { Server } from '../world/server.js';
 import type { World } from '../world/world.js';
 import { ask, commonDriver, probeOf } from './common.js';
+import { requireAdmitted } from './internal-passwords.js';
 import { followersOf, hasReached, healthOf, isStreaming, lengthOf, ownHealthOf, positionOf, receive, TIMELINE } from './replication.js';
 
 const STALL_MS = 60_000;
@@ -54,9 +55,12 @@ export const replicatedDriver = (world: World, engine: string): ReplicatedEngine
     world.manage(node).sync = policy;
     world.connect(node);
   },
-  health: async (node, _, patienceMs = 2_000) => ask(world, node, (server) => healthOf(world, server), patienceMs),
-  probe: (node) =>
-    probeOf(world, node, (server) => ({ ...ownHealthOf(server), ...(server.pendingRestart.size > 0 && { pendingRestart: [...server.pendingRestart] }) })),
+  health: async (node, { superuser }, patienceMs = 2_000) => ask(world, node, (server) => healthOf(world, requireAdmitted(server, superuser)), patienceMs),
+  probe: (node, superuser) =>
+    probeOf(world, node, (server) => ({
+      ...ownHealthOf(requireAdmitted(server, superuser)),
+      ...(server.pendingRestart.size > 0 && { pendingRestart: [...server.pendingRestart] }),
+    })),
   admitPool: async (primary, password) => world.put(world.connect(primary).data!, 'pool', password),
   dismissPool: async (primary) => world.put(world.connect(primary).data!, 'pool', undefined),
   startInspection: async ({ node }) => {

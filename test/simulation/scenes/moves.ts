@@ -21,6 +21,7 @@ const WITHOUT_FIELDS = [
   'stop-cluster',
   'start-cluster',
   'retire-credentials',
+  'rotate-passwords',
   'rotate-ca',
   'retire-ca',
   'fail-over-cluster',

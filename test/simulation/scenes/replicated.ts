@@ -178,6 +178,9 @@ export const REPLICATED_SCENES: readonly Scene[] = [
   ...scenes('rotate-credentials', ['sync'], {}, ({ logins }) => logins?.application?.former !== undefined),
   ...scenes('rotate-credentials', ['async'], { graceMs: 0 }, ({ logins }) => logins?.application !== undefined),
   ...scenes('retire-credentials', ['sync'], after('rotate-credentials')),
+  ...scenes('rotate-passwords', ['sync', 'async', 'single'], {}, ({ passwordRotation }) => passwordRotation !== undefined),
+  ...scenes('rotate-passwords', ['floating-pool'], after('enable-pool'), ({ passwordRotation }) => passwordRotation !== undefined),
+  ...scenes('rotate-passwords', ['sync-again'], after('rotate-passwords')),
   ...scenes('rotate-ca', ['sync'], {}, ({ nextAuthority }) => nextAuthority !== undefined),
   ...scenes('retire-ca', ['sync'], after('rotate-ca'), ({ authority }) => authority !== undefined),
 ];

@@ -4,6 +4,7 @@ import type {
 } from '@holdfast/domain';
 import type { AuthorityActivities } from './authority-activities.js';
 import type { CaptureCalls } from './capture-activities.js';
+import type { PasswordActivities } from './password-activities.js';
 import type { ReleaseActivities } from './release-activities.js';
 import type { ReplicationModeActivities } from './replication-mode-activities.js';
 import type { RollingActivities } from './rolling-activities.js';
@@ -46,7 +47,7 @@ export interface FailoverCheck extends Reported {
  * throws the non-retryable `primary-lost` if the primary is lost and a replica could take over.
  */
 export interface EngineActivities extends AuthorityActivities, CredentialCalls, CaptureCalls, ReplicationModeActivities, RollingActivities, SqlCalls,
-  InPlaceActivities, ExtensionActivities, ReleaseActivities, TuningActivities {
+  InPlaceActivities, ExtensionActivities, PasswordActivities, ReleaseActivities, TuningActivities {
   /** Installs the engine and a certificate. Facts NodeCertified (if the server supports TLS) and NodeConfigured. */
   installEngine(context: StepContext, nodeId: string): Promise<void>;
   /**

@@ -5,6 +5,7 @@ export type * from './chain-activities.js';
 export type * from './sql-activities.js';
 export type * from './release-activities.js';
 export type * from './authority-activities.js';
+export type * from './password-activities.js';
 export type * from './conversion-activities.js';
 export * from './operation-workflow.js';
 export * from './engine-activities.js';

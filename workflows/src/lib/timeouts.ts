@@ -31,6 +31,8 @@ export const ENGINE_TIMEOUTS: TimeoutsOf<EngineActivities> = {
   installEngine: '15m',
   certifyNode: '2m',
   ...{ prepareAuthority: '30s', discardAuthority: '30s', stageAuthority: '30s', certifyAll: '5m' },
+  ...{ preflightPasswords: '2m', addNextPasswords: '2m', withdrawNextPasswords: '2m', useNextPasswords: '5m', switchPoolPassword: '5m' },
+  ...{ refuseFormerPasswords: '2m', finishPasswordRotation: '30s' },
   startPrimary: '5m',
   reserveReplicas: '1m',
   releaseReplicas: '1m',

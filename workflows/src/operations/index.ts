@@ -44,6 +44,7 @@ import { restrictAccess } from './security/restrict-access.js';
 import { resyncCluster } from './failover/resync-cluster.js';
 import { retireCa } from './security/retire-ca.js';
 import { rotateCa } from './security/rotate-ca.js';
+import { rotatePasswords } from './security/rotate-passwords.js';
 import { retireCredentials } from './security/retire-credentials.js';
 import { resizeCluster } from './clusters/resize-cluster.js';
 import { retuneCluster } from './configuration/retune-cluster.js';
@@ -108,7 +109,7 @@ export const OPERATIONS: readonly Operation[] = [
   ...[restoreInPlace, revertRestore, acceptRestore],
   ...[inspectBackup, endBackupInspection, rotateBackupKey],
   ...[enableCdc, disableCdc, dropCdcSlot],
-  ...[rotateCredentials, retireCredentials, rotateCa, retireCa],
+  ...[rotateCredentials, retireCredentials, rotateCa, retireCa, rotatePasswords],
   ...[createDatabase, dropDatabase, createUser, dropUser, resetUserPassword],
   ...[backUpCluster, verifyBackup, restoreBackup, deleteBackup, undeleteCluster, cloneCluster, rehearseUpgrade],
   ...[configureMigration, validateMigration, startMigration, compareMigration, cutOverMigration, rollBackMigration, finishMigration, cancelMigration],

@@ -194,7 +194,7 @@ export class BackupAccess {
   }
 
   credentials(cluster: ExistingCluster): Promise<EngineCredentials> {
-    return ensureCredentials(this.ports.secrets, cluster.id, () => Promise.resolve(cluster), { logins: cluster.logins });
+    return ensureCredentials(this.ports.secrets, cluster.id, () => Promise.resolve(cluster), cluster);
   }
 
   /** The backups that running restores read, with those that they build on. */

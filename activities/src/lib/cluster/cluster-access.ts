@@ -5,6 +5,7 @@ import {
   ENDPOINT_REPLACEMENT, FAILOVER, lostEndpoint, primaryOf, type AcceptedLogins, type ClientLogin, type ClientLogins, type Cluster, type ClusterNode,
   type EndpointDriver, type EngineCredentials, type EngineNode, type EngineRegistry, type ExistingCluster, type FencingOptions, type Identity, type LoginKind,
   type Machine, type ModeDriver, type PasswordLogin, type PoolDriver, type Provider, type Secrets, type StoredLogin,
+  nextPasswordReference, unfinishedRotationId, withOtherPassword, type WithPasswordRotation,
 } from '@holdfast/domain';
 import { traitsOf } from '@holdfast/engines/specs';
 import type { StepContext } from '@holdfast/workflows/contracts';
@@ -106,7 +107,8 @@ export class ClusterAccess {
 
   async credentials(context: StepContext, options?: CredentialsOptions): Promise<EngineCredentials> {
     const cluster = this.opened.get(context) ?? (await this.ledger.held(context));
-    const credentials = await ensureCredentials(this.secrets, context.clusterId, () => this.ledger.held(context), { ...options, logins: cluster.logins });
+    const { logins, passwordRotation } = cluster;
+    const credentials = await ensureCredentials(this.secrets, context.clusterId, () => this.ledger.held(context), { ...options, logins, passwordRotation });
     return hasOpenCheck(cluster, traitsOf(cluster.engine).memberChecks?.[cluster.mode]) ? { ...credentials, isCheckOpen: true } : credentials;
   }
 }
@@ -202,7 +204,7 @@ export const sizeOf = (planId: string): { cpuCount: number; memoryBytes: number;
   return { cpuCount, memoryBytes, diskBytes };
 };
 
-export interface CredentialsOptions {
+export interface CredentialsOptions extends WithPasswordRotation {
   /** Generates the administrator's password if it is missing, as in clusters from before version 0.2. */
   readonly makesAdministrator?: boolean;
   /** Logins that were rotated. */
@@ -214,7 +216,8 @@ export interface CredentialsOptions {
  * Throws ConditionNotMet if a deployed cluster lacks Holdfast's own passwords, since its servers would refuse new ones.
  * Client passwords may be missing: restored facts can name one that a later rotation destroyed, and a failover does not need them.
  */
-export const ensureCredentials = async (secrets: Secrets, clusterId: string, readCluster: () => Promise<Cluster>, { makesAdministrator = false, logins = {} }: CredentialsOptions = {}): Promise<EngineCredentials> => {
+export const ensureCredentials = async (secrets: Secrets, clusterId: string, readCluster: () => Promise<Cluster>, options: CredentialsOptions = {}): Promise<EngineCredentials> => {
+  const { makesAdministrator = false, logins = {} } = options;
   const referenceOf = (login: LoginKind): string => (logins as Partial<Record<LoginKind, ClientLogin>>)[login]?.reference ?? secretReference(clusterId, login);
   /** Returns undefined if the password is missing and the cluster is already deployed. */
   const findPassword = async (login: LoginKind): Promise<string | undefined> => {
@@ -228,9 +231,11 @@ export const ensureCredentials = async (secrets: Secrets, clusterId: string, rea
     if (password === undefined) throw secretMissing(await readCluster(), referenceOf(login));
     return password;
   };
+  const ownLogin = (login: 'superuser' | 'replication'): Promise<PasswordLogin> =>
+    internalLogin(secrets, { id: clusterId, passwordRotation: options.passwordRotation }, login, () => passwordOf(login));
   const [superuser, replication, application = unknownPassword(), known, checkPassword] = await Promise.all([
-    passwordOf('superuser'),
-    passwordOf('replication'),
+    ownLogin('superuser'),
+    ownLogin('replication'),
     findPassword('application'),
     findPassword('administrator'),
     // A new health check password is safe to generate: it locks no client out.
@@ -239,13 +244,26 @@ export const ensureCredentials = async (secrets: Secrets, clusterId: string, rea
   const lost = logins.administrator && unknownPassword();
   const administrator = known ?? lost ?? (makesAdministrator ? await secrets.ensure(secretReference(clusterId, 'administrator')) : undefined);
   return {
-    superuser: { ...LOGINS.superuser, password: superuser },
-    replication: { ...LOGINS.replication, password: replication },
+    superuser,
+    replication,
     application: { ...LOGINS.application, password: application },
     checkPassword,
     ...(await rotatedOf(secrets, logins)),
     ...(administrator === undefined ? {} : { administrator: { username: LOGINS.administrator.user, password: administrator } }),
   };
+};
+
+/** During a rotation the login has both passwords. The new one is read first, since it is destroyed only after it has replaced the stored one. */
+export const internalLogin = async (
+  secrets: Pick<Secrets, 'get'>,
+  cluster: WithPasswordRotation & { readonly id: string },
+  login: 'superuser' | 'replication',
+  readStored = (): Promise<string> => secrets.get(secretReference(cluster.id, login)),
+): Promise<PasswordLogin> => {
+  const rotationId = unfinishedRotationId(cluster);
+  const next = rotationId && (await findSecret(secrets, nextPasswordReference(cluster.id, rotationId, login)));
+  const stored = await readStored();
+  return withOtherPassword({ ...LOGINS[login], password: next ?? stored }, stored);
 };
 
 const rotatedOf = async (secrets: Secrets, logins: ClientLogins): Promise<Pick<EngineCredentials, 'rotated'>> => {
@@ -254,7 +272,7 @@ const rotatedOf = async (secrets: Secrets, logins: ClientLogins): Promise<Pick<E
   return rotated === undefined ? {} : { rotated };
 };
 
-export const findSecret = async (secrets: Secrets, reference: string): Promise<string | undefined> => {
+export const findSecret = async (secrets: Pick<Secrets, 'get'>, reference: string): Promise<string | undefined> => {
   try {
     return await secrets.get(reference);
   } catch (error) {

@@ -15,5 +15,5 @@ export const openWithoutLock = async (
 ): Promise<{ open: OpenCluster; credentials: EngineCredentials }> => {
   const [engine, provider] = [driverFor(drivers.engines, cluster), providerFor(drivers, cluster.provider)];
   const open = { cluster, engine, provider, fencing: {}, silentIds: async () => [], authority: (await findAuthority(secrets, cluster))?.certificate };
-  return { open, credentials: await ensureCredentials(secrets, cluster.id, () => Promise.resolve(cluster), { logins: cluster.logins }) };
+  return { open, credentials: await ensureCredentials(secrets, cluster.id, () => Promise.resolve(cluster), cluster) };
 };

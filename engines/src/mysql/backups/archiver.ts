@@ -45,6 +45,12 @@ export const renderClientOptions = ({ socketOptions }: Dialect, credentials: Eng
   return `[client]\nprotocol=socket\nsocket=${LAYOUT.data}/server.sock\nuser=${user}\npassword=${password}\n${socketOptions.map((option) => `${option}\n`).join('')}`;
 };
 
+/** Gives an archiver, if the node has one, the present password for its next round. */
+export const renewArchiverLogin = async (dialect: Dialect, { machine }: EngineNode, credentials: EngineCredentials): Promise<void> => {
+  const [version] = (await readIfThere(machine, FILES.login))?.split('[client]') ?? [];
+  if (version !== undefined) await machine.writeFile(FILES.login, version + renderClientOptions(dialect, credentials), { mode: 0o600 });
+};
+
 /** Copies closed binary logs as files. It is no replication client, so no commit waits for it. */
 export class BinlogArchiving implements LogArchiving {
   readonly restorableUntil = restorableUntil;

@@ -58,6 +58,8 @@ describe('the configuration of a member of a group', () => {
     expect(groupName({ identity: 'random' }, renewed)).toBe(named);
     // As the version before made it: a running group would be split by another name.
     expect(groupName({}, CREDENTIALS)).toBe('99a95512-f353-80d2-86dd-dfe96f1a9bc5');
+    // As a rotation of the passwords records it.
+    expect(groupName({ identity: CREDENTIALS.replication.password }, renewed)).toBe(groupName({}, CREDENTIALS));
   });
   it('makes accounts from hashes, and shuts everybody out of writing after it', () => {
     const text = renderMemberAccounts(CREDENTIALS);

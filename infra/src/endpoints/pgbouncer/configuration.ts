@@ -1,4 +1,4 @@
-import { POOL_LOOKUP, POOL_SIZES, type PoolMode, type PoolSettings } from '@holdfast/domain';
+import { POOL_LOOKUP, POOL_SIZES, POOL_USERS, poolUserOf, type PoolMode, type PoolSettings } from '@holdfast/domain';
 import { has } from './versions.js';
 
 /** Relative to the machine's data directory, where services run. */
@@ -37,12 +37,12 @@ export const setupFor = (version: string, mode: PoolMode): Setup => {
   return { version, mode, tracked: has(version, 'tracking') ? [SENT_BY_JDBC, ...extra].join(',') : '' };
 };
 
-/** Neither the console nor the role for lookups can be used over the network. */
+/** Neither the console nor the roles for lookups can be used over the network. */
 export const renderHba = (clients: readonly string[]): string => {
   const everybody = ['0.0.0.0/0', '::/0'];
   const ranges = clients.map((client) => (client.includes('/') ? client : `${client}/${client.includes(':') ? 128 : 32}`));
   return [
-    ...everybody.flatMap((range) => [`host pgbouncer,${LOOKUP_DATABASE} all ${range} reject\n`, `host all ${POOL_LOOKUP.user} ${range} reject\n`]),
+    ...everybody.flatMap((range) => [`host pgbouncer,${LOOKUP_DATABASE} all ${range} reject\n`, `host all ${POOL_USERS.join()} ${range} reject\n`]),
     ...(ranges.length === 0 ? everybody : ranges).map((range) => `host all all ${range} scram-sha-256\n`),
     // Without a matching rule, later versions would answer "no authentication method is found".
     ...everybody.map((range) => `host all all ${range} reject\n`),
@@ -52,12 +52,12 @@ export const renderHba = (clients: readonly string[]): string => {
 /** PgBouncer refuses a file with a setting that it does not know, so the text depends on the version. */
 export const renderConfig = (
   address: string,
-  { port, readWritePort, identity }: PoolSettings,
+  { port, readWritePort, identity, password }: PoolSettings,
   { version, mode, tracked }: Setup,
 ): string => `; Written by Holdfast; changes are overwritten.
 [databases]
-* = host=${address} port=${readWritePort} auth_user=${POOL_LOOKUP.user}
-${LOOKUP_DATABASE} = host=${address} port=${readWritePort} auth_user=${POOL_LOOKUP.user} dbname=${POOL_LOOKUP.database} pool_mode=transaction pool_size=5
+* = host=${address} port=${readWritePort} auth_user=${poolUserOf(password)}
+${LOOKUP_DATABASE} = host=${address} port=${readWritePort} auth_user=${poolUserOf(password)} dbname=${POOL_LOOKUP.database} pool_mode=transaction pool_size=5
 
 [pgbouncer]
 listen_addr = ${address}

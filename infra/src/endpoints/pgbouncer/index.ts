@@ -1,6 +1,7 @@
 import { createHash } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
-import { POOL_LOOKUP, type Machine, type PoolDriver, type PoolMode, type PoolPause, type PoolSettings, type ServiceSpec } from '@holdfast/domain';
+import { poolUserOf, type Machine, type PoolDriver, type PoolMode, type PoolPause, type PoolSettings, type ServiceSpec } from '@holdfast/domain';
+import { readIfThere } from '../../machine-files/index.js';
 import { waitFor } from '../../waiting/index.js';
 import { inNetworks } from '../../networks/index.js';
 import { readScript } from '../../scripts/index.js';
@@ -66,6 +67,8 @@ export class PgbouncerPool implements PoolDriver {
 
   async setPassword(machine: Machine, password: string): Promise<void> {
     await writePassword(machine, password);
+    const config = (await machine.readFile(FILES.config)).replaceAll(/auth_user=\w+/g, `auth_user=${poolUserOf(password)}`);
+    await machine.writeFile(FILES.config, config, PRIVATE);
     await askWhenUp(machine, 'reload');
   }
 
@@ -115,8 +118,12 @@ export class PgbouncerPool implements PoolDriver {
   }
 }
 
-const writePassword = (machine: Machine, password: string): Promise<void> =>
-  machine.writeFile(FILES.users, `"${POOL_LOOKUP.user}" "${password.replaceAll('"', '""')}"\n`, PRIVATE);
+/** Keeps the line of the other role, with which PgBouncer logs in until it has read its new configuration. */
+const writePassword = async (machine: Machine, password: string): Promise<void> => {
+  const user = `"${poolUserOf(password)}"`;
+  const others = ((await readIfThere(machine, FILES.users)) ?? '').split('\n').filter((line) => line !== '' && !line.startsWith(user));
+  await machine.writeFile(FILES.users, [`${user} "${password.replaceAll('"', '""')}"`, ...others, ''].join('\n'), PRIVATE);
+};
 
 /** The command of PgBouncer's service, such that it starts before a moving address has come to the machine. */
 const withFreeBind = (machine: Machine, port: number, argv: ServiceSpec['argv']): ServiceSpec['argv'] =>

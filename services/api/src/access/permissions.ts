@@ -234,7 +234,7 @@ export const LOWEST_ROLES: Readonly<Record<Role | 'installation', readonly strin
   ],
   admin: [
     ...['alert.configure', 'notifier.write', 'audit.export', 'account.write', 'account.delete-resource'],
-    ...['ca.rotate', 'ca.retire', 'backup.rotate-key'],
+    ...['ca.rotate', 'ca.retire', 'backup.rotate-key', 'passwords.rotate'],
     ...['cluster.create', 'cluster.delete', 'cluster.undelete', 'cluster.stop', 'node.remove', 'settings.protect', 'credentials.administrator', 'operation.override', 'member.write'],
     ...['backup.configure', 'backup.download', 'backup.key', 'backup.delete', 'backup.restore', 'restore.replace', 'restore.accept', 'restore.revert'],
     ...['cdc.enable', 'cdc.disable', 'cluster.clone', 'upgrade.rehearse'],

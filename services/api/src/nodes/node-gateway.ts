@@ -1,5 +1,6 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import {
+  nextPasswordReference, unfinishedRotationId,
   allNodesOf, checkPasswordReference, SHOWN_LOGINS, findNode, loginOf, presentLog, SecretNotFound, secretReference,
   type ClusterNode, type ExistingCluster, type LogLine, type LogPlace, type NodeSample,
 } from '@holdfast/domain';
@@ -99,6 +100,8 @@ export class NodeGateway {
       former === undefined ? [reference] : [reference, former.reference],
     );
     const references = [secretReference(cluster.id, 'superuser'), secretReference(cluster.id, 'replication'), checkPasswordReference(cluster.id), ...ofClients];
+    const rotationId = unfinishedRotationId(cluster);
+    if (rotationId !== undefined) for (const login of ['superuser', 'replication'] as const) references.push(nextPasswordReference(cluster.id, rotationId, login));
     const passwords: string[] = [];
     for (const reference of references) {
       try {

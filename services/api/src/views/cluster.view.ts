@@ -133,6 +133,7 @@ export const clusterView = z
     locale: z.string().optional().meta({ description: 'PostgreSQL: this and the encoding only if they were chosen at deployment.' }),
     encoding: z.string().optional(),
     alternativeNames: z.array(z.string()).meta({ description: 'DNS names and addresses that certificates include besides those of the machines.' }),
+    hasFormerPasswords: z.literal(true).optional().meta({ description: 'A rotation of Holdfast’s own passwords is unfinished: the former ones may still work.' }),
     nextCa: z
       .object({ subject: z.string(), fingerprint: z.string(), expiresAt: z.string() })
       .optional()
@@ -209,6 +210,7 @@ export const viewCluster = (history: ExistingHistory, seen?: ClusterReadings, no
     ...restOf(cluster, cluster.id, now),
     ...localeChoiceOf(cluster),
     alternativeNames: [...(cluster.alternativeNames ?? [])],
+    ...(cluster.passwordRotation?.isUnfinished === true && { hasFormerPasswords: true as const }),
     ...(cluster.nextAuthority && { nextCa: (({ reference: _, ...shown }) => shown)(cluster.nextAuthority) }),
     parameters: Object.fromEntries(Object.entries(cluster.parameters ?? {}).flatMap(([name, value]) => (value === null ? [] : [[name, value]]))),
     nodes: cluster.nodes.map((node) => viewNode(cluster, node, seen, now)),

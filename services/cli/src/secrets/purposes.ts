@@ -11,6 +11,7 @@ const PURPOSES: readonly (readonly [RegExp, string])[] = [
   [/^cluster\/users\//, "The cluster's databases, as a database user"],
   [/^cluster\/pool$/, "The pool's lookup of users and their password hashes"],
   [/^cluster\/check$/, "The cluster's servers, as the endpoint's health check"],
+  [/^cluster\/next-password\//, "The cluster's servers, with a password of an unfinished rotation"],
   [/^cluster\/authority$/, "The cluster's CA: it signs the servers' certificates"],
   [/^cluster\/next-authority\//, "The cluster's next CA: clients are told to trust it"],
   [/^cluster\/group-identity$/, "The group of the cluster's nodes, where the engine derives a secret from it"],

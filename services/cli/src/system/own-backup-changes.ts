@@ -7,7 +7,7 @@ import { CLUSTER_STREAM_PREFIX, isBackupWork, KEY_ROTATION, OWN_BACKUPS_STREAM, 
 import { withStorage, type StackPlaces } from '../stack/stack-places.js';
 
 const CHANGES = {
-  types: ['OperationSucceeded', 'NodeProvisioned', 'EndpointProvisioned', 'NodesSwapped', 'NodePromoted'],
+  types: ['OperationSucceeded', 'NodeProvisioned', 'EndpointProvisioned', 'NodesSwapped', 'NodePromoted', 'PasswordRotationBegun'],
   streamPrefix: CLUSTER_STREAM_PREFIX,
   limit: 1000,
 };

@@ -30,6 +30,7 @@ export const SecurityTab = (): ReactNode => {
           <Row title="End the grace period" description="Servers refuse the old password from now on.">
             <OperationButton wish={{ command: 'credentials retire', verb: 'Retire old password', title: `Retire an old password of ${cluster.name}`, cluster, ask: ['login'] }} />
           </Row>
+          <InternalPasswords cluster={cluster} />
         </div>
       </Section>
       <Certificates cluster={cluster} />
@@ -85,6 +86,14 @@ const Allowlist = ({ cluster, saved }: { cluster: Cluster; saved: Schemas['Allow
       </Group>
     </>
   );
+};
+
+const InternalPasswords = ({ cluster }: { cluster: Cluster }): ReactNode => {
+  const wish = { command: 'clusters rotate-passwords', title: `Rotate the internal passwords of ${cluster.name}`, cluster } as const;
+  const [description, how] = cluster.hasFormerPasswords
+    ? ['Their rotation is unfinished, so the former ones may still work.', { verb: 'Finish rotation', input: { finish: true } }]
+    : ['Holdfast, the replicas and the pool log in with them.', { verb: 'Rotate internal passwords' }];
+  return <Row title="Internal passwords" description={description}><OperationButton wish={{ ...wish, ...how }} /></Row>;
 };
 
 const Certificates = ({ cluster }: { cluster: Cluster }): ReactNode => {

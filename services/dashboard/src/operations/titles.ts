@@ -29,6 +29,7 @@ export const OPERATION_TITLES: Readonly<Record<string, string>> = {
   'clusters configure': 'Configure servers',
   'access allow': 'Change allowlist',
   'clusters renew-certificates': 'Renew certificates',
+  'clusters rotate-passwords': 'Rotate internal passwords',
   'clusters rotate-ca': 'Rotate CA',
   'clusters retire-ca': 'Retire old CA',
   'clusters stop': 'Stop cluster',

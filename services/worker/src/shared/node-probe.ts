@@ -1,5 +1,5 @@
 // Asks a node's server over the database's protocol, and judges the answer.
-import { findDriver, presentable } from '@holdfast/activities';
+import { findDriver, internalLogin, presentable } from '@holdfast/activities';
 import {
   authorityReference,
   identityIn,
@@ -7,9 +7,7 @@ import {
   judgePeer,
   judgeReplicated,
   judgeShardNode,
-  LOGINS,
   peerAddressOf,
-  secretReference,
   type ClusterNode,
   type EngineCredentials,
   type EngineRegistry,
@@ -86,14 +84,11 @@ export const serverAndLogin = async (
   node: ClusterNode,
 ): Promise<[ServerAddress, EngineCredentials['superuser']]> => {
   const { name, address = '', port = 0, certificate } = node;
-  const [password, authority] = await Promise.all([
-    secrets.get(secretReference(cluster.id, 'superuser')),
+  const [superuser, authority] = await Promise.all([
+    internalLogin(secrets, cluster, 'superuser'),
     certificate === undefined ? undefined : secrets.get(authorityReference(cluster.id)),
   ]);
-  return [
-    { name, port, machine: { address }, ...(authority === undefined ? {} : { authority: identityIn(authority).certificate }) },
-    { ...LOGINS.superuser, password },
-  ];
+  return [{ name, port, machine: { address }, ...(authority === undefined ? {} : { authority: identityIn(authority).certificate }) }, superuser];
 };
 
 type Judge<Health> = (node: ClusterNode, health: Health, nodes: readonly ClusterNode[]) => NodeFinding;

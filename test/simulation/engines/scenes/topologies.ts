@@ -87,6 +87,7 @@ export const TOPOLOGY_SCENES: readonly Scene[] = [
   ...scenes('update-cluster', KINDS, { cluster: ON_SERVERS, fields: offerUpdates }),
   ...scenes('rotate-credentials', KINDS, { fields: { graceMs: 0 }, isDone: ({ logins }) => logins?.application !== undefined }),
   ...scenes('retire-credentials', KINDS, { after: [run('rotate-credentials')] }),
+  ...scenes('rotate-passwords', ['group', 'shards'], { isDone: ({ passwordRotation }) => passwordRotation !== undefined }),
   ...scenes('rotate-ca', ['group', 'shards'], { isDone: ({ nextAuthority }) => nextAuthority !== undefined }),
   ...scenes('retire-ca', ['group', 'shards'], { after: [run('rotate-ca')], isDone: ({ authority }) => authority !== undefined }),
 ];

@@ -137,6 +137,10 @@ export const CLUSTER_FORMS: Readonly<Record<string, Form>> = {
     },
   },
   'clusters retire-ca': { intro: 'Switches every server to the next CA. Clients that do not trust it are refused when they reconnect.', fields: {} },
+  'clusters rotate-passwords': {
+    intro: 'Replaces the passwords with which Holdfast, the replicas and the pool log in. Clients keep theirs.',
+    fields: { finish: { label: 'Finish the interrupted rotation', when: () => false } },
+  },
   'credentials rotate': {
     intro: 'Creates a new password. The old one keeps working during the grace period.',
     fields: {

@@ -5,7 +5,7 @@ import {
   DISK_FAILOVER_INTERVAL_MS, isNodeOwed, maintenanceOf,
   healthWithoutAdvice, healthStream, loginsToRetire, lostEndpoint, neededFailover, neededRepair, neededReplacement, needsCertificates,
   holderOf, neededPeerReplacement, needsEndpointMoved, needsEndpointTidied, needsSecondGrantor, lostGrantor, operationIdOf, primaryOf,
-  neededQuorumChange, waitsForAdmission,
+  neededQuorumChange, PASSWORD_ROTATION, unfinishedRotationId, waitsForAdmission,
   topologyOf, VersionConflict, type Clock, type ClusterEvent, type EventStore, type ExistingCluster, type FailoverTrigger,
   type HealthEvent, type NodeReading, type OperationRequest,
   type Offer, type Provider, type RecordedFact, type SettingsChange,
@@ -41,6 +41,7 @@ const REQUESTED = 'A user has requested it.';
 const REASONS: Readonly<Record<string, string>> = {
   [failOverCluster.name]: 'The servers of a shard have elected another primary.',
   [replaceEndpoint.name]: 'Its endpoint missed a routing update or lacks its address, or a former holder, grantor or synchronous replica is back.',
+  [PASSWORD_ROTATION]: 'A rotation of its passwords was interrupted.',
   [renewCertificates.name]: 'Its certificates are old, or lack an address that clients use.',
 };
 
@@ -100,6 +101,7 @@ export class Remedies {
             max: 10 * 60_000,
           }),
       ),
+      new Remedy(PASSWORD_ROTATION, neededFinish, { min: 15_000, max: 10 * 60_000 }),
     ];
   }
 
@@ -344,6 +346,12 @@ const neededNode = (cluster: ExistingCluster, readings: readonly NodeReading[], 
 const neededRenewal = (cluster: ExistingCluster, _: readonly NodeReading[], now: Date): object | undefined => {
   const window = specOf(cluster.engine).traits.peers?.renewalRestarts === true ? cluster.schedule?.window : undefined;
   return needsCertificates(cluster, now, window) ? {} : undefined;
+};
+
+const neededFinish = (cluster: ExistingCluster, readings: readonly NodeReading[]): object | undefined => {
+  const isAway = ({ id, status }: ExistingCluster['nodes'][number]): boolean =>
+    status !== 'active' || readings.some(({ nodeId, condition }) => nodeId === id && condition === 'unreachable');
+  return unfinishedRotationId(cluster) === undefined || cluster.backupWork !== undefined || cluster.nodes.some(isAway) ? undefined : { finish: true };
 };
 
 const neededMachine = (cluster: ExistingCluster, readings: readonly NodeReading[]): object | undefined =>

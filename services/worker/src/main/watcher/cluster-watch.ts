@@ -349,7 +349,7 @@ export class ClusterWatch {
   private async serverOf(cluster: ExistingCluster, node: ClusterNode): Promise<Watched> {
     const { address = '', port = 0, certificate } = node;
     const known = this.servers.get(node.id);
-    const reached = `${certificate === undefined ? 'in clear' : `encrypted ${trustVersionOf(cluster)}`} ${address}:${port}`;
+    const reached = `${certificate === undefined ? 'in clear' : 'encrypted'} ${trustVersionOf(cluster)} ${address}:${port}`;
     if (known?.address === reached) return known;
     known?.close();
     const server = { address: reached, ...(await probeNode(this.parts, cluster, node, () => this.hurry())) };

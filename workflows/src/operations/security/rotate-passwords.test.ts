@@ -1,0 +1,35 @@
+import { expect, it } from '@jest/globals';
+import type { ClusterEvent } from '@holdfast/domain';
+import { CLUSTER_ID, clusterFor, existing, node, requiredOf, servingCluster } from '../../../../domain/src/cluster/cluster.test-support.js';
+import { peersShape } from '../../../../domain/src/cluster/peers.test-support.js';
+import { NOT_DURING_ROTATION } from '../../lib/during-rotation.js';
+import { operationNamed, planOperation } from '../index.js';
+
+const CONTEXT = { clusterId: CLUSTER_ID, generation: 1, offer: { engineVersions: [] } };
+const BEGUN: ClusterEvent = { type: 'PasswordRotationBegun', data: { clusterId: CLUSTER_ID, id: 'op' } };
+const FENCED: ClusterEvent = { type: 'NodeFenced', data: { clusterId: CLUSTER_ID, nodeId: node(2).nodeId } };
+
+/** The names of the steps, or the refusal's code. */
+const answerTo = (history: readonly ClusterEvent[], input: object = {}, kind = 'rotate-passwords'): string => {
+  const result = planOperation(existing(...history), { kind, input }, CONTEXT);
+  return result.planned ? result.plan.steps.map(({ name }) => name).join(' ') : result.refusal.code;
+};
+
+it('finishes an interrupted rotation without making new passwords', () => {
+  expect(answerTo(servingCluster())).toBe('preflight add-passwords use-passwords refuse-former publish');
+  expect(answerTo([...servingCluster(), BEGUN], { finish: true })).toBe('use-passwords refuse-former publish');
+});
+
+it.each([
+  ['for peers', 'passwords-not-replaceable', servingCluster(peersShape('opensearch', 3)), {}],
+  ['during another', 'rotation-unfinished', [...servingCluster(), BEGUN], {}],
+  ['with nothing to finish', 'nothing-to-finish', servingCluster(), { finish: true }],
+  ['while a node is out of service', 'passwords-not-rotated', [...servingCluster(), FENCED], {}],
+  ['beside the standby nodes of a restore', 'passwords-not-rotated', clusterFor('revert-restore'), {}],
+  ['during a live upgrade', 'upgrade-not-finished', clusterFor('finish-upgrade'), {}],
+])('is refused %s', (_, code, history, input) => expect(answerTo(history, input)).toBe(code));
+
+it.each(NOT_DURING_ROTATION)('refuses %s until it is finished', (kind) => {
+  const input = { ...requiredOf(operationNamed(kind).input), confirm: 'orders' };
+  expect(answerTo([...clusterFor(kind), BEGUN], input, kind)).toBe('rotation-unfinished');
+});

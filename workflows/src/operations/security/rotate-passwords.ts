@@ -1,0 +1,110 @@
+import { byTopology, PASSWORD_ROTATION, unfinishedRotationId, type ClusterShape, type Refusal } from '@holdfast/domain';
+import { operation, type InputOf } from '../../lib/operation.js';
+import { conflict } from '../../lib/plan-operation.js';
+import { ONLY_READS } from '../shared/common-steps.js';
+import { endingInspections } from './rotate-credentials.js';
+
+const INPUT = {
+  finish: { type: 'flag', description: 'Finish an interrupted rotation now, instead of waiting for Holdfast to do that.' },
+} as const;
+
+const STAYS = 'Holdfast logs in with either password until the rotation is finished.';
+
+/**
+ * The cluster works, and can fail over, after every call. So a rotation that fails or is cancelled once it has begun to switch is not undone:
+ * the watcher finishes it when every node is back or removed. See `Remedies` in the worker.
+ */
+export const rotatePasswords = operation<typeof INPUT, InputOf<typeof INPUT>>({
+  name: PASSWORD_ROTATION,
+  summary: 'Replaces the passwords with which Holdfast, the replicas and the pool log in. Clients keep theirs, and no server is restarted.',
+  route: 'POST /v1/clusters/{cluster}/rotate-passwords',
+  // For admins: Holdfast's earlier backups cannot manage the cluster afterwards.
+  permission: 'passwords.rotate',
+  command: 'clusters rotate-passwords <cluster>',
+  examples: ['shop --wait'],
+  confirm: false,
+  // A migration's logins are derived from these passwords.
+  duringMigration: 'never',
+  input: INPUT,
+  refuse: ({ cluster, input }) => whyNotOffered(cluster) ?? whyNotNow(cluster, input.finish === true) ?? whoWouldBeLeftOut(cluster),
+  runbook: ({ cluster, input, step, forwardStep }) => {
+    const { nodes, name, pool } = cluster;
+    if (input.finish !== true) {
+      step('preflight', {
+        title: 'Check that every node admits Holdfast, and that every replica has caught up.',
+        nodes,
+        deadline: '2m',
+        do: ({ engine }) => engine.preflightPasswords(),
+        noUndo: ONLY_READS,
+      });
+      step('add-passwords', {
+        title: 'Make new passwords. Where an account can have two, let every server accept both.',
+        nodes,
+        deadline: '2m',
+        do: ({ engine }) => engine.addNextPasswords(),
+        undo: { title: 'Remove the new passwords, unless they are in use.', do: ({ engine }) => engine.withdrawNextPasswords(), skippable: true },
+      });
+    }
+    step('use-passwords', {
+      title: 'Make Holdfast, replication and backups log in with the new passwords.',
+      nodes,
+      deadline: '5m',
+      do: ({ engine }) => engine.useNextPasswords(),
+      noUndo: STAYS,
+    });
+    if (pool !== undefined) {
+      step('switch-pool', {
+        title: 'Give the pool its new password. Its clients stay connected.',
+        nodes,
+        deadline: '5m',
+        do: ({ engine }) => engine.switchPoolPassword(),
+        noUndo: 'The pool has a valid password at all times.',
+      });
+    }
+    step('refuse-former', {
+      title: 'Make every server refuse the former passwords.',
+      nodes,
+      deadline: '2m',
+      do: ({ engine }) => engine.refuseFormerPasswords(),
+      noUndo: STAYS,
+    });
+    forwardStep('publish', {
+      title: 'Record that the passwords are replaced, and destroy the former ones.',
+      deadline: '1m',
+      do: async ({ engine }) => {
+        await engine.finishPasswordRotation();
+        return { notice: `Back up Holdfast now: its earlier backups cannot log in to ${name}.` };
+      },
+    });
+    return {
+      nodesTouched: nodes,
+      // A node that is lost meanwhile must not block a failover.
+      whenLate: 'undo',
+      dataAtRisk: 'Nothing: no server is restarted, and existing connections stay open.',
+      warnings: [
+        `Earlier backups of Holdfast itself cannot log in to ${name} afterwards. The cluster’s own backups can still be restored.`,
+        ...endingInspections(cluster),
+      ],
+      undo: 'It cannot be undone. If it is interrupted, Holdfast finishes it.',
+    };
+  },
+});
+
+const whyNotOffered = (cluster: ClusterShape): Refusal | undefined => {
+  if (byTopology(cluster, { 'primary-replica': true, group: true, slots: true, peers: false })) return undefined;
+  const way = `A copy has its own: ./holdfast clusters clone ${cluster.name} --name NEW`;
+  return conflict('passwords-not-replaceable', `Holdfast cannot replace its own passwords in a ${cluster.engine} cluster. ${way}`);
+};
+
+const whyNotNow = (cluster: ClusterShape, isFinishing: boolean): Refusal | undefined => {
+  const unfinished = `The passwords of ${cluster.name} are still being replaced. Repair or remove any node that is down, and use --finish.`;
+  if (unfinishedRotationId(cluster) !== undefined) return isFinishing ? undefined : conflict('rotation-unfinished', unfinished);
+  return isFinishing ? conflict('nothing-to-finish', `No rotation of the passwords of ${cluster.name} is unfinished.`) : undefined;
+};
+
+const whoWouldBeLeftOut = ({ name, nodes, aside }: ClusterShape): Refusal | undefined => {
+  const refusal = (detail: string): Refusal => conflict('passwords-not-rotated', detail);
+  if (aside !== undefined) return refusal(`The standby nodes of a restore would keep the former passwords. First run ./holdfast backups accept ${name}`);
+  const away = nodes.find(({ status }) => status !== 'active');
+  return away && refusal(`${away.name} is out of service, and would keep the former passwords. Repair or remove it first.`);
+};
