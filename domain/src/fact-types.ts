@@ -50,6 +50,7 @@ const TYPES: Readonly<Record<FactType | CloudAccountEvent['type'] | DnsEvent['ty
   ...{ StepStarted: true, StepCompleted: true, StepFailed: true, StepSkipped: true, UndoStarted: true, StepUndone: true, PointOfNoReturnPassed: true },
   ...{ OperationStuck: true, OperatorAnswered: true, OperationInterrupted: true, FencingTokenRaised: true, OperationResumed: true, RunnerChanged: true },
   ...{ HostRegistered: true, HostKeyPinned: true, HostChecked: true, HostAssigned: true, HostFreed: true, HostRemoved: true },
+  ...{ MachineKeysReplaced: true, HostKeyRotationBegun: true, HostLoginKeyReplaced: true, HostKeyAnnounced: true },
   ...{ HostLabelled: true, HostAddressPinned: true, HostJumpKeyPinned: true, HostReserved: true, HostReservationEnded: true },
   ...{ UnknownMachineFound: true, MachineKept: true, MachineReleased: true },
   ...{ FailoverRefused: true, InspectionStarted: true, InspectionEnded: true },

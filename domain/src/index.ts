@@ -87,6 +87,7 @@ export * from './host/host.state.js';
 export * from './host/host.decide.js';
 export * from './host/host-setup.decide.js';
 export * from './host/host-place.js';
+export * from './host/host-rotation.js';
 export * from './host/host-offer.js';
 export * from './host/placement.js';
 export * from './host/mixed-releases.js';

@@ -33,6 +33,8 @@ export interface SshdOptions {
   readonly accounts?: string;
   /** Further lines of sshd_config. */
   readonly configuration?: readonly string[];
+  /** `sshd` reads this server's settings, and `systemctl try-restart` restarts it. */
+  readonly isRestartable?: true;
 }
 
 export interface Sshd {
@@ -43,6 +45,8 @@ export interface Sshd {
   readonly otherPrivateKey: string;
   readonly fingerprint: () => string;
   readonly hostKey: () => string;
+  /** The path of the file, which serves all accounts. */
+  readonly authorizedKeys: string;
   /** Pids of the processes that serve connections. */
   sessions(): number[];
   /** Shows another key from now on, as a server that was installed anew. */
@@ -65,6 +69,8 @@ mount -t tmpfs tmpfs /run
 mkdir -p /run/sshd /run/systemd/system
 mount -t tmpfs -o "size=$2,mode=755" tmpfs /var/lib
 for file in passwd shadow os-release; do mount --bind "$1/$file" "/etc/$file"; done
+echo $$ > "$1/pid"
+ln -sf "$program" "$1/sshd"
 exec "$program" -D -r -e -f "$1/sshd_config"`;
 
 /** A real sshd on loopback, as a server that somebody brings; without systemd. */
@@ -87,6 +93,7 @@ export const startSshd = async (options: SshdOptions = {}): Promise<Sshd> => {
     otherPrivateKey,
     fingerprint: () => execFileSync('ssh-keygen', ['-lf', join(directory, 'host.pub')], { encoding: 'utf8' }).split(' ')[1] ?? '',
     hostKey: () => readFileSync(join(directory, 'host.pub'), 'utf8'),
+    authorizedKeys: join(directory, 'authorized_keys'),
     sessions: () => (child.pid === undefined ? [] : descendantsOf(child.pid)),
     replaceHostKey: async () => {
       await end(child);
@@ -101,6 +108,14 @@ export const startSshd = async (options: SshdOptions = {}): Promise<Sshd> => {
   };
 };
 
+/** sshd closes its port and runs itself anew at SIGHUP. The pause lets that begin before the caller connects again. */
+const restarting = (directory: string): Record<string, string> => ({
+  sshd: `#!/bin/sh\nLD_LIBRARY_PATH=${librariesIn(directory)} exec ${directory}/sshd -f ${directory}/sshd_config "$@"\n`,
+  systemctl: `#!/bin/sh\n[ "$1" != try-restart ] || { kill -HUP "$(cat ${directory}/pid)"; sleep 0.5; }\n`,
+});
+
+const librariesIn = (directory: string): string => ['lib', 'usr/lib'].map((folder) => join(directory, 'programs', folder, 'x86_64-linux-gnu')).join(':');
+
 const writeServerFiles = (directory: string, port: number, options: SshdOptions): void => {
   const write = (name: string, text: string, mode = 0o644): void => writeFileSync(join(directory, name), text, { mode });
   write('authorized_keys', readFileSync(join(directory, 'client.pub'), 'utf8'));
@@ -108,7 +123,7 @@ const writeServerFiles = (directory: string, port: number, options: SshdOptions)
   write('shadow', 'root:*:19000:0:99999:7:::\nsshd:!:19000::::::\nguest:*:19000:0:99999:7:::\n', 0o600);
   write('os-release', options.osRelease ?? 'PRETTY_NAME="Debian GNU/Linux 12 (bookworm)"\nID=debian\nVERSION_ID="12"\n');
   mkdirSync(join(directory, 'bin'));
-  for (const [name, text] of Object.entries(options.programs ?? {})) write(join('bin', name), text, 0o755);
+  for (const [name, text] of Object.entries({ ...(options.isRestartable && restarting(directory)), ...options.programs })) write(join('bin', name), text, 0o755);
   execFileSync('chmod', ['755', directory]);
   write(
     'sshd_config',
@@ -125,11 +140,10 @@ const writeServerFiles = (directory: string, port: number, options: SshdOptions)
 
 const start = async (program: string, directory: string, port: number, options: SshdOptions): Promise<ChildProcess> => {
   const root = dirname(dirname(dirname(program)));
-  const libraries = root === '/' ? [] : ['lib', 'usr/lib'].map((folder) => join(directory, 'programs', folder, 'x86_64-linux-gnu'));
   const asRoot = process.getuid?.() === 0 ? [] : ['--user', '--map-root-user', '--map-auto'];
   const child = spawn('unshare', [...asRoot, '--mount', 'sh', '-c', NAMESPACE, 'sh', directory, options.disk ?? '20g', root], {
     stdio: ['ignore', 'ignore', 'pipe'],
-    env: { ...process.env, ...(libraries.length === 0 ? {} : { LD_LIBRARY_PATH: libraries.join(':') }) },
+    env: { ...process.env, ...(root === '/' ? {} : { LD_LIBRARY_PATH: librariesIn(directory) }) },
   });
   let said = '';
   child.stderr.on('data', (piece: Buffer) => (said = (said + piece.toString()).slice(-4000)));

@@ -56,7 +56,7 @@ export const decidePinHostKey = (host: Host, fingerprint: string, agreed?: strin
   if (agreed !== undefined && agreed !== fingerprint) {
     return refuse('conflict', 'host-key-unproven', `Host ${host.id} shows the key ${fingerprint}, not ${agreed}.`, { shown: fingerprint });
   }
-  if (host.fingerprint === fingerprint) return accept();
+  if (host.fingerprint === fingerprint || (host.nextFingerprint === fingerprint && agreed === undefined)) return accept();
   if (host.fingerprint === undefined) return accept<HostEvent>({ type: 'HostKeyPinned', data: { hostId: host.id, fingerprint } });
   if (agreed === undefined) return refuse('conflict', 'host-key-changed', hostKeyChanged(host.id, host.fingerprint, fingerprint), { pinned: host.fingerprint, shown: fingerprint });
   return accept<HostEvent>({ type: 'HostKeyPinned', data: { hostId: host.id, fingerprint, replaced: host.fingerprint } });

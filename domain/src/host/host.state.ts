@@ -5,6 +5,7 @@ import type { HostPlace } from './host-place.js';
 
 /** Events of one user-provided server, in stream `host-{id}`. The stream is also the lock for assigning the host. */
 export type HostEvent =
+  | HostRotationEvent
   /** The private key is stored in Secrets under `keyReference`. No fact contains the key or anything derived from it. */
   | { type: 'HostRegistered'; data: { hostId: string; address: string; port: number; user: string; keyReference: string } & HostSetup }
   /** Its zone and all its labels from now on. */
@@ -26,6 +27,14 @@ export type HostEvent =
   /** Nothing of the machine is left on it. */
   | { type: 'HostFreed'; data: { hostId: string; machineId: string } }
   | { type: 'HostRemoved'; data: { hostId: string; /** What stayed on it when it was given up. */ left?: Pick<HostAssignment, 'machineId' | 'clusterId'> } };
+
+export type HostRotationEvent =
+  /** `jumpKeyReference`: where the key for its jump host is stored from now on. */
+  | { type: 'HostKeyRotationBegun'; data: { hostId: string; jumpKeyReference?: string } }
+  /** The secret has another value, under the same reference. */
+  | { type: 'HostLoginKeyReplaced'; data: { hostId: string; of: 'host' | 'jump' } }
+  /** The server may also present this host key, until the next HostKeyPinned. */
+  | { type: 'HostKeyAnnounced'; data: { hostId: string; fingerprint: string } };
 
 /** What a user may say when registering a host, besides the login. */
 export interface HostSetup extends HostPlace {
@@ -78,6 +87,8 @@ export interface RegisteredHost extends HostSetup {
   readonly keyReference: string;
   /** The host key that it must show; absent until it was reached for the first time. */
   readonly fingerprint?: string;
+  /** Also accepted, while a rotation replaces the host key. */
+  readonly nextFingerprint?: string;
   readonly jumpFingerprint?: string;
   /** Of a host that is registered by name. Read it with `ipAddressOf`. */
   readonly ipAddress?: string;
@@ -109,8 +120,16 @@ export const evolveHost = (host: Host, event: HostEvent): Host => {
   }
   if (host.status !== 'registered') return host;
   switch (event.type) {
-    case 'HostKeyPinned':
-      return { ...host, fingerprint: event.data.fingerprint };
+    case 'HostKeyPinned': {
+      const { nextFingerprint: _, ...rest } = host;
+      return { ...rest, fingerprint: event.data.fingerprint };
+    }
+    case 'HostKeyAnnounced':
+      return { ...host, nextFingerprint: event.data.fingerprint };
+    case 'HostKeyRotationBegun': {
+      const { jumpKeyReference: keyReference } = event.data;
+      return host.jump === undefined || keyReference === undefined ? host : { ...host, jump: { ...host.jump, keyReference } };
+    }
     case 'HostJumpKeyPinned':
       return { ...host, jumpFingerprint: event.data.fingerprint };
     case 'HostAddressPinned':
@@ -154,7 +173,7 @@ export const foldHost = (events: Iterable<HostEvent>): Host => {
 /** Raise `shape` when a stored event is folded differently. */
 export const HOST_FOLD: StateFold<Host> = {
   name: 'host',
-  shape: 3,
+  shape: 4,
   initial: ABSENT_HOST,
   evolve: (host, fact) => evolveHost(host, fact as unknown as HostEvent),
 };

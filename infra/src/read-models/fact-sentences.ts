@@ -151,6 +151,7 @@ const OF_NODES: Sentences = {
   NodeUndrained: (_, { node }) => `Clients are routed to ${node} again`,
   MachineAddressChanged: ({ machineId, address }, { cluster, of }) =>
     `${machineId.endsWith('-endpoint') ? `The endpoint of ${cluster}` : of(machineId)} has the new address ${address}`,
+  MachineKeysReplaced: (_, { cluster }) => `The keys of the machines of ${cluster} were replaced`,
   NodeRebooted: (_, { node }) => `${node} was rebooted`,
   InspectionStarted: (_, { node }) => `A read-only server was started on the preserved data of ${node}`,
   InspectionEnded: (_, { node }) => `The read-only server on the preserved data of ${node} was stopped`,
@@ -219,6 +220,9 @@ const OF_INSTALLATION: Sentences = {
   HostRegistered: ({ address, user }) => `Host ${address} was registered with user ${user}`,
   HostKeyPinned: ({ hostId, fingerprint }, { of }) => `The key ${fingerprint} of host ${of(hostId)} was pinned`,
   HostJumpKeyPinned: ({ hostId, fingerprint }, { of }) => `The key ${fingerprint} of the jump host of ${of(hostId)} was pinned`,
+  HostKeyRotationBegun: ({ hostId }, { of }) => `A rotation of the SSH keys of host ${of(hostId)} was begun`,
+  HostLoginKeyReplaced: (data, { of }) => `Holdfast’s SSH key for ${data.of === 'jump' ? 'the jump host of' : 'host'} ${of(data.hostId)} was replaced`,
+  HostKeyAnnounced: ({ hostId, fingerprint }, { of }) => `The key ${fingerprint} was made for host ${of(hostId)}`,
   HostAddressPinned: ({ hostId, ipAddress }, { of }) => `The name of host ${of(hostId)} was resolved to ${ipAddress}`,
   HostLabelled: ({ hostId }, { of }) => `The zone or the labels of host ${of(hostId)} were changed`,
   HostReserved: ({ hostId }, { of }) => `Host ${of(hostId)} was reserved for an operation`,

@@ -98,7 +98,8 @@ export class SshHosts {
     let agreedForHost = agreedKey;
     const through: SshTarget | undefined = jump && {
       ...{ hostId, address: jump.address, port: jump.port, user: jump.user },
-      privateKey: () => this.registry.privateKey(jump),
+      // A rotation gives it a secret of its own.
+      privateKey: async () => this.registry.privateKey((await this.registry.find(hostId))?.jump ?? jump),
       acceptHostKey: (fingerprint) => {
         if (fingerprint === agreedKey) agreedForHost = undefined;
         return this.registry.pinJumpKey(hostId, fingerprint, agreedKey);

@@ -5,3 +5,4 @@ export { NoFreeHost } from './ssh-provider.adapter.js';
 export { SshProvider, type SshProviderOptions } from './ssh-provider.adapter.js';
 export { SshHostAddresses } from './host-addresses.js';
 export { MachineHosts } from './machine-hosts.js';
+export { HostKeyRotation, type HostKeyWishes } from './host-key-rotation.js';

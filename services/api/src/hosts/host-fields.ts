@@ -2,6 +2,9 @@ import { z } from 'zod';
 import { reason } from '../http/requests.js';
 import { trimmed } from '../http/values.js';
 
+/** An RSA key of 16384 bits takes about 13 kB. */
+export const KEY_CHARACTERS_MAX = 20_000;
+
 const ZONE = 'Hosts of one zone can fail together: a rack, a room or a site. The nodes of a cluster are spread over zones.';
 
 /** Optional fields of a registration. The rules of hosts check their values. */

@@ -14,7 +14,8 @@ import { Answers, Context, reason, type RequestContext } from '../http/requests.
 import { cleanedBy, trimmed } from '../http/values.js';
 import { notFound, Problem } from '../problems/problem.js';
 import { splitAddress } from './host-address.js';
-import { hostSettingsBody, SETUP_FIELDS, SETUP_VIEW } from './host-fields.js';
+import { hostSettingsBody, KEY_CHARACTERS_MAX, SETUP_FIELDS, SETUP_VIEW } from './host-fields.js';
+import { HostKeysController } from './host-keys.controller.js';
 
 export interface HostRegistration extends Omit<HostSetup, 'jump'> {
   readonly address: string;
@@ -122,8 +123,6 @@ const registeredOr404 = ({ host }: { readonly host: Host }, hostId: string): Reg
 const metaOf = ({ actor, correlationId }: RequestContext, reason?: string): FactMetadata => ({ actor, ...(reason === undefined ? {} : { reason }), correlationId });
 
 const SSH_PORT = 22;
-/** An RSA key of 16384 bits takes about 13 kB. */
-const KEY_CHARACTERS_MAX = 20_000;
 
 const registerBody = z
   .strictObject({
@@ -245,5 +244,5 @@ type Measured = NonNullable<HostView['measured']>;
 const measuredOf = ({ system, systemVersion, cpuCount, memoryBytes, diskFreeBytes, clockOffsetMs }: Measured): Measured =>
   Object.fromEntries(Object.entries({ system, systemVersion, cpuCount, memoryBytes, diskFreeBytes, clockOffsetMs }).filter(([, value]) => value !== undefined));
 
-@Module({ controllers: [HostsController], providers: [HostsService] })
+@Module({ controllers: [HostsController, HostKeysController], providers: [HostsService] })
 export class HostsModule {}

@@ -10,12 +10,13 @@ import { CliFailure, EXIT, type ExitCode } from '../problem.js';
 import { labelOption, setHost, showLabels, zoneOption } from './set-host.js';
 
 export const addHostCommands = (program: Command, running: Running): void => {
-  const noun = program.command('hosts').summary('Your own servers: add, list, check, set, remove')
-    .description('Your own servers, on which the ssh provider runs nodes: add, list, check, set, remove.');
+  const noun = program.command('hosts').summary('Your own servers: add, list, check, set, rotate-keys, remove')
+    .description('Your own servers, on which the ssh provider runs nodes: add, list, check, set, rotate-keys, remove.');
   addLeaf(noun, running, listHosts);
   addLeaf(noun, running, addHost);
   addLeaf(noun, running, checkHost);
   addLeaf(noun, running, setHost);
+  addLeaf(noun, running, rotateKeys);
   addLeaf(noun, running, removeHost);
 };
 
@@ -118,6 +119,32 @@ const checkHost: Leaf<{ acceptKey?: string; reason?: string }> = {
     context.document(found);
     sayFindings(context, found);
     return found.problems.length === 0 ? EXIT.ok : EXIT.failed;
+  },
+};
+
+interface RotateOptions extends Partial<Pick<AddOptions, 'key' | 'jumpKey' | 'reason'>> {
+  readonly suppliedKey?: 'remove' | 'keep';
+  readonly hostKey?: boolean;
+}
+
+const rotateKeys: Leaf<RotateOptions> = {
+  usage: 'rotate-keys <host>',
+  summary: 'Replace the SSH key with which Holdfast logs in to a server; it keeps serving',
+  examples: ['./holdfast hosts rotate-keys 203.0.113.5-22 --supplied-key remove', './holdfast hosts rotate-keys 203.0.113.5-22 --host-key'],
+  options: [
+    new Option('--supplied-key <action>', 'what happens on the server to a former key that you supplied').choices(['remove', 'keep']),
+    new Option('--host-key', 'also replace the host keys, which others may have pinned, and restart sshd'),
+    new Option('--key <file>', 'a private key that the server already accepts (default: Holdfast makes one)'),
+    new Option('--jump-key <file>', 'a private key that the jump host already accepts (default: its key stays)'),
+    reasonOption(),
+  ],
+  run: async (context, [host = ''], { key, jumpKey, suppliedKey, hostKey, reason }) => {
+    const privateKey = key === undefined ? undefined : await readKey(context, key);
+    const jumpPrivateKey = jumpKey === undefined || jumpKey === key ? jumpKey && privateKey : await readKey(context, jumpKey, '--jump-key');
+    const body = { privateKey, jumpPrivateKey, suppliedKey, hostKey, reason };
+    const rotated = await new HoldfastApi(context).POST('/v1/hosts/{host}/rotate-keys', { params: { path: { host } }, body });
+    context.document(rotated);
+    context.print([`Holdfast logs in to ${host} with a new key. The host key is ${rotated.fingerprint}.`, ...rotated.notices, ''].join('\n'));
   },
 };
 

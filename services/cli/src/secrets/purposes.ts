@@ -24,6 +24,7 @@ const PURPOSES: readonly (readonly [RegExp, string])[] = [
   [/^backup\/folder\//, TEXT],
   [/^backup\/(application|administrator|cdc|former\/|users\/)/, "A login in the deleted cluster's backups"],
   [/^cloud\/login$/, "The cluster's cloud machines, as root over SSH"],
+  [/^(cloud\/login|host\/.*)\/former$/, 'SSH keys that servers may still accept, until rotate-keys is repeated'],
   [/^cloud\/host\//, "A cloud machine's identity at its first SSH contact"],
   [/^host\//, 'The host or its jump host, over SSH'],
   [/^cloud-account\//, "A cloud account's API"],

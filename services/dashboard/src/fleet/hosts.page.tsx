@@ -8,6 +8,7 @@ import { FormButton } from '../parts/form-button.js';
 import { inWords, plural, Sentence, showBytes, State, type Look } from '../parts/format.js';
 import { DataTable, Empty, Link, Loaded, Page, Problem, Section } from '../parts/page.js';
 import { ControlPlaneSection } from './control-plane.js';
+import { RotateKeys } from './host-keys.js';
 import { EditPlace, labelsIn, Place, PlaceFields } from './host-place.js';
 
 type Host = Schemas['Host'];
@@ -24,6 +25,7 @@ export const HostsPage = (): ReactNode => {
     <>
       <ActionButton variant="default" permission="host.write" aria-label={`Check ${host.id}`} loading={check.isPending && check.variables === host.id} onClick={() => check.mutate(host.id)}>Check</ActionButton>
       <EditPlace host={host} />
+      <RotateKeys host={host} />
       <Remove host={host} />
     </>
   );
