@@ -13,6 +13,7 @@ import { AuthorityReplacement } from './authority.activities.js';
 import { PasswordRotationActivities } from './password.activities.js';
 import { CertificateActivities } from './certificate.activities.js';
 import { CloneActivities } from './clone.activities.js';
+import { KeyRotation } from './key.activities.js';
 import { CloudActivitiesOnProviders } from './cloud.activities.js';
 import { ConversionActivitiesOnProviders } from './conversion.activities.js';
 import { CredentialActivities } from './credential.activities.js';
@@ -100,6 +101,7 @@ export const createActivities = (ports: ActivityPorts): AllActivities => {
     ),
     ...methodsOf<Pick<MachineActivities, keyof CloudActivitiesOnProviders>>(new CloudActivitiesOnProviders(clusters, certifier)),
     ...methodsOf<Pick<MachineActivities, keyof UpdateActivitiesOnMachines>>(new UpdateActivitiesOnMachines(clusters, ports)),
+    ...methodsOf<Pick<MachineActivities, keyof KeyRotation>>(new KeyRotation(clusters)),
     ...methodsOf<Pick<MachineActivities, keyof AccessActivities>>(new AccessActivities(clusters)),
     ...methodsOf<BackupInspectionActivities>(new BackupInspectionActivitiesOnDriver(clusters, ports)),
     ...methodsOf<Pick<BackupActivities, keyof BackupActivitiesOnRepositories>>(new BackupActivitiesOnRepositories(clusters, ports)),

@@ -3,7 +3,7 @@ import {
   allTold, DEFAULT_PLAN, DELETION, endpointMachineId, endpointPortsOf, findNode, holderOf, MachineGone, MachineUnreachable, outlivesUndo, portsOfNode,
   machineIdsOf, topologyOf, type ExistingCluster, type Machine, type MachineAddresses, type MachineRequest, type Provider, type Told,
 } from '@holdfast/domain';
-import type { CloudActivities, MachineActivities, ResizeActivities, StepContext, UpdateActivities } from '@holdfast/workflows/contracts';
+import type { CloudActivities, KeyActivities, MachineActivities, ResizeActivities, StepContext, UpdateActivities } from '@holdfast/workflows/contracts';
 import { removeNode } from '@holdfast/workflows/operations';
 import { Context } from '@temporalio/activity';
 import { cloudWishOf, copiesOf } from './lib/machines/cloud-wish.js';
@@ -27,7 +27,7 @@ const LOOK_MS_MIN = 5_000;
 
 /** Creates and destroys machines by node id, so a repeated creation returns the existing machine. */
 export class MachineActivitiesOnProviders
-  implements Omit<MachineActivities, 'enforceAllowlist' | keyof CloudActivities | keyof ResizeActivities | keyof UpdateActivities> {
+  implements Omit<MachineActivities, 'enforceAllowlist' | keyof CloudActivities | keyof KeyActivities | keyof ResizeActivities | keyof UpdateActivities> {
   constructor(private readonly clusters: ClusterAccess, private readonly buckets: DataBuckets) {}
 
   async provisionNode(context: StepContext, nodeId: string): Promise<void> {

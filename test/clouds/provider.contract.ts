@@ -60,6 +60,36 @@ export const describeProvider = (name: CloudName, open: OpenDriver): void => {
       expect(JSON.stringify(await scene.store.readStream(holdingsStream(clusterId)))).not.toContain('PRIVATE KEY');
     });
 
+    it('gets new keys, and stays within reach of every worker whichever write ends a rotation', async () => {
+      const inside = (script: string) => scene.cloud.containers.inside(first.address, 'sh', '-c', script);
+      const shown = () => inside("ssh-keyscan 127.0.0.1 2> /dev/null | grep -v '^#'; cat /root/.ssh/authorized_keys");
+      const [formerKeys, reference] = [(await shown()).match(/AAAA\S+/g)!, `cloud/${clusterId}/login`];
+      const former = await scene.secrets.get(reference);
+      // The writes: the list of former keys, the login key, the announcement of a host key, and its pin.
+      for (const killAt of [0, 1, 2, 4]) {
+        let writes = 0;
+        const mortal = <T extends object>(target: T) =>
+          intercepted(target, (method, call, args) =>
+            /^(put|append)$/.test(method) && writes++ >= killAt ? Promise.reject(new Error('killed')) : call(...args),
+          );
+        await expect(scene.worker({ store: mortal(scene.store), secrets: mortal(scene.secrets) }).provider.rotateKeys(clusterId)).rejects.toThrow('killed');
+        await eventually('it is reached', async () => (await (await scene.worker().provider.get(first.id)).readFile('kept').catch(String)) === 'yes');
+      }
+      await provider.rotateKeys(clusterId);
+      const keys = (await shown()).match(/AAAA\S+/g)!;
+      expect([new Set(keys).size, keys.filter((key) => formerKeys.includes(key)), await scene.held('key')]).toEqual([2, [], []]);
+      expect(await scene.secrets.get(reference)).not.toBe(former);
+      // The handle from before has to connect again.
+      await provider.close();
+      await eventually('it is reached', async () => (await first.readFile('kept').catch(String)) === 'yes');
+      await provider.create(scene.request(clusterId, 4));
+      await provider.powerOff(`${clusterId}-n4`);
+      const before = await scene.secrets.get(reference);
+      await expect(provider.rotateKeys(clusterId)).rejects.toBeInstanceOf(MachineUnreachable);
+      expect(await scene.secrets.get(reference)).toBe(before);
+      await provider.destroy(`${clusterId}-n4`);
+    });
+
     it('is neither given to another operation nor destroyed by it', async () => {
       await expect(provider.create({ ...scene.request(clusterId), operationId: 'later' })).rejects.toBeInstanceOf(MachineExists);
       await provider.destroy(first.id, { orderedBy: 'later' });

@@ -71,7 +71,7 @@ export const JOURNEYS: readonly Journey[] = [
     provider: 'hetzner',
     endpoint: 'floating-address',
     repository: 's3',
-    kills: ['deploy', 'grow', 'lose-node', 'delete'],
+    kills: ['deploy', 'grow', 'lose-node', 'keys', 'delete'],
   },
   {
     ...GROUP,

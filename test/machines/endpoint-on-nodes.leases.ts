@@ -70,6 +70,19 @@ export const leaseTests = (scene: () => Scene): void => {
     expect([await isServed(), (await first.leases.grantedMsAgo()) < LEASE_QUIET_MS]).toEqual([true, true]);
   });
 
+  it('replaces the secret without a gap, and then refuses the former one', async () => {
+    const former = await first.leases.grant(primary.id);
+    await lease(first);
+    const failures = await failuresDuring(scene(), async () => {
+      const next = (await first.leases.prepareKey())!;
+      await lease(first);
+      await first.leases.retireKeys(next);
+      await expect(primary.leases.require(former, first.address, [PORT])).rejects.toThrow(LeaseNotGranted);
+      await delay(2_500);
+    });
+    expect([failures, await isServed()]).toEqual([0, true]);
+  });
+
   it('lets no late attempt under the same token undo a requirement', async () => {
     const { leases } = await scene().newer(primary);
     await leases.require(await first.leases.grant(primary.id), first.address, [PORT]);

@@ -39,6 +39,8 @@ export interface MachineContact {
   readonly privateAddress: string;
   /** The fingerprint of the key that was made on the machine. */
   readonly hostKey: string;
+  /** Also accepted, while a rotation replaces the host key. */
+  readonly nextHostKey?: string;
 }
 
 /** What a cluster has at its cloud. Each intent is recorded before the call that may cost money. */

@@ -164,6 +164,8 @@ export type ClusterNodeEvent =
   /** Clients are routed to the node again. */
   | { type: 'NodeUndrained'; data: NodeData }
   | { type: 'NodeRebooted'; data: NodeData }
+  /** Those of the leases and, on a cloud, of SSH. */
+  | { type: 'MachineKeysReplaced'; data: { clusterId: string } }
   | { type: 'MachineAddressChanged'; data: AddressChange }
   /** A read-only server runs on a copy of the node's kept data. */
   | { type: 'InspectionStarted'; data: NodeData & { port: number } }

@@ -96,6 +96,7 @@ describe('a drained node', () => {
     expect(statusOf(2, drained, { type: 'NodePromoted', data: { ...about(2), demotedId: node(1).nodeId } })).not.toHaveProperty('drained');
   });
   it('is as it was after a restart of its machine', () => {
+    expect(statusOf(2, drained, { type: 'MachineKeysReplaced', data: about(2) })).toEqual(statusOf(2, drained));
     expect(statusOf(2, drained, { type: 'NodeRebooted', data: about(2) })).toEqual(statusOf(2, drained));
   });
   it('is not where clients of shards begin', () => {

@@ -303,6 +303,7 @@ const evolveNode = (cluster: ExistingCluster, event: ClusterNodeEvent): Existing
     case 'InspectionEnded':
       return patchNode(cluster, event.data.nodeId, {}, 'inspectionPort');
     case 'NodeRebooted':
+    case 'MachineKeysReplaced':
       return cluster;
     default:
       return evolveEndpoint(cluster, event);

@@ -301,6 +301,10 @@ export interface MachineLeases {
   serve(): Promise<void>;
   /** On the endpoint's machine: grants leases only to this node from now on. Returns the key for lease requests. Durable on return. */
   grant(nodeId: string): Promise<string>;
+  /** Makes a next secret for the last grant, unless there is one, and returns its key, as `grant` will. Both are accepted. Undefined without a secret. */
+  prepareKey(): Promise<string | undefined>;
+  /** Refuses the secret before this key's. Call it only once `require` has succeeded with the key, or if no primary depends on this machine. */
+  retireKeys(key: string): Promise<void>;
   /** On the endpoint's machine: milliseconds since a lease was granted last. */
   grantedMsAgo(): Promise<number>;
   /**

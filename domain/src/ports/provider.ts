@@ -154,6 +154,8 @@ export interface Provider {
   reserveAddress?(clusterId: string): Promise<string>;
   /** Undoes `reserveAddress`, also one that still runs. Returns within seconds: `sweep` finishes it if the cloud is slow or down. */
   releaseAddress?(clusterId: string): Promise<void>;
+  /** Clouds: replaces the SSH login key and the host keys of a cluster's machines. A later call finishes an interrupted one. Throws KeysNotReplaced. */
+  rotateKeys?(clusterId: string): Promise<Told>;
   /** From the facts, so also of a machine that is down. */
   zoneOf?(machineId: string): Promise<string | undefined>;
   /** The names of the cluster's other machines on the same physical host, as far as the provider is told. */

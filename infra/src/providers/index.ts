@@ -116,6 +116,7 @@ export const inEpoch = (provider: Provider, store: EventStore): Provider => {
     ...(provider.resize && { resize: (machineId, size, signal) => ifOurs(machineId, async () => provider.resize?.(machineId, size, signal)) }),
     ...(provider.leaveFiles && { leaveFiles: provider.leaveFiles.bind(provider) }),
     ...(provider.handOver && { handOver: (machineId) => ifOurs(machineId, async () => provider.handOver?.(machineId)) }),
+    ...(provider.rotateKeys && { rotateKeys: provider.rotateKeys.bind(provider) }),
     ...(provider.forget && { forget: provider.forget.bind(provider) }),
     ...askingCluster(provider, get, store),
     get,

@@ -6,7 +6,10 @@ export const OF_HOLDINGS: { readonly [E in HoldingsEvent as E['type']]: (data: E
   CloudServerRequested: ({ name }) => `The cloud was asked to create the machine of ${name}`,
   CloudServerRefused: ({ name, code }) => `The cloud did not create the machine of ${name} (${code})`,
   CloudServerCreated: ({ name, server }) => `The cloud created server ${server.id} for ${name}`,
-  CloudMachineReached: ({ name, contact }) => `The machine of ${name} answered at ${contact.publicAddress}, and its key ${contact.hostKey} was pinned`,
+  CloudMachineReached: ({ name, contact }) =>
+    contact.nextHostKey === undefined
+      ? `The machine of ${name} answered at ${contact.publicAddress}, and its key ${contact.hostKey} was pinned`
+      : `The key ${contact.nextHostKey} was made for the machine of ${name}`,
   CloudMachineReady: ({ name }) => `The machine of ${name} is ready`,
   CloudMachineQuarantined: ({ name }) => `The machine of ${name} was quarantined`,
   CloudMachineGivenUp: ({ name }) => `The machine of ${name} is to be deleted`,

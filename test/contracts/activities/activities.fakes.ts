@@ -191,6 +191,8 @@ const leasesOf = (id: string, leases: NonNullable<FakeWorld['leases']>): Machine
     return 1;
   },
   serve: async () => undefined,
+  prepareKey: async () => leases.grantedTo,
+  retireKeys: async () => undefined,
   install: async () => undefined,
   require: async (key) => {
     if (leases.isBroken === true) throw new CommandFailed(id, ['nft'], 1, 'the packet filter cannot be set');

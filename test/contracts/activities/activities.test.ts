@@ -126,6 +126,7 @@ describe('every activity', () => {
     // The journeys kill these.
     others.push(...Object.keys(REHEARSAL_TIMEOUTS));
     // The simulation repeats and interrupts these.
+    others.push('reachMachines', 'rotateSshKeys', 'prepareLeaseKeys', 'switchLeaseKeys');
     others.push(...Object.keys(RELEASE_TIMEOUTS), 'prepareAuthority', 'discardAuthority', 'stageAuthority', 'certifyAll');
     others.push('preflightPasswords', 'addNextPasswords', 'withdrawNextPasswords', 'useNextPasswords', 'switchPoolPassword');
     others.push('refuseFormerPasswords', 'finishPasswordRotation');

@@ -93,6 +93,12 @@ export const SETTINGS: readonly Chapter[] = [
     },
   },
   {
+    name: 'keys',
+    operations: ['rotate-keys'],
+    isIn: isOnServers,
+    run: async (life) => void (await life.operator.run('rotate-keys')),
+  },
+  {
     name: 'access',
     operations: ['restrict-access', 'renew-certificates'],
     run: async (life) => {

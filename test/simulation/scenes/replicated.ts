@@ -39,6 +39,9 @@ const scenes = (
     check: (simulation, outcome) => assert.ok(outcome !== 'succeeded' || (isDone?.(simulation.cluster(), simulation) ?? true), 'It succeeded without effect.'),
   }));
 
+const hasNewSecrets = (_: ExistingCluster, { world }: Simulation): boolean =>
+  [...world.hosts.values()].some(({ grantor }) => grantor?.secrets.includes(0) === false);
+
 const byWatcher = (scene: Scene): Scene => ({ ...scene, isByWatcher: true });
 const nothing = (): Fields => ({});
 const replica = (simulation: Simulation): Fields => ({ node: replicasOf(simulation.cluster())[0]!.name });
@@ -177,6 +180,7 @@ export const REPLICATED_SCENES: readonly Scene[] = [
   ...scenes('update-cluster', ['servers', 'floating'], offerUpdates, (_, { world }) => [...world.hosts.values()].every(({ update }) => update !== 'offered')),
   ...scenes('rotate-credentials', ['sync'], {}, ({ logins }) => logins?.application?.former !== undefined),
   ...scenes('rotate-credentials', ['async'], { graceMs: 0 }, ({ logins }) => logins?.application !== undefined),
+  ...scenes('rotate-keys', ['sync', 'floating', 'following'], {}, hasNewSecrets),
   ...scenes('retire-credentials', ['sync'], after('rotate-credentials')),
   ...scenes('rotate-passwords', ['sync', 'async', 'single'], {}, ({ passwordRotation }) => passwordRotation !== undefined),
   ...scenes('rotate-passwords', ['floating-pool'], after('enable-pool'), ({ passwordRotation }) => passwordRotation !== undefined),

@@ -24,9 +24,9 @@ export class Host {
   firewall: { readonly ports: readonly number[]; readonly allowed: readonly string[] } | undefined;
   movingAddress: { readonly address: string; readonly token: number } | undefined;
   /** The lease server, if it runs one. */
-  grantor: { to?: string | undefined; grantedAt: number } | undefined;
+  grantor: { to?: string | undefined; grantedAt: number; readonly secrets: number[] } | undefined;
   /** Present if its server answers clients only during a lease. */
-  lease: { readonly key: string; readonly from: readonly string[]; readonly token: number | undefined; until: number } | undefined;
+  lease: { readonly key: string; readonly from: readonly string[]; secrets: number[]; readonly token: number | undefined; until: number } | undefined;
   update: 'none' | 'offered' | 'installed' = 'none';
 
   constructor(

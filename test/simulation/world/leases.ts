@@ -3,15 +3,23 @@ import { LEASE_TIMES } from '../../../infra/src/providers/debian/debian-leases.j
 import type { Host } from './host.js';
 import type { World } from './world.js';
 
-/** Follows the rules of lease.pl. A key is the id of its node. */
+/** Follows the rules of lease.pl. A key is the id of its node, and the number of its secret. */
 export const leasesOf = (world: World, host: Host, token: number | undefined): MachineLeases => {
-  const grantor = (): NonNullable<Host['grantor']> => (host.admit(token).grantor ??= { grantedAt: Date.now() });
+  const grantor = (): NonNullable<Host['grantor']> => (host.admit(token).grantor ??= { grantedAt: Date.now(), secrets: [0] });
   const refuseIfSettled = (): void => {
     if (token !== undefined && host.lease?.token === token) throw new StaleFencingToken(host.id, token, token);
   };
   return {
     serve: async () => void grantor(),
-    grant: async (nodeId) => (grantor().to = nodeId),
+    grant: async (nodeId) => `${(grantor().to = nodeId)}_${grantor().secrets.at(-1)}`,
+    prepareKey: async () => {
+      const known = host.admit(token).grantor;
+      if (known?.secrets.length === 1) known.secrets.push(known.secrets[0]! + 1);
+      return known && `${known.to}_${known.secrets.at(-1)}`;
+    },
+    retireKeys: async (key) => {
+      if (key.endsWith(`_${grantor().secrets[1]}`)) grantor().secrets.shift();
+    },
     grantedMsAgo: async () => Date.now() - grantor().grantedAt,
     end: async (quietMs) => {
       const ageMs = Date.now() - grantor().grantedAt;
@@ -20,11 +28,13 @@ export const leasesOf = (world: World, host: Host, token: number | undefined): M
       return Math.max(0, LEASE_TIMES.waitMs - ageMs);
     },
     install: async () => void host.admit(token),
-    require: async (key, address, _, second) => {
+    require: async (first, address, _, second) => {
+      const [key = ''] = first.split('_');
+      const secrets = [first, second?.key ?? []].flat().map((each) => Number(each.split('_')[1]));
       const { lease: before } = host.admit(token);
       const from = [address, second?.address ?? []].flat();
       if (before?.key !== key || before.from.join() !== from.join()) refuseIfSettled();
-      const lease = { key, from, token, until: 0 };
+      const lease = { key, from, secrets, token, until: 0 };
       if (!renew(world, lease)) throw new LeaseNotGranted(`Machine ${host.id} gets no leases from its grantor.`);
       host.lease = lease;
     },
@@ -41,9 +51,9 @@ export const renewLeases = (world: World): void => {
 };
 
 const renew = (world: World, lease: NonNullable<Host['lease']>): boolean => {
-  const granting = lease.from.flatMap((address) => {
+  const granting = lease.from.flatMap((address, at) => {
     const from = world.hostAt(address);
-    return from?.isReachable === true && from.grantor?.to === lease.key ? [from.grantor] : [];
+    return from?.isReachable === true && from.grantor?.to === lease.key && from.grantor.secrets.includes(lease.secrets[at]!) ? [from.grantor] : [];
   });
   if (granting.length === 0) return false;
   for (const grantor of granting) grantor.grantedAt = Date.now();

@@ -2,6 +2,7 @@ export * from './activity-context.js';
 export type * from './backup-activities.js';
 export type * from './capture-activities.js';
 export type * from './chain-activities.js';
+export type * from './key-activities.js';
 export type * from './sql-activities.js';
 export type * from './release-activities.js';
 export type * from './authority-activities.js';

@@ -1,6 +1,7 @@
 import type { ClusterPool, PoolMode, Told } from '@holdfast/domain';
 import type { RoutingChange, StepContext } from './activity-context.js';
 import type { ConversionActivities } from './conversion-activities.js';
+import type { KeyActivities } from './key-activities.js';
 import type { ResizeActivities } from './resize-activities.js';
 import type { UpdateActivities } from './update-activities.js';
 
@@ -16,7 +17,7 @@ export interface CloudActivities {
 }
 
 /** Machines of a cluster. Node ids name reserved nodes of the cluster's state; destroying what does not exist is no error. */
-export interface MachineActivities extends ResizeActivities, UpdateActivities, CloudActivities {
+export interface MachineActivities extends ResizeActivities, UpdateActivities, CloudActivities, KeyActivities {
   /** Fact NodeProvisioned. */
   provisionNode(context: StepContext, nodeId: string, pace?: 'on-cloud'): Promise<void>;
   /** The machine of the endpoint. Fact EndpointProvisioned. */

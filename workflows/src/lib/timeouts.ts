@@ -18,6 +18,7 @@ export const MACHINE_TIMEOUTS: TimeoutsOf<MachineActivities> = {
   ...{ provisionNode: '10m', provisionEndpoint: '10m', replaceEndpoint: '16m', rebootNode: '30m', destroyNode: '10m', destroyEndpoint: '10m' },
   ...{ finishUpdates: '2h', downloadUpdates: '1h', readUpdates: '5m', installUpdates: '2h', restartUpdated: '30m' },
   ...{ resizeNode: '24h', recoverFromResize: '1h', growDisk: '30m', lowerLimits: '2m', settleTuning: '5m' },
+  ...{ reachMachines: '2m', rotateSshKeys: '10m', prepareLeaseKeys: '2m', switchLeaseKeys: '2m' },
   ...{ enforceAllowlist: '5m', reserveAddress: '30m', releaseAddress: '1m', checkSpread: '30m', updateAddresses: '5m' },
 };
 

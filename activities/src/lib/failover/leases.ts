@@ -120,17 +120,20 @@ const collectGrants = async (open: OpenCluster, primaryId: string, candidates: r
   return { grants, passedOver: failures.map(({ name, error }) => `${name} cannot grant leases and was skipped: ${error.message}`) };
 };
 
-/** Makes the primary depend on the grantors. Returns undefined if it does not answer. */
-const enforce = async (open: OpenCluster, primaryId: string, { key, address }: LeaseGrant, second?: LeaseGrant): Promise<Leases | undefined> => {
+/** Makes the primary depend on the grantors. */
+export const requireGrants = async (open: OpenCluster, primaryId: string, { key, address }: LeaseGrant, second?: LeaseGrant): Promise<Leases> => {
   const { engine, mode, endpointOnNodes } = open.cluster;
   // The gate lets the proxy and the pool of its own machine reach the server, so it must cover their ports.
   const ports = new Set([...portsOfNode(specOf(engine), mode), ...(endpointOnNodes === undefined ? [] : portsOfEndpoint(traitsOf(engine).endpointPorts))]);
+  const { machine } = await engineNode(open, primaryId);
+  await machine.leases?.require(key, address, [...ports], second);
+  return { isLeased: machine.leases !== undefined };
+};
+
+/** As `requireGrants`, but a failure gives a notice. Returns undefined if the primary does not answer. */
+const enforce = async (open: OpenCluster, primaryId: string, first: LeaseGrant, second?: LeaseGrant): Promise<Leases | undefined> => {
   try {
-    return await unlessSilent(open, primaryId, async () => {
-      const { machine } = await engineNode(open, primaryId);
-      await machine.leases?.require(key, address, [...ports], second);
-      return { isLeased: machine.leases !== undefined };
-    });
+    return await unlessSilent(open, primaryId, () => requireGrants(open, primaryId, first, second));
   } catch (error) {
     if (error instanceof StaleFencingToken) throw error;
     if (error instanceof MachineUnreachable) return undefined;

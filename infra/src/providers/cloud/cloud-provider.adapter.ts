@@ -29,6 +29,7 @@ import { unlessAbandoned } from './abandoning.js';
 import { timestamp, type CloudParts } from './cloud-parts.js';
 import { FloatingAddresses } from './floating-addresses.js';
 import { about, HoldingsLedger } from './holdings-ledger.js';
+import { rotateKeys } from './key-rotation.js';
 import { requireOurs } from './labels.js';
 import { MachineBoot, type BootLimits } from './machine-boot.js';
 import { addressesOf, MachineLinks, type MachineLink } from './machine-links.js';
@@ -179,6 +180,10 @@ export class CloudProvider implements Provider {
 
   releaseAddress(clusterId: string): Promise<void> {
     return this.addresses.release(clusterId);
+  }
+
+  rotateKeys(clusterId: string): Promise<Told> {
+    return rotateKeys(this.parts, clusterId);
   }
 
   async zoneOf(machineId: string): Promise<string | undefined> {

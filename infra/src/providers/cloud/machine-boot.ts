@@ -50,8 +50,8 @@ export class MachineBoot {
       throw new CloudRefused('cloud-request-refused', `Server ${id} of ${order.name} lacks a public or a private IPv4 address. Replace the node.`);
     }
     const transport = this.links.connect(order, publicAddress, async () => {
-      const { status, contact } = await ledger.advance(order);
-      return [contact?.hostKey, status === 'ordered' ? (await ensureKey(secrets, firstHostKeyReference(order))).fingerprint : undefined];
+      const { status } = await ledger.advance(order);
+      return status === 'ordered' ? (await ensureKey(secrets, firstHostKeyReference(order))).fingerprint : undefined;
     });
     try {
       const said = await tellHost(transport, `Creating the host key of ${order.name}`, { script: HOST_KEY, args: ['create'], timeoutMs: this.limits.bootMs });
@@ -59,7 +59,9 @@ export class MachineBoot {
       if (hostKey === undefined) throw new Error(`The machine of ${order.name} did not print the fingerprint of its new host key.`);
       const contact = { publicAddress, privateAddress, hostKey };
       await ledger.advance(order, (now) =>
-        now.contact?.publicAddress === publicAddress ? undefined : { type: 'CloudMachineReached', data: { ...about(order), contact } },
+        now.contact?.publicAddress === publicAddress
+          ? undefined
+          : { type: 'CloudMachineReached', data: { ...about(order), contact: { ...contact, ...now.contact, publicAddress, privateAddress } } },
       );
       await tellHost(transport, `Replacing the host key of ${order.name}`, { script: HOST_KEY, args: ['use'], timeoutMs: ASK_MS });
       return contact;

@@ -1,5 +1,6 @@
 import { clusterIdOfMachine, type MachineOrder, type Secrets } from '@holdfast/domain';
 import ssh2 from 'ssh2';
+import { newKey } from '../ssh/key-pairs.js';
 import { fingerprintOf } from '../ssh/ssh-transport.js';
 
 /** Apart from the cluster's other secrets, since a quarantined machine outlives those. */
@@ -13,14 +14,8 @@ export interface KeyPair {
   readonly fingerprint: string;
 }
 
-/** ssh2 drops a leading zero byte of the public key, which spoils one key in 256. */
-const newKey = async (): Promise<string> => {
-  const key = ssh2.utils.generateKeyPairSync('ed25519').private;
-  return ssh2.utils.parseKey(key) instanceof Error ? newKey() : key;
-};
-
 export const ensureKey = async (secrets: Secrets, reference: string): Promise<KeyPair> => {
-  const privateKey = await secrets.ensure(reference, newKey);
+  const privateKey = await secrets.ensure(reference, async () => newKey());
   const parsed = ssh2.utils.parseKey(privateKey);
   if (parsed instanceof Error) throw new Error(`The secret ${reference} is not an SSH key.`);
   const blob = parsed.getPublicSSH();

@@ -1,5 +1,6 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import {
+  clusterIdOfMachine,
   MachineUnreachable,
   SecretNotFound,
   type Machine,
@@ -43,10 +44,10 @@ export class MachineLinks {
   ) {}
 
   to(order: MachineOrder, contact: MachineContact): MachineLink {
-    const { publicAddress, hostKey } = contact;
+    const { publicAddress } = contact;
     const known = this.links.get(order.orderId);
     if (known?.machine.address === publicAddress) return known;
-    const transport = this.connect(order, publicAddress, async () => [hostKey]);
+    const transport = this.connect(order, publicAddress);
     const network = {
       addresses: addressesOf(contact),
       movingAddressOf: (handle: Machine): MovingAddress => this.movingAddress(order, transport, handle),
@@ -56,13 +57,16 @@ export class MachineLinks {
     return link;
   }
 
-  connect(order: MachineOrder, address: string, hostKeys: () => Promise<readonly (string | undefined)[]>): SshTransport {
+  /** @param firstHostKey accepted beside the recorded ones, which are read for each connection: a rotation may have changed them */
+  connect(order: MachineOrder, address: string, firstHostKey?: () => Promise<string | undefined>): SshTransport {
     const privateKey = (): Promise<string> =>
       this.parts.secrets.get(loginKeyReference(order)).catch((error: unknown) => {
         throw error instanceof SecretNotFound ? new SshConnectFailed('host-unreachable', `The machine of ${order.name} was destroyed.`) : error;
       });
     const acceptHostKey = async (shown: string): Promise<void> => {
-      if ((await hostKeys()).includes(shown)) return;
+      const { orders } = await this.parts.ledger.read(clusterIdOfMachine(order.machineId));
+      const { contact } = orders.find(({ orderId }) => orderId === order.orderId) ?? order;
+      if ([contact?.hostKey, contact?.nextHostKey, await firstHostKey?.()].includes(shown)) return;
       throw new SshConnectFailed('host-key-changed', `${address} shows the host key ${shown}, which is not that of ${order.name}. Nothing was sent to it.`);
     };
     return new SshTransport({ hostId: order.machineId, address, port: 22, user: 'root', privateKey, acceptHostKey });

@@ -35,15 +35,16 @@ export class MachineLocator {
     const server = order.server && (await cloud.getServer(order.server));
     if (contact === undefined || server?.state !== 'running' || server.publicAddress === contact.publicAddress) return;
     const publicAddress = await publicAddressOf(cloud, server, name);
-    const transport = this.links.connect(order, publicAddress, async () => [contact.hostKey]);
+    const transport = this.links.connect(order, publicAddress);
     try {
       await reaching(order.machineId, () => tellHost(transport, `Verifying the new address of ${name}`, { script: 'true', timeoutMs: ASK_MS }));
     } finally {
       await transport.close();
     }
     await this.links.drop(order.orderId);
-    const data = { ...about(order), contact: { ...contact, publicAddress } };
-    await this.parts.ledger.advance(order, (now) => (now.contact?.publicAddress === contact.publicAddress ? { type: 'CloudMachineReached', data } : undefined));
+    await this.parts.ledger.advance(order, ({ contact: now }) =>
+      now?.publicAddress === contact.publicAddress ? { type: 'CloudMachineReached', data: { ...about(order), contact: { ...now, publicAddress } } } : undefined,
+    );
   }
 }
 

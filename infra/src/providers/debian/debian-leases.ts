@@ -46,6 +46,14 @@ export class DebianLeases implements MachineLeases {
     return this.tell(['grant', nodeId, ...this.listened()]);
   }
 
+  async prepareKey(): Promise<string | undefined> {
+    return (await this.tell(['prepare'])) || undefined;
+  }
+
+  async retireKeys(key: string): Promise<void> {
+    await this.tell(['retire'], key);
+  }
+
   grantedMsAgo(): Promise<number> {
     return this.duration(['asked'], Infinity);
   }

@@ -104,6 +104,27 @@ describe('the grantor', () => {
     expect(await ask(request('a'))).toBeUndefined();
   });
 
+  it('accepts a next secret beside the present one, until that is retired', async () => {
+    const [former, next = ''] = [secret, await leases().prepareKey()];
+    expect([await leases().prepareKey(), await leases().grant('n1'), await renew()]).toEqual([next, next, 'yes']);
+    await leases().retireKeys(`${key}_${former}`);
+    await restart();
+    expect(await renew()).toBe('yes');
+    [, secret = ''] = next.split('_');
+    const answer = await ask(request('b', await challenge()));
+    expect(answer).toBe(signed(secret, `yes b ${wordsOf(answer)[2]}`));
+    for (const given of [next, next]) await leases().retireKeys(given);
+    expect([await renew(), await ask(signed(former, `renew ${key} z nothing`)), await leases().grant('n1')]).toEqual(['yes', undefined, next]);
+  });
+
+  it('gives another node neither secret of an unfinished rotation', async () => {
+    const [, next = ''] = (await leases().prepareKey())!.split('_');
+    const other = await leases().grant('n2');
+    expect([other.includes(next), other.includes(secret)]).toEqual([false, false]);
+    secret = next;
+    expect(await ask(request('a'))).toBeUndefined();
+  });
+
   it('grants nothing under a secret whose grant an earlier version has replaced', async () => {
     machine.write('/var/lib/holdfast/lease/grants', `other n2 ${ADDRESS} yes\n`);
     expect([await renew(), await leases().grantedMsAgo()]).toEqual(['no', 10_000]);

@@ -119,6 +119,9 @@ const Certificates = ({ cluster }: { cluster: Cluster }): ReactNode => {
             {nextCa && <OperationButton wish={{ command: 'clusters retire-ca', verb: 'Retire old CA', title: `Retire the old CA of ${name}`, cluster }} />}
           </Group>
         </Row>
+        <Row title="Machine keys" description="They sign leases and, on a cloud, open the machines over SSH.">
+          <OperationButton wish={{ command: 'clusters rotate-keys', verb: 'Rotate keys', title: `Rotate the machine keys of ${name}`, cluster }} />
+        </Row>
         <Row title="Additional hostnames" description={alternativeNames.join(', ') || 'Certificates cover only the machines’ addresses.'}>
           <FormButton label="Edit names" title={`Names in the certificates of ${name}`} permission="cluster.certify" change={useSettings(cluster)} submit={(form) => ({ alternativeNames: splitList(form('names')) })}>
             <Textarea name="names" label="DNS names and addresses" description="One per line. Certificates are renewed to include them." rows={4} data-autofocus defaultValue={alternativeNames.join('\n')} />

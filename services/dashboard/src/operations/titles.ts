@@ -32,6 +32,7 @@ export const OPERATION_TITLES: Readonly<Record<string, string>> = {
   'clusters rotate-passwords': 'Rotate internal passwords',
   'clusters rotate-ca': 'Rotate CA',
   'clusters retire-ca': 'Retire old CA',
+  'clusters rotate-keys': 'Rotate machine keys',
   'clusters stop': 'Stop cluster',
   'clusters start': 'Start cluster',
   'clusters release': 'Release cluster',

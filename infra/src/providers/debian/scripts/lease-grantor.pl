@@ -1,6 +1,7 @@
 # The lease server: the part of lease.pl that runs on a machine that may grant.
 # FOLDER/grants has KEY NODE ADDRESS yes|no: whom it answers yes, or would. Without the file it grants nothing.
 # FOLDER/secret has KEY SECRET, and FOLDER/signed the KEY whose holder signs. Earlier versions rewrite the first file, and leave these two alone.
+# During a rotation, FOLDER/next-secret has KEY SECRET too, and either secret counts.
 sub is_serving {
   my $socket = IO::Socket::IP->new(PeerHost => $_[0], PeerPort => PORT, Proto => 'udp') or return 0;
   return $socket->send('look x self') && IO::Select->new($socket)->can_read(0.1) && defined $socket->recv(my $answer, 100);
@@ -29,6 +30,8 @@ sub start_grantor {
 
 sub serve { start_grantor(@_) or die "The lease server does not answer at $_[0], UDP port " . PORT . ". See: journalctl -u holdfast-grantor\n" }
 
+sub secret_in { my ($name, $key) = @_; return line_of(FOLDER . "/$name") =~ /^$key (\w+)$/ ? $1 : undef }
+
 # Prints KEY_SECRET.
 sub grant {
   my ($node, $address, @others) = @_;
@@ -37,12 +40,32 @@ sub grant {
   $key = random_hex(16) if !defined $known || $known ne $node;
   my $line = "$key $node $address yes";
   keep(FOLDER . '/grants', "$line\n") if line_of(FOLDER . '/grants') ne $line;
-  my ($secret) = line_of(FOLDER . '/secret') =~ /^$key (\w+)$/;
-  keep(FOLDER . '/secret', "$key " . ($secret = random_hex(32)) . "\n") unless defined $secret;
+  my $secret = secret_in('next-secret', $key) // secret_in('secret', $key);
+  unless (defined $secret) {
+    unlink(FOLDER . '/next-secret');
+    keep(FOLDER . '/secret', "$key " . ($secret = random_hex(32)) . "\n");
+  }
   close($lock);
   # A server that does not answer is found by `require`, and the cluster then works without leases.
   start_grantor($address, @others);
   print "${key}_$secret\n";
+}
+
+# Prints KEY_SECRET, or nothing if it has no secret. Its lock is not the one of renewals, which must not wait for the disk.
+sub prepare_secret {
+  my $lock = locked('secret-lock');
+  my ($key) = split / /, line_of(FOLDER . '/secret') or return;
+  keep(FOLDER . '/next-secret', "$key " . random_hex(32) . "\n") unless defined secret_in('next-secret', $key);
+  print "${key}_", secret_in('next-secret', $key), "\n";
+}
+
+# Makes the KEY_SECRET on standard input the only one, if it is the next one.
+sub retire_secret {
+  my $given = (<STDIN> // '') =~ tr/_\n/ /dr;
+  my $lock = locked('secret-lock');
+  return if $given eq '' || line_of(FOLDER . '/next-secret') ne $given;
+  rename(FOLDER . '/next-secret', FOLDER . '/secret') or die FOLDER . "/secret: $!\n";
+  to_disk(FOLDER);
 }
 
 # Milliseconds since the last lease was granted. What was before the machine started is not known: it may have been then.
@@ -96,8 +119,9 @@ sub answer_signed {
   my ($reply, $request, $verb, $asked, $nonce, $heard) = @_;
   # A copy that overtakes the holder's request must not cost the holder its answer. It is the same lease, whose timer has long been running.
   return $reply->($last_answer) if $request eq $last_request;
-  my ($key, $secret) = words_of('secret');
-  return unless $asked eq $key && is_signed($secret, $request);
+  # In this order, a secret that is renamed meanwhile is still found.
+  my ($found) = grep { $_->[0] eq $asked && is_signed($_->[1], $request) } map { [words_of($_)] } 'next-secret', 'secret' or return;
+  my ($key, $secret) = @$found;
   # `try` comes from `require`, while an unsigned holder may still be running.
   refuse_unsigned($key) if $verb eq 'renew';
   new_challenge() if !defined $challenged_at || uptime() - $challenged_at > HEARD_SECONDS;

@@ -23,7 +23,7 @@
 #
 # Written in Perl, like runner.pl. Uses the time since boot, which cannot be set.
 #
-# As root. perl lease.pl serve ADDRESS… | grant NODE ADDRESS… | asked | end MILLISECONDS | grantor ADDRESS…  on a machine that may grant
+# As root. perl lease.pl serve ADDRESS… | grant NODE ADDRESS… | prepare | retire | asked | end MILLISECONDS | grantor ADDRESS…  on a machine that may grant
 #          perl lease.pl install | require TOKEN ADDRESS PORT,… [ADDRESS] | waive TOKEN | gate | holder     on a node's; the keys are on standard input
 use strict;
 use warnings;
@@ -286,6 +286,7 @@ umask 077;
 mkdir($_) for FOLDER, RUN;
 my ($verb, @arguments) = @ARGV;
 my %verbs = (serve => \&serve, grant => \&grant, asked => \&asked, end => \&end_grants, grantor => \&grantor,
+  prepare => \&prepare_secret, retire => \&retire_secret,
   install => \&install, require => \&require_lease, waive => \&waive, gate => \&gate, holder => \&holder);
 # Clients wait for these three, and loading the modules takes longer than their work.
 if ($verb !~ /^(asked|end|waive)$/) { require IO::Select; require IO::Socket::IP }

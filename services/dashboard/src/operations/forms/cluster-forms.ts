@@ -127,6 +127,7 @@ export const CLUSTER_FORMS: Readonly<Record<string, Form>> = {
       refuseClear: { label: 'Refuse plaintext connections', hint: 'Clients on other hosts must use TLS from now on. New clusters already require it.' },
     },
   },
+  'clusters rotate-keys': { intro: 'Replaces the keys of leases and, on a cloud, of SSH. Writes do not pause.', fields: {} },
   'clusters rotate-ca': {
     intro: 'Creates a new CA, or takes your own. Clients are given both CAs until you retire the old one.',
     fields: {
