@@ -25,6 +25,11 @@ const WATCH = String.raw`use IO::Socket::INET; my $failed = 0;
 until (-e '/run/enough') { IO::Socket::INET->new(PeerAddr => $ARGV[0], Timeout => 0.9) or $failed++; select(undef, undef, undef, 0.02) }
 unlink('/run/enough'); print $failed`;
 
+/** Sends about 20,000 packets a second to the lease port until it is told to stop, and prints their number. */
+const NOISE = String.raw`use IO::Socket::INET; my ($to, $sent) = (IO::Socket::INET->new(PeerAddr => "$ARGV[0]:4747", Proto => 'udp'), 0);
+until (-e '/run/quiet') { $to->send('look x ' . $sent++) for 1 .. 200; select(undef, undef, undef, 0.01) }
+unlink('/run/quiet'); print $sent`;
+
 /** How many connections to the primary failed during `work`. */
 export const failuresDuring = async ({ nodes: [primary, , client], sh }: Scene, work: () => Promise<void>): Promise<number> => {
   const watching = sh(client, 'perl -e "$1" "$2"', WATCH, `${primary.address}:${PORT}`);
@@ -81,6 +86,31 @@ export const leaseTests = (scene: () => Scene): void => {
       await delay(2_500);
     });
     expect([failures, await isServed()]).toEqual([0, true]);
+  });
+
+  it('lets only a few packets of a flood reach the lease server, and all renewals and looks', async () => {
+    await lease(first);
+    const probe = new LeaseProbe(first.address, () => first.leases.watchKey());
+    await probe.look();
+    const counts = async () => (await scene().sh(first, 'grep Udp: /proc/net/snmp | tail -n 1')).split(' ').map(Number);
+    const flooding = scene().sh(second, 'perl -e "$1" "$2"', NOISE, first.address);
+    try {
+      await eventually('it filters', async () => (await scene().sh(first, 'nft list tables')).includes('holdfast_grantor'));
+      const [[, before = 0], began] = [await counts(), performance.now()];
+      const failures = await failuresDuring(scene(), async () => {
+        await delay(3_000);
+        for (let looks = 0; looks < 10; looks += 1) expect(await probe.look()).toBeLessThan(LEASE_QUIET_MS);
+      });
+      const [, after = 0] = await counts();
+      expect([failures, after - before < (performance.now() - began) / 4]).toEqual([0, true]);
+      await first.leases.grant(second.id);
+      await lease(first);
+      expect(await isServed()).toBe(true);
+    } finally {
+      probe.close();
+      await scene().sh(second, 'touch /run/quiet');
+    }
+    expect(Number(await flooding)).toBeGreaterThan(20_000);
   });
 
   it('lets no late attempt under the same token undo a requirement', async () => {

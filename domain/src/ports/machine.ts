@@ -305,6 +305,8 @@ export interface MachineLeases {
   prepareKey(): Promise<string | undefined>;
   /** Refuses the secret before this key's. Call it only once `require` has succeeded with the key, or if no primary depends on this machine. */
   retireKeys(key: string): Promise<void>;
+  /** The key with which the lease server signs its answers to watchers; `prepareKey` replaces it. Undefined if that server is of an earlier version. */
+  watchKey(): Promise<string | undefined>;
   /** On the endpoint's machine: milliseconds since a lease was granted last. */
   grantedMsAgo(): Promise<number>;
   /**

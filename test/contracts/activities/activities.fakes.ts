@@ -192,6 +192,7 @@ const leasesOf = (id: string, leases: NonNullable<FakeWorld['leases']>): Machine
   },
   serve: async () => undefined,
   prepareKey: async () => leases.grantedTo,
+  watchKey: async () => undefined,
   retireKeys: async () => undefined,
   install: async () => undefined,
   require: async (key) => {

@@ -17,6 +17,7 @@ export const leasesOf = (world: World, host: Host, token: number | undefined): M
       if (known?.secrets.length === 1) known.secrets.push(known.secrets[0]! + 1);
       return known && `${known.to}_${known.secrets.at(-1)}`;
     },
+    watchKey: async () => undefined,
     retireKeys: async (key) => {
       if (key.endsWith(`_${grantor().secrets[1]}`)) grantor().secrets.shift();
     },

@@ -1,6 +1,4 @@
-import { randomBytes } from 'node:crypto';
-import { createSocket, type Socket } from 'node:dgram';
-import { isIP, isIPv6 } from 'node:net';
+import { isIP } from 'node:net';
 import { CommandFailed, LeaseHeld, LeaseNotGranted, type LeaseGrant, type MachineAddresses, type MachineLeases } from '@holdfast/domain';
 import type { DebianSoftware } from './debian-software.js';
 import { tokenRefusal } from './fencing.js';
@@ -27,7 +25,7 @@ const LIMIT_MS = 20_000;
 const SETTLING_VERBS: readonly unknown[] = ['require', 'waive'];
 
 /** The script prints durations as whole milliseconds. Returns undefined for any other text. */
-const millisecondsIn = (text: string): number | undefined => (/^\d{1,13}$/.test(text) ? Number(text) : undefined);
+export const millisecondsIn = (text: string): number | undefined => (/^\d{1,13}$/.test(text) ? Number(text) : undefined);
 
 /** Leases of a Debian machine: see scripts/lease.pl. */
 export class DebianLeases implements MachineLeases {
@@ -52,6 +50,10 @@ export class DebianLeases implements MachineLeases {
 
   async retireKeys(key: string): Promise<void> {
     await this.tell(['retire'], key);
+  }
+
+  async watchKey(): Promise<string | undefined> {
+    return /^\w{16}_\w{64}$/.exec(await this.tell(['watch', this.addresses.bind]))?.[0];
   }
 
   grantedMsAgo(): Promise<number> {
@@ -106,51 +108,5 @@ export class DebianLeases implements MachineLeases {
     }
     if (exitCode !== 0) throw new CommandFailed(machineId, argv, exitCode, stderr.trim());
     return stdout.trim();
-  }
-}
-
-/** The timeout of each attempt; UDP packets can be lost. */
-const TRIES_MS = [200, 300, 300];
-
-/** Asks the endpoint's machine when it has granted a lease last. It is one small packet each way, and no connection to a database. */
-export class LeaseProbe {
-  private readonly socket: Socket;
-
-  constructor(private readonly address: string) {
-    this.socket = createSocket(isIPv6(address) ? 'udp6' : 'udp4').unref();
-    // An unreachable machine is detected by the timeout.
-    this.socket.on('error', () => undefined);
-  }
-
-  /** Returns the milliseconds since the last grant; undefined if the machine does not respond. */
-  async look(): Promise<number | undefined> {
-    const nonce = randomBytes(8).toString('hex');
-    for (const limitMs of TRIES_MS) {
-      const answer = await this.ask(nonce, limitMs);
-      if (answer !== undefined) return answer;
-    }
-    return undefined;
-  }
-
-  close(): void {
-    this.socket.close();
-  }
-
-  private ask(nonce: string, limitMs: number): Promise<number | undefined> {
-    return new Promise((resolve) => {
-      const done = (answer?: number): void => {
-        clearTimeout(timer);
-        this.socket.off('message', onMessage);
-        resolve(answer);
-      };
-      const onMessage = (message: Buffer): void => {
-        const [, age = '', of] = /^(\S+) (\S+)$/.exec(message.toString()) ?? [];
-        const grantedMsAgo = millisecondsIn(age);
-        if (of === nonce && grantedMsAgo !== undefined) done(grantedMsAgo);
-      };
-      const timer = setTimeout(done, limitMs);
-      this.socket.on('message', onMessage);
-      this.socket.send(`look x ${nonce}`, LEASE_PORT, this.address, () => undefined);
-    });
   }
 }

@@ -5,6 +5,7 @@ import { on, once } from 'node:events';
 import { mkdirSync } from 'node:fs';
 import { afterEach, beforeEach, describe, expect, it } from '@jest/globals';
 import { LEASE_PORT, LEASE_TIMES } from './debian-leases.js';
+import { LeaseProbe } from './lease-probe.js';
 import { ADDRESS, HOLDS, leaseMachine, leasesOn } from './lease-scene.test-support.js';
 import { until, type ScratchMachine, type Started } from './scratch-machine.test-support.js';
 
@@ -117,6 +118,37 @@ describe('the grantor', () => {
     expect([await renew(), await ask(signed(former, `renew ${key} z nothing`)), await leases().grant('n1')]).toEqual(['yes', undefined, next]);
   });
 
+  it('signs its answer to a watcher, who finds a replaced key by itself', async () => {
+    const [name, watching = ''] = (await leases().watchKey())!.split('_');
+    expect(await ask(signed(watching, `look ${name} a`))).toBe(signed(watching, '10000 a'));
+    expect(await ask(signed(OTHER_SECRET, `look ${name} a`))).toBe('10000 a');
+    const keys: unknown[] = [];
+    const probe = new LeaseProbe(ADDRESS, () =>
+      leases()
+        .watchKey()
+        .then((read) => (keys.push(read), read)),
+    );
+    await probe.look();
+    await until(() => keys.length === 1);
+    expect(await probe.look()).toBe(10_000);
+    await leases().prepareKey();
+    while ((await probe.look()) === undefined);
+    probe.close();
+    expect([keys[0], new Set(keys).size]).toEqual([`${name}_${watching}`, 2]);
+  });
+
+  it('filters its port once that is flooded, and follows a new grant', async () => {
+    const passes = (name: string) => machine.read('/run/holdfast-lease/filter')?.includes(Buffer.from(name.slice(0, 16)).toString('hex')) === true;
+    await renew();
+    expect(machine.read('/calls')).not.toContain('nft');
+    for (let sent = 0; sent < 100; sent += 1) await ask('noise');
+    await until(() => passes(key));
+    const other = await leases().grant('n2');
+    machine.setClock(111);
+    await ask('noise');
+    await until(() => passes(other));
+  });
+
   it('gives another node neither secret of an unfinished rotation', async () => {
     const [, next = ''] = (await leases().prepareKey())!.split('_');
     const other = await leases().grant('n2');
@@ -153,6 +185,33 @@ describe('the grantor', () => {
     await leases().grant('n1');
     await leases().grant('n1');
     expect(machine.read('/calls')?.match(/\w*start/g)).toEqual(['restart', 'start']);
+  });
+});
+
+describe('a watcher', () => {
+  beforeEach(() => once(socket.bind(LEASE_PORT, ADDRESS), 'listening'));
+
+  it('takes no unsigned, forged or replayed answer once it has the key, also when that cannot be read again', async () => {
+    const secret = 'a'.repeat(64);
+    socket.on('message', (request, from) => {
+      const nonce = wordsOf(request)[2];
+      for (const packet of [`1 ${nonce}`, signed(OTHER_SECRET, `2 ${nonce}`), signed(secret, '3 earlier'), signed(secret, `4 ${nonce}`)])
+        socket.send(packet, from.port, from.address);
+    });
+    let reads = 0;
+    const probe = new LeaseProbe(ADDRESS, () => (reads++ === 0 ? Promise.resolve(`name_${secret}`) : Promise.reject(new Error('SSH is blocked.'))));
+    await probe.look();
+    const answers = new Set();
+    while (reads < 2) answers.add(await probe.look());
+    answers.add(await probe.look());
+    probe.close();
+    expect([...answers]).toEqual([4]);
+  });
+
+  it('gets no key for a lease server of an earlier version', async () => {
+    socket.on('message', (request, from) => socket.send(`7 ${wordsOf(request)[2]}`, from.port, from.address));
+    machine.write('/var/lib/holdfast/lease/watch', `${'0'.repeat(16)} ${OTHER_SECRET}\n`);
+    expect(await leases().watchKey()).toBeUndefined();
   });
 });
 

@@ -4,7 +4,8 @@ import { connect, isIPv6 } from 'node:net';
 import { PassThrough } from 'node:stream';
 import type { HostProblem } from '@holdfast/domain';
 import { readScript } from '../../scripts/index.js';
-import { LEASE_PORT, LeaseProbe } from '../debian/debian-leases.js';
+import { LEASE_PORT } from '../debian/debian-leases.js';
+import { LeaseProbe } from '../debian/lease-probe.js';
 import type { SshTransport } from './ssh-transport.js';
 
 const CONNECT_MS = 3_000;

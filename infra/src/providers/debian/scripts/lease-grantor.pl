@@ -2,6 +2,7 @@
 # FOLDER/grants has KEY NODE ADDRESS yes|no: whom it answers yes, or would. Without the file it grants nothing.
 # FOLDER/secret has KEY SECRET, and FOLDER/signed the KEY whose holder signs. Earlier versions rewrite the first file, and leave these two alone.
 # During a rotation, FOLDER/next-secret has KEY SECRET too, and either secret counts.
+# FOLDER/watch has NAME SECRET for watchers.
 sub is_serving {
   my $socket = IO::Socket::IP->new(PeerHost => $_[0], PeerPort => PORT, Proto => 'udp') or return 0;
   return $socket->send('look x self') && IO::Select->new($socket)->can_read(0.1) && defined $socket->recv(my $answer, 100);
@@ -51,9 +52,26 @@ sub grant {
   print "${key}_$secret\n";
 }
 
+sub new_watch_key { keep(FOLDER . '/watch', random_hex(8) . ' ' . random_hex(32) . "\n") }
+
+# Prints NAME_SECRET, or nothing if the running server is of an earlier version and does not sign.
+sub watch_key {
+  my $lock = locked('secret-lock');
+  my $socket = IO::Socket::IP->new(PeerHost => $_[0], PeerPort => PORT, Proto => 'udp') or die "$_[0]: $@\n";
+  # A machine without a lease server is left as it is.
+  is_serving($_[0]) or die "The lease server does not answer.\n" unless -e FOLDER . '/watch';
+  new_watch_key() unless -e FOLDER . '/watch';
+  my ($name, $secret) = split / /, line_of(FOLDER . '/watch');
+  my $answer;
+  $socket->send(signed($secret, "look $name self")) && IO::Select->new($socket)->can_read(1) && defined $socket->recv($answer, PACKET_BYTES_MAX)
+    or die "The lease server does not answer.\n";
+  print "${name}_$secret\n" if is_signed($secret, $answer);
+}
+
 # Prints KEY_SECRET, or nothing if it has no secret. Its lock is not the one of renewals, which must not wait for the disk.
 sub prepare_secret {
   my $lock = locked('secret-lock');
+  new_watch_key() if -e FOLDER . '/watch';
   my ($key) = split / /, line_of(FOLDER . '/secret') or return;
   keep(FOLDER . '/next-secret', "$key " . random_hex(32) . "\n") unless defined secret_in('next-secret', $key);
   print "${key}_", secret_in('next-secret', $key), "\n";
@@ -134,6 +152,12 @@ sub answer_signed {
   $reply->($last_answer);
 }
 
+sub answer_look {
+  my ($reply, $request, $asked, $nonce) = @_;
+  my ($answer, $name, $secret) = (granted_ago() . " $nonce", words_of('watch'));
+  $reply->($asked eq $name && is_signed($secret, $request) ? signed($secret, $answer) : $answer);
+}
+
 my %told;
 sub answer_unsigned {
   my ($reply, $asked, $nonce, $heard) = @_;
@@ -170,9 +194,10 @@ sub grantor {
     @ready = $sockets->can_read() unless @ready;
     my $socket = shift(@ready) // next;
     my $from = $socket->recv(my $request, PACKET_BYTES_MAX) // next;
+    count_packet();
     my $reply = sub { $socket->send($_[0], 0, $from) };
     if (my @words = $request =~ /^(renew|try) (\w+) (\w{1,16}) (\w{1,16}) \w{32}\z/) { answer_signed($reply, $request, @words); next }
     my ($verb, $asked, $nonce, $heard) = $request =~ /^(lease|look) (\w+) (\w+)(?: (\w+))?$/ or next;
-    $verb eq 'look' ? $reply->(granted_ago() . " $nonce") : answer_unsigned($reply, $asked, $nonce, $heard);
+    $verb eq 'look' ? answer_look($reply, $request, $asked, $nonce) : answer_unsigned($reply, $asked, $nonce, $heard);
   }
 }

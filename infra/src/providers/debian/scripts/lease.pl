@@ -18,12 +18,14 @@
 #   answer   yes|no|again NONCE CHALLENGE SIGNATURE    NONCE is that of the request. `again` asks for a request with this CHALLENGE.
 # Earlier versions send `lease KEY NONCE HEARD` and `yes|no|again NONCE`, unsigned. No packet chooses between the two forms: a holder signs if it
 # has the secret of the key, and a grantor accepts unsigned requests for a key until its first `renew`.
+# A watcher sends `look NAME NONCE SIGNATURE`, with a secret of its own, and gets `MILLISECONDS NONCE SIGNATURE`. Any other look is answered unsigned.
 #
 # A machine can run both: `holder` is the unit holdfast-lease, and `grantor` is holdfast-grantor.
 #
 # Written in Perl, like runner.pl. Uses the time since boot, which cannot be set.
 #
-# As root. perl lease.pl serve ADDRESS… | grant NODE ADDRESS… | prepare | retire | asked | end MILLISECONDS | grantor ADDRESS…  on a machine that may grant
+# As root. perl lease.pl serve ADDRESS… | grant NODE ADDRESS… | asked | end MILLISECONDS | grantor ADDRESS…  on a machine that may grant
+#          perl lease.pl prepare | retire | watch ADDRESS                                                  there too, for its secrets
 #          perl lease.pl install | require TOKEN ADDRESS PORT,… [ADDRESS] | waive TOKEN | gate | holder     on a node's; the keys are on standard input
 use strict;
 use warnings;
@@ -60,6 +62,7 @@ sub start_daemon {
   return $has_changed;
 }
 
+require './lease-filter.pl';
 require './lease-grantor.pl';
 
 # ---- The primary's machine. FOLDER/holds has KEY ADDRESS PORT,PORT: what to ask with, whom, and where the server listens.
@@ -286,7 +289,7 @@ umask 077;
 mkdir($_) for FOLDER, RUN;
 my ($verb, @arguments) = @ARGV;
 my %verbs = (serve => \&serve, grant => \&grant, asked => \&asked, end => \&end_grants, grantor => \&grantor,
-  prepare => \&prepare_secret, retire => \&retire_secret,
+  prepare => \&prepare_secret, retire => \&retire_secret, watch => \&watch_key,
   install => \&install, require => \&require_lease, waive => \&waive, gate => \&gate, holder => \&holder);
 # Clients wait for these three, and loading the modules takes longer than their work.
 if ($verb !~ /^(asked|end|waive)$/) { require IO::Select; require IO::Socket::IP }

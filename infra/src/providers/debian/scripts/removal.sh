@@ -2,10 +2,10 @@
 # Takes back what the other scripts have changed, as root, when a host is given back.
 . ./packages.sh
 
-# Removes the drop-in, runtime files and nftables table of lease.pl, even while it runs.
+# Removes the drop-in, runtime files and nftables tables of lease.pl, even while it runs.
 remove_leases() {
   rm -rf /etc/systemd/system/holdfast-.service.d /run/holdfast-lease
-  nft delete table inet holdfast_lease 2> /dev/null
+  for table in holdfast_lease holdfast_grantor; do nft delete table inet $table 2> /dev/null; done
 }
 
 # Removes what add-source.sh and pin-series.sh have added, with the package lists.

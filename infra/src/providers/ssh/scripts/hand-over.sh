@@ -10,7 +10,9 @@ done
 systemctl daemon-reload
 rm -rf /var/lib/holdfast/lease /run/holdfast-lease
 has_table() { nft list table inet "$1" > /dev/null 2>&1; }
-if has_table holdfast_lease; then nft delete table inet holdfast_lease; fi
+for table in holdfast_lease holdfast_grantor; do
+  if has_table $table; then nft delete table inet $table; fi
+done
 # The allowlist's rules include this file.
 : > /var/lib/holdfast/access-of-holdfast.nft
 if has_table holdfast_access; then nft 'flush set inet holdfast_access holdfast4; flush set inet holdfast_access holdfast6'; fi

@@ -89,7 +89,7 @@ export class ClusterWatch {
   ) {
     this.remedies = new Remedies(parts);
     this.address = new AddressWatch(parts);
-    this.machines = new MachineWatch(parts.providers);
+    this.machines = new MachineWatch(parts.providers, () => clusterNow()?.provider);
     this.renewals = new RenewalWatch(this.machines, (nodeId) => this.readings.get(nodeId));
     this.slots = new SlotWatch((cluster, node) => serverAndLogin(parts.secrets, cluster, node), parts.logger);
     this.disks = new DiskWatch({

@@ -27,7 +27,11 @@ export class MachineWatch {
   private readonly known = new Map<string, Known>();
   private openedAt = -Infinity;
 
-  constructor(private readonly providers: ProviderRegistry) {}
+  /** @param providerNow the name of the cluster's provider */
+  constructor(
+    private readonly providers: ProviderRegistry,
+    private readonly providerNow: () => string | undefined,
+  ) {}
 
   /** Returns the milliseconds since the machine's last grant; undefined if its lease server does not respond. */
   async look(machine: LeaseServer): Promise<number | undefined> {
@@ -93,7 +97,8 @@ export class MachineWatch {
     const before = this.known.get(id);
     if (before?.address === address) return before;
     before?.probe.close();
-    const known = { address, probe: new LeaseProbe(address), hasAnswered: false, asked: { at: -Infinity, answers: false } };
+    const readKey = async (): Promise<string | undefined> => (await this.providers[this.providerNow() ?? '']?.get(id))?.leases?.watchKey();
+    const known = { address, probe: new LeaseProbe(address, readKey), hasAnswered: false, asked: { at: -Infinity, answers: false } };
     this.known.set(id, known);
     return known;
   }
