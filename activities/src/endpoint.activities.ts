@@ -8,7 +8,7 @@ import { awaitAddress, hasCloudAddress, isRecovering, sendAddress } from './lib/
 import { endpointIdOf, endpointMachine, isGone, type ClusterAccess, type OpenCluster } from './lib/cluster/cluster-access.js';
 import { pointName } from './lib/endpoints/dns-name.js';
 import { ConditionNotMet, problemOf } from './lib/calls/failures.js';
-import { addressesAmong, findMachines } from './lib/security/firewall.js';
+import { addressesAmong, findMachines, refusedSourcesIn } from './lib/security/firewall.js';
 import { memberPortsOf } from './lib/security/member-ports.js';
 import { assignHolder, onEveryMachine, openOnHolder, openProxy, prepareForRoles, releaseFormer, towardsPrimary } from './lib/endpoints/holder.js';
 import { unlessHung } from './lib/failover/hung-calls.js';
@@ -240,7 +240,7 @@ export class AccessActivities implements Pick<MachineActivities, 'enforceAllowli
       else await machine.firewall?.restrict(ports, [...clients, ...peers], memberPortsOf(open.cluster, peers));
     });
     await this.clusters.ledger.record(context, [{ type: 'AllowlistEnforced', data: { clusterId: context.clusterId, missing: silent.map(({ id }) => id) } }]);
-    if (silent.length === 0) return {};
-    return { notice: `${silent.map(({ name }) => name).join(', ')} is unreachable and still has the old allowlist. It is repaired automatically on its return.` };
+    const missed = `${silent.map(({ name }) => name).join(', ')} is unreachable and still has the old allowlist. It is repaired automatically on its return.`;
+    return allTold(silent.length === 0 ? undefined : missed, ...refusedSourcesIn(found)) ?? {};
   }
 }

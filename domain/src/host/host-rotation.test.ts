@@ -33,7 +33,7 @@ it('records a rotation only for a registered host', () => {
 });
 
 it('tells one server under two addresses from a copy of its image, and finds a jump host by its key', () => {
-  const at = (address: string, ...networks: string[]): RegisteredHost => ({ ...host, address, check: { problems: [], measured: { networks } } });
+  const at = (address: string, ...networks: string[]): RegisteredHost => ({ ...host, address, networks });
   expect(isTwinOf(at('a', '10.0.0.1/24'), at('b', '10.0.0.1/24'))).toBe(true);
   expect([isTwinOf(at('a', '10.0.0.1/24'), at('b', '10.0.0.2/24')), isTwinOf(host, at('b')), isTwinOf(host, { ...host, fingerprint: 'x' })]).not.toContain(
     true,

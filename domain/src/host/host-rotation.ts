@@ -24,4 +24,4 @@ export const jumpsThrough = (host: RegisteredHost, through: RegisteredHost): boo
 export const isTwinOf = (one: RegisteredHost, other: RegisteredHost): boolean =>
   one.fingerprint === other.fingerprint && addressesOf(one).some((address) => addressesOf(other).includes(address));
 
-const addressesOf = (host: RegisteredHost): string[] => [ipAddressOf(host), ...(host.check?.measured.networks ?? [])];
+const addressesOf = (host: RegisteredHost): string[] => [ipAddressOf(host), ...(host.networks ?? [])];

@@ -90,3 +90,8 @@ describe('the fold of the event store', () => {
     expect(HOST_FOLD.evolve(HOST_FOLD.initial, registered as never)).toEqual(foldHost([registered]));
   });
 });
+
+it('keeps the networks of a host when a later check does not reach it', () => {
+  const check = (measured: object) => ({ type: 'HostChecked', data: { hostId: 'h', problems: [], measured } }) as const;
+  expect(foldHost([registered, check({ networks: ['10.0.0.5/24'] }), check({})])).toMatchObject({ networks: ['10.0.0.5/24'] });
+});

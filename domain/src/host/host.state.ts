@@ -94,6 +94,8 @@ export interface RegisteredHost extends HostSetup {
   readonly ipAddress?: string;
   /** The deepest mount point on which a check has found `dataDirectory`. */
   readonly dataMount?: string;
+  /** Those of the last check that has reached it. */
+  readonly networks?: readonly string[];
   readonly reservation?: HostReservation;
   /** The cluster of the last machine that it was freed of. */
   readonly formerClusterId?: string | undefined;
@@ -140,8 +142,8 @@ export const evolveHost = (host: Host, event: HostEvent): Host => {
     }
     case 'HostChecked': {
       const { problems, measured } = event.data;
-      const { dataMount = '' } = measured;
-      return { ...host, check: { problems, measured }, ...(dataMount.length > (host.dataMount ?? '').length && { dataMount }) };
+      const { dataMount = '', networks } = measured;
+      return { ...host, check: { problems, measured }, ...(networks && { networks }), ...(dataMount.length > (host.dataMount ?? '').length && { dataMount }) };
     }
     case 'HostReserved':
       return { ...host, reservation: { operationId: event.data.operationId, reservedAt: event.data.reservedAt } };

@@ -156,6 +156,8 @@ export interface Provider {
   releaseAddress?(clusterId: string): Promise<void>;
   /** Clouds: replaces the SSH login key and the host keys of a cluster's machines. A later call finishes an interrupted one. Throws KeysNotReplaced. */
   rotateKeys?(clusterId: string): Promise<Told>;
+  /** Hosts: those of these addresses that are in the networks which the host's last check has recorded. Absent if machines have only their recorded addresses. */
+  amongNetworksOf?(machineId: string, addresses: readonly string[]): Promise<readonly string[]>;
   /** From the facts, so also of a machine that is down. */
   zoneOf?(machineId: string): Promise<string | undefined>;
   /** The names of the cluster's other machines on the same physical host, as far as the provider is told. */

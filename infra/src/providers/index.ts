@@ -109,6 +109,7 @@ export const inEpoch = (provider: Provider, store: EventStore): Provider => {
     ...(provider.supply && { supply: provider.supply.bind(provider) }),
     ...(provider.presence && { presence: provider.presence.bind(provider) }),
     ...(provider.neighbours && { neighbours: provider.neighbours.bind(provider) }),
+    ...(provider.amongNetworksOf && { amongNetworksOf: provider.amongNetworksOf.bind(provider) }),
     ...(provider.zoneOf && { zoneOf: provider.zoneOf.bind(provider) }),
     ...(provider.locate && { locate: provider.locate.bind(provider) }),
     ...(provider.sweep && { sweep: provider.sweep.bind(provider) }),

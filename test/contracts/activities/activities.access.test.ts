@@ -44,6 +44,14 @@ describe('who may connect', () => {
     expect(scene.world.guardedPorts.get(scene.id(2))).toEqual([5432, 5453]);
     expect(scene.world.firewalls.has(`${scene.clusterId}-endpoint`)).toBe(false);
   });
+  it('is no address that a node merely reports as its own', async () => {
+    const scene = new Scene(store, keys);
+    await serving(scene);
+    Object.assign(scene.world.machines.get(scene.id(3))!, { claims: ['198.51.100.7'] });
+    const told = await scene.run(asked);
+    expect(scene.world.firewalls.get(scene.id(2))).toEqual(expect.not.arrayContaining(['198.51.100.7']));
+    expect(told).toEqual({ notice: expect.stringContaining('198.51.100.7') });
+  });
   it('is told to a node that was away once it is back', async () => {
     const scene = new Scene(store, keys);
     await serving(scene);

@@ -55,7 +55,7 @@ export interface FakeServer {
 export class FakeWorld {
   /** By the machine's id and the path. */
   readonly files = new Map<string, string>();
-  readonly machines = new Map<string, { address: string; state: MachineListing['state'] }>();
+  readonly machines = new Map<string, { address: string; state: MachineListing['state']; claims?: readonly string[] }>();
   /** Those that cannot be reached, and are there. */
   readonly silent = new Set<string>();
   /** Where machines have a packet filter: who may have leases, when one was granted last, and whose server needs them. */
@@ -147,6 +147,7 @@ export const fakeProvider = (world: FakeWorld): Provider => ({
   reboot: async (machineId) => void (await machineOf(world, machineId).metrics()),
   list: async () => [...world.machines].map(([machineId, { address, state }]) => ({ machineId, clusterId: '', name: machineId, address, createdAt: new Date(0).toISOString(), state })),
   quarantine: async () => undefined,
+  amongNetworksOf: async (_, addresses) => addresses.filter((address) => address.startsWith('127.2.')),
   softwareVersions: async () => ['18'],
 });
 
@@ -166,7 +167,7 @@ const machineOf = (world: FakeWorld, id: string): Machine => {
     open: async () => void world.firewalls.delete(id),
     disconnect: async (address, ports) => void world.disconnected.add(`${id} from ${address} to ${ports.join()}`),
     admitHoldfast: async () => undefined,
-    sourcesTowards: async () => [machine.address.replace('127.1.', '127.2.')],
+    sourcesTowards: async () => [machine.address.replace('127.1.', '127.2.'), ...(machine.claims ?? [])],
   };
   const known: Partial<Machine> = {
     ...{ id, firewall, address: machine.address, addresses: sameAddresses(machine.address), removePath: (path: string) => world.enter(`remove ${path}`) },

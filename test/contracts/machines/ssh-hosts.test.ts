@@ -223,6 +223,15 @@ describe('hosts over real sshd', () => {
     await registry.remove(host.id);
     await provider.close();
   });
+  it('takes a source address for a machine only from the networks that its host’s check has recorded', async () => {
+    const host = await hostOn(await server({ programs: { ip: '#!/bin/sh\necho "2: eth1 inet 10.7.0.5/24 scope global"\n' } }));
+    await hosts.check(host);
+    const [provider, wish] = [new SshProvider({ recipes: PACKAGE_RECIPES, registry: registry.registry }), request()];
+    await registry.registry.assign(host.id, { ...wish, assignedAt: new Date().toISOString() });
+    expect(await provider.amongNetworksOf(wish.machineId, ['10.7.0.5', '10.7.0.9', '198.51.100.7'])).toEqual(['10.7.0.5', '10.7.0.9']);
+    await registry.registry.free(host.id, wish.machineId);
+    await registry.remove(host.id);
+  });
   it('writes no key into its facts', async () => {
     const host = await hostOn(well);
     await hosts.check(host);

@@ -72,6 +72,8 @@ interface Place {
   readonly isEndpoint: boolean;
   /** Source addresses of its connections to the other machines, if known. */
   readonly sources?: readonly string[];
+  /** Those that it has reported, and that the facts do not bear out. */
+  readonly refusedSources?: readonly string[];
 }
 
 type FoundPlace = Place & { readonly machine: Machine };
@@ -142,5 +144,17 @@ export const findMachines = async (
 const findMachine = (open: OpenCluster, place: Place, places: readonly Place[]): Promise<FoundPlace> =>
   unlessSilent(open, place.id, async () => {
     const machine = await open.provider.get(place.id, open.fencing);
-    return { ...place, machine, sources: (await machine.firewall?.sourcesTowards(places.map(({ addresses }) => addresses.peers))) ?? [] };
+    const reported = (await machine.firewall?.sourcesTowards(places.map(({ addresses }) => addresses.peers))) ?? [];
+    // A machine can report anybody's address, and the others would admit it.
+    const further = reported.filter((source) => !Object.values(place.addresses).includes(source));
+    const sources = further.length === 0 ? [] : ((await open.provider.amongNetworksOf?.(place.id, further)) ?? []);
+    return { ...place, machine, sources, refusedSources: further.filter((source) => !sources.includes(source)) };
   });
+
+export const refusedSourcesIn = (places: readonly Place[]): string[] =>
+  places.flatMap(({ name, refusedSources = [] }) =>
+    refusedSources.length === 0
+      ? []
+      : `${name} says that it connects from ${refusedSources.join(', ')}, which is not recorded for it and was not admitted. ` +
+        'If that is true, add the address to the allowlist.',
+  );

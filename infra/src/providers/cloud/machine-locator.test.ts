@@ -13,8 +13,8 @@ const finding = (server: Partial<CloudServer>, restorePublicAddress?: (server: o
     accounts: { open: async () => ({ restorePublicAddress, getServer: async () => ((scene.calls += 1), server) }) },
     ledger: { advance: async () => (scene.records += 1) },
   };
-  const connect = (_: MachineOrder, address: string, keys: () => Promise<string[]>): object =>
-    new Proxy({}, { get: (__, method) => async () => method === 'close' || Promise.reject(new Error(`${address} lacks ${(await keys()).join()}.`)) });
+  const connect = ({ contact }: MachineOrder, address: string): object =>
+    new Proxy({}, { get: (__, method) => async () => method === 'close' || Promise.reject(new Error(`${address} lacks ${contact?.hostKey}.`)) });
   const locator = new MachineLocator(parts as unknown as CloudParts, { connect } as unknown as MachineLinks);
   return Object.assign(scene, { locate: () => locator.locate(order) });
 };

@@ -23,6 +23,7 @@ import {
   type RegisteredHost,
   type SupplyScope,
 } from '@holdfast/domain';
+import { inNetworks } from '../../networks/index.js';
 import { DebianMachine } from '../debian/debian-machine.js';
 import type { PackageSettings } from '../debian/package-recipes.js';
 import { dataFolderOf, MOUNT_DATA } from './data-disk.js';
@@ -149,6 +150,12 @@ export class SshProvider implements Provider {
 
   async zoneOf(machineId: string): Promise<string | undefined> {
     return (await this.assigned.find(machineId))?.zone;
+  }
+
+  /** The check of an earlier release has recorded no networks. Refusing the addresses could then stop replication. */
+  async amongNetworksOf(machineId: string, addresses: readonly string[]): Promise<readonly string[]> {
+    const networks = (await this.assigned.find(machineId))?.networks;
+    return networks === undefined ? addresses : addresses.filter(inNetworks(networks));
   }
 
   async reboot(machineId: string): Promise<void> {
