@@ -34,7 +34,7 @@ export const FULL_MATRIX_ONLY = [
   ...of('machines', 'host-setup.ssh', 'images.docker', 'lost-servers.ssh', 'major-upgrade.ssh', 'maker-sources.ssh', 'peers.ssh', 'pinned-software.ssh'),
   ...of('machines', 'placement.ssh', 'reaper.docker', 'service.docker', 'silent-primary.docker', 'silent-primary.ssh', 'soak.ssh', 'ssh-faults'),
   ...of('machines', 'tuning.ssh', 'updates.ssh', 'address-place.ssh', 'borrowed-servers.ssh', 'no-replica-matters.ssh', 'release.ssh'),
-  ...of('machines', 'member.ssh', 'three-servers.ssh', 'three-servers-keys.ssh', 'shared-servers-data.ssh'),
+  ...of('machines', 'member.ssh', 'host-keys.ssh', 'three-servers.ssh', 'three-servers-keys.ssh', 'shared-servers-data.ssh'),
 
   ...of('clouds', 'aws.cluster-addresses', 'aws.cluster-resize', 'aws.cluster', 'aws.orders', 'aws.provider', 'aws.traps', 'aws.vendor-client', 'costs'),
   ...of('clouds', 'digitalocean.cluster-engines', 'digitalocean.cluster', 'digitalocean.orders', 'digitalocean.provider', 'digitalocean.selftest'),
