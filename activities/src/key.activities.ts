@@ -13,6 +13,7 @@ import { Context } from '@temporalio/activity';
 import { ConditionNotMet } from './lib/calls/failures.js';
 import { forAll } from './lib/calls/poll.js';
 import type { ClusterAccess, OpenCluster } from './lib/cluster/cluster-access.js';
+import { unlessHung } from './lib/failover/hung-calls.js';
 import { requireGrants } from './lib/failover/leases.js';
 import { unlessSilent } from './lib/failover/silence.js';
 
@@ -70,7 +71,7 @@ const claimAll = (open: OpenCluster): Promise<unknown> => onMachines(open, machi
 const onMachines = <T>(open: OpenCluster, ids: readonly string[], work: (machine: Machine) => Promise<T>): Promise<T[]> =>
   forAll(ids, async (id) => {
     try {
-      return await unlessSilent(open, id, async () => work(await open.provider.get(id, open.fencing)));
+      return await unlessSilent(open, id, () => unlessHung(open, async () => work(await open.provider.get(id, open.fencing))));
     } catch (error) {
       if (!(error instanceof MachineUnreachable)) throw error;
       const name = allNodesOf(open.cluster).find((node) => node.id === id)?.name ?? 'the endpoint';

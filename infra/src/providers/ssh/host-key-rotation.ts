@@ -12,7 +12,7 @@ import {
   type HostRotationEvent,
   type RegisteredHost,
 } from '@holdfast/domain';
-import { HostLedger } from '../../hosts/host-ledger.js';
+import { HostLedger } from '../../hosts/index.js';
 import { problemOf } from './hosts.js';
 import { isSameKey, publicKeyOf } from './key-pairs.js';
 import { KeyedServer, LoginKey, onlyHostKeys, replaceHostKey, whileLocked, type KeyStore } from './key-replacement.js';
