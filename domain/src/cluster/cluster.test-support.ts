@@ -180,7 +180,7 @@ const migratedFor = (kind: string, { mode = 'primary-replica' }: Partial<DeployC
   MIGRATION.slice(0, kind.endsWith('-migration') && mode === 'primary-replica' ? (MIGRATION_FACTS[kind.replace('-migration', '')] ?? 0) : 0);
 
 const onHostsFor = (kind: string, changes: Partial<DeployClusterInput>): Partial<DeployClusterInput> =>
-  ['retune-cluster', 'move-endpoint', 'release-cluster', 'rotate-keys'].includes(kind) ? { provider: 'ssh', region: 'own', ...changes } : changes;
+  ['retune-cluster', 'move-endpoint', 'release-cluster', 'rotate-machine-keys'].includes(kind) ? { provider: 'ssh', region: 'own', ...changes } : changes;
 
 /** A serving cluster on which the operation can begin, about its second node where it is about one. */
 export const clusterFor = (kind: string, changes: Partial<DeployClusterInput> = {}): ClusterEvent[] => [

@@ -94,9 +94,9 @@ export const SETTINGS: readonly Chapter[] = [
   },
   {
     name: 'keys',
-    operations: ['rotate-keys'],
+    operations: ['rotate-machine-keys'],
     isIn: isOnServers,
-    run: async (life) => void (await life.operator.run('rotate-keys')),
+    run: async (life) => void (await life.operator.run('rotate-machine-keys')),
   },
   {
     name: 'access',

@@ -25,7 +25,7 @@ const WITHOUT_FIELDS = [
   'rotate-ca',
   'retire-ca',
   'fail-over-cluster',
-  'rotate-keys',
+  'rotate-machine-keys',
 ];
 const ON_A_NODE = ['promote-node', 'remove-node', 'drain-node', 'undrain-node', 'reboot-node', 'inspect-node', 'end-inspection'];
 

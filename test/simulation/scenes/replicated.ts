@@ -180,7 +180,7 @@ export const REPLICATED_SCENES: readonly Scene[] = [
   ...scenes('update-cluster', ['servers', 'floating'], offerUpdates, (_, { world }) => [...world.hosts.values()].every(({ update }) => update !== 'offered')),
   ...scenes('rotate-credentials', ['sync'], {}, ({ logins }) => logins?.application?.former !== undefined),
   ...scenes('rotate-credentials', ['async'], { graceMs: 0 }, ({ logins }) => logins?.application !== undefined),
-  ...scenes('rotate-keys', ['sync', 'floating', 'following'], {}, hasNewSecrets),
+  ...scenes('rotate-machine-keys', ['sync', 'floating', 'following'], {}, hasNewSecrets),
   ...scenes('retire-credentials', ['sync'], after('rotate-credentials')),
   ...scenes('rotate-passwords', ['sync', 'async', 'single'], {}, ({ passwordRotation }) => passwordRotation !== undefined),
   ...scenes('rotate-passwords', ['floating-pool'], after('enable-pool'), ({ passwordRotation }) => passwordRotation !== undefined),

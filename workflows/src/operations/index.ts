@@ -43,7 +43,7 @@ import { restoreInPlace } from './backups/restore-in-place.js';
 import { restrictAccess } from './security/restrict-access.js';
 import { resyncCluster } from './failover/resync-cluster.js';
 import { retireCa } from './security/retire-ca.js';
-import { rotateKeys } from './security/rotate-keys.js';
+import { rotateMachineKeys } from './security/rotate-machine-keys.js';
 import { rotateCa } from './security/rotate-ca.js';
 import { rotatePasswords } from './security/rotate-passwords.js';
 import { retireCredentials } from './security/retire-credentials.js';
@@ -111,7 +111,7 @@ export const OPERATIONS: readonly Operation[] = [
   ...[inspectBackup, endBackupInspection, rotateBackupKey],
   ...[enableCdc, disableCdc, dropCdcSlot],
   ...[rotateCredentials, retireCredentials, rotateCa, retireCa, rotatePasswords],
-  rotateKeys,
+  rotateMachineKeys,
   ...[createDatabase, dropDatabase, createUser, dropUser, resetUserPassword],
   ...[backUpCluster, verifyBackup, restoreBackup, deleteBackup, undeleteCluster, cloneCluster, rehearseUpgrade],
   ...[configureMigration, validateMigration, startMigration, compareMigration, cutOverMigration, rollBackMigration, finishMigration, cancelMigration],

@@ -86,7 +86,7 @@ export const TOPOLOGY_SCENES: readonly Scene[] = [
   ...scenes('resize-cluster', KINDS, { fields: { plan: 'LARGE-4C-8G', allowDowntime: true }, isDone: ({ plan }) => plan === 'LARGE-4C-8G' }),
   ...scenes('update-cluster', KINDS, { cluster: ON_SERVERS, fields: offerUpdates }),
   ...scenes('rotate-credentials', KINDS, { fields: { graceMs: 0 }, isDone: ({ logins }) => logins?.application !== undefined }),
-  ...scenes('rotate-keys', KINDS, { cluster: ON_SERVERS }),
+  ...scenes('rotate-machine-keys', KINDS, { cluster: ON_SERVERS }),
   ...scenes('retire-credentials', KINDS, { after: [run('rotate-credentials')] }),
   ...scenes('rotate-passwords', ['group', 'shards'], { isDone: ({ passwordRotation }) => passwordRotation !== undefined }),
   ...scenes('rotate-ca', ['group', 'shards'], { isDone: ({ nextAuthority }) => nextAuthority !== undefined }),

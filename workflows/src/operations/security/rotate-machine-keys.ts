@@ -5,8 +5,8 @@ import { conflict } from '../../lib/plan-operation.js';
 const NO_UNDO = 'Holdfast and the machines accept each other at every stage.';
 
 /** Each key is accepted before it is used, and used before the former one goes. After a failure, mend the machine that it names, and run this again. */
-export const rotateKeys = operation({
-  name: 'rotate-keys',
+export const rotateMachineKeys = operation({
+  name: 'rotate-machine-keys',
   summary: 'Replaces the keys of the cluster’s leases and, on a cloud, its machines’ SSH keys and host keys. Writes do not pause.',
   route: 'POST /v1/clusters/{cluster}/rotate-keys',
   // For admins: Holdfast's earlier backups can no longer reach cloud machines.
