@@ -1,5 +1,6 @@
 // What contract/host-keys cannot show: sudo, Debian's own sshd under systemd, and host keys of several types.
 import { afterAll, beforeAll, expect, it } from '@jest/globals';
+import { HostLedger } from '@holdfast/infra/hosts';
 import { HostKeyRotation, SshHosts } from '@holdfast/infra/providers/ssh';
 import { PostgresSecrets } from '@holdfast/infra/secrets';
 import { publicKeyOf } from '../../infra/src/providers/ssh/key-pairs.js';
@@ -23,7 +24,10 @@ it('replaces the key of an account with sudo, and every host key', async () => {
   const [formerKeys, formerRights] = [await shown(), await rights()];
 
   const secrets = new PostgresSecrets(registry.store.pool, Buffer.from(registry.access.keyHex, 'hex'));
-  await new HostKeyRotation(registry.store, secrets, { actor: 'test', correlationId: 'test' }).rotate(host.id, { suppliedKey: 'remove', hostKey: true });
+  await new HostKeyRotation(new HostLedger(registry.store), secrets, { actor: 'test', correlationId: 'test' }).rotate(host.id, {
+    suppliedKey: 'remove',
+    hostKey: true,
+  });
 
   const keys = await shown();
   expect([keys.length, keys.filter((key) => formerKeys.includes(key)), await rights()]).toEqual([formerKeys.length, [], formerRights]);

@@ -6,7 +6,7 @@ import { PassThrough } from 'node:stream';
 import { afterAll, afterEach, beforeAll, expect, it, jest } from '@jest/globals';
 import { run } from '@holdfast/cli';
 import { hostStream, type RegisteredHost } from '@holdfast/domain';
-import { EventStoreHostRegistry } from '@holdfast/infra/hosts';
+import { EventStoreHostRegistry, HostLedger } from '@holdfast/infra/hosts';
 import { HostKeyRotation, SshHosts } from '@holdfast/infra/providers/ssh';
 import { PostgresSecrets } from '@holdfast/infra/secrets';
 import { askHost } from '../../../infra/src/providers/ssh/hosts.js';
@@ -119,7 +119,7 @@ it('reaches the host after a kill before or after any write, and the next rotati
             : call;
         },
       });
-    const rotation = new HostKeyRotation(mortal(api.store, ['append']), mortal(secrets, ['put', 'destroy']), META);
+    const rotation = new HostKeyRotation(new HostLedger(mortal(api.store, ['append'])), mortal(secrets, ['put', 'destroy']), META);
     const outcome = await rotation.rotate(host.id, { suppliedKey: 'remove', hostKey: true }).then(() => 'done', String);
     isKilled = moments > killAt;
     expect([killAt, outcome]).toEqual([killAt, isKilled ? 'Error: killed' : 'done']);

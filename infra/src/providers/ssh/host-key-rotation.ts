@@ -7,12 +7,14 @@ import {
   jumpsThrough,
   KeysNotReplaced,
   unknownHost,
-  type EventStore,
+  type Decision,
   type FactMetadata,
+  type Host,
+  type HostEvent,
+  type HostRefusalCode,
   type HostRotationEvent,
   type RegisteredHost,
 } from '@holdfast/domain';
-import { HostLedger } from '../../hosts/index.js';
 import { problemOf } from './hosts.js';
 import { isSameKey, publicKeyOf } from './key-pairs.js';
 import { KeyedServer, LoginKey, onlyHostKeys, replaceHostKey, whileLocked, type KeyStore } from './key-replacement.js';
@@ -27,20 +29,23 @@ export interface HostKeyWishes {
   readonly hostKey?: boolean | undefined;
 }
 
+/** The hosts' streams, as `HostLedger` keeps them. */
+interface HostFacts {
+  load(hostId: string): Promise<{ readonly host: Host }>;
+  registered(): Promise<readonly RegisteredHost[]>;
+  change(hostId: string, decide: (host: Host) => Decision<HostEvent, HostRefusalCode>, meta: FactMetadata): Promise<unknown>;
+}
+
 const refusal = (detail: string): KeysNotReplaced => new KeysNotReplaced('keys-not-replaceable', detail);
 const idsOf = (hosts: readonly RegisteredHost[]): string => hosts.map(({ id }) => id).join(', ');
 
 /** Replaces the keys of a registered host, which may be serving. The secret keeps its reference, so running workers get the key with their next connection. */
 export class HostKeyRotation {
-  private readonly ledger: HostLedger;
-
   constructor(
-    store: EventStore,
+    private readonly ledger: HostFacts,
     private readonly secrets: KeyStore,
     private readonly meta: FactMetadata,
-  ) {
-    this.ledger = new HostLedger(store);
-  }
+  ) {}
 
   /** Returns notices. Throws KeysNotReplaced and HostRefused. After an interruption, the same call finishes the work. */
   async rotate(hostId: string, wishes: HostKeyWishes): Promise<string[]> {

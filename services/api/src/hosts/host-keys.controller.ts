@@ -62,11 +62,12 @@ export class HostKeysController {
       put: (reference, value) => this.gateway.secrets.put(reference, value),
       destroy: (prefix) => this.gateway.secrets.destroy(prefix),
     };
-    const rotation = new HostKeyRotation(this.store, secrets, { actor, correlationId, ...(why !== undefined && { reason: why }) });
+    const ledger = new HostLedger(this.store);
+    const rotation = new HostKeyRotation(ledger, secrets, { actor, correlationId, ...(why !== undefined && { reason: why }) });
     const notices = await rotation.rotate(id, wishes).catch((error: unknown) => {
       throw error instanceof KeysNotReplaced ? new Problem(409, error.code, error.message) : error;
     });
-    const { host } = await new HostLedger(this.store).load(id);
+    const { host } = await ledger.load(id);
     if (host.status !== 'registered') throw notFound('unknown-host', `There is no host ${id}.`);
     return { id, fingerprint: host.fingerprint, notices: [...notices, 'Back up Holdfast: its earlier backups do not have the new key.'] };
   }
