@@ -7,6 +7,8 @@ import { onEveryMachine } from './lib/endpoints/holder.js';
 import { unlessHung } from './lib/failover/hung-calls.js';
 import { isLost, whilePrimaryLives } from './lib/failover/lost-node.js';
 import { startPool } from './lib/endpoints/pool.js';
+import { ensurePublicCertificate } from './lib/security/public-certificates.js';
+import { ConditionNotMet } from './lib/calls/failures.js';
 
 /** Manages the pooled address. Once recorded, the pool is opened and closed with the endpoint. */
 export class PoolActivitiesOnDriver implements PoolActivities {
@@ -47,6 +49,20 @@ export class PoolActivitiesOnDriver implements PoolActivities {
       // Waiting would keep the machine from being replaced.
       if (error instanceof MachineUnreachable) return null;
       throw error;
+    }
+  }
+
+  orderCertificate(context: StepContext, name: string, isForced: boolean): Promise<void> {
+    return ensurePublicCertificate(this.certifier, context, name, isForced);
+  }
+
+  async showCertificate(context: StepContext, isPublic: boolean): Promise<ClusterPool> {
+    const open = await this.clusters.open(context);
+    try {
+      return (await unlessHung(open, () => startPool(this.certifier, open, { isPublic }))).pool;
+    } catch (error) {
+      // Waiting would keep the endpoint from moving.
+      throw error instanceof MachineUnreachable ? new ConditionNotMet(error.code, error.message, undefined, true) : error;
     }
   }
 

@@ -63,6 +63,8 @@ export * from './cluster/internal-passwords.js';
 export * from './cloud/changed-addresses.js';
 export * from './cluster/authority.js';
 export * from './cluster/certificates.js';
+export * from './cluster/public-certificate.js';
+export * from './ports/acme.js';
 export * from './cluster/sync-policy.js';
 export * from './cluster/priority.js';
 export * from './cluster/release.js';

@@ -28,6 +28,7 @@ export const STAND_INS = [
   ['two hosts of the control plane', 'both on one host', 'your own Patroni or Temporal cluster, managed or asynchronous databases, multi-host URLs with TLS'],
   ['the CLI on macOS and Windows', 'a simulation on Linux', 'those systems'],
   ['AWS KMS; OpenBao', 'moto; Vault', 'IAM and key policies; OpenBao’s own server'],
+  ['public CAs', 'Pebble', 'their rate limits and policies; clients that trust the system’s CAs'],
   ['updates of the Java engines', 'two builds with the same files', 'a change of the release'],
 ];
 

@@ -29,7 +29,7 @@ export const FULL_MATRIX_ONLY = [
   ),
   ...of('contract', 'toolchain', 'updates', 'hand-over', 'release-guide', 'imported-authority'),
 
-  ...of('machines', 'backups.ssh', 'cluster.docker', 'cluster.ssh', 'control-plane.ssh', 'debian-image.docker', 'declared.ssh', 'dns-name.ssh'),
+  ...of('machines', 'acme.ssh', 'backups.ssh', 'cluster.docker', 'cluster.ssh', 'control-plane.ssh', 'debian-image.docker', 'declared.ssh', 'dns-name.ssh'),
   ...of('machines', 'endpoint-moves.ssh', 'endpoint-on-nodes.ssh', 'engine-postgresql.docker', 'extensions.ssh', 'faults.docker', 'firewall.docker'),
   ...of('machines', 'host-setup.ssh', 'images.docker', 'lost-servers.ssh', 'major-upgrade.ssh', 'maker-sources.ssh', 'peers.ssh', 'pinned-software.ssh'),
   ...of('machines', 'placement.ssh', 'reaper.docker', 'service.docker', 'silent-primary.docker', 'silent-primary.ssh', 'soak.ssh', 'ssh-faults'),

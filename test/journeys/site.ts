@@ -3,6 +3,7 @@ import { rm } from 'node:fs/promises';
 import type { ClusterNode } from '@holdfast/domain';
 import { localCrashes } from '../chaos/crashes.js';
 import { startTestCloud } from '../clouds/server/index.js';
+import { prepareAcmeServer, type AcmeServer } from '../support/acme-server.js';
 import { loseMachine } from '../support/lose-machine.js';
 import { startS3 } from '../support/s3-server.js';
 import { startSshHosts } from '../support/ssh-cluster.js';
@@ -17,6 +18,8 @@ export interface Site {
   readonly repository: object;
   /** The networks from which the tests connect. */
   readonly clients: readonly string[];
+  /** Only over SSH. */
+  readonly acme?: AcmeServer;
   /** Cuts the machine's power. Returns the function that boots it. */
   crash(node: ClusterNode): Promise<() => Promise<unknown>>;
   /** The machine never returns. */
@@ -73,7 +76,9 @@ const onContainers = (containers: Containers, addressesInUse: (lost: readonly st
 };
 
 const ssh: Start = async ({ engine }, cleanup) => {
-  const hosts = await startSshHosts({ hosts: HOSTS, engine });
+  const acme = await prepareAcmeServer();
+  cleanup(() => acme.stop());
+  const hosts = await startSshHosts({ hosts: HOSTS, engine, env: acme.env });
   cleanup(() => hosts.stop());
   const { stack, containers, addresses } = hosts;
   const addressesInUse = async (lost: readonly string[]) => {
@@ -83,6 +88,7 @@ const ssh: Start = async ({ engine }, cleanup) => {
   };
   return {
     stack,
+    acme,
     placement: { address: containers.spareAddress() },
     repository: await bucket(cleanup, containers.clientAddress),
     clients: [containers.clientAddress.replace(/\d+$/, '0/24')],

@@ -61,7 +61,7 @@ export const JOURNEYS: readonly Journey[] = [
     endpoint: 'floating-address',
     repository: 's3',
     extensions: ['auto_explain', 'pg_cron'],
-    kills: ['move-endpoint', 'lose-endpoint', 'retune', 'access', 'release'],
+    kills: ['move-endpoint', 'lose-endpoint', 'retune', 'access', 'acme', 'release'],
   },
   {
     ...REPLICATED,

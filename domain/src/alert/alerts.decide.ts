@@ -19,6 +19,7 @@ import { alertEvent, FAILURE, unmuted, type Alert, type AlertDescription, type A
 import { authorityTroublesOf } from './authority-alerts.js';
 import { diskTroublesOf } from './disk-alerts.js';
 import { dnsFailuresOf } from './dns-name.js';
+import { publicCertificateTroublesOf } from './public-certificate-alert.js';
 import { addressFailuresOf } from './endpoint-alerts.js';
 import { missingBackupsOf } from './no-backups.js';
 import { notStartedOf } from './not-started.js';
@@ -195,6 +196,7 @@ const findAlerts = (subject: AlertSubject, alerts: ClusterAlerts): AlertFinding[
   const all = [...failures, ...lagging, ...operationsOf(subject, alerts, failed.length > 0), ...(isServing ? [...backupsOf(subject, failed), ...migrationOf(subject, failed.length > 0), ...valuesOf(subject, failed), ...certificatesOf(subject)] : [])];
   if (isServing) all.push(...missingBackupsOf(subject), ...slotTroublesOf(subject), ...dnsFailuresOf(subject), ...diskTroublesOf(subject));
   if (isServing) all.push(...addressFailuresOf(subject), ...upgradeTroublesOf(subject), ...outdatedSoftwareOf(subject), ...peerTroublesOf(subject));
+  if (isServing) all.push(...publicCertificateTroublesOf(subject.cluster, Number(ruleIn(subject.settings, 'certificate').limit), subject.now));
   all.push(...notStartedOf(subject), ...(isServing ? authorityTroublesOf(subject) : []));
   const rests = (id = cluster.id): boolean => maintenanceOf(cluster, id, now) !== undefined;
   // An operation that fails beside a node in maintenance may have failed because of it.

@@ -68,7 +68,7 @@ type Bookkeeping =
   | ('migration' | 'upgrade' | 'measuredUpgrade' | 'lastStoppedId' | 'repairAwaitsIds' | 'released' | 'authority' | 'isCheckSecured' | 'passwordRotation');
 
 /** A new field of a cluster does not compile until it is in `BELONGINGS`, or in one of the two lists above. */
-export type BelongingName = Exclude<keyof ExistingCluster | keyof ClusterSchedule, Shape | Bookkeeping> | 'priorities';
+export type BelongingName = Exclude<keyof ExistingCluster | keyof ClusterSchedule, Shape | Bookkeeping> | 'priorities' | 'publicCertificate';
 
 export const BELONGINGS = {
   ...SETTING_BELONGINGS,
@@ -91,6 +91,11 @@ export const BELONGINGS = {
     ...ALWAYS_KEPT,
     ...inCopies(left('app and admin get new passwords, and the cluster gets a new CA.')),
     export: left('Passwords are left out.'),
+  },
+  publicCertificate: {
+    ...ALWAYS_KEPT,
+    isIn: ({ pool }) => pool?.publicCertificate !== undefined,
+    ...inNewClusters(left((_, target) => `Its pool has no public certificate until it has a DNS name and you run ./holdfast clusters enable-acme ${target}`)),
   },
   nextAuthority: {
     ...ALWAYS_KEPT,

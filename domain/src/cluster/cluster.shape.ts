@@ -124,6 +124,13 @@ export interface ClusterEndpoint {
   readonly isPending?: true;
 }
 
+/** A certificate that was ordered by ACME. Times are RFC 3339 UTC. */
+export interface PublicCertificate {
+  readonly name: string;
+  readonly issuedAt: string;
+  readonly expiresAt: string;
+}
+
 /** The pooled read-write address, on the endpoint's machine. */
 export interface ClusterPool {
   readonly port: number;
@@ -131,6 +138,8 @@ export interface ClusterPool {
   readonly mode?: 'session';
   /** Absent if the servers do not use TLS. After the endpoint is reopened, the pool presents a newer certificate than this. */
   readonly certificate?: NodeCertificate;
+  /** Shown to clients in place of `certificate`. */
+  readonly publicCertificate?: PublicCertificate;
 }
 
 /** Settings that change without an operation. The failover settings apply only to primary-replica clusters; groups and shards fail over by themselves. */

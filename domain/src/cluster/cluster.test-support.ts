@@ -111,11 +111,16 @@ export const servingCluster = (changes: Partial<DeployClusterInput> = {}): Clust
 
 const CAPTURE_ENABLED: ClusterEvent = { type: 'ChangeCaptureEnabled', data: { clusterId: CLUSTER_ID, reference: 'capture', publications: [], slots: [] } };
 
+export const PUBLIC_CERTIFICATE = { name: 'orders.db.test', issuedAt: '2027-01-01T00:00:00.000Z', expiresAt: '2027-04-01T00:00:00.000Z' };
+const NAMED: ClusterEvent = { type: 'EndpointChosen', data: { clusterId: CLUSTER_ID, onNodes: { dnsName: PUBLIC_CERTIFICATE.name } } };
+
 /** What must have happened before the operation can begin. */
 const BEFORE: Readonly<Record<string, ClusterEvent>> = {
   // Only the first node is left to resize: the others would have the same steps.
   'resize-cluster': { type: 'NodeTuned', data: { clusterId: CLUSTER_ID, nodeId: node(1).nodeId, plan: 'MEDIUM-2C-4G' } },
   'disable-pool': { type: 'PoolOpened', data: { clusterId: CLUSTER_ID, port: 6432 } },
+  'enable-acme': { type: 'PoolOpened', data: { clusterId: CLUSTER_ID, port: 6432 } },
+  'disable-acme': { type: 'PoolOpened', data: { clusterId: CLUSTER_ID, port: 6432, publicCertificate: PUBLIC_CERTIFICATE } },
   'move-endpoint': {
     type: 'EndpointProvisioned',
     data: { clusterId: CLUSTER_ID, machineId: `${CLUSTER_ID}-endpoint`, address: '10.0.0.9', readWritePort: 5432, readOnlyPort: 5433 },
@@ -187,6 +192,7 @@ export const clusterFor = (kind: string, changes: Partial<DeployClusterInput> = 
   ...servingCluster({ ...(kind.includes('upgrade') && { version: '17' }), ...onHostsFor(kind, changes) }),
   ...[...upgradedFor(kind, changes), ...keptFor(kind, changes), ...swappedFor(kind, changes), ...migratedFor(kind, changes)],
   ...certifiedFor(kind, changes),
+  ...(kind.endsWith('-acme') ? [NAMED] : []),
   ...(BEFORE[kind] === undefined ? [] : [BEFORE[kind]]),
 ];
 

@@ -5,6 +5,13 @@ export interface DnsChange {
   readonly address: string;
 }
 
+/** `set-txt` makes the value the name's only TXT record, and returns once every name server of the zone has it. `remove-txt` deletes that record. */
+export interface TxtChange {
+  readonly action: 'set-txt' | 'remove-txt';
+  readonly name: string;
+  readonly value: string;
+}
+
 /** Changes the operator's DNS zone. A change may be repeated, also by two workers at once. */
 export interface DnsHook {
   /** Returns within a time limit: undefined on success, or else a sentence without secrets that says how the hook has failed. */

@@ -5,6 +5,7 @@ import type { MakerSourcePolicy } from '@holdfast/domain';
 import { readDuration, splitList, switchOf } from '@holdfast/domain/grammar';
 import { ISOLATED_PROVIDERS, readCloudSettings, type CloudSettings } from './clouds.js';
 import { digestOf, resolveHome } from './default-places.js';
+import { readAcmeSettings, type AcmeSettings } from './acme.js';
 import { readDnsSettings, type DnsSettings } from './dns.js';
 import { asOwnerOfHome, readHomeFile } from './key-file.js';
 import { readUnlinkedFile } from './unlinked-file.js';
@@ -69,6 +70,7 @@ export interface Configuration {
   /** The only networks from which a cluster may get an address that moves. Empty: no such limit. */
   readonly addressNetworks: readonly string[];
   readonly dns: DnsSettings | undefined;
+  readonly acme: AcmeSettings | undefined;
   readonly clouds: CloudSettings;
   /** Whether, and from where, hosts get the package sources of engines' makers. */
   readonly makerSources: MakerSourcePolicy;
@@ -170,6 +172,7 @@ export const readConfiguration = (given: NodeJS.ProcessEnv, repository: string):
     migrationNetworks: networks('HOLDFAST_MIGRATION_NETWORKS', env),
     addressNetworks: networks('HOLDFAST_ADDRESS_NETWORKS', env),
     dns: readDnsSettings(env, ConfigurationError),
+    acme: readAcmeSettings(env, ConfigurationError),
     clouds: readCloudSettings(env, ConfigurationError),
     makerSources: { isAllowed: yesOrNo('HOLDFAST_MAKER_SOURCES', env, true), ...packageMirror(env), ...mirrorKey(env) },
     terminals: {

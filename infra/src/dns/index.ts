@@ -1,7 +1,9 @@
 import { spawn } from 'node:child_process';
-import type { DnsChange, DnsHook } from '@holdfast/domain';
+import type { DnsChange, DnsHook, TxtChange } from '@holdfast/domain';
 
 export const LIMIT_MS = 20_000;
+/** The hook waits until the record has reached all name servers. */
+const TXT_LIMIT_MS = 300_000;
 const OUTPUT_CHARACTERS_MAX = 2_000;
 
 export interface ProgramHookOptions {
@@ -13,22 +15,24 @@ export interface ProgramHookOptions {
   readonly limitMs?: number;
 }
 
-/** Runs the operator's program as `PROGRAM point|remove NAME ADDRESS`, without a shell. */
+/** Runs the operator's program as `PROGRAM ACTION NAME VALUE`, without a shell. */
 export class ProgramDnsHook implements DnsHook {
   constructor(private readonly options: ProgramHookOptions) {}
 
-  async apply(change: DnsChange): Promise<string | undefined> {
+  async apply(change: DnsChange | TxtChange): Promise<string | undefined> {
     const { program, logger } = this.options;
     const { problem, output } = program === undefined ? { problem: 'HOLDFAST_DNS_HOOK is not set on a worker.', output: '' } : await this.run(program, change);
     if (problem !== undefined) logger?.warn({ change, output }, `A DNS name was not changed: ${problem}`);
     return problem;
   }
 
-  private run(program: string, { action, name, address }: DnsChange): Promise<{ problem: string | undefined; output: string }> {
-    const { env = process.env, limitMs = LIMIT_MS } = this.options;
+  private run(program: string, change: DnsChange | TxtChange): Promise<{ problem: string | undefined; output: string }> {
+    const { action, name } = change;
+    const { env = process.env, limitMs = action === 'set-txt' ? TXT_LIMIT_MS : LIMIT_MS } = this.options;
+    const value = 'value' in change ? change.value : change.address;
     return new Promise((resolve) => {
       // A process group of its own, so that the time limit also ends what a script has started.
-      const child = spawn(program, [action, name, address], { env: withoutOurs(env), stdio: ['ignore', 'ignore', 'pipe'], detached: true });
+      const child = spawn(program, [action, name, value], { env: withoutOurs(env), stdio: ['ignore', 'ignore', 'pipe'], detached: true });
       let output = '';
       child.stderr.on('data', (piece: Buffer) => (output = (output + piece.toString()).slice(-OUTPUT_CHARACTERS_MAX)));
       const end = (problem?: string): void => {

@@ -114,7 +114,8 @@ export class AlertTables implements AlertSource {
 
   strained(now: Date, limitOf: LimitOf): Promise<string[]> {
     const text = `${NEAR_A_LIMIT} union select id from ${LIVE_SCHEMA}.clusters where status not in ('deleted', 'stopped') and jsonb_path_exists(state,
-      '$ ? (@.unconfirmed == true || @.endpoint.isPending == true || exists(@.nodes[*] ? (@.certificate.expiresAt < $soon || @.status == "fenced" || exists(@.differs))))', $7)`;
+      '$ ? (@.unconfirmed == true || @.endpoint.isPending == true || @.pool.publicCertificate.expiresAt < $soon
+        || exists(@.nodes[*] ? (@.certificate.expiresAt < $soon || @.status == "fenced" || exists(@.differs))))', $7)`;
     return idsOf(this.pool, text, [now, ...nearLimits(limitOf), { soon: new Date(now.getTime() + limitOf('certificate') * 86_400_000) }]);
   }
 

@@ -93,7 +93,8 @@ const OF_CLUSTERS: Sentences = {
   WorkflowFenced: (_, { cluster }) => `An interrupted workflow can no longer record changes to ${cluster}`,
   RepairRequested: ({ cause }, { cluster }) => `A repair of ${cluster} was requested, since ${cause}`,
   AllowlistEnforced: ({ missing }, { cluster, of }) => `The allowlist of ${cluster} was applied${missing.length === 0 ? '' : `, except on ${list(missing.map(of))}`}`,
-  PoolOpened: (_, { cluster }) => `The connection pool of ${cluster} was opened`,
+  PoolOpened: ({ publicCertificate }, { cluster }) =>
+    `The connection pool of ${cluster} was opened${publicCertificate ? `, with a public certificate for ${publicCertificate.name}` : ''}`,
   PoolClosed: (_, { cluster }) => `The connection pool of ${cluster} was closed`,
   FailoverRefused: ({ code }, { cluster }) => `A failover of ${cluster} was refused (${code})`,
   ClusterCompared: ({ differences }, { cluster, of }) => `The nodes of ${cluster} were compared; differing: ${list(differences.map(({ nodeId }) => of(nodeId)))}`,

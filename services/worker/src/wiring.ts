@@ -4,6 +4,7 @@ import { createActivities, DnsNames, guardDeletedClusters, type ActivityPorts, t
 import { PROVIDERS, type CloudCatalogue, type EventStore, type Provider, type ReaderGate } from '@holdfast/domain';
 import { ENGINE_DRIVERS } from '@holdfast/engines/drivers';
 import { PACKAGE_RECIPES } from '@holdfast/engines/packages';
+import { AcmeClient } from '@holdfast/infra/acme';
 import { X509Issuer } from '@holdfast/infra/certificates';
 import { openCloudAccounts } from '@holdfast/infra/cloud-accounts';
 import type { Configuration } from '@holdfast/infra/configuration';
@@ -79,6 +80,7 @@ export const wire = (
   const warn = (err: unknown, message: string): void => logger?.warn({ err }, message);
   const ofClouds = { ...packages, store, secrets, accounts, warn, time: REAL_TIME, debianRelease: configuration.clouds.debianRelease };
   const clouds = PROVIDERS.filter(({ isCloud }) => isCloud).map(({ id }) => new CloudProvider({ ...ofClouds, provider: id }));
+  const hook = new ProgramDnsHook({ program: configuration.dns?.hook, logger });
   const drivers = {
     engines: ENGINE_DRIVERS,
     providers: {
@@ -89,7 +91,8 @@ export const wire = (
     },
     endpoint: new HaproxyEndpoint(),
     pool: new PgbouncerPool(),
-    dnsNames: new DnsNames(store, new ProgramDnsHook({ program: configuration.dns?.hook, logger })),
+    dnsNames: new DnsNames(store, hook),
+    ...(configuration.acme && { acme: new AcmeClient({ settings: configuration.acme, secrets, hook }) }),
   } satisfies Drivers;
   const repositories = createBackupRepositories({ toolsDirectory: configuration.tools, workDirectory: join(configuration.home, 'repositories'), home: configuration.home, defaultFolder: configuration.backupsDirectory });
   const backups = { repositories, readings: new PostgresBackupReadings(pool), defaultFolder: configuration.backupsDirectory };

@@ -78,6 +78,7 @@ var documentAttributes = attributes{
 	"extensions":         kept.list("PostgreSQL: the extensions to install."),
 	"allowlist":          kept.list("All addresses and ranges that may connect. `[]` allows any."),
 	"pool":               kept.text("`session`, `transaction` or `off`."),
+	"acme":               kept.flag("Whether the pooled address has a public certificate for `dns_name`."),
 	"backups": kept.object("Where and when the cluster is backed up.", attributes{
 		"repositories": schema.ListNestedAttribute{
 			Required: true, NestedObject: schema.NestedAttributeObject{Attributes: repositoryAttributes}, Description: "At most one of each kind.",

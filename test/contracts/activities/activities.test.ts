@@ -130,6 +130,7 @@ describe('every activity', () => {
     others.push(...Object.keys(RELEASE_TIMEOUTS), 'prepareAuthority', 'discardAuthority', 'stageAuthority', 'certifyAll');
     others.push('preflightPasswords', 'addNextPasswords', 'withdrawNextPasswords', 'useNextPasswords', 'switchPoolPassword');
     others.push('refuseFormerPasswords', 'finishPasswordRotation');
+    others.push('orderCertificate', 'showCertificate');
     expect([...new Set(ACTIVITIES.map(([name]) => name)), ...others].sort()).toEqual(Object.keys(activitiesOf()).sort());
   });
 

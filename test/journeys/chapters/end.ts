@@ -5,6 +5,7 @@ import { writeThroughEndpoint } from '../../support/write-through-endpoint.js';
 import { capturesChanges, isOfPeers, type Chapter } from '../chapter.js';
 import type { NamedChange } from '../differences.js';
 import type { Life } from '../life.js';
+import { ACME } from './acme.js';
 import { restoresRows, USERS_NOT_KEPT } from './backups.js';
 import { CAPTURE_ENDS, rotate } from './settings.js';
 
@@ -34,6 +35,7 @@ export const END: readonly Chapter[] = [
       if (capturesChanges(journey)) await life.compare(await life.capture.enable(), CAPTURE_ENDS);
     },
   },
+  ACME,
   {
     name: 'delete',
     operations: ['delete-cluster'],

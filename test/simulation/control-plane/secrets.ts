@@ -1,5 +1,5 @@
 import { randomUUID } from 'node:crypto';
-import { SecretNotFound, type CertificateIssuer, type Identity, type Secrets } from '@holdfast/domain';
+import { SecretNotFound, type AcmeAuthority, type CertificateIssuer, type Identity, type Secrets } from '@holdfast/domain';
 
 export class MemorySecrets implements Secrets {
   readonly values = new Map<string, { readonly current: string; next?: string }>();
@@ -39,6 +39,11 @@ export class MemorySecrets implements Secrets {
 }
 
 const identityFor = (request: object): Identity => ({ key: `${randomUUID()}\n`, certificate: `-----BEGIN CERTIFICATE-----\n${JSON.stringify(request)}\n` });
+
+export const PLAIN_ACME: AcmeAuthority = {
+  directory: 'simulated',
+  order: async (name) => ({ ...identityFor({ name }), name, issuedAt: new Date().toISOString(), expiresAt: '2099-01-01T00:00:00.000Z' }),
+};
 
 /** A certificate is the text of its request. Real keys are made on other threads, whose timing no seed repeats. */
 export const PLAIN_ISSUER: CertificateIssuer = {

@@ -7,7 +7,7 @@ import type { Simulation } from '../simulation.js';
 import { simulatedEndpoint, simulatedPool } from '../world/endpoint.js';
 import { simulatedProvider } from '../world/provider.js';
 import { SIGNATURE } from './api.js';
-import { PLAIN_ISSUER } from './secrets.js';
+import { PLAIN_ACME, PLAIN_ISSUER } from './secrets.js';
 
 const PROVIDERS = ['local', 'docker', 'ssh'];
 
@@ -36,6 +36,7 @@ export const wire = (simulation: Simulation): ActivityPorts => {
       providers: Object.fromEntries(PROVIDERS.map((name) => [name, ports.wrap('provider', simulatedProvider(world, name))])),
       endpoint: ports.wrap('endpoint', simulatedEndpoint(world)),
       pool: ports.wrap('pool', simulatedPool(world)),
+      acme: ports.wrap('acme', PLAIN_ACME),
     },
   };
 };

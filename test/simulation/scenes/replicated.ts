@@ -14,6 +14,7 @@ export const REPLICATED_CLUSTERS = {
   local: { replication: 'sync', provider: 'local' },
   floating: { replication: 'sync', provider: 'ssh', address: '192.0.2.100', addressOn: 'replica' },
   following: { replication: 'sync', provider: 'ssh', address: '192.0.2.100', addressOn: 'primary' },
+  named: { replication: 'sync', provider: 'ssh', address: '192.0.2.100', addressOn: 'replica', dnsName: 'shop.db.test' },
   listed: { replication: 'sync', provider: 'ssh', addressOn: 'primary' },
   servers: { replication: 'sync', provider: 'ssh', endpoint: 'machine' },
 } as const satisfies Record<string, Fields>;
@@ -52,6 +53,21 @@ const after =
   async (simulation) => {
     await simulation.run(operation, await first(simulation));
     return then(simulation);
+  };
+
+const withAcme = (fields: Fields): Prepare =>
+  after(
+    'enable-pool',
+    nothing,
+    after('enable-acme', nothing, () => fields),
+  );
+
+/** Whether both the facts and the holder's pool have a public certificate for this name, or neither has one. */
+const showsPublic =
+  (name: string | undefined) =>
+  ({ pool, endpoint }: ExistingCluster, { world }: Simulation): boolean => {
+    const shown = world.hosts.get(endpoint!.machineId)?.pool?.identity?.certificate;
+    return pool?.publicCertificate?.name === name && (shown === undefined || shown.includes(`"name":"${name ?? 'pool'}"`));
   };
 
 /** Cuts a machine off for longer than its replacement takes. */
@@ -143,6 +159,9 @@ export const REPLICATED_SCENES: readonly Scene[] = [
   ...scenes('resync-cluster', ['sync', 'async'], newCopy),
   ...scenes('resync-cluster', ['sync-rows'], { rows: true }),
   ...scenes('enable-pool', ['sync', 'floating'], {}, ({ pool }) => pool !== undefined),
+  ...scenes('enable-acme', ['named'], after('enable-pool'), showsPublic('shop.db.test')),
+  ...scenes('disable-acme', ['named'], withAcme({}), showsPublic(undefined)),
+  ...scenes('move-endpoint', ['named-renamed'], withAcme({ dnsName: 'store.db.test' }), showsPublic('store.db.test')),
   ...scenes('disable-pool', ['sync'], after('enable-pool'), ({ pool }) => pool === undefined),
   ...scenes('fail-over-cluster', ['sync', 'pair', 'floating', 'following'], primaryCutOff, hasPromoted).map(byWatcher),
   ...scenes('fail-over-cluster', ['async', 'local'], crashed('primary'), hasPromoted),

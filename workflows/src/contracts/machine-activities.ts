@@ -91,5 +91,9 @@ export interface PoolActivities {
   openPool(context: StepContext, mode?: PoolMode): Promise<ClusterPool & { readonly notice?: string }>;
   /** Renews the pool's certificate without disconnecting clients. Returns null if the machine is unreachable. */
   certifyPool(context: StepContext): Promise<ClusterPool | null>;
+  /** Stores a public certificate for the name. Unless `isForced`, a stored one that is not due for renewal will do. */
+  orderCertificate(context: StepContext, name: string, isForced: boolean): Promise<void>;
+  /** Makes the pool show the stored public certificate, or one of the cluster's CA. Clients stay connected. */
+  showCertificate(context: StepContext, isPublic: boolean): Promise<ClusterPool>;
   closePool(context: StepContext): Promise<{ notice: string } | undefined>;
 }

@@ -4,7 +4,7 @@ import { isBackupWork, nextUpgradeStep, type ClusterShape, type Refusal } from '
 const ALLOWED: readonly string[] = [
   ...['upgrade-cluster', 'roll-back-upgrade', 'finish-upgrade', 'delete-cluster'],
   ...['fail-over-cluster', 'repair-cluster', 'replace-endpoint', 'add-node', 'remove-node', 'undrain-node'],
-  ...['restrict-access', 'renew-certificates', 'inspect-node', 'end-inspection', 'set-priority'],
+  ...['restrict-access', 'renew-certificates', 'enable-acme', 'inspect-node', 'end-inspection', 'set-priority'],
   // Beside a second set of nodes, it refuses all but the growth of disks.
   'resize-cluster',
 ];

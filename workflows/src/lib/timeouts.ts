@@ -144,6 +144,7 @@ export const ENDPOINT_TIMEOUTS: TimeoutsOf<EndpointActivities> = {
   ...{ installEndpoint: '15m', openEndpoint: '2m', routeEndpoint: '30s', drainNode: '24d', waiveLeases: '30s', closeEndpoint: '1m' },
   ...{ checkAddress: '2m', moveEndpoint: '3m', takeOverAddress: '1m', moveLeases: '1m', awaitFreeAddress: '24d', freeEndpointMachine: '10m' },
   ...{ installPool: '15m', openPool: '2m', certifyPool: '2m', holdPooledWrites: '30s', handAddressOver: '1m', closePool: '1m' },
+  ...{ orderCertificate: '15m', showCertificate: '2m' },
 };
 
 export const BACKUP_TIMEOUTS: TimeoutsOf<BackupActivities> = {

@@ -14,6 +14,8 @@ import { deleteBackup } from './backups/delete-backup.js';
 import { deleteCluster } from './clusters/delete-cluster.js';
 import { deployCluster } from './clusters/deploy-cluster.js';
 import { disableCdc } from './databases/disable-cdc.js';
+import { disableAcme } from './security/disable-acme.js';
+import { enableAcme } from './security/enable-acme.js';
 import { disablePool } from './endpoints/disable-pool.js';
 import { drainNode } from './nodes/drain-node.js';
 import { dropCdcSlot } from './databases/drop-cdc-slot.js';
@@ -91,13 +93,13 @@ export { restrictAccess } from './security/restrict-access.js';
 export { replaceEndpoint } from './endpoints/replace-endpoint.js';
 export type { Field, NeededPermission, Operation, StepTools } from '../lib/operation.js';
 export { retireCredentials } from './security/retire-credentials.js';
-export { cancelMigration, disableCdc, removeNode, startCluster };
+export { cancelMigration, disableCdc, enableAcme, removeNode, startCluster };
 export * from './comparison/index.js';
 
 /** Every operation. A new one is a file in its subject's folder, a line here, and a command in a guide. */
 export const OPERATIONS: readonly Operation[] = [
   ...[deployCluster, addNode, promoteNode, removeNode, drainNode, undrainNode, rebootNode, inspectNode, endInspection, resyncCluster],
-  ...[enablePool, disablePool],
+  ...[enablePool, disablePool, enableAcme, disableAcme],
   ...[failOverCluster, repairCluster, replaceEndpoint, configureCluster, restrictAccess, renewCertificates, stopCluster, startCluster, deleteCluster],
   addExtensions,
   rebootCluster,

@@ -4,7 +4,7 @@ import {
   requireWorkerHost, sameAddresses, SecretNotFound, secretReference, silentNodeIds, DEFAULT_PLAN, HOST_PLAN, serverSizeOf, hasOpenCheck,
   ENDPOINT_REPLACEMENT, FAILOVER, lostEndpoint, primaryOf, type AcceptedLogins, type ClientLogin, type ClientLogins, type Cluster, type ClusterNode,
   type EndpointDriver, type EngineCredentials, type EngineNode, type EngineRegistry, type ExistingCluster, type FencingOptions, type Identity, type LoginKind,
-  type Machine, type ModeDriver, type PasswordLogin, type PoolDriver, type Provider, type Secrets, type StoredLogin,
+  type Machine, type ModeDriver, type PasswordLogin, type PoolDriver, type Provider, type Secrets, type StoredLogin, type AcmeAuthority,
   nextPasswordReference, unfinishedRotationId, withOtherPassword, type WithPasswordRotation,
 } from '@holdfast/domain';
 import { traitsOf } from '@holdfast/engines/specs';
@@ -320,6 +320,8 @@ export interface Drivers {
   readonly endpoint: EndpointDriver;
   readonly pool: PoolDriver;
   readonly dnsNames?: DnsNames;
+  /** Absent unless the installation names a CA. */
+  readonly acme?: AcmeAuthority;
 }
 
 export const providerFor = ({ providers }: Drivers, name: string): Provider => {

@@ -12,6 +12,7 @@ import {
 } from '@holdfast/domain';
 import { traitsOf } from '@holdfast/engines/specs';
 import type { Certifier } from '../security/certifier.js';
+import { publicIdentityOf } from '../security/public-certificates.js';
 import { endpointIdOf, endpointMachine, type ClusterAccess, type OpenCluster } from '../cluster/cluster-access.js';
 import { problemOf } from '../calls/failures.js';
 import { unlessHung } from '../failover/hung-calls.js';
@@ -20,11 +21,16 @@ import { unlessSilent } from '../failover/silence.js';
 /** Half of what an attempt to open the endpoint may take. */
 const INSTALL_MS = 60_000;
 
-/** Starts the pool with a new certificate, or gives the running one a new certificate. */
+interface PoolChanges extends Pick<PoolSettings, 'update' | 'mode'> {
+  /** Whether clients are shown the public certificate. */
+  readonly isPublic?: boolean;
+}
+
+/** Starts the pool with a new certificate, or gives the running one a new certificate. What `PoolChanges` leaves out stays as it is recorded. */
 export const startPool = async (
   certifier: Certifier,
   open: OpenCluster,
-  { update = false, mode = open.cluster.pool?.mode ?? 'transaction' }: Pick<PoolSettings, 'update' | 'mode'> = {},
+  { update = false, mode = open.cluster.pool?.mode ?? 'transaction', isPublic = open.cluster.pool?.publicCertificate !== undefined }: PoolChanges = {},
 ): Promise<{ readonly pool: ClusterPool; readonly notice: string | undefined }> => {
   const { drivers, secrets } = certifier.clusters;
   const { cluster } = open;
@@ -32,6 +38,7 @@ export const startPool = async (
   const machine = await endpointMachine(open);
   if (clients.length > 0) await drivers.endpoint.admit(machine, withPool(machine, clients));
   const issued = await certifier.issueForPool(cluster);
+  const shown = issued && isPublic ? await publicIdentityOf(secrets, cluster) : undefined;
   const password = await secrets.ensure(poolPasswordReference(cluster.id));
   const notice = await drivers.pool.open(machine, {
     port: POOL_PORT,
@@ -40,9 +47,12 @@ export const startPool = async (
     clients,
     mode,
     update,
-    ...(issued && { identity: issued.identity }),
+    // The pool verifies the servers with the cluster's CA in either case.
+    ...(issued && { identity: { ...issued.identity, ...(shown && { key: shown.key, certificate: shown.certificate }) } }),
   });
-  return { pool: { port: POOL_PORT, ...(mode === 'session' && { mode }), ...(issued && { certificate: issued.certificate }) }, notice };
+  const publicCertificate = shown && { name: shown.name, issuedAt: shown.issuedAt, expiresAt: shown.expiresAt };
+  const certificates = { ...(issued && { certificate: issued.certificate }), ...(publicCertificate && { publicCertificate }) };
+  return { pool: { port: POOL_PORT, ...(mode === 'session' && { mode }), ...certificates }, notice };
 };
 
 /** Installs and starts the pool on an endpoint that serves. Returns a notice if it is old, or if that fails: the cluster must not stay locked for the pool. */

@@ -14,7 +14,7 @@ const LOOK_EVERY_MS = 1_000;
 const YIELDING = [
   ...(['provisionNode', 'destroyNode', 'freeEndpointMachine', 'growDisk', 'checkSpread', 'checkAddress', 'awaitFreeAddress', 'expectUnrouted'] as const),
   ...(['installEngine', 'installEndpoint', 'installPool', 'downloadExtensions', 'installExtensions', 'applyExtensions', 'prepareInPlace'] as const),
-  ...(['finishUpdates', 'downloadUpdates', 'readUpdates'] as const),
+  ...(['finishUpdates', 'downloadUpdates', 'readUpdates', 'orderCertificate'] as const),
   ...(['verifyReplication', 'awaitReplica', 'compareReplicas', 'preflightPromotion', 'prepareSwitchover', 'prepareRestart'] as const),
   ...(['cloneReplica', 'rejoinAsReplica', 'releaseReplicas'] as const),
 ];

@@ -225,7 +225,7 @@ export const LOWEST_ROLES: Readonly<Record<Role | 'installation', readonly strin
     ...['alert.answer', 'proposal.create', 'proposal.decide', 'account.inspect'],
     ...['cluster.maintain', 'cluster.fail-over', 'cluster.resync', 'cluster.repair', 'cluster.configure', 'cluster.certify', 'cluster.start'],
     ...['node.add', 'node.promote', 'node.drain', 'node.undrain', 'node.reboot', 'node.inspect', 'node.end-inspection', 'endpoint.replace', 'pool.enable', 'pool.disable'],
-    'endpoint.move',
+    ...['endpoint.move', 'acme.enable', 'acme.disable'],
     ...['cluster.reboot', 'node.set-priority'],
     ...['query.text', 'query.cancel', 'upgrade.roll-back'],
     ...['credentials.read', 'credentials.rotate', 'credentials.retire', 'access.write', 'operation.answer', 'audit.read'],

@@ -1,7 +1,7 @@
 import { Inject, Injectable } from '@nestjs/common';
 import {
   allEncrypt, authorityReference, clientHostsOf, credentialsStream, hasManagedFailover, identityIn, loginOf, LOGINS, SecretNotFound, seedsOf, topologyOf,
-  type CredentialsRevealed, type EngineTraits, type EventStore, type ExistingCluster, type ShownLogin, type Secrets,
+  type ClusterPool, type CredentialsRevealed, type EngineTraits, type EventStore, type ExistingCluster, type ShownLogin, type Secrets,
 } from '@holdfast/domain';
 import { traitsOf } from '@holdfast/engines/specs';
 import { z } from 'zod';
@@ -25,6 +25,7 @@ const address = z.object({
   url: z.string().meta({ description: 'Contains the password.' }),
   hosts: z.array(z.string()).optional().meta({ description: 'Only if `host` is lost with its node: `host:port` of all nodes. One of them listens.' }),
   drivers: z.array(driverView).optional().meta({ description: '`hosts` for each client library that takes several. Empty for Valkey and Redis.' }),
+  hasPublicCertificate: z.literal(true).optional().meta({ description: 'Clients verify this address with the CAs of their system, and not with `authority`.' }),
   warnings: z.array(z.string()).optional().meta({ description: 'What can go wrong for clients of this address, with the remedy.' }),
 });
 
@@ -100,9 +101,11 @@ export class CredentialsService {
       ...(addresses.all && severalHostsOf(traits, addresses.all.map((host) => `${hostOf(host)}:${to.port}`), login, isEncrypted)),
     });
     const readOnly = at(addresses.readOnly, [...ofAuthority, ...readOnlyWarnings(cluster)]);
+    const pooledAt = ({ port, publicCertificate }: ClusterPool): CredentialsView['readWrite'] =>
+      publicCertificate ? { ...at({ host: publicCertificate.name, port }, []), hasPublicCertificate: true } : at({ host: addresses.readWrite.host, port });
     return {
       ...{ engine, version, ...login, readWrite: at(addresses.readWrite), readOnly, ...directOf(cluster, traits, login, isEncrypted) },
-      ...(cluster.pool === undefined || kind === 'cdc' ? {} : { pooled: at({ host: addresses.readWrite.host, port: cluster.pool.port }) }),
+      ...(cluster.pool === undefined || kind === 'cdc' ? {} : { pooled: pooledAt(cluster.pool) }),
       ...(kind === 'application' && cluster.parameters?.['default-user'] === 'yes' ? { userOptional: true as const } : {}),
       ...(formerValidUntil === undefined ? {} : { formerValidUntil }),
       ...(authority === undefined ? {} : { authority }),

@@ -202,6 +202,7 @@ export const clusterDocument = fieldsOf(
     databases: distinctList(database, 'name', 'database', SQL_OBJECTS_MAX).meta({ description: 'Those that are not listed are left alone.' }),
     allowlist: wordList(networks).meta({ description: 'All addresses and ranges that may connect. An empty list allows any address.' }),
     pool: wordOrSwitch(['transaction', 'session', 'off'], 'transaction').meta({ description: 'PostgreSQL: the mode of the pooled address, or `off`.' }),
+    acme: onOrOff.meta({ description: 'Whether the pooled address has a public certificate for `dnsName`.' }),
     cdc: offOr(capture, 'Expected on, off, or publications and slots.', {}).meta({ description: 'Change data capture, or `off`. `on` gives only its login.' }),
     backups: fieldsOf(
       {

@@ -35,6 +35,10 @@ export const endpointView = z
     readOnlyPort: z.int(),
     pooledPort: z.int().optional().meta({ description: 'Only after enable-pool.' }),
     poolMode: z.enum(['session', 'transaction']).optional().meta({ description: 'Only after enable-pool.' }),
+    publicCertificate: z
+      .object({ name: z.string(), issuedAt: z.string(), expiresAt: z.string() })
+      .optional()
+      .meta({ description: 'Only after enable-acme: what the pooled address shows. Its clients must connect by this name.' }),
     readWriteNode: z.string().optional().meta({ description: 'Name of the node.' }),
     readOnlyNodes: z.array(z.string()),
     withheldNodes: z.array(z.string()).optional().meta({ description: 'The `readOnlyNodes` that get no reads because their data is stale.' }),
@@ -51,6 +55,7 @@ export const viewEndpoint = (cluster: ExistingCluster, endpoint: ClusterEndpoint
     readWritePort,
     readOnlyPort,
     ...(cluster.pool === undefined ? {} : { pooledPort: cluster.pool.port, poolMode: cluster.pool.mode ?? ('transaction' as const) }),
+    ...(cluster.pool?.publicCertificate && { publicCertificate: cluster.pool.publicCertificate }),
     ...(readWriteNodeId === undefined ? {} : { readWriteNode: forwardingOf(cluster) === undefined ? nameOf(readWriteNodeId) : 'the source of the migration' }),
     readOnlyNodes: readOnlyNodeIds.map(nameOf),
     ...(withheld.length === 0 ? {} : { withheldNodes: withheld.map(({ name }) => name) }),

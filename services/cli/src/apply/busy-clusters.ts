@@ -72,6 +72,8 @@ const CAUSES: Readonly<Record<string, readonly string[]>> = {
   'POST replication': ['replication'],
   'POST enable-pool': ['pool'],
   'POST disable-pool': ['pool'],
+  'POST enable-acme': ['acme'],
+  'POST disable-acme': ['acme'],
   'POST cdc/enable': ['cdc'],
   'POST cdc/disable': ['cdc'],
   'POST users': ['users'],

@@ -50,6 +50,7 @@ export const readCredentials = async (context: CliContext, cluster: string, { ad
     throw new CliFailure(EXIT.refused, { title: 'No pooled address', code: 'no-pool', detail: `Cluster ${cluster} has no pooled address. Open one: ./holdfast clusters enable-pool ${cluster}` });
   }
   const url = direct === true && credentials.direct !== undefined ? credentials.direct : address.url;
+  if (address.hasPublicCertificate === true) return { ...credentials, ...address, url: urlWithAuthority(url, SYSTEM_AUTHORITIES) };
   const authorityFile = saveAuthority(context, credentials);
   return { ...credentials, ...address, url: urlWithAuthority(url, authorityFile), ...(authorityFile === undefined ? {} : { authorityFile }) };
 };
@@ -67,6 +68,9 @@ const saveAuthority = (context: CliContext, { authority }: Shown): string | unde
   });
   return file;
 };
+
+/** In place of a file, for libpq 16 and later. */
+const SYSTEM_AUTHORITIES = 'system';
 
 /** The URL parameter for the CA file, by scheme. Valkey and Redis URLs have none. */
 const AUTHORITY_PARAMETERS: Readonly<Record<string, string>> = { 'postgresql:': 'sslrootcert', 'mysql:': 'ssl-ca' };

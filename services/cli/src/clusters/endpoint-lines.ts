@@ -7,11 +7,13 @@ type Endpoint = NonNullable<ClusterView['endpoint']>;
 export const endpointLines = (endpoint: Endpoint | undefined): string[] => {
   if (endpoint === undefined) return ['Read-write    -', 'Read-only     -'];
   // The API of an earlier release has no `host`.
-  const { address, host = address, readWriteNode = 'nobody', pooledPort, poolMode } = endpoint;
+  const { address, host = address, readWriteNode = 'nobody', pooledPort, poolMode, publicCertificate: shown } = endpoint;
+  const pooled = `${shown?.name ?? host}:${pooledPort}`;
   return [
     `Read-write    ${host}:${endpoint.readWritePort} → ${readWriteNode}`,
     `Read-only     ${host}:${endpoint.readOnlyPort} → ${readersOf(endpoint)}`,
-    ...(pooledPort === undefined ? [] : [`Pooled        ${host}:${pooledPort} → ${readWriteNode}${poolMode === 'session' ? ' (session mode)' : ''}`]),
+    ...(pooledPort === undefined ? [] : [`Pooled        ${pooled} → ${readWriteNode}${poolMode === 'session' ? ' (session mode)' : ''}`]),
+    ...(shown === undefined ? [] : [`ACME          the pooled address has a public certificate, valid until ${shown.expiresAt.slice(0, 10)}`]),
     ...roleLines(endpoint),
   ];
 };

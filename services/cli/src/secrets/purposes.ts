@@ -14,6 +14,8 @@ const PURPOSES: readonly (readonly [RegExp, string])[] = [
   [/^cluster\/next-password\//, "The cluster's servers, with a password of an unfinished rotation"],
   [/^cluster\/authority$/, "The cluster's CA: it signs the servers' certificates"],
   [/^cluster\/next-authority\//, "The cluster's next CA: clients are told to trust it"],
+  [/^cluster\/public-certificate$/, "The cluster's DNS name: its pooled address shows this certificate"],
+  [/^acme-account\//, "The account at the ACME server, which can order and revoke the clusters' public certificates"],
   [/^cluster\/group-identity$/, "The group of the cluster's nodes, where the engine derives a secret from it"],
   [/^cluster\/input\//, "What an operation was given access to, such as a migration's source"],
   [/^cluster\/rehears/, "Nothing: statements and plans of an upgrade's rehearsal"],

@@ -68,8 +68,10 @@ export const changedSettings = (before: Settings, options: SettingOptions): Sett
 /** The files and folders that every member must have. */
 export const pathsOf = ({ backups, environment }: Settings): string[] => [
   ...(backups.to === DEFAULT_BACKUP_FOLDER ? [] : [backups.to]),
-  ...Object.entries(environment).flatMap(([name, path]) => (/^HOLDFAST_(DNS_HOOK|AUDIT_CHECKPOINTS)$|^TEMPORAL_\w+_PATH$/.test(name) ? [path] : [])),
+  ...Object.entries(environment).flatMap(([name, path]) => (PATH_VARIABLE.test(name) ? [path] : [])),
 ];
+
+const PATH_VARIABLE = /^HOLDFAST_(DNS_HOOK|AUDIT_CHECKPOINTS|ACME_\w+_FILE)$|^TEMPORAL_\w+_PATH$/;
 
 const changedSchedule = (before: Schedule, options: SettingOptions): Schedule => {
   const { recipient = before.recipient, backupFolder: to = before.to, every: everyMs = before.everyMs, keep = before.keep } = options;

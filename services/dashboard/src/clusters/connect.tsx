@@ -11,11 +11,16 @@ import { EndpointPlace } from './endpoint.js';
 type Credentials = Schemas['Credentials'];
 type Address = Credentials['readWrite'];
 
+/** In place of a file, for libpq 16 and later. */
+const SYSTEM_AUTHORITIES = 'system';
+
 /** The addresses of a cluster, and its credentials on request: the API records who has seen them, so they are neither loaded in advance nor cached. */
 export const Connect = ({ cluster }: { cluster: Cluster }): ReactNode => {
   const { id, endpoint, seeds } = cluster;
   const reveal = useChange((login: 'application' | 'administrator') => answer(api.GET('/v1/clusters/{cluster}/credentials', { params: { path: { cluster: id }, query: { login } } })));
-  const hostsAt = (port: number): string => (endpoint?.hosts ?? [endpoint?.host]).map((host) => `${host}:${port}`).join();
+  const publicNameAt = (port: number): string[] | undefined =>
+    port === endpoint?.pooledPort && endpoint.publicCertificate ? [endpoint.publicCertificate.name] : undefined;
+  const hostsAt = (port: number): string => (publicNameAt(port) ?? endpoint?.hosts ?? [endpoint?.host]).map((host) => `${host}:${port}`).join();
   const at = (port: number | undefined, what: string): ReactNode =>
     port !== undefined && <Copyable text={hostsAt(port)} shown={hostsAt(port).replaceAll(',', ', ')} what={`the ${what} address`} />;
   const whyNot = endpoint === undefined && (seeds ?? []).length === 0 ? 'The cluster has no addresses yet.' : undefined;
@@ -51,8 +56,10 @@ export const Revealed = ({ name, credentials }: { name: string; credentials: Cre
   const [isVisible, setVisible] = useState(false);
   const certificateFile = snippet === undefined ? `${name}-ca.pem` : 'ca.pem';
   const address = addresses[addressName] ?? credentials.readWrite;
+  const isPublic = address.hasPublicCertificate === true;
+  const trusted = isPublic ? SYSTEM_AUTHORITIES : authority && certificateFile;
   const ofAllNodes = driverFormatsOf(address, certificateFile);
-  const ofOneNode = snippet ? { [snippet.title]: snippet.text, URL: address.url } : formatsOf(credentials, address, authority && certificateFile);
+  const ofOneNode = snippet ? { [snippet.title]: snippet.text, URL: address.url } : formatsOf(credentials, address, trusted);
   const formats: Record<string, string | undefined> = address.drivers?.[0] === undefined ? ofOneNode : { ...ofAllNodes, URL: ofOneNode['URL'] };
   const text = formats[format] ?? '';
   const inUrl = /^[^:]+:\/\/[^:]*:([^@]*)@/.exec(credentials.readWrite.url)?.[1] ?? password;
@@ -89,7 +96,8 @@ export const Revealed = ({ name, credentials }: { name: string; credentials: Cre
         <Checkbox label="Show the password" checked={isVisible} onChange={(event) => setVisible(event.target.checked)} />
         {authority !== undefined && <Button variant="subtle" size="compact-sm" leftSection={<IconDownload size={16} />} onClick={() => saveFile(certificateFile, authority)}>CA certificate</Button>}
       </Group>
-      {authority !== undefined && <Text size="xs" c="dimmed">Connections are encrypted. Save the CA certificate as {certificateFile} where the client runs.</Text>}
+      {isPublic && <Text size="xs" c="dimmed">This address has a public certificate, so clients need no CA file.</Text>}
+      {authority !== undefined && !isPublic && <Text size="xs" c="dimmed">Connections are encrypted. Save the CA certificate as {certificateFile} where the client runs.</Text>}
     </Stack>
   );
 };
@@ -103,7 +111,8 @@ const formatsOf = ({ user, password, database = '', seeds }: Credentials, { host
   const ifEncrypted = (text: string): string => (certificate === undefined ? '' : text);
   const variables = (prefix: string, more: string): string => `${prefix}HOST=${host}\n${prefix}PORT=${port}\n${prefix}USER=${user}\n${prefix}PASSWORD=${password}${more}`;
   if (url.startsWith('postgresql')) {
-    const tls = ifEncrypted(`&sslmode=verify-full&sslrootcert=${certificate}`);
+    const trust = certificate === SYSTEM_AUTHORITIES ? 'sslfactory=org.postgresql.ssl.DefaultJavaSSLFactory' : `sslrootcert=${certificate}`;
+    const tls = ifEncrypted(`&sslmode=verify-full&${trust}`);
     const whole = `${url}${ifEncrypted(`&sslrootcert=${certificate}`)}`;
     const jdbc = `jdbc:postgresql://${new URL(url).host}/${database}?user=${user}&password=${encodeURIComponent(password)}${tls}`;
     return { URL: whole, psql: `psql '${whole}'`, '.env': variables('PG', `\nPGDATABASE=${database}${ifEncrypted(`\nPGSSLMODE=verify-full\nPGSSLROOTCERT=${certificate}`)}`), JDBC: jdbc };

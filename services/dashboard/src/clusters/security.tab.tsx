@@ -12,6 +12,7 @@ import { splitList } from '../parts/grammar.js';
 import { Loaded, Row, Section, useUrlState } from '../parts/page.js';
 import { useAllowlist, useCluster } from './cluster.js';
 import { SecurityCheck } from './security-check.js';
+import { PublicCertificate } from './public-certificate.js';
 import { useSettings } from './settings-rows.js';
 import { offersOf } from './wishes.js';
 
@@ -122,6 +123,7 @@ const Certificates = ({ cluster }: { cluster: Cluster }): ReactNode => {
         <Row title="Machine keys" description="They sign leases and, on a cloud, open the machines over SSH.">
           <OperationButton wish={{ command: 'clusters rotate-keys', verb: 'Rotate keys', title: `Rotate the machine keys of ${name}`, cluster }} />
         </Row>
+        <PublicCertificate cluster={cluster} />
         <Row title="Additional hostnames" description={alternativeNames.join(', ') || 'Certificates cover only the machines’ addresses.'}>
           <FormButton label="Edit names" title={`Names in the certificates of ${name}`} permission="cluster.certify" change={useSettings(cluster)} submit={(form) => ({ alternativeNames: splitList(form('names')) })}>
             <Textarea name="names" label="DNS names and addresses" description="One per line. Certificates are renewed to include them." rows={4} data-autofocus defaultValue={alternativeNames.join('\n')} />

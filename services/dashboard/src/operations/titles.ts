@@ -30,6 +30,8 @@ export const OPERATION_TITLES: Readonly<Record<string, string>> = {
   'access allow': 'Change allowlist',
   'clusters renew-certificates': 'Renew certificates',
   'clusters rotate-passwords': 'Rotate internal passwords',
+  'clusters enable-acme': 'Order public certificate',
+  'clusters disable-acme': 'Remove public certificate',
   'clusters rotate-ca': 'Rotate CA',
   'clusters retire-ca': 'Retire old CA',
   'clusters rotate-keys': 'Rotate machine keys',

@@ -150,6 +150,7 @@ const warningsOf = (cluster: ClusterShape): string[] => {
     `There will be no ${hasManagedFailover(cluster) ? 'failover, ' : ''}backup, repair, update or alert. Backups stay, but their object locks run out.`,
     'If Holdfast itself runs on these servers, it stays there with the keys of all clusters. Move it before you give anybody root.',
     expiry !== undefined && `Renew the certificates before ${expiry.slice(0, 10)}, or clients and replicas can no longer connect.`,
+    pool?.publicCertificate !== undefined && `Renew the pool’s public certificate yourself before ${pool.publicCertificate.expiresAt.slice(0, 10)}.`,
     'The CA and the clients’ passwords stay, and are in earlier backups of Holdfast itself. The guide says how to replace them.',
     hasEndpoint && `The endpoint stays on ${holderOf(cluster)?.name ?? 'its host'}, and no longer moves.`,
     startsTogether && 'If all members are ever down at once, you must bootstrap the group by hand.',

@@ -3,6 +3,7 @@ import { DELETION, policyRefusal, supplyRefusal, violationsOfChange } from '@hol
 import type { ExistingCluster, Fault, Offer, OperationPlan, Refusal } from '@holdfast/domain';
 import { givenOf, readRunbook } from '../../lib/plan-operation.js';
 import { allowlist, alternativeNames, pool, protectionOff, protectionOn, settings, supportLevel, window } from './settings.js';
+import { acme } from './acme.js';
 import { addressOn } from './address.js';
 import { backups } from './backups.js';
 import { capture } from './capture.js';
@@ -24,7 +25,7 @@ import { version } from './version.js';
  */
 const ASPECTS: readonly Aspect[] = [
   ...[protectionOn, allowlist, supportLevel, backups, window],
-  ...[addedNodes, priorities, removedSpareReplicas, size, extensions, parameters, replication, pool, addressOn, settings],
+  ...[addedNodes, priorities, removedSpareReplicas, size, extensions, parameters, replication, pool, acme, addressOn, settings],
   ...[createdObjects, capture, protectionOffForDrops, droppedObjects, removedNodes],
   ...[version, alternativeNames, protectionOff, mode],
 ];

@@ -41,6 +41,7 @@ export interface ClusterDocument extends SettingsChange {
   /** In canonical form. */
   readonly allowlist?: readonly string[];
   readonly pool?: 'session' | 'transaction' | 'off';
+  readonly acme?: boolean;
   readonly cdc?: WantedCapture | 'off';
   readonly backups?: { readonly repositories: readonly WantedRepository[] };
   readonly window?: WantedWindow | 'off';

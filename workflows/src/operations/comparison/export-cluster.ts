@@ -38,7 +38,7 @@ export const exportCluster = (
   const notes: string[] = [];
   const note: Note = (sentence) => void notes.push(sentence);
   const { cluster } = state;
-  const { name, engine, version, provider, region, locale, encoding, extensions, hostLabels, zones } = cluster;
+  const { name, engine, version, provider, region, locale, encoding, extensions, hostLabels, zones, endpointOnNodes } = cluster;
   const { window } = scheduleOf(cluster);
   const repositories = repositoriesOf(state, surroundings);
   if (repositories.some(needsLogin)) note('The logins of repositories are secret, and left out. Add them before you use the document for another cluster.');
@@ -55,6 +55,7 @@ export const exportCluster = (
     userPasswords: sqlObjectsOf(state, note),
     allowlist: { allowlist: cluster.allowlist ?? [] },
     pool: { pool: cluster.pool === undefined && capabilitiesOf(specOf(engine), version).pool !== 'works' ? undefined : poolOf(cluster) },
+    publicCertificate: { acme: cluster.pool && endpointOnNodes?.dnsName !== undefined ? cluster.pool.publicCertificate !== undefined : undefined },
     changeCapture: { cdc: cluster.changeCapture },
     defaultBackups: { backups: { repositories: repositories.map(repositoryOf) } },
     window: {

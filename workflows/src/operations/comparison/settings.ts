@@ -60,7 +60,8 @@ export const pool: Aspect = ({ pool: mode }, { cluster }) => {
     summary: mode === 'off' ? 'Close the pooled address.' : `${cluster.pool ? 'Run' : 'Open'} the pooled address in ${mode} mode.`,
     call: mode === 'off' ? { operation: disablePool, input: {} } : { operation: enablePool, input: { mode } },
     after: (state) => {
-      const next = withCluster(state, { pool: mode === 'off' ? undefined : { port: 0, ...(mode === 'session' && { mode }) } });
+      const { mode: _, ...kept } = { port: 0, ...cluster.pool };
+      const next = withCluster(state, { pool: mode === 'off' ? undefined : { ...kept, ...(mode === 'session' && { mode }) } });
       return { ...next, cluster: withAddressForPool(next.cluster) };
     },
   };

@@ -1,6 +1,7 @@
 import { primaryOf, servingPrimaryOf } from '@holdfast/domain';
 import { operation } from '../../lib/operation.js';
 import { conflict } from '../../lib/plan-operation.js';
+import { destroyPublicKey } from '../shared/public-certificate-steps.js';
 
 /** Removes the pooled address. Clients of the other addresses notice nothing. */
 export const disablePool = operation({
@@ -25,12 +26,14 @@ export const disablePool = operation({
 
     // Point of no return: the pool is no longer opened with the endpoint.
     forwardStep('publish', { title: 'Record that there is no pooled address.', deadline: '1m', do: ({ record }) => record({ type: 'PoolClosed' }) });
+    const isPublic = cluster.pool?.publicCertificate !== undefined;
+    if (isPublic) destroyPublicKey({ cluster, step, forwardStep });
     return {
       nodesTouched: [primary],
       whenLate: 'undo',
       dataAtRisk: 'Nothing that was committed.',
       warnings: ['Clients of the pooled address are disconnected and refused. Move them to the read-write address first.'],
-      undo: 'Enable the pool.',
+      undo: isPublic ? 'Enable the pool, and then ACME, which orders a new certificate.' : 'Enable the pool.',
     };
   },
 });

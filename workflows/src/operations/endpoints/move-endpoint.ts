@@ -21,6 +21,7 @@ import { conflict, invalid, namesOf, notFound } from '../../lib/plan-operation.j
 import { checkAddress, ONLY_READS } from '../shared/common-steps.js';
 import { ENDPOINT_FIELDS, followingWarnings } from '../shared/fields/endpoint-choice.js';
 import { certifyForEndpoint, FINISH_MOVE, MOVE_PAUSE_MS, whatClientsDo } from '../shared/endpoint-steps.js';
+import { orderCertificate } from '../shared/public-certificate-steps.js';
 
 const INPUT = {
   to: { type: 'text', option: '--to <node>', description: 'The node to move the endpoint to, by id or name. Default: a replica.', example: 'shop-2' },
@@ -188,6 +189,8 @@ const change = (given: RunbookGiven<Input>, target: ClusterNode): void => {
   const { cluster, step, forwardStep } = given;
   const { address = '' } = wantedOf(given);
   const isKept = keepsAddress(given);
+  // First, so that the name stays as it is if the CA refuses the new one.
+  if (changesName(given) && cluster.pool?.publicCertificate !== undefined) orderCertificate(given, String(wantedOf(given).dnsName));
   prepare(given, placeFor(given, target));
   if (isKept) {
     // The address is the host's own, so only its owner can take it off.

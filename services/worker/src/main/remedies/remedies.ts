@@ -5,7 +5,7 @@ import {
   DISK_FAILOVER_INTERVAL_MS, isNodeOwed, maintenanceOf,
   healthWithoutAdvice, healthStream, loginsToRetire, lostEndpoint, neededFailover, neededRepair, neededReplacement, needsCertificates,
   holderOf, neededPeerReplacement, needsEndpointMoved, needsEndpointTidied, needsSecondGrantor, lostGrantor, operationIdOf, primaryOf,
-  neededQuorumChange, PASSWORD_ROTATION, unfinishedRotationId, waitsForAdmission,
+  neededQuorumChange, PASSWORD_ROTATION, unfinishedRotationId, needsPublicCertificate, waitsForAdmission,
   topologyOf, VersionConflict, type Clock, type ClusterEvent, type EventStore, type ExistingCluster, type FailoverTrigger,
   type HealthEvent, type NodeReading, type OperationRequest,
   type Offer, type Provider, type RecordedFact, type SettingsChange,
@@ -15,7 +15,7 @@ import { digestOf } from '@holdfast/infra/digest';
 import { withHostsReserved } from '@holdfast/infra/hosts';
 import type { SignedAnswer } from '@holdfast/workflows/contracts';
 import {
-  failOverCluster, MENDING_OPERATIONS, operationNamed, planOperation, renewCertificates, repairCluster, replaceEndpoint, retireCredentials,
+  enableAcme, failOverCluster, MENDING_OPERATIONS, operationNamed, planOperation, renewCertificates, repairCluster, replaceEndpoint, retireCredentials,
 } from '@holdfast/workflows/operations';
 import { WorkflowUpdateFailedError } from '@temporalio/client';
 import type { Logger } from 'pino';
@@ -43,6 +43,7 @@ const REASONS: Readonly<Record<string, string>> = {
   [replaceEndpoint.name]: 'Its endpoint missed a routing update or lacks its address, or a former holder, grantor or synchronous replica is back.',
   [PASSWORD_ROTATION]: 'A rotation of its passwords was interrupted.',
   [renewCertificates.name]: 'Its certificates are old, or lack an address that clients use.',
+  [enableAcme.name]: 'Its public certificate is old, or is for a former name.',
 };
 
 export interface RemedyParts extends Pick<GrowthParts, 'catalogue'> {
@@ -102,6 +103,8 @@ export class Remedies {
           }),
       ),
       new Remedy(PASSWORD_ROTATION, neededFinish, { min: 15_000, max: 10 * 60_000 }),
+      // Within the five failures an hour that Let's Encrypt allows.
+      new Remedy(enableAcme.name, (cluster, _, now) => (needsPublicCertificate(cluster, now) ? {} : undefined), { min: 15 * 60_000, max: 6 * HOUR_MS }),
     ];
   }
 
