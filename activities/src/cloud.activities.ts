@@ -34,6 +34,11 @@ export class CloudActivitiesOnProviders implements CloudActivities {
     if (!hasCloudAddress(open)) await open.provider.releaseAddress?.(open.cluster.id);
   }
 
+  async updateFirewall(context: StepContext): Promise<Told> {
+    const { cluster, provider } = await this.clusters.openProvider(context);
+    return provider.updateFirewall?.(cluster.id);
+  }
+
   async checkSpread(context: StepContext, nodeIds: readonly string[]): Promise<Told> {
     const { cluster, provider } = await this.clusters.open(context);
     const notices = await forAll(nodeIds, async (id) => {

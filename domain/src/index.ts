@@ -130,6 +130,8 @@ export * from './cloud/offer.js';
 export * from './cloud/accounts.js';
 export * from './cloud/costs.js';
 export * from './cloud/holdings.js';
+export * from './cloud/firewall-sources.js';
+export * from './cloud/private-cluster.js';
 export * from './backup/cloud-repository.js';
 export * from './ports/upgrader.js';
 export * from './upgrade/next-step.js';

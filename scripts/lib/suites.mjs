@@ -29,6 +29,7 @@ const CHOICES = {
   'machines/peers.ssh': PEERS,
   'clouds/hetzner.peers': PEERS,
   'machines/lost-servers.ssh': { setting: 'HOLDFAST_TEST_ENDPOINT', usual: ['address'], further: ['nodes'] },
+  'clouds/cluster-access': { setting: 'HOLDFAST_TEST_CLOUD', usual: ['hetzner'], further: ['digitalocean', 'aws'] },
   'clouds/hetzner.cluster': CLOUD_SCENES,
   'clouds/digitalocean.cluster': CLOUD_SCENES,
   'clouds/aws.cluster': CLOUD_SCENES,

@@ -192,6 +192,16 @@ describe('at AWS', () => {
     await page.getByText('The whole internet can connect and try to log in.').waitFor();
     expect(await page.getByLabel('IP allowlist').inputValue()).toBe('');
   });
+
+  it('plans a private cluster, for which it proposes no public address', async () => {
+    const page = await open('/');
+    await page.route('**/v1/me/address', (route) => route.fulfill({ json: { address: '203.0.113.5', isPublic: true } }));
+    await page.goto(`${WIZARD}&name=hidden&provider=aws`);
+    await section(page, 'Summary').getByText('203.0.113.5').waitFor();
+    await page.getByLabel('No public database address').click();
+    await section(page, 'Summary').getByText('Clients must be in the cluster’s private network').waitFor();
+    expect(await page.getByLabel('IP allowlist').inputValue()).toBe('');
+  });
   beforeAll(() => scene.add('main'));
   afterEach(() => api.request('DELETE', '/costs/limits/USD'));
 

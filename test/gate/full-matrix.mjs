@@ -40,6 +40,7 @@ export const FULL_MATRIX_ONLY = [
   ...of('clouds', 'digitalocean.cluster-engines', 'digitalocean.cluster', 'digitalocean.orders', 'digitalocean.provider', 'digitalocean.selftest'),
   ...of('clouds', 'digitalocean.vendor-client', 'hetzner.cluster-endpoint', 'hetzner.cluster-upkeep', 'hetzner.cluster', 'hetzner.orders'),
   ...of('clouds', 'hetzner.peers', 'hetzner.provider', 'hetzner.vendor-client', 'server.containers', 'several-accounts'),
+  ...of('clouds', 'aws.firewall', 'digitalocean.firewall', 'cluster-access'),
 
   ...of('e2e', 'add-node', 'alerts', 'apply-upgrade', 'apply', 'background-process', 'backup-faults', 'backups', 'cdc'),
   ...of('e2e', 'change-capture-postgresql', 'clone', 'data-bucket', 'databases', 'default-backups', 'disk-full', 'doctor-security'),

@@ -60,7 +60,11 @@ export const GATE = {
     'e2e/borrowed-servers valkey',
   ],
   shards: ['journey/shards', 'contract/engine-redis.sharded valkey-9'],
-  clouds: ['journey/cloud', 'contract/cloud-accounts', ...of('clouds', 'aws.driver', 'digitalocean.driver', 'hetzner.driver', 'hetzner.document')],
+  clouds: [
+    'journey/cloud',
+    'contract/cloud-accounts',
+    ...of('clouds', 'aws.driver', 'digitalocean.driver', 'hetzner.driver', 'hetzner.document', 'hetzner.firewall'),
+  ],
   machines: of('machines', 'preparation', 'left-containers', 'machine.ssh', 'provider.ssh', 'firewall.ssh', 'machine.docker', 'provider.docker'),
   'three-servers': of('machines', 'shared-servers.ssh', 'three-servers-faults.ssh'),
   cassandra: ['journey/cassandra', 'contract/peers-cassandra'],

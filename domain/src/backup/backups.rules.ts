@@ -348,6 +348,7 @@ export const deploymentLike = (
   ...{ name, engine, replication, provider, region, plan, ...shape },
   ...(replicasPerShard !== undefined && { replicasPerShard, nodes: Number(shape.shards) * (1 + replicasPerShard) }),
   ...(allowlist && { allowlist }),
+  ...(rest.private && { private: true }),
   ...(alternativeNames && { alternativeNames }),
   ...localeChoiceOf(rest),
   ...extensionsToRestore(rest.extensions, parts),

@@ -41,6 +41,7 @@ export interface CloudOrder extends ClusterCloud {
 /** The fields of an operation's input that only a cloud knows. */
 export interface CloudChoice {
   readonly account?: string;
+  readonly private?: true;
   readonly size?: string;
   /** As it was typed, such as `1TB`. */
   readonly disk?: string;

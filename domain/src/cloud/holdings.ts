@@ -64,6 +64,10 @@ export type HoldingsEvent =
   | { type: 'CloudAddressReleased'; data: { clusterId: string; at: string } }
   | { type: 'CloudAddressMoving'; data: OfOrder }
   | { type: 'CloudAddressMoved'; data: OfOrder }
+  /** Until the next CloudFirewallSet, its rules are unknown. */
+  | { type: 'CloudFirewallRequested'; data: { clusterId: string; holdfastAddresses: readonly string[] } }
+  /** Without a digest, it admits everybody. */
+  | { type: 'CloudFirewallSet'; data: { clusterId: string; digest?: string } }
   | { type: 'CloudResourcesRemoved'; data: { clusterId: string } };
 
 export interface MachineOrder extends Ordered {
@@ -85,6 +89,8 @@ export interface Holdings {
   readonly places: readonly Pick<Ordered, 'provider' | 'accountId' | 'region'>[];
   /** Where the last machine failed to boot. The zone may be down, so for a while the next goes elsewhere. */
   readonly failedBoot?: { readonly zone: string; readonly at: string } | undefined;
+  /** Absent while the firewall admits everybody. `digest`: of what it admits, once the cloud has confirmed that. */
+  readonly firewall?: { readonly holdfastAddresses: readonly string[]; readonly digest?: string } | undefined;
   readonly addressRequestedAt?: string | undefined;
   readonly address?: CloudAddress | undefined;
   /** Until the cloud has confirmed its release. */
@@ -164,6 +170,12 @@ export const evolveHoldings = (state: Holdings, event: HoldingsEvent): Holdings 
       return { ...state, addressAt: undefined };
     case 'CloudAddressMoved':
       return { ...state, addressAt: event.data.orderId };
+    case 'CloudFirewallRequested':
+      return { ...state, firewall: { holdfastAddresses: event.data.holdfastAddresses } };
+    case 'CloudFirewallSet': {
+      const { digest } = event.data;
+      return { ...state, firewall: digest === undefined ? undefined : { holdfastAddresses: [], ...state.firewall, digest } };
+    }
     case 'CloudResourcesRemoved':
       return { orders: state.orders, places: [] };
     default: {
@@ -178,7 +190,7 @@ export const evolveHoldings = (state: Holdings, event: HoldingsEvent): Holdings 
 
 export const HOLDINGS_FOLD: StateFold<Holdings> = {
   name: 'cloud-holdings',
-  shape: 2,
+  shape: 3,
   initial: { orders: [], places: [] },
   evolve: (state, fact) => evolveHoldings(state, fact as unknown as HoldingsEvent),
 };
@@ -187,5 +199,5 @@ export const HOLDINGS_FACT_TYPES: Readonly<Record<HoldingsEvent['type'], true>> 
   ...{ CloudMachineOrdered: true, CloudServerRequested: true, CloudServerRefused: true, CloudServerCreated: true, CloudOrderChecked: true },
   ...{ CloudMachineReached: true, CloudMachineReady: true, CloudMachineQuarantined: true, CloudMachineGivenUp: true, CloudMachineDeleted: true },
   ...{ CloudAddressRequested: true, CloudAddressReserved: true, CloudAddressMoving: true, CloudAddressMoved: true, CloudResourcesRemoved: true },
-  ...{ CloudAddressGivenUp: true, CloudAddressReleased: true },
+  ...{ CloudAddressGivenUp: true, CloudAddressReleased: true, CloudFirewallRequested: true, CloudFirewallSet: true },
 };

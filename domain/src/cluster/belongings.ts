@@ -59,7 +59,7 @@ export const SETTING_BELONGINGS = {
 /** What the request for a cluster chooses, and its plan shows. */
 type Shape =
   | ('id' | 'name' | 'generation' | 'project' | 'engine' | 'version' | 'mode' | 'replication' | 'nodes' | 'replicasPerShard')
-  | ('provider' | 'workerHost' | 'cloudAccountId' | 'cloud' | 'region' | 'plan' | 'clonedFrom' | 'deleteAfterMs');
+  | ('provider' | 'workerHost' | 'cloudAccountId' | 'cloud' | 'private' | 'region' | 'plan' | 'clonedFrom' | 'deleteAfterMs');
 
 /** What Holdfast has observed or is doing. Nobody has chosen it, and it holds only for these machines. */
 type Bookkeeping =

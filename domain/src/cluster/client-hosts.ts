@@ -1,3 +1,4 @@
+import { clientAddressOf } from '../cloud/private-cluster.js';
 import type { ClusterEndpoint, ClusterShape } from './cluster.shape.js';
 import { holderOf } from './endpoint-roles.js';
 
@@ -10,10 +11,10 @@ export interface ClientHosts {
 }
 
 /** The address that moves; or else the DNS name; or else the machine's own address, with those of all nodes if it is a node. */
-export const clientHostsOf = (cluster: Pick<ClusterShape, 'nodes' | 'aside' | 'endpointOnNodes'>, endpoint: ClusterEndpoint): ClientHosts => {
-  const { address } = endpoint;
+export const clientHostsOf = (cluster: Pick<ClusterShape, 'nodes' | 'aside' | 'endpointOnNodes' | 'private'>, endpoint: ClusterEndpoint): ClientHosts => {
+  const address = clientAddressOf(cluster, endpoint);
   if (endpoint.isMoving === true || holderOf({ ...cluster, endpoint }) === undefined) return { host: address };
   const dnsName = cluster.endpointOnNodes?.dnsName;
   if (dnsName !== undefined) return { host: dnsName };
-  return { host: address, all: [...new Set([address, ...cluster.nodes.flatMap((node) => node.address ?? [])])] };
+  return { host: address, all: [...new Set([address, ...cluster.nodes.flatMap((node) => clientAddressOf(cluster, node) || [])])] };
 };

@@ -39,6 +39,7 @@ export type ClusterLifeEvent =
         provider: string;
         cloudAccountId?: string;
         cloud?: ClusterShape['cloud'];
+        private?: true;
         region: string;
         plan: string;
         supportLevel: 1 | 2 | 3;

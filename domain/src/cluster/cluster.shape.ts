@@ -201,6 +201,8 @@ export interface ClusterShape extends ClusterSettings, PlacementRules {
   /** These two only on a cloud. */
   readonly cloudAccountId?: string;
   readonly cloud?: ClusterCloud;
+  /** Only on a cloud: clients get the machines' private addresses, and no floating one. See private-cluster.ts. */
+  readonly private?: true;
   readonly region: string;
   readonly plan: string;
   /** Replicas that a new shard gets; only of a sharded cluster. */

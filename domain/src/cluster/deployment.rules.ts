@@ -10,6 +10,7 @@ import type { MachineSupply } from '../ports/provider.js';
 import type { Rehearsal } from '../upgrade/rehearsal.js';
 import { alternativeNamesFault } from './certificates.js';
 import type { ServerParameters } from './cluster.shape.js';
+import { privacyFaults } from '../cloud/private-cluster.js';
 import { endpointFaults, type EndpointChoice } from './endpoint.rules.js';
 import { bucketFaults, type BucketChoice } from './data-bucket.js';
 import type { Inheritance } from './inheritance.js';
@@ -103,6 +104,7 @@ export const deploymentFaults = (engines: readonly CatalogueEngine[], input: Dep
   ...engineFaults(engines, input, offer),
   // A stored request can have a mode of a later version, which `engineFaults` refuses.
   ...(CLUSTER_MODES.includes(input.mode) ? [...sizeFaults(input, engines.find(({ id }) => id === input.engine)), ...endpointFaults(input)] : []),
+  ...(CLUSTER_MODES.includes(input.mode) ? privacyFaults(input) : []),
   ...placeFaults(input, offer),
   ...localeFaults(engines, input),
   ...openAccessFaults(engines.find(({ id }) => id === input.engine), input, input.allowlist),

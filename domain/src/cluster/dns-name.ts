@@ -1,3 +1,4 @@
+import { clientAddressOf } from '../cloud/private-cluster.js';
 import type { DnsChange } from '../ports/dns-hook.js';
 import type { StateFold } from '../ports/event-store.js';
 import { RELEASE, type Cluster } from './cluster.state.js';
@@ -46,7 +47,7 @@ export const dueDnsWork = (name: string, latest: DnsEvent | undefined, clusters:
   if (owner === undefined || owner.status === 'absent') {
     return latest && { action: 'remove', name, address: latest.data.address, clusterId: latest.data.clusterId };
   }
-  return owner.endpoint && { action: 'point', name, address: owner.endpoint.address, clusterId: owner.id };
+  return owner.endpoint && { action: 'point', name, address: clientAddressOf(owner, owner.endpoint), clusterId: owner.id };
 };
 
 /** The clients of a released cluster still use its name. */

@@ -13,17 +13,18 @@ export interface EndpointChoice extends Omit<EndpointOnNodes, 'addressOn'> {
 }
 
 type Kind = Pick<ClusterShape, 'engine' | 'mode' | 'provider'>;
-type Deployment = EndpointChoice & PlacementRequest & Kind & { readonly nodes: number };
+type Deployment = EndpointChoice & PlacementRequest & Kind & Pick<ClusterShape, 'private'> & { readonly nodes: number };
 
 /**
  * Where a new cluster's endpoint goes; undefined for a machine of its own. A request that does not say gets a machine, as it did in earlier
- * releases, unless the free hosts suffice only for the nodes. On a cloud it gets the nodes, and a floating address.
+ * releases, unless the free hosts suffice only for the nodes. On a cloud it gets the nodes, and a floating address unless it is private.
  */
 export const endpointOnNodesFor = (input: Deployment, machines?: MachineSupply): EndpointOnNodes | undefined => {
   const { endpoint, address, dnsName } = input;
   const isShort = machines !== undefined && freeMachinesFor(input, machines) <= input.nodes;
-  const isFromCloud = isCloudProvider(input.provider);
-  const isOnNodes = endpoint === undefined ? (address ?? dnsName ?? input.addressOn) !== undefined || isShort || isFromCloud : endpoint === 'nodes';
+  const isOnCloud = isCloudProvider(input.provider);
+  const isFromCloud = isOnCloud && input.private !== true;
+  const isOnNodes = endpoint === undefined ? (address ?? dnsName ?? input.addressOn) !== undefined || isShort || isOnCloud : endpoint === 'nodes';
   if (!isOnNodes || !topologyOf(input).hasEndpoint) return undefined;
   return { ...(address !== undefined && { address }), ...(dnsName !== undefined && { dnsName }), ...(isFromCloud && { isFromCloud }), ...addressOnFor(input) };
 };

@@ -47,12 +47,18 @@ export interface SiteName {
   readonly labels: CloudLabels;
 }
 
-export interface SiteOrder extends SiteName {
-  /** The login key, in the format of authorized_keys. */
-  readonly publicKey: string;
-  /** Open to everybody. The cluster's machines reach all of each other's ports, and may connect anywhere. */
+/** The cluster's machines reach all of each other's ports in the private network, and may connect anywhere. */
+export interface FirewallRules {
+  /** Open to everybody. */
   readonly tcpPorts: readonly number[];
   readonly udpPorts: readonly number[];
+  /** Open only to these IPv4 ranges, each with its prefix length. There is at least one, and at most `Cloud.sourcesMax`. */
+  readonly guarded?: { readonly tcpPorts: readonly number[]; readonly sources: readonly string[] };
+}
+
+export interface SiteOrder extends SiteName, FirewallRules {
+  /** The login key, in the format of authorized_keys. */
+  readonly publicKey: string;
   readonly debianRelease: number;
 }
 
@@ -102,6 +108,10 @@ export interface Cloud {
    * the cluster's firewall, placement group and key. Sets the firewall's ports.
    */
   ensureSite(order: SiteOrder): Promise<CloudSite>;
+  /** Replaces the rules of a firewall that exists, and returns once they apply. Creates nothing. */
+  setFirewall(firewall: CloudRef, order: SiteName & FirewallRules): Promise<void>;
+  /** How many sources fit into a firewall with these ports. */
+  sourcesMax(ports: FirewallRules): number;
   /** Returns as soon as the id is known. After CloudUnavailable the server may exist. */
   createServer(order: ServerOrder): Promise<CloudRef>;
   /** Waits until a new or started server runs and has its addresses. Throws CloudRefused if the cloud has failed to create it. */

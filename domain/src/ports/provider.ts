@@ -158,6 +158,10 @@ export interface Provider {
   rotateKeys?(clusterId: string): Promise<Told>;
   /** Hosts: those of these addresses that are in the networks which the host's last check has recorded. Absent if machines have only their recorded addresses. */
   amongNetworksOf?(machineId: string, addresses: readonly string[]): Promise<readonly string[]>;
+  /** Clouds: gives the cloud's firewall the recorded allowlist. If the cloud is slow or down it returns a notice within seconds, and `sweep` finishes it. */
+  updateFirewall?(clusterId: string): Promise<Told>;
+  /** Clouds: as `Firewall.admitHoldfast`, for the cloud's firewall. Returns within seconds, and never throws. */
+  admitHoldfast?(machineId: string): Promise<void>;
   /** From the facts, so also of a machine that is down. */
   zoneOf?(machineId: string): Promise<string | undefined>;
   /** The names of the cluster's other machines on the same physical host, as far as the provider is told. */

@@ -29,6 +29,9 @@ export const askingCluster = (provider: Provider, get: Provider['get'], store: E
     // At once, so that its undo cannot overtake it.
     ...(provider.reserveAddress && { reserveAddress: provider.reserveAddress.bind(provider) }),
     ...(provider.releaseAddress && { releaseAddress: guarded(provider.releaseAddress.bind(provider)) }),
+    ...(provider.updateFirewall && { updateFirewall: guarded(provider.updateFirewall.bind(provider)) }),
+    // Called before every use of a node, so it must be cheap.
+    ...(provider.admitHoldfast && { admitHoldfast: provider.admitHoldfast.bind(provider) }),
     ...(provider.powerOn && { powerOn: guarded(provider.powerOn.bind(provider)) }),
     ...(provider.recoverFromResize && { recoverFromResize: guarded(provider.recoverFromResize.bind(provider)) }),
     ...(provider.growDisk && { growDisk: guarded(provider.growDisk.bind(provider)) }),

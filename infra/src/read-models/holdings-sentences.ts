@@ -21,5 +21,7 @@ export const OF_HOLDINGS: { readonly [E in HoldingsEvent as E['type']]: (data: E
   CloudAddressReleased: () => 'The floating address was released',
   CloudAddressMoving: ({ name }) => `The cloud was asked to move the floating address to ${name}`,
   CloudAddressMoved: ({ name }) => `The floating address arrived at ${name}`,
+  CloudFirewallRequested: () => 'The cloud was asked to change the cluster’s firewall',
+  CloudFirewallSet: ({ digest }) => `The cloud’s firewall ${digest === undefined ? 'admits every address' : 'carries the allowlist'}`,
   CloudResourcesRemoved: () => 'The cluster’s remaining cloud resources were deleted',
 };

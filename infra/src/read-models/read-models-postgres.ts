@@ -1,5 +1,5 @@
 import {
-  DEFAULT_PROJECT, healthWithoutAdvice, healthOfNode, statusWord, type ClusterHealth, type ClusterNode, type NodeCondition, type ClusterReadings,
+  DEFAULT_PROJECT, healthWithoutAdvice, clientAddressOf, healthOfNode, statusWord, type ClusterHealth, type ClusterNode, type NodeCondition, type ClusterReadings,
   type ClusterStatusWord, type ExistingCluster, type Position, type UpdateReport,
 } from '@holdfast/domain';
 import type { Pool } from 'pg';
@@ -197,7 +197,10 @@ const clusterRow = (state: ExistingCluster, readings: ClusterReadings, requested
   plan: state.plan,
   terminationProtection: state.terminationProtection,
   nodeCount: state.nodes.length,
-  nodes: state.nodes.map((node) => ({ name: node.name, role: node.role, address: node.address, condition: state.status === 'stopped' ? undefined : healthOfNode(node, readings)?.condition })),
+  nodes: state.nodes.map((node) => ({
+    ...{ name: node.name, role: node.role, address: clientAddressOf(state, node) || undefined },
+    condition: state.status === 'stopped' ? undefined : healthOfNode(node, readings)?.condition,
+  })),
   ...(state.busyWith === undefined ? {} : { operationId: state.busyWith.operationId, operationKind: state.busyWith.kind }),
   requestedAt: requestedAt.toISOString(),
   changedAt: changedAt.toISOString(),

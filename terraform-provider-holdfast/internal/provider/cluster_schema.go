@@ -61,6 +61,7 @@ var documentAttributes = attributes{
 	"account":            kept.text("Clouds: the name of the cloud account. It cannot change."),
 	"size":               kept.text("Clouds: the machine type."),
 	"disk":               kept.text("Clouds: the size of the disk, such as `200GB`."),
+	"private":            kept.flag("Clouds: clients connect only in the cloud's private network. It cannot change."),
 	"endpoint":           kept.text("Where the proxy runs: `nodes` or `machine`. It cannot change."),
 	"address":            kept.text("A floating address. It cannot change."),
 	"address_on":         kept.text("`primary`: losing a replica pauses no write. `replica`: pooled connections survive a switchover."),

@@ -1,9 +1,12 @@
 // The dependencies and quotas that moto does not check.
 import type * as Ec2 from '@aws-sdk/client-ec2';
+import { filterOf } from '../server/filter.js';
+import type { SourceRule } from '../server/types.js';
 import { Refusal } from './moto.js';
 import { filter, type Handlers, type Pass, type Region, type Server } from './region.js';
 
 const VPC_QUOTA = 5;
+const RULE_QUOTA = 60;
 
 const refuseIf = (isInUse: boolean, id: string | undefined): void => {
   if (isInUse) throw new Refusal('DependencyViolation', `Something depends on ${id}`);
@@ -21,12 +24,12 @@ export const reachesInternet = async (region: Region, { SubnetId, VpcId }: Ec2.S
 };
 
 export const applyFirewall = async ({ GroupId, IpPermissions = [] }: Ec2.SecurityGroup, servers: readonly Server[]): Promise<void> => {
-  const open = IpPermissions.filter(({ IpRanges }) => IpRanges?.some(({ CidrIp }) => CidrIp === '0.0.0.0/0'));
-  const ports = (protocol: string): number[] =>
-    open.flatMap(({ IpProtocol, FromPort = 0, ToPort = 0 }) =>
-      IpProtocol === protocol ? Array.from({ length: ToPort - FromPort + 1 }, (_, n) => FromPort + n) : [],
-    );
-  for (const { groupId, machine } of servers) if (groupId === GroupId) await machine?.setFirewall({ tcp: ports('tcp'), udp: ports('udp') });
+  const rulesOf = (protocol: string): SourceRule[] =>
+    IpPermissions.filter(({ IpProtocol }) => IpProtocol === protocol).map(({ FromPort = 0, ToPort = 0, IpRanges = [] }) => ({
+      ports: Array.from({ length: ToPort - FromPort + 1 }, (_, n) => FromPort + n),
+      sources: IpRanges.map(({ CidrIp }) => CidrIp!),
+    }));
+  for (const { groupId, machine } of servers) if (groupId === GroupId) await machine?.setFirewall(filterOf(rulesOf));
 };
 
 const changeRules = async (region: Region, { GroupId }: { GroupId: string }, pass: Pass): Promise<unknown> => {
@@ -48,7 +51,13 @@ export const NETWORKS: Handlers = {
   DescribeRouteTables: lagging('RouteTables', 'RouteTableId'),
   DescribeInternetGateways: lagging('InternetGateways', 'InternetGatewayId'),
   DescribeSecurityGroups: lagging('SecurityGroups', 'GroupId'),
-  AuthorizeSecurityGroupIngress: changeRules,
+  AuthorizeSecurityGroupIngress: async (region, input: { GroupId: string; IpPermissions: Ec2.IpPermission[] }, pass) => {
+    const { SecurityGroups } = await region.moto<Ec2.DescribeSecurityGroupsResult>('DescribeSecurityGroups', { 'GroupId.1': input.GroupId });
+    const all = [...(SecurityGroups![0]!.IpPermissions ?? []), ...input.IpPermissions];
+    const count = all.flatMap(({ IpRanges = [], UserIdGroupPairs = [] }) => [...IpRanges, ...UserIdGroupPairs]).length;
+    if (count > RULE_QUOTA) throw new Refusal('RulesPerSecurityGroupLimitExceeded', 'The limit of rules is reached');
+    return changeRules(region, input, pass);
+  },
   RevokeSecurityGroupIngress: changeRules,
   DescribeNetworkInterfaces: async (region, _, pass) => {
     const { NetworkInterfaces = [] } = await pass<Ec2.DescribeNetworkInterfacesResult>();

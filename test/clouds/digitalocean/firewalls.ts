@@ -1,9 +1,12 @@
 import { randomUUID } from 'node:crypto';
+import { filterOf } from '../server/filter.js';
+import type { SourceRule } from '../server/types.js';
 import { found, pageOf, Refusal, requireScopes, unprocessable, type Asked, type Droplet, type Firewall, type Routes, type Rule, type Team } from './team.js';
 
 const APPLY_MS = 1_500;
 const RULES_MAX = 50;
 const TAGS_MAX = 5;
+const SOURCES_MAX = 1_000;
 
 const covers = ({ tags, droplet_ids }: Firewall, droplet: Droplet): boolean => droplet_ids.includes(droplet.id) || tags.some((tag) => droplet.tags.has(tag));
 
@@ -16,15 +19,15 @@ const portsOf = ({ ports }: Rule): number[] => {
 export const applyFirewalls = async (team: Team, droplet: Droplet): Promise<void> => {
   const firewalls = [...team.firewalls.values()].filter((firewall) => covers(firewall, droplet));
   if (firewalls.length === 0 || !team.droplets.has(String(droplet.id))) return;
-  const open = (protocol: string): number[] => {
+  const rulesOf = (protocol: string): SourceRule[] => {
     const rules = firewalls.flatMap((each) => [...each.inbound_rules, ...each.outbound_rules]).filter((rule) => rule.protocol === protocol);
     const wide = rules.filter(({ ports }) => ['0', '1-65535'].includes(ports));
     const { violation } = team.context;
     if (!wide.some(({ destinations }) => destinations?.addresses?.includes('0.0.0.0/0'))) violation(`${droplet.name} cannot send ${protocol}.`);
     if (!wide.some(({ sources }) => sources?.tags?.some((tag) => droplet.tags.has(tag)))) violation(`${droplet.name} gets no ${protocol} from its peers.`);
-    return rules.filter(({ sources }) => sources?.addresses?.includes('0.0.0.0/0')).flatMap(portsOf);
+    return rules.flatMap((rule) => (rule.sources?.addresses ? [{ ports: portsOf(rule), sources: rule.sources.addresses }] : []));
   };
-  await droplet.machine?.setFirewall({ tcp: open('tcp'), udp: open('udp') });
+  await droplet.machine?.setFirewall(filterOf(rulesOf));
 };
 
 const view = (firewall: Firewall): object => ({ ...firewall, status: firewall.pending_changes.length > 0 ? 'waiting' : 'succeeded' });
@@ -36,6 +39,7 @@ const store = (asked: Asked<Partial<Firewall>>, id: string): object => {
   const rules = [...firewall.inbound_rules, ...firewall.outbound_rules];
   if (rules.length === 0 || rules.length > RULES_MAX) throw unprocessable(`A firewall has 1 to ${RULES_MAX} rules.`);
   if (rules.some(({ ports }) => !/^[1-9]\d*(?:-\d+)?$/.test(ports))) throw unprocessable('invalid port range');
+  if (rules.some(({ sources }) => (sources?.addresses?.length ?? 0) > SOURCES_MAX)) throw unprocessable('too many sources');
   // The API has refused 0, but answers with it.
   for (const rule of rules) if (rule.ports === '1-65535') Object.assign(rule, { ports: '0' });
   if (firewall.tags.length > TAGS_MAX) throw unprocessable('too many tags');

@@ -1,5 +1,7 @@
 // Networks, firewalls and Floating IPs.
 import { addressIn } from '../server/addresses.js';
+import { filterOf } from '../server/filter.js';
+import type { SourceRule } from '../server/types.js';
 import { LOCATIONS } from './catalogue.js';
 import { byIdOrName, invalid, Refusal, type Action, type Entities, type Entity, type Project, type Rule } from './project.js';
 
@@ -48,14 +50,14 @@ export const checkedRules = (rules: Rule[] = []): Rule[] => {
 
 export const applyFirewalls = async (project: Project, serverId: number): Promise<void> => {
   const firewalls = project.all.firewall.filter((firewall) => firewall.applied_to.some(({ server }) => server.id === serverId));
-  const ports = (protocol: string): number[] =>
+  const rulesOf = (protocol: string): SourceRule[] =>
     firewalls
-      .flatMap(({ rules }) => rules.filter((rule) => rule.protocol === protocol && rule.source_ips!.includes('0.0.0.0/0')))
-      .flatMap(({ port }) => {
+      .flatMap(({ rules }) => rules.filter((rule) => rule.protocol === protocol))
+      .map(({ port, source_ips: sources = [] }) => {
         const [from = 0, to = from] = port!.split('-').map(Number);
-        return Array.from({ length: to - from + 1 }, (_, index) => from + index);
+        return { ports: Array.from({ length: to - from + 1 }, (_, index) => from + index), sources };
       });
-  if (firewalls.length > 0) await project.machines.get(serverId)?.setFirewall({ tcp: ports('tcp'), udp: ports('udp') });
+  if (firewalls.length > 0) await project.machines.get(serverId)?.setFirewall(filterOf(rulesOf));
 };
 
 export const setRules = (project: Project, id: number, rules: Rule[]): Action[] => {

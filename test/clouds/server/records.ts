@@ -1,5 +1,5 @@
 import { addressBook } from './addresses.js';
-import type { CloudName, TestMachines } from './types.js';
+import type { CloudName, TestMachine, TestMachines } from './types.js';
 
 const done = (): Promise<void> => Promise.resolve();
 
@@ -7,7 +7,11 @@ const done = (): Promise<void> => Promise.resolve();
 export const recordMachines = (cloud: CloudName): TestMachines => {
   const book = addressBook(cloud, '127.229.0.0/16');
   return {
-    create: (order) => ({ ...book.forMachine(order), started: done(), power: done, setFirewall: done, remove: done }),
+    create: (order) => {
+      const setFirewall: TestMachine['setFirewall'] = async (firewall) => void Object.assign(machine, { firewall });
+      const machine = { ...book.forMachine(order), started: done(), power: done, setFirewall, remove: done };
+      return machine;
+    },
     newFloatingAddress: book.nextPublic,
     route: done,
   };

@@ -55,6 +55,9 @@ const forwarded = ({ gateway, publicRange }: Topology, machine: Attachment): str
     `${to} ip daddr ${publicRange} ip daddr != ${own} drop`,
     // Stricter than a real cloud, so that a node that uses a peer's public address fails.
     `iifname != ${UPLINK} ct state new ip daddr ${machine.publicAddress} drop`,
+    ...(machine.firewall?.tcpFrom ?? []).flatMap(({ ports, sources }) =>
+      sources.map((source) => `iifname ${UPLINK} ip saddr ${source} ip daddr ${own} tcp dport ${setOf(ports)} accept`),
+    ),
     ...(machine.firewall ? [closed('tcp', machine.firewall.tcp), closed('udp', machine.firewall.udp)] : []),
   ];
 };

@@ -4,6 +4,11 @@ import type { CloudTime } from '../../../infra/src/providers/cloud/cloud-access.
 
 export type CloudName = 'hetzner' | 'digitalocean' | 'aws';
 
+export interface SourceRule {
+  readonly ports: readonly number[];
+  readonly sources: readonly string[];
+}
+
 export interface TestMachine {
   /** At AWS, a container gets another one when its power is turned on again. */
   readonly publicAddress: string;
@@ -14,8 +19,10 @@ export interface TestMachine {
   /** The power is on. Booting goes on after that. */
   readonly started: Promise<void>;
   power(state: 'on' | 'off'): Promise<void>;
-  /** Drops what comes from outside to other ports. */
-  setFirewall(open: { tcp: readonly number[]; udp: readonly number[] }): Promise<void>;
+  /** Of a record: what `setFirewall` was given last. */
+  readonly firewall?: Parameters<TestMachine['setFirewall']>[0];
+  /** Drops what comes from outside to other ports, except from the sources that `tcpFrom` gives for a port. */
+  setFirewall(open: { tcp: readonly number[]; udp: readonly number[]; tcpFrom?: readonly SourceRule[] }): Promise<void>;
   remove(): Promise<void>;
 }
 

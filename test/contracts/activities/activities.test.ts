@@ -131,6 +131,8 @@ describe('every activity', () => {
     others.push('preflightPasswords', 'addNextPasswords', 'withdrawNextPasswords', 'useNextPasswords', 'switchPoolPassword');
     others.push('refuseFormerPasswords', 'finishPasswordRotation');
     others.push('orderCertificate', 'showCertificate');
+    // test/clouds/firewall.contract.ts repeats and interrupts this.
+    others.push('updateFirewall');
     expect([...new Set(ACTIVITIES.map(([name]) => name)), ...others].sort()).toEqual(Object.keys(activitiesOf()).sort());
   });
 

@@ -12,6 +12,8 @@ export interface CloudActivities {
   releaseAddress(context: StepContext): Promise<void>;
   /** For machines that have started with another public address. Facts MachineAddressChanged and NodeCertified. */
   updateAddresses(context: StepContext): Promise<Told>;
+  /** Gives the cloud's firewall the recorded allowlist. Returns a notice instead of waiting for a cloud that is slow or down. */
+  updateFirewall(context: StepContext): Promise<Told>;
   /** Returns a notice if one of these nodes shares a physical host with another of the cluster. */
   checkSpread(context: StepContext, nodeIds: readonly string[]): Promise<Told>;
 }

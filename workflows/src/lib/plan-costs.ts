@@ -29,7 +29,7 @@ export const withCosts = (plan: OperationPlan, cluster: ClusterShape, { cloudOrd
   const { resized = [], makesEndpoint, destroysEndpoint, stillBilled } = summary;
   const makes = [...(summary.makes ?? []), ...resized];
   const destroys = [...(summary.destroys ?? []), ...cluster.nodes.filter(({ id }) => resized.some((node) => node.id === id))];
-  const inPlaceOfMachine = destroysEndpoint ? chargesOfEndpoint({ ...cluster, endpointOnNodes: { isFromCloud: true } }) : [];
+  const inPlaceOfMachine = destroysEndpoint && !cluster.private ? chargesOfEndpoint({ ...cluster, endpointOnNodes: { isFromCloud: true } }) : [];
   const added = [...chargesOfNodes(makes), ...(makesCluster(plan.kind) && plan.kind !== REHEARSAL ? chargesOfEndpoint(cluster) : inPlaceOfMachine)];
   const removed = plan.kind === DELETION ? chargesOfCluster(cluster) : [...chargesOfNodes(destroys), ...(destroysEndpoint ? chargesOfEndpoint(cluster) : [])];
   const cost = costOf(cloud.machine.charges[0], added, removed);

@@ -19,7 +19,7 @@ export const MACHINE_TIMEOUTS: TimeoutsOf<MachineActivities> = {
   ...{ finishUpdates: '2h', downloadUpdates: '1h', readUpdates: '5m', installUpdates: '2h', restartUpdated: '30m' },
   ...{ resizeNode: '24h', recoverFromResize: '1h', growDisk: '30m', lowerLimits: '2m', settleTuning: '5m' },
   ...{ reachMachines: '2m', rotateSshKeys: '10m', prepareLeaseKeys: '2m', switchLeaseKeys: '2m' },
-  ...{ enforceAllowlist: '5m', reserveAddress: '30m', releaseAddress: '1m', checkSpread: '30m', updateAddresses: '5m' },
+  ...{ enforceAllowlist: '5m', reserveAddress: '30m', releaseAddress: '1m', checkSpread: '30m', updateAddresses: '5m', updateFirewall: '1m' },
 };
 
 export const RELEASE_TIMEOUTS = {

@@ -133,7 +133,7 @@ export const planOperation = (cluster: Cluster, request: OperationRequest, conte
 
 /** The watcher's operations that keep a cluster as it was configured. Backups are not among a cluster's `operations` at all. */
 export const ROUTINE_OPERATIONS: ReadonlySet<string> = new Set(
-  [failOverCluster, repairCluster, replaceEndpoint, renewCertificates, retireCredentials].map(({ name }) => name),
+  [failOverCluster, repairCluster, replaceEndpoint, renewCertificates, enableAcme, retireCredentials].map(({ name }) => name),
 );
 
 /** With these, a user may be bringing a lost primary back. */

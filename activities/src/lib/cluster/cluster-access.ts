@@ -139,6 +139,7 @@ export const engineNode = async ({ cluster, provider, fencing, authority }: Omit
   const machine = await provider.get(nodeId, fencing);
   // A worker on another computer may have applied the allowlist, or closed a copy on borrowed servers. The rules then lack this computer.
   if (cluster.allowlist !== undefined || (cluster.borrowing !== undefined && cluster.aside !== undefined)) await machine.firewall?.admitHoldfast();
+  if (cluster.allowlist !== undefined) await provider.admitHoldfast?.(nodeId);
   const { certificate } = member;
   return {
     machine,

@@ -3,7 +3,7 @@ import type { CloudAccess } from '../cloud/cloud-access.js';
 import { pointAddress, releaseAddress, reserveAddress } from './addresses.js';
 import { AwsApi, HOME_REGION } from './aws-api.js';
 import { tolerate, tolerateForbiddenRegion } from './errors.js';
-import { hasFirewall, removeFirewall } from './firewall.js';
+import { hasFirewall, removeFirewall, setFirewall, sourcesMax } from './firewall.js';
 import { Instances } from './instances.js';
 import { removeNetwork } from './network.js';
 import { offerOf, regionsOf } from './offers.js';
@@ -53,6 +53,8 @@ export const openAws = (access: CloudAccess): Cloud => {
     regions: () => regionsOf(api),
     offer: (region) => offerOf(api, region),
     ensureSite: (order) => sites.ensure(order),
+    setFirewall: (firewall, order) => setFirewall(api, firewall, order),
+    sourcesMax,
     createServer: (order) => instances.create(order),
     awaitServer: (server) => instances.awaitRunning(server),
     getServer: (server, options) => instances.get(server, options?.isUrgent),

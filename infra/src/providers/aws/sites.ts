@@ -2,7 +2,7 @@ import { SharedRuns, CloudRefused, INSTALLATION_LABEL, type CloudSite, type Site
 import { poll } from '../cloud/reading.js';
 import { LAG_MS, type AwsApi } from './aws-api.js';
 import { NOT_FOUND, required, tolerate } from './errors.js';
-import { setPorts } from './firewall.js';
+import { setRules } from './firewall.js';
 import { Network, REMOVER_LEASE_MS } from './network.js';
 import { tagged, where } from './tags.js';
 
@@ -44,7 +44,7 @@ export class Sites {
     if (!(await network.isUsable(vpcId))) return undefined;
     const subnets = await this.shared.run(vpcId, () => network.complete(vpcId));
     if (subnets === undefined) return undefined;
-    await setPorts(api, group, order);
+    await setRules(api, group, order);
     return { firewall: { kind: 'firewall', region, id: required(group.GroupId, 'id of the security group') }, zones: Object.keys(subnets), ids: subnets };
   }
 

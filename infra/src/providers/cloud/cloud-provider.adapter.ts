@@ -26,6 +26,7 @@ import { IncompleteList, type ListGap } from '../incomplete-list.js';
 import { reaching, restartHost, tellHost } from '../ssh/hosts.js';
 import { END_EVERYTHING } from '../ssh/release-scripts.js';
 import { unlessAbandoned } from './abandoning.js';
+import { askingOver, CloudFirewalls } from './cloud-firewalls.js';
 import { timestamp, type CloudParts } from './cloud-parts.js';
 import { FloatingAddresses } from './floating-addresses.js';
 import { about, HoldingsLedger } from './holdings-ledger.js';
@@ -60,6 +61,7 @@ export class CloudProvider implements Provider {
   private readonly orders: ServerOrders;
   private readonly addresses: FloatingAddresses;
   private readonly links: MachineLinks;
+  private readonly firewalls: CloudFirewalls;
   private readonly boot: MachineBoot;
   private readonly locator: MachineLocator;
   private readonly resizer: MachineResizer;
@@ -76,6 +78,7 @@ export class CloudProvider implements Provider {
     this.orders = new ServerOrders(this.parts);
     this.addresses = new FloatingAddresses(this.parts);
     this.links = new MachineLinks(this.parts, options, this.addresses);
+    this.firewalls = new CloudFirewalls(this.parts, askingOver(this.links));
     this.boot = new MachineBoot(this.parts, this.links, options.bootLimits);
     this.locator = new MachineLocator(this.parts, this.links);
     this.resizer = new MachineResizer(this.parts, this.links, this.boot);
@@ -94,6 +97,7 @@ export class CloudProvider implements Provider {
         await this.boot.complete(order, await this.orders.fulfil(order));
       });
     }
+    await this.firewalls.sweep(clusterIdOfMachine(request.machineId));
     return this.get(request.machineId);
   }
 
@@ -186,6 +190,14 @@ export class CloudProvider implements Provider {
     return rotateKeys(this.parts, clusterId);
   }
 
+  updateFirewall(clusterId: string): Promise<Told> {
+    return this.firewalls.update(clusterId);
+  }
+
+  admitHoldfast(machineId: string): Promise<void> {
+    return this.firewalls.admitHoldfast(machineId);
+  }
+
   async zoneOf(machineId: string): Promise<string | undefined> {
     return wantedOrder(await this.parts.ledger.read(clusterIdOfMachine(machineId)), machineId)?.request?.zone;
   }
@@ -225,6 +237,7 @@ export class CloudProvider implements Provider {
       [...orders, ...places].some(({ accountId }) => accountIds.includes(accountId)),
     );
     for (const [id, holdings] of own) {
+      await this.firewalls.sweep(id);
       if (holdings.isAddressGivenUp === true) await this.addresses.sweep(id);
       await this.removals
         .sweep(id, holdings)

@@ -1,6 +1,8 @@
 import { randomUUID } from 'node:crypto';
 import {
+  CLUSTER_FOLD,
   clusterIdOfMachine,
+  clusterStream,
   evolveHoldings,
   HOLDINGS_FOLD,
   HOLDINGS_STREAM_PREFIX,
@@ -9,6 +11,7 @@ import {
   MachineGone,
   VersionConflict,
   type EventStore,
+  type ExistingCluster,
   type Holdings,
   type HoldingsEvent,
   type MachineOrder,
@@ -23,6 +26,12 @@ export class HoldingsLedger {
 
   async read(clusterId: string): Promise<Holdings> {
     return (await this.store.readState(holdingsStream(clusterId), HOLDINGS_FOLD))?.state ?? HOLDINGS_FOLD.initial;
+  }
+
+  /** Who may connect to the cluster, from its own stream. */
+  async readAccess(clusterId: string): Promise<Pick<ExistingCluster, 'allowlist' | 'private'>> {
+    const cluster = (await this.store.readState(clusterStream(clusterId), CLUSTER_FOLD))?.state;
+    return cluster === undefined || cluster.status === 'absent' ? {} : cluster;
   }
 
   /** By cluster; only those that may still hold something. */

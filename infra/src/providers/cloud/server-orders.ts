@@ -17,14 +17,13 @@ import {
   type MachineOrder,
   type MachineRequest,
 } from '@holdfast/domain';
-import { LEASE_PORT } from '../debian/debian-leases.js';
 import { withAlternatives } from './alternatives.js';
 import { timestamp, type CloudParts } from './cloud-parts.js';
+import { rulesFor, settingFirewall } from './firewall-rules.js';
 import { about } from './holdings-ledger.js';
 import { machineLabels, ORDER_LABEL, orderLabels, siteName } from './labels.js';
 import { ensureKey, loginKeyReference, userDataOf } from './machine-keys.js';
 
-const SSH_PORT = 22;
 const LOOK_EVERY_MS = 5_000;
 
 /** Gets exactly one server for a machine, whichever call is interrupted or repeated. */
@@ -139,12 +138,12 @@ export class ServerOrders {
 
   /** For every order, since images are withdrawn over the years. */
   private ensureSite(cloud: Cloud, order: MachineOrder): Promise<CloudSite> {
-    const [{ secrets }, { debianRelease }] = [this.parts, order];
+    const [{ secrets, ledger }, { debianRelease, publicPorts }] = [this.parts, order];
     const clusterId = clusterIdOfMachine(order.machineId);
     return this.sites.run(`${clusterId} ${order.region}`, async () => {
       const { publicKey } = await ensureKey(secrets, loginKeyReference(order));
-      const ports = { tcpPorts: [SSH_PORT, ...order.publicPorts], udpPorts: [LEASE_PORT] };
-      return cloud.ensureSite({ ...(await siteName(secrets, clusterId, order.region)), ...ports, publicKey, debianRelease });
+      const site = { ...(await siteName(secrets, clusterId, order.region)), publicKey, debianRelease };
+      return settingFirewall(ledger, clusterId, (admitted) => cloud.ensureSite({ ...site, ...rulesFor(cloud, publicPorts, admitted) }), order.region);
     });
   }
 

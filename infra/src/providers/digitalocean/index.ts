@@ -6,7 +6,7 @@ import { Droplets } from './droplets.js';
 import { listRegions, readOffer } from './offers.js';
 import { pointAddress, reserveAddress } from './reserved-ips.js';
 import { Resources } from './resources.js';
-import { ensureSite } from './site.js';
+import { ensureSite, setFirewall, SOURCES_MAX } from './site.js';
 
 /** No call lists a token's scopes. Without a read scope, fields such as a Droplet's tags would silently be empty. */
 const verify = async (api: DigitalOceanApi): Promise<void> => {
@@ -30,6 +30,8 @@ export const openDigitalOcean = (access: CloudAccess): Cloud => {
     regions: () => listRegions(api),
     offer: (region) => readOffer(api, region),
     ensureSite: (order) => ensureSite(api, order),
+    setFirewall: (firewall, order) => setFirewall(api, firewall, order),
+    sourcesMax: () => SOURCES_MAX,
     createServer: (order) => droplets.create(order),
     awaitServer: (server) => droplets.awaitRunning(server),
     getServer: (server, options) => droplets.get(server, options?.isUrgent),

@@ -1,6 +1,15 @@
 // What a cluster's Droplets share: VPC, SSH key, tag and firewall.
 import { createHash } from 'node:crypto';
-import { CloudRefused, CloudUnavailable, INSTALLATION_LABEL, type CloudSite, type SiteOrder } from '@holdfast/domain';
+import {
+  CloudRefused,
+  CloudUnavailable,
+  INSTALLATION_LABEL,
+  type CloudRef,
+  type CloudSite,
+  type FirewallRules,
+  type SiteName,
+  type SiteOrder,
+} from '@holdfast/domain';
 import { poll } from '../cloud/reading.js';
 import type { RestRequest } from '../cloud/rest-client.js';
 import { messageIn, PATIENCE_MS, type DigitalOceanApi } from './api.js';
@@ -62,31 +71,44 @@ const ensureKey = (api: DigitalOceanApi, { name, publicKey }: SiteOrder): Promis
 /** The API answers with `0` for this, but has refused that in requests. */
 const ALL_PORTS = '1-65535';
 
+/** Of one rule. */
+export const SOURCES_MAX = 1_000;
+
 /** The firewall also filters the VPC, and lets nothing out without a rule. */
-const rulesOf = ({ labels, tcpPorts, udpPorts }: SiteOrder): Rules => {
+const rulesOf = ({ labels, tcpPorts, udpPorts, guarded }: SiteName & FirewallRules): Rules => {
   const [tags, anywhere] = [[clusterTag(labels)], { addresses: ['0.0.0.0/0'] }];
-  const open = (protocol: string, ports: readonly number[]): Rule[] =>
-    [...new Set(ports)].map((port) => ({ protocol, ports: String(port), sources: anywhere }));
+  const open = (protocol: string, ports: readonly number[], sources: Rule['sources'] = anywhere): Rule[] =>
+    [...new Set(ports)].map((port) => ({ protocol, ports: String(port), sources }));
+  const listed = guarded ? open('tcp', guarded.tcpPorts, { addresses: guarded.sources }) : [];
   const all = ['tcp', 'udp', 'icmp'].map((protocol) => ({ protocol, ports: ALL_PORTS }));
   return {
     tags,
-    inbound_rules: [...open('tcp', tcpPorts), ...open('udp', udpPorts), ...all.map((rule) => ({ ...rule, sources: { tags } }))],
+    inbound_rules: [...open('tcp', tcpPorts), ...open('udp', udpPorts), ...listed, ...all.map((rule) => ({ ...rule, sources: { tags } }))],
     outbound_rules: all.map((rule) => ({ ...rule, destinations: anywhere })),
   };
 };
 
 const summaryOf = (firewall: Rules): string => {
   const rules = [...(firewall.inbound_rules ?? []), ...(firewall.outbound_rules ?? [])];
-  const lines = rules.map(({ protocol, ports, sources, destinations }) =>
-    [protocol, protocol === 'icmp' || ['0', 'all'].includes(ports) ? ALL_PORTS : ports, sources?.addresses, sources?.tags, destinations?.addresses].join(' '),
-  );
+  const lines = rules.map(({ protocol, ports, sources, destinations }) => {
+    const range = protocol === 'icmp' || ['0', 'all'].includes(ports) ? ALL_PORTS : ports;
+    return [protocol, range, sources?.addresses?.toSorted(), sources?.tags, destinations?.addresses].join(' ');
+  });
   return [firewall.tags, ...lines.sort()].join('\n');
 };
 
 const ensureFirewall = async (api: DigitalOceanApi, order: SiteOrder): Promise<Firewall> => {
-  const [{ name }, rules] = [order, rulesOf(order)];
   await createTag(api, clusterTag(order.labels));
-  const found = await ensureNamed<Firewall>(api, 'firewall', name, rules);
+  return applyRules(api, await ensureNamed<Firewall>(api, 'firewall', order.name, rulesOf(order)), order);
+};
+
+export const setFirewall = async (api: DigitalOceanApi, { id }: CloudRef, order: SiteName & FirewallRules): Promise<void> => {
+  const { firewall } = await api.call<{ firewall: Firewall }>({ method: 'GET', path: `/v2/firewalls/${id}` });
+  await applyRules(api, firewall, order);
+};
+
+const applyRules = async (api: DigitalOceanApi, found: Firewall, order: SiteName & FirewallRules): Promise<Firewall> => {
+  const [{ name }, rules] = [order, rulesOf(order)];
   const path = `/v2/firewalls/${found.id}`;
   // A PUT resets what it leaves out.
   if (found.status === 'failed' || summaryOf(found) !== summaryOf(rules)) await api.call({ method: 'PUT', path, body: { name, ...rules } });

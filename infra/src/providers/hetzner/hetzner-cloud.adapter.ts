@@ -1,5 +1,5 @@
 import type { Cloud, CloudAddress, CloudLabels, CloudRef, CloudRegion, CloudResource, CloudServer, CloudSite } from '@holdfast/domain';
-import { CloudUnavailable, type RegionOffer, type ServerOrder, type SiteName, type SiteOrder } from '@holdfast/domain';
+import { CloudUnavailable, type FirewallRules, type RegionOffer, type ServerOrder, type SiteName, type SiteOrder } from '@holdfast/domain';
 import type { CloudAccess } from '../cloud/cloud-access.js';
 import { poll } from '../cloud/reading.js';
 import type { RestRequest } from '../cloud/rest-client.js';
@@ -8,7 +8,7 @@ import { refusalOf } from './errors.js';
 import { HetznerApi, LAG_MS } from './hetzner-api.js';
 import { readOffer, readRegions } from './offers.js';
 import { awaitServer, orderServer, serverOf } from './servers.js';
-import { ensureSite, removeNetwork } from './site.js';
+import { ensureSite, removeNetwork, setFirewall, sourcesMax } from './site.js';
 
 const ENTITIES = {
   address: 'floating_ip',
@@ -48,6 +48,14 @@ export class HetznerCloud implements Cloud {
 
   ensureSite(order: SiteOrder): Promise<CloudSite> {
     return ensureSite(this.api, order);
+  }
+
+  setFirewall(firewall: CloudRef, rules: FirewallRules): Promise<void> {
+    return setFirewall(this.api, firewall, rules);
+  }
+
+  sourcesMax(ports: FirewallRules): number {
+    return sourcesMax(ports);
   }
 
   async createServer(order: ServerOrder): Promise<CloudRef> {

@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto';
-import { CLUSTER_LABEL, INSTALLATION_LABEL, type CloudSite, type SiteOrder } from '@holdfast/domain';
+import { CLUSTER_LABEL, INSTALLATION_LABEL, type CloudRef, type CloudSite, type FirewallRules, type SiteOrder } from '@holdfast/domain';
 import type { Rule } from './api-types.js';
 import type { HetznerApi } from './hetzner-api.js';
 import { readRegion } from './offers.js';
@@ -8,17 +8,28 @@ export const NETWORK = { prefix: '10.210.', range: '10.210.0.0/16', gateway: '10
 
 const textOf = (rules: readonly Rule[]): string =>
   rules
-    .map((rule) => [rule.direction, rule.protocol, rule.port, ...rule.source_ips].join(' '))
+    .map((rule) => [rule.direction, rule.protocol, rule.port, ...rule.source_ips.toSorted()].join(' '))
     .sort()
     .join();
 
+/** A rule has at most 100 sources, and all rules together 500. */
+export const sourcesMax = ({ tcpPorts, udpPorts, guarded }: FirewallRules): number =>
+  Math.min(100, Math.floor((500 - tcpPorts.length - udpPorts.length) / (guarded?.tcpPorts.length ?? 1)));
+
 /** It filters only the public interface, and without outbound rules it lets everything out. */
-const ensureFirewall = async (api: HetznerApi, { name, labels, tcpPorts, udpPorts }: SiteOrder): Promise<number> => {
-  const open = (protocol: string, ports: readonly number[]): Rule[] =>
-    [...new Set(ports)].map((port) => ({ direction: 'in', protocol, port: String(port), source_ips: ['0.0.0.0/0'] }));
-  const rules = [...open('tcp', tcpPorts), ...open('udp', udpPorts)];
+const rulesOf = ({ tcpPorts, udpPorts, guarded }: FirewallRules): Rule[] => {
+  const open = (protocol: string, ports: readonly number[], sources: readonly string[] = ['0.0.0.0/0']): Rule[] =>
+    [...new Set(ports)].map((port) => ({ direction: 'in', protocol, port: String(port), source_ips: sources }));
+  return [...open('tcp', tcpPorts), ...open('udp', udpPorts), ...(guarded ? open('tcp', guarded.tcpPorts, guarded.sources) : [])];
+};
+
+export const setFirewall = async (api: HetznerApi, { id }: Pick<CloudRef, 'id'>, order: FirewallRules): Promise<void> =>
+  void (await api.change({ method: 'POST', path: `/v1/firewalls/${id}/actions/set_rules`, body: { rules: rulesOf(order) } }));
+
+const ensureFirewall = async (api: HetznerApi, order: SiteOrder): Promise<number> => {
+  const [{ name, labels }, rules] = [order, rulesOf(order)];
   const found = await api.ensure('firewall', { name, labels, rules });
-  if (textOf(found.rules) !== textOf(rules)) await api.change({ method: 'POST', path: `/v1/firewalls/${found.id}/actions/set_rules`, body: { rules } });
+  if (textOf(found.rules) !== textOf(rules)) await setFirewall(api, { id: String(found.id) }, order);
   return found.id;
 };
 

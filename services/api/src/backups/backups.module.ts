@@ -108,7 +108,7 @@ const manifest = z.object({
   belongings: savedBelongings.optional(),
   cluster: z.object({ ...shape, name: text, engine: text, replication, provider: text, region: text, plan: text, replicasPerShard: z.int().optional(),
     allowlist: z.array(z.string().regex(/^[0-9a-f:./]+$/)).optional(), alternativeNames: z.array(text).optional() })
-    .extend({ locale: text.optional(), encoding: text.optional(), extensions: z.array(text).optional() }),
+    .extend({ private: z.literal(true).optional(), locale: text.optional(), encoding: text.optional(), extensions: z.array(text).optional() }),
   backup: z.object({
     ...{ id: identifier, parentId: identifier.optional(), era: z.int().min(0).optional(), origin: z.enum(['manual', 'scheduled', 'last']), startedAt: z.iso.datetime(), durationMs: z.int(), shape: z.object(shape) },
     parts: z.array(z.object({ objects: z.array(storedObject), isIncremental: z.boolean(), consistentAt: z.iso.datetime({ offset: true }),

@@ -1,7 +1,7 @@
 import { Inject, Injectable } from '@nestjs/common';
 import {
-  allEncrypt, authorityReference, clientHostsOf, credentialsStream, hasManagedFailover, identityIn, loginOf, LOGINS, SecretNotFound, seedsOf, topologyOf,
-  type ClusterPool, type CredentialsRevealed, type EngineTraits, type EventStore, type ExistingCluster, type ShownLogin, type Secrets,
+  allEncrypt, authorityReference, clientAddressOf, clientHostsOf, credentialsStream, hasManagedFailover, identityIn, loginOf, LOGINS, SecretNotFound, seedsOf,
+  topologyOf, type ClusterPool, type CredentialsRevealed, type EngineTraits, type EventStore, type ExistingCluster, type ShownLogin, type Secrets,
 } from '@holdfast/domain';
 import { traitsOf } from '@holdfast/engines/specs';
 import { z } from 'zod';
@@ -171,9 +171,10 @@ const severalHostsOf = ({ client }: EngineTraits, hosts: string[], { user, passw
 };
 
 /** A URL with all nodes, for clients that find the primary by themselves. */
-const directOf = ({ engine, mode, nodes }: ExistingCluster, traits: EngineTraits, login: Login, isEncrypted: boolean): Pick<CredentialsView, 'direct'> => {
+const directOf = (cluster: ExistingCluster, traits: EngineTraits, login: Login, isEncrypted: boolean): Pick<CredentialsView, 'direct'> => {
+  const { engine, mode, nodes } = cluster;
   if (traits.client.findsPrimary === undefined || !hasManagedFailover({ engine, mode })) return {};
-  const places = nodes.flatMap(({ address: host, port }) => (host === undefined || port === undefined ? [] : [{ host, port }]));
+  const places = nodes.flatMap(({ port, ...node }) => (node.address === undefined || port === undefined ? [] : [{ host: clientAddressOf(cluster, node), port }]));
   return { direct: `${connectionUrl(traits, places, login, isEncrypted)}${isEncrypted ? '&' : '?'}${traits.client.findsPrimary}` };
 };
 

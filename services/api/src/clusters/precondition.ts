@@ -44,6 +44,7 @@ const configurationOf = (cluster: ExistingCluster): object => {
     ...{ id, status, version, replication, plan, parameters, extensions, allowlist },
     nodes: cluster.nodes.map((node) => node.id),
     pool: pool && (pool.mode ?? 'transaction'),
+    acme: pool?.publicCertificate && true,
     settings: Object.fromEntries(Object.keys(SETTINGS).map((name) => [name, cluster[name as keyof ClusterSettings]])),
     window: scheduleOf(cluster).window,
     // Stands for what only the servers know, such as users and databases, and for a change that has just begun.

@@ -190,6 +190,7 @@ export const clusterDocument = fieldsOf(
     replication: wordOf(['async', 'sync']).meta({ description: 'With `sync`, commits wait for one replica.' }),
     ...ofDeployment('provider', 'region', 'plan', 'account', 'size'),
     disk: disk.meta({ description: 'Clouds: the least size of each disk, such as `200GB`.' }),
+    private: onOrOff.meta({ description: 'Clouds: clients connect only in the cloud’s private network.' }),
     endpoint: wordOf(['nodes', 'machine']).meta({ description: 'Where the proxy runs.' }),
     addressOn: wordOf(['primary', 'replica']).meta({ description: 'Whether an endpoint on nodes follows the primary, or stays in a switchover.' }),
     ...ofDeployment('address', 'dnsName', 'hosts', 'zones', 'bucket', 'bucketEndpoint', 'bucketRegion', 'bucketKeyId', 'locale', 'encoding'),

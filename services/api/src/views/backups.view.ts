@@ -1,5 +1,5 @@
 import {
-  currentRepository, findNode, hasPointInTime, isDefaultPending, isReplacedDefault, justBefore, keepsSnapshots, nextRunsOf, openInspection, REPOSITORY_KINDS,
+  currentRepository, clientAddressOf, findNode, hasPointInTime, isDefaultPending, isReplacedDefault, justBefore, keepsSnapshots, nextRunsOf, openInspection, REPOSITORY_KINDS,
   NODE_ACCESSES, nodeAccessOf, repositoryOf, restorableRanges, restoreCommandFor, RETENTION, scheduleInWords, timeOf,
   type Backup, type BackupSubject, type Repository,
 } from '@holdfast/domain';
@@ -103,7 +103,8 @@ const viewInspection = (subject: BackupSubject): Pick<BackupsView, 'inspection'>
   const open = openInspection(subject);
   if (open === undefined) return {};
   const { at, until, port, searched } = open;
-  const { name: node = '', address: host = '' } = findNode(subject.cluster, open.nodeId) ?? {};
+  const member = findNode(subject.cluster, open.nodeId);
+  const [node, host] = [member?.name ?? '', clientAddressOf(subject.cluster, member ?? {})];
   const moments = open.moments.map((moment) => ({ ...moment, before: justBefore(moment) }));
   return { inspection: { at, until, node, host, port, moments, searched, restoreCommand: restoreCommandFor(subject.cluster, open) } };
 };

@@ -1,7 +1,7 @@
 import {
   asideServedUntil, CLUSTER_STATUS_WORDS, hasManagedFailover, healthOfCluster, healthOfNode, maintenanceOf, MIGRATION_PHASES, nextStepOf,
   NODE_CONDITIONS, NODE_ROLES, localeChoiceOf, maxLagMsOf, replaceAfterMsOf, seedsOf, statusWord, topologyOf, withheldNodes, writerOf, type Caller,
-  costOfCluster, worstPeerReport, type ClusterNode, type ClusterReadings, type ExistingCluster,
+  clientAddressOf, costOfCluster, worstPeerReport, type ClusterNode, type ClusterReadings, type ExistingCluster,
 } from '@holdfast/domain';
 import { specOf } from '@holdfast/engines/specs';
 import { z } from 'zod';
@@ -105,6 +105,7 @@ export const clusterView = z
     provider: z.string(),
     region: z.string(),
     cloudAccountId: z.string().optional(),
+    private: z.literal(true).optional().meta({ description: 'Clients connect only in the cloud’s private network, and all addresses shown are private.' }),
     cost: costView.optional(),
     plan: z.string(),
     hostLabels: z.record(z.string(), z.string()).optional().meta({ description: 'The labels that the hosts of new nodes must have.' }),
@@ -196,7 +197,7 @@ export const viewCluster = (history: ExistingHistory, seen?: ClusterReadings, no
     replication: cluster.replication,
     provider: cluster.provider,
     region: cluster.region,
-    ...(cluster.cloud && { cloudAccountId: cluster.cloudAccountId, cost: costOfCluster(cluster) }),
+    ...(cluster.cloud && { cloudAccountId: cluster.cloudAccountId, cost: costOfCluster(cluster), private: cluster.private }),
     plan: cluster.plan,
     ...(cluster.hostLabels && { hostLabels: cluster.hostLabels }),
     ...(cluster.zones !== undefined && { zones: cluster.zones }),
@@ -230,7 +231,7 @@ export const viewCluster = (history: ExistingHistory, seen?: ClusterReadings, no
 export const viewNode = (cluster: ExistingCluster, node: ClusterNode, seen?: ClusterReadings, now = new Date()): NodeView => {
   const isStopped = cluster.status === 'stopped';
   const health = seen === undefined || isStopped ? undefined : healthOfNode(node, seen);
-  const shown = { ...node, cloud: node.cloud && viewCloudMachine(node.cloud) };
+  const shown = { ...node, address: clientAddressOf(cluster, node) || undefined, cloud: node.cloud && viewCloudMachine(node.cloud) };
   return { ...shown, ...(isStopped ? { status: 'stopped' } : {}), ...(health === undefined ? {} : { health }), ...restOf(cluster, node.id, now) };
 };
 

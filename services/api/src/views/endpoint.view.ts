@@ -2,6 +2,7 @@ import {
   ADDRESS_PLACES,
   addressPlaceOf,
   allNodesOf,
+  clientAddressOf,
   clientHostsOf,
   endpointMachineId,
   forwardingOf,
@@ -47,10 +48,10 @@ export const endpointView = z
 type EndpointView = z.infer<typeof endpointView>;
 
 export const viewEndpoint = (cluster: ExistingCluster, endpoint: ClusterEndpoint, withheld: readonly ClusterNode[]): EndpointView => {
-  const { address, readWritePort, readOnlyPort, readWriteNodeId, readOnlyNodeIds } = endpoint;
+  const { readWritePort, readOnlyPort, readWriteNodeId, readOnlyNodeIds } = endpoint;
   const nameOf = (id: string): string => cluster.nodes.find((node) => node.id === id)?.name ?? id;
   return {
-    address,
+    address: clientAddressOf(cluster, endpoint),
     ...placeOf(cluster, endpoint),
     readWritePort,
     readOnlyPort,

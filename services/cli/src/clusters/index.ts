@@ -240,6 +240,7 @@ const renderCluster = async (cluster: ClusterView, context: CliContext, at: stri
     ...(cluster.encoding === undefined ? [] : [`Encoding      ${cluster.encoding}`]),
     `Machines      ${cluster.provider}/${cluster.region}${cluster.cost === undefined ? `, ${cluster.plan}` : ''}`,
     ...placementLines(cluster),
+    ...(cluster.private === true ? ['Network       private: clients connect only in the cloud’s network'] : []),
     ...(cluster.cost === undefined ? [] : [`Cost          ${showCost(cluster.cost)}`]),
     ...(cluster.seeds === undefined ? endpointLines(endpoint) : [`Seeds         ${cluster.seeds.join(', ') || '-'}`]),
     `Protection    ${cluster.terminationProtection ? 'on: it cannot be deleted' : 'off'}${noteText(cluster.settingsChanged?.['terminationProtection'], context)}`,

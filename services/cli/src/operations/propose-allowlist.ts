@@ -12,11 +12,11 @@ import { malformed } from '../problem.js';
 export const proposeAllowlist = async (
   context: CliContext,
   api: HoldfastApi,
-  { provider, allow }: Readonly<Record<string, unknown>>,
+  { provider, allow, private: isPrivate }: Readonly<Record<string, unknown>>,
   { planOnly, planHash }: OperationOptions,
 ): Promise<{ readonly allow?: readonly string[] }> => {
   const isInteractive = context.canAsk && context.atTerminal && context.options.yes !== true && context.env['CI'] !== 'true';
-  const isOpenOnCloud = allow === undefined && typeof provider === 'string' && isCloudProvider(cleanName(provider));
+  const isOpenOnCloud = allow === undefined && isPrivate !== true && typeof provider === 'string' && isCloudProvider(cleanName(provider));
   if (!isInteractive || !isOpenOnCloud || planOnly === true || planHash !== undefined) return {};
   const { address, isPublic } = await api.GET('/v1/me/address');
   context.say('Without an allowlist, anybody on the internet can try to log in to this cluster.');

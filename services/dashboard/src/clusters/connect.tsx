@@ -31,6 +31,7 @@ export const Connect = ({ cluster }: { cluster: Cluster }): ReactNode => {
           'Read-write': at(endpoint?.readWritePort, 'read-write'),
           'Read-only': at(endpoint?.readOnlyPort, 'read-only'),
           Pooled: at(endpoint?.pooledPort, 'pooled'),
+          Network: cluster.private && 'Only the cloud’s private network',
           Endpoint: endpoint && <EndpointPlace endpoint={endpoint} />,
           'Seed nodes': seeds?.[0] && <Copyable text={seeds.join(',')} what="the seed nodes" />,
         }}

@@ -71,7 +71,7 @@ export const deploymentOf = (choices: UrlState, { engine, providers, plans, acco
 
 /** The fields whose errors the form shows at their inputs. The others have an input only in some cases. */
 export const fieldsWithErrors = (input: Deployment): string[] => [
-  ...['name', 'version', 'mode', 'provider', 'supportLevel', 'allow', 'preview', ...BUCKET_CHOICES],
+  ...['name', 'version', 'mode', 'provider', 'supportLevel', 'allow', 'preview', 'private', ...BUCKET_CHOICES],
   ...(isCloud(input.provider) ? CLOUD_CHOICES : ['plan']),
   ...(modeOf(input).isSingleNode ? [] : ['nodes']),
   ...(['shards', 'replicasPerShard', 'locale', 'encoding', 'hosts', 'hostLabels', 'zones', 'endpoint', 'address', 'dnsName', 'addressOn'] as const).filter(
@@ -146,7 +146,7 @@ export const DeployForm = ({ isTaken, bucket, ...props }: FormProps & { isTaken:
         <BackupChoice input={input} />
         {modeOf(input).peers && <Text size="sm">{describeEngine(engine.id)?.peers?.restoreGives}</Text>}
         <Cards name="supportLevel" label="Support level" value={String(input.supportLevel ?? 1)} error={error} options={Object.entries(SUPPORT_LEVELS).map(([value, text]) => ({ value, title: `Level ${value}`, text }))} />
-        <Allowed {...props} />
+        <Allowed key={String(input.private)} {...props} />
       </Section>
     </Stack>
   );
@@ -214,18 +214,19 @@ const Allowed = ({ input, error }: FormProps): ReactNode => {
     // The mark keeps a list that the user has emptied from being proposed again.
     change({ allow, allowChosen: 'yes' });
   };
-  const proposed = onCloud && isPublic === true && text === '' && choices['allowChosen'] === undefined ? address : undefined;
+  const isExposed = onCloud && input.private !== true;
+  const proposed = isExposed && isPublic === true && text === '' && choices['allowChosen'] === undefined ? address : undefined;
   useEffect(() => {
     if (proposed !== undefined) set(proposed);
   }, [proposed]);
   return (
     <>
-      <TextInput label="IP allowlist" description="Addresses and ranges, separated by commas. If empty, every address can connect." placeholder="203.0.113.0/24" value={text} error={faultOf(error, 'allow')} onChange={(event) => set(event.target.value)} />
-      {onCloud && input.allow === undefined && (
+      <TextInput label="IP allowlist" description={`Addresses and ranges, separated by commas. If empty, every ${input.private === true ? 'private ' : ''}address can connect.`} placeholder="203.0.113.0/24" value={text} error={faultOf(error, 'allow')} onChange={(event) => set(event.target.value)} />
+      {isExposed && input.allow === undefined && (
         <Text size="sm" fw={600}>The whole internet can connect and try to log in. Enter the public addresses of your clients.</Text>
       )}
       <Group justify="space-between" gap="xs">
-        {address !== undefined && (isPublic === true || !onCloud) && <Button variant="subtle" size="compact-sm" onClick={() => set([...new Set([...(input.allow ?? []), address])].join(', '))}>Add my address ({address})</Button>}
+        {address !== undefined && (onCloud ? isExposed && isPublic === true : true) && <Button variant="subtle" size="compact-sm" onClick={() => set([...new Set([...(input.allow ?? []), address])].join(', '))}>Add my address ({address})</Button>}
         {input.allow && <Checkbox label="Deploy even if this locks me out" checked={input.allowLockout === true} onChange={({ target }) => change({ allowLockout: target.checked ? 'yes' : undefined })} />}
       </Group>
     </>

@@ -1,4 +1,4 @@
-import { NativeSelect, SimpleGrid, TextInput } from '@mantine/core';
+import { Checkbox, NativeSelect, SimpleGrid, TextInput } from '@mantine/core';
 import type { ReactNode } from 'react';
 import { faultOf, type Cluster, type Schemas } from '../api/client.js';
 import { isCloud, providerHas } from '../clouds/providers.js';
@@ -6,7 +6,7 @@ import { modeOf } from '../clusters/modes.js';
 import { ADDRESS_ON } from '../operations/forms/shared-fields.js';
 import { useUrlState, type UrlState } from '../parts/page.js';
 
-type Choice = Pick<Schemas['DeployClusterBody'], 'endpoint' | 'address' | 'dnsName' | 'addressOn'>;
+type Choice = Pick<Schemas['DeployClusterBody'], 'endpoint' | 'address' | 'dnsName' | 'addressOn' | 'private'>;
 type Kind = Pick<Cluster, 'engine' | 'mode' | 'provider'>;
 
 const PLACES = [
@@ -21,10 +21,11 @@ const canChoose = (kind: Kind): boolean => !providerHas(kind.provider, 'isOnLoop
 export const endpointChoiceOf = (choices: UrlState, kind: Kind): Choice => {
   if (!canChoose(kind)) return {};
   const endpoint = (['nodes', 'machine'] as const).find((each) => each === choices['endpoint']);
-  if (endpoint === 'machine') return { endpoint };
+  const privacy = isCloud(kind.provider) && choices['private'] !== undefined && { private: true as const };
+  if (endpoint === 'machine') return { endpoint, ...privacy };
   const address = isCloud(kind.provider) ? undefined : choices['address']?.trim() || undefined;
   const addressOn = modeOf(kind).hasOnePrimary ? (['primary', 'replica'] as const).find((each) => each === choices['addressOn']) : undefined;
-  return { endpoint, address, addressOn, dnsName: choices['dnsName']?.trim() || undefined };
+  return { ...privacy, endpoint, address, addressOn, dnsName: choices['dnsName']?.trim() || undefined };
 };
 
 export const EndpointChoice = ({ input, error }: { input: Choice & Kind; error: unknown }): ReactNode => {
@@ -40,9 +41,20 @@ export const EndpointChoice = ({ input, error }: { input: Choice & Kind; error: 
     />
   );
   const onCloud = isCloud(input.provider);
-  const when = onCloud ? 'and a floating IP address from the cloud' : 'if you enter an address or a DNS name, or if no host is free';
+  const floating = input.private === true ? 'with their private addresses' : 'and a floating IP address from the cloud';
+  const when = onCloud ? floating : 'if you enter an address or a DNS name, or if no host is free';
   return (
     <>
+      {onCloud && (
+        <Checkbox
+          label="No public database address"
+          description="Clients connect only in the cloud’s private network. This cannot be changed later."
+          checked={input.private === true}
+          error={faultOf(error, 'private')}
+          // The public address that was proposed would be refused.
+          onChange={({ target }) => change({ private: target.checked ? 'yes' : undefined, allow: undefined, allowChosen: undefined })}
+        />
+      )}
       <NativeSelect
         label="Endpoint"
         description={`Where the proxy runs. Automatic uses the nodes ${when}.`}

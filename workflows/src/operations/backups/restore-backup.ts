@@ -1,6 +1,6 @@
 import {
   byTopology, hasShardOnEachNode, isSingleNode, chooseRestorePoint, deploymentFaults, deploymentLike, findProvider, modeWithNodes, timeOf,
-  defaultPlanFor, HOST_PLAN, isCloudProvider, parametersFor, type BackupSubject, type DeployClusterInput, type Fault, type RestoreSource,
+  defaultPlanFor, HOST_PLAN, isCloudProvider, privateAllowlist, parametersFor, type BackupSubject, type DeployClusterInput, type Fault, type RestoreSource,
   bucketChoiceOf, suspectWarnings, type NewClusterTransfer,
 } from '@holdfast/domain';
 import { ENGINES, specOf } from '@holdfast/engines/specs';
@@ -89,7 +89,9 @@ export const deploymentOf = (
 ): DeployClusterInput => {
   const { id: clusterId, engine } = cluster;
   const parameters = parametersFor(specOf(engine), cluster, backup.shape.version);
-  const like = deploymentLike(cluster, backup);
+  const { private: wasPrivate, ...like } = deploymentLike(cluster, backup);
+  // Other providers have no public addresses of their own.
+  const isPrivate = asked.private === true || (wasPrivate === true && isCloudProvider(provider ?? like.provider));
   const staysOnCloud = isCloudProvider(like.provider) && (provider ?? like.provider) === like.provider;
   const count = nodes ?? like.nodes;
   const defaultPlan = defaultPlanFor(specOf(engine), provider ?? like.provider);
@@ -105,6 +107,7 @@ export const deploymentOf = (
     ...(provider !== undefined && !staysOnCloud && { provider, region: findProvider(provider)?.regions[0] ?? '' }),
     ...(asked.region !== undefined && { region: asked.region }),
     ...cloudChoiceOf(asked),
+    ...(isPrivate && { private: true, allowlist: privateAllowlist(like.allowlist) }),
     ...bucketChoiceOf(asked),
     ...stricterChoiceOf(asked),
     ...(noBackups && DECLINED),

@@ -1,7 +1,7 @@
 import {
   byTopology, DEFAULT_PROVIDER, shapeOfPeers, allowlistFaults, canonicalEndpointChoice, canonicalLocaleChoice, DEFAULT_PLAN, defaultVersionOf, DEPLOYMENT,
   deploymentFaults, defaultPlanFor, findProvider, isSingleNode, MEMBERS_MIN, SHARDS_MIN, topologyOf, extensionNames, previewFaults, supportWarnings,
-  type ClusterNode, type ClusterShape, type DeployClusterInput, type Fault, bucketChoiceOf, internetWarnings,
+  type ClusterNode, type ClusterShape, type DeployClusterInput, type Fault, bucketChoiceOf, internetWarnings, privateAllowlist,
 } from '@holdfast/domain';
 import { ENGINES, findEngine, specOf } from '@holdfast/engines/specs';
 import { BUCKET_FIELDS, bucketWarningsOf, requireWholeKey } from '../shared/fields/bucket-fields.js';
@@ -75,6 +75,7 @@ export const deployCluster = operation<typeof INPUT, DeployClusterInput>({
       supportLevel: input.supportLevel ?? 1,
       ...(input.noBackups && DECLINED),
       ...(input.preview && { preview: true }),
+      ...(input.private === true && { allowlist: privateAllowlist() }),
       ...(input.allow === undefined || input.allow.length === 0 ? {} : { allowlist: input.allow }),
       ...(input.allowLockout === undefined ? {} : { allowLockout: input.allowLockout }),
       ...(input.alternativeNames === undefined ? {} : { alternativeNames: input.alternativeNames }),
@@ -87,7 +88,7 @@ export const deployCluster = operation<typeof INPUT, DeployClusterInput>({
     };
   },
   refuse: ({ input, offer, caller }) => {
-    const faults = [...deploymentFaults(ENGINES, input, offer), ...allowlistFaults(input.allowlist ?? [], input, caller)];
+    const faults = [...deploymentFaults(ENGINES, input, offer), ...allowlistFaults(input.allowlist ?? [], input, input.private ? undefined : caller)];
     // Asked last: consent would not help a request that is wrong.
     if (faults.length === 0) faults.push(...previewFaults(specOf(input.engine), input));
     return faults.length === 0 ? undefined : invalid(...(faults as [Fault, ...Fault[]]));

@@ -5,6 +5,7 @@ import {
   isSingleNode,
   LOGINS,
   NO_BACKUPS,
+  PRIVATE_RANGES,
   SHOWN_ACCOUNTS,
   type BucketChoice,
   type ClusterShape,
@@ -30,6 +31,7 @@ export const deploymentOf = (wanted: ClusterDocument): Finding => {
     allow: allowlist.length === 0 ? undefined : allowlist,
     extensions: extensions.length === 0 ? undefined : extensions,
     noBackups: backups?.repositories.length === 0 || undefined,
+    private: wanted.private === true || undefined,
     bucketSecret: undefined,
   });
   return {
@@ -39,7 +41,7 @@ export const deploymentOf = (wanted: ClusterDocument): Finding => {
       summary: `Deploy the ${engine} cluster ${name}.`,
       call: { operation: deployCluster, input },
       ...(bucketSecret && { secrets: [{ field: 'bucketSecret', ...bucketSecret }] }),
-      after: (_, planned) => deployed(allowlist, planned),
+      after: (_, planned) => deployed(allowlist.length === 0 && wanted.private === true ? PRIVATE_RANGES : allowlist, planned),
     },
   };
 };
@@ -77,6 +79,7 @@ export const fixedFieldRefusals = (wanted: ClusterDocument, cluster: ExistingClu
     ['provider', asked.provider, cluster.provider],
     ['region', asked.region, cluster.region],
     ['account', account === accountName ? undefined : account, cloudAccountId],
+    ['private', asked.private, cluster.private === true],
     ['locale', asked.locale, locale],
     ['encoding', asked.encoding, encoding],
     ['hostLabels', asked.hostLabels && labelsInWords(asked.hostLabels), labelsInWords(cluster.hostLabels)],

@@ -18,6 +18,7 @@ export interface ClusterDocument extends SettingsChange {
   readonly account?: string;
   readonly size?: string;
   readonly disk?: string;
+  readonly private?: boolean;
   readonly endpoint?: 'nodes' | 'machine';
   readonly address?: string;
   readonly addressOn?: 'primary' | 'replica';

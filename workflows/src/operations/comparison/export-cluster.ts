@@ -68,6 +68,7 @@ export const exportCluster = (
     ...{ name, engine, version },
     ...shapeOf(cluster, note),
     ...{ provider, region, account: surroundings.accountName ?? cluster.cloudAccountId },
+    private: cluster.private,
     ...sizeOf(cluster, note),
     ...Object.fromEntries(Object.values(belongings).flatMap((fields) => Object.entries(fields))),
     ...settingsOf(cluster),

@@ -1,6 +1,7 @@
 import {
   addressPlaceOf,
   canonicalEndpointChoice,
+  clientAddressOf,
   endpointFaults,
   findNode,
   followsPrimary,
@@ -77,7 +78,7 @@ export const moveEndpoint = operation<typeof INPUT, Input>({
 
 const wantedOf = ({ cluster, input: { address, dnsName } }: Asked): EndpointOnNodes => ({
   ...cluster.endpointOnNodes,
-  ...(cluster.cloud && { isFromCloud: true }),
+  ...(cluster.cloud && !cluster.private && { isFromCloud: true }),
   ...(address !== undefined && { address }),
   ...(dnsName !== undefined && { dnsName }),
 });
@@ -291,10 +292,10 @@ const prepare = (given: RunbookGiven<Input>, place: AddressPlace | undefined): v
 
 const warningsOf = (asked: Asked, target: ClusterNode): string[] => {
   const { name, endpoint, nodes } = asked.cluster;
-  const endpointOnNodes = { ...(asked.cluster.cloud && { address: 'a new floating address' }), ...wantedOf(asked) };
+  const endpointOnNodes = { ...(wantedOf(asked).isFromCloud && { address: 'a new floating address' }), ...wantedOf(asked) };
   const isNew = isConversion(asked) ? !keepsAddress(asked) : changesAddress(asked);
   const hasNewPorts = isConversion(asked) ? endpointOnNodes.address === undefined : asked.cluster.endpointOnNodes?.address === undefined;
-  const closed = `The endpoint at ${endpoint?.address} is closed${hasNewPorts ? ', and the ports change' : ''}.`;
+  const closed = `The endpoint at ${clientAddressOf(asked.cluster, endpoint ?? {})} is closed${hasNewPorts ? ', and the ports change' : ''}.`;
   const place = placeFor(asked, target);
   const follows = (place ?? addressPlaceOf(asked.cluster)) === 'primary';
   const isBetweenNodes = !isConversion(asked) && target !== holderOf(asked.cluster);

@@ -1,5 +1,5 @@
 import {
-  ALLOWLIST_ENTRIES_MAX, allowlistFaults, openAccessFaults, topologyOf, traitsOfProvider, type Caller, type ClusterShape, type Fault,
+  ALLOWLIST_ENTRIES_MAX, allowlistFaults, openAccessFaults, privateAllowlistFaults, topologyOf, traitsOfProvider, type Caller, type ClusterShape, type Fault,
 } from '@holdfast/domain';
 import { findEngine } from '@holdfast/engines/specs';
 import { operation, type Allowlist, type Resolved } from '../../lib/operation.js';
@@ -38,7 +38,9 @@ export const restrictAccess = operation<typeof INPUT, AllowlistOrder>({
   withAllowlist: (input, allowlist) => changeAllowlist(input, allowlist),
   removes: ({ input }) => lossOf(input),
   refuse: ({ cluster, input, caller }) => {
-    const faults = [...faultsOf(input, caller), ...openAccessFaults(findEngine(cluster.engine), cluster, input.allow)];
+    // Nobody reaches a private cluster from the address at which the API sees them.
+    const faults = [...faultsOf(input, cluster.private ? undefined : caller), ...openAccessFaults(findEngine(cluster.engine), cluster, input.allow)];
+    faults.push(...privateAllowlistFaults(cluster, input.allow));
     return faults.length === 0 ? undefined : invalid(...(faults as [Fault, ...Fault[]]));
   },
   runbook: ({ cluster, input, step, forwardStep }) => {
@@ -59,6 +61,15 @@ export const restrictAccess = operation<typeof INPUT, AllowlistOrder>({
       deadline: '1m',
       do: ({ record }) => record({ type: 'AllowlistChanged', allowlist: allow }),
     });
+    if (cluster.cloud !== undefined) {
+      // Last, so that a cloud that is down cannot keep a client from being shut out.
+      forwardStep('update-firewall', {
+        title: 'Give the cloud’s firewall the list. If the cloud does not answer, that is done later.',
+        deadline: '2m',
+        do: ({ machines }) => machines.updateFirewall(),
+        skippable: 'by-watcher',
+      });
+    }
     return {
       nodesTouched: cluster.nodes,
       whenLate: 'undo',

@@ -1,7 +1,7 @@
 import { CLOUD_CHOICES } from '../../clouds/providers.js';
 import { BUCKET, BUCKET_OF_COPY } from './bucket-fields.js';
 import type { FieldDesign, Form } from './form.js';
-import { ACCOUNT, BORROW_SERVERS, CLOUD_SIZE, HOSTS, PLACEMENT, REGION, SINGLE_COPY, SIZE, WITHOUT_UNREACHABLE } from './shared-fields.js';
+import { ACCOUNT, BORROW_SERVERS, CLOUD_SIZE, HOSTS, PLACEMENT, PRIVATE, REGION, SINGLE_COPY, SIZE, WITHOUT_UNREACHABLE } from './shared-fields.js';
 
 const TIME: FieldDesign = {
   label: 'Point in time',
@@ -36,6 +36,7 @@ const NEW_CLUSTER: Readonly<Record<string, FieldDesign>> = {
   },
   account: ACCOUNT,
   region: REGION,
+  private: PRIVATE,
   ...CLOUD_SIZE,
   ...PLACEMENT,
   ...BUCKET_OF_COPY,
@@ -102,7 +103,7 @@ export const BACKUP_FORMS: Readonly<Record<string, Form>> = {
   'clusters undelete': {
     intro: 'Restores the cluster with its name, topology, passwords and backup schedules.',
     fields: {
-      ...{ account: ACCOUNT, ...CLOUD_SIZE, ...PLACEMENT, ...BUCKET, ...STRICTER },
+      ...{ account: ACCOUNT, private: PRIVATE, ...CLOUD_SIZE, ...PLACEMENT, ...BUCKET, ...STRICTER },
       noBackups: { label: 'Do not resume backups', hint: 'Its backup schedules are not restored.' },
     },
   },

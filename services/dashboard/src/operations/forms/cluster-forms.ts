@@ -130,7 +130,7 @@ export const CLUSTER_FORMS: Readonly<Record<string, Form>> = {
   'clusters rotate-keys': { intro: 'Replaces the keys of leases and, on a cloud, of SSH. Writes do not pause.', fields: {} },
   'clusters enable-acme': {
     intro: 'Gives the pooled address a public certificate for the cluster’s DNS name, and renews it from then on.',
-    fields: { newKey: { label: 'Replace the key now', when: ({ cluster }) => cluster.endpoint?.publicCertificate !== undefined } },
+    fields: { newKey: { label: 'Replace the key now', hint: 'Even if the certificate is not due for renewal.' } },
   },
   'clusters disable-acme': { intro: 'Gives the pooled address a certificate of the cluster’s CA again. Its clients then need the CA file.' },
   'clusters rotate-ca': {

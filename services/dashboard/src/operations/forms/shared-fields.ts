@@ -36,6 +36,7 @@ const ON_CLOUD = { when: isOnCloud, isMain: true } as const;
 const keepsProvider = (situation: Situation): boolean => providerOf(situation) === situation.cluster.provider;
 
 export const ACCOUNT: FieldDesign = { ...ON_CLOUD, label: 'Account', fromCloud: 'account' };
+export const PRIVATE: FieldDesign = { when: isOnCloud, label: 'No public database address', hint: 'A copy of a private cluster is always private.' };
 export const REGION: FieldDesign = { ...ON_CLOUD, label: 'Region', fromCloud: 'region' };
 
 export const CLOUD_SIZE = {

@@ -15,7 +15,7 @@ const WAIT_MS_MAX = 1_000;
 export class Admission {
   private readonly askedAt = new Map<string, number>();
 
-  constructor(private readonly providers: Readonly<Record<string, Pick<Provider, 'get'>>>) {}
+  constructor(private readonly providers: Readonly<Record<string, Pick<Provider, 'get' | 'admitHoldfast'>>>) {}
 
   /** Call for an unreachable node. Returns within WAIT_MS_MAX and never throws; the caller then checks the node again. */
   async ask({ provider, allowlist, busyWith }: Pick<ExistingCluster, 'provider' | 'allowlist' | 'busyWith'>, { id }: Pick<ClusterNode, 'id'>): Promise<void> {
@@ -23,7 +23,10 @@ export class Admission {
     const machines = this.providers[provider];
     if (!isRestricted || machines === undefined || performance.now() - (this.askedAt.get(id) ?? -Infinity) < AGAIN_MS) return;
     this.askedAt.set(id, performance.now());
-    const admitted = machines.get(id).then(({ firewall }) => firewall?.admitHoldfast());
+    const admitted = machines
+      .get(id)
+      .then(({ firewall }) => firewall?.admitHoldfast())
+      .then(() => machines.admitHoldfast?.(id));
     const retrySoon = (): unknown => this.askedAt.set(id, performance.now() - AGAIN_MS + RETRY_MS);
     await Promise.race([admitted.catch(retrySoon), delay(WAIT_MS_MAX)]);
   }

@@ -9,9 +9,11 @@ export const SIZE_FIELDS = {
 export const CLOUD_FIELDS = {
   account: { type: 'text', description: 'Clouds: the name of the cloud account. Needed if the project has several for the provider.' },
   ...SIZE_FIELDS,
+  private: { type: 'flag', description: 'Clouds: clients connect only in the cloud’s private network. It cannot be changed, and copies inherit it.' },
 } as const;
 
-export const cloudChoiceOf = ({ account, size, disk }: CloudChoice): CloudChoice => ({
+export const cloudChoiceOf = ({ account, size, disk, ...asked }: CloudChoice): CloudChoice => ({
+  ...(asked.private === true && { private: true }),
   ...(account !== undefined && { account }),
   ...(size !== undefined && { size }),
   ...(disk !== undefined && { disk }),

@@ -33,17 +33,22 @@ export const ENDPOINT_FIELDS = {
 export const endpointDemand = ({ endpointOnNodes }: ClusterShape): Pick<RunbookSummary, 'makesEndpoint'> =>
   endpointOnNodes === undefined ? { makesEndpoint: true } : {};
 
+const PRIVATE_WARNING =
+  'Clients must be in the cluster’s private network. The machines keep public addresses for SSH, leases and updates, ' +
+  'at which only Holdfast reaches the database.';
+
 /** What the choice costs when a server is lost. */
 export const endpointWarnings = (cluster: ClusterShape): string[] => [
+  ...(cluster.private ? [PRIVATE_WARNING] : []),
   ...reachWarnings(cluster),
   ...(followsPrimary(cluster) ? followingWarnings(cluster) : []),
 ];
 
 /** What it costs that the address follows the primary. */
-export const followingWarnings = ({ cloud }: ClusterShape): string[] => [
+export const followingWarnings = (cluster: ClusterShape): string[] => [
   'The address follows the primary: each switchover drops all connections through it, read-only and pooled ones too. ' +
     'Losing the primary together with a replica needs an operator.',
-  ...(cloud === undefined ? [] : ['Every failover has to wait for the cloud’s API to move the address.']),
+  ...(cluster.cloud === undefined || cluster.private ? [] : ['Every failover has to wait for the cloud’s API to move the address.']),
 ];
 
 const reachWarnings = (cluster: ClusterShape): string[] => {
@@ -51,6 +56,9 @@ const reachWarnings = (cluster: ClusterShape): string[] => {
   if (!topologyOf(cluster).hasEndpoint || endpointOnNodes?.address !== undefined || endpointOnNodes?.isFromCloud === true) return [];
   if (endpointOnNodes?.dnsName !== undefined)
     return [`No floating address: if the endpoint's node is lost, clients wait until their cached DNS record for ${endpointOnNodes.dnsName} expires.`];
+  if (endpointOnNodes !== undefined && cluster.private) {
+    return ['A private cluster has no floating address: only one node accepts clients, so they must try all nodes. --dns-name avoids this.'];
+  }
   if (endpointOnNodes !== undefined && traitsOf(engine).client.severalHosts === undefined) {
     return [`No floating address, and most ${engine} clients accept only one: they cannot reconnect if the endpoint moves. Use --address or --dns-name.`];
   }

@@ -1,0 +1,4 @@
+import { openAws } from '@holdfast/infra/providers/aws';
+import { describeFirewall } from '../firewall.contract.js';
+
+describeFirewall('aws', openAws, 50);

@@ -1,0 +1,4 @@
+import { openHetzner } from '@holdfast/infra/providers/hetzner';
+import { describeFirewall } from '../firewall.contract.js';
+
+describeFirewall('hetzner', openHetzner);

@@ -1,0 +1,42 @@
+import { deploymentLike, NO_BACKUPS, PRIVATE_RANGES, type Backup, type DeployClusterInput } from '@holdfast/domain';
+import { existing, servingCluster } from '../../../../domain/src/cluster/cluster.test-support.js';
+import { fixedFieldRefusals } from '../comparison/deployment.js';
+import { exportCluster } from '../comparison/index.js';
+import type { Surroundings } from '../comparison/findings.js';
+import { operationNamed } from '../index.js';
+
+const ON_CLOUD = { provider: 'hetzner', region: 'fsn1' };
+const PRIVATE = existing(...servingCluster({ ...ON_CLOUD, private: true, allowlist: ['10.210.0.0/24'] }));
+const PUBLIC = existing(...servingCluster({ ...ON_CLOUD, allowlist: ['203.0.113.5'] }));
+const shape = { version: PRIVATE.version, mode: PRIVATE.mode, nodes: 3, supportLevel: 1 };
+const backup = { id: 'b-1', origin: 'last', shape, parts: [{ objects: [], consistentAt: '2027-01-01T00:00:00.000Z', details: {} }] } as unknown as Backup;
+
+const copyOf = (kind: string, cluster: typeof PRIVATE, asked: object = {}): DeployClusterInput => {
+  const subject = { cluster, backups: { ...NO_BACKUPS, backups: [backup] }, reading: {}, now: new Date('2027-01-02T00:00:00Z') };
+  return (operationNamed(kind).withBackups?.({ name: 'copy', ...asked }, subject) as { input: DeployClusterInput }).input;
+};
+
+it.each([
+  ['restore-backup', PRIVATE],
+  ['clone-cluster', PRIVATE],
+  ['undelete-cluster', { ...PRIVATE, status: 'deleted' as const }],
+])('%s of a private cluster is private, also on another cloud', (kind, cluster) => {
+  for (const asked of [{}, { provider: 'aws' }]) expect(copyOf(kind, cluster, asked)).toMatchObject({ private: true, allowlist: ['10.210.0.0/24'] });
+});
+
+it('makes a private copy of a public cluster, without its public clients', () => {
+  expect(copyOf('clone-cluster', PUBLIC, { private: true })).toMatchObject({ private: true, allowlist: PRIVATE_RANGES });
+  expect(copyOf('clone-cluster', PUBLIC)).not.toHaveProperty('private');
+});
+
+it('keeps only the allowlist on a provider that is no cloud', () => {
+  const copy = copyOf('restore-backup', PRIVATE, { provider: 'ssh' });
+  expect([copy.private, copy.allowlist]).toEqual([undefined, ['10.210.0.0/24']]);
+});
+
+it('is private in a backup’s manifest and in its document, which cannot change that', () => {
+  expect(deploymentLike(PRIVATE, backup)).toMatchObject({ private: true });
+  expect(exportCluster({ cluster: PRIVATE, backups: NO_BACKUPS }, {}).document).toMatchObject({ private: true });
+  const refusals = (cluster: typeof PRIVATE) => fixedFieldRefusals({ name: 'orders', private: false }, cluster, {} as Surroundings);
+  expect([refusals(PRIVATE), refusals(PUBLIC)]).toMatchObject([[{ field: 'private', code: 'cannot-change' }], []]);
+});
