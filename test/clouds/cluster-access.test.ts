@@ -11,7 +11,15 @@ import type { CloudName } from './server/types.js';
 jest.setTimeout(900_000);
 const scene = new CloudScene((process.env['HOLDFAST_TEST_CLOUD'] ?? 'hetzner') as CloudName);
 
-beforeAll(() => scene.start());
+const LISTED = { name: 'listed', nodes: 1, mode: 'single', allow: ['203.0.113.0/24'], allowLockout: true };
+
+const deploy = async (changes: object): Promise<void> =>
+  scene.succeeded(await scene.stack.api.accepted('POST', '/clusters', scene.deployment({ noBackups: true, ...changes })));
+
+beforeAll(async () => {
+  await scene.start();
+  await Promise.all([deploy(LISTED), deploy({ private: true, nodes: 2 })]);
+});
 afterAll(() => scene.stop());
 
 /** The cloud's firewall drops a packet, and the machine's answers it with a reset. */
@@ -26,11 +34,8 @@ const attempt = async (host: string | undefined, port: number): Promise<string> 
     .finally(() => socket.destroy());
 };
 
-const deploy = async (changes: object): Promise<void> =>
-  scene.succeeded(await scene.stack.api.accepted('POST', '/clusters', scene.deployment({ noBackups: true, ...changes })));
-
 describe('a cluster with an allowlist', () => {
-  const name = 'listed';
+  const { name } = LISTED;
   const allow = (...entries: string[]): Promise<void> => scene.operate('PUT', '/allowlist', { allow: entries, allowLockout: true }, name);
   const attempts = async (): Promise<string[]> => {
     const { endpoint } = await readCluster(scene.stack, name);
@@ -38,7 +43,6 @@ describe('a cluster with an allowlist', () => {
   };
 
   it('is closed at the cloud from its deployment on, and opened there by a change', async () => {
-    await deploy({ name, nodes: 1, mode: 'single', allow: ['203.0.113.0/24'], allowLockout: true });
     expect(await attempts()).toEqual(['dropped by the cloud', 'dropped by the cloud']);
     await allow(scene.cloud.containers.clientAddress);
     expect(await attempts()).toEqual(['admitted', 'admitted']);
@@ -53,11 +57,12 @@ describe('a cluster with an allowlist', () => {
     await scene.stack.stopPart('worker');
     await scene.stack.startPart('worker');
     await holdsSoon(async () => expect(await attempts()).toEqual(['dropped by the cloud', 'dropped by the cloud']), PATIENCE_MS);
-    await scene.operate('DELETE', '', { confirm: name, noBackup: true }, name);
   });
 });
 
 describe('a private cluster', () => {
+  const leased = () => scene.settled('its primary has a lease', ({ endpoint }) => endpoint?.leasedNodeId !== undefined);
+
   /** Writes from a machine in the private network with the URL that clients are given, which has the certificate verified. */
   const write = async (from: string | undefined): Promise<void> => {
     const { readWrite, authority } = (await scene.stack.api.get(`/clusters/${NAME}/credentials`)).body;
@@ -67,13 +72,14 @@ describe('a private cluster', () => {
   };
 
   it('has no floating address, shows only private ones, and serves only in its network', async () => {
-    await deploy({ private: true, nodes: 2 });
-    const cluster = await scene.whole();
-    expect(await scene.held('address')).toEqual([]);
-    const shown = JSON.stringify(await Promise.all(['', '/credentials'].map(async (path) => (await scene.stack.api.get(`/clusters/${NAME}${path}`)).body)));
-    const listed = JSON.stringify((await scene.stack.api.get('/clusters')).body);
+    const cluster = await leased();
+    // The other cluster's.
+    expect(await scene.held('address')).toHaveLength(1);
+    const read = async (path: string) => (await scene.stack.api.get(`/clusters${path}`)).body;
+    const [{ nodes, endpoint }, credentials, list] = await Promise.all([read(`/${NAME}`), read(`/${NAME}/credentials`), read('')]);
+    const shown = JSON.stringify([nodes.map(({ address }) => address), endpoint, credentials, list]);
     for (const node of cluster.nodes) {
-      expect([shown.includes(peerAddressOf(node)), `${shown}${listed}`.includes(`${node.address}`)]).toEqual([true, false]);
+      expect([shown.includes(peerAddressOf(node)), shown.includes(String(node.address))]).toEqual([true, false]);
       const ports = [5432, cluster.endpoint!.readWritePort];
       expect(await Promise.all(ports.map((port) => attempt(node.address, port)))).toEqual(['dropped by the cloud', 'dropped by the cloud']);
     }
@@ -89,7 +95,7 @@ describe('a private cluster', () => {
   });
 
   it('fails over when its primary is lost', async () => {
-    const before = await scene.whole();
+    const before = await leased();
     await scene.cloud.containers.kill(servingPrimaryOf(before).address!);
     await holdsSoon(() => write(holderOf(before)!.address), PATIENCE_MS);
   });

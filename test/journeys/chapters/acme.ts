@@ -16,7 +16,7 @@ export const ACME: Chapter = {
     const root = await site.acme!.start();
     await operator.run('move-endpoint', { dnsName });
     const { user, password, database, authority, pooled } = await operator.get('/credentials');
-    const url = `postgresql://${user}:${encodeURIComponent(password)}@${pooled.host}:${pooled.port}/${database}`;
+    const url = `postgresql://${String(user)}:${encodeURIComponent(password)}@${String(pooled.host)}:${String(pooled.port)}/${String(database)}`;
     const trusting = (ca: string): Promise<unknown> => queryOnce(url, 'select 1', { ssl: { ca, servername: dnsName } });
     await operator.run('enable-acme');
     await trusting(root);

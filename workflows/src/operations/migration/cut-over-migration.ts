@@ -1,4 +1,4 @@
-import { servingPrimaryOf, type ClusterShape } from '@holdfast/domain';
+import { servingPrimaryOf, type ClusterShape, type Refusal } from '@holdfast/domain';
 import { traitsOf } from '@holdfast/engines/specs';
 import { operation, type RunbookGiven, type RunbookSummary } from '../../lib/operation.js';
 import { conflict } from '../../lib/plan-operation.js';
@@ -29,7 +29,8 @@ export const cutOverMigration = operation({
     const refusal = unlessIn(cluster, 'replicating', 'waiting');
     if (refusal !== undefined) return refusal;
     if (isOffline(cluster)) return input.sourceIsGone && conflict('nothing-copied', `${cluster.name} has no copy of the source: an offline migration copies during its cut-over.`);
-    return input.sourceIsGone ? undefined : unlessEqual(cluster, input);
+    if (input.sourceIsGone) return undefined;
+    return (input.oneWay ? undefined : whyNoWayBack(cluster)) ?? unlessEqual(cluster, input);
   },
   runbook: (given) => {
     const { cluster, input } = given;
@@ -43,6 +44,13 @@ export const cutOverMigration = operation({
     return { nodesTouched: [servingPrimaryOf(cluster)], whenLate: 'undo', ...summary, warnings: [...summary.warnings, ...(input.sourceIsGone ? [] : [reconnect])] };
   },
 });
+
+/** With either trait the source connects to the primary's public address. */
+const whyNoWayBack = (cluster: ClusterShape): Refusal | undefined => {
+  const { wayBackTrustsSource, hasRelay } = traitsOf(cluster.engine).migration;
+  if (cluster.private !== true || !(wayBackTrustsSource || hasRelay === true)) return undefined;
+  return conflict('cluster-is-private', `${cluster.name} is private, so the source cannot replicate from it. Add --one-way, after which you cannot roll back.`);
+};
 
 const isOffline = (cluster: ClusterShape): boolean => migrationOf(cluster).phase === 'waiting';
 

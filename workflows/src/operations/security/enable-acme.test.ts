@@ -1,7 +1,8 @@
 import type { ClusterEvent } from '@holdfast/domain';
-import { CLUSTER_ID, clusterFor, CONTEXT, existing, PUBLIC_CERTIFICATE, servingCluster } from '../../../../domain/src/cluster/cluster.test-support.js';
+import { CLUSTER_ID, clusterFor, existing, PUBLIC_CERTIFICATE, servingCluster } from '../../../../domain/src/cluster/cluster.test-support.js';
 import { planOperation } from '../index.js';
 
+const CONTEXT = { clusterId: CLUSTER_ID, generation: 1, offer: { engineVersions: [] } };
 const POOL: ClusterEvent = { type: 'PoolOpened', data: { clusterId: CLUSTER_ID, port: 6432 } };
 const PUBLIC: ClusterEvent = { type: 'PoolOpened', data: { clusterId: CLUSTER_ID, port: 6432, publicCertificate: PUBLIC_CERTIFICATE } };
 const NAMED: ClusterEvent = { type: 'EndpointChosen', data: { clusterId: CLUSTER_ID, onNodes: { dnsName: PUBLIC_CERTIFICATE.name } } };
