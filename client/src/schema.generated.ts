@@ -689,6 +689,23 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/v1/clusters/{cluster}/backups/rotate-key": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Replaces the key of the cluster’s backups. Existing backups can still be restored. */
+        post: operations["rotatebackupkey.request"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/v1/clusters/{cluster}/backups/verify": {
         parameters: {
             query?: never;
@@ -860,6 +877,23 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/v1/clusters/{cluster}/disable-acme": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Gives the pooled address a certificate of the cluster’s CA again, and stops renewing the public one. */
+        post: operations["disableacme.request"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/v1/clusters/{cluster}/disable-pool": {
         parameters: {
             query?: never;
@@ -888,6 +922,23 @@ export interface paths {
         get: operations["comparisons.export"];
         put?: never;
         post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/clusters/{cluster}/enable-acme": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Gives the pooled address a public certificate for the cluster’s DNS name, or renews it. Its clients then need no CA file. */
+        post: operations["enableacme.request"];
         delete?: never;
         options?: never;
         head?: never;
@@ -1501,7 +1552,7 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** Shows the backups’ key and locations, without the repositories’ logins: once, and once more after a repository was configured. */
+        /** Shows the backups’ key and locations, without the repositories’ logins: once, and once more after a repository was configured or the key was replaced. */
         post: operations["backups.reveal"];
         delete?: never;
         options?: never;
@@ -1775,6 +1826,40 @@ export interface paths {
         put?: never;
         /** Gives clients a new password. The old one stays valid for a grace period. */
         post: operations["rotatecredentials.request"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/clusters/{cluster}/rotate-keys": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Replaces the keys of the cluster’s leases and, on a cloud, its machines’ SSH keys and host keys. Writes do not pause. */
+        post: operations["rotatemachinekeys.request"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/clusters/{cluster}/rotate-passwords": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Replaces the passwords with which Holdfast, the replicas and the pool log in. Clients keep theirs, and no server is restarted. */
+        post: operations["rotatepasswords.request"];
         delete?: never;
         options?: never;
         head?: never;
@@ -2429,6 +2514,23 @@ export interface paths {
         put?: never;
         /** Checks a server and reports its problems. Pins its host key on first use. */
         post: operations["hosts.check"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/hosts/{host}/rotate-keys": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Replaces the SSH key with which Holdfast logs in to a server, which keeps serving. If it is interrupted, repeat it. */
+        post: operations["hostkeys.rotateKeys"];
         delete?: never;
         options?: never;
         head?: never;
@@ -3411,6 +3513,8 @@ export interface components {
         AuditCheckpoint: {
             /** Format: date-time */
             at: string;
+            /** @description The public key that signs all later checkpoints. */
+            nextKey?: string;
             number: number;
             /** @description Of the newest sealed event. */
             position: string;
@@ -3522,11 +3626,16 @@ export interface components {
             kind: "s3" | "borg" | "local";
             login?: {
                 accessKeyId?: string;
+                /** @description Nodes get a login that reaches only their cluster’s backups. Default: as before, or false. */
+                confineNodes?: boolean;
                 externalId?: string;
                 /** @description S3, instead of a key: the control plane and each node use their own role. Needs `project.manage`. */
                 machineRole?: boolean;
                 /** @description With `machineRole`: the URL of the nodes’ instance metadata service, if it is not the usual one. */
                 metadataEndpoint?: string;
+                /** @description S3: the key of confined nodes, where Holdfast cannot make one. It is tested. */
+                nodeAccessKeyId?: string;
+                nodeSecretAccessKey?: string;
                 /** @description S3: a role to assume with the key or the machine’s role. Its credentials are renewed. */
                 roleArn?: string;
                 secretAccessKey?: string;
@@ -3546,10 +3655,14 @@ export interface components {
             url?: string;
         };
         Backups: {
+            /** @description Whether every repository, even a retired one, is `append-only` for the nodes. */
+            areNodesConfined: boolean;
             cluster: {
                 id: string;
                 name: string;
             };
+            /** @description How many former keys are kept for older backups. */
+            formerKeyCount?: number;
             /** @description Whether the engine, in this mode, can be restored to times between its backups. */
             hasPointInTime: boolean;
             inspection?: {
@@ -3587,6 +3700,11 @@ export interface components {
              * @description Only for a deleted cluster.
              */
             keptUntil?: string;
+            /**
+             * Format: date-time
+             * @description When the key was last replaced.
+             */
+            keyRotatedAt?: string;
             needsRecoveryFile: boolean;
             /** @description The backup, verification or backup deletion that is running now. */
             operationId?: string;
@@ -3604,6 +3722,11 @@ export interface components {
                 isRetired: boolean;
                 /** @enum {string} */
                 kind: "s3" | "borg" | "local";
+                /**
+                 * @description `shared`: nodes have the whole login. `own-cluster`: they reach only this folder. `append-only`: they cannot destroy backups there either.
+                 * @enum {string}
+                 */
+                nodeAccess: "shared" | "own-cluster" | "append-only";
                 schedule?: {
                     keeps: string;
                     next: string[];
@@ -3828,6 +3951,11 @@ export interface components {
             /** @description Start it in the cluster’s next maintenance window. */
             inWindow?: boolean;
             /**
+             * @description Take the passwords from your own database users in the copy. They keep their rights.
+             * @enum {boolean}
+             */
+            lockUsers?: true;
+            /**
              * @description Name of the new cluster.
              * @example shop-copy
              */
@@ -3843,6 +3971,11 @@ export interface components {
             plan?: string;
             /** @description The hash of the confirmed plan: 412 if the plan has changed. */
             planHash?: string;
+            /**
+             * @description Clouds: clients connect only in the cloud’s private network. It cannot be changed, and copies inherit it.
+             * @enum {boolean}
+             */
+            private?: true;
             /** @description Default: the source’s provider. */
             provider?: string;
             /** @description The reason, recorded in the events. */
@@ -4007,6 +4140,11 @@ export interface components {
             fullNodeCount?: number;
             /** @description Counts the clusters that have had this name. */
             generation: number;
+            /**
+             * @description A rotation of Holdfast’s own passwords is unfinished: the former ones may still work.
+             * @enum {boolean}
+             */
+            hasFormerPasswords?: true;
             /** @description The servers’ state as of a second ago. `degraded`: at least one is not working as expected, and no running operation explains it. Absent with `at`. */
             health?: {
                 /** @description What Holdfast is doing about it, and the command to run if that does not help. */
@@ -4075,6 +4213,11 @@ export interface components {
             plan: string;
             /** @description Of the newest event. */
             position: string;
+            /**
+             * @description Clients connect only in the cloud’s private network, and all addresses shown are private.
+             * @enum {boolean}
+             */
+            private?: true;
             provider: string;
             region: string;
             /** @description With the status `deleted`: the cluster was released, and runs on these servers without Holdfast. */
@@ -4138,6 +4281,8 @@ export interface components {
         ClusterDocument: {
             /** @description Clouds: the name of the cloud account. Needed if the project has several for the provider. */
             account?: string;
+            /** @description Whether the pooled address has a public certificate for `dnsName`. */
+            acme?: boolean | string;
             /** @description A floating address: a spare address in the hosts’ network that moves between nodes. */
             address?: string;
             /**
@@ -4173,11 +4318,15 @@ export interface components {
                     /** @description Sent when the repository is new or differs. A stored login cannot be compared. */
                     login?: {
                         accessKeyId?: components["schemas"]["SecretSource"];
+                        /** @description Nodes get a login that reaches only their cluster’s backups. Default: as before, or off. */
+                        confineNodes?: boolean | string;
                         externalId?: string;
                         /** @description S3, instead of a key: the control plane and each node use their own role. Needs `project.manage`. */
                         machineRole?: boolean | string;
                         /** @description With `machineRole`: the URL of the nodes’ instance metadata service, if it is not the usual one. */
                         metadataEndpoint?: string;
+                        nodeAccessKeyId?: components["schemas"]["SecretSource"];
+                        nodeSecretAccessKey?: components["schemas"]["SecretSource"];
                         /** @description S3: a role to assume with the key or the machine’s role. Its credentials are renewed. */
                         roleArn?: string;
                         secretAccessKey?: components["schemas"]["SecretSource"];
@@ -4286,6 +4435,8 @@ export interface components {
             priorities?: {
                 [key: string]: "preferred" | "normal" | "never";
             };
+            /** @description Clouds: clients connect only in the cloud’s private network. */
+            private?: boolean | string;
             /** @description The provider of the machines. Default: `local`. */
             provider?: string;
             /** @description Default: the provider’s first region. */
@@ -4569,6 +4720,20 @@ export interface components {
         } | {
             input?: {
                 /**
+                 * @description Order a certificate for a new key, even if the present one is not due for renewal.
+                 * @enum {boolean}
+                 */
+                newKey?: true;
+            };
+            /** @enum {string} */
+            operation: "enable-acme";
+        } | {
+            input?: Record<string, never>;
+            /** @enum {string} */
+            operation: "disable-acme";
+        } | {
+            input?: {
+                /**
                  * @description Fail over even if the reachable replicas may lack acknowledged writes: they had stopped replicating, none was acknowledging a synchronous cluster’s commits, or an unreachable one has the latest commits.
                  * @enum {boolean}
                  */
@@ -4597,6 +4762,11 @@ export interface components {
                  * @description The secret of that access key. It is never shown again.
                  */
                 bucketSecret?: string;
+                /**
+                 * @description Older SQL clusters: only secure the health check’s login. Connections through the endpoint drop once.
+                 * @enum {boolean}
+                 */
+                healthCheck?: true;
                 /** @description Nodes to leave untouched, by id or name, for example during manual work on them. */
                 leaveOut?: string[];
                 /**
@@ -5012,6 +5182,10 @@ export interface components {
             /** @enum {string} */
             operation: "end-backup-inspection";
         } | {
+            input?: Record<string, never>;
+            /** @enum {string} */
+            operation: "rotate-backup-key";
+        } | {
             input?: {
                 /**
                  * @description The database of these publications and slots. Default: `app`.
@@ -5103,6 +5277,20 @@ export interface components {
             input?: Record<string, never>;
             /** @enum {string} */
             operation: "retire-ca";
+        } | {
+            input?: {
+                /**
+                 * @description Finish an interrupted rotation now, instead of waiting for Holdfast to do that.
+                 * @enum {boolean}
+                 */
+                finish?: true;
+            };
+            /** @enum {string} */
+            operation: "rotate-passwords";
+        } | {
+            input?: Record<string, never>;
+            /** @enum {string} */
+            operation: "rotate-machine-keys";
         } | {
             input?: {
                 /**
@@ -5232,6 +5420,11 @@ export interface components {
                 /** @description Provider ssh: the host of each new node, starting with the primary, then the endpoint’s host. Holdfast chooses the rest. */
                 hosts?: string[];
                 /**
+                 * @description Take the passwords from your own database users in the copy. They keep their rights.
+                 * @enum {boolean}
+                 */
+                lockUsers?: true;
+                /**
                  * @description Name of the new cluster.
                  * @example shop-restored
                  */
@@ -5245,6 +5438,11 @@ export interface components {
                 nodes?: number;
                 /** @description Machine size. Default: the source’s size. */
                 plan?: string;
+                /**
+                 * @description Clouds: clients connect only in the cloud’s private network. It cannot be changed, and copies inherit it.
+                 * @enum {boolean}
+                 */
+                private?: true;
                 /** @description Default: the source’s provider. */
                 provider?: string;
                 /** @description Default: the source’s region, or the first one of another provider. */
@@ -5324,6 +5522,11 @@ export interface components {
                  */
                 noBackups?: true;
                 /**
+                 * @description Clouds: clients connect only in the cloud’s private network. It cannot be changed, and copies inherit it.
+                 * @enum {boolean}
+                 */
+                private?: true;
+                /**
                  * @description Synchronous replication. Default: as the source.
                  * @enum {string}
                  */
@@ -5390,6 +5593,11 @@ export interface components {
                 /** @description Provider ssh: the host of each new node, starting with the primary, then the endpoint’s host. Holdfast chooses the rest. */
                 hosts?: string[];
                 /**
+                 * @description Take the passwords from your own database users in the copy. They keep their rights.
+                 * @enum {boolean}
+                 */
+                lockUsers?: true;
+                /**
                  * @description Name of the new cluster.
                  * @example shop-copy
                  */
@@ -5403,6 +5611,11 @@ export interface components {
                 nodes?: number;
                 /** @description Machine size. Default: the source’s size. */
                 plan?: string;
+                /**
+                 * @description Clouds: clients connect only in the cloud’s private network. It cannot be changed, and copies inherit it.
+                 * @enum {boolean}
+                 */
+                private?: true;
                 /** @description Default: the source’s provider. */
                 provider?: string;
                 /** @description Default: the source’s region, or the first one of another provider. */
@@ -5903,6 +6116,11 @@ export interface components {
                     text: string;
                     title: string;
                 }[];
+                /**
+                 * @description Clients verify this address with the CAs of their system, and not with `authority`.
+                 * @enum {boolean}
+                 */
+                hasPublicCertificate?: true;
                 host: string;
                 /** @description Only if `host` is lost with its node: `host:port` of all nodes. One of them listens. */
                 hosts?: string[];
@@ -5922,6 +6140,11 @@ export interface components {
                     text: string;
                     title: string;
                 }[];
+                /**
+                 * @description Clients verify this address with the CAs of their system, and not with `authority`.
+                 * @enum {boolean}
+                 */
+                hasPublicCertificate?: true;
                 host: string;
                 /** @description Only if `host` is lost with its node: `host:port` of all nodes. One of them listens. */
                 hosts?: string[];
@@ -5941,6 +6164,11 @@ export interface components {
                     text: string;
                     title: string;
                 }[];
+                /**
+                 * @description Clients verify this address with the CAs of their system, and not with `authority`.
+                 * @enum {boolean}
+                 */
+                hasPublicCertificate?: true;
                 host: string;
                 /** @description Only if `host` is lost with its node: `host:port` of all nodes. One of them listens. */
                 hosts?: string[];
@@ -6053,11 +6281,16 @@ export interface components {
             kind: "s3" | "borg" | "local";
             login?: {
                 accessKeyId?: string;
+                /** @description Nodes get a login that reaches only their cluster’s backups. Default: as before, or false. */
+                confineNodes?: boolean;
                 externalId?: string;
                 /** @description S3, instead of a key: the control plane and each node use their own role. Needs `project.manage`. */
                 machineRole?: boolean;
                 /** @description With `machineRole`: the URL of the nodes’ instance metadata service, if it is not the usual one. */
                 metadataEndpoint?: string;
+                /** @description S3: the key of confined nodes, where Holdfast cannot make one. It is tested. */
+                nodeAccessKeyId?: string;
+                nodeSecretAccessKey?: string;
                 /** @description S3: a role to assume with the key or the machine’s role. Its credentials are renewed. */
                 roleArn?: string;
                 secretAccessKey?: string;
@@ -6185,6 +6418,11 @@ export interface components {
              * @enum {boolean}
              */
             preview?: true;
+            /**
+             * @description Clouds: clients connect only in the cloud’s private network. It cannot be changed, and copies inherit it.
+             * @enum {boolean}
+             */
+            private?: true;
             /** @description The provider of the machines. Default: `local`. */
             provider?: string;
             /** @description The reason, recorded in the events. */
@@ -6313,6 +6551,11 @@ export interface components {
                  * @enum {boolean}
                  */
                 preview?: true;
+                /**
+                 * @description Clouds: clients connect only in the cloud’s private network. It cannot be changed, and copies inherit it.
+                 * @enum {boolean}
+                 */
+                private?: true;
                 /** @description The provider of the machines. Default: `local`. */
                 provider?: string;
                 /** @description Default: the provider’s first region. */
@@ -6376,6 +6619,16 @@ export interface components {
         };
         DeviceLoginTokenBody: {
             deviceCode: string;
+        };
+        DisableAcmeBody: {
+            /** @description The name of the target, typed as confirmation. */
+            confirm: string;
+            /** @description Start it in the cluster’s next maintenance window. */
+            inWindow?: boolean;
+            /** @description The hash of the confirmed plan: 412 if the plan has changed. */
+            planHash?: string;
+            /** @description The reason, recorded in the events. */
+            reason?: string;
         };
         DisableCdcBody: {
             /** @description The name of the target, typed as confirmation. */
@@ -6464,6 +6717,19 @@ export interface components {
              * @example reports
              */
             user: string;
+        };
+        EnableAcmeBody: {
+            /** @description Start it in the cluster’s next maintenance window. */
+            inWindow?: boolean;
+            /**
+             * @description Order a certificate for a new key, even if the present one is not due for renewal.
+             * @enum {boolean}
+             */
+            newKey?: true;
+            /** @description The hash of the confirmed plan: 412 if the plan has changed. */
+            planHash?: string;
+            /** @description The reason, recorded in the events. */
+            reason?: string;
         };
         EnableCdcBody: {
             /**
@@ -6558,6 +6824,12 @@ export interface components {
              * @enum {string}
              */
             poolMode?: "session" | "transaction";
+            /** @description Only after enable-acme: what the pooled address shows. Its clients must connect by this name. */
+            publicCertificate?: {
+                expiresAt: string;
+                issuedAt: string;
+                name: string;
+            };
             readOnlyNodes: string[];
             readOnlyPort: number;
             /** @description Name of the node. */
@@ -6910,6 +7182,13 @@ export interface components {
             user: string;
             zone?: string;
         };
+        HostKeyRotation: {
+            /** @description The host key that is pinned now. */
+            fingerprint?: string;
+            id: string;
+            /** @description What is left for you to do. */
+            notices: string[];
+        };
         HostList: {
             items: components["schemas"]["Host"][];
         };
@@ -6925,7 +7204,14 @@ export interface components {
         };
         ImportBackupsBody: {
             cluster: string;
+            /** @description For older backups; newest first. */
+            formerKeys?: {
+                id: string;
+                key: string;
+            }[];
             key: string;
+            /** @description Only after a rotation. */
+            keyId?: string;
             repositories: {
                 id: string;
                 location: {
@@ -6946,11 +7232,16 @@ export interface components {
                 };
                 login?: {
                     accessKeyId?: string;
+                    /** @description Nodes get a login that reaches only their cluster’s backups. Default: as before, or false. */
+                    confineNodes?: boolean;
                     externalId?: string;
                     /** @description S3, instead of a key: the control plane and each node use their own role. Needs `project.manage`. */
                     machineRole?: boolean;
                     /** @description With `machineRole`: the URL of the nodes’ instance metadata service, if it is not the usual one. */
                     metadataEndpoint?: string;
+                    /** @description S3: the key of confined nodes, where Holdfast cannot make one. It is tested. */
+                    nodeAccessKeyId?: string;
+                    nodeSecretAccessKey?: string;
                     /** @description S3: a role to assume with the key or the machine’s role. Its credentials are renewed. */
                     roleArn?: string;
                     secretAccessKey?: string;
@@ -7434,7 +7725,7 @@ export interface components {
             undone?: string[];
         };
         /** @enum {string} */
-        OperationKind: "deploy-cluster" | "add-node" | "promote-node" | "remove-node" | "drain-node" | "undrain-node" | "reboot-node" | "inspect-node" | "end-inspection" | "resync-cluster" | "enable-pool" | "disable-pool" | "fail-over-cluster" | "repair-cluster" | "replace-endpoint" | "configure-cluster" | "restrict-access" | "renew-certificates" | "stop-cluster" | "start-cluster" | "delete-cluster" | "add-extensions" | "reboot-cluster" | "set-replication" | "set-priority" | "release-cluster" | "retune-cluster" | "resize-cluster" | "update-cluster" | "move-endpoint" | "upgrade-cluster" | "roll-back-upgrade" | "finish-upgrade" | "restore-in-place" | "revert-restore" | "accept-restore" | "inspect-backup" | "end-backup-inspection" | "enable-cdc" | "disable-cdc" | "drop-cdc-slot" | "rotate-credentials" | "retire-credentials" | "rotate-ca" | "retire-ca" | "create-database" | "drop-database" | "create-user" | "drop-user" | "reset-user-password" | "back-up-cluster" | "verify-backup" | "restore-backup" | "delete-backup" | "undelete-cluster" | "clone-cluster" | "rehearse-upgrade" | "configure-migration" | "validate-migration" | "start-migration" | "compare-migration" | "cut-over-migration" | "roll-back-migration" | "finish-migration" | "cancel-migration" | "repeat-request";
+        OperationKind: "deploy-cluster" | "add-node" | "promote-node" | "remove-node" | "drain-node" | "undrain-node" | "reboot-node" | "inspect-node" | "end-inspection" | "resync-cluster" | "enable-pool" | "disable-pool" | "enable-acme" | "disable-acme" | "fail-over-cluster" | "repair-cluster" | "replace-endpoint" | "configure-cluster" | "restrict-access" | "renew-certificates" | "stop-cluster" | "start-cluster" | "delete-cluster" | "add-extensions" | "reboot-cluster" | "set-replication" | "set-priority" | "release-cluster" | "retune-cluster" | "resize-cluster" | "update-cluster" | "move-endpoint" | "upgrade-cluster" | "roll-back-upgrade" | "finish-upgrade" | "restore-in-place" | "revert-restore" | "accept-restore" | "inspect-backup" | "end-backup-inspection" | "rotate-backup-key" | "enable-cdc" | "disable-cdc" | "drop-cdc-slot" | "rotate-credentials" | "retire-credentials" | "rotate-ca" | "retire-ca" | "rotate-passwords" | "rotate-machine-keys" | "create-database" | "drop-database" | "create-user" | "drop-user" | "reset-user-password" | "back-up-cluster" | "verify-backup" | "restore-backup" | "delete-backup" | "undelete-cluster" | "clone-cluster" | "rehearse-upgrade" | "configure-migration" | "validate-migration" | "start-migration" | "compare-migration" | "cut-over-migration" | "roll-back-migration" | "finish-migration" | "cancel-migration" | "repeat-request";
         OperationList: {
             items: components["schemas"]["OperationRow"][];
             nextCursor?: string;
@@ -7675,7 +7966,7 @@ export interface components {
              * @description One owner has turned it off; a second can make that take effect sooner.
              */
             endsAt?: string;
-            /** @description One of require-allowlist, require-backups, require-sync, approve-settings. */
+            /** @description One of require-allowlist, require-backups, require-sync, approve-settings, require-confined-nodes. */
             name: string;
             summary: string;
             /** @description The clusters that break it, also while it is off, as far as the caller may read that. */
@@ -7923,6 +8214,11 @@ export interface components {
                  * @enum {boolean}
                  */
                 preview?: true;
+                /**
+                 * @description Clouds: clients connect only in the cloud’s private network. It cannot be changed, and copies inherit it.
+                 * @enum {boolean}
+                 */
+                private?: true;
                 /** @description The provider of the machines. Default: `local`. */
                 provider?: string;
                 /** @description Default: the provider’s first region. */
@@ -8248,6 +8544,40 @@ export interface components {
             cluster?: string;
             input?: {
                 /**
+                 * @description Order a certificate for a new key, even if the present one is not due for renewal.
+                 * @enum {boolean}
+                 */
+                newKey?: true;
+            };
+            /** @description Start it in the cluster’s next maintenance window. */
+            inWindow?: boolean;
+            /** @enum {string} */
+            operation: "enable-acme";
+            /** @description The hash of the confirmed plan: 412 if the plan has changed. */
+            planHash?: string;
+            /** @description The reason, recorded in the events. */
+            reason?: string;
+            /** @description If the same is already proposed and open, returns that proposal instead of a new one. */
+            reuse?: boolean;
+        } | {
+            /** @description Id or name; absent for a deployment. */
+            cluster?: string;
+            input?: Record<string, never>;
+            /** @description Start it in the cluster’s next maintenance window. */
+            inWindow?: boolean;
+            /** @enum {string} */
+            operation: "disable-acme";
+            /** @description The hash of the confirmed plan: 412 if the plan has changed. */
+            planHash?: string;
+            /** @description The reason, recorded in the events. */
+            reason?: string;
+            /** @description If the same is already proposed and open, returns that proposal instead of a new one. */
+            reuse?: boolean;
+        } | {
+            /** @description Id or name; absent for a deployment. */
+            cluster?: string;
+            input?: {
+                /**
                  * @description Fail over even if the reachable replicas may lack acknowledged writes: they had stopped replicating, none was acknowledging a synchronous cluster’s commits, or an unreachable one has the latest commits.
                  * @enum {boolean}
                  */
@@ -8286,6 +8616,11 @@ export interface components {
                  * @description The secret of that access key. It is never shown again.
                  */
                 bucketSecret?: string;
+                /**
+                 * @description Older SQL clusters: only secure the health check’s login. Connections through the endpoint drop once.
+                 * @enum {boolean}
+                 */
+                healthCheck?: true;
                 /** @description Nodes to leave untouched, by id or name, for example during manual work on them. */
                 leaveOut?: string[];
                 /**
@@ -8951,6 +9286,20 @@ export interface components {
         } | {
             /** @description Id or name; absent for a deployment. */
             cluster?: string;
+            input?: Record<string, never>;
+            /** @description Start it in the cluster’s next maintenance window. */
+            inWindow?: boolean;
+            /** @enum {string} */
+            operation: "rotate-backup-key";
+            /** @description The hash of the confirmed plan: 412 if the plan has changed. */
+            planHash?: string;
+            /** @description The reason, recorded in the events. */
+            reason?: string;
+            /** @description If the same is already proposed and open, returns that proposal instead of a new one. */
+            reuse?: boolean;
+        } | {
+            /** @description Id or name; absent for a deployment. */
+            cluster?: string;
             input?: {
                 /**
                  * @description The database of these publications and slots. Default: `app`.
@@ -9104,6 +9453,40 @@ export interface components {
             inWindow?: boolean;
             /** @enum {string} */
             operation: "retire-ca";
+            /** @description The hash of the confirmed plan: 412 if the plan has changed. */
+            planHash?: string;
+            /** @description The reason, recorded in the events. */
+            reason?: string;
+            /** @description If the same is already proposed and open, returns that proposal instead of a new one. */
+            reuse?: boolean;
+        } | {
+            /** @description Id or name; absent for a deployment. */
+            cluster?: string;
+            input?: {
+                /**
+                 * @description Finish an interrupted rotation now, instead of waiting for Holdfast to do that.
+                 * @enum {boolean}
+                 */
+                finish?: true;
+            };
+            /** @description Start it in the cluster’s next maintenance window. */
+            inWindow?: boolean;
+            /** @enum {string} */
+            operation: "rotate-passwords";
+            /** @description The hash of the confirmed plan: 412 if the plan has changed. */
+            planHash?: string;
+            /** @description The reason, recorded in the events. */
+            reason?: string;
+            /** @description If the same is already proposed and open, returns that proposal instead of a new one. */
+            reuse?: boolean;
+        } | {
+            /** @description Id or name; absent for a deployment. */
+            cluster?: string;
+            input?: Record<string, never>;
+            /** @description Start it in the cluster’s next maintenance window. */
+            inWindow?: boolean;
+            /** @enum {string} */
+            operation: "rotate-machine-keys";
             /** @description The hash of the confirmed plan: 412 if the plan has changed. */
             planHash?: string;
             /** @description The reason, recorded in the events. */
@@ -9311,6 +9694,11 @@ export interface components {
                 /** @description Provider ssh: the host of each new node, starting with the primary, then the endpoint’s host. Holdfast chooses the rest. */
                 hosts?: string[];
                 /**
+                 * @description Take the passwords from your own database users in the copy. They keep their rights.
+                 * @enum {boolean}
+                 */
+                lockUsers?: true;
+                /**
                  * @description Name of the new cluster.
                  * @example shop-restored
                  */
@@ -9324,6 +9712,11 @@ export interface components {
                 nodes?: number;
                 /** @description Machine size. Default: the source’s size. */
                 plan?: string;
+                /**
+                 * @description Clouds: clients connect only in the cloud’s private network. It cannot be changed, and copies inherit it.
+                 * @enum {boolean}
+                 */
+                private?: true;
                 /** @description Default: the source’s provider. */
                 provider?: string;
                 /** @description Default: the source’s region, or the first one of another provider. */
@@ -9423,6 +9816,11 @@ export interface components {
                  */
                 noBackups?: true;
                 /**
+                 * @description Clouds: clients connect only in the cloud’s private network. It cannot be changed, and copies inherit it.
+                 * @enum {boolean}
+                 */
+                private?: true;
+                /**
                  * @description Synchronous replication. Default: as the source.
                  * @enum {string}
                  */
@@ -9499,6 +9897,11 @@ export interface components {
                 /** @description Provider ssh: the host of each new node, starting with the primary, then the endpoint’s host. Holdfast chooses the rest. */
                 hosts?: string[];
                 /**
+                 * @description Take the passwords from your own database users in the copy. They keep their rights.
+                 * @enum {boolean}
+                 */
+                lockUsers?: true;
+                /**
                  * @description Name of the new cluster.
                  * @example shop-copy
                  */
@@ -9512,6 +9915,11 @@ export interface components {
                 nodes?: number;
                 /** @description Machine size. Default: the source’s size. */
                 plan?: string;
+                /**
+                 * @description Clouds: clients connect only in the cloud’s private network. It cannot be changed, and copies inherit it.
+                 * @enum {boolean}
+                 */
+                private?: true;
                 /** @description Default: the source’s provider. */
                 provider?: string;
                 /** @description Default: the source’s region, or the first one of another provider. */
@@ -9902,7 +10310,14 @@ export interface components {
         };
         RecoveryFile: {
             cluster: string;
+            /** @description For older backups; newest first. */
+            formerKeys?: {
+                id: string;
+                key: string;
+            }[];
             key: string;
+            /** @description Only after a rotation. */
+            keyId?: string;
             repositories: {
                 id: string;
                 location: {
@@ -9923,11 +10338,16 @@ export interface components {
                 };
                 login?: {
                     accessKeyId?: string;
+                    /** @description Nodes get a login that reaches only their cluster’s backups. Default: as before, or false. */
+                    confineNodes?: boolean;
                     externalId?: string;
                     /** @description S3, instead of a key: the control plane and each node use their own role. Needs `project.manage`. */
                     machineRole?: boolean;
                     /** @description With `machineRole`: the URL of the nodes’ instance metadata service, if it is not the usual one. */
                     metadataEndpoint?: string;
+                    /** @description S3: the key of confined nodes, where Holdfast cannot make one. It is tested. */
+                    nodeAccessKeyId?: string;
+                    nodeSecretAccessKey?: string;
                     /** @description S3: a role to assume with the key or the machine’s role. Its credentials are renewed. */
                     roleArn?: string;
                     secretAccessKey?: string;
@@ -10076,6 +10496,11 @@ export interface components {
              * @description The secret of that access key. It is never shown again.
              */
             bucketSecret?: string;
+            /**
+             * @description Older SQL clusters: only secure the health check’s login. Connections through the endpoint drop once.
+             * @enum {boolean}
+             */
+            healthCheck?: true;
             /** @description Start it in the cluster’s next maintenance window. */
             inWindow?: boolean;
             /** @description Nodes to leave untouched, by id or name, for example during manual work on them. */
@@ -10204,6 +10629,11 @@ export interface components {
             /** @description Start it in the cluster’s next maintenance window. */
             inWindow?: boolean;
             /**
+             * @description Take the passwords from your own database users in the copy. They keep their rights.
+             * @enum {boolean}
+             */
+            lockUsers?: true;
+            /**
              * @description Name of the new cluster.
              * @example shop-restored
              */
@@ -10219,6 +10649,11 @@ export interface components {
             plan?: string;
             /** @description The hash of the confirmed plan: 412 if the plan has changed. */
             planHash?: string;
+            /**
+             * @description Clouds: clients connect only in the cloud’s private network. It cannot be changed, and copies inherit it.
+             * @enum {boolean}
+             */
+            private?: true;
             /** @description Default: the source’s provider. */
             provider?: string;
             /** @description The reason, recorded in the events. */
@@ -10427,6 +10862,14 @@ export interface components {
             /** @description The reason, recorded in the events. */
             reason?: string;
         };
+        RotateBackupKeyBody: {
+            /** @description Start it in the cluster’s next maintenance window. */
+            inWindow?: boolean;
+            /** @description The hash of the confirmed plan: 412 if the plan has changed. */
+            planHash?: string;
+            /** @description The reason, recorded in the events. */
+            reason?: string;
+        };
         RotateCaBody: {
             /**
              * Format: password
@@ -10483,6 +10926,42 @@ export interface components {
             name: string;
             /** @description Shown only once. */
             token: string;
+        };
+        RotateHostKeysBody: {
+            /** @description Also replace the server’s host keys, and restart sshd. Others may have pinned them. */
+            hostKey?: boolean;
+            /** @description A key that the jump host already accepts. Default: its key stays. */
+            jumpPrivateKey?: string;
+            /** @description A key that the server already accepts. Default: Holdfast makes one, and authorizes it. */
+            privateKey?: string;
+            /** @description The reason, recorded in the events. */
+            reason?: string;
+            /**
+             * @description What happens on the server to a former key that a user supplied. Required if the present key is one.
+             * @enum {string}
+             */
+            suppliedKey?: "remove" | "keep";
+        };
+        RotateMachineKeysBody: {
+            /** @description Start it in the cluster’s next maintenance window. */
+            inWindow?: boolean;
+            /** @description The hash of the confirmed plan: 412 if the plan has changed. */
+            planHash?: string;
+            /** @description The reason, recorded in the events. */
+            reason?: string;
+        };
+        RotatePasswordsBody: {
+            /**
+             * @description Finish an interrupted rotation now, instead of waiting for Holdfast to do that.
+             * @enum {boolean}
+             */
+            finish?: true;
+            /** @description Start it in the cluster’s next maintenance window. */
+            inWindow?: boolean;
+            /** @description The hash of the confirmed plan: 412 if the plan has changed. */
+            planHash?: string;
+            /** @description The reason, recorded in the events. */
+            reason?: string;
         };
         RotateTokenBody: {
             /** @description The reason, recorded in the events. */
@@ -10775,7 +11254,7 @@ export interface components {
             /** @description Events identify the actor as `token:NAME`. A name cannot be reused, even after the token is revoked. */
             name: string;
             /** @description Defaults to, and cannot exceed, the permissions of the creating token. */
-            permissions?: ("access.write" | "account.delete-resource" | "account.inspect" | "account.read" | "account.write" | "alert.answer" | "alert.configure" | "alert.read" | "audit.export" | "audit.read" | "backup.configure" | "backup.create" | "backup.delete" | "backup.destroy" | "backup.download" | "backup.end-inspection" | "backup.import" | "backup.inspect" | "backup.key" | "backup.read" | "backup.restore" | "backup.verify" | "ca.retire" | "ca.rotate" | "catalogue.read" | "cdc.disable" | "cdc.drop-slot" | "cdc.enable" | "cluster.certify" | "cluster.clone" | "cluster.configure" | "cluster.create" | "cluster.delete" | "cluster.fail-over" | "cluster.logs" | "cluster.maintain" | "cluster.metrics" | "cluster.plan" | "cluster.read" | "cluster.reboot" | "cluster.release" | "cluster.repair" | "cluster.resize" | "cluster.resync" | "cluster.retune" | "cluster.set-replication" | "cluster.start" | "cluster.stop" | "cluster.undelete" | "cluster.update" | "cluster.upgrade" | "codec.decode" | "credentials.administrator" | "credentials.read" | "credentials.retire" | "credentials.rotate" | "database.create" | "database.drop" | "database.read" | "endpoint.move" | "endpoint.replace" | "extension.add" | "host.read" | "host.write" | "machine.read" | "machine.write" | "member.read" | "member.write" | "metrics.read" | "migration.cancel" | "migration.compare" | "migration.configure" | "migration.cut-over" | "migration.finish" | "migration.logs" | "migration.roll-back" | "migration.start" | "migration.validate" | "node.add" | "node.drain" | "node.end-inspection" | "node.inspect" | "node.promote" | "node.reboot" | "node.remove" | "node.set-priority" | "node.terminal" | "node.undrain" | "notifier.write" | "operation.answer" | "operation.override" | "operation.read" | "pool.disable" | "pool.enable" | "project.cost-limit" | "project.four-eyes" | "project.manage" | "proposal.create" | "proposal.decide" | "proposal.read" | "query.cancel" | "query.read" | "query.text" | "restore.accept" | "restore.replace" | "restore.revert" | "settings.protect" | "token.read" | "token.write" | "upgrade.finish" | "upgrade.rehearse" | "upgrade.roll-back" | "user.create" | "user.drop" | "user.reset-password")[];
+            permissions?: ("access.write" | "account.delete-resource" | "account.inspect" | "account.read" | "account.write" | "acme.disable" | "acme.enable" | "alert.answer" | "alert.configure" | "alert.read" | "audit.export" | "audit.read" | "backup.configure" | "backup.create" | "backup.delete" | "backup.destroy" | "backup.download" | "backup.end-inspection" | "backup.import" | "backup.inspect" | "backup.key" | "backup.read" | "backup.restore" | "backup.rotate-key" | "backup.verify" | "ca.retire" | "ca.rotate" | "catalogue.read" | "cdc.disable" | "cdc.drop-slot" | "cdc.enable" | "cluster.certify" | "cluster.clone" | "cluster.configure" | "cluster.create" | "cluster.delete" | "cluster.fail-over" | "cluster.logs" | "cluster.maintain" | "cluster.metrics" | "cluster.plan" | "cluster.read" | "cluster.reboot" | "cluster.release" | "cluster.repair" | "cluster.resize" | "cluster.resync" | "cluster.retune" | "cluster.set-replication" | "cluster.start" | "cluster.stop" | "cluster.undelete" | "cluster.update" | "cluster.upgrade" | "codec.decode" | "credentials.administrator" | "credentials.read" | "credentials.retire" | "credentials.rotate" | "database.create" | "database.drop" | "database.read" | "endpoint.move" | "endpoint.replace" | "extension.add" | "host.read" | "host.write" | "keys.rotate" | "machine.read" | "machine.write" | "member.read" | "member.write" | "metrics.read" | "migration.cancel" | "migration.compare" | "migration.configure" | "migration.cut-over" | "migration.finish" | "migration.logs" | "migration.roll-back" | "migration.start" | "migration.validate" | "node.add" | "node.drain" | "node.end-inspection" | "node.inspect" | "node.promote" | "node.reboot" | "node.remove" | "node.set-priority" | "node.terminal" | "node.undrain" | "notifier.write" | "operation.answer" | "operation.override" | "operation.read" | "passwords.rotate" | "pool.disable" | "pool.enable" | "project.cost-limit" | "project.four-eyes" | "project.manage" | "proposal.create" | "proposal.decide" | "proposal.read" | "query.cancel" | "query.read" | "query.text" | "restore.accept" | "restore.replace" | "restore.revert" | "settings.protect" | "token.read" | "token.write" | "upgrade.finish" | "upgrade.rehearse" | "upgrade.roll-back" | "user.create" | "user.drop" | "user.reset-password")[];
             /** @description The reason, recorded in the events. */
             reason?: string;
             /** @description Id or name of the service account that owns the token; needs the permission `member.write`. By default the token is yours. */
@@ -10857,6 +11336,11 @@ export interface components {
             noBackups?: true;
             /** @description The hash of the confirmed plan: 412 if the plan has changed. */
             planHash?: string;
+            /**
+             * @description Clouds: clients connect only in the cloud’s private network. It cannot be changed, and copies inherit it.
+             * @enum {boolean}
+             */
+            private?: true;
             /** @description The reason, recorded in the events. */
             reason?: string;
             /**
@@ -12776,6 +13260,47 @@ export interface operations {
             };
         };
     };
+    "rotatebackupkey.request": {
+        parameters: {
+            query?: never;
+            header?: {
+                /** @description Makes a retry of this request return the same response. */
+                "Idempotency-Key"?: string;
+                /** @description From a comparison: 412 if somebody has changed the cluster since. */
+                "If-Match"?: string;
+            };
+            path: {
+                /** @description Id or name. */
+                cluster: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: {
+            content: {
+                "application/json": components["schemas"]["RotateBackupKeyBody"];
+            };
+        };
+        responses: {
+            /** @description Replaces the key of the cluster’s backups. Existing backups can still be restored. */
+            202: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["AcceptedOperation"];
+                };
+            };
+            /** @description A problem. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
     "verifybackup.request": {
         parameters: {
             query?: never;
@@ -13207,6 +13732,47 @@ export interface operations {
             };
         };
     };
+    "disableacme.request": {
+        parameters: {
+            query?: never;
+            header?: {
+                /** @description Makes a retry of this request return the same response. */
+                "Idempotency-Key"?: string;
+                /** @description From a comparison: 412 if somebody has changed the cluster since. */
+                "If-Match"?: string;
+            };
+            path: {
+                /** @description Id or name. */
+                cluster: string;
+            };
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["DisableAcmeBody"];
+            };
+        };
+        responses: {
+            /** @description Gives the pooled address a certificate of the cluster’s CA again, and stops renewing the public one. */
+            202: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["AcceptedOperation"];
+                };
+            };
+            /** @description A problem. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
     "disablepool.request": {
         parameters: {
             query?: never;
@@ -13266,6 +13832,47 @@ export interface operations {
                 };
                 content: {
                     "application/json": components["schemas"]["ClusterExport"];
+                };
+            };
+            /** @description A problem. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    "enableacme.request": {
+        parameters: {
+            query?: never;
+            header?: {
+                /** @description Makes a retry of this request return the same response. */
+                "Idempotency-Key"?: string;
+                /** @description From a comparison: 412 if somebody has changed the cluster since. */
+                "If-Match"?: string;
+            };
+            path: {
+                /** @description Id or name. */
+                cluster: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: {
+            content: {
+                "application/json": components["schemas"]["EnableAcmeBody"];
+            };
+        };
+        responses: {
+            /** @description Gives the pooled address a public certificate for the cluster’s DNS name, or renews it. Its clients then need no CA file. */
+            202: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["AcceptedOperation"];
                 };
             };
             /** @description A problem. */
@@ -14779,7 +15386,7 @@ export interface operations {
         };
         requestBody?: never;
         responses: {
-            /** @description Shows the backups’ key and locations, without the repositories’ logins: once, and once more after a repository was configured. */
+            /** @description Shows the backups’ key and locations, without the repositories’ logins: once, and once more after a repository was configured or the key was replaced. */
             200: {
                 headers: {
                     [name: string]: unknown;
@@ -15436,6 +16043,88 @@ export interface operations {
         };
         responses: {
             /** @description Gives clients a new password. The old one stays valid for a grace period. */
+            202: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["AcceptedOperation"];
+                };
+            };
+            /** @description A problem. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    "rotatemachinekeys.request": {
+        parameters: {
+            query?: never;
+            header?: {
+                /** @description Makes a retry of this request return the same response. */
+                "Idempotency-Key"?: string;
+                /** @description From a comparison: 412 if somebody has changed the cluster since. */
+                "If-Match"?: string;
+            };
+            path: {
+                /** @description Id or name. */
+                cluster: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: {
+            content: {
+                "application/json": components["schemas"]["RotateMachineKeysBody"];
+            };
+        };
+        responses: {
+            /** @description Replaces the keys of the cluster’s leases and, on a cloud, its machines’ SSH keys and host keys. Writes do not pause. */
+            202: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["AcceptedOperation"];
+                };
+            };
+            /** @description A problem. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    "rotatepasswords.request": {
+        parameters: {
+            query?: never;
+            header?: {
+                /** @description Makes a retry of this request return the same response. */
+                "Idempotency-Key"?: string;
+                /** @description From a comparison: 412 if somebody has changed the cluster since. */
+                "If-Match"?: string;
+            };
+            path: {
+                /** @description Id or name. */
+                cluster: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: {
+            content: {
+                "application/json": components["schemas"]["RotatePasswordsBody"];
+            };
+        };
+        responses: {
+            /** @description Replaces the passwords with which Holdfast, the replicas and the pool log in. Clients keep theirs, and no server is restarted. */
             202: {
                 headers: {
                     [name: string]: unknown;
@@ -17068,6 +17757,41 @@ export interface operations {
                 };
                 content: {
                     "application/json": components["schemas"]["Host"];
+                };
+            };
+            /** @description A problem. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    "hostkeys.rotateKeys": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                host: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: {
+            content: {
+                "application/json": components["schemas"]["RotateHostKeysBody"];
+            };
+        };
+        responses: {
+            /** @description Replaces the SSH key with which Holdfast logs in to a server, which keeps serving. If it is interrupted, repeat it. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["HostKeyRotation"];
                 };
             };
             /** @description A problem. */

@@ -39,7 +39,19 @@ export const GATE = {
   'mysql-upgrades': of('contract', 'upgrade-trial-mysql', 'migration-mysql-versions', 'live-upgrade-mysql mysql-8.4-9.7'),
   ssh: [
     'journey/ssh',
-    ...of('contract', 'machine', 'provider', 'ssh-hosts', 'host-keys', 'ssh-transport', 'host-placement', 'host-registry', 'endpoint-on-nodes', 'dns-hook', 'acme'),
+    ...of(
+      'contract',
+      'machine',
+      'provider',
+      'ssh-hosts',
+      'host-keys',
+      'ssh-transport',
+      'host-placement',
+      'host-registry',
+      'endpoint-on-nodes',
+      'dns-hook',
+      'acme',
+    ),
     ...of(
       'contract',
       'maker-sources',
