@@ -37,7 +37,7 @@ export class AuthorityReplacement implements AuthorityActivities {
     const stored = await secrets.ensure(reference, async () => {
       // A name of its own, since some clients choose among trusted CAs by name alone.
       const { key, certificate } = isImported
-        ? await this.imported(context, cluster)
+        ? await this.#imported(context, cluster)
         : await this.certifier.makeAuthority(cluster, context.operationId.slice(-6));
       return key + certificate;
     });
@@ -73,7 +73,7 @@ export class AuthorityReplacement implements AuthorityActivities {
     await this.clusters.ledger.record(context, [{ type: 'PoolOpened', data: { clusterId, ...started.pool } }]);
   }
 
-  private async imported({ operationId }: StepContext, cluster: ExistingCluster): Promise<Identity> {
+  async #imported({ operationId }: StepContext, cluster: ExistingCluster): Promise<Identity> {
     const read = (field: string): Promise<string> => this.clusters.secrets.get(inputReference(cluster.id, operationId, field));
     const given = { key: await read('key'), certificate: await read('certificate') };
     const addresses = [...new Set(cluster.nodes.flatMap((node) => certificateNames(cluster, node)))];

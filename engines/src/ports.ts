@@ -16,18 +16,25 @@ const port = (ports: KnownPort['ports'], purpose: string, login: string): KnownP
   login,
 });
 
-const LOCAL_GROUP: KnownPort = {
-  ports: Array.from({ length: 20_000 }, (_, at) => 10_000 + at),
-  purpose: 'Group Replication on `local`, one for each node',
-  from: 'any address',
-  login: CERTIFICATE,
+const ofMembers = (known: KnownPort): KnownPort => ({ ...known, from: "the cluster's machines, if it has an allowlist" });
+const range = (first: number, length: number): number[] => Array.from({ length }, (_, at) => first + at);
+
+const GROUP_LOGIN = "TLS, and the group's random name";
+const LOCAL_GROUP = { ...port(range(10_000, 20_000), 'Group Replication on `local`, one for each node', GROUP_LOGIN), from: 'any address' };
+const RELAYS: KnownPort = {
+  ...port(range(20_000, 10_000), 'two relays during a migration or a live upgrade', 'a password; TLS if the source has it'),
+  from: 'the source, and the allowlist',
+  filtersItself: true,
 };
+const ofRedis = (ports: readonly number[]): KnownPort[] => [port(ports, 'the bus between shards', CERTIFICATE), RELAYS];
 
 /** By engine: the ports besides those that its traits name for clients. */
 const BETWEEN_NODES: Readonly<Record<string, (peerPorts: readonly number[], isOnLoopback: boolean) => readonly KnownPort[]>> = {
-  mysql: (ports, isOnLoopback) => [port(ports, 'Group Replication', CERTIFICATE), ...(isOnLoopback ? [LOCAL_GROUP] : [])],
-  mariadb: (ports) => [port(ports, "Galera's replication, increments and full copies", CERTIFICATE)],
-  ...Object.fromEntries(['valkey', 'redis', 'keydb'].map((id) => [id, (ports: readonly number[]) => [port(ports, 'the bus between shards', CERTIFICATE)]])),
+  mysql: (ports, isOnLoopback) => [ofMembers(port(ports, 'Group Replication', GROUP_LOGIN)), ...(isOnLoopback ? [LOCAL_GROUP] : [])],
+  mariadb: (ports) => [ofMembers(port(ports, "Galera's replication, increments and full copies", CERTIFICATE))],
+  valkey: ofRedis,
+  redis: ofRedis,
+  keydb: ofRedis,
   opensearch: () => [port([TRANSPORT_PORT], 'transport between nodes', CERTIFICATE), port('free', "a backup's verification", PASSWORD)],
   cassandra: () => [port([STORAGE_PORT], 'storage between nodes', CERTIFICATE), port('free', "JMX; a backup's verification", 'a password')],
   kafka: () => [
@@ -37,7 +44,7 @@ const BETWEEN_NODES: Readonly<Record<string, (peerPorts: readonly number[], isOn
   clickhouse: () => [
     port([CLICKHOUSE.native], 'the native protocol', PASSWORD),
     port([CLICKHOUSE.parts], 'copies of parts', PASSWORD),
-    port([CLICKHOUSE.keeper, CLICKHOUSE.raft], "Keeper's clients and peers", 'none'),
+    ofMembers(port([CLICKHOUSE.keeper, CLICKHOUSE.raft], "Keeper's clients and peers", 'none')),
   ],
   influxdb: () => [port('free', "a backup's verification or restore, in version 2", 'a token')],
 };

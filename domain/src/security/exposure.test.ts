@@ -21,6 +21,7 @@ describe('the exposure of a cluster', () => {
     [{ allowlist: undefined }, ['allowlist note']],
     [{ allowlist: ['0.0.0.0/0'], provider: 'aws' }, ['allowlist bad']],
     [{ allowlist: [], provider: 'local' }, []],
+    [{ hasOpenCheck: true }, ['health-check bad']],
     [{ nodes: [{ status: 'active' }, { status: 'joining' }] }, ['no-tls bad']],
     [{ nodes: [{ status: 'active' }], provider: 'local' }, ['no-tls note']],
   ])('judges %j', (cluster, expected) => {
@@ -30,6 +31,7 @@ describe('the exposure of a cluster', () => {
   it('names a port that the loaded rules leave out, if there is a list and a firewall', () => {
     expect(judged({ listeners: [own(5432)], filteredPorts: [] })).toEqual(['unfiltered-port bad 5432']);
     expect(judged({ listeners: [own(5432)] })).toEqual([]);
+    expect(judged({ listeners: [own(5432)], filteredPorts: [] }, {}, [{ ports: [5432], filtersItself: true }])).toEqual([]);
     expect(judged({ listeners: [own(5432)], filteredPorts: [] }, { allowlist: [] })).toEqual(['allowlist note']);
   });
 
@@ -48,7 +50,7 @@ describe('the exposure of a cluster', () => {
   });
 
   it('names at most ten accounts', () => {
-    const accounts = { passwordless: ['guest'], superusers: ['eve'], plaintext: [...'abcdefghijkl'] };
+    const accounts = { passwordless: ['guest'], superusers: ['eve'], plaintext: [...'abcdefghijkl', 'holdfast_check'] };
     expect(judged({ accounts })).toEqual(['passwordless bad guest', 'superusers bad eve', 'plaintext note a, b, c, d, e, f, g, h, i, j and 2 more']);
   });
 

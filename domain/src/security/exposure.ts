@@ -1,4 +1,5 @@
 // Judges what a cluster's machines and servers say about themselves: what is open, and what is not encrypted.
+import { CHECK_ACCOUNT } from '../catalogue/member-checks.js';
 import { traitsOfProvider } from '../catalogue/providers.js';
 import type { ClusterShape } from '../cluster/cluster.shape.js';
 import { isWideOpen } from '../cluster/needed-allowlist.js';
@@ -34,6 +35,7 @@ export const SECURITY_CHECKS = [
   'unknown-port',
   'other-programs',
   'no-tls',
+  'health-check',
   'disk',
   'passwordless',
   'superusers',
@@ -50,7 +52,7 @@ export interface SecurityFinding {
   readonly advice: string;
 }
 
-type Subject = Pick<ClusterShape, 'name' | 'provider' | 'nodes'> & { readonly allowlist?: readonly string[] };
+type Subject = Pick<ClusterShape, 'name' | 'provider' | 'nodes'> & { readonly allowlist?: readonly string[]; readonly hasOpenCheck: boolean };
 type Found = Omit<SecurityFinding, 'machines'>;
 
 /** What several machines have in common is one finding. */
@@ -63,7 +65,7 @@ export const judgeExposure = (cluster: Subject, known: readonly KnownPort[], mac
   return [...ofCluster(cluster), ...findings.values()];
 };
 
-const ofCluster = ({ name, provider, nodes, allowlist = [] }: Subject): SecurityFinding[] => {
+const ofCluster = ({ name, provider, nodes, allowlist = [], hasOpenCheck }: Subject): SecurityFinding[] => {
   const { isCloud, isOnLoopback } = traitsOfProvider(provider);
   const open: SecurityFinding = {
     check: 'allowlist',
@@ -79,7 +81,14 @@ const ofCluster = ({ name, provider, nodes, allowlist = [] }: Subject): Security
     found: 'the server has no certificate, so its connections are not encrypted',
     advice: `Run: ./holdfast clusters renew-certificates ${name}`,
   };
-  return [...(isWideOpen(allowlist) && !isOnLoopback ? [open] : []), ...(clear.machines.length > 0 ? [clear] : [])];
+  const check: SecurityFinding = {
+    check: 'health-check',
+    verdict: 'bad',
+    machines: [],
+    found: "the endpoint's health check has no password, or sends it in plaintext",
+    advice: `Run: ./holdfast clusters repair ${name} --health-check`,
+  };
+  return [...(isWideOpen(allowlist) && !isOnLoopback ? [open] : []), ...(clear.machines.length > 0 ? [clear] : []), ...(hasOpenCheck ? [check] : [])];
 };
 
 const notChecked = ({ name }: Subject, problem: string): Found => ({
@@ -109,7 +118,8 @@ const ofPorts = ({ name, provider, allowlist = [] }: Subject, known: readonly Kn
   const unknown = listeners.filter((listener) => findKnownPort(known, listener) === undefined);
   const foreign = unknown.filter(({ isOwn, address }) => !isOwn && !isLoopback(address));
   const reachable = listeners.filter(({ isOwn, protocol, address }) => isOwn && protocol === 'tcp' && !isLoopback(address));
-  const unfiltered = allowlist.length === 0 || filteredPorts === undefined ? [] : reachable.filter(({ port }) => !filteredPorts.includes(port));
+  const needFilter = reachable.filter((listener) => findKnownPort(known, listener)?.filtersItself !== true);
+  const unfiltered = allowlist.length === 0 || filteredPorts === undefined ? [] : needFilter.filter(({ port }) => !filteredPorts.includes(port));
   return [
     ...naming(
       unfiltered.map(({ port }) => String(port)),
@@ -138,7 +148,7 @@ const ofAccounts = ({ name }: Subject, { passwordless, superusers, plaintext }: 
   ...naming(
     passwordless,
     { check: 'passwordless', verdict: 'bad', found: 'these accounts need no password' },
-    `Give them one. For Holdfast's own, run: ./holdfast clusters configure ${name}`,
+    `Give them one, or drop them. For ${CHECK_ACCOUNT}, run: ./holdfast clusters repair ${name} --health-check`,
   ),
   ...naming(
     superusers,
@@ -146,7 +156,8 @@ const ofAccounts = ({ name }: Subject, { passwordless, superusers, plaintext }: 
     'Find out who made them, and see docs/how-to/replace-secrets.md#after-a-theft',
   ),
   ...naming(
-    plaintext,
+    // Holdfast's own accounts use TLS, or prove their password without sending it.
+    plaintext.filter((account) => !/^holdfast(?:$|_)/.test(account)),
     { check: 'plaintext', verdict: 'note', found: 'these accounts may log in without TLS' },
     'Have their clients verify the server: see docs/how-to/secure-a-cluster.md#connect-with-tls',
   ),

@@ -17,6 +17,8 @@ export interface KnownPort {
   readonly purpose: string;
   /** Who may connect. */
   readonly from: string;
+  /** The program applies the allowlist, so the packet filter does not. */
+  readonly filtersItself?: true;
   /** How they authenticate. */
   readonly login: string;
 }
@@ -35,7 +37,7 @@ export const describeListener = ({ protocol, address, port }: Listener): string 
 /** On every host, container and cloud machine, whatever the engine. */
 export const PORTS_OF_MACHINES: readonly KnownPort[] = [
   { ports: [22], purpose: 'SSH, unless you chose another port', from: 'any address', login: "Holdfast's key; Holdfast pins the host key" },
-  { ports: [4747], protocol: 'udp', purpose: 'leases', from: 'any address', login: 'each packet is signed' },
+  { ports: [4747], protocol: 'udp', purpose: 'leases', from: 'any address; floods are limited', login: 'each packet is signed' },
 ];
 
 /** On each of three servers. */

@@ -1,5 +1,5 @@
 // Asks a server which users need no password, and which are superusers.
-import type { WeakAccounts } from '@holdfast/domain';
+import { CHECK_ACCOUNT, type WeakAccounts } from '@holdfast/domain';
 import type { Session } from './session.js';
 
 /** A server with a certificate has no port without TLS. */
@@ -8,8 +8,10 @@ export const readWeakAccounts = async (session: Session, superuser: string): Pro
     .map((line) => line.split(' '))
     .filter(([, name, ...rules]) => name !== superuser && rules.includes('on'));
   const namesWith = (isWeak: (rules: readonly string[]) => boolean): string[] => users.filter(([, , ...rules]) => isWeak(rules)).map(([, name = '']) => name);
+  const isOnlyRole = users.some(([, name, ...rules]) => name === CHECK_ACCOUNT && rules.slice(-2).join(' ') === '-@all +role');
   return {
-    passwordless: namesWith((rules) => rules.includes('nopass')),
+    // The health check's user can only ask for the server's role.
+    passwordless: namesWith((rules) => rules.includes('nopass')).filter((name) => name !== CHECK_ACCOUNT || !isOnlyRole),
     superusers: namesWith((rules) => rules.at(-1) === '+@all'),
     plaintext: [],
   };

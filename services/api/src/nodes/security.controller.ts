@@ -1,6 +1,7 @@
 import {
   dedicatedEndpointOf,
   findKnownPort,
+  hasOpenCheck,
   judgeExposure,
   PORTS_OF_MACHINES,
   PORTS_OF_MEMBERS,
@@ -56,12 +57,13 @@ export class SecurityController {
     const { cluster } = await this.locator.findOr404(context, name);
     if (cluster.status !== 'running') throw new Problem(409, 'node-not-available', `Cluster ${cluster.name} is not running.`);
     const { isOnLoopback, hasHosts } = traitsOfProvider(cluster.provider);
-    const known = [...knownPortsOf(specOf(cluster.engine), isOnLoopback), ...PORTS_OF_MACHINES, ...(hasHosts ? PORTS_OF_MEMBERS : [])];
+    const spec = specOf(cluster.engine);
+    const known = [...knownPortsOf(spec, isOnLoopback), ...PORTS_OF_MACHINES, ...(hasHosts ? PORTS_OF_MEMBERS : [])];
     const endpoint = dedicatedEndpointOf(cluster);
     const own = [...cluster.nodes, ...(endpoint === undefined ? [] : [{ ...endpoint, address: cluster.endpoint?.address }])];
     const machines = await Promise.all(own.map((machine) => this.examine(cluster, machine)));
     return {
-      findings: judgeExposure(cluster, known, machines),
+      findings: judgeExposure({ ...cluster, hasOpenCheck: hasOpenCheck(cluster, spec.traits.memberChecks?.[cluster.mode]) }, known, machines),
       listeners: machines.flatMap((machine) =>
         ('exposure' in machine ? machine.exposure.listeners : []).map((listener) => {
           const { protocol, address, port } = listener;

@@ -103,7 +103,7 @@ const ownerOf = async (store: EventStore, prefix: string): Promise<Owner> => {
   const [kind = '', id = ''] = prefix.split('/');
   if (kind === 'host') {
     const { address = id }: { address?: string } = (await store.readStream(hostStream(id), { limit: 1 }))[0]?.data ?? {};
-    return { label: `host ${address}`, name: address };
+    return { label: `host ${address}`, name: id };
   }
   if (!['cluster', 'backup', 'cloud'].includes(kind)) return { label: INSTALLATION };
   const cluster = (await store.readState(clusterStream(id), CLUSTER_FOLD))?.state;

@@ -1,3 +1,5 @@
+import { withoutOwnerId } from './replacements.js';
+
 const TEXT = 'Nothing: an identifier';
 
 /** By reference, the first match counts. A cluster's id is left out of the references under `cluster/`, `backup/` and `cloud/`. */
@@ -37,6 +39,6 @@ const PURPOSES: readonly (readonly [RegExp, string])[] = [
 
 /** Says what a stored secret opens. */
 export const purposeOf = (reference: string): string => {
-  const general = reference.replace(/^(cluster|backup|cloud)\/[^/]+\//, '$1/');
+  const general = withoutOwnerId(reference);
   return PURPOSES.find(([pattern]) => pattern.test(general))?.[1] ?? 'Not known to this version of Holdfast';
 };

@@ -1,13 +1,20 @@
 import { DEFAULT_PROJECT } from '@holdfast/domain';
 import { withCommandsIn } from '@holdfast/infra/configuration';
 
-/** By the name in `secrets list`, without its owner's id. OWNER stands for the cluster's name or the host's address. */
+/** By the name in `secrets list`, without its owner's id. OWNER stands for the cluster's name or the host's id. */
 const REPLACEMENTS: readonly (readonly [RegExp, string])[] = [
-  [/^master-key$/, 'secrets rotate master-key'],
+  [/^(master|audit)-key$/, 'secrets rotate master-key'],
+  [/^payload-key\//, 'secrets rotate payload-key'],
+  [/^answer-key$/, 'secrets rotate answer-key'],
+  [/^cluster\/(superuser|replication|pool)$/, 'clusters rotate-passwords OWNER'],
+  // A former key that encrypts stays until its backups have expired, so only the key that signs tells the age.
+  [/^backup\/manifest$/, 'backups rotate-key OWNER'],
+  [/^cloud\/login$/, 'clusters rotate-keys OWNER'],
+  [/^host\/(?!.*jump)/, 'hosts rotate-keys OWNER'],
   [/^cluster\/authority$/, 'clusters rotate-ca OWNER'],
 ];
 
-export const withoutOwnerId = (name: string): string => name.replace(/^(cluster|backup|cloud|host)\/[^/]+\//, '$1/');
+export const withoutOwnerId = (name: string): string => name.replace(/^(cluster|backup|cloud|host)\/[^/]+\//, "$1/");
 
 /** Returns the command that replaces a secret, if there is one. */
 export const replacementOf = (name: string, owner = '', project: string = DEFAULT_PROJECT): { readonly replaceWith?: string } => {

@@ -34,11 +34,11 @@ const checkProject = async ({ streams, options }: CliContext, project: string): 
 
 const checkCluster = async (api: HoldfastApi, cluster: string): Promise<Finding[]> => {
   const { findings, listeners } = await api.GET('/v1/clusters/{cluster}/security', { params: { path: { cluster } } });
-  if (findings.length === 0) return [good(cluster, `${listeners.length} listening ports, all known; nothing is open or unencrypted`)];
-  return findings.map(({ verdict, machines, found, advice }) => ({
-    what: machines.length === 0 ? cluster : `${cluster} (${machines.join(', ')})`,
-    verdict,
-    found,
-    advice,
-  }));
+  const { areNodesConfined } = await api.GET('/v1/clusters/{cluster}/backups', { params: { path: { cluster } } });
+  const backups = note(`backups of ${cluster}`, 'a node can delete them', 'See docs/how-to/set-up-a-repository.md#confine-the-nodes');
+  return [
+    ...(findings.length === 0 ? [good(cluster, `${listeners.length} listening ports, all known; nothing is open or unencrypted`)] : []),
+    ...findings.map(({ verdict, machines, found, advice }) => ({ what: machines.length === 0 ? cluster : `${cluster} (${machines.join(', ')})`, verdict, found, advice })),
+    ...(areNodesConfined ? [] : [backups]),
+  ];
 };
