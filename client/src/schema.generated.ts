@@ -5837,7 +5837,7 @@ export interface components {
             findings: {
                 advice: string;
                 /** @enum {string} */
-                check: "not-checked" | "allowlist" | "unfiltered-port" | "unknown-port" | "other-programs" | "no-tls" | "disk" | "passwordless" | "superusers" | "plaintext";
+                check: "not-checked" | "allowlist" | "unfiltered-port" | "unknown-port" | "other-programs" | "no-tls" | "health-check" | "disk" | "passwordless" | "superusers" | "plaintext";
                 found: string;
                 /** @description Empty if it is about the whole cluster. */
                 readonly machines: string[];

@@ -33,7 +33,10 @@ interface Kind {
 }
 
 export const replicatedPasswords = (dialect: Dialect): InternalPasswords =>
-  internalPasswords(dialect, { accounts: (credentials) => `${renderAccounts(dialect, credentials)}${dialect.checkAccount(credentials)}`, use: useInReplication });
+  internalPasswords(dialect, {
+    accounts: (credentials) => `${renderAccounts(dialect, credentials)}${dialect.checkAccount(credentials)}`,
+    use: useInReplication,
+  });
 
 export const groupPasswords = (dialect: Dialect): InternalPasswords => internalPasswords(dialect, dialect.software === 'mysql' ? GROUP_REPLICATION : GALERA);
 

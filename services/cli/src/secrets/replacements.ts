@@ -14,7 +14,7 @@ const REPLACEMENTS: readonly (readonly [RegExp, string])[] = [
   [/^cluster\/authority$/, 'clusters rotate-ca OWNER'],
 ];
 
-export const withoutOwnerId = (name: string): string => name.replace(/^(cluster|backup|cloud|host)\/[^/]+\//, "$1/");
+export const withoutOwnerId = (name: string): string => name.replace(/^(cluster|backup|cloud|host)\/[^/]+\//, '$1/');
 
 /** Returns the command that replaces a secret, if there is one. */
 export const replacementOf = (name: string, owner = '', project: string = DEFAULT_PROJECT): { readonly replaceWith?: string } => {

@@ -38,7 +38,12 @@ const checkCluster = async (api: HoldfastApi, cluster: string): Promise<Finding[
   const backups = note(`backups of ${cluster}`, 'a node can delete them', 'See docs/how-to/set-up-a-repository.md#confine-the-nodes');
   return [
     ...(findings.length === 0 ? [good(cluster, `${listeners.length} listening ports, all known; nothing is open or unencrypted`)] : []),
-    ...findings.map(({ verdict, machines, found, advice }) => ({ what: machines.length === 0 ? cluster : `${cluster} (${machines.join(', ')})`, verdict, found, advice })),
+    ...findings.map(({ verdict, machines, found, advice }) => ({
+      what: machines.length === 0 ? cluster : `${cluster} (${machines.join(', ')})`,
+      verdict,
+      found,
+      advice,
+    })),
     ...(areNodesConfined ? [] : [backups]),
   ];
 };
