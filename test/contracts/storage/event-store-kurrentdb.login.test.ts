@@ -4,6 +4,7 @@ import { X509Certificate } from 'node:crypto';
 import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { jsonEvent } from '@eventstore/db-client';
 import { expect, it } from '@jest/globals';
 import { Connection } from '../../../infra/src/event-store-kurrentdb/connection.js';
 import { KurrentDbCluster } from '../../support/kurrentdb-server.js';
@@ -22,7 +23,9 @@ it('signs in at an IP address with the password, and not without it', async () =
     const onLoopback = url.replace(`${address}:2113`, `127.0.0.1:${new URL(cluster.url).port}`).replace('/run/secrets', tls);
     const appendWith = async (password: string): Promise<unknown> => {
       const connection = new Connection(onLoopback.replace(/\$\{.*\}/, password), TIMEOUT_MS);
-      return connection.call((client, options) => client.appendToStream('any', [], options)).finally(() => connection.close());
+      return connection
+        .call((client, options) => client.appendToStream('any', jsonEvent({ type: 'Noted', data: {} }), options))
+        .finally(() => connection.close());
     };
     expect(await appendWith('right')).toMatchObject({ success: true });
     await expect(appendWith('wrong')).rejects.toThrow('refuses the user');
