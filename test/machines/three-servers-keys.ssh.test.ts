@@ -11,7 +11,8 @@ const KILLED = 137;
 let scene: ThreeServers;
 
 const on = (address: string, script: string): Promise<string> => scene.containers.inside(address, 'sh', '-ec', script);
-const keysOn = (address: string): Promise<string> => on(address, `cd ${MEMBER.home}/keys; sha256sum *; stat -c '%n %U %a' *`);
+const keysOn = async (address: string): Promise<string[]> => (await on(address, `sha256sum ${MEMBER.home}/keys/*`)).split('\n');
+const rightsOn = (address: string): Promise<string> => on(address, `stat -c '%n %U %a' ${MEMBER.home}/keys/*`);
 const servicesOn = (address: string): Promise<string> => on(address, `systemctl show -p MainPID ${MEMBER_UNITS.services}`);
 
 beforeAll(async () => void (scene = await ThreeServers.start()), 3 * TEST_MS);
@@ -22,13 +23,13 @@ it(
   async () => {
     const active = await scene.whole();
     const standby = scene.addresses.find((address) => address !== active) ?? '';
-    const [before, services] = [(await keysOn(standby)).split('\n'), await servicesOn(active)];
+    const [before, rights, services] = [await keysOn(standby), await rightsOn(standby), await servicesOn(active)];
     await expect(on(active, `${MEMBER.command} secrets rotate master-key`)).rejects.toThrow('rotation-on-members');
 
     await scene.containers.inside(standby, 'mv', `${MEMBER.settings}/spread`, `${MEMBER.settings}/away`);
     expect(await scene.cli('secrets', 'rotate', 'master-key')).toMatchObject({ exitCode: 2, err: expect.stringContaining('needs a member') });
     await scene.containers.inside(standby, 'mv', `${MEMBER.settings}/away`, `${MEMBER.settings}/spread`);
-    expect((await keysOn(active)).split('\n')).toEqual(before);
+    expect(await keysOn(active)).toEqual(before);
 
     expect(await scene.command(['secrets', 'rotate', 'master-key'], { killAt: 'Putting it to use' })).toMatchObject({ exitCode: KILLED });
     // The killed command's lock on the servers ends with its connection.
@@ -36,14 +37,13 @@ it(
     for (const key of ['payload-key', 'answer-key']) await scene.json('secrets', 'rotate', key);
     expect((await scene.json('secrets', 'retire', 'payload-key'))['retired']).toHaveLength(1);
     expect(await servicesOn(active)).toBe(services);
-    const after = await Promise.all(scene.addresses.map(keysOn));
-    expect(new Set(after).size).toBe(1);
-    // Every file has another content, and the same owner and mode.
-    expect(after[0]?.split('\n').filter((line) => before.includes(line))).toEqual(before.slice(before.length / 2));
+    const after = await keysOn(active);
+    for (const address of scene.addresses) expect(await keysOn(address)).toEqual(after);
+    expect([after.filter((line) => before.includes(line)), await rightsOn(standby)]).toEqual([[], rights]);
 
     await scene.move(standby);
     // A check opens the host's SSH key.
-    await scene.json('hosts', 'check', active);
+    await scene.json('hosts', 'check', String((await scene.json('hosts', 'list'))['items']?.[0]?.['id']));
     await holdsSoon(async () => {
       expect(JSON.parse(await on(standby, `${MEMBER.command} audit verify --json`))).toMatchObject({ verdict: 'intact', unsealedFacts: 0 });
       expect((await scene.cli('audit', '--type', 'InstallationKeyRotated')).out).toMatch(/answer key.*payload key.*master key/s);
