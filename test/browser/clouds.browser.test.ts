@@ -199,8 +199,10 @@ describe('at AWS', () => {
     await page.goto(`${WIZARD}&name=hidden&provider=aws`);
     await section(page, 'Summary').getByText('203.0.113.5').waitFor();
     await page.getByLabel('No public database address').click();
-    await section(page, 'Summary').getByText('Clients must be in the cluster’s private network').waitFor();
+    await section(page, 'Summary').getByText('Every address in the cloud’s private network').waitFor();
     expect(await page.getByLabel('IP allowlist').inputValue()).toBe('');
+    await button(page, 'Review the plan').click();
+    await page.getByText('Clients must be in the cluster’s private network').waitFor();
   });
   beforeAll(() => scene.add('main'));
   afterEach(() => api.request('DELETE', '/costs/limits/USD'));

@@ -167,6 +167,11 @@ const promiseOf = ({ engine, mode, replication, replicasPerShard }: Deployment):
   return `A replica takes over if the primary fails. ${replication === 'sync' && canWaitForReplica(engine) ? 'Each commit waits for a replica.' : 'The latest writes can be lost.'}`;
 };
 
+const accessOf = (input: Deployment, isOnCloud: boolean): string => {
+  if (input.private === true) return `${input.allow?.join(', ') ?? 'Every address'} in the cloud’s private network`;
+  return input.allow?.join(', ') ?? (isOnCloud ? 'The whole internet' : 'Every address');
+};
+
 interface SummaryProps {
   readonly catalogue: Catalogue;
   readonly input: Deployment;
@@ -189,7 +194,7 @@ const Summary = ({ catalogue: { engine, providers }, input, plan, isRefused }: S
           Nodes: `${count} × ${size}`,
           Location: provider?.cloud ? `${provider.title}, ${input.region}` : provider?.title,
           Account: input.account,
-          Access: input.allow?.join(', ') ?? (provider?.cloud ? 'The whole internet' : 'Every address'),
+          Access: accessOf(input, Boolean(provider?.cloud)),
           Backups: <PlannedBackups input={input} />,
           Failover: <>{promiseOf(input)} {input.replication === 'sync' && engine.capabilities[input.version]?.syncPromise}</>,
         }}
