@@ -11,7 +11,7 @@ const CLOUD_DRIVER = '^infra/src/(providers/(?:hetzner|digitalocean|aws))/';
 const SHARED_INFRA = ['waiting', 'scripts', 'machine-files', 'node-jobs', 'event-store-support', 'toolchain', 'configuration', 'digest', 'migrations', 'networks', 'processes', 'read-models', 'providers/debian'];
 
 /** What describes the engines, as opposed to what drives them. It runs inside workflows. */
-const SPECS = '^engines/src/(specs\\.ts|packages\\.ts|planned/|[^/]+/(spec\\.ts|spec/|packages\\.ts))';
+const SPECS = '^engines/src/(specs\\.ts|ports\\.ts|packages\\.ts|planned/|[^/]+/(spec\\.ts|spec/|packages\\.ts))';
 
 const npm = (...names) => `(^|/)node_modules/(${names.map((name) => name.replace('/', '\\/')).join('|')})(/|$)`;
 

@@ -1,22 +1,17 @@
-import { createHmac, randomUUID } from 'node:crypto';
+import { randomUUID } from 'node:crypto';
 import {
   allTold,
   backupSecretPrefix,
   currentRepository,
   DAY_MS,
-  decideRepository,
-  ensureBackupKeys,
   eraOf,
   findBackup,
-  newRepositoryId,
   objectPrefix,
   parentFor,
   RepositoryFailed,
   repositoryLoginReference,
   repositoryOf,
-  repositoryRefusal,
   servingPrimaryOf,
-  setUpPendingDefault,
   shardPrimariesOf,
   successorOf,
   timeOf,
@@ -29,13 +24,11 @@ import {
   type ExistingCluster,
   type Proof,
   type Repository,
-  type RepositoryKind,
   type RestoreJob,
   type RestoreSource,
   type ServerBackup,
   type TakenBackup,
 } from '@holdfast/domain';
-import { specOf } from '@holdfast/engines/specs';
 import type { BackupActivities, BackupInspectionActivities, BackupKeyActivities, BackupOrder, InheritanceActivities, StepContext } from '@holdfast/workflows/contracts';
 import { afterPromotion, attachEra, type BackupAccess } from './lib/backups/backup-access.js';
 import {
@@ -53,6 +46,7 @@ import { cancellationSignal, forAll } from './lib/calls/poll.js';
 import { nodesAheadForBackup, verifyWithOwnVersion } from './lib/backups/other-version.js';
 import { takeWithVersion } from './lib/nodes/running-version.js';
 import { checkExtensions } from './lib/backups/extensions.js';
+import { addRepository, ensureRepository } from './lib/backups/ensure-repository.js';
 import { ConditionNotMet, Refused } from './lib/calls/failures.js';
 import { admitPeerClients } from './lib/peers/peer-clients.js';
 
@@ -368,30 +362,6 @@ const begin = async (access: BackupAccess, cluster: ExistingCluster, backupId: s
     return [...(await settleAbandoned(access, now, repositoryId)), { type: 'BackupStarted', data: { backupId, repositoryId } }];
   });
   return { state, target: repositoryOf(state, state.started ?? backupOf(state, backupId)) };
-};
-
-const ensureRepository = async (access: BackupAccess, cluster: ExistingCluster, to?: RepositoryKind): Promise<Repository> => {
-  const before = await setUpPendingDefault(specOf(cluster.engine), access.ports, cluster, { meta: access.meta, newId: randomUUID });
-  const refusal = repositoryRefusal({ cluster, backups: before }, to);
-  if (refusal !== undefined) throw new Refused(refusal);
-  if (currentRepository(before, to) === undefined) await addRepository(access, cluster, { location: { kind: 'local', url: access.ports.backups.defaultFolder } }, '{}');
-  return currentRepository(await access.read(), to) as Repository;
-};
-
-/** Does nothing if the cluster already has a repository of this kind. */
-const addRepository = async (access: BackupAccess, cluster: ExistingCluster, settings: Omit<Repository, 'id'>, login: string): Promise<void> => {
-  const { secrets } = access.ports;
-  await access.record(async (state) => {
-    if (currentRepository(state, settings.location.kind) !== undefined) return [];
-    const { key } = await ensureBackupKeys(access.ports, cluster.id, state);
-    // The same in each attempt, so that none leaves a folder or a login behind.
-    const repository = { ...settings, id: newRepositoryId(cluster.id, createHmac('sha256', key).update(`${access.meta.correlationId} ${settings.location.kind}`).digest('hex')) };
-    const decision = decideRepository(specOf(cluster.engine), cluster, state, repository);
-    if (!decision.accepted) throw new Refused(decision.refusal);
-    await secrets.put(repositoryLoginReference(cluster.id, repository.id), login);
-    await (await access.open(repository)).check();
-    return decision.events;
-  });
 };
 
 const expectUnneeded = async (access: BackupAccess, state: ClusterBackups, backupId: string): Promise<void> => {

@@ -57,7 +57,7 @@ export * from './cluster/dns-name.js';
 export * from './ports/dns-hook.js';
 export * from './catalogue/extensions.js';
 export * from './ports/extensions.js';
-export type * from './ports/internal-passwords.js';
+export * from './ports/internal-passwords.js';
 export * from './cluster/logins.js';
 export * from './cluster/internal-passwords.js';
 export * from './cloud/changed-addresses.js';

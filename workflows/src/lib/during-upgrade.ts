@@ -1,4 +1,4 @@
-import { isBackupWork, nextUpgradeStep, type ClusterShape, type Refusal } from '@holdfast/domain';
+import { isBackupWork, KEY_ROTATION, nextUpgradeStep, type ClusterShape, type Refusal } from '@holdfast/domain';
 
 /** These keep a cluster alive and safe. Any other could change one set of nodes and not the other, or end the replication between them. */
 const ALLOWED: readonly string[] = [
@@ -12,7 +12,7 @@ const ALLOWED: readonly string[] = [
 /** Refuses an operation between the start of a live upgrade and its end. */
 export const upgradeRefusal = (kind: string, cluster: ClusterShape): Refusal | undefined => {
   const { name, upgrade } = cluster;
-  if (upgrade === undefined || ALLOWED.includes(kind) || isBackupWork(kind)) return undefined;
+  if (upgrade === undefined || ALLOWED.includes(kind) || (isBackupWork(kind) && kind !== KEY_ROTATION)) return undefined;
   const detail = `${kind} cannot run until the upgrade of ${name} is finished. ${nextUpgradeStep(cluster, upgrade)}`;
   return { kind: 'conflict', code: 'upgrade-not-finished', detail };
 };
