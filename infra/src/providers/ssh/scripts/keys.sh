@@ -31,9 +31,9 @@ rewrite() {
   shift
   cp -p "$target" "$target.holdfast"
   "$@" < "$target" > "$target.holdfast"
-  sync "$target.holdfast"
+  sync -d "$target.holdfast"
   mv "$target.holdfast" "$target"
-  sync "${target%/*}/"
+  sync -d "${target%/*}/"
 }
 
 # Runs FUNCTION FILE for each of the user's files.
@@ -99,7 +99,7 @@ prepare_host_keys() {
     known=$(describe "$key")
     [ -n "$known" ] || continue
     ssh-keygen -q -t "$(echo "${known##* }" | tr -d '()' | tr '[:upper:]' '[:lower:]')" -b "${known%% *}" -N '' -f "$key.holdfast" < /dev/null
-    sync "$key.holdfast" "$key.holdfast.pub" "${key%/*}/"
+    sync -d "$key.holdfast" "$key.holdfast.pub" "${key%/*}/"
     [ "$(fingerprint "$key")" != "$1" ] || next=$(fingerprint "$key.holdfast")
   done
   [ -n "$next" ] || { echo "No HostKey file of sshd holds the key $1. If it was replaced, restart sshd and accept the new key." >&2; exit 1; }
@@ -111,7 +111,7 @@ use_host_keys() {
   settings=$(sshd -T)
   for key in $(setting hostkey); do
     for suffix in '' .pub; do [ ! -e "$key.holdfast$suffix" ] || mv "$key.holdfast$suffix" "$key$suffix"; done
-    sync "${key%/*}/"
+    sync -d "${key%/*}/"
   done
   sshd -t
   # Without this, systemd refuses the sixth start within ten seconds, and leaves sshd stopped.
