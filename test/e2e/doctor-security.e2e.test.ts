@@ -1,6 +1,6 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { chmodSync } from 'node:fs';
+import { chmodSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, jest } from '@jest/globals';
 import { holdsSoon } from '../support/holds-soon.js';
@@ -44,7 +44,11 @@ describe.each([
   it('has no finding when it is new, and then shows an account that an intruder has left', async () => {
     await stack.deploy(engine, { engine, version: undefined, mode: 'single', nodes: 1, noBackups: true });
     await holdsSoon(async () => expect(await found(engine)).toEqual([]));
-    await plant(await readCluster(stack, engine));
+    const cluster = await readCluster(stack, engine);
+    const { listeners } = (await stack.api.get(`/clusters/${engine}/security`)).body;
+    const [{ address, port }] = cluster.nodes;
+    for (const each of [address, cluster.endpoint.address]) expect(listeners).toContainEqual(expect.objectContaining({ address: each, port }));
+    await plant(cluster);
     expect(await found(engine)).toMatchObject(checks.map((check) => ({ check, verdict: 'bad', found: expect.stringMatching(/: eve$/) })));
   });
 });
@@ -53,7 +57,9 @@ it('names a port that Holdfast has not opened, a key that all may read, and an o
   const { id, nodes } = await readCluster(stack, 'postgresql');
   const { keys, machinesDirectory } = stack.configuration;
   const listen = `require('net').createServer().listen(9999, '${nodes[0].address}', () => console.log('listening'))`;
-  const intruder = spawn(process.execPath, ['-e', listen], { cwd: join(machinesDirectory, 'machines', nodes[0].id, 'data') });
+  const cwd = join(machinesDirectory, 'machines', nodes[0].id, 'data');
+  const { uid, gid } = statSync(cwd);
+  const intruder = spawn(process.execPath, ['-e', listen], { cwd, uid, gid });
   try {
     await once(intruder, 'spawn');
     await once(intruder.stdout, 'data');

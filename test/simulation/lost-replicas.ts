@@ -161,8 +161,10 @@ export const LOST_REPLICAS: Readonly<Record<string, readonly [cluster: Fields, s
       third.host.hasPower = false;
       await writesThroughout(simulation, 60_000);
       assert.equal(simulation.cluster().busyWith?.operationId, id);
-      isCopied = true;
       third.host.boot();
+      // Until the watcher has seen it again, the new node would rightly take its place.
+      await writesThroughout(simulation, 5_000);
+      isCopied = true;
       await writesThroughout(simulation, 60_000);
       assert.deepEqual(grantors(simulation), [second.name, third.name]);
     },
