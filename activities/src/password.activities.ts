@@ -100,7 +100,7 @@ export class PasswordRotationActivities implements PasswordActivities {
     const { secrets, drivers, ledger } = this.clusters;
     const open = await this.clusters.open(context);
     const credentials = await this.clusters.credentials(context);
-    const password = (await this.findNext(open.cluster, 'pool')) ?? (await secrets.get(poolPasswordReference(context.clusterId)));
+    const password = (await this.#findNext(open.cluster, 'pool')) ?? (await secrets.get(poolPasswordReference(context.clusterId)));
     const primary = [servingPrimaryOf(open.cluster)];
     await requireOn(open, primary, UNFINISHED, async (node) => replicated(open).admitPool?.(node, password, credentials));
     // No failover may lose the role that the pool logs in with.
@@ -131,7 +131,7 @@ export class PasswordRotationActivities implements PasswordActivities {
     const { clusterId } = context;
     const cluster = await ledger.held(context);
     for (const login of ['superuser', 'replication', 'pool'] as const) {
-      const password = await this.findNext(cluster, login);
+      const password = await this.#findNext(cluster, login);
       if (password !== undefined) await secrets.put(login === 'pool' ? poolPasswordReference(clusterId) : secretReference(clusterId, login), password);
     }
     await ledger.record(context, [{ type: 'PasswordRotationFinished', data: { clusterId } }]);
@@ -139,7 +139,7 @@ export class PasswordRotationActivities implements PasswordActivities {
   }
 
   /** Undefined once the rotation is finished, also if the events were restored from before its end. */
-  private async findNext(cluster: ExistingCluster, login: InternalLogin): Promise<string | undefined> {
+  async #findNext(cluster: ExistingCluster, login: InternalLogin): Promise<string | undefined> {
     const rotationId = unfinishedRotationId(cluster);
     return rotationId && findSecret(this.clusters.secrets, nextPasswordReference(cluster.id, rotationId, login));
   }
