@@ -37,7 +37,7 @@ export const describeFirewall = (name: CloudName, open: OpenDriver, speed = 200)
       const [first] = (await ledger.read(clusterId)).orders;
       await ledger.advance(first!, () => ({ type: 'CloudMachineReady', data: about(first!) }));
       const machine = (await scene.held('server')).find((one) => one.id === id)!.machine as TestMachine;
-      const known = { addresses: [WORKER] as string[] | undefined };
+      const known = { addresses: [WORKER] as string[] | undefined, lies: {} as Record<string, string[]> };
       const firewallsOf = (driver: Cloud = scene.driver, waitMs = PATIENCE_MS) => {
         const accounts = { list: async () => [], open: async () => driver };
         const parts = {
@@ -50,7 +50,11 @@ export const describeFirewall = (name: CloudName, open: OpenDriver, speed = 200)
           recipes: [],
           warn: () => undefined,
         };
-        return new CloudFirewalls(parts, async () => known.addresses ?? Promise.reject(new Error('It is silent.')), waitMs);
+        return new CloudFirewalls(
+          parts,
+          async ({ machineId }) => known.lies[machineId] ?? known.addresses ?? Promise.reject(new Error('It is silent.')),
+          waitMs,
+        );
       };
       const admitting = (port = 5432) => {
         const { tcp, tcpFrom = [] } = machine.firewall!;
@@ -101,6 +105,24 @@ export const describeFirewall = (name: CloudName, open: OpenDriver, speed = 200)
       await allow(['10.1.2.3']);
       await firewalls.update(clusterId);
       expect(admitted()).toEqual([WORKER, STRANGER]);
+    });
+
+    it('admits no address that only one of several machines has told', async () => {
+      const { clusterId, machineId, firewalls, known, add, admitted } = await deploy({ allowlist: [CLIENT] });
+      await add(2);
+      const { ledger } = scene.worker();
+      const [, second] = (await ledger.read(clusterId)).orders;
+      await ledger.advance(second!, () => ({ type: 'CloudMachineReady', data: about(second!) }));
+      known.lies = { [machineId]: [WORKER, STRANGER, STRANGER] };
+      await firewalls.update(clusterId);
+      expect(admitted()).toEqual([WORKER, CLIENT]);
+    });
+
+    it('is opened on request although the events, as after a recovery, say that it is open', async () => {
+      const { clusterId, machine, firewalls, admitted } = await deploy();
+      machine.firewall = { ...machine.firewall!, tcp: [22], tcpFrom: [{ ports: PORTS, sources: [`${CLIENT}/32`] }] };
+      await firewalls.update(clusterId, 'always');
+      expect(admitted()).toEqual([WORKER, CLIENT, STRANGER]);
     });
 
     it('takes lists of any length within the cloud’s limits, one after another, and shuts out nobody on them', async () => {

@@ -1,6 +1,6 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { isIPv4 } from 'node:net';
-import { clusterIdOfMachine, isWanted, messageOf, SharedRuns, wantedOrder, type MachineOrder, type Told } from '@holdfast/domain';
+import { clusterIdOfMachine, isWanted, isWithin, messageOf, SharedRuns, wantedOrder, type MachineOrder, type Told } from '@holdfast/domain';
 import { CONTROLLERS } from '../debian/debian-firewall.js';
 import { tellHost } from '../ssh/hosts.js';
 import type { CloudParts } from './cloud-parts.js';
@@ -44,13 +44,17 @@ export class CloudFirewalls {
     private readonly waitMs = WAIT_MS,
   ) {}
 
-  /** Never throws. The work goes on after the wait, and `sweep` repeats it after a failure. */
-  async update(clusterId: string): Promise<Told> {
+  /**
+   * Never throws. The work goes on after the wait, and `sweep` repeats it after a failure.
+   *
+   * @param when `always` also if the events say that the firewall is in step: after a recovery, they may be older than it
+   */
+  async update(clusterId: string, when: 'if-needed' | 'always' = 'if-needed'): Promise<Told> {
     const behind = (why: string): Told => {
       const effect = 'The machines enforce the allowlist, but the cloud’s firewall does not have it yet, so added addresses may not get through.';
       return { notice: `${effect} Holdfast retries every five minutes. ${why}` };
     };
-    const updated = this.converge(clusterId).catch((error: unknown) => {
+    const updated = this.converge(clusterId, when === 'always').catch((error: unknown) => {
       this.parts.warn(error, `The cloud's firewall of cluster ${clusterId} does not have its allowlist yet.`);
       return behind(messageOf(error));
     });
@@ -70,7 +74,12 @@ export class CloudFirewalls {
     const admit = async (order: MachineOrder, known: readonly string[]): Promise<void> => {
       const asked = this.addressesOn(order);
       const admitted = asked.then(async (addresses) => {
-        if (addresses?.some((address) => !known.includes(address)) === true) await this.update(clusterId);
+        const added = addresses?.filter((address) => !known.includes(address)) ?? [];
+        if (added.length === 0) return;
+        const { allowlist = [] } = await this.parts.ledger.readAccess(clusterId);
+        const updated = this.update(clusterId);
+        // A failover need not wait for the cloud to admit what the allowlist admits.
+        if (!added.every((address) => isWithin(allowlist, address))) await updated;
       });
       if (await Promise.race([asked, delay(URGENT_ASK_MS, undefined, { ref: false })])) await admitted;
     };
@@ -86,10 +95,10 @@ export class CloudFirewalls {
   }
 
   /** Asks the machines again after each change: a worker may have logged in meanwhile, and found the firewall still open. */
-  private async converge(clusterId: string): Promise<Told> {
+  private async converge(clusterId: string, isForced: boolean): Promise<Told> {
     for (let told: Told, round = 0; round < ROUNDS_MAX; round += 1) {
       const hasMachines = await this.recordAddresses(clusterId);
-      if (!hasMachines || isInStep(await readAdmitted(this.parts.ledger, clusterId))) return told;
+      if (!hasMachines || (!(isForced && round === 0) && isInStep(await readAdmitted(this.parts.ledger, clusterId)))) return told;
       told = await this.runs.run(clusterId, () => this.set(clusterId));
     }
     throw new Error('The machines keep telling other addresses from which Holdfast connects.');
@@ -103,7 +112,11 @@ export class CloudFirewalls {
     const answers = await Promise.all(orders.map((order) => this.addressesOn(order)));
     await ledger.change(clusterId, ({ firewall }) => {
       const before = firewall?.holdfastAddresses ?? [];
-      const holdfastAddresses = [...new Set(answers.flatMap((addresses) => addresses ?? before))].sort();
+      const told = answers.flatMap((addresses) => [...new Set(addresses ?? before)]);
+      // Each machine has just admitted this computer, so a true address has two witnesses. One machine alone could open the firewall.
+      const witnessesMin = Math.min(2, answers.filter((addresses) => addresses !== undefined).length);
+      const isTrue = (address: string): boolean => before.includes(address) || told.filter((each) => each === address).length >= witnessesMin;
+      const holdfastAddresses = [...new Set(told)].filter(isTrue).sort();
       if (holdfastAddresses.length === 0) throw new Error('No machine has told from which address Holdfast connects.');
       return holdfastAddresses.join() === before.join() ? undefined : { type: 'CloudFirewallRequested', data: { clusterId, holdfastAddresses } };
     });

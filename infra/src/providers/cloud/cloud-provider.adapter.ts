@@ -191,7 +191,7 @@ export class CloudProvider implements Provider {
   }
 
   updateFirewall(clusterId: string): Promise<Told> {
-    return this.firewalls.update(clusterId);
+    return this.firewalls.update(clusterId, 'always');
   }
 
   admitHoldfast(machineId: string): Promise<void> {
