@@ -81,6 +81,8 @@ const nodePolicyOf = (folder: string): string => {
   const Statement = [
     { Effect: 'Allow', Action: ['s3:GetObject', 's3:PutObject', 's3:AbortMultipartUpload'], Resource: `arn:aws:s3:::${folder}/*` },
     { Effect: 'Allow', Action: 's3:ListBucket', Resource: `arn:aws:s3:::${bucket}`, Condition: { StringLike: { 's3:prefix': `${prefix.join('/')}/*` } } },
+    // Only a worker may mark a key as replaced.
+    { Effect: 'Deny', Action: 's3:PutObject', Resource: `arn:aws:s3:::${folder}/base/replaced-keys*` },
     // Unless that is denied, MinIO lets a session manage its own user's keys (GHSA-jjjj-jwhf-8rgr).
     { Effect: 'Deny', Action: 'admin:*' },
   ];

@@ -71,3 +71,11 @@ it('the policy refuses every way to a repository in which nodes could destroy ba
   expect([(await post('/clusters', { name: 'shop', ...GOOD })).status, (await turn(POLICY, true)).body.violations]).toEqual([202, []]);
   expectProblem(await put('/clusters/old/backup-repository', bucket({ confineNodes: false })), 422, 'policy-violated');
 });
+
+it("an import does not confine nodes over SSH, which would lock the original's out", async () => {
+  await deploy('shop', { noBackups: true });
+  await put('/clusters/shop/backup-repository', { kind: 'borg', url: 'ssh://u@h/p', login: { sshPrivateKey: 'key' } });
+  const { body: file } = await post('/clusters/shop/recovery-file');
+  const repositories = file.repositories.map((each: object) => ({ ...each, login: { sshPrivateKey: 'other', confineNodes: true } }));
+  expect((await post('/backups/import', { ...file, repositories })).body.detail).toContain('cannot confine nodes');
+});

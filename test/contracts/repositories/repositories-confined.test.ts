@@ -5,7 +5,7 @@ import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSyn
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
-import { DeleteObjectCommand, GetObjectCommand, ListObjectsV2Command, PutBucketVersioningCommand, S3Client } from '@aws-sdk/client-s3';
+import { DeleteObjectCommand, GetObjectCommand, PutObjectCommand, ListObjectsV2Command, PutBucketVersioningCommand, S3Client } from '@aws-sdk/client-s3';
 import { jest } from '@jest/globals';
 import type { AttachedRepository, BackupRepositories, BackupRepository, CommandResult, Machine, RepositoryLocation, RepositoryLogin } from '@holdfast/domain';
 import { SecretNotFound } from '@holdfast/domain';
@@ -107,6 +107,7 @@ describe('a bucket', () => {
     const denied = { name: 'AccessDenied' };
     await expect(node.send(new GetObjectCommand({ Bucket, Key: 'holdfast/cl-one2/base/text' }))).rejects.toMatchObject(denied);
     await expect(node.send(new DeleteObjectCommand({ Bucket, Key: 'holdfast/cl-one/log/a' }))).rejects.toMatchObject(denied);
+    await expect(node.send(new PutObjectCommand({ Bucket, Key: 'holdfast/cl-one/base/replaced-keys/first', Body: '' }))).rejects.toMatchObject(denied);
     node.destroy();
     const session = `${credentials.accessKeyId}:${credentials.secretAccessKey}:${credentials.sessionToken}`;
     await mc(session, 'ls', `here/${Bucket}/holdfast/cl-one/log/`);
@@ -192,6 +193,7 @@ describe('a server over SSH', () => {
       expect([command, await ask(command)]).toMatchObject([command, { exitCode: 1, stdout: '', stderr: expect.stringContaining('Permission denied') }]);
     }
     await expect(attached.put('base/b/data', { argv: ['true'] }, options)).rejects.toThrow('File exists');
+    await expect(attached.put('base/replaced-keys', { argv: ['true'] }, options)).rejects.toThrow('Permission denied');
     expect([...filesIn(join(home, 'folder'))].map(([path, bytes]) => before.get(path)?.equals(bytes))).toEqual([true, true, true]);
 
     const renewed = confined('one', sshd.otherPrivateKey);

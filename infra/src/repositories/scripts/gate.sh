@@ -25,7 +25,8 @@ case $action in
     if ! { (set -C; cat > "$part") && sync -d "$part" && mv -fT "$part" "$received"; }; then rm -f "$part"; exit 1; fi ;;
   discard) rm -f "$received" ;;
   publish)
-    case $name in base/* | log/* | check-*) ;; *) refuse ;; esac
+    # Only a worker may mark a key as replaced.
+    case $name in base/replaced-keys*) refuse ;; base/* | log/* | check-*) ;; *) refuse ;; esac
     parent=$(dirname "$name")
     mkdir -p "$parent" && ln -T "$received" "$name" && sync -d "$parent" "$(dirname "$parent")" .
     status=$?

@@ -271,6 +271,9 @@ export class BackupsController {
     const { store, secrets } = this.ports;
     if (context.token.permissions != null) throw new Problem(403, 'forbidden', 'An import needs an unrestricted token: a foreign backup can run programs on the machine that restores it.');
     for (const { login: given = {} } of file.repositories) refuseBorrowedRole(context, given);
+    if (file.repositories.some(({ login: given }) => given?.sshPrivateKey !== undefined && given.confineNodes === true)) {
+      throw new Problem(422, 'repository-refused', "An import cannot confine nodes over SSH, which would replace the key of the original's nodes. Leave out confineNodes.");
+    }
     const { found, lacksNewerKey } = await this.readManifests(file);
     const { cluster: newest, belongings } = found.at(-1) ?? {};
     if (newest === undefined && lacksNewerKey) throw new Problem(404, 'unknown-backup', 'The key of this recovery file was replaced. Use a newer file.');

@@ -63,7 +63,7 @@ export const replacing = async (secrets: Pick<Secrets, 'get'>, reference: string
   reference === undefined ? given : keepingConfinement(given, JSON.parse(await secrets.get(reference)) as RepositoryLogin);
 
 /** What an approver sees of a repository: its location, and the parts of its login that say where that is used. */
-export const shownOf = (place: RepositoryLocation, { machineRole, roleArn, stsEndpoint, metadataEndpoint, confineNodes }: RepositoryLogin): object => ({
+export const shownOf = (place: RepositoryLocation, { machineRole, roleArn, stsEndpoint, metadataEndpoint, ...nodes }: RepositoryLogin): object => ({
   ...place,
-  ...{ machineRole, roleArn, stsEndpoint, metadataEndpoint, confineNodes },
+  ...{ machineRole, roleArn, stsEndpoint, metadataEndpoint, confineNodes: nodes.confineNodes, nodeAccessKeyId: nodes.nodeAccessKeyId },
 });

@@ -12,7 +12,10 @@ const CHANGES = {
   limit: 1000,
 };
 
-const WITHDRAWALS = { types: ['TokenRevoked', 'MemberRemoved', 'MemberRoleChanged', 'InstallationKeyRotated', 'InstallationKeysRetired'], limit: 1 };
+const WITHDRAWALS = {
+  types: ['TokenRevoked', 'MemberRemoved', 'MemberRoleChanged', 'InstallationKeyRotated', 'InstallationKeysRetired', 'HostLoginKeyReplaced', 'HostKeyPinned'],
+  limit: 1,
+};
 
 const positionFile = ({ home }: StackPlaces): string => join(home, 'run', 'backup-position');
 

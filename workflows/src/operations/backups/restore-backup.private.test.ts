@@ -28,8 +28,19 @@ it.each([
 });
 
 it('makes a private copy of a public cluster, without its public clients', () => {
-  expect(copyOf('clone-cluster', PUBLIC, { private: true })).toMatchObject({ private: true, allowlist: PRIVATE_RANGES });
+  const mixed = { ...PUBLIC, allowlist: ['203.0.113.5', '10.1.0.0/16'] };
+  expect(copyOf('clone-cluster', mixed, { private: true })).toMatchObject({ private: true, allowlist: ['10.1.0.0/16'] });
+  expect(copyOf('clone-cluster', { ...PUBLIC, allowlist: undefined }, { private: true })).toMatchObject({ private: true, allowlist: PRIVATE_RANGES });
   expect(copyOf('clone-cluster', PUBLIC)).not.toHaveProperty('private');
+});
+
+it.each([
+  [['203.0.113.5'], { private: true }],
+  [['203.0.113.5', '2000::/3'], { allow: ['198.51.100.9'] }],
+  [['16.0.0.0/4'], { allow: ['16.0.0.1', '198.51.100.9'] }],
+])('lets no copy of a cluster that admits %j admit others by %j', (allowlist, asked) => {
+  expect(copyOf('clone-cluster', { ...PUBLIC, allowlist }, asked)).toBeUndefined();
+  expect(copyOf('clone-cluster', { ...PUBLIC, allowlist: ['16.0.0.0/4'] }, { allow: ['16.0.0.1'] })).toMatchObject({ allowlist: ['16.0.0.1'] });
 });
 
 it('keeps only the allowlist on a provider that is no cloud', () => {

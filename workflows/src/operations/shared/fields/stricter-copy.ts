@@ -1,5 +1,5 @@
 // Options that make a copy stricter than its source, so that it meets the project's policies although the source did not.
-import { allowlistFaults, isWideOpen, type DeployClusterInput, type ExistingCluster, type Refusal } from '@holdfast/domain';
+import { allowlistFaults, isWideOpen, isWithin, PRIVATE_RANGES, type DeployClusterInput, type ExistingCluster, type Refusal } from '@holdfast/domain';
 import type { InputOf } from '../../../lib/operation.js';
 import { invalid } from '../../../lib/plan-operation.js';
 
@@ -11,9 +11,18 @@ export const STRICTER_FIELDS = {
 type Asked = InputOf<typeof STRICTER_FIELDS>;
 
 /** A copy must not open restricted data to other addresses: that change may need an approval. */
-export const refuseWiderCopy = ({ name, allowlist }: ExistingCluster, { allow = [] }: Asked): Refusal | undefined => {
-  const detail = `The copy gets the allowlist of ${name}. Leave out --allow, and change the copy's list afterwards.`;
-  if (allow.length > 0 && !isWideOpen(allowlist)) return invalid({ field: 'allow', code: 'allowlist-is-inherited', detail });
+export const refuseWiderCopy = (
+  { name, allowlist = [] }: ExistingCluster,
+  { allow = [], ...asked }: Asked & { readonly private?: true },
+): Refusal | undefined => {
+  const refuse = (field: string, remedy: string): Refusal =>
+    invalid({ field, code: 'allowlist-is-inherited', detail: `A copy admits no address that ${name} refuses. ${remedy}` });
+  if (allowlist.length > 0 && allow.some((entry) => !isWideOpen(allowlist) || !isWithin(allowlist, entry))) {
+    return refuse('allow', "Leave out --allow, and change the copy's list afterwards.");
+  }
+  if (allowlist.length > 0 && asked.private === true && allow.length === 0 && !allowlist.some((entry) => isWithin(PRIVATE_RANGES, entry))) {
+    return refuse('private', 'First add a private range to its allowlist.');
+  }
   const [fault, ...others] = allowlistFaults(allow, {}, undefined);
   return fault && invalid(fault, ...others);
 };
