@@ -69,6 +69,7 @@ export class BackupKeyRotation implements BackupKeyActivities {
     const state = await access.read();
     const archives = state.archiveId === undefined ? [] : [repositoryOf(state, { repositoryId: state.archiveId })];
     const notices = [`Save the new recovery file: ./holdfast backups recovery-file ${cluster.name} FILE`];
+    notices.unshift('Back up Holdfast now: its earlier backups lack this key.');
     await forAll(cluster.nodes.filter(hasServed), async ({ id, name }) => {
       for (const archive of archives) {
         const attach = async (): Promise<unknown> => (await access.open(archive)).attach((await access.node(cluster, id)).machine);

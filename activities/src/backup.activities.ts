@@ -292,8 +292,10 @@ const take = async (clusters: ClusterAccess, { ports, context, access, work }: A
     await cleanUpNodes(access, cluster);
     // The log must be archived from the start of the backup. The backup keeper reports unreachable nodes.
     if (state.archiveId === target.id) await onNodesInReach(access, cluster, async (node) => driver.log?.start(node, credentials, await attachEra(repository, node.machine, era)));
+    // A backup of an idle replica can end in a segment that a former key has encrypted. The primary begins a new one.
+    const isFirstOfKey = state.keyRotatedAt !== undefined && state.backups.every((each) => timeOf(each) < String(state.keyRotatedAt));
     // Only the replicas of a single primary are checked to have caught up.
-    const needsPrimary = isLast || (order.forCopy === true && !topologyOf(cluster).hasOnePrimary);
+    const needsPrimary = isLast || isFirstOfKey || (order.forCopy === true && !topologyOf(cluster).hasOnePrimary);
     return { nodes: await chooseNodes(ports, cluster, needsPrimary || work.failures >= ATTEMPTS_MAX - 1 ? 'primary' : 'replica') };
   });
   const progress = progressOf(access, context, state.backups.at(-1)?.parts.reduce((sum, { dataBytes }) => sum + dataBytes, 0), work.elapsedMs);

@@ -22,7 +22,7 @@ const range = (first: number, length: number): number[] => Array.from({ length }
 const GROUP_LOGIN = "TLS, and the group's random name";
 const LOCAL_GROUP = { ...port(range(10_000, 20_000), 'Group Replication on `local`, one for each node', GROUP_LOGIN), from: 'any address' };
 const RELAYS: KnownPort = {
-  ...port(range(20_000, 10_000), 'two relays during a migration or a live upgrade', 'a password; TLS if the source has it'),
+  ...port(range(20_000, 12_000), 'two relays during a migration or a live upgrade', 'a password; TLS if the source has it'),
   from: 'the source, and the allowlist',
   filtersItself: true,
 };

@@ -1,3 +1,4 @@
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from '@jest/globals';
 import { findSoftware } from '@holdfast/engines/programs';
@@ -25,6 +26,7 @@ interface Consumer {
 export class Capture {
   private consumer: Consumer | undefined;
   private firstId = 0;
+  private authorityFile: string | null = null;
 
   constructor(private readonly life: Life) {}
 
@@ -39,6 +41,11 @@ export class Capture {
     else if (!isPostgresql(journey)) this.consumer = await this.followBinaryLog(version);
     this.firstId = await application.nextWrite();
     return operation;
+  }
+
+  /** As its operator would after `rotate-ca`. The consumer reads the file at each connection. */
+  trust(authority: string): void {
+    if (this.authorityFile !== null) writeFileSync(this.authorityFile, authority);
   }
 
   async stop(): Promise<void> {
@@ -60,7 +67,9 @@ export class Capture {
   }
 
   private async followSlot(): Promise<Consumer> {
-    const consumer = await LogicalConsumer.start(clientUrl(await this.life.operator.get('/credentials?login=cdc')), SLOT);
+    const url = clientUrl(await this.life.operator.get('/credentials?login=cdc'));
+    this.authorityFile = new URL(url).searchParams.get('sslrootcert');
+    const consumer = await LogicalConsumer.start(url, SLOT);
     return { received: () => consumer.inserted(this.life.application.table), log: () => consumer.log(), stop: () => consumer.stop() };
   }
 

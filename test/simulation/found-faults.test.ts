@@ -71,6 +71,7 @@ const FIXED: readonly (readonly [fault: string, example: string])[] = [
   ['A failover waited for the reboot of a synchronous replica', 'reboot-node/sync/restart-machine/primary-stays-lost/provider.reboot@1'],
   ['The new primary had no leases while the former one rebooted', 'reboot-node/sync-primary/restart-machine/primary-stays-lost/provider.reboot@1'],
   ['Writes stayed paused when Temporal stalled', 'upgrade-cluster/replicas-offline/hold-clients/temporal-stalls@1'],
+  ['A member forgot a lender whose removal was undone without a quorum', 'restore-in-place/group-borrowed/forget-node-3/server-lost@1'],
 ];
 
 let results: Map<string, CaseResult>;

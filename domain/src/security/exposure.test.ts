@@ -54,6 +54,11 @@ describe('the exposure of a cluster', () => {
     expect(judged({ accounts })).toEqual(['passwordless bad guest', 'superusers bad eve', 'plaintext note a, b, c, d, e, f, g, h, i, j and 2 more']);
   });
 
+  it("accepts a further superuser of Holdfast's only during an upgrade or a migration", () => {
+    const accounts = { passwordless: [], superusers: ['holdfast_reverse_1'], plaintext: [] };
+    expect([{ upgrade: {} }, { migration: {} }, {}].map((cluster) => judged({ accounts }, cluster).length)).toEqual([0, 0, 1]);
+  });
+
   it('says once what machines have in common, and what it could not check', () => {
     const exposure = { listeners: [], isDiskEncrypted: false };
     const machines = [

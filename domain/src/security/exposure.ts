@@ -52,7 +52,10 @@ export interface SecurityFinding {
   readonly advice: string;
 }
 
-type Subject = Pick<ClusterShape, 'name' | 'provider' | 'nodes'> & { readonly allowlist?: readonly string[]; readonly hasOpenCheck: boolean };
+type Subject = Pick<ClusterShape, 'name' | 'provider' | 'nodes' | 'upgrade' | 'migration'> & {
+  readonly allowlist?: readonly string[];
+  readonly hasOpenCheck: boolean;
+};
 type Found = Omit<SecurityFinding, 'machines'>;
 
 /** What several machines have in common is one finding. */
@@ -144,20 +147,23 @@ const ofPorts = ({ name, provider, allowlist = [] }: Subject, known: readonly Kn
   ];
 };
 
-const ofAccounts = ({ name }: Subject, { passwordless, superusers, plaintext }: WeakAccounts): Found[] => [
+const isOwnAccount = (account: string): boolean => /^holdfast(?:$|_)/.test(account);
+
+const ofAccounts = ({ name, upgrade, migration }: Subject, { passwordless, superusers, plaintext }: WeakAccounts): Found[] => [
   ...naming(
     passwordless,
     { check: 'passwordless', verdict: 'bad', found: 'these accounts need no password' },
     `Give them one, or drop them. For ${CHECK_ACCOUNT}, run: ./holdfast clusters repair ${name} --health-check`,
   ),
   ...naming(
-    superusers,
+    // Replication between two sets of servers has a login of its own.
+    (upgrade ?? migration) === undefined ? superusers : superusers.filter((account) => !isOwnAccount(account)),
     { check: 'superusers', verdict: 'bad', found: 'these accounts are superusers, which Holdfast never grants' },
     'Find out who made them, and see docs/how-to/replace-secrets.md#after-a-theft',
   ),
   ...naming(
     // Holdfast's own accounts use TLS, or prove their password without sending it.
-    plaintext.filter((account) => !/^holdfast(?:$|_)/.test(account)),
+    plaintext.filter((account) => !isOwnAccount(account)),
     { check: 'plaintext', verdict: 'note', found: 'these accounts may log in without TLS' },
     'Have their clients verify the server: see docs/how-to/secure-a-cluster.md#connect-with-tls',
   ),

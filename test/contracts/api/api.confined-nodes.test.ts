@@ -77,5 +77,5 @@ it("an import does not confine nodes over SSH, which would lock the original's o
   await put('/clusters/shop/backup-repository', { kind: 'borg', url: 'ssh://u@h/p', login: { sshPrivateKey: 'key' } });
   const { body: file } = await post('/clusters/shop/recovery-file');
   const repositories = file.repositories.map((each: object) => ({ ...each, login: { sshPrivateKey: 'other', confineNodes: true } }));
-  expect((await post('/backups/import', { ...file, repositories })).body.detail).toContain('cannot confine nodes');
+  expect((await post('/backups/import', { ...file, repositories }, {})).body.detail).toContain('cannot confine nodes');
 });

@@ -107,7 +107,7 @@ describe('a bucket', () => {
     const denied = { name: 'AccessDenied' };
     await expect(node.send(new GetObjectCommand({ Bucket, Key: 'holdfast/cl-one2/base/text' }))).rejects.toMatchObject(denied);
     await expect(node.send(new DeleteObjectCommand({ Bucket, Key: 'holdfast/cl-one/log/a' }))).rejects.toMatchObject(denied);
-    await expect(node.send(new PutObjectCommand({ Bucket, Key: 'holdfast/cl-one/base/replaced-keys/first', Body: '' }))).rejects.toMatchObject(denied);
+    await expect(node.send(new PutObjectCommand({ Bucket, Key: 'holdfast/cl-one/base/replaced-keys/first', Body: 'mark' }))).rejects.toMatchObject(denied);
     node.destroy();
     const session = `${credentials.accessKeyId}:${credentials.secretAccessKey}:${credentials.sessionToken}`;
     await mc(session, 'ls', `here/${Bucket}/holdfast/cl-one/log/`);

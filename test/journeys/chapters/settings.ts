@@ -88,6 +88,7 @@ export const SETTINGS: readonly Chapter[] = [
       const former = await shown();
       await life.operator.run('rotate-ca');
       expect(await shown()).toContain(former);
+      life.capture.trust(await shown());
       await life.operator.run('retire-ca');
       expect(await shown()).not.toContain(former);
     },

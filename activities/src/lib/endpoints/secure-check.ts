@@ -18,7 +18,9 @@ export const secureCheck = async (clusters: ClusterAccess, context: StepContext,
   const isStart = cluster.busyWith?.kind === startCluster.name && hasOpenCheck(cluster, check) && cluster.aside === undefined && cluster.upgrade === undefined;
   if (!logsIn(check) || !(isAsked || isNew || isStart)) return { open: before };
   const ids = isNew ? [] : cluster.nodes.filter(({ status }) => status === 'active').map(({ id }) => id);
-  if (isAsked && (await nodesInReach(before, ids)).length < ids.length) {
+  if ((await nodesInReach(before, ids)).length < ids.length) {
+    // A start must not keep clients waiting for a node that is down.
+    if (!isAsked) return { open: before };
     throw new ConditionNotMet('machine-unreachable', `A node of ${cluster.name} is unreachable. Bring it back or remove it, and try again.`, undefined, true);
   }
   await clusters.ledger.record(context, [{ type: 'EndpointCheckSecured', data: { clusterId: cluster.id } }]);

@@ -156,5 +156,5 @@ export const refusedSourcesIn = (places: readonly Place[]): string[] =>
     refusedSources.length === 0
       ? []
       : `${name} says that it connects from ${refusedSources.join(', ')}, which is not recorded for it and was not admitted. ` +
-        'If that is true, add the address to the allowlist.',
+        'If that is true, run ./holdfast hosts check for its host, and then ./holdfast clusters repair.',
   );

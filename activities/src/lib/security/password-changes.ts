@@ -8,6 +8,7 @@ import { accessFor, type Ports } from '../backups/backup-jobs.js';
 import { problemOf } from '../calls/failures.js';
 import { claimedNode, type ClusterAccess, type OpenCluster } from '../cluster/cluster-access.js';
 import { replicated } from '../cluster/engine-drivers.js';
+import { unlessSilent } from '../failover/silence.js';
 
 /** The server of an inspection is read-only, and keeps the passwords that it was started with. Returns what went wrong. */
 export const endInspections = async ({ ledger }: ClusterAccess, ports: Ports, context: StepContext, open: OpenCluster): Promise<string[]> => {
@@ -26,7 +27,7 @@ export const endInspections = async ({ ledger }: ClusterAccess, ports: Ports, co
  */
 export const problemsOn = async (open: OpenCluster, nodes: readonly ClusterNode[], work: (node: EngineNode) => Promise<void>): Promise<string[]> => {
   const attempt = async ({ id, name }: ClusterNode): Promise<string[]> => {
-    const problem = await problemOf(async () => work(await claimedNode(open, id)));
+    const problem = await problemOf(() => unlessSilent(open, id, async () => work(await claimedNode(open, id))));
     if (problem === undefined) return [];
     return [problem.includes(name) ? problem : `${name}: ${problem}`];
   };

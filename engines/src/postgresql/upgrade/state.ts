@@ -1,6 +1,6 @@
 // What a side remembers of the upgrade, and its fence. Both are in the WAL, so they survive a restart and a failover.
 import { z } from 'zod';
-import { CHECK_ACCOUNT, MigrationRefused, POOL_LOOKUP } from '@holdfast/domain';
+import { CHECK_ACCOUNT, MigrationRefused, POOL_USERS } from '@holdfast/domain';
 import { type Job, type Link, nameOf, plpgsql, SideFailed, textArray } from '../migration/links.js';
 import { PRIMARY } from './job.js';
 
@@ -45,7 +45,7 @@ export const readState = async (job: Job, server: Link): Promise<State> => {
 };
 
 /** Health checks, the pool's look-ups, pg_rewind and the apply workers go on behind the fence. */
-const admitted = (job: Job): string => textArray([nameOf(job), CHECK_ACCOUNT, POOL_LOOKUP.user, job.credentials.replication.user]);
+const admitted = (job: Job): string => textArray([nameOf(job), CHECK_ACCOUNT, ...POOL_USERS, job.credentials.replication.user]);
 
 /** Sets the databases' privileges aside, so that no client can connect. It writes the catalogue, because REVOKE would forget who granted what. */
 export const fence = (job: Job): string => `

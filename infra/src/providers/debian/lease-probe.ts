@@ -5,7 +5,7 @@ import { LEASE_PORT, millisecondsIn } from './debian-leases.js';
 
 /** The timeout of each attempt; UDP packets can be lost. */
 const TRIES_MS = [200, 300, 300];
-/** When the key is read again: after an answer without its signature, after a failure, and otherwise. */
+/** When the key is read again: after an answer without its signature, after a failure or silence, and otherwise. */
 const READ_AGAIN_MS = { doubted: 2_000, failed: 30_000, read: 5 * 60_000 };
 
 /** As in scripts/hmac.pl. */
@@ -35,6 +35,8 @@ export class LeaseProbe {
       const answer = await this.ask(nonce, limitMs);
       if (answer !== undefined) return answer;
     }
+    // During a flood, looks that name a replaced key get no answer at all.
+    if (this.key !== undefined) this.refreshKey('failed');
     return undefined;
   }
 

@@ -89,3 +89,14 @@ it('a probe ignores answers that no lease server sends', async () => {
   server.close();
   expect(answer).toBe(120);
 });
+
+it('a probe that gets no answer reads its key again, since a flood hides that the key was replaced', async () => {
+  const readKey = jest.fn(async () => 'name_secret');
+  const probe = new LeaseProbe('127.47.47.48', readKey);
+  await probe.look();
+  const later = jest.spyOn(performance, 'now').mockReturnValue(performance.now() + 31_000);
+  await probe.look();
+  later.mockRestore();
+  probe.close();
+  expect(readKey).toHaveBeenCalledTimes(2);
+});

@@ -26,7 +26,7 @@ case $action in
   discard) rm -f "$received" ;;
   publish)
     # Only a worker may mark a key as replaced.
-    case $name in base/replaced-keys*) refuse ;; base/* | log/* | check-*) ;; *) refuse ;; esac
+    case $name in base/replaced-keys*) rm -f "$received"; refuse ;; base/* | log/* | check-*) ;; *) refuse ;; esac
     parent=$(dirname "$name")
     mkdir -p "$parent" && ln -T "$received" "$name" && sync -d "$parent" "$(dirname "$parent")" .
     status=$?

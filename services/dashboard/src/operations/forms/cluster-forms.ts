@@ -61,7 +61,11 @@ export const CLUSTER_FORMS: Readonly<Record<string, Form>> = {
     intro: 'Restarts nodes that are down, and reconnects those that have stopped replicating. A healthy cluster is not changed.',
     fields: {
       leaveOut: { label: 'Nodes to skip', hint: 'One name per line. Skip a node that you are working on.', when: ({ mode }) => !mode.isSingleNode },
-      healthCheck: { label: 'Only secure the health check', hint: 'If the security check asks for it. Connections drop once.', when: ({ mode }) => !mode.peers },
+      healthCheck: {
+        label: 'Only secure the health check',
+        hint: 'If the security check asks for it. Connections drop once.',
+        when: ({ mode }) => !mode.peers,
+      },
       // A repair of peers always passes over unreachable nodes, and they keep their data.
       withoutSilent: { ...WITHOUT_UNREACHABLE, when: ({ mode }) => !mode.isSingleNode && !mode.peers },
       rebalance: {

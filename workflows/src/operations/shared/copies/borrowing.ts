@@ -129,7 +129,18 @@ const removeLender = ({ cluster, step: list, forwardStep }: Given, node: Cluster
   const step: Given['step'] = (name, its) => list(`${name}-${node.ordinal}`, its.undo ? { ...its, undo: unlessRemoved(its.undo) } : its);
   const isGroup = topologyOf(cluster).startsTogether;
   const restIds = idsOf(cluster.nodes).filter((id) => id !== node.id);
-  (isGroup ? detachMember : detachReplica)({ cluster, node, step, forwardStep });
+  // Only members with a quorum learn the list, and without the node there may have been none when `forget-node` was undone.
+  const withList = (undo: StepUndo): StepUndo => ({
+    ...undo,
+    do: async (tools) => {
+      const told = await undo.do(tools);
+      await tools.group.forgetLost(idsOf(cluster.nodes));
+      return told;
+    },
+  });
+  const groupStep: Given['step'] = (name, its) => step(name, its.undo && name === 'leave-group' ? { ...its, undo: withList(its.undo) } : its);
+  if (isGroup) detachMember({ cluster, node, step: groupStep, forwardStep });
+  else detachReplica({ cluster, node, step, forwardStep });
   step('forget-node', {
     title: `Remove the replication state for ${node.name} from the other nodes.`,
     deadline: '5m',
