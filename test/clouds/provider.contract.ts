@@ -62,7 +62,7 @@ export const describeProvider = (name: CloudName, open: OpenDriver): void => {
 
     it('gets new keys, and stays within reach of every worker whichever write ends a rotation', async () => {
       const inside = (script: string) => scene.cloud.containers.inside(first.address, 'sh', '-c', script);
-      const shown = () => inside("ssh-keyscan 127.0.0.1 2> /dev/null | grep -v '^#'; cat /root/.ssh/authorized_keys");
+      const shown = () => inside("ssh-keyscan 127.0.0.1 2> /dev/null | grep -v '^#'; cat ~root/.ssh/authorized_keys");
       const [formerKeys, reference] = [(await shown()).match(/AAAA\S+/g)!, `cloud/${clusterId}/login`];
       const former = await scene.secrets.get(reference);
       // The writes: the list of former keys, the login key, the announcement of a host key, and its pin.
