@@ -7,6 +7,7 @@ import {
   withNextKey,
   type BackupRepository,
   type ClusterBackups,
+  type KeyReplacement,
   type Repository,
 } from '@holdfast/domain';
 import type { BackupKeyActivities, StepContext } from '@holdfast/workflows/contracts';
@@ -55,7 +56,7 @@ export class BackupKeyRotation implements BackupKeyActivities {
         // Repositories are configured without a lock, so this one may be newer than the first step.
         await (await openWithNext(access, state, repository, keyId)).check({ mustExist: true });
         const [former, mark] = [await access.open(repository), replacedKeyMark(state.keyId)];
-        if ((await former.list(mark)).length === 0) await former.writeText(mark, keyId);
+        if ((await former.list(mark)).length === 0) await former.writeText(mark, JSON.stringify(await replacementIn(access, state, repository, keyId)));
         tested.add(repository.id);
       }
       await replaceManifestKey(access);
@@ -86,3 +87,9 @@ const inUse = ({ repositories }: ClusterBackups): Repository[] => repositories.f
 
 const openWithNext = async ({ ports, clusterId }: BackupAccess, state: ClusterBackups, repository: Repository, keyId: string): Promise<BackupRepository> =>
   ports.backups.repositories.open(await accessTo(ports.secrets, clusterId, repository, withNextKey(state, keyId)));
+
+const replacementIn = async ({ ports, clusterId }: BackupAccess, state: ClusterBackups, { id }: Repository, nextId: string): Promise<KeyReplacement> => {
+  const { restorableUntil = {} } = await ports.backups.readings.read(clusterId);
+  const ends = state.backups.flatMap((backup) => (backup.repositoryId === id ? (restorableUntil[backup.id] ?? []) : []));
+  return { nextId, at: ports.clock.now().toISOString(), archivedUntil: ends.sort((one, other) => Date.parse(one) - Date.parse(other)).at(-1) };
+};

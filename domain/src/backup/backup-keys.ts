@@ -69,5 +69,13 @@ export const unneededKey = ({ formerKeys = [] }: KeyState, backupIds: readonly s
   return oldest?.neededBy?.every((id) => !backupIds.includes(id)) === true ? oldest.id : undefined;
 };
 
-/** An object that tells an import that the key of its recovery file was replaced. Only the name counts. */
+/** The content of a `replacedKeyMark`, which the replaced key encrypts. */
+export interface KeyReplacement {
+  readonly nextId: string;
+  readonly at: string;
+  /** The log until this time was archived before the replacement. */
+  readonly archivedUntil?: string | undefined;
+}
+
+/** An object that tells an import, or a recovered control plane, that its key was replaced. */
 export const replacedKeyMark = (keyId = FIRST_KEY): string => `base/replaced-keys/${keyId}`;

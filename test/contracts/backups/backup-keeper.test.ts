@@ -34,15 +34,20 @@ beforeEach(() => {
   scene = new Scene(store, { signer: new AnswerSigner(privateKey), publicKey });
   // An hour after a run of the schedule.
   scene.aheadMs = Date.UTC(2027, 0, 1, 4) - Date.now();
-  keeper = new BackupKeeper(scene.ports, scene.clusterId, { warn: (details: unknown) => void warnings.push(details) });
-  const look = keeper.look.bind(keeper);
-  keeper.look = (cluster) => (looks[0] = look(cluster));
+  keeper = newKeeper();
   jest.spyOn(performance, 'now').mockImplementation(() => realNow() + passedMs);
 });
 afterEach(() => {
   jest.restoreAllMocks();
   expect(warnings).toEqual([]);
 });
+
+const newKeeper = (): BackupKeeper => {
+  const made = new BackupKeeper(scene.ports, scene.clusterId, { warn: (details: unknown) => void warnings.push(details) });
+  const look = made.look.bind(made);
+  made.look = (cluster) => (looks[0] = look(cluster));
+  return made;
+};
 
 const state = (): Promise<ClusterBackups> => accessOf(scene).read();
 const ids = async (): Promise<string[]> => (await state()).backups.map(({ id }) => id);
@@ -94,6 +99,11 @@ const hold = (name: string): Promise<(failure?: Error) => void> =>
       await new Promise<void>((resolve, reject) => reached((failure) => (failure ? reject(failure) : resolve())));
     };
   });
+
+const recover = async (): Promise<void> => {
+  const recovered = { type: 'ControlPlaneRecovered', data: { epoch: 1, backupAt: new Date().toISOString(), differences: [] } };
+  await store.append(CONTROL_PLANE_STREAM, 'any', [{ ...recovered, id: randomUUID(), schemaVersion: 1, meta: accessOf(scene).meta }]);
+};
 
 const DUE = expect.stringContaining('scheduled backup');
 const begin = async (): Promise<void> => {
@@ -164,14 +174,29 @@ describe('the keeper reports within two minutes', () => {
 
   it('a release that a recovery has lost; it removes nothing', async () => {
     const [[backupId = ''], repository] = [await ids(), await accessOf(scene).open(BUCKET)];
-    const recovered = { type: 'ControlPlaneRecovered', data: { epoch: 1, backupAt: new Date().toISOString(), differences: [] } };
-    await store.append(CONTROL_PLANE_STREAM, 'any', [{ ...recovered, id: randomUUID(), schemaVersion: 1, meta: accessOf(scene).meta }]);
+    await recover();
     await repository.writeText(RELEASE_NOTE.name, '');
     await accessOf(scene).record(() => [{ type: 'BackupDeleted', data: { backupId, repositoryId: BUCKET.id, cause: 'expired' } }]);
     const before = await repository.list('');
     await live(2 * MINUTE_MS);
     expect(await repository.list('')).toEqual(expect.arrayContaining([...before]));
     expect(await problem()).toContain('released to their owner');
+  });
+
+  it('a rotation of the key that a recovery has lost; it offers no time that it cannot decrypt, and takes a backup', async () => {
+    const [[backupId = ''], before] = [await ids(), { ...scene.backups.reading.restorableUntil }];
+    await scene.nextOperation('rotate-backup-key');
+    await scene.run((a, c) => a.prepareBackupKey(c));
+    const lose = jest.spyOn(store, 'append').mockRejectedValue(new Error('The event is lost.'));
+    await expect(scene.run((a, c) => a.switchBackupKey(c))).rejects.toThrow('is lost');
+    lose.mockRestore();
+    await endOperation('rotate-backup-key');
+    await recover();
+    keeper = newKeeper();
+    expect(await live(5 * MINUTE_MS)).toEqual([expect.stringContaining('log has a gap')]);
+    const { [backupId]: until, ...later } = { ...scene.backups.reading.restorableUntil };
+    expect([until, Object.values(later).map((time) => Date.now() + scene.aheadMs - Date.parse(time) < MINUTE_MS)]).toEqual([before[backupId], [true]]);
+    expect(await problem()).toContain('backups rotate-key');
   });
 
   it('nodes that another control plane has taken over; it begins and removes nothing', async () => {

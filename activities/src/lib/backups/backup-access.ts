@@ -94,11 +94,14 @@ export class BackupAccess {
     return this.ports.backups.repositories.open(await accessTo(this.ports.secrets, this.clusterId, repository, await this.read()));
   }
 
+  async wasRecovered(): Promise<boolean> {
+    return (await this.ports.store.readStream(CONTROL_PLANE_STREAM)).length > 0;
+  }
+
   /** After a recovery, the facts may lack the cluster's release. */
   async openForRemoval(repository: Repository): Promise<BackupRepository> {
     const opened = await this.open(repository);
-    const wasRecovered = (await this.ports.store.readStream(CONTROL_PLANE_STREAM)).length > 0;
-    if (!wasRecovered || (await opened.list(RELEASE_NOTE.prefix)).length === 0) return opened;
+    if (!(await this.wasRecovered()) || (await opened.list(RELEASE_NOTE.prefix)).length === 0) return opened;
     const sentence = `The backups in ${repository.location.url} were released to their owner, so none is removed. See ${RELEASE_GUIDE}.`;
     throw new ConditionNotMet('cluster-released', sentence, undefined, true);
   }

@@ -40,6 +40,7 @@ import { ArchiveWatch } from './archive-watch.js';
 import { BorgCapacity } from './borg-capacity.js';
 import { destroyUnneededKey, noteDelivery } from './former-keys.js';
 import { LastWork } from './last-backup-work.js';
+import { LostKeys } from './lost-keys.js';
 import { NodeConfinement } from './node-confinement.js';
 
 /** A cluster is checked at the next tick after a change, and otherwise at this interval. */
@@ -64,6 +65,7 @@ export class BackupKeeper {
   private readonly access: BackupAccess;
   private readonly lastWork: LastWork;
   private readonly confinement: NodeConfinement;
+  private readonly lostKeys: LostKeys;
   private isFinished = false;
   private hasTriedDefault = false;
   private last = { atMs: -Infinity, digest: '' };
@@ -94,6 +96,7 @@ export class BackupKeeper {
     this.access = new BackupAccess(ports, clusterId, { actor: KEEPER, correlationId: `keep-backups.${clusterId}` });
     this.lastWork = new LastWork(ports.store);
     this.confinement = new NodeConfinement(this.access);
+    this.lostKeys = new LostKeys(this.access);
   }
 
   /** Does not wait for the check: a repository that hangs must not delay other clusters. */
@@ -138,7 +141,10 @@ export class BackupKeeper {
         await check(`Archiving on ${name}`, () => this.setArchiving(cluster, state, id).then(() => void settledIds.add(id)));
         await check(`Confining ${name}`, () => this.confinement.apply(cluster, state, id));
       }),
-      ...state.repositories.map((repository) => check(subjectOf(repository), () => this.lookAtRepository(cluster, state, repository, restorableUntil))),
+      ...state.repositories.map(async (repository) => {
+        await check(`Backups in ${repository.location.url}`, () => this.lostKeys.look(state, repository));
+        await check(subjectOf(repository), () => this.lookAtRepository(cluster, state, repository, restorableUntil));
+      }),
       ...state.repositories.map((repository) => check(`Locks in ${repository.location.url}`, () => this.releaseRemoved(cluster, repository))),
       check('Removing backups', () => this.purge()),
       this.beginCleanUps(cluster),
@@ -257,7 +263,7 @@ export class BackupKeeper {
     const backups = state.backups.filter(({ repositoryId }) => repositoryId === repository.id);
     const isLocked = (await this.ports.backups.readings.read(cluster.id)).lockedIds?.includes(repository.id) === true;
     const { log: eras, isEmpty, obsolete } = await watch.check({ listPage, isLocked, kept: () => this.needingLog(cluster, backups, repository) });
-    for (const backup of backups) restorableUntil[backup.id] = eras.restorableUntil(backup, cluster);
+    for (const backup of backups) restorableUntil[backup.id] = this.lostKeys.readable(backup, eras.restorableUntil(backup, cluster));
     const isArchive = repository.id === state.archiveId || (state.isImported && (!isEmpty || repository === currentRepository(state)));
     await this.ports.backups.readings.write(cluster.id, { restorableUntil, ...(isArchive && { listedAt }) });
 

@@ -1,0 +1,39 @@
+import type { BackupAccess } from '@holdfast/activities';
+import { FIRST_KEY, replacedKeyMark, timeOf, type Backup, type ClusterBackups, type KeyReplacement, type Repository } from '@holdfast/domain';
+
+type Lost = KeyReplacement & { readonly replacedId: string };
+
+const REUSED = 'Their key was replaced after the backup from which Holdfast was recovered, and is in use again. Run ./holdfast backups rotate-key.';
+
+/** Finds the rotations that a recovery or an older recovery file has missed. The log after them has a key that Holdfast lacks. */
+export class LostKeys {
+  /** By repository. They are read once, since no further key can be lost while this worker runs. */
+  private readonly found = new Map<string, readonly Lost[]>();
+
+  constructor(private readonly access: BackupAccess) {}
+
+  /** Returns a problem while a replaced key encrypts. */
+  async look(state: ClusterBackups, repository: Repository): Promise<string | undefined> {
+    const lost = this.found.get(repository.id) ?? (await this.find(state, repository));
+    this.found.set(repository.id, lost);
+    return state.isImported !== true && lost.some(({ replacedId }) => replacedId === (state.keyId ?? FIRST_KEY)) ? REUSED : undefined;
+  }
+
+  /** Shortens the time until which the backup's log reaches to what can be decrypted. */
+  readable(backup: Backup, until: string): string {
+    const ends = (this.found.get(backup.repositoryId) ?? [])
+      .filter(({ at }) => backup.startedAt < at)
+      .map(({ archivedUntil = timeOf(backup) }) => archivedUntil);
+    if (ends.length === 0) return until;
+    return new Date(Math.max(Date.parse(timeOf(backup)), Math.min(...[until, ...ends].map((time) => Date.parse(time))))).toISOString();
+  }
+
+  private async find({ keyId = FIRST_KEY, formerKeys = [], lacksNewerKey }: ClusterBackups, repository: Repository): Promise<Lost[]> {
+    if (lacksNewerKey !== true && !(await this.access.wasRecovered())) return [];
+    const [opened, knownIds] = [await this.access.open(repository), [keyId, ...formerKeys.map(({ id }) => id)]];
+    const marks = await opened.list(replacedKeyMark(''));
+    const read = async (id: string): Promise<Lost> => ({ ...(JSON.parse(await opened.readText(replacedKeyMark(id))) as KeyReplacement), replacedId: id });
+    const replacements = await Promise.all(knownIds.filter((id) => marks.includes(replacedKeyMark(id))).map(read));
+    return replacements.filter(({ nextId }) => !knownIds.includes(nextId));
+  }
+}
