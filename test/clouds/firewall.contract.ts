@@ -1,6 +1,6 @@
 // The cloud's firewall follows the allowlist in a real event store. Machines are records, so the test says what they know of Holdfast's addresses.
 import { randomUUID } from 'node:crypto';
-import { clusterStream, PRIVATE_RANGES, type Cloud, type ClusterEvent } from '@holdfast/domain';
+import { clusterStream, ControlPlaneSuperseded, PRIVATE_RANGES, type Cloud, type ClusterEvent } from '@holdfast/domain';
 import { inNetworks } from '@holdfast/infra/networks';
 import { afterAll, afterEach, beforeAll, describe, expect, it, jest } from '@jest/globals';
 import { CloudFirewalls } from '../../infra/src/providers/cloud/cloud-firewalls.js';
@@ -37,7 +37,7 @@ export const describeFirewall = (name: CloudName, open: OpenDriver, speed = 200)
       const [first] = (await ledger.read(clusterId)).orders;
       await ledger.advance(first!, () => ({ type: 'CloudMachineReady', data: about(first!) }));
       const machine = (await scene.held('server')).find((one) => one.id === id)!.machine as TestMachine;
-      const known = { addresses: [WORKER] as string[] | undefined, lies: {} as Record<string, string[]> };
+      const known = { addresses: [WORKER] as string[] | undefined, lies: {} as Record<string, string[]>, isOurs: true };
       const firewallsOf = (driver: Cloud = scene.driver, waitMs = PATIENCE_MS) => {
         const accounts = { list: async () => [], open: async () => driver };
         const parts = {
@@ -53,6 +53,7 @@ export const describeFirewall = (name: CloudName, open: OpenDriver, speed = 200)
         return new CloudFirewalls(
           parts,
           async ({ machineId }) => known.lies[machineId] ?? known.addresses ?? Promise.reject(new Error('It is silent.')),
+          async () => (known.isOurs ? undefined : Promise.reject(new ControlPlaneSuperseded(clusterId, 0, 0, 1))),
           waitMs,
         );
       };
@@ -160,6 +161,16 @@ export const describeFirewall = (name: CloudName, open: OpenDriver, speed = 200)
           .then(() => call(...args));
       });
       await firewallsOf(paused).update(clusterId);
+      expect(admitted()).toEqual([WORKER, CLIENT]);
+    });
+
+    it('is left alone by a control plane that another has superseded', async () => {
+      const { clusterId, machineId, firewalls, known, allow, admitted } = await deploy({ allowlist: [CLIENT] });
+      await firewalls.update(clusterId);
+      Object.assign(known, { isOurs: false, addresses: [WORKER, STRANGER] });
+      await firewalls.admitHoldfast(machineId);
+      await allow([]);
+      await firewalls.sweep(clusterId);
       expect(admitted()).toEqual([WORKER, CLIENT]);
     });
 

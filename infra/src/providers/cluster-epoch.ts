@@ -1,8 +1,21 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import { ABSENT_CLUSTER, CLUSTER_FOLD, clusterIdOfMachine, clusterStream, ControlPlaneSuperseded, machineIdsOf, StaleFencingToken } from '@holdfast/domain';
-import type { EventStore, Provider } from '@holdfast/domain';
+import {
+  ABSENT_CLUSTER,
+  CLUSTER_FOLD,
+  clusterIdOfMachine,
+  clusterStream,
+  CONTROL_PLANE_STREAM,
+  ControlPlaneSuperseded,
+  machineIdsOf,
+  StaleFencingToken,
+} from '@holdfast/domain';
+import type { ControlPlaneRecovered, EventStore, Provider } from '@holdfast/domain';
 
 const ANSWER_MS = 10_000;
+
+/** See `FencingOptions.epoch`. */
+export const readEpoch = async (store: EventStore): Promise<number> =>
+  ((await store.readStream(CONTROL_PLANE_STREAM)).at(-1)?.data as ControlPlaneRecovered['data'] | undefined)?.epoch ?? 0;
 
 /** The first machine that answers decides, so that a lost one delays nothing. Silent machines refuse nothing. */
 const requireOurs = async (get: Provider['get'], store: EventStore, clusterId: string): Promise<void> => {
@@ -15,6 +28,12 @@ const requireOurs = async (get: Provider['get'], store: EventStore, clusterId: s
   );
   const answer = await Promise.race([Promise.any(answers).catch((silence: unknown) => silence), delay(ANSWER_MS, undefined, { ref: false })]);
   if (answer instanceof ControlPlaneSuperseded) throw answer;
+};
+
+/** For the changes that a provider makes by itself. */
+export const requireOwnCluster = async (provider: Pick<Provider, 'get'>, store: EventStore, clusterId: string): Promise<void> => {
+  const epoch = await readEpoch(store);
+  await requireOurs((machineId, fencing) => provider.get(machineId, { epoch, ...fencing }), store, clusterId);
 };
 
 /** Changes at a cloud that concern no machine, or one that may be off. They throw ControlPlaneSuperseded if the cluster was taken over. */

@@ -1,10 +1,11 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import {
-  clusterIdOfMachine, clusterStream, CONTROL_PLANE_STREAM, ControlPlaneSuperseded, machineStream, standingOf, type Clock, type ControlPlaneRecovered, type EventStore,
+  clusterIdOfMachine, clusterStream, ControlPlaneSuperseded, machineStream, standingOf, type Clock, type EventStore,
   type MachineListing, type MachineStanding, type Provider,
 } from '@holdfast/domain';
-import { askingCluster } from './cluster-epoch.js';
+import { askingCluster, readEpoch } from './cluster-epoch.js';
 
+export { readEpoch };
 export { listAvailable } from './incomplete-list.js';
 
 export interface ReaperOptions {
@@ -87,9 +88,6 @@ export const readStandings = async (store: EventStore, machines: readonly Machin
   }
   return standings;
 };
-
-/** See `FencingOptions.epoch`. */
-export const readEpoch = async (store: EventStore): Promise<number> => ((await store.readStream(CONTROL_PLANE_STREAM)).at(-1)?.data as ControlPlaneRecovered['data'] | undefined)?.epoch ?? 0;
 
 /** The provider with the control plane's epoch in every fencing token. Calls that carry no token ask the machine first, and throw ControlPlaneSuperseded. */
 export const inEpoch = (provider: Provider, store: EventStore): Provider => {

@@ -41,6 +41,8 @@ export class CloudFirewalls {
   constructor(
     private readonly parts: CloudParts,
     private readonly ask: AskAddresses,
+    /** Throws if another control plane has taken the cluster over. The cloud would accept this one's allowlist all the same. */
+    private readonly requireOurs: (clusterId: string) => Promise<void>,
     private readonly waitMs = WAIT_MS,
   ) {}
 
@@ -99,6 +101,7 @@ export class CloudFirewalls {
     for (let told: Told, round = 0; round < ROUNDS_MAX; round += 1) {
       const hasMachines = await this.recordAddresses(clusterId);
       if (!hasMachines || (!(isForced && round === 0) && isInStep(await readAdmitted(this.parts.ledger, clusterId)))) return told;
+      await this.requireOurs(clusterId);
       told = await this.runs.run(clusterId, () => this.set(clusterId));
     }
     throw new Error('The machines keep telling other addresses from which Holdfast connects.');

@@ -23,6 +23,7 @@ import {
 } from '@holdfast/domain';
 import type { PackageSettings } from '../debian/package-recipes.js';
 import { IncompleteList, type ListGap } from '../incomplete-list.js';
+import { requireOwnCluster } from '../cluster-epoch.js';
 import { reaching, restartHost, tellHost } from '../ssh/hosts.js';
 import { END_EVERYTHING } from '../ssh/release-scripts.js';
 import { unlessAbandoned } from './abandoning.js';
@@ -78,7 +79,7 @@ export class CloudProvider implements Provider {
     this.orders = new ServerOrders(this.parts);
     this.addresses = new FloatingAddresses(this.parts);
     this.links = new MachineLinks(this.parts, options, this.addresses);
-    this.firewalls = new CloudFirewalls(this.parts, askingOver(this.links));
+    this.firewalls = new CloudFirewalls(this.parts, askingOver(this.links), (clusterId) => requireOwnCluster(this, options.store, clusterId));
     this.boot = new MachineBoot(this.parts, this.links, options.bootLimits);
     this.locator = new MachineLocator(this.parts, this.links);
     this.resizer = new MachineResizer(this.parts, this.links, this.boot);
