@@ -72,6 +72,20 @@ it('the policy refuses every way to a repository in which nodes could destroy ba
   expectProblem(await put('/clusters/old/backup-repository', bucket({ confineNodes: false })), 422, 'policy-violated');
 });
 
+it("the policy also refuses an import, and a login for the installation's default, that would free the nodes", async () => {
+  const setDefault = (body: object) => scene.api.request('PUT', '/default-repositories/installation', body);
+  await setDefault(CONFINED);
+  await deploy('shop');
+  await post('/clusters/shop/backup-repository/default');
+  const { body: file } = await post('/clusters/shop/recovery-file');
+  await turn(POLICY, true);
+  const [freed, imported] = [await setDefault(bucket({ confineNodes: false })), await post('/backups/import', file, { 'holdfast-project': scene.project })];
+  await scene.api.request('DELETE', '/default-repositories/installation');
+  expectProblem(freed, 422, 'policy-violated');
+  expectProblem(imported, 422, 'policy-violated');
+  expect(await statusOf('shop')).toEqual([true, 'append-only']);
+});
+
 it("an import does not confine nodes over SSH, which would lock the original's out", async () => {
   await deploy('shop', { noBackups: true });
   await put('/clusters/shop/backup-repository', { kind: 'borg', url: 'ssh://u@h/p', login: { sshPrivateKey: 'key' } });

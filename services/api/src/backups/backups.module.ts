@@ -37,6 +37,7 @@ import {
   setUpPendingDefault,
   traitsOfProvider,
   violationsOfChange,
+  violationsOfRepository,
   withNewLogin,
   type BackupEvent,
   type ClusterBackups,
@@ -178,7 +179,8 @@ export class BackupsController {
       const events = updated?.events ?? eventsOf(decideRepository(specOf(cluster.engine), cluster, state, repository));
       await this.requireBackups(context, { cluster, backups: state }, events, 'kind');
       const keys = await ensureBackupKeys(this.ports, cluster.id, state);
-      await backups.repositories.open({ clusterId: repository.id, location: repository.location, login: kept, ...keys }).check({ mustExist: state.backups.some(({ repositoryId }) => repositoryId === repository.id) });
+      const mustExist = state.backups.some(({ repositoryId }) => repositoryId === repository.id);
+      await backups.repositories.open({ clusterId: repository.id, location: repository.location, login: kept, ...keys }).check({ mustExist });
       await approve();
       await secrets.put(repositoryLoginReference(cluster.id, repository.id), JSON.stringify(kept));
       return events;
@@ -243,7 +245,11 @@ export class BackupsController {
   }
 
   @Post('clusters/:cluster/recovery-file')
-  @Answers(200, 'Shows the backups’ key and locations, without the repositories’ logins: once, and once more after a repository was configured or the key was replaced.', recoveryFile.meta({ id: 'RecoveryFile' }))
+  @Answers(
+    200,
+    'Shows the backups’ key and locations, without the repositories’ logins: once, and once more after a repository was configured or the key was replaced.',
+    recoveryFile.meta({ id: 'RecoveryFile' }),
+  )
   async reveal(@Context() context: RequestContext, @Param('cluster') name: string): Promise<RecoveryFile> {
     const { cluster } = await this.locator.findBackups(context, name);
     await this.setUpDefault(context, cluster);
@@ -272,7 +278,12 @@ export class BackupsController {
     if (context.token.permissions != null) throw new Problem(403, 'forbidden', 'An import needs an unrestricted token: a foreign backup can run programs on the machine that restores it.');
     for (const { login: given = {} } of file.repositories) refuseBorrowedRole(context, given);
     if (file.repositories.some(({ login: given }) => given?.sshPrivateKey !== undefined && given.confineNodes === true)) {
-      throw new Problem(422, 'repository-refused', "An import cannot confine nodes over SSH, which would replace the key of the original's nodes. Leave out confineNodes.");
+      const why = "An import cannot confine nodes over SSH, which would replace the key of the original's nodes.";
+      throw new Problem(422, 'repository-refused', `${why} Leave out confineNodes, and turn require-confined-nodes off until you have restored.`);
+    }
+    // The nodes of a restore get these logins.
+    for (const { location: place, login: given = {} } of file.repositories) {
+      await requirePolicies(store, context.project, violationsOfRepository(place, loginTraitsOf(given).hasConfinedNodes, 'repositories'));
     }
     const { found, lacksNewerKey } = await this.readManifests(file);
     const { cluster: newest, belongings } = found.at(-1) ?? {};

@@ -2,6 +2,8 @@ import {
   adoptDefault,
   areBackupsClosed,
   BACKUPS_STREAM_PREFIX,
+  CLUSTER_FOLD,
+  clusterStream,
   DEFAULT_REPOSITORY_FOLD,
   defaultRepositoryStream,
   DELETION,
@@ -9,6 +11,7 @@ import {
   isSamePlace,
   loginTraitsOf,
   nestingRefusal,
+  projectOfCluster,
   PROVIDERS,
   readBackups,
   readDefaultRepository,
@@ -17,6 +20,7 @@ import {
   violationsOfRepository,
   type DefaultRepository,
   type DefaultRepositoryEvent,
+  type ExistingCluster,
   type Repository,
   type RepositoryLocation,
   type RepositoryLogin,
@@ -147,7 +151,10 @@ export class DefaultRepositoriesController {
     const before = await readDefaultRepository(this.ports.store, project);
     const given = await replacing(this.ports.secrets, before?.hasConfinedNodes && isSamePlace(before.location, at) ? before.loginReference : undefined, asked);
     const { hasConfinedNodes } = loginTraitsOf(given);
-    if (project !== undefined) await requirePolicies(this.ports.store, project, violationsOfRepository(at, hasConfinedNodes, 'login'));
+    const violations = violationsOfRepository(at, hasConfinedNodes, 'login');
+    const users = (await this.usersOf(project, at)).filter(({ cluster }) => cluster.status !== 'deleted');
+    const projects = project === undefined ? users.map(({ cluster }) => projectOfCluster(cluster)) : [project];
+    for (const each of new Set(projects)) await requirePolicies(this.ports.store, each, violations);
     await this.test(at, given);
     if (project !== undefined) {
       await requireSecondPerson(this.ports, context, { kind: 'set-default-repository', input: shownOf(at, given), permissions: FOR_APPROVAL, reason: why });
@@ -197,14 +204,26 @@ export class DefaultRepositoriesController {
     if (before?.loginReference !== undefined) await secrets.put(before.loginReference, '{}');
   }
 
-  /** Each cluster has a copy of the login, which outlasts the default. A new login for the same place replaces these copies. */
-  private async handOutLogin(context: RequestContext, project: string | undefined, at: RepositoryLocation, given: RepositoryLogin): Promise<void> {
-    const { store, secrets } = this.ports;
+  /** The clusters that have this default at this place, with those repositories. */
+  private async usersOf(project: string | undefined, at: RepositoryLocation): Promise<{ cluster: ExistingCluster; using: Repository[] }[]> {
+    const { store } = this.ports;
     const scope = project === undefined ? 'installation' : 'project';
+    const users = [];
     for (const stream of await store.listStreams(BACKUPS_STREAM_PREFIX)) {
       const clusterId = stream.slice(BACKUPS_STREAM_PREFIX.length);
       const using = (await readBackups(store, clusterId)).repositories.filter((each) => each.defaultOf === scope && isSamePlace(each.location, at));
-      if (using.length === 0 || (project !== undefined && (await this.locator.load({ project }, clusterId)) === undefined)) continue;
+      const cluster = using.length === 0 ? undefined : (await store.readState(clusterStream(clusterId), CLUSTER_FOLD))?.state;
+      if (cluster === undefined || cluster.status === 'absent') continue;
+      if (project === undefined || projectOfCluster(cluster) === project) users.push({ cluster, using });
+    }
+    return users;
+  }
+
+  /** Each cluster has a copy of the login, which outlasts the default. A new login for the same place replaces these copies. */
+  private async handOutLogin(context: RequestContext, project: string | undefined, at: RepositoryLocation, given: RepositoryLogin): Promise<void> {
+    const { store, secrets } = this.ports;
+    for (const { cluster, using } of await this.usersOf(project, at)) {
+      const clusterId = cluster.id;
       const note = (isConfined: (repository: Repository) => boolean): Promise<unknown> =>
         recordBackups(store, { clusterId, meta: metaOf(context), newId: v4 }, ({ repositories }) =>
           repositories.flatMap((repository) => {

@@ -187,19 +187,20 @@ const download: Leaf<{ backup: string }> = {
   },
 };
 
-const importBackups: Leaf<RoleOptions & { sshKey?: string }> = {
+const importBackups: Leaf<RoleOptions & ConfinementOptions & { sshKey?: string }> = {
   usage: 'import <file>',
   summary: "Import another installation's backups from its recovery file",
   examples: ['AWS_ACCESS_KEY_ID=… AWS_SECRET_ACCESS_KEY=… ./holdfast backups import shop.recovery.json', './holdfast backups import shop.recovery.json --ssh-key id_backup'],
-  options: [...ROLE_OPTIONS, SSH_KEY],
+  options: [...ROLE_OPTIONS, SSH_KEY, ...CONFINEMENT_OPTIONS],
   run: async (context, [file = ''], { sshKey, ...role }) => {
+    const confinement = await confinementOf(context, role, false);
     const body = withFile(file, () => {
       const saved = JSON.parse(textIn(file)) as unknown;
       if (!isRecoveryFile(saved)) throw malformed(`${file} is not a recovery file. Give the file that ./holdfast backups recovery-file has saved.`);
       if (role.machineRole !== true && saved.repositories.some(({ login }) => login?.machineRole === true))
         throw malformed(`${file} asks for this installation's own cloud role. Check its endpoints, then add --machine-role.`);
       const repositories = saved.repositories.map(({ location, ...each }) =>
-        ({ ...each, location, login: each.login ?? loginFor(context, location.kind, location.hostKey && sshKey, role) }));
+        ({ ...each, location, login: each.login ?? { ...loginFor(context, location.kind, location.hostKey && sshKey, role), ...confinement } }));
       return { ...saved, repositories };
     });
     const view = await new HoldfastApi(context, REPOSITORY_TIMEOUT_MS, TESTING).send<Backups>('POST', '/v1/backups/import', body);
