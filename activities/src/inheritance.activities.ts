@@ -71,7 +71,7 @@ export class InheritanceActivitiesOnDriver implements InheritanceActivities {
   }
 
   async stopDirectWrites(context: StepContext): Promise<Told> {
-    const { problems } = await admitClients(this.clusters, context, false);
+    const [{ problems }] = await Promise.all([admitClients(this.clusters, context, false), expectStandby(this.clusters, context)]);
     return problems === '' ? undefined : { notice: `Stop the clients that connect to these nodes directly, or their writes are lost. ${problems}` };
   }
 
@@ -98,6 +98,14 @@ export class InheritanceActivitiesOnDriver implements InheritanceActivities {
 const timeOfData = async (store: EventStore, { operationId }: StepContext, { clusterId, backupId, at, isPresent }: DataOrigin): Promise<string | undefined> => {
   if (isPresent) return (await store.readOperationBounds(operationId))[0]?.at;
   return at ?? findBackup(await readBackups(store, clusterId), backupId)?.startedAt;
+};
+
+/** The last check before a swap, which cannot be undone. One machine is enough, since a failover can replace the others. */
+const expectStandby = async (clusters: ClusterAccess, context: StepContext): Promise<void> => {
+  if (context.aside === true) return;
+  const { cluster, provider, fencing } = await clusters.open(context);
+  const answers = (cluster.aside?.nodes ?? []).map(async ({ id }) => (await provider.get(id, fencing)).assertFencingToken());
+  if (answers.length > 0) await Promise.any(answers).catch(() => answers[0]);
 };
 
 /** On every node that takes writes. Returns what went wrong, and on which nodes. */

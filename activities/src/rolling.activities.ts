@@ -23,7 +23,7 @@ import { notBack, STOPS, unlessDown } from './lib/nodes/not-back.js';
 import { admitExcluded } from './lib/nodes/replicas.js';
 import { isIndispensable } from './lib/peers/peers-checks.js';
 import { openPeers } from './lib/peers/peers-work.js';
-import { cancellationSignal } from './lib/calls/poll.js';
+import { cancellationSignal, reconnecting } from './lib/calls/poll.js';
 
 type Others = EngineActivities & GroupActivities & PeersActivities & ShardActivities & MachineActivities & EndpointActivities;
 
@@ -53,7 +53,7 @@ export class RollingActivitiesOnOthers implements RollingActivities {
       peers: () => others.verifyPeers(context, exceptId),
     });
     try {
-      await check();
+      await reconnecting(check);
     } catch (error) {
       const { type, message, details } = toApplicationFailure(error);
       if (!UNHEALTHY.includes(type ?? '')) throw error;

@@ -72,6 +72,8 @@ const FIXED: readonly (readonly [fault: string, example: string])[] = [
   ['The new primary had no leases while the former one rebooted', 'reboot-node/sync-primary/restart-machine/primary-stays-lost/provider.reboot@1'],
   ['Writes stayed paused when Temporal stalled', 'upgrade-cluster/replicas-offline/hold-clients/temporal-stalls@1'],
   ['A member forgot a lender whose removal was undone without a quorum', 'restore-in-place/group-borrowed/forget-node-3/server-lost@1'],
+  ['One lost answer made a healthy cluster refuse a change', 'restore-in-place/group-borrowed/borrow-servers/answer-lost@1'],
+  ['A revert swapped a healthy cluster for a destroyed node', 'revert-restore/group-borrowed/restrict-access/server-destroyed@1'],
 ];
 
 let results: Map<string, CaseResult>;
