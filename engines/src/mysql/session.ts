@@ -62,7 +62,8 @@ const lockNameOf = ({ password }: PasswordLogin): string => `holdfast-${createHm
 /** Falls back to the admin port when all connections are taken. For a server started without that port, throws the original error. */
 const connect = async ({ host, port }: Address, login: PasswordLogin, connectTimeout: number, authority: string | undefined): Promise<Connection> => {
   const { otherPassword: _, ...used } = login;
-  const to = (at: number): Promise<Connection> => createConnection({ host, port: at, ...used, ...encrypted(host, at, authority), connectTimeout, supportBigNumbers: true, bigNumberStrings: true, dateStrings: true, ...TEXT_ONLY });
+  const options = { ...used, connectTimeout, supportBigNumbers: true, bigNumberStrings: true, dateStrings: true, ...TEXT_ONLY };
+  const to = (at: number): Promise<Connection> => createConnection({ host, port: at, ...options, ...encrypted(host, at, authority) });
   try {
     return await to(port);
   } catch (error) {

@@ -20,7 +20,10 @@ import { AlertTables, AuditTrail, NodeSamples, PostgresBackupReadings, PostgresM
 import { createBackupRepositories } from '@holdfast/infra/repositories';
 import { holdMasterKeys, MasterKeyMissing, MasterKeys, PostgresSecrets } from '@holdfast/infra/secrets';
 import { openStorage } from '@holdfast/infra/storage';
-import { checkPayloadKeys, CodecEndpoint, connectTemporal, createDataConverter, EncryptionCodec, loadOrCreateSigningKeys, PayloadKeyMissing, PayloadKeys, type TemporalClient } from '@holdfast/infra/temporal';
+import {
+  checkPayloadKeys, CodecEndpoint, connectTemporal, createDataConverter, EncryptionCodec, loadOrCreateSigningKeys, PayloadKeyMissing, PayloadKeys,
+  type TemporalClient,
+} from '@holdfast/infra/temporal';
 import { CloudInventory, cloudSoftwareVersions } from '@holdfast/infra/providers/cloud';
 import { DockerProvider } from '@holdfast/infra/providers/docker';
 import { listSoftware } from '@holdfast/engines/programs';

@@ -205,7 +205,12 @@ describe('every activity', () => {
   });
 
   const worldOf = (scene: Scene): unknown =>
-    JSON.parse(JSON.stringify([scene.world.snapshot(), scene.backups.snapshot()]).replaceAll(scene.clusterId, 'CLUSTER').replaceAll(/op-[0-9a-f-]{36}/g, 'OPERATION').replaceAll(/(?<=CLUSTER-)[0-9a-f]{8}|(?<=base\/b-|rotated-key\/)[0-9a-f]{12}(\/[0-9a-f]{8,})?/g, 'RANDOM'));
+    JSON.parse(
+      JSON.stringify([scene.world.snapshot(), scene.backups.snapshot()])
+        .replaceAll(scene.clusterId, 'CLUSTER')
+        .replaceAll(/op-[0-9a-f-]{36}/g, 'OPERATION')
+        .replaceAll(/(?<=CLUSTER-)[0-9a-f]{8}|(?<=base\/b-|rotated-key\/)[0-9a-f]{12}(\/[0-9a-f]{8,})?/g, 'RANDOM'),
+    );
   const activitiesOf = (): AllActivities => {
     let all: AllActivities | undefined;
     void new Scene(store, keys).run(async (activities) => void (all = activities));

@@ -221,12 +221,23 @@ const Allowed = ({ input, error }: FormProps): ReactNode => {
   }, [proposed]);
   return (
     <>
-      <TextInput label="IP allowlist" description={`Addresses and ranges, separated by commas. If empty, every ${input.private === true ? 'private ' : ''}address can connect.`} placeholder="203.0.113.0/24" value={text} error={faultOf(error, 'allow')} onChange={(event) => set(event.target.value)} />
+      <TextInput
+        label="IP allowlist"
+        description={`Addresses and ranges, separated by commas. If empty, every ${input.private === true ? 'private ' : ''}address can connect.`}
+        placeholder="203.0.113.0/24"
+        value={text}
+        error={faultOf(error, 'allow')}
+        onChange={(event) => set(event.target.value)}
+      />
       {isExposed && input.allow === undefined && (
         <Text size="sm" fw={600}>The whole internet can connect and try to log in. Enter the public addresses of your clients.</Text>
       )}
       <Group justify="space-between" gap="xs">
-        {address !== undefined && (onCloud ? isExposed && isPublic === true : true) && <Button variant="subtle" size="compact-sm" onClick={() => set([...new Set([...(input.allow ?? []), address])].join(', '))}>Add my address ({address})</Button>}
+        {address !== undefined && (!onCloud || (isExposed && isPublic === true)) && (
+          <Button variant="subtle" size="compact-sm" onClick={() => set([...new Set([...(input.allow ?? []), address])].join(', '))}>
+            Add my address ({address})
+          </Button>
+        )}
         {input.allow && <Checkbox label="Deploy even if this locks me out" checked={input.allowLockout === true} onChange={({ target }) => change({ allowLockout: target.checked ? 'yes' : undefined })} />}
       </Group>
     </>
