@@ -129,6 +129,8 @@ describe('a cluster in the dashboard', () => {
 
   it('[20] [16] asks before an allowlist locks me out, and then refuses my connection', async () => {
     const page = await open('/clusters/shop/security');
+    const { findings } = (await stack.api.get('/clusters/shop/security')).body;
+    await page.getByText(findings[0]?.found ?? 'listening ports are known').waitFor();
     await tabTo(page, page.getByLabel('Address or range'));
     await page.keyboard.type('203.0.113.0/24\n');
     await tabTo(page, button(page, 'Review and apply'));

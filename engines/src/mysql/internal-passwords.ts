@@ -81,7 +81,10 @@ const keepGroupName = async ({ machine }: EngineNode, file: string, { replicatio
 const useInReplication: Kind['use'] = async (session, node, credentials, signal) => {
   await renewArchiverLogin(session.dialect, node, credentials);
   await new Server(session.dialect).guardShutdown(node, credentials);
-  if ((await readState(session)).upstream === undefined) return;
+  const { upstream } = await readState(session);
+  if (upstream === undefined) return;
+  // Commits would wait in vain for a replica that lags.
+  if (session.dialect.software === 'mariadb') await awaitApplied(session, node, upstream.received);
   await node.machine.assertFencingToken();
   await session.query('STOP REPLICA IO_THREAD');
   try {
@@ -102,15 +105,16 @@ const useInReplication: Kind['use'] = async (session, node, credentials, signal)
 
 /** The change discards the relay log, which may hold the only other copy of acknowledged commits. So that is applied first. */
 const changeOnMariadb = async (session: Session, node: EngineNode, password: string): Promise<void> => {
-  const isApplied = async (): Promise<true | undefined> => {
-    const { applied, upstream } = await readState(session);
-    return session.dialect.hasReached(applied, upstream?.received ?? '') || undefined;
-  };
-  const onTimeout = (): Error => new ReplicaNotReady(node.name, `it lags by more than ${APPLY_MS / 1000} s.`);
-  await waitFor(isApplied, { timeoutMs: APPLY_MS, intervalMs: POLL_MS, onTimeout });
+  await awaitApplied(session, node, (await readState(session)).upstream?.received ?? '');
   await noteApplied(session, node);
   await session.query('STOP REPLICA');
   await session.query('CHANGE MASTER TO MASTER_PASSWORD = ?', [password]);
+};
+
+const awaitApplied = async (session: Session, node: EngineNode, received: string): Promise<void> => {
+  const isApplied = async (): Promise<true | undefined> => session.dialect.hasReached((await readState(session)).applied, received) || undefined;
+  const onTimeout = (): Error => new ReplicaNotReady(node.name, `it lags by more than ${APPLY_MS / 1000} s.`);
+  await waitFor(isApplied, { timeoutMs: APPLY_MS, intervalMs: POLL_MS, onTimeout });
 };
 
 const GROUP_REPLICATION: Kind = {

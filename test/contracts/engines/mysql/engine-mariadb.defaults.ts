@@ -1,6 +1,8 @@
 // MariaDB 11.4 changed defaults that the driver relies on: servers make their own certificates, and keep binary logs for replicas that never come.
 import { readFile } from 'node:fs/promises';
 import type { EngineNode } from '@holdfast/domain';
+import { MARIADB } from '@holdfast/engines/mysql';
+import { replicatedPasswords } from '../../../../engines/src/mysql/internal-passwords.js';
 import { holdsSoon } from '../../../support/holds-soon.js';
 import { ask, connectTo } from './engine-mysql.harness.js';
 import { TEST_TIMEOUT_MS } from '../engine.contract-context.js';
@@ -38,6 +40,18 @@ export const mariadbDefaults = (name: string, make: MakeEngineHarness): void => 
       const before = await replicationThreads(replica);
       await harness.engine.followUpstream(replica, primary, harness.credentials);
       expect([before.length, await replicationThreads(replica)]).toEqual([2, before]);
+    });
+
+    it('does not disconnect a replica for a new password while it lags', async () => {
+      await ask(replica, 'STOP REPLICA SQL_THREAD');
+      await ask(primary, 'CREATE DATABASE lagging');
+      const received = async () => (await ask(replica, 'SHOW REPLICA STATUS'))[0]?.['Gtid_IO_Pos'];
+      await holdsSoon(async () => expect([{ position: await received() }]).toEqual(await ask(primary, 'SELECT @@gtid_binlog_pos AS position')));
+      const before = await replicationThreads(replica);
+      await expect(replicatedPasswords(MARIADB).use(replica, harness.credentials, never())).rejects.toThrow('lags by more');
+      const after = await replicationThreads(replica);
+      await ask(replica, 'START REPLICA');
+      expect(after).toEqual(before);
     });
 
     it('probes an idle client within 10 s', async () => {
