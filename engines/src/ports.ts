@@ -1,5 +1,5 @@
 // Every port on which a cluster's machines listen. `doctor --security` and the journeys fail for one that is missing here.
-import { backupInspectionPort, NODE_PORT_OFFSET, POOL_PORT, type EngineSpec, type KnownPort } from '@holdfast/domain';
+import { backupInspectionPort, NO_LOGIN, NODE_PORT_OFFSET, POOL_PORT, type EngineSpec, type KnownPort } from '@holdfast/domain';
 import { STORAGE_PORT } from './cassandra/spec.js';
 import { PORTS as CLICKHOUSE } from './clickhouse/spec/ports.js';
 import { CLIENT_PORT, listenersAt, SANDBOX_PORT } from './kafka/spec/ports.js';
@@ -19,8 +19,13 @@ const port = (ports: KnownPort['ports'], purpose: string, login: string): KnownP
 const ofMembers = (known: KnownPort): KnownPort => ({ ...known, from: "the cluster's machines, if it has an allowlist" });
 const range = (first: number, length: number): number[] => Array.from({ length }, (_, at) => first + at);
 
-const GROUP_LOGIN = "TLS, and the group's random name";
-const LOCAL_GROUP = { ...port(range(10_000, 20_000), 'Group Replication on `local`, one for each node', GROUP_LOGIN), from: 'any address' };
+const MEMBER_LOGIN = 'TLS and a password; members also show their certificates';
+const ofGroup = (ports: readonly number[], isOnLoopback: boolean): KnownPort[] => [
+  ofMembers(port(ports, 'Group Replication, only in a group whose members do not log in to each other yet', "TLS, and the group's random name")),
+  ...(isOnLoopback
+    ? [{ ...port(range(10_000, 20_000), 'Group Replication on `local`, one for each node', MEMBER_LOGIN), from: 'loopback, once members log in' }]
+    : []),
+];
 const RELAYS: KnownPort = {
   ...port(range(20_000, 12_000), 'two relays during a migration or a live upgrade', 'a password; TLS if the source has it'),
   from: 'the source, and the allowlist',
@@ -30,7 +35,7 @@ const ofRedis = (ports: readonly number[]): KnownPort[] => [port(ports, 'the bus
 
 /** By engine: the ports besides those that its traits name for clients. */
 const BETWEEN_NODES: Readonly<Record<string, (peerPorts: readonly number[], isOnLoopback: boolean) => readonly KnownPort[]>> = {
-  mysql: (ports, isOnLoopback) => [ofMembers(port(ports, 'Group Replication', GROUP_LOGIN)), ...(isOnLoopback ? [LOCAL_GROUP] : [])],
+  mysql: ofGroup,
   mariadb: (ports) => [ofMembers(port(ports, "Galera's replication, increments and full copies", CERTIFICATE))],
   valkey: ofRedis,
   redis: ofRedis,
@@ -44,7 +49,7 @@ const BETWEEN_NODES: Readonly<Record<string, (peerPorts: readonly number[], isOn
   clickhouse: () => [
     port([CLICKHOUSE.native], 'the native protocol', PASSWORD),
     port([CLICKHOUSE.parts], 'copies of parts', PASSWORD),
-    ofMembers(port([CLICKHOUSE.keeper, CLICKHOUSE.raft], "Keeper's clients and peers", 'none')),
+    ofMembers(port([CLICKHOUSE.keeper, CLICKHOUSE.raft], "Keeper's clients and peers", NO_LOGIN)),
   ],
   influxdb: () => [port('free', "a backup's verification or restore, in version 2", 'a token')],
 };

@@ -60,6 +60,8 @@ export interface EngineMonitor {
   readonly locales?: (node: ServerAddress, superuser: EngineCredentials['superuser']) => Promise<readonly DatabaseLocale[]>;
   /** Absent where a server admits only TLS and passwords, whatever its accounts. */
   readonly weakAccounts?: (node: ServerAddress, superuser: EngineCredentials['superuser']) => Promise<WeakAccounts>;
+  /** Whether the server has a port for other nodes that asks for no login until the cluster is stopped and started. */
+  readonly isOpenToPeers?: (node: ServerAddress, superuser: EngineCredentials['superuser']) => Promise<boolean>;
 }
 
 /** A reading with the time of a monotonic clock. */

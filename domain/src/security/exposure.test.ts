@@ -49,6 +49,16 @@ describe('the exposure of a cluster', () => {
     expect(judged({ listeners }, {}, [{ ports: 'free' }])).toEqual(['unknown-port bad 0.0.0.0:40002']);
   });
 
+  it('names a port for other nodes that asks for no login', () => {
+    expect([true, false].map((isOpenToPeers) => judged({ isOpenToPeers }))).toEqual([['peer-login bad'], []]);
+  });
+
+  it('names the ports that never ask for a login, which is bad without an allowlist', () => {
+    const [exposure, known] = [{ listeners: [own(9281), foreign(9281, '::1')] }, [{ ports: [9281], login: 'none' }]];
+    expect(judged(exposure, {}, known)).toEqual(['peer-login note 9281']);
+    expect(judged(exposure, { allowlist: [] }, known)).toEqual(['allowlist note', 'peer-login bad 9281']);
+  });
+
   it('names at most ten accounts', () => {
     const accounts = { passwordless: ['guest'], superusers: ['eve'], plaintext: [...'abcdefghijkl', 'holdfast_check'] };
     expect(judged({ accounts })).toEqual(['passwordless bad guest', 'superusers bad eve', 'plaintext note a, b, c, d, e, f, g, h, i, j and 2 more']);

@@ -3,7 +3,7 @@ import { CHECK_ACCOUNT } from '../catalogue/member-checks.js';
 import { traitsOfProvider } from '../catalogue/providers.js';
 import type { ClusterShape } from '../cluster/cluster.shape.js';
 import { isWideOpen } from '../cluster/needed-allowlist.js';
-import { describeListener, findKnownPort, isLoopback, type KnownPort, type Listener } from './known-ports.js';
+import { describeListener, findKnownPort, isLoopback, NO_LOGIN, type KnownPort, type Listener } from './known-ports.js';
 
 /** The names of a server's accounts that deserve a look. Holdfast's own superuser is not among them. */
 export interface WeakAccounts {
@@ -22,6 +22,8 @@ export interface MachineExposure {
   readonly isDiskEncrypted?: boolean;
   /** Absent without a server, or if its engine cannot admit such accounts. */
   readonly accounts?: WeakAccounts;
+  /** See `EngineMonitor.isOpenToPeers`. */
+  readonly isOpenToPeers?: boolean;
   /** Why the server did not list its accounts. */
   readonly accountsProblem?: string;
 }
@@ -40,6 +42,7 @@ export const SECURITY_CHECKS = [
   'passwordless',
   'superusers',
   'plaintext',
+  'peer-login',
 ] as const;
 
 export interface SecurityFinding {
@@ -102,7 +105,13 @@ const notChecked = ({ name }: Subject, problem: string): Found => ({
 });
 
 const ofMachine = (cluster: Subject, known: readonly KnownPort[], exposure: MachineExposure): Found[] => {
-  const { accounts, accountsProblem, isDiskEncrypted } = exposure;
+  const { accounts, accountsProblem, isDiskEncrypted, isOpenToPeers } = exposure;
+  const peers: Found = {
+    check: 'peer-login',
+    verdict: 'bad',
+    found: 'its port for the other nodes asks for no certificate and no password',
+    advice: `When a downtime suits, run: ./holdfast clusters stop ${cluster.name} --wait && ./holdfast clusters start ${cluster.name} --wait`,
+  };
   const disk: Found = {
     check: 'disk',
     verdict: 'note',
@@ -113,6 +122,7 @@ const ofMachine = (cluster: Subject, known: readonly KnownPort[], exposure: Mach
     ...ofPorts(cluster, known, exposure),
     ...(accounts === undefined ? [] : ofAccounts(cluster, accounts)),
     ...(accountsProblem === undefined ? [] : [notChecked(cluster, accountsProblem)]),
+    ...(isOpenToPeers === true ? [peers] : []),
     ...(isDiskEncrypted === false ? [disk] : []),
   ];
 };
@@ -123,6 +133,7 @@ const ofPorts = ({ name, provider, allowlist = [] }: Subject, known: readonly Kn
   const reachable = listeners.filter(({ isOwn, protocol, address }) => isOwn && protocol === 'tcp' && !isLoopback(address));
   const needFilter = reachable.filter((listener) => findKnownPort(known, listener)?.filtersItself !== true);
   const unfiltered = allowlist.length === 0 || filteredPorts === undefined ? [] : needFilter.filter(({ port }) => !filteredPorts.includes(port));
+  const isUnguarded = allowlist.length === 0 && !traitsOfProvider(provider).isOnLoopback;
   return [
     ...naming(
       unfiltered.map(({ port }) => String(port)),
@@ -133,6 +144,11 @@ const ofPorts = ({ name, provider, allowlist = [] }: Subject, known: readonly Kn
       traitsOfProvider(provider).isOnLoopback ? reachable.map(describeListener) : [],
       { check: 'unfiltered-port', verdict: 'note', found: 'other computers can reach these ports' },
       "Close them in this computer's firewall.",
+    ),
+    ...naming(
+      listeners.filter((listener) => listener.isOwn && findKnownPort(known, listener)?.login === NO_LOGIN).map(({ port }) => String(port)),
+      { check: 'peer-login', verdict: isUnguarded ? 'bad' : 'note', found: 'these ports ask for no certificate and no password' },
+      isUnguarded ? `Run: ./holdfast access allow ${name} ADDRESS` : "Trust every account on the cluster's machines and on Holdfast's as the superuser.",
     ),
     ...naming(
       unknown.filter(({ isOwn }) => isOwn).map(describeListener),

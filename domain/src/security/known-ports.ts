@@ -23,6 +23,9 @@ export interface KnownPort {
   readonly login: string;
 }
 
+/** The `login` of a port that only its packet filter guards. */
+export const NO_LOGIN = 'none';
+
 export const isLoopback = (address: string): boolean => /^(?:::ffff:)?127\./.test(address) || address === '::1';
 
 export const findKnownPort = (known: readonly KnownPort[], { protocol, address, port }: Listener): KnownPort | undefined => {

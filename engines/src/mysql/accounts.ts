@@ -25,7 +25,7 @@ export const toolLogin = (user: string, { replication: { password, otherPassword
 export const backupLogin = (credentials: EngineCredentials): PasswordLogin => toolLogin(credentials.replication.user, credentials);
 
 /** Returns statements that create or update one of the driver's accounts. */
-const account = (dialect: Dialect, login: PasswordLogin, credentials: EngineCredentials, rights: readonly string[]): string[] => {
+export const account = (dialect: Dialect, login: PasswordLogin, credentials: EngineCredentials, rights: readonly string[]): string[] => {
   const name = `${escape(login.user)}@'%'`;
   const by = dialect.identifiedBy(login, credentials);
   const { protection } = dialect;

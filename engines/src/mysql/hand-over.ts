@@ -1,11 +1,11 @@
 import type { EngineCredentials, EngineHandOver, EngineNode } from '@holdfast/domain';
 import { escape } from 'mysql2';
 import { acceptedOf, removeOwnTools } from '../kit/hand-over.js';
-import { backupLogin, renderAccounts, reserveReplica, toolPassword } from './accounts.js';
+import { backupLogin, listReplicaAccounts, renderAccounts, reserveReplica, toolLogin, toolPassword } from './accounts.js';
 import { BinlogArchiving } from './backups/archiver.js';
 import type { Dialect } from './dialect.js';
 import { renderMemberAccounts as renderGaleraAccounts } from './galera/member-server.js';
-import { RECOVERY_CHANNEL, renderMemberAccounts as renderGroupAccounts } from './group-replication/configuration.js';
+import { memberAccountsOf, RECOVERY_CHANNEL } from './group-replication/configuration.js';
 import { LAYOUT } from './layout.js';
 import { Server } from './server.js';
 import { isAccessDenied, withSession, type Session } from './session.js';
@@ -53,9 +53,14 @@ const inReplication: Adoption = async (session, node, _, theirs) => {
   return `${renderAccounts(dialect, theirs)}${dialect.checkAccount(theirs)}`;
 };
 
-const inGroupReplication: Adoption = async (session, _node, _ours, theirs) => {
+const inGroupReplication: Adoption = async (session, node, _, theirs) => {
+  const { dialect } = session;
+  await dialect.editAccounts(session, async () => {
+    for (const user of await listReplicaAccounts(session))
+      await session.query(`ALTER USER ${escape(user)}@'%' ${dialect.identifiedBy(toolLogin(user, theirs), theirs)}`);
+  });
   await session.query('CHANGE REPLICATION SOURCE TO SOURCE_PASSWORD = ? FOR CHANNEL ?', [toolPassword(theirs), RECOVERY_CHANNEL]);
-  return renderGroupAccounts(theirs);
+  return memberAccountsOf(theirs, node);
 };
 
 const inGalera: Adoption = async (session, { machine }, ours, theirs) => {

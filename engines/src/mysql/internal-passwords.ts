@@ -9,7 +9,7 @@ import { renewArchiverLogin } from './backups/archiver.js';
 import type { Dialect } from './dialect.js';
 import { GROUP_LAYOUT, membershipOf as galeraMembershipOf } from './galera/configuration.js';
 import { MemberServer as GaleraServer, renderMemberAccounts as renderGaleraAccounts } from './galera/member-server.js';
-import { MEMBERS_FILE, RECOVERY_CHANNEL, renderMemberAccounts as renderGroupAccounts } from './group-replication/configuration.js';
+import { memberAccountsOf, MEMBERS_FILE, RECOVERY_CHANNEL } from './group-replication/configuration.js';
 import { LAYOUT } from './layout.js';
 import { noteApplied } from './relay-log.js';
 import { Server } from './server.js';
@@ -24,7 +24,7 @@ const POLL_MS = 10;
 /** What differs between replication, Group Replication and Galera. */
 interface Kind {
   /** The statements that set up the accounts at each start. */
-  readonly accounts: (credentials: EngineCredentials) => string;
+  readonly accounts: (credentials: EngineCredentials, node: EngineNode) => string | Promise<string>;
   readonly use: (session: Session, node: EngineNode, credentials: EngineCredentials, signal: AbortSignal) => Promise<void>;
   /** Where a member records its group. */
   readonly membersFile?: string;
@@ -41,8 +41,8 @@ export const replicatedPasswords = (dialect: Dialect): InternalPasswords =>
 export const groupPasswords = (dialect: Dialect): InternalPasswords => internalPasswords(dialect, dialect.software === 'mysql' ? GROUP_REPLICATION : GALERA);
 
 const internalPasswords = (dialect: Dialect, { accounts, use, membersFile, isolate }: Kind): InternalPasswords => {
-  const saveAccounts = ({ machine }: EngineNode, credentials: EngineCredentials): Promise<void> =>
-    machine.writeFile(LAYOUT.accounts, accounts(credentials), { mode: 0o600 });
+  const saveAccounts = async (node: EngineNode, credentials: EngineCredentials): Promise<void> =>
+    node.machine.writeFile(LAYOUT.accounts, await accounts(credentials, node), { mode: 0o600 });
   return {
     admits: (node, login) => logsIn(() => withSession(dialect, node, login, (session) => session.query('SELECT 1')), isAccessDenied),
     accept: (node, credentials) =>
@@ -118,7 +118,7 @@ const awaitApplied = async (session: Session, node: EngineNode, received: string
 };
 
 const GROUP_REPLICATION: Kind = {
-  accounts: renderGroupAccounts,
+  accounts: memberAccountsOf,
   membersFile: MEMBERS_FILE,
   use: async (session, _, credentials) => {
     await session.query('CHANGE REPLICATION SOURCE TO SOURCE_PASSWORD = ? FOR CHANNEL ?', [toolPassword(credentials), RECOVERY_CHANNEL]);

@@ -268,10 +268,13 @@ const SERVERS_OWN = ['system user', 'event_scheduler', 'unauthenticated user'];
 
 type OwnAccounts = Record<'superuser' | 'replication', { readonly user: string }>;
 
+/** The commands of replicas, of the group's other members, and of the server's own threads. */
+const OF_SERVERS = /^(?:Binlog Dump|Group Replic|Daemon$)/;
+
 /** Ends every connection but our own accounts' and the replicas': clients come back through the endpoint. With `mayRefuse`, throws WaitsForRoom. */
 export const endClients = async (session: Session, { superuser, replication }: OwnAccounts, { mayRefuse = false } = {}): Promise<void> => {
   const spared = [...SERVERS_OWN, superuser.user, replication.user];
-  const clients = (await listConnections(session)).filter(({ user, command }) => !spared.includes(user) && !command.startsWith('Binlog Dump') && command !== 'Daemon');
+  const clients = (await listConnections(session)).filter(({ user, command }) => !spared.includes(user) && !OF_SERVERS.test(command));
   if (mayRefuse) await refuseWhileWaitingForRoom(session, clients);
   for (const { id } of clients) await killConnection(session, id);
 };

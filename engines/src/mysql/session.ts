@@ -7,6 +7,7 @@ import { type Address, addressOf } from '../kit/members.js';
 import { fieldOf, NodeNotAnswering } from '../kit/node-errors.js';
 import { ADDRESS_UNREACHABLE_CODES } from '@holdfast/infra/networks';
 import type { Dialect, Row, Session } from './dialect.js';
+import { localGroupAddress } from './group-replication/address.js';
 import { adminPortOf } from './layout.js';
 
 export type { Row, Session } from './dialect.js';
@@ -63,13 +64,16 @@ const lockNameOf = ({ password }: PasswordLogin): string => `holdfast-${createHm
 const connect = async ({ host, port }: Address, login: PasswordLogin, connectTimeout: number, authority: string | undefined): Promise<Connection> => {
   const { otherPassword: _, ...used } = login;
   const options = { ...used, connectTimeout, supportBigNumbers: true, bigNumberStrings: true, dateStrings: true, ...TEXT_ONLY };
-  const to = (at: number): Promise<Connection> => createConnection({ host, port: at, ...options, ...encrypted(host, at, authority) });
+  const to = (at: Address): Promise<Connection> => createConnection({ ...at, ...options, ...encrypted(host, at, authority) });
   try {
-    return await to(port);
+    return await to({ host, port });
   } catch (error) {
     if (errorCode(error) !== 'ER_CON_COUNT_ERROR') throw error;
+    // Only a certificate shows whose port that of a local member is.
+    const ofMember = authority === undefined ? undefined : localGroupAddress(host);
+    const toAdminPort = to({ host, port: adminPortOf(port) });
     try {
-      return await to(adminPortOf(port));
+      return await (ofMember === undefined ? toAdminPort : toAdminPort.catch(() => to(ofMember)));
     } catch {
       throw error;
     }
@@ -77,10 +81,10 @@ const connect = async ({ host, port }: Address, login: PasswordLogin, connectTim
 };
 
 /** The client does not tell Node which address it checks the certificate for; Node then asks the socket. */
-const encrypted = (host: string, port: number, authority: string | undefined): Pick<ConnectionOptions, 'ssl' | 'stream'> =>
+const encrypted = (host: string, at: Address, authority: string | undefined): Pick<ConnectionOptions, 'ssl' | 'stream'> =>
   authority === undefined
     ? {}
-    : { ssl: { ca: authority, verifyIdentity: true }, stream: () => Object.assign(createSocket(port, host).setNoDelay(), { _host: host }) };
+    : { ssl: { ca: authority, verifyIdentity: true }, stream: () => Object.assign(createSocket(at.port, at.host).setNoDelay(), { _host: host }) };
 
 /** Returns values as text: the server's numbers may exceed JavaScript's precision. */
 const TEXT_ONLY = { typeCast: (field: { string(): string | null }): string | null => field.string() } as const;

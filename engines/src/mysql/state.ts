@@ -180,8 +180,13 @@ const activityOf = async (session: Session): Promise<ServerActivity> => {
   };
 };
 
+/** Only members of a group of MySQL have the variable. */
+const isGroupOpen = async (session: Session): Promise<boolean> =>
+  (await session.query("SHOW GLOBAL VARIABLES LIKE 'group_replication_communication_stack'")).some((row) => row['Value'] === 'XCOM');
+
 export const mysqlMonitor = (dialect: Dialect): EngineMonitor => ({
   service: SERVICE,
   probe: (node, superuser) => new KeptProbe((work) => withSession(dialect, node, superuser, work, PROBE), activityOf),
   weakAccounts: (node, superuser) => withSession(dialect, node, superuser, (session) => readWeakAccounts(session, isOnLoopback(node)), PROBE),
+  isOpenToPeers: (node, superuser) => withSession(dialect, node, superuser, isGroupOpen, PROBE),
 });

@@ -61,8 +61,11 @@ export const pidOf = async (target: ServerTarget): Promise<number> => {
 /** Group Replication: those who apply what the group certifies, in the mode in which each takes writes. */
 const askGroupReplication = async (target: ServerTarget): Promise<MemberSays> => {
   const statements = ["SELECT CONCAT(MEMBER_HOST, ':', MEMBER_PORT) AS address, MEMBER_STATE AS state, MEMBER_ROLE AS role FROM performance_schema.replication_group_members", 'SELECT @@global.read_only AS read_only, @@global.group_replication_ip_allowlist AS allowed'];
-  const [members = [], [own] = []] = await ask({ ...addressOf(target), ...target.superuser }, statements);
-  const allowed = String(own?.['allowed']).split(',');
+  const logins = "SELECT SUBSTRING(x509_subject, 5) AS name FROM mysql.user WHERE User LIKE 'replica:%'";
+  const [members = [], [own] = [], accounts = []] = await ask({ ...addressOf(target), ...target.superuser }, [...statements, logins]);
+  const addressOfName = (name: string): string => target.members.filter((node) => node.name === name).map(peerAddressOf)[0] ?? name;
+  // Members that log in to each other have accounts in place of a list of addresses.
+  const allowed = accounts.length > 0 ? accounts.map((row) => addressOfName(String(row['name']))) : String(own?.['allowed']).split(',');
   return {
     takesWrites: members.length > 0 && members.every((member) => member['state'] === 'ONLINE' && member['role'] === 'PRIMARY') && own?.['read_only'] === 0,
     sees: members.map((member) => nameAt(target, String(member['address']))).sort(),

@@ -5,22 +5,15 @@ import { escape } from 'mysql2';
 import { backupLogin, renderAccounts, renderCheckAccount } from '../accounts.js';
 import { checkIdentifiedBy } from '../check-account.js';
 import type { Setting } from '../dialect.js';
+import { replicaAccount } from '../layout.js';
 import { MYSQL } from '../mysql.dialect.js';
 import { includeParameters, renderServer, serverIdOf, type NamedServer, type ServerSource } from '../server.js';
 import { renderTuning } from '../sizes.js';
+import { groupAddress, localGroupAddress } from './address.js';
+import { renderAdmissions } from './member-accounts.js';
 
 /** The group's membership, from which the configuration is rendered. Only the driver writes it. */
 export const MEMBERS_FILE = 'group.json';
-
-/** The group communication port from MySQL's manual; the catalogue reserves it. */
-export const GROUP_PORT = 33_061;
-
-/**
- * Local machines have loopback addresses, but the plugin accepts only addresses assigned to an interface, which leaves 127.0.0.1. It also listens
- * on all addresses. Each local member therefore gets its own port, below the ephemeral range
- * (https://www.kernel.org/doc/html/latest/networking/ip-sysctl.html, ip_local_port_range).
- */
-const LOOPBACK = { host: '127.0.0.1', firstPort: 10_000, ports: 20_000 } as const;
 
 /** Another member, as the group knows it. */
 export interface Peer {
@@ -36,6 +29,11 @@ export interface Membership {
   /** Random text from which the group name is derived; absent in older groups. */
   readonly identity?: string;
   /**
+   * Members log in to each other's servers, with their certificates. Otherwise they use a port that checks only addresses.
+   * The two ways do not mix, so this is set only when a group is bootstrapped, and members that join take it from the group.
+   */
+  readonly logsIn?: true;
+  /**
    * `founding`: bootstraps a new group on the driver's command. `held`: a former member that does not join until the driver has compared
    * all positions. `new`: has a copy of the group's data but has never been in sync. `member`: joins automatically at every start.
    */
@@ -47,13 +45,6 @@ export const membershipOf = async ({ machine }: EngineNode): Promise<Membership 
   (await machine.fileExists(MEMBERS_FILE)) ? (JSON.parse(await machine.readFile(MEMBERS_FILE)) as Membership) : undefined;
 
 export const peersOf = (members: readonly EngineNode[]): Peer[] => members.map(({ name, machine, port }) => ({ name, host: machine.addresses.peers, port }));
-
-/** A member's address for group communication. */
-export const groupAddress = ({ host }: Pick<Peer, 'host'>): { readonly host: string; readonly port: number } => {
-  if (!host.startsWith('127.')) return { host, port: GROUP_PORT };
-  const number = host.split('.').reduce((sum, byte) => sum * 256 + Number(byte), 0);
-  return { host: LOOPBACK.host, port: LOOPBACK.firstPort + (number % LOOPBACK.ports) };
-};
 
 /**
  * A UUID unique to the group and used in its GTIDs. A server that reuses a former member's address therefore cannot join by mistake.
@@ -82,12 +73,12 @@ export interface MemberSource extends ServerSource, NamedServer {
 const withPort = ({ host, port }: { host: string; port: number }): string => `${host}:${port}`;
 
 /** Settings derived from the membership. Written to the configuration, and applied to a running server. */
-export const membershipSettings = ({ members }: Membership): readonly Setting[] => {
-  const addresses = members.map(groupAddress);
+export const membershipSettings = ({ members, logsIn }: Membership): readonly Setting[] => {
+  const addresses = members.map((peer) => groupAddress(peer, logsIn));
   return [
     ['group_replication_group_seeds', addresses.map(withPort).join(',')],
     // Only members may connect to the group's port, even within the same network.
-    ['group_replication_ip_allowlist', [...new Set(addresses.map(({ host }) => host))].join(',')],
+    ...(logsIn ? [] : [['group_replication_ip_allowlist', [...new Set(addresses.map(({ host }) => host))].join(',')] as const]),
   ];
 };
 
@@ -97,10 +88,25 @@ export const donorChecks = ({ authority }: ServerSource['paths']): readonly Sett
   ['group_replication_recovery_ssl_verify_server_cert', 'ON'],
 ];
 
+/** The group's messages use the settings of recovery too. The files are read for each connection, so a renewal needs no restart. */
+const loginSettings = (paths: ServerSource['paths']): readonly Setting[] => [
+  ['group_replication_communication_stack', 'MYSQL'],
+  // Not VERIFY_IDENTITY: local members share an address that no certificate has.
+  ['group_replication_ssl_mode', 'VERIFY_CA'],
+  ['group_replication_recovery_ssl_cert', paths.identity],
+  ['group_replication_recovery_ssl_key', paths.identity],
+];
+
+/** VERIFY_CA would gain little here: this port admits a client that shows no certificate at all (engines/src/mysql/README.md). */
+const WITHOUT_LOGIN: readonly Setting[] = [
+  ['group_replication_communication_stack', 'XCOM'],
+  ['group_replication_ssl_mode', 'REQUIRED'],
+];
+
 /** https://dev.mysql.com/doc/refman/9.7/en/group-replication-system-variables.html */
-const groupSettings = ({ address, memoryBytes, paths, membership, credentials, verifiesDonors = false }: MemberSource): readonly Setting[] => [
+const groupSettings = ({ address, port, memoryBytes, paths, membership, credentials, verifiesDonors = false }: MemberSource): readonly Setting[] => [
   ['group_replication_group_name', groupName(membership, credentials)],
-  ['group_replication_local_address', withPort(groupAddress({ host: address }))],
+  ['group_replication_local_address', withPort(groupAddress({ host: address, port }, membership.logsIn))],
   ['group_replication_start_on_boot', membership.stage === 'member' ? 'ON' : 'OFF'],
   // Only ever set in a running server, for one statement.
   ['group_replication_bootstrap_group', 'OFF'],
@@ -113,10 +119,9 @@ const groupSettings = ({ address, memoryBytes, paths, membership, credentials, v
   // A member that left or was expelled rejects writes and tries to rejoin every five minutes for a week, then shuts down.
   ['group_replication_autorejoin_tries', '2016'],
   ['group_replication_exit_state_action', 'ABORT_SERVER'],
-  // Not VERIFY_CA: the group's port keeps the certificate that the member joined with, also after it has expired (engines/src/mysql/README.md).
-  ['group_replication_ssl_mode', 'REQUIRED'],
+  ...(membership.logsIn ? loginSettings(paths) : WITHOUT_LOGIN),
   ['group_replication_recovery_use_ssl', 'ON'],
-  ...(verifiesDonors ? donorChecks(paths) : []),
+  ...(verifiesDonors || membership.logsIn ? donorChecks(paths) : []),
   ['group_replication_recovery_get_public_key', 'ON'],
   ['group_replication_message_cache_size', String(Math.min(Math.max(Math.floor(memoryBytes / 4), MESSAGE_CACHE.least), MESSAGE_CACHE.most))],
   ...membershipSettings(membership),
@@ -125,7 +130,9 @@ const groupSettings = ({ address, memoryBytes, paths, membership, credentials, v
 /** A server that takes writes as soon as it is a full member, and not before. */
 export const renderMember = (source: MemberSource): string => {
   const { address, announced = address, port, paths } = source;
+  const local = source.membership.logsIn && localGroupAddress(address);
   const settings: readonly Setting[] = [
+    ...(local ? MYSQL.adminSettings(local.host, local.port) : []),
     ['init_file', paths.accounts],
     ['mysqlx', '0'],
     ['secure_file_priv', 'NULL'],
@@ -163,16 +170,25 @@ const SEES_ITS_GROUP = 'SELECT ON performance_schema.replication_group_members';
  * They set up the driver's accounts and the login for distributed recovery, whose password only servers use
  * (https://dev.mysql.com/doc/refman/9.7/en/group-replication-user-credentials.html).
  */
-export const renderMemberAccounts = (credentials: EngineCredentials): string => {
+export const renderMemberAccounts = (credentials: EngineCredentials, name: string, membership: Membership | undefined): string => {
   const { user, password } = backupLogin(credentials);
+  const own = membership?.logsIn ? replicaAccount(name) : user;
   return [
     'SET GLOBAL super_read_only = 0;',
     renderAccounts(MYSQL, credentials).trimEnd(),
     renderCheckAccount(GROUP_REPLICATION_CHECK, checkIdentifiedBy(MYSQL, credentials), [SEES_ITS_GROUP, `${MYSQL.protection ?? ''} ON *.*`]).trimEnd(),
     // CONNECTION_ADMIN lets the account connect while applications are locked out.
     `GRANT REPLICATION SLAVE, CONNECTION_ADMIN ON *.* TO ${escape(user)}@'%';`,
-    `CHANGE REPLICATION SOURCE TO SOURCE_USER = ${escape(user)}, SOURCE_PASSWORD = ${escape(password)} FOR CHANNEL '${RECOVERY_CHANNEL}';`,
+    ...(membership?.logsIn ? renderAdmissions(admittedBy(name, membership), credentials) : []),
+    `CHANGE REPLICATION SOURCE TO SOURCE_USER = ${escape(own)}, SOURCE_PASSWORD = ${escape(password)} FOR CHANNEL '${RECOVERY_CHANNEL}';`,
     'SET GLOBAL super_read_only = 1;',
     '',
   ].join('\n');
 };
+
+/** As `renderMemberAccounts`, by the membership that the node has recorded. */
+export const memberAccountsOf = async (credentials: EngineCredentials, node: EngineNode): Promise<string> =>
+  renderMemberAccounts(credentials, node.name, await membershipOf(node));
+
+/** A member also connects to itself. */
+export const admittedBy = (name: string, { members }: Membership): string[] => [...new Set([name, ...members.map((member) => member.name)])];

@@ -1,6 +1,7 @@
 import type { EngineCredentials, EngineNode } from '@holdfast/domain';
 import { describe, expect, it } from '@jest/globals';
-import { groupAddress, groupName, renderMember, renderMemberAccounts, type Membership } from './configuration.js';
+import { groupAddress } from './address.js';
+import { groupName, renderMember, renderMemberAccounts, type Membership } from './configuration.js';
 import { mostAdvanced } from './group-replication.adapter.js';
 import { healthIn, type SeenState } from './member-server.js';
 
@@ -13,9 +14,9 @@ const PEERS = [
   { name: 'my-1', host: '10.0.0.1', port: 3306 },
   { name: 'my-2', host: '10.0.0.2', port: 3306 },
 ];
-const render = (stage: Membership['stage'], hosts = ['10.0.0.1', '10.0.0.2']): Record<string, string> => {
+const render = (stage: Membership['stage'], hosts = ['10.0.0.1', '10.0.0.2'], more: Partial<Membership> = {}): Record<string, string> => {
   const members = PEERS.map((peer, at) => ({ ...peer, host: hosts[at] ?? '' }));
-  const text = renderMember({ name: 'my-1', machine: { id: 'cl-1-n1' }, address: hosts[0] ?? '', port: 3306, memoryBytes: 2 ** 30, paths: { data: '/d', accounts: '/a', identity: '/m/server.pem', authority: '/m/authority.pem', parameters: '/p', temporary: '/t' }, membership: { members, stage }, credentials: CREDENTIALS });
+  const text = renderMember({ name: 'my-1', machine: { id: 'cl-1-n1' }, address: hosts[0] ?? '', port: 3306, memoryBytes: 2 ** 30, paths: { data: '/d', accounts: '/a', identity: '/m/server.pem', authority: '/m/authority.pem', parameters: '/p', temporary: '/t' }, membership: { members, stage, ...more }, credentials: CREDENTIALS });
   expect(text).not.toMatch(/secret/);
   return Object.fromEntries(text.split('\n').map((line) => line.split('=')));
 };
@@ -39,11 +40,19 @@ describe('the configuration of a member of a group', () => {
       loose_group_replication_ssl_mode: 'REQUIRED',
     });
   });
+  it('speaks on the servers’ own ports where members log in', () => {
+    expect(render('member', undefined, { logsIn: true })).toMatchObject({
+      loose_group_replication_local_address: '10.0.0.1:3306',
+      loose_group_replication_group_seeds: '10.0.0.1:3306,10.0.0.2:3306',
+      loose_group_replication_ssl_mode: 'VERIFY_CA',
+      admin_port: '3316',
+    });
+  });
   it('gives members on loopback addresses of one computer a port each', () => {
     const { loose_group_replication_group_seeds: seeds = '', loose_group_replication_ip_allowlist: allowed } = render('member', ['127.5.0.1', '127.5.0.2']);
     expect(allowed).toBe('127.0.0.1');
     expect(new Set(seeds.split(',')).size).toBe(2);
-    const ports = Array.from({ length: 254 }, (_, at) => groupAddress({ host: `127.5.0.${at + 1}` }));
+    const ports = Array.from({ length: 254 }, (_, at) => groupAddress({ host: `127.5.0.${at + 1}`, port: 3306 }));
     expect(new Set(ports.map(({ port }) => port)).size).toBe(254);
     for (const { host, port } of ports) {
       expect(host).toBe('127.0.0.1');
@@ -62,13 +71,13 @@ describe('the configuration of a member of a group', () => {
     expect(groupName({ identity: CREDENTIALS.replication.password }, renewed)).toBe(groupName({}, CREDENTIALS));
   });
   it('makes accounts from hashes, and shuts everybody out of writing after it', () => {
-    const text = renderMemberAccounts(CREDENTIALS);
+    const text = renderMemberAccounts(CREDENTIALS, 'my-1', undefined);
     expect(text).not.toMatch(/secret/);
     expect(text.trimEnd().split('\n').every((line) => line.endsWith(';'))).toBe(true);
     expect(text.trimEnd().split('\n').at(-1)).toBe('SET GLOBAL super_read_only = 1;');
   });
   it('lets endpoints ask without a password, and nothing else', () => {
-    const lines = renderMemberAccounts(CREDENTIALS).split('\n').filter((line) => line.includes('holdfast_check'));
+    const lines = renderMemberAccounts(CREDENTIALS, 'my-1', undefined).split('\n').filter((line) => line.includes('holdfast_check'));
     expect(lines).toEqual([
       "CREATE USER IF NOT EXISTS 'holdfast_check'@'%' IDENTIFIED WITH caching_sha2_password BY '' WITH MAX_USER_CONNECTIONS 10;",
       "ALTER USER 'holdfast_check'@'%' IDENTIFIED WITH caching_sha2_password BY '' WITH MAX_USER_CONNECTIONS 10;",

@@ -59,6 +59,14 @@ const BY_ITSELF_MS = 3_000;
 
 type Joining = MemberCall<MemberServer>;
 
+/** What all members of a group must agree on. */
+const sharedBy = ({ identity, logsIn }: Partial<Membership> = {}): Pick<Membership, 'identity' | 'logsIn'> =>
+  ({ ...named(identity), ...(logsIn && { logsIn }) });
+
+/** For a group that is about to be bootstrapped. */
+const loginAmong = (members: readonly EngineNode[]): Pick<Membership, 'logsIn'> =>
+  (members.every(({ authority }) => authority !== undefined) ? { logsIn: true } : {});
+
 const lookAtAll = (members: readonly EngineNode[], credentials: EngineCredentials): Promise<SeenMember[]> =>
   Promise.all(members.map(async (node) => ({ node, health: await memberHealth(node, credentials, PATIENT) })));
 
@@ -75,7 +83,9 @@ const bootstrapGroup = async (joining: Joining): Promise<void> => {
       throw new WrongNodeState(node.name, 'it was already a member of its group, which must be started as a whole.');
     }
     if (known === undefined) await server.programs.initialise(node);
-    await beginWith(joining, { stage: 'founding', ...named(known === undefined ? (credentials.groupIdentity ?? randomUUID()) : known.identity) });
+    // The server of an interrupted call may be running with its recorded settings.
+    const shared = sharedBy(known ?? { identity: credentials.groupIdentity ?? randomUUID(), ...loginAmong([node]) });
+    await beginWith(joining, { stage: 'founding', ...shared });
   }
   await becomeMember(joining);
   await withSession(MYSQL, node, credentials.superuser, async (session) => {
@@ -99,7 +109,7 @@ const beginWith = async ({ server, node, members, credentials }: Joining, as: Om
 
 /** Makes the node rejoin automatically after a restart. */
 const becomeMember = async ({ server, node, members, credentials }: Joining): Promise<void> => {
-  const membership: Membership = { members: peersOf(members), stage: 'member', ...named((await membershipOf(node))?.identity) };
+  const membership: Membership = { members: peersOf(members), stage: 'member', ...sharedBy(await membershipOf(node)) };
   await server.tell(node, membership, credentials);
   await server.save(node, membership, credentials);
 };
@@ -136,8 +146,13 @@ const enter = async (joining: Joining, serving: readonly [SeenMember, ...SeenMem
 const withDataOf = async ({ server, node, members, credentials }: Joining, donor: EngineNode, signal: AbortSignal): Promise<Membership> => {
   const { machine } = node;
   // Use the donor's group name: the name changes when the group is restarted without this member.
-  const group = { members: peersOf(members), ...named((await membershipOf(donor))?.identity) };
+  const group = { members: peersOf(members), ...sharedBy(await membershipOf(donor)) };
+  if (group.logsIn && node.authority === undefined) {
+    throw new WrongNodeState(node.name, 'its group admits only members with a certificate, and it has none. Run ./holdfast clusters renew-certificates.');
+  }
   const known = (await machine.fileExists(LAYOUT.unfinished)) ? undefined : await membershipOf(node);
+  // It was away when the group was bootstrapped, and its server has the former settings.
+  if (known !== undefined && known.logsIn !== group.logsIn) await server.programs.stopInAnyCase(node);
   if (known !== undefined) return { ...group, stage: known.stage === 'new' ? 'new' : 'member' };
   await clearForCopy({ server: server.programs, node, upstream: donor });
   await copyByClone({ server: server.programs, node, upstream: donor, credentials, signal }, MYSQL, 'innodb');
@@ -212,7 +227,7 @@ const adoptEvents = async ({ node, members, credentials }: Joining): Promise<voi
 
 /**
  * See MultiPrimaryEngine. Stops every server before comparing positions, even those without quorum, so that none can still write.
- * Each is then started read-only outside the group, to read its position.
+ * Each is then started read-only outside the group, to read its position. From then on, members that all have certificates log in to each other.
  */
 const startGroup = async (server: MemberServer, members: readonly EngineNode[], credentials: EngineCredentials, signal: AbortSignal, { lost = [], wrong = [] }: GroupStartOptions = {}): Promise<GroupStart> => {
   const { running, present, whole, missing } = await findGroup({ server: server.programs, members, lost, wrong, signal, look: (node) => memberHealth(node, credentials) });
@@ -232,7 +247,7 @@ const startAnew = async ({ server, members, credentials }: Omit<Joining, 'node'>
     // A node that was never in sync cannot bootstrap the group.
     if (stage !== 'member' && stage !== 'held') continue;
     signal.throwIfAborted();
-    await server.save(node, { members: peersOf(members), stage: 'held', ...named(identity) }, credentials);
+    await server.save(node, { members: peersOf(members), stage: 'held', ...named(identity), ...loginAmong(candidates) }, credentials);
     await server.launch(node, credentials);
     found.push({ node, position: await positionOf(node, credentials) });
   }
@@ -240,7 +255,7 @@ const startAnew = async ({ server, members, credentials }: Omit<Joining, 'node'>
   signal.throwIfAborted();
   // GTIDs contain the group name. Rename the group if lost members may have more transactions, so that their GTIDs are not reused.
   const identity = lost.length > 0 ? randomUUID() : (await membershipOf(node))?.identity;
-  await beginWith({ server, node, members, credentials }, { stage: 'held', ...named(identity) });
+  await beginWith({ server, node, members, credentials }, { stage: 'held', ...named(identity), ...loginAmong(candidates) });
   return { startedFrom: node.name, position };
 };
 

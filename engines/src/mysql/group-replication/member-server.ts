@@ -9,7 +9,11 @@ import { Server } from '../server.js';
 import { errorCode, isConnectionProblem, withSession, type Row, type Session } from '../session.js';
 import { AFTER_SLOW_STOP, shutDown, timeSince } from '../shutdown.js';
 import { PROBE_LIMITS } from '../state.js';
-import { donorChecks, groupName, MEMBERS_FILE, membershipOf, membershipSettings, renderMember, renderMemberAccounts, type Membership, type Peer } from './configuration.js';
+import {
+  admittedBy, donorChecks, groupName, memberAccountsOf, MEMBERS_FILE, membershipOf, membershipSettings, renderMember, renderMemberAccounts,
+  type Membership, type Peer,
+} from './configuration.js';
+import { admitOnly } from './member-accounts.js';
 
 /** Startup fails if the server keeps exiting for this long. */
 const GONE_TIMEOUT_MS = 60_000;
@@ -32,12 +36,13 @@ export class MemberServer {
     const { bind: address, peers: announced } = machine.addresses;
     const source = { ...node, address, announced, paths: pathsOf(node), encrypts: node.authority !== undefined };
     await machine.writeFile(LAYOUT.config, renderMember({ ...source, verifiesDonors: node.onlyEncrypted === true, membership, credentials }), { mode: 0o600 });
+    if (membership.logsIn) await machine.writeFile(LAYOUT.accounts, renderMemberAccounts(credentials, node.name, membership), { mode: 0o600 });
   }
 
   /** Starts the server. Returns when it accepts connections, whether or not it has joined. */
   async launch(node: EngineNode, credentials: EngineCredentials): Promise<void> {
     const { machine } = node;
-    await machine.writeFile(LAYOUT.accounts, renderMemberAccounts(credentials), { mode: 0o600 });
+    await machine.writeFile(LAYOUT.accounts, await memberAccountsOf(credentials, node), { mode: 0o600 });
     await machine.ensureService({ name: SERVICE, argv: [await this.programs.program(node, 'mysqld'), `--defaults-file=${pathOn(node, LAYOUT.config)}`], stopSignal: 'SIGTERM' });
     const failure = async (): Promise<Error> => new ServerDidNotStart(node.name, 'it is not accepting connections.', await this.programs.logTail(node));
     let runningAt = performance.now();
@@ -54,7 +59,7 @@ export class MemberServer {
 
   /** Tells the running server who belongs to its group. */
   tell(node: EngineNode, membership: Membership, credentials: EngineCredentials): Promise<void> {
-    return withSession(MYSQL, node, credentials.superuser, (session) => tellMembership(session, membership));
+    return withSession(MYSQL, node, credentials.superuser, (session) => tellMembership(session, membership, credentials));
   }
 
   /** Tells the running server to check the certificates of its donors, if its configuration says so. */
@@ -92,7 +97,7 @@ export class MemberServer {
         // Discard the applier channel copied from the donor.
         if (membership.stage === 'new') await session.query(`RESET REPLICA ALL FOR CHANNEL '${APPLIER_CHANNEL}'`);
         await session.query('SET GLOBAL group_replication_group_name = ?', [groupName(membership, credentials)]);
-        await tellMembership(session, membership);
+        await tellMembership(session, membership, credentials);
         await start(session);
       });
     } catch (error) {
@@ -129,10 +134,11 @@ export class MemberServer {
   }
 }
 
-const tellMembership = async (session: Session, membership: Membership): Promise<void> => {
+const tellMembership = async (session: Session, membership: Membership, credentials: EngineCredentials): Promise<void> => {
   // An interrupted bootstrap may have left this setting on.
   await session.query('SET GLOBAL group_replication_bootstrap_group = OFF');
   for (const [name, value] of membershipSettings(membership)) await session.query(`SET GLOBAL ${name} = ?`, [value]);
+  if (membership.logsIn) await admitOnly(session, admittedBy(session.nodeName, membership), credentials);
 };
 
 /** A probe runs each second for each node: it must not hang on one that is frozen. */

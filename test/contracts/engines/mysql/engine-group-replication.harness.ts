@@ -4,6 +4,7 @@ import { type EngineNode } from '@holdfast/domain';
 import { GROUP_REPLICATION_CHECK, GroupReplicationEngine } from '@holdfast/engines/mysql';
 import { findEngine } from '@holdfast/engines/specs';
 import { keepingEvents } from './engine-group-replication.events.js';
+import { admittingMembers } from './engine-group-replication.logins.js';
 import { addressBehind, ask, connectTo, cutPower, hindrancesOf, inOneSession, MYSQL_CREDENTIALS, MYSQL_PARAMETER, PORT, rowsOf, SERVICE } from './engine-mysql.harness.js';
 import { request } from '../../machines/machine.harness.js';
 import { localHarness } from '../../machines/machine.local-harness.js';
@@ -74,6 +75,7 @@ const beingBusy = (context: GroupContext): void => {
 
 export const describeGroupReplication = (): void =>
   multiPrimaryEngineContract(`MySQL ${VERSION} with Group Replication`, onLocalMachines, (context) => {
+    admittingMembers(context);
     beingBusy(context);
     keepingEvents(context);
   });

@@ -22,12 +22,16 @@ export const readExposure = async (parts: Parts, cluster: ExistingCluster, machi
 
 /** A server that is down does not hide its machine's ports. */
 const readAccounts = async ({ engines, secrets }: Parts, cluster: ExistingCluster, nodeId: string): Promise<Partial<MachineExposure>> => {
-  const [node, read] = [allNodesOf(cluster).find(({ id }) => id === nodeId), findDriver(engines, cluster)?.monitor?.weakAccounts];
-  if (node === undefined || read === undefined) return {};
+  const [node, monitor] = [allNodesOf(cluster).find(({ id }) => id === nodeId), findDriver(engines, cluster)?.monitor];
+  if (node === undefined || monitor?.weakAccounts === undefined) return {};
   const shown = (names: readonly string[]): string[] => names.slice(0, NAMES_MAX).map(asEvidence);
   try {
-    const { passwordless, superusers, plaintext } = await read(...(await serverAndLogin(secrets, cluster, node)));
-    return { accounts: { passwordless: shown(passwordless), superusers: shown(superusers), plaintext: shown(plaintext) } };
+    const asked = await serverAndLogin(secrets, cluster, node);
+    const [{ passwordless, superusers, plaintext }, isOpenToPeers = false] = await Promise.all([
+      monitor.weakAccounts(...asked),
+      monitor.isOpenToPeers?.(...asked),
+    ]);
+    return { accounts: { passwordless: shown(passwordless), superusers: shown(superusers), plaintext: shown(plaintext) }, isOpenToPeers };
   } catch (error) {
     return { accountsProblem: asEvidence(messageOf(error)) };
   }
