@@ -17,7 +17,7 @@ import { dropSlot } from './streaming.js';
 const SHIPPER = 'postgresql-archive';
 export const SLOT = 'holdfast_archive';
 /** Its name in some releases. */
-const FORMER_SLOT = '_holdfast_archive';
+export const FORMER_SLOT = '_holdfast_archive';
 const FOLDER = 'archiving';
 const LAG_MS_MAX = 120_000;
 const FLUSH_TIMEOUT_MS = 60 * 60_000;

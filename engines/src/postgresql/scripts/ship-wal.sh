@@ -14,8 +14,10 @@ wal=../pgdata/pg_wal size=$((16 << 20))
 # For one call of the repository's program, and one advance of the slot.
 batch_segments=128
 slot="from pg_replication_slots where slot_name = 'holdfast_archive'"
-former_slot="from pg_replication_slots where slot_name = '_holdfast_archive'"
-slot_segment="select div(restart_lsn - '0/0', $size) $slot"
+# Every replication login can drop a slot, and make another with its name.
+usable="slot_type = 'physical' and not temporary"
+former_slot="from pg_replication_slots where slot_name = '_holdfast_archive' and $usable"
+slot_segment="select div(restart_lsn - '0/0', $size) $slot and $usable"
 current_timeline='left(pg_walfile_name(pg_current_wal_lsn()), 8)'
 
 # When clients hold all connections, one for replication is still free.
@@ -167,6 +169,7 @@ round() {
     kept=$(numbers "$slot_segment")
   fi
   if [[ -z $kept ]]; then
+    echo 'The slot holdfast_archive was missing or unusable, and is made anew. WAL that is still there will be archived.'
     sql "select pg_drop_replication_slot(slot_name) $slot; select pg_create_physical_replication_slot('holdfast_archive', true)" > /dev/null
     kept=$(numbers "$slot_segment")
   fi
