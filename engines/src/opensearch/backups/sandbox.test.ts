@@ -15,4 +15,13 @@ it('reads the body and the status from standard output', async () => {
   expect(await askRoot(node)).toEqual({ name: 'ä' });
 });
 
+it('trusts the CA that the sandbox was started with, and not the node’s present one', async () => {
+  const node = nodeSending(0);
+  node.machine.exec = ({ argv, onOutput }) => {
+    onOutput?.({ stream: 'stdout', text: `${JSON.stringify(argv[argv.indexOf('--cacert') + 1])}200` });
+    return Promise.resolve({ exitCode: 0, stdout: '', stderr: '' });
+  };
+  expect(await askRoot(node)).toBe('backup-workspace/config/tls/authority.pem');
+});
+
 it('stops reading a response that is too large', () => expect(askRoot(nodeSending(65))).rejects.toThrow(/more than \d+ bytes for a response/));

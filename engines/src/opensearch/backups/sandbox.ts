@@ -33,12 +33,15 @@ const SETTINGS: Settings = {
   'plugins.security.allow_default_init_securityindex': true,
 };
 
+/** The sandbox's own copy, since the node's CA may be replaced while it runs. */
+const AUTHORITY = `${WORKSPACE}/${LAYOUT.authority}`;
+
 /** Calls go through curl on the node, with the admin certificate. */
 export const apiAt = ({ node, signal }: BackupJob, address: string): Api =>
   apiOver(node, async ({ method = 'GET', path, body }) => {
     const { machine, name, port } = node;
     const response = new NodeOutput(name, 'a response of the sandbox', ANSWER_BYTES_MAX);
-    const connection = ['--noproxy', '*', '--cacert', LAYOUT.authority, '--cert', LAYOUT.adminIdentity, '--connect-to', `::${address}`];
+    const connection = ['--noproxy', '*', '--cacert', AUTHORITY, '--cert', LAYOUT.adminIdentity, '--connect-to', `::${address}`];
     const content = body === undefined ? [] : ['-H', 'Content-Type: application/json', '--data-binary', '@-'];
     const { exitCode, stderr } = await machine.exec({
       argv: ['curl', '-qsSg', ...connection, ...content, '-X', method, '-w', '%{http_code}', `https://${hostAndPort(machine.addresses.bind, port)}${path}`],
