@@ -14,10 +14,11 @@ import {
   type Identity,
   type NextAuthority,
 } from '@holdfast/domain';
+import { traitsOf } from '@holdfast/engines/specs';
 import type { AuthorityActivities, StepContext } from '@holdfast/workflows/contracts';
 import { ConditionNotMet } from './lib/calls/failures.js';
 import { reconnecting } from './lib/calls/poll.js';
-import type { ClusterAccess } from './lib/cluster/cluster-access.js';
+import { memberOf, type ClusterAccess } from './lib/cluster/cluster-access.js';
 import { startPool } from './lib/endpoints/pool.js';
 import { unlessHung } from './lib/failover/hung-calls.js';
 import type { Certifier } from './lib/security/certifier.js';
@@ -60,15 +61,15 @@ export class AuthorityReplacement implements AuthorityActivities {
     await secrets.put(authorityReference(context.clusterId), key + certificate);
   }
 
-  async certifyAll(context: StepContext): Promise<void> {
+  async certifyAll(context: StepContext, nodeIds?: readonly string[]): Promise<void> {
     const open = await this.clusters.open(context);
     const { id: clusterId, nodes, pool } = open.cluster;
     const credentials = await this.clusters.credentials(context);
-    for (const { id: nodeId, name } of nodes) {
+    for (const { id: nodeId, name } of nodeIds?.map((id) => memberOf(open.cluster, id)) ?? nodes) {
       const certificate = await requireCertified(name, () => reconnecting(() => this.certifier.certify(open, nodeId, { refuseClear: false, credentials })));
       await this.clusters.ledger.record(context, [{ type: 'NodeCertified', data: { clusterId, nodeId, ...certificate } }]);
     }
-    if (pool?.certificate === undefined || !allEncrypt(open.cluster)) return;
+    if (nodeIds !== undefined || pool?.certificate === undefined || !allEncrypt(open.cluster)) return;
     const started = await requireCertified('The pool', () => unlessHung(open, () => startPool(this.certifier, open)));
     await this.clusters.ledger.record(context, [{ type: 'PoolOpened', data: { clusterId, ...started.pool } }]);
   }
@@ -77,8 +78,11 @@ export class AuthorityReplacement implements AuthorityActivities {
     const read = (field: string): Promise<string> => this.clusters.secrets.get(inputReference(cluster.id, operationId, field));
     const given = { key: await read('key'), certificate: await read('certificate') };
     const addresses = [...new Set(cluster.nodes.flatMap((node) => certificateNames(cluster, node)))];
+    const { peers } = traitsOf(cluster.engine);
+    const present = peers?.trustsOnlySigners === true ? identityIn(await this.clusters.secrets.get(authorityReference(cluster.id))) : undefined;
+    const use = { addresses, now: this.certifier.clock.now(), mustBeRoot: !topologyOf(cluster).hasOnePrimary && peers === undefined };
     try {
-      return await this.certifier.issuer.importAuthority(given, { addresses, now: this.certifier.clock.now(), mustBeRoot: !topologyOf(cluster).hasOnePrimary });
+      return await this.certifier.issuer.importAuthority(given, { ...use, ...(present && { apartFrom: present.certificate }) });
     } catch (error) {
       throw error instanceof AuthorityRefused ? new ConditionNotMet('invalid-ca', `The CA was refused. ${error.message}`, undefined, true) : error;
     }

@@ -29,6 +29,10 @@ export interface PeersTrait {
   readonly needsBucket?: true;
   /** A server loads its certificate only when it starts, so `certify` restarts it. Only for engines with a single node. */
   readonly renewalRestarts?: true;
+  /** A server loads its CAs only when it starts, so their replacement restarts it. */
+  readonly authorityRestarts?: true;
+  /** A certificate alone admits a member, so `certify` makes servers trust the cluster's CAs without their issuers. */
+  readonly trustsOnlySigners?: true;
   /** A sentence that says which writes survive the loss of a node. */
   readonly safeWrites: string;
   /** Sentences that say exactly what a restore gives, and what it does not. */

@@ -68,6 +68,8 @@ export interface AuthorityUse {
   readonly now: Date;
   /** Set where a certificate alone makes a server a member, since servers would then admit whatever the root has signed. */
   readonly mustBeRoot: boolean;
+  /** The present CAs, PEM, where servers trust no CA's issuers. The new one may then be neither above nor below them in a chain. */
+  readonly apartFrom?: string;
 }
 
 /** Its message says why, and what to do. */

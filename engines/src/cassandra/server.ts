@@ -36,7 +36,8 @@ export const refresh = async (node: EngineNode): Promise<string[]> => {
 };
 
 export const certify = async (node: EngineNode, { key, certificate, authority }: ServerIdentity): Promise<boolean> => {
-  await node.machine.writeFile(CERTIFICATE_FILES.authority, authority);
+  const { signersIn } = await import('@holdfast/infra/certificates');
+  await node.machine.writeFile(CERTIFICATE_FILES.authority, signersIn(authority).join(''));
   await node.machine.writeFile(CERTIFICATE_FILES.identity, `${key.trim()}\n${certificate.trim()}\n`, { mode: 0o600 });
   // Clients learn a new address only when the server starts.
   const isNeeded = (await refresh(node)).includes('broadcast_rpc_address');

@@ -29,6 +29,7 @@ const PEERS: PeersTrait = {
       },
     },
   },
+  trustsOnlySigners: true,
   memoryBytesMin: 2 * 1024 ** 3,
   safeWrites: 'Writes at QUORUM or LOCAL_QUORUM to a keyspace with a replication factor of 3 survive the loss of a node.',
   shutsClientsOut: true,

@@ -63,6 +63,7 @@ const PEERS: PeersTrait = {
     },
   },
   shutsClientsOut: true,
+  authorityRestarts: true,
   memoryBytesMin: 2 * 1024 ** 3,
   safeWrites: 'In mode multi-primary, a majority of nodes has each acknowledged insert into a Replicated table. In the other modes a row is on one node only.',
   restoreGives:

@@ -36,6 +36,7 @@ const TRAITS: EngineTraits = {
   peers: {
     modes: { single: { ...WITHOUT_COPIES, refusals: REFUSALS, warnings: { deploy: RESTARTS } } },
     renewalRestarts: true,
+    authorityRestarts: true,
     shutsClientsOut: true,
     memoryBytesMin: 512 * 1024 ** 2,
     safeWrites: 'A write is on disk when it is acknowledged, but only backups survive the loss of the node.',

@@ -34,6 +34,7 @@ const PEERS: PeersTrait = {
       },
     },
   },
+  authorityRestarts: true,
   memoryBytesMin: 1024 ** 3,
   safeWrites: 'Messages sent with acks=all to a topic with three replicas survive the loss of one node.',
   restoreGives:

@@ -43,7 +43,8 @@ const servedBy = ({ machine, port }: EngineNode, authority: string): Promise<str
 export const certify = async (node: EngineNode, { key, certificate, authority }: ServerIdentity): Promise<boolean> => {
   const { machine, name } = node;
   await machine.run({ argv: ['mkdir', '-p', '-m', '700', LAYOUT.config, LAYOUT.tls], timeoutMs: TOOL_TIMEOUT_MS });
-  await machine.writeFile(LAYOUT.authority, authority, { mode: 0o600 });
+  const { signersIn } = await import('@holdfast/infra/certificates');
+  await machine.writeFile(LAYOUT.authority, signersIn(authority).join(''), { mode: 0o600 });
   await machine.writeFile(LAYOUT.identity, key + certificate, { mode: 0o600 });
   if ((await machine.serviceStatus(SERVICE)).state !== 'running') return true;
   const [wanted, deadline] = [new X509Certificate(certificate).fingerprint256, performance.now() + RELOAD_TIMEOUT_MS];

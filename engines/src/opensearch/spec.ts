@@ -26,6 +26,7 @@ const PEERS: PeersTrait = {
     single: { nodesMin: 1, hasVoters: true, keepsCopies: false, warnings },
     'multi-primary': { nodesMin: 2, hasVoters: true, keepsCopies: true, warnings },
   },
+  trustsOnlySigners: true,
   memoryBytesMin: 1024 ** 3,
   safeWrites: 'An acknowledged write survives the loss of a node if its index is green and has at least one replica, which is the default.',
   shutsClientsOut: true,

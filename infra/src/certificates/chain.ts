@@ -17,3 +17,10 @@ export const expiryOf = (pem: string): Date | undefined => {
   const times = chainIn(pem).map(({ validTo }) => Date.parse(validTo));
   return times.length === 0 ? undefined : new Date(Math.min(...times));
 };
+
+/** The CAs that sign servers' certificates, without their issuers, under which other servers have certificates too. */
+export const signersIn = (pem: string): string[] => {
+  const all = certificatesIn(pem);
+  const intermediates = all.filter((each) => !isRoot(each));
+  return all.filter((each) => !intermediates.some((below) => below.issuer === each.subject && below.verify(each.publicKey))).map(String);
+};

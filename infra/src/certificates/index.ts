@@ -4,10 +4,10 @@ import { isIP } from 'node:net';
 import 'reflect-metadata';
 import { AuthorityRefused, type AuthorityDescription, type AuthorityUse, type CertificateIssuer, type CertificateRequest, type Identity } from '@holdfast/domain';
 import * as x509 from '@peculiar/x509';
-import { chainIn, expiryOf } from './chain.js';
+import { chainIn, expiryOf, signersIn } from './chain.js';
 import { algorithmOf, nameOf, readAuthority, requireAccepted } from './imported-authority.js';
 
-export { expiryOf };
+export { expiryOf, signersIn };
 
 const KEYS = { name: 'ECDSA', namedCurve: 'P-256', hash: 'SHA-256' } as const;
 /** Certificates are backdated, so that they are already valid on a machine whose clock is behind. */
@@ -56,10 +56,14 @@ export class X509Issuer implements CertificateIssuer {
     return { key: await pemOf(keys.privateKey), certificate: `${certificate.toString('pem')}\n${intermediates.join('')}` };
   }
 
-  async importAuthority(given: Identity, { addresses, now, mustBeRoot }: AuthorityUse): Promise<Identity> {
+  async importAuthority(given: Identity, { addresses, now, mustBeRoot, apartFrom = '' }: AuthorityUse): Promise<Identity> {
     const authority = readAuthority(given, now);
     if (mustBeRoot && chainIn(authority.certificate).length > 1) {
       throw new AuthorityRefused('Members of this cluster would admit any server that has a certificate under the same root. Use a root CA of its own.');
+    }
+    const together = signersIn(apartFrom + authority.certificate);
+    if ([apartFrom, authority.certificate].flatMap(signersIn).some((signer) => !together.includes(signer))) {
+      throw new AuthorityRefused('One of the cluster’s CAs is above or below it in a chain. First change to a CA that Holdfast makes, and then to this one.');
     }
     const trial = await this.issue(authority, { name: 'trial', addresses, issuedAt: now, expiresAt: new Date(now.getTime() + CLOCK_SKEW_MS) });
     await requireAccepted(trial, authority.certificate, addresses);

@@ -5,7 +5,7 @@ import { mkdtempSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { DAY_MS, type AuthorityUse, type Identity } from '@holdfast/domain';
-import { X509Issuer } from '@holdfast/infra/certificates';
+import { signersIn, X509Issuer } from '@holdfast/infra/certificates';
 import { AuthorityWatch } from '../../../services/worker/src/background/alerts/authority-watch.js';
 import { companyCa } from '../../support/company-ca.js';
 
@@ -68,9 +68,17 @@ it.each<[string, string, Identity, Partial<AuthorityUse>?]>(
     ['constraints that exclude an address', 'Clients would refuse', under({ extensions: ['nameConstraints=critical,permitted;DNS:example.com'] })],
     ['an issuer that allows no CA', 'Clients would refuse', withChain(companyCa('Databases', { issuer: last }), last, root)],
     ['a shared root, for a group', 'root CA of its own', whole, { mustBeRoot: true }],
+    ['the present one above it', 'above or below', whole, { apartFrom: root.certificate }],
+    ['the present one below it', 'above or below', root, { apartFrom: whole.certificate }],
   ].map(([name, cause, given, use = {}]) => [name, cause, given, use] as never),
 )('refuses a CA with %s', async (_, cause, given, use) => {
   await expect(imported(given, use)).rejects.toMatchObject({ name: 'AuthorityRefused', message: expect.stringContaining(cause) });
+});
+
+it('takes a CA beside the present one, and tells both from their issuers', async () => {
+  const [sibling, own] = [companyCa('Sibling', { issuer: middle }), companyCa('Own')];
+  await imported(withChain(sibling, middle, root), { apartFrom: whole.certificate });
+  expect(signersIn(withChain(whole, sibling, own).certificate)).toEqual([databases, sibling, own].map(({ certificate }) => certificate));
 });
 
 it('warns before the first certificate of the chain expires, until the CA is replaced', async () => {

@@ -9,6 +9,6 @@ export interface AuthorityActivities {
   discardAuthority(context: StepContext): Promise<void>;
   /** Changes what clients are shown, and what servers get with their next certificate. Contacts no server. */
   stageAuthority(context: StepContext, reference: string, stage: AuthorityStage): Promise<void>;
-  /** Gives every node and the pool a new certificate, or fails. Facts NodeCertified and PoolOpened. */
-  certifyAll(context: StepContext): Promise<void>;
+  /** Gives these nodes, or else every node and the pool, a new certificate, or fails. Facts NodeCertified and PoolOpened. */
+  certifyAll(context: StepContext, nodeIds?: readonly string[]): Promise<void>;
 }

@@ -1,6 +1,7 @@
-import { allEncrypt, byTopology, type ClusterShape, type Refusal } from '@holdfast/domain';
+import { allEncrypt, type ClusterShape, type Refusal } from '@holdfast/domain';
 import { operation, type InputOf } from '../../lib/operation.js';
 import { conflict } from '../../lib/plan-operation.js';
+import { restartsForAuthority, whyRestarts } from './retire-ca.peers.js';
 
 const INPUT = {
   certificate: { type: 'secret', description: 'Your own CA’s certificate with its chain up to the root, in PEM format. Default: Holdfast makes a CA.' },
@@ -66,6 +67,7 @@ export const rotateCa = operation<typeof INPUT, Input>({
       dataAtRisk: 'Nothing: no server is contacted.',
       warnings: [
         `The present CA stays in use until you run ${retire}.`,
+        ...(restartsForAuthority(cluster) ? [whyRestarts(cluster)] : []),
         ...(isImported ? ['Holdfast and the servers will trust the root of your CA, and so any certificate that it issues for their addresses.'] : []),
         ...(cluster.nextAuthority === undefined ? [] : ['Clients that already have the CA file of the unfinished rotation need the new one.']),
       ],
@@ -76,13 +78,6 @@ export const rotateCa = operation<typeof INPUT, Input>({
 
 export const whyNoReplacement = (cluster: ClusterShape): Refusal | undefined => {
   const { name } = cluster;
-  // Peers would have to be restarted at each stage.
-  if (!byTopology(cluster, { 'primary-replica': true, group: true, slots: true, peers: false })) {
-    return conflict(
-      'ca-not-replaceable',
-      `Holdfast cannot replace the CA of a ${cluster.engine} cluster. A copy has its own: ./holdfast clusters clone ${name} --name NEW`,
-    );
-  }
   return allEncrypt(cluster)
     ? undefined
     : conflict('no-encryption', `Not every server of ${name} has a certificate. First run ./holdfast clusters renew-certificates ${name}`);

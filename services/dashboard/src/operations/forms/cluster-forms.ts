@@ -147,7 +147,12 @@ export const CLUSTER_FORMS: Readonly<Record<string, Form>> = {
       replaceNext: { label: 'Replace the CA of the unfinished rotation', when: ({ cluster }) => cluster.nextCa !== undefined },
     },
   },
-  'clusters retire-ca': { intro: 'Switches every server to the next CA. Clients that do not trust it are refused when they reconnect.', fields: {} },
+  'clusters retire-ca': {
+    intro: 'Switches every server to the next CA. Clients that do not trust it are refused when they reconnect.',
+    fields: {
+      allowDowntime: { label: 'Accept downtime', hint: 'Needed where a server must restart and no other can take over.', when: ({ mode }) => mode.peers },
+    },
+  },
   'clusters rotate-passwords': {
     intro: 'Replaces the passwords with which Holdfast, the replicas and the pool log in. Clients keep theirs.',
     fields: { finish: { label: 'Finish the interrupted rotation', when: () => false } },
