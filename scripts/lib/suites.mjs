@@ -23,6 +23,7 @@ const PEERS = { setting: 'HOLDFAST_TEST_ENGINES', usual: ['influxdb'], further: 
 /** Files that run once for each value of a setting. Without the setting, as when jest is run by hand, a file chooses by itself. */
 const CHOICES = {
   'e2e/peers': PEERS,
+  'e2e/ca-of-peers': PEERS,
   'e2e/peers-lost': { ...PEERS, further: ['kafka', 'opensearch', 'cassandra'] },
   'contract/peers-influxdb': { setting: 'HOLDFAST_TEST_ENGINES', usual: [UNSET] },
   'contract/peers-columnstore': { setting: 'HOLDFAST_TEST_ENGINES' },
@@ -143,7 +144,7 @@ const BY_HAND = {
   HOLDFAST_KEYDB: { 'contract/engine-redis': 'keydb-6', 'contract/backups-redis': 'keydb-6', 'e2e/every-engine': 'keydb', 'journey/valkey': 'keydb-6' },
   HOLDFAST_INFLUXDB: { 'contract/peers-influxdb': 'influxdb-2' },
   HOLDFAST_COLUMNSTORE: { 'contract/peers-columnstore': UNSET, 'e2e/peers': 'columnstore', 'machines/peers.ssh': 'columnstore',
-    'clouds/hetzner.peers': 'columnstore', 'journey/influxdb': 'columnstore-10.11' },
+    'e2e/ca-of-peers': 'columnstore', 'clouds/hetzner.peers': 'columnstore', 'journey/influxdb': 'columnstore-10.11' },
   HOLDFAST_HYDRA: { 'contract/engine-postgresql.variants': 'hydra-16', 'contract/backups-postgresql': 'hydra-16', 'e2e/every-engine': 'hydra',
     'journey/postgresql': 'hydra-16' },
   HOLDFAST_TIMESCALEDB: { 'contract/engine-postgresql.variants': 'timescaledb-17-tsl', 'contract/major-upgrade-timescaledb': 'built',

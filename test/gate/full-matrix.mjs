@@ -15,7 +15,7 @@ export const FULL_MATRIX_ONLY = [
   ...of('contract', 'pg-upgrade', 'pinned-software', 'postgresql-any-data', 'postgresql-defaults', 'power-cut', 'private-network', 'redis-applications'),
   ...of('contract', 'backups-locked-users', 'pg-upgrade-functions', 'postgresql-capture-impostor', 'redis-relay-allowlist'),
   ...of('e2e', 'check-and-locked-users'),
-  ...of('e2e', 'backup-keys'),
+  ...of('e2e', 'backup-keys', 'ca-of-peers'),
   ...of('contract', 'redis-migrated-writes', 'replica-lag', 'repositories-batches', 'repositories-keys', 'repositories-hosted-borg'),
   ...of(
     'contract',

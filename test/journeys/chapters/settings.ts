@@ -1,7 +1,7 @@
 import { expect } from '@jest/globals';
 import { rotationEnded } from '../../peers/rotation-ended.js';
 import { subjectOf } from '../../peers/subjects.js';
-import { capturesChanges, hasReplicas, isOfPeers, isOnServers, isPostgresql, isSql, keepsCopies, type Chapter } from '../chapter.js';
+import { capturesChanges, downtimeOf, hasReplicas, isOfPeers, isOnServers, isPostgresql, isSql, keepsCopies, type Chapter } from '../chapter.js';
 import type { NamedChange } from '../differences.js';
 import type { Life } from '../life.js';
 import { NAME } from '../operator.js';
@@ -82,14 +82,15 @@ export const SETTINGS: readonly Chapter[] = [
   {
     name: 'ca',
     operations: ['rotate-ca', 'retire-ca'],
-    isIn: (journey) => !isOfPeers(journey),
     run: async (life) => {
       const shown = async (): Promise<string> => (await life.operator.get('/credentials')).authority;
       const former = await shown();
       await life.operator.run('rotate-ca');
       expect(await shown()).toContain(former);
       life.capture.trust(await shown());
-      await life.operator.run('retire-ca');
+      // The clients of peers read their CA file once, and some keep connecting to other nodes with it.
+      if (isOfPeers(life.journey)) await life.withoutWriters(() => Promise.resolve());
+      await life.operator.run('retire-ca', downtimeOf(life.journey));
       expect(await shown()).not.toContain(former);
     },
   },

@@ -40,6 +40,14 @@ export class MemorySecrets implements Secrets {
 
 const identityFor = (request: object): Identity => ({ key: `${randomUUID()}\n`, certificate: `-----BEGIN CERTIFICATE-----\n${JSON.stringify(request)}\n` });
 
+const fieldIn = (certificate: string, field: string): string | undefined => new RegExp(`"${field}":"(.*?)"`).exec(certificate)?.[1];
+
+/** Real certificates, which contracts use, count as issued by any. */
+export const isIssuedBy = (certificate: string, authorities: string): boolean => {
+  const issuer = fieldIn(certificate, 'issuer');
+  return issuer === undefined || authorities.includes(`"name":"${issuer}"`);
+};
+
 export const PLAIN_ACME: AcmeAuthority = {
   directory: 'simulated',
   order: async (name) => ({ ...identityFor({ name }), name, issuedAt: new Date().toISOString(), expiresAt: '2099-01-01T00:00:00.000Z' }),
@@ -48,7 +56,7 @@ export const PLAIN_ACME: AcmeAuthority = {
 /** A certificate is the text of its request. Real keys are made on other threads, whose timing no seed repeats. */
 export const PLAIN_ISSUER: CertificateIssuer = {
   makeAuthority: async (request) => identityFor(request),
-  issue: async (_, request) => identityFor(request),
+  issue: async ({ certificate }, request) => identityFor({ ...request, issuer: fieldIn(certificate, 'name') }),
   importAuthority: async (given) => given,
   describe: ({ certificate }) => ({ subject: 'CN=simulated', fingerprint: certificate, expiresAt: '2099-01-01T00:00:00.000Z' }),
 };

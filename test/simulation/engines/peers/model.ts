@@ -4,15 +4,19 @@ import type { World } from '../../world/world.js';
 import { activeServers } from '../servers.js';
 import { peersDriver } from './driver.js';
 import type { Peer, Ring } from './ring.js';
+import { noteRefusals, trustProblems, withTrust } from './trust.js';
 
 export const peersModel = (world: World): TopologyModel<'peers'> => {
   const rings = new Map<string, Ring>();
   world.onTick.push(() => {
-    for (const ring of rings.values()) ring.tick();
+    for (const ring of rings.values()) {
+      ring.tick();
+      noteRefusals(ring);
+    }
   });
   const ringOf = (cluster: ExistingCluster): Ring | undefined => activeServers<Peer>(world, cluster)[0]?.ring;
   return {
-    driver: (engine) => peersDriver(world, engine, rings),
+    driver: (engine) => withTrust(world, engine, peersDriver(world, engine, rings)),
     write: (cluster, row) => ringOf(cluster)?.commit(row),
     read: (cluster) =>
       ringOf(cluster)?.partitions.flatMap(({ rows, holders }) => ([...holders].some(({ host }) => world.hosts.has(host.id)) ? rows : [])) ?? [],
@@ -30,7 +34,7 @@ export const peersModel = (world: World): TopologyModel<'peers'> => {
         if (!takesWrites) problems.push(`${name} is recorded as active, and does not serve`);
         if (ring.excluded.has(name) !== isDrained) problems.push(`${name} is drained only in the ${isDrained ? 'events' : 'cluster'}`);
       }
-      return problems;
+      return [...problems, ...trustProblems(cluster, ring)];
     },
   };
 };

@@ -1,4 +1,4 @@
-import type { PeerHealth } from '@holdfast/domain';
+import type { PeerHealth, ServerIdentity } from '@holdfast/domain';
 import { Data } from '../../world/data.js';
 import { Server } from '../../world/server.js';
 
@@ -10,6 +10,14 @@ export class Peer extends Server {
   override role = 'primary' as const;
   ring: Ring | undefined;
   answeredAt = Date.now();
+  /** What its process has loaded, and what the next one will. */
+  identity: ServerIdentity | undefined;
+  writtenIdentity: ServerIdentity | undefined;
+
+  override onStart(): void {
+    super.onStart();
+    this.identity = this.writtenIdentity;
+  }
 
   override get takesWrites(): boolean {
     return this.answers && this.ring?.hasQuorum === true && this.ring.members.has(this);
@@ -52,6 +60,8 @@ export class Ring {
   excluded = new Set<string>();
   /** The member whose restart was prepared. It does not vote, and no data is copied meanwhile. */
   restarting: Peer | undefined;
+  /** Members that did not accept each other at some time. */
+  readonly refusals = new Set<string>();
 
   get up(): Peer[] {
     return [...this.members].filter(({ answers }) => answers);

@@ -44,6 +44,9 @@ const addMemory: Preparation = ({ world }) => {
   for (const host of world.hosts.values()) host.request = { ...host.request, memoryBytes: 4 * host.request.memoryBytes };
 };
 
+const replacingLast = (simulation: Simulation): Fields => ({ replace: last(simulation)['node'] });
+const RETIRING = { after: [run('rotate-ca')], isDone: ({ authority }: ExistingCluster) => authority !== undefined };
+
 export const TOPOLOGY_SCENES: readonly Scene[] = [
   ...KINDS.map((variant) => ({
     operation: 'deploy-cluster',
@@ -53,7 +56,7 @@ export const TOPOLOGY_SCENES: readonly Scene[] = [
   ...scenes('add-node', ['group', 'peers'], { isDone: hasNodes(4) }),
   ...scenes('add-node', ['shards'], { fields: { shard: 1 }, isDone: hasNodes(7) }),
   ...scenes('add-node', ['shards'], { suffix: 'new', fields: { newShard: true }, isDone: hasNodes(8) }),
-  ...scenes('add-node', KINDS, { suffix: 'replace', after: [destroyLast], fields: (simulation) => ({ replace: last(simulation)['node'] }) }),
+  ...scenes('add-node', KINDS, { suffix: 'replace', after: [destroyLast], fields: replacingLast }),
   ...scenes('remove-node', ['group', 'peers'], { cluster: FOUR, fields: first, isDone: hasNodes(3) }),
   ...scenes('remove-node', ['group', 'peers'], { suffix: 'lost', cluster: FOUR, after: [destroyLast], fields: also(last, { lost: true }) }),
   ...scenes('remove-node', ['shards'], { cluster: TWO_REPLICAS, fields: last, isDone: hasNodes(8) }),
@@ -89,6 +92,9 @@ export const TOPOLOGY_SCENES: readonly Scene[] = [
   ...scenes('rotate-machine-keys', KINDS, { cluster: ON_SERVERS }),
   ...scenes('retire-credentials', KINDS, { after: [run('rotate-credentials')] }),
   ...scenes('rotate-passwords', ['group', 'shards'], { isDone: ({ passwordRotation }) => passwordRotation !== undefined }),
-  ...scenes('rotate-ca', ['group', 'shards'], { isDone: ({ nextAuthority }) => nextAuthority !== undefined }),
-  ...scenes('retire-ca', ['group', 'shards'], { after: [run('rotate-ca')], isDone: ({ authority }) => authority !== undefined }),
+  ...scenes('rotate-ca', KINDS, { isDone: ({ nextAuthority }) => nextAuthority !== undefined }),
+  ...scenes('retire-ca', KINDS, RETIRING),
+  ...scenes('retire-ca', ['peers'], { ...RETIRING, suffix: 'restarted', cluster: { engine: 'kafka' } }),
+  ...scenes('retire-ca', ['peers'], { ...RETIRING, suffix: 'single', cluster: { engine: 'kafka', mode: 'single', nodes: 1 }, fields: { allowDowntime: true } }),
+  ...scenes('retire-ca', ['peers'], { ...RETIRING, suffix: 'replaced', after: [run('rotate-ca'), destroyLast, run('add-node', replacingLast)] }),
 ];
