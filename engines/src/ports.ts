@@ -51,7 +51,7 @@ const BETWEEN_NODES: Readonly<Record<string, (peerPorts: readonly number[], isOn
     port([CLICKHOUSE.parts], 'copies of parts', PASSWORD),
     ofMembers(port([CLICKHOUSE.keeper, CLICKHOUSE.raft], "Keeper's clients and peers", NO_LOGIN)),
   ],
-  influxdb: () => [port('free', "a backup's verification or restore, in version 2", 'a token')],
+  influxdb: () => [port('free', "a backup's verification or restore, in version 2; in version 1 a backup port that takes no connection", 'a token')],
 };
 
 /** The ports of an engine's nodes and endpoints, in any mode. */

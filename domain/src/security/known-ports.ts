@@ -10,7 +10,7 @@ export interface Listener {
 }
 
 export interface KnownPort {
-  /** `free` stands for ports of 127.0.0.1 that the system chooses. */
+  /** `free` stands for ports that the system chooses, of 127.0.0.1 or of loopback's broadcast address, to which nobody can connect. */
   readonly ports: readonly number[] | 'free';
   /** By default TCP. */
   readonly protocol?: 'udp';
@@ -30,7 +30,7 @@ export const isLoopback = (address: string): boolean => /^(?:::ffff:)?127\./.tes
 
 export const findKnownPort = (known: readonly KnownPort[], { protocol, address, port }: Listener): KnownPort | undefined => {
   const candidates = known.filter((each) => (each.protocol ?? 'tcp') === protocol);
-  const isFree = /^(?:::ffff:)?127\.0\.0\.1$/.test(address);
+  const isFree = /^(?:::ffff:)?127\.(?:0\.0\.1|255\.255\.255)$/.test(address);
   return candidates.find(({ ports }) => ports !== 'free' && ports.includes(port)) ?? candidates.find(({ ports }) => ports === 'free' && isFree);
 };
 

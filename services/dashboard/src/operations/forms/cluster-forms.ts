@@ -150,7 +150,11 @@ export const CLUSTER_FORMS: Readonly<Record<string, Form>> = {
   'clusters retire-ca': {
     intro: 'Switches every server to the next CA. Clients that do not trust it are refused when they reconnect.',
     fields: {
-      allowDowntime: { label: 'Accept downtime', hint: 'Needed where a server must restart and no other can take over.', when: ({ mode }) => mode.peers },
+      allowDowntime: {
+        label: 'Accept downtime',
+        hint: 'Needed where a server must restart and no other can take over.',
+        when: ({ mode }) => mode.peers !== undefined,
+      },
     },
   },
   'clusters rotate-passwords': {
