@@ -7,6 +7,7 @@ import { BackupInspectionActivitiesOnDriver } from './backup-inspection.activiti
 import { BackupKeyRotation } from './backup-key.activities.js';
 import { BackupActivitiesOnRepositories } from './backup.activities.js';
 import { CaptureActivities } from './capture.activities.js';
+import { PeerPasswordActivitiesOnDriver } from './peer-password.activities.js';
 import { PeersActivitiesOnDriver } from './peers.activities.js';
 import { SqlActivities } from './sql.activities.js';
 import { AuthorityReplacement } from './authority.activities.js';
@@ -115,7 +116,8 @@ export const createActivities = (ports: ActivityPorts): AllActivities => {
     ...methodsOf<UpgradeActivities>(new UpgradeActivitiesOnDriver(clusters, ports)),
     ...methodsOf<RehearsalActivities>(new RehearsalActivitiesOnDriver(clusters, store)),
     ...methodsOf<GroupActivities>(new GroupActivitiesOnDriver(clusters, watches)),
-    ...methodsOf<PeersActivities>(
+    ...methodsOf<Pick<PeersActivities, keyof PeerPasswordActivitiesOnDriver>>(new PeerPasswordActivitiesOnDriver(clusters)),
+    ...methodsOf<Omit<PeersActivities, keyof PeerPasswordActivitiesOnDriver>>(
       new PeersActivitiesOnDriver(clusters, buckets, ({ clusterId, operationId, step }, text) =>
         ports.backups.readings.write(clusterId, { awaited: { operationId, step, text } })),
     ),

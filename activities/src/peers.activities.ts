@@ -1,6 +1,6 @@
 import { allTold, findNode, peersModeOf, StaleFencingToken, type ExistingCluster, type PeerNode, type PeerWait, type Told } from '@holdfast/domain';
 import { specOf } from '@holdfast/engines/specs';
-import type { PeersActivities, PeersScope, StepContext } from '@holdfast/workflows/contracts';
+import type { PeerPasswordActivities, PeersActivities, PeersScope, StepContext } from '@holdfast/workflows/contracts';
 import { memberOf, type ClusterAccess } from './lib/cluster/cluster-access.js';
 import type { DataBuckets } from './lib/peers/data-buckets.js';
 import { updateFormerRules } from './lib/security/firewall.js';
@@ -14,7 +14,7 @@ import { adoptParameters, STOP_TIMEOUT_MS } from './lib/nodes/restarts.js';
 type Work<R> = (opened: OpenPeers, wait: PeerWait) => Promise<R>;
 
 /** Manages the members of a cluster of peers. */
-export class PeersActivitiesOnDriver implements PeersActivities {
+export class PeersActivitiesOnDriver implements Omit<PeersActivities, keyof PeerPasswordActivities> {
   constructor(
     private readonly clusters: ClusterAccess,
     private readonly buckets: DataBuckets,

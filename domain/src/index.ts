@@ -71,6 +71,7 @@ export * from './cluster/release.js';
 export * from './cluster/topology.js';
 export * from './catalogue/peers-trait.js';
 export * from './ports/peers.js';
+export * from './ports/peer-passwords.js';
 export * from './cluster/operation.decide.js';
 export * from './cluster/deployment.rules.js';
 export * from './cluster/record.decide.js';

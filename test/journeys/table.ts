@@ -97,7 +97,7 @@ export const JOURNEYS: readonly Journey[] = [
     versions: ['1'],
     mode: 'single',
     repository: 'borg',
-    kills: ['ca', 'access', 'stop', 'resize', 'update', 'clone', 'undelete', 'delete'],
+    kills: ['ca', 'access', 'passwords', 'stop', 'resize', 'update', 'clone', 'undelete', 'delete'],
   },
   { ...PEERS, name: 'kafka', engine: 'kafka', versions: ['4'], kills: ['deploy', 'credentials', 'drain'] },
   { ...PEERS, name: 'opensearch', engine: 'opensearch', versions: ['2'], repository: 's3', kills: ['reboot', 'backup'] },

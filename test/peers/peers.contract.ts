@@ -11,6 +11,7 @@ import { holdsSoon } from '../support/holds-soon.js';
 import { processesNaming } from '../support/leftovers.js';
 import { folderRepository, type TestRepository } from '../support/repositories.js';
 import { inOrder, STEP_MS } from './in-order.js';
+import { expectRefused, rotatePasswords, type FurtherSecrets } from './internal-passwords.js';
 import { expectNewAddressServed, type Advertised } from './new-address.js';
 import type { PeersSubject, PeersTarget } from './peers-client.js';
 import { newPassword, PeersScene, seedsOf, STOP_MS, type SimulatedPeers } from './peers.scene.js';
@@ -41,6 +42,7 @@ export interface PeersContract {
   readonly restored?: (copy: PeersScene) => Promise<void>;
   /** Absent if the servers give clients no addresses. */
   readonly advertised?: Advertised;
+  readonly furtherSecrets?: FurtherSecrets;
   readonly simulated?: SimulatedPeers;
 }
 
@@ -77,6 +79,7 @@ export const peersContract = (contract: PeersContract): void =>
     if (simulated === undefined && !modeOf(subject).keepsCopies) stoppingSlowly(context);
     losing(context, contract);
     contract.afterReplacing?.(context);
+    if (simulated === undefined && modeOf(subject).whyPasswordsStay === undefined) rotating(context, contract);
 
     check('restores the backup into a new cluster with other passwords', async () => {
       if (store === undefined || taken === undefined) throw new Error('No backup was taken.');
@@ -232,6 +235,25 @@ const restarting: Tests = (context) => {
     await expectWhole(context);
     for (const node of scene.members)
       expect((await scene.driver.configure(node, { parameters: scene.parameters }, scene.credentials)).restartNeeded).toEqual([]);
+  });
+};
+
+const backUpOnce = async (scene: PeersScene): Promise<void> => {
+  const [store, backups] = [await folderRepository(), scene.part('backups')];
+  await backups.take({ ...(await scene.backupJob(store)), prefix: 'base/once/' }).finally(() => store.destroy());
+  for (const node of scene.members) await backups.cleanUp(node);
+};
+
+const rotating = (context: PeersContext, { furtherSecrets }: PeersContract): void => {
+  const { scene, writes, change } = context;
+  change('replaces Holdfast’s own passwords while a client writes', async () => {
+    const [former, expectFurtherRefused] = [scene.credentials, await furtherSecrets?.(scene)];
+    // An interrupted rotation must keep no cluster from getting a node, or from being backed up.
+    const rotate = (): Promise<void> => rotatePasswords(scene, () => scene.add().then(() => backUpOnce(scene)));
+    if (modeOf(scene.subject).keepsCopies) await unnoticedByClients(context, rotate);
+    else await scene.connected((client) => writes.during(client, rotate)).then(() => expectWhole(context));
+    await expectRefused(scene, former);
+    await expectFurtherRefused?.();
   });
 };
 

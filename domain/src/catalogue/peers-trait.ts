@@ -14,10 +14,12 @@ export interface PeersMode {
   readonly settlingVerifies?: true;
   /** A sentence. With it, a cluster that others can reach must have an allowlist. */
   readonly whyNeedsAllowlist?: string;
+  /** A sentence. With it, Holdfast's own passwords cannot be rotated. */
+  readonly whyPasswordsStay?: string;
   /** What the engine cannot do in this mode, each with sentences that say why and what to do instead. */
   readonly refusals?: Readonly<Partial<Record<PeerChange, string>>>;
   /** Sentences for the plans of these changes. `rebalance` is for those that rebalance without a new node. */
-  readonly warnings?: Readonly<Partial<Record<PeerChange | 'deploy' | 'rebalance' | 'restart', string>>>;
+  readonly warnings?: Readonly<Partial<Record<PeerChange | 'deploy' | 'rebalance' | 'restart' | 'passwords', string>>>;
 }
 
 export interface PeersTrait {
@@ -33,6 +35,8 @@ export interface PeersTrait {
   readonly authorityRestarts?: true;
   /** A certificate alone admits a member, so `certify` makes servers trust the cluster's CAs without their issuers. */
   readonly trustsOnlySigners?: true;
+  /** How often a rotation of Holdfast's own passwords restarts each server: see `PeerPasswords`. */
+  readonly passwordRestarts?: number;
   /** A sentence that says which writes survive the loss of a node. */
   readonly safeWrites: string;
   /** Sentences that say exactly what a restore gives, and what it does not. */

@@ -12,6 +12,7 @@ import type { JobKeeper } from './job-keeper.js';
 import type { Migrator } from './migrator.js';
 import type { TerminalStartup } from '../node/access.js';
 import type { EngineMonitor } from '../node/samples.js';
+import type { PeerPasswords } from './peer-passwords.js';
 import type { PeersDriver } from './peers.js';
 import type { LagGauge } from './replica-lag.js';
 import type { SlotKeeper } from './slot-keeper.js';
@@ -32,6 +33,7 @@ export interface ServerPorts {
 export interface DriverParts {
   readonly passwords?: ClientPasswords;
   readonly internalPasswords?: InternalPasswords;
+  readonly peerPasswords?: PeerPasswords;
   readonly handOver?: EngineHandOver;
   readonly monitor?: EngineMonitor;
   readonly disk?: DiskKeeper;

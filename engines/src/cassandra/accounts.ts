@@ -13,7 +13,7 @@ import { awaitRing, awaitSchema, oldestOf } from './status.js';
 /** These passwords are long and random, so a higher cost would only slow every connection down. */
 const BCRYPT_COST = 6;
 /** Servers cache roles and passwords for two seconds. */
-const CACHE_MS = 2_100;
+export const CACHE_MS = 2_100;
 
 /** The server knows the same algorithm only by its older prefix. */
 export const hashOf = async (password: string): Promise<string> => `$2a${(await (await import('bcryptjs')).hash(password, BCRYPT_COST)).slice(3)}`;

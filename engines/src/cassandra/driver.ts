@@ -8,6 +8,7 @@ import { restore, verify } from './backups/restore.js';
 import { take } from './backups/take.js';
 import { CONNECTIONS_MAX } from './configuration.js';
 import { install } from './installation.js';
+import { INTERNAL_PASSWORDS as internalPasswords } from './internal-passwords.js';
 import { admit, rebalance, start } from './joining.js';
 import { LAYOUT, SERVICE } from './layout.js';
 import { decommission, forget } from './leaving.js';
@@ -76,5 +77,5 @@ const terminal: TerminalStartup = ({ machine }) =>
 const disk = { survey: surveyOf(LAYOUT.storage, 'commitlog', 'hints') };
 
 export const CASSANDRA_DRIVERS: EngineRegistry = {
-  cassandra: [{ topology: 'peers', server, passwords, monitor, backups, terminal, disk, tuning: { apply: refresh } }],
+  cassandra: [{ topology: 'peers', server, passwords, internalPasswords, monitor, backups, terminal, disk, tuning: { apply: refresh } }],
 };

@@ -2,6 +2,7 @@
 import type { Client } from 'cassandra-driver';
 import type { PasswordLogin, ServerAddress } from '@holdfast/domain';
 import { tlsTo, unprovenOr } from '../kit/connection-checks.js';
+import { withEitherPassword } from '../kit/either-password.js';
 import { EngineNodeError, fieldOf, NodeNotAnswering, WrongNodeState } from '../kit/node-errors.js';
 import { hostAndPort } from '../kit/spec/values.js';
 import { bytesReceivedBy, guardConnections, RESPONSE_BYTES_MAX, ROWS_MAX } from './guarded-connections.js';
@@ -18,6 +19,8 @@ export interface Session {
 export class StatementRefused extends EngineNodeError {
   override readonly name = 'StatementRefused';
 }
+
+export const isLoginRefusal = (error: unknown): boolean => error instanceof StatementRefused && error.message.includes('password are incorrect');
 
 export const quoteName = (name: string): string => `"${name.replaceAll('"', '""')}"`;
 export const quoteText = (text: string): string => `'${text.replaceAll("'", "''")}'`;
@@ -54,8 +57,19 @@ const translated = (node: ServerAddress, thrown: unknown): unknown => {
   return unproven === error ? new NodeNotAnswering(node.name, `${node.machine.address}:${node.port}`, message, code) : unproven;
 };
 
-export const withSession = async <T>(node: ServerAddress, login: PasswordLogin, work: (session: Session) => Promise<T>, timeoutMs = TIMEOUT_MS): Promise<T> => {
+const connected = async (node: ServerAddress, login: PasswordLogin, timeoutMs: number): Promise<Client> => {
   const client = await clientFor(node, login, timeoutMs);
+  try {
+    await client.connect();
+    return client;
+  } catch (error) {
+    await client.shutdown();
+    throw translated(node, error);
+  }
+};
+
+export const withSession = async <T>(node: ServerAddress, login: PasswordLogin, work: (session: Session) => Promise<T>, timeoutMs = TIMEOUT_MS): Promise<T> => {
+  const client = await withEitherPassword(login, (each) => connected(node, each, timeoutMs), isLoginRefusal);
   const fail = (error: unknown): never => {
     throw translated(node, error);
   };
@@ -72,7 +86,6 @@ export const withSession = async <T>(node: ServerAddress, login: PasswordLogin, 
     return rows;
   };
   try {
-    await client.connect().catch(fail);
     return await work({ rows: <Row>(statement: string, limitMs = timeoutMs) => read<Row>(statement, limitMs).catch(fail) });
   } finally {
     await client.shutdown();

@@ -1,6 +1,14 @@
 // The accounts and the defaults of queries. They are in a file, so that they hold from the first start and no SQL statement can change them.
 import { createHash } from 'node:crypto';
-import type { ClientPasswords, EngineCredentials, EngineNode, NodeSettings, PasswordLogin, ServerParameters } from '@holdfast/domain';
+import {
+  passwordsOf,
+  type ClientPasswords,
+  type EngineCredentials,
+  type EngineNode,
+  type NodeSettings,
+  type PasswordLogin,
+  type ServerParameters,
+} from '@holdfast/domain';
 import { readIfThere } from '@holdfast/infra/machine-files';
 import { accountsOf } from '../kit/accounts.js';
 import { checkedParameters } from '../kit/checked-parameters.js';
@@ -69,6 +77,7 @@ const userOf = (hashes: readonly string[], profile: string, grants: readonly str
 
 const usersOf = ({ hashes = {}, parameters = {}, isReplicated, isClosed }: Access, { superuser, application }: EngineCredentials): Elements => {
   const grantsOf = (user: string): string[] => (user === application.user ? forApplication(application.database) : FOR_ADMINISTRATOR);
+  const ofSuperuser = passwordsOf(superuser).map((password) => hashOf({ password }));
   // Otherwise an insert is acknowledged before its shard, or a majority of the replicas, has it.
   const durable = { distributed_foreground_insert: 1, ...(isReplicated === true && { insert_quorum: 'auto' }) };
   return {
@@ -91,7 +100,7 @@ const usersOf = ({ hashes = {}, parameters = {}, isReplicated, isClosed }: Acces
       [BUFFER_PROFILE]: { profile: SYSTEM_PROFILE, distributed_foreground_insert: 0 },
     },
     users: {
-      [superuser.user]: userOf([hashOf(superuser)], OWN_PROFILE, ['ALL ON *.* WITH GRANT OPTION']),
+      [superuser.user]: userOf(ofSuperuser, OWN_PROFILE, ['ALL ON *.* WITH GRANT OPTION']),
       ...Object.fromEntries(Object.entries(hashes).map(([user, own]) => [user, userOf(own, 'default', grantsOf(user))])),
     },
   };
@@ -126,7 +135,7 @@ export const reopen = async (node: EngineNode, credentials: EngineCredentials): 
 export const applySettings = (node: EngineNode, { parameters = {}, resetPasswords = [] }: NodeSettings, credentials: EngineCredentials): Promise<void> =>
   applyAccess(node, credentials, { parameters, hashes: { ...hashesIn(credentials, resetPasswords) } });
 
-const admits = async (node: EngineNode, login: PasswordLogin): Promise<boolean> => {
+export const admits = async (node: EngineNode, login: PasswordLogin): Promise<boolean> => {
   try {
     await new Sql(node, login).run('SELECT 1');
     return true;

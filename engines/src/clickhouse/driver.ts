@@ -4,6 +4,7 @@ import { PASSWORDS } from './access.js';
 import { BACKUPS } from './backups/index.js';
 import { bucketConfiguration } from './configuration.js';
 import { MONITOR } from './health.js';
+import { INTERNAL_PASSWORDS, PEER_PASSWORDS } from './internal-passwords.js';
 import { FILES } from './layout.js';
 import { PEERS_DRIVER } from './peers.js';
 import { reloadIfUp, writeTuning } from './server.js';
@@ -14,6 +15,8 @@ const DRIVER: ModeDriver = {
   topology: 'peers',
   server: PEERS_DRIVER,
   passwords: PASSWORDS,
+  internalPasswords: INTERNAL_PASSWORDS,
+  peerPasswords: PEER_PASSWORDS,
   monitor: MONITOR,
   disk: { survey: surveyOf(FILES.data, 'coordination/log') },
   backups: BACKUPS,

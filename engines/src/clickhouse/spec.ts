@@ -26,6 +26,7 @@ const REBALANCING =
   'Rebalancing moves whole parts of MergeTree, SummingMergeTree and AggregatingMergeTree tables that are sharded by rand() and alike on all shards. ' +
   'Other tables keep their rows where they are, since queries may rely on which rows are together. ' +
   'A query may miss a part, or count it twice, at the moment when it moves. Do not change the schema, or run UPDATE or DELETE, meanwhile.';
+const ONLY_QUEUES = 'A server is restarted only if a Distributed table on it has sent rows in the background since it started.';
 
 const PEERS: PeersTrait = {
   modes: {
@@ -37,7 +38,7 @@ const PEERS: PeersTrait = {
         drain: ONLY_NODE,
         replace: ONLY_NODE,
       },
-      warnings: { deploy: ON_LIBRARY },
+      warnings: { deploy: ON_LIBRARY, passwords: ONLY_QUEUES },
     },
     sharded: {
       ...WITHOUT_COPIES,
@@ -49,6 +50,7 @@ const PEERS: PeersTrait = {
         rebalance: REBALANCING,
         remove: `${ROWS_MOVE} Most clients do not fail over: point them to another node first.`,
         drain: ROWS_MOVE,
+        passwords: `Shards share one secret, which all replace at once. A query or insert that spans shards can fail at that moment. ${ONLY_QUEUES}`,
       },
     },
     'multi-primary': {
@@ -56,6 +58,7 @@ const PEERS: PeersTrait = {
       hasVoters: true,
       keepsCopies: true,
       whyNeedsAllowlist: 'Keeper’s ports accept connections without a password.',
+      whyPasswordsStay: 'Keeper ties the rights to all its data to a login that is derived from them, so a new one would lock the replicas out.',
       refusals: { drain: 'Every replica has all the data, so there is nothing to move. Remove the node instead.' },
       warnings: {
         deploy: 'Only tables with a Replicated engine are copied. Keeper’s ports ask for no password, so allow only addresses that you trust fully.',
@@ -64,6 +67,7 @@ const PEERS: PeersTrait = {
   },
   shutsClientsOut: true,
   authorityRestarts: true,
+  passwordRestarts: 1,
   memoryBytesMin: 2 * 1024 ** 3,
   safeWrites: 'In mode multi-primary, a majority of nodes has each acknowledged insert into a Replicated table. In the other modes a row is on one node only.',
   restoreGives:

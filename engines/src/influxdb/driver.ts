@@ -3,10 +3,11 @@ import { surveyOf } from '../kit/disk-survey.js';
 import { BACKUPS } from './backups.js';
 import { changeConfiguration } from './configuration.js';
 import { findDamage } from './damage.js';
-import { PASSWORDS } from './editions.js';
+import { editionOf, PASSWORDS } from './editions.js';
 import { MONITOR } from './health.js';
 import { INFLUXDB_SERVER } from './influxdb.adapter.js';
 import { LAYOUT } from './layout.js';
+import { admits } from './session.js';
 import { TERMINAL } from './terminal.js';
 
 export const INFLUXDB_DRIVERS: EngineRegistry = {
@@ -15,6 +16,7 @@ export const INFLUXDB_DRIVERS: EngineRegistry = {
       topology: 'peers',
       server: INFLUXDB_SERVER,
       passwords: PASSWORDS,
+      internalPasswords: { admits, use: (node, credentials) => editionOf(node).useOwnPassword(node, credentials) },
       monitor: MONITOR,
       disk: { survey: surveyOf(LAYOUT.data, 'wal'), findFaults: findDamage },
       backups: BACKUPS,

@@ -9,6 +9,8 @@ export interface Edition {
   /** Creates what is missing, and resets these passwords. */
   ensureAccounts(node: EngineNode, credentials: EngineCredentials, reset?: readonly LoginWithOwnPassword[]): Promise<void>;
   readonly setLogins: ClientPasswords['set'];
+  /** Gives Holdfast's user its `password`, and replaces Holdfast's other secrets on the node. */
+  useOwnPassword(node: EngineNode, credentials: EngineCredentials): Promise<void>;
   listLogins(node: EngineNode, credentials: EngineCredentials): Promise<string[]>;
   /** Makes the secrets in a new snapshot useless against its source. */
   afterSnapshot?(job: BackupJob): Promise<unknown>;

@@ -1,8 +1,9 @@
 // The files that a server reads when it starts.
-import { peerAddressOf, type EngineNode, type PeerAddress, type PeerNode, type Peers, type ServerParameters } from '@holdfast/domain';
+import { peerAddressOf, type EngineNode, type PasswordLogin, type PeerAddress, type PeerNode, type Peers, type ServerParameters } from '@holdfast/domain';
 import { CERTIFICATE_FILES } from '../kit/connection-checks.js';
 import { hostAndPort } from '../kit/spec/values.js';
 import { controllerOf, copiesFor, everyMember, LAYOUT, pathOn, without } from './layout.js';
+import { plainLoginsOf } from './plain-logins.js';
 import { jaasOf } from './spec/client.js';
 import { isDynamic } from './spec/parameters.js';
 import { listenersAt } from './spec/ports.js';
@@ -55,15 +56,12 @@ export const networkSettings = ({ machine: { addresses }, port }: EngineNode): S
 
 const trustSettings = (node: EngineNode): Settings => ({ 'ssl.truststore.type': 'PEM', 'ssl.truststore.location': pathOn(node, CERTIFICATE_FILES.authority) });
 
+const accepting = (...logins: PasswordLogin[]): Settings => Object.fromEntries(logins.map(({ user, password }) => [`user_${user}`, password]));
+
 /** Holdfast and the nodes log in with PLAIN, because SCRAM's hashes are in the metadata, which needs a quorum first. */
-const securitySettings = (node: PeerNode, { credentials: { superuser, replication } }: Peers): Settings => {
-  const holdfast = { [`user_${superuser.user}`]: superuser.password };
-  const internal = jaasOf('plain.Plain', {
-    username: replication.user,
-    password: replication.password,
-    [`user_${replication.user}`]: replication.password,
-    ...holdfast,
-  });
+export const securitySettings = (node: PeerNode, { credentials }: Peers, round?: number): Settings => {
+  const { holdfast, own, ofNodes } = plainLoginsOf(credentials, round);
+  const internal = jaasOf('plain.Plain', { username: own.user, password: own.password, ...accepting(...ofNodes, holdfast) });
   return {
     ...trustSettings(node),
     'ssl.keystore.type': 'PEM',
@@ -76,15 +74,16 @@ const securitySettings = (node: PeerNode, { credentials: { superuser, replicatio
     'listener.name.controller.plain.sasl.jaas.config': internal,
     'listener.name.peers.plain.sasl.jaas.config': internal,
     'listener.name.clients.sasl.enabled.mechanisms': 'SCRAM-SHA-512,PLAIN',
-    'listener.name.clients.plain.sasl.jaas.config': jaasOf('plain.Plain', holdfast),
+    'listener.name.clients.plain.sasl.jaas.config': jaasOf('plain.Plain', accepting(holdfast)),
     'listener.name.clients.scram-sha-512.sasl.jaas.config': jaasOf('scram.Scram', {}),
     'listener.name.clients.scram-sha-512.connections.max.reauth.ms': String(REAUTHENTICATE_MINUTES * 60_000),
     'authorizer.class.name': 'org.apache.kafka.metadata.authorizer.StandardAuthorizer',
-    'super.users': `User:${superuser.user};User:${replication.user}`,
+    'super.users': [holdfast, ...ofNodes].map(({ user }) => `User:${user}`).join(';'),
   };
 };
 
-export const serverSettings = (node: PeerNode, peers: Peers, data: string): Settings => {
+/** @param round of a rotation of Holdfast's passwords */
+export const serverSettings = (node: PeerNode, peers: Peers, data: string, round?: number): Settings => {
   const copies = String(copiesFor(everyMember(peers).length));
   return {
     'process.roles': 'broker,controller',
@@ -102,13 +101,13 @@ export const serverSettings = (node: PeerNode, peers: Peers, data: string): Sett
     'initial.broker.registration.timeout.ms': '900000',
     ...membershipSettings(node, peers),
     ...networkSettings(node),
-    ...securitySettings(node, peers),
+    ...securitySettings(node, peers, round),
     ...serverSettingsFor(node),
     ...(node.machine.firewall === undefined && ON_SHARED_COMPUTER),
   };
 };
 
-export const clientSettings = (node: PeerNode, { credentials: { superuser } }: Peers): Settings => ({
+export const clientSettings = (node: PeerNode, superuser: PasswordLogin): Settings => ({
   ...trustSettings(node),
   'security.protocol': 'SASL_SSL',
   'sasl.mechanism': 'PLAIN',

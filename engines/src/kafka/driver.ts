@@ -2,6 +2,7 @@ import type { EngineRegistry, PeersDriver } from '@holdfast/domain';
 import { surveyOf } from '../kit/disk-survey.js';
 import { PASSWORDS } from './accounts.js';
 import { BACKUPS } from './backups.js';
+import { INTERNAL_PASSWORDS, PEER_PASSWORDS } from './internal-passwords.js';
 import { LAYOUT } from './layout.js';
 import * as membership from './membership.js';
 import { configure, KAFKA_TUNING } from './parameters.js';
@@ -26,7 +27,8 @@ const server: PeersDriver = {
 };
 
 const disk = { survey: surveyOf(LAYOUT.data, '__cluster_metadata-0') };
+const passwords = { passwords: PASSWORDS, internalPasswords: INTERNAL_PASSWORDS, peerPasswords: PEER_PASSWORDS };
 
 export const KAFKA_DRIVERS: EngineRegistry = {
-  kafka: [{ topology: 'peers', server, passwords: PASSWORDS, monitor: MONITOR, disk, backups: BACKUPS, tuning: KAFKA_TUNING, terminal }],
+  kafka: [{ topology: 'peers', server, ...passwords, monitor: MONITOR, disk, backups: BACKUPS, tuning: KAFKA_TUNING, terminal }],
 };

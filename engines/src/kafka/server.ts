@@ -15,6 +15,7 @@ import { readIfThere } from '@holdfast/infra/machine-files';
 import { CERTIFICATE_FILES, ServerNotProven } from '../kit/connection-checks.js';
 import { javaOf } from '../kit/java.js';
 import { EngineNodeError, LOG_TAIL_LINES, StopTimedOut, unlessSilent, WrongNodeState } from '../kit/node-errors.js';
+import { roundAtStart } from '../kit/password-rounds.js';
 import { restartForChange } from '../kit/restart-for-change.js';
 import {
   clientSettings,
@@ -29,6 +30,7 @@ import {
   updateServerFile,
 } from './configuration.js';
 import { clusterIdOf, controllerOf, directoryIdOf, everyMember, LAYOUT, pathOn, SERVICE, votersFor } from './layout.js';
+import { plainLoginsOf } from './plain-logins.js';
 import { alterSettings, BROKER } from './settings.js';
 import { listenersAt } from './spec/ports.js';
 import { heapFor } from './spec/tuning.js';
@@ -89,10 +91,11 @@ const run = async (node: EngineNode): Promise<void> =>
 
 export const start = async (node: PeerNode, peers: Peers, why: PeerStart, wait: PeerWait): Promise<void> => {
   const { machine } = node;
-  const own = { ...serverSettings(node, peers, LAYOUT.data), [RELEASE]: await releaseOf(node) };
+  const round = await roundAtStart(node, peers, why);
+  const own = { ...serverSettings(node, peers, LAYOUT.data, round), [RELEASE]: await releaseOf(node) };
   await Promise.all([
     machine.writeFile(LAYOUT.settings, renderServerFile(own, peers.parameters), PRIVATE),
-    machine.writeFile(LAYOUT.client, renderProperties(clientSettings(node, peers)), PRIVATE),
+    machine.writeFile(LAYOUT.client, renderProperties(clientSettings(node, plainLoginsOf(peers.credentials, round).holdfast)), PRIVATE),
     machine.writeFile(LAYOUT.logging, renderProperties(LOGGING)),
     machine.writeFile(LAYOUT.heap, heapFor(node)),
   ]);

@@ -36,6 +36,7 @@ const PEERS: PeersTrait = {
   },
   authorityRestarts: true,
   memoryBytesMin: 1024 ** 3,
+  passwordRestarts: 3,
   safeWrites: 'Messages sent with acks=all to a topic with three replicas survive the loss of one node.',
   restoreGives:
     'A restore gives empty topics with their partitions and settings, ACLs, quotas, and consumer groups at offset 0. It gives no messages. ' +

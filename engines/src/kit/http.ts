@@ -3,6 +3,7 @@ import * as https from 'node:https';
 import type { PasswordLogin, ServerAddress } from '@holdfast/domain';
 import { keptConnections } from '@holdfast/infra/networks';
 import { AnswerTooLarge, requireOwnListener, tlsTo, unprovenOr } from './connection-checks.js';
+import { loginsToTry } from './either-password.js';
 import { EngineNodeError, fieldOf, NodeNotAnswering } from './node-errors.js';
 
 const TIMEOUT_MS = 60_000;
@@ -42,12 +43,24 @@ export class HttpSession {
 
   /** Returns an answer of any status. Throws NodeNotAnswering or ServerNotProven if there is none. */
   async call(call: HttpCall): Promise<HttpAnswer> {
+    const [first, ...others] = this.login === undefined ? [] : loginsToTry(this.login);
+    let answer = await this.callAs(first, call);
+    // A server carries out nothing for a login that it refuses.
+    for (const login of others) if (answer.status === 401) answer = await this.callAs(login, call);
+    return answer;
+  }
+
+  close(): void {
+    this.agent.destroy();
+  }
+
+  private async callAs(login: PasswordLogin | undefined, call: HttpCall): Promise<HttpAnswer> {
     const { server } = this;
     const timeoutMs = call.timeoutMs ?? TIMEOUT_MS;
     if (server.authority === undefined) await requireOwnListener(server);
     const timeout = AbortSignal.timeout(timeoutMs);
     try {
-      return await this.read(await this.send(call, call.signal === undefined ? timeout : AbortSignal.any([timeout, call.signal])));
+      return await this.read(await this.send(login, call, call.signal === undefined ? timeout : AbortSignal.any([timeout, call.signal])));
     } catch (error) {
       call.signal?.throwIfAborted();
       const known = unprovenOr(server, error, fieldOf(error, 'code'));
@@ -57,12 +70,8 @@ export class HttpSession {
     }
   }
 
-  close(): void {
-    this.agent.destroy();
-  }
-
-  private send({ method = 'GET', path, body, headers }: HttpCall, signal: AbortSignal): Promise<http.IncomingMessage> {
-    const { server, login, agent } = this;
+  private send(login: PasswordLogin | undefined, { method = 'GET', path, body, headers }: HttpCall, signal: AbortSignal): Promise<http.IncomingMessage> {
+    const { server, agent } = this;
     const text = typeof body === 'object' ? JSON.stringify(body) : body;
     const options = {
       agent,

@@ -40,7 +40,7 @@ export const replicatedPasswords = (dialect: Dialect): InternalPasswords =>
 
 export const groupPasswords = (dialect: Dialect): InternalPasswords => internalPasswords(dialect, dialect.software === 'mysql' ? GROUP_REPLICATION : GALERA);
 
-const internalPasswords = (dialect: Dialect, { accounts, use, membersFile, isolate }: Kind): InternalPasswords => {
+export const internalPasswords = (dialect: Dialect, { accounts, use, membersFile, isolate }: Kind): InternalPasswords => {
   const saveAccounts = async (node: EngineNode, credentials: EngineCredentials): Promise<void> =>
     node.machine.writeFile(LAYOUT.accounts, await accounts(credentials, node), { mode: 0o600 });
   return {

@@ -28,7 +28,7 @@ export interface User {
   readonly attributes?: object;
 }
 
-const pathOf = (user: string): string => `${USERS}/${encodeURIComponent(user)}`;
+export const pathOf = (user: string): string => `${USERS}/${encodeURIComponent(user)}`;
 const usersOn = (api: Api): Promise<Record<string, User>> => api('GET', USERS);
 
 /** A user has one password, so a rotation with a grace period alternates between two users. */
@@ -79,7 +79,7 @@ export const forgetLogins = async (api: Api): Promise<void> => {
   await api('DELETE', CACHE);
 };
 
-const accepts = async (node: EngineNode, login: PasswordLogin): Promise<boolean> =>
+export const accepts = async (node: EngineNode, login: PasswordLogin): Promise<boolean> =>
   (await withLogin(node, login, (api) => api('GET', '/_plugins/_security/authinfo')).catch(unlessStatus(401))) !== undefined;
 
 const loginsIn = (credentials: EngineCredentials): (PasswordLogin & { kind: LoginWithOwnPassword })[] =>

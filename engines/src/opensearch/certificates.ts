@@ -4,6 +4,7 @@ import { connect } from 'node:tls';
 import type { EngineNode, Peers, ServerIdentity } from '@holdfast/domain';
 import { readIfThere } from '@holdfast/infra/machine-files';
 import { fieldOf, LOG_TAIL_LINES, SettingNotInForce } from '../kit/node-errors.js';
+import { roundOf } from '../kit/password-rounds.js';
 import { LAYOUT, SERVICE, TOOL_TIMEOUT_MS } from './layout.js';
 
 /** Only its own node trusts an admin certificate, and whoever can read its key can read the data too. So it lasts as long as the node. */
@@ -16,17 +17,27 @@ const POLL_MS = 1_000;
  * Returns the subject of the node's admin certificate, which is the same on all members. It must stay secret: the security plugin gives the same
  * rights to a user of that name, and the administrator can create users. For that reason the nodes' own certificates cannot serve.
  */
-export const ensureAdminCertificate = async ({ machine }: EngineNode, { identity, credentials }: Peers): Promise<string> => {
+export const ensureAdminCertificate = async (node: EngineNode, peers: Peers): Promise<string> => {
+  const [{ machine }, { password, otherPassword: former }] = [node, peers.credentials.superuser];
   const known = await readIfThere(machine, LAYOUT.adminIdentity);
   if (known !== undefined) return new X509Certificate(known).subject;
-  const name = `holdfast-${createHmac('sha256', credentials.superuser.password).update(identity).digest('hex').slice(0, 40)}`;
+  // Until the second round of a rotation, some members know only the former name.
+  const name = adminNameOf(peers, former !== undefined && (await roundOf(node, peers.credentials)) < 2 ? former : password);
+  const { authority, identity } = await issueAdminCertificate(name);
+  await machine.writeFile(LAYOUT.adminAuthority, authority, { mode: 0o600 });
+  await machine.writeFile(LAYOUT.adminIdentity, identity, { mode: 0o600 });
+  return `CN=${name}`;
+};
+
+export const adminNameOf = ({ identity }: Peers, password: string): string =>
+  `holdfast-${createHmac('sha256', password).update(identity).digest('hex').slice(0, 40)}`;
+
+export const issueAdminCertificate = async (name: string): Promise<Record<'authority' | 'identity', string>> => {
   const issuer = new (await import('@holdfast/infra/certificates')).X509Issuer();
   const period = { issuedAt: new Date(), expiresAt: new Date(Date.now() + ADMIN_VALID_MS) };
   const authority = await issuer.makeAuthority({ name: 'Holdfast admin authority', ...period });
   const { key, certificate } = await issuer.issue(authority, { name, addresses: ['admin.invalid'], ...period });
-  await machine.writeFile(LAYOUT.adminAuthority, authority.certificate, { mode: 0o600 });
-  await machine.writeFile(LAYOUT.adminIdentity, key + certificate, { mode: 0o600 });
-  return `CN=${name}`;
+  return { authority: authority.certificate, identity: key + certificate };
 };
 
 /** The fingerprint of the server's certificate, or the code of the failure. */

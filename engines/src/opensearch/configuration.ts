@@ -23,7 +23,7 @@ const tlsSettings = (root: string, layer: 'http' | 'transport', trusted: string)
 });
 
 /** Of a member and of a sandbox. */
-export const commonSettings = (root: string, adminName: string): Settings => ({
+export const commonSettings = (root: string, adminName: string | string[]): Settings => ({
   'path.data': `${root}/${LAYOUT.data}`,
   'path.logs': `${root}/${LAYOUT.logs}`,
   'path.repo': [`${root}/${LAYOUT.snapshots}`],
@@ -33,7 +33,7 @@ export const commonSettings = (root: string, adminName: string): Settings => ({
   'plugins.security.ssl.certificates_hot_reload.enabled': true,
   // The cluster's own authority signs only its nodes.
   'plugins.security.nodes_dn': ['CN=*'],
-  'plugins.security.authcz.admin_dn': [adminName],
+  'plugins.security.authcz.admin_dn': [adminName].flat(),
   'plugins.security.restapi.roles_enabled': [ROLES.superuser, ROLES.administrator],
   'plugins.security.disable_envvar_replacement': true,
   // A password that is replaced while a node checks it stays in this cache, by default for an hour.
@@ -57,7 +57,7 @@ const SHARED_COMPUTER: Settings = {
 export const memberSettings = (
   node: EngineNode & Pick<PeerAddress, 'zone'>,
   peers: Pick<Peers, 'identity' | 'members'>,
-  adminName: string,
+  adminName: string | string[],
   isFounding: boolean,
 ): Settings => ({
   ...commonSettings(node.machine.dataDirectory, adminName),

@@ -9,6 +9,7 @@ import { take } from './backups/take.js';
 import { verify } from './backups/verify.js';
 import { setParameters } from './cluster-settings.js';
 import { OPENSEARCH_MONITOR, probe } from './health.js';
+import { INTERNAL_PASSWORDS, PEER_PASSWORDS } from './internal-passwords.js';
 import { LAYOUT } from './layout.js';
 import { admit, awaitSettled, createAccounts, decommission, drain, forget, prepareStop, rebalance, resume } from './membership.js';
 import { certifyAndPublish } from './new-address.js';
@@ -47,6 +48,8 @@ export const OPENSEARCH_DRIVERS: EngineRegistry = {
       topology: 'peers',
       server,
       passwords: OPENSEARCH_PASSWORDS,
+      internalPasswords: INTERNAL_PASSWORDS,
+      peerPasswords: PEER_PASSWORDS,
       monitor: OPENSEARCH_MONITOR,
       disk: { survey: surveyOf(LAYOUT.data, 'nodes/0/indices/*/*/translog') },
       tuning: OPENSEARCH_TUNING,

@@ -21,5 +21,7 @@ export const LAYOUT = {
   identity: 'config/tls/server.pem',
   authority: 'config/tls/authority.pem',
   adminIdentity: 'config/tls/admin.pem',
+  /** Exists between the two restarts that replace `adminIdentity`. */
+  nextAdminIdentity: 'config/tls/next-admin.pem',
   adminAuthority: 'config/tls/admin-authority.pem',
 } as const;

@@ -13,8 +13,9 @@ import { allEnded } from '@holdfast/infra/waiting';
 import { isOnLoopback } from '../kit/connection-checks.js';
 import { javaOf } from '../kit/java.js';
 import { LOG_TAIL_LINES, StopTimedOut, WrongNodeState } from '../kit/node-errors.js';
+import { roundAtStart } from '../kit/password-rounds.js';
+import { addNextAdminName, adminNamesOf } from './admin-names.js';
 import { withLogin } from './api.js';
-import { ensureAdminCertificate } from './certificates.js';
 import {
   heapArguments,
   LOGGING,
@@ -58,7 +59,7 @@ export const prepareFolder = async (node: EngineNode, root: string, heapMib: num
 };
 
 export const writeSettings = async (node: PeerNode, peers: Peers, isFounding = false): Promise<void> =>
-  node.machine.writeFile(LAYOUT.settings, renderSettings(memberSettings(node, peers, await ensureAdminCertificate(node, peers), isFounding)), PRIVATE);
+  node.machine.writeFile(LAYOUT.settings, renderSettings(memberSettings(node, peers, await adminNamesOf(node, peers), isFounding)), PRIVATE);
 
 export const writeSeeds = async (peers: Peers, nodes: readonly EngineNode[] = peers.members): Promise<void> => {
   await allEnded(nodes.map(({ machine }) => machine.writeFile(LAYOUT.seeds, renderSeeds(peers), PRIVATE)));
@@ -69,6 +70,7 @@ export const start = async (node: PeerNode, peers: Peers, why: PeerStart): Promi
   if (node.authority === undefined)
     throw new WrongNodeState(name, 'it has no certificate, and OpenSearch needs one. Run ./holdfast clusters renew-certificates.');
   const argv = await prepareFolder(node, machine.dataDirectory, heapMibOf(node), why === 'bootstrap' ? peers.credentials.superuser : undefined);
+  if ((await roundAtStart(node, peers, why)) === 1) await addNextAdminName(node, peers);
   await allEnded([writeSettings(node, peers, why === 'bootstrap'), writeSeeds(peers, [node])]);
   await machine.ensureService({ name: SERVICE, argv, stopSignal: 'SIGTERM' });
 };

@@ -28,6 +28,7 @@ const PEERS: PeersTrait = {
   },
   trustsOnlySigners: true,
   memoryBytesMin: 1024 ** 3,
+  passwordRestarts: 2,
   safeWrites: 'An acknowledged write survives the loss of a node if its index is green and has at least one replica, which is the default.',
   shutsClientsOut: true,
   restoreGives:

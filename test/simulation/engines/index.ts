@@ -9,6 +9,7 @@ import { engineExtensions } from './extensions.js';
 import { groupModel } from './group/model.js';
 import { inPlaceUpgrader, statementPlanner } from './in-place.js';
 import { peersModel } from './peers/model.js';
+import { peerPasswords } from './peers/password-rounds.js';
 import { Readings, ReadingsOfMigrations } from './readings.js';
 import { shardsModel } from './shards/model.js';
 import { sqlAdministration } from './sql.js';
@@ -27,6 +28,7 @@ export const createEngineModels = (world: World) => {
       extensions: engineExtensions(world, engine),
       inPlace: inPlaceUpgrader(world, backups.archive, traitsOf(engine).runsVersionsSideBySide === true),
       migrator: migrator(world, links, source),
+      peerPasswords: peerPasswords(world),
       planner: statementPlanner(world),
       sql: sqlAdministration(world),
       upgrader: liveUpgrader(world, links),

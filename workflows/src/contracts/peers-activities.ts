@@ -10,8 +10,18 @@ export interface PeersScope {
   readonly startingWith?: ServerParameters;
 }
 
+/** What peers do in a rotation of Holdfast's own passwords, in place of `useNextPasswords`. */
+export interface PeerPasswordActivities {
+  /** Fact PasswordRotationBegun, unless a rotation is unfinished. Then switches what running servers can to the new passwords. */
+  usePeerPasswords(context: StepContext): Promise<void>;
+  /** Whether the node has yet to enter this round of restarts. */
+  needsPasswordRound(context: StepContext, nodeId: string, round: number): Promise<boolean>;
+  /** The node's server must be stopped. */
+  enterPasswordRound(context: StepContext, nodeId: string, round: number): Promise<void>;
+}
+
 /** A cluster whose servers are peers. `PeersDriver` states the order of the calls. A check that does not pass soon fails for good. */
-export interface PeersActivities {
+export interface PeersActivities extends PeerPasswordActivities {
   /** Starts all nodes of a new cluster. */
   bootstrapPeers(context: StepContext): Promise<Told>;
   /** Waits for a quorum and creates the users. Facts MemberJoined. */

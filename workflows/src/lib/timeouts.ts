@@ -138,6 +138,7 @@ export const PEERS_TIMEOUTS: TimeoutsOf<PeersActivities> = {
   ...{ verifyPeers: '3m', expectSafeToAdd: '5m', expectSafeToStop: '5m', expectSafeToRemove: '5m', expectPeerLost: '5m' },
   ...{ joinPeer: '24d', dismissPeer: '24d', drainPeer: '24d', decommissionPeer: '24d', forgetPeer: '24d' },
   ...{ chooseNextPeer: '2m', stopPeer: '2h', startPeers: '24d' },
+  ...{ usePeerPasswords: '15m', needsPasswordRound: '2m', enterPasswordRound: '5m' },
 };
 
 export const ENDPOINT_TIMEOUTS: TimeoutsOf<EndpointActivities> = {

@@ -5,6 +5,7 @@ import { downloadAtMost } from '../../kit/node-output.js';
 import { managedUsers } from '../accounts.js';
 import type { Edition } from '../edition.js';
 import { LAYOUT, TOOL_TIMEOUT_MS } from '../layout.js';
+import { identifier, literal, query } from '../session.js';
 import { configuration } from './configuration.js';
 import { firstMetadata, MetadataDamaged, restoredMetadata } from './metadata.js';
 import { countInSandbox } from './sandbox.js';
@@ -21,6 +22,11 @@ export const VERSION_1: Edition = {
     const clients = accountsOf(credentials).flatMap(({ logins }) => logins);
     await machine.run({ argv: ['mkdir', '-p', '-m', '700', LAYOUT.data], timeoutMs: TOOL_TIMEOUT_MS });
     await machine.writeFile(LAYOUT.metadata, await firstMetadata(credentials.superuser, clients), { mode: 0o600 });
+  },
+
+  async useOwnPassword(node, { superuser }) {
+    await node.machine.assertFencingToken();
+    await query(node, superuser, `SET PASSWORD FOR ${identifier(superuser.user)} = ${literal(superuser.password)}`);
   },
 
   async prepareCopy(job) {

@@ -6,10 +6,10 @@ import { stopServer } from '../server.js';
 import { Api } from './api.js';
 import { configuration } from './configuration.js';
 import { countInSandbox, initialize } from './private-server.js';
-import { ensureAccounts, listLogins, OWN_ORGANIZATION, setLogins } from './users.js';
+import { ensureAccounts, listLogins, OWN_ORGANIZATION, setLogins, setOwnLogin } from './users.js';
 
 /** A backup holds the token. The new one is stored before the old one is deleted, so Holdfast is never locked out. */
-const replaceOperatorToken = async ({ node, credentials }: BackupJob): Promise<Api> => {
+const replaceOperatorToken = async ({ node, credentials }: Pick<BackupJob, 'node' | 'credentials'>): Promise<Api> => {
   const before = await Api.on(node);
   const former = await before.list('authorizations', { user: credentials.superuser.user, org: OWN_ORGANIZATION });
   const [{ orgID, permissions } = {}] = former;
@@ -31,6 +31,7 @@ export const VERSION_2: Edition = {
   listLogins,
   countInSandbox,
   afterSnapshot: replaceOperatorToken,
+  useOwnPassword: async (node, credentials) => setOwnLogin(await replaceOperatorToken({ node, credentials }), credentials.superuser),
 
   prepareCopy: ({ node }) => node.machine.writeFile(`${WORKSPACE_DATA}/${TASKS_PAUSED}`, ''),
 

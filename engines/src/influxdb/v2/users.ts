@@ -62,9 +62,12 @@ export const setLogins: Edition['setLogins'] = async (node, account, logins, cre
   }
 };
 
+export const setOwnLogin = async (api: Api, superuser: PasswordLogin): Promise<void> =>
+  setLogin(api, superuser, { orgID: await organization(api, OWN_ORGANIZATION) });
+
 export const ensureAccounts: Edition['ensureAccounts'] = async (node, credentials, reset = []) => {
   const api = await Api.on(node);
-  if (!(await admits(node, credentials.superuser))) await setLogin(api, credentials.superuser, { orgID: await organization(api, OWN_ORGANIZATION) });
+  if (!(await admits(node, credentials.superuser))) await setOwnLogin(api, credentials.superuser);
   for (const { kind, name, logins } of accountsOf(credentials)) {
     // A login exists before it has a password, so only trying it shows that an earlier call got that far.
     if (kind === 'application' || reset.includes(kind) || !(await admits(node, logins[0]))) await setLogins(node, name, logins, credentials);

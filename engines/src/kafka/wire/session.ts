@@ -1,9 +1,10 @@
 import { connect, type TLSSocket } from 'node:tls';
 import type { Machine, PasswordLogin, ServerAddress } from '@holdfast/domain';
 import { tlsTo, unprovenOr } from '../../kit/connection-checks.js';
+import { withEitherPassword } from '../../kit/either-password.js';
 import { fieldOf, NodeNotAnswering, WrongNodeState } from '../../kit/node-errors.js';
 import { int16, int32, Reader, struct } from './codec.js';
-import { AUTHENTICATE, TRANSIENT_CODES, type Api } from './requests.js';
+import { AUTHENTICATE, CODES, TRANSIENT_CODES, type Api } from './requests.js';
 
 export const REQUEST_MS = 20_000;
 const RESPONSE_BYTES_MAX = 64 * 1024 ** 2;
@@ -20,6 +21,8 @@ export class KafkaRefused extends WrongNodeState {
     super(nodeName, `Kafka refused to ${purpose}: ${reason}`);
   }
 }
+
+export const isLoginRefusal = (error: unknown): boolean => error instanceof KafkaRefused && error.errorCode === CODES.loginFailed;
 
 /** Finds the first error code at any depth of a response. */
 const failureIn = (value: unknown, tolerated: readonly number[], within?: string): { code: number; reason: string } | undefined => {
@@ -61,7 +64,11 @@ export class Session {
   }
 
   /** Logs in as an account of the server's configuration file. */
-  static async open(node: ServerAddress, { user, password }: PasswordLogin, timeoutMs?: number): Promise<Session> {
+  static open(node: ServerAddress, login: PasswordLogin, timeoutMs?: number): Promise<Session> {
+    return withEitherPassword(login, (each) => Session.logIn(node, each, timeoutMs), isLoginRefusal);
+  }
+
+  private static async logIn(node: ServerAddress, { user, password }: PasswordLogin, timeoutMs?: number): Promise<Session> {
     const session = new Session(node, timeoutMs);
     try {
       await session.choose('PLAIN');

@@ -35,6 +35,7 @@ const TRAITS: EngineTraits = {
   peers: {
     modes: { single: { ...WITHOUT_COPIES, refusals: COLUMNSTORE_REFUSALS, warnings: { deploy: RISKS } } },
     shutsClientsOut: true,
+    passwordRestarts: 1,
     memoryBytesMin: 1.5 * 1024 ** 3,
     safeWrites: 'An acknowledged bulk load survives a crash of the server, but only backups survive the loss of the node.',
     restoreGives:

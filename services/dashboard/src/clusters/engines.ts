@@ -20,6 +20,7 @@ interface EngineDescription {
     readonly memoryBytesMin: number;
     readonly needsBucket?: boolean;
     readonly renewalRestarts?: boolean;
+    readonly passwordRestarts?: number;
     readonly safeWrites: string;
     readonly restoreGives: string;
   };

@@ -11,6 +11,7 @@ import { closing } from '../../../peers/clickhouse/closing.js';
 import { beforeLookups, lookupTables } from '../../../peers/clickhouse/lookups.js';
 import { afterStatement, beforeRebalancing, rebalancing } from '../../../peers/clickhouse/rebalancing.js';
 import { asAdministrator, runOn, SHOP, SHOP_SUMMARY, valuesOn } from '../../../peers/clickhouse/statements.js';
+import { furtherSecrets } from '../../../peers/clickhouse/further-secrets.js';
 import { lastBackup } from '../../../peers/last-backup.js';
 import { expectWhole, peersContract, type PeersContext } from '../../../peers/peers.contract.js';
 import { newPassword, seedsOf } from '../../../peers/peers.scene.js';
@@ -201,6 +202,7 @@ const hiddenRows = ({ scene, writes, check }: PeersContext): void => {
 
 peersContract({
   subject: SUBJECT,
+  furtherSecrets,
   specifics: (context) => {
     const { scene, change } = context;
     change('lets the administrator create a database with views', async () => {

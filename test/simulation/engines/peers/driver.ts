@@ -3,6 +3,7 @@ import { ServerDidNotStart, WrongNodeState } from '../../../../engines/src/kit/n
 import { commonDriver, probeOf } from '../../replicated/common.js';
 import type { World } from '../../world/world.js';
 import { answering } from '../servers.js';
+import { joinRound } from './password-rounds.js';
 import { Peer, Ring } from './ring.js';
 
 const NO_QUORUM = 'The cluster has no quorum.';
@@ -67,6 +68,7 @@ export const peersDriver = (world: World, engine: string, rings: Map<string, Rin
         peer.ring?.members.add(peer);
         peer.data = peer.ring?.catalogue;
         peer.parameters = peers.parameters;
+        if (why !== 'bootstrap') joinRound(peer, peers.credentials);
       }
       peer.start();
     },

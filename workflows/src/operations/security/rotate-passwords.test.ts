@@ -21,7 +21,23 @@ it('finishes an interrupted rotation without making new passwords', () => {
 });
 
 it.each([
-  ['for peers', 'passwords-not-replaceable', servingCluster(peersShape('opensearch', 3)), {}],
+  ['kafka', 3, 9],
+  ['opensearch', 3, 6],
+  ['kafka', 1, 1],
+  ['cassandra', 3, 0],
+])('restarts %s with %i nodes %i times', (engine, count, restarts) => {
+  const history = servingCluster(peersShape(engine, count));
+  // The watcher finishes a rotation without any other option.
+  for (const steps of [answerTo(history, { allowDowntime: true }), answerTo([...history, BEGUN], { finish: true })]) {
+    expect(steps).toMatch(/use-passwords .* refuse-former publish$/);
+    expect(steps.match(/stop-turn/g) ?? []).toHaveLength(restarts);
+  }
+});
+
+it.each([
+  ['for replicas of ClickHouse', 'passwords-not-replaceable', servingCluster({ ...peersShape('clickhouse', 3), mode: 'multi-primary' }), {}],
+  ['where a restart is an outage', 'no-other-node', servingCluster(peersShape('kafka', 1)), {}],
+  ['while a peer is out of service', 'passwords-not-rotated', [...servingCluster(peersShape('kafka', 3)), FENCED], {}],
   ['during another', 'rotation-unfinished', [...servingCluster(), BEGUN], {}],
   ['with nothing to finish', 'nothing-to-finish', servingCluster(), { finish: true }],
   ['while a node is out of service', 'passwords-not-rotated', [...servingCluster(), FENCED], {}],

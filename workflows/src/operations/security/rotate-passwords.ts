@@ -1,11 +1,13 @@
-import { byTopology, PASSWORD_ROTATION, unfinishedRotationId, type ClusterShape, type Refusal } from '@holdfast/domain';
+import { PASSWORD_ROTATION, topologyOf, unfinishedRotationId, type ClusterShape, type Refusal } from '@holdfast/domain';
 import { operation, type InputOf } from '../../lib/operation.js';
 import { conflict } from '../../lib/plan-operation.js';
 import { ONLY_READS } from '../shared/common-steps.js';
 import { endingInspections } from './rotate-credentials.js';
+import { switchPeers, whyNoRestarts, whyPasswordsStay } from './rotate-passwords.peers.js';
 
 const INPUT = {
   finish: { type: 'flag', description: 'Finish an interrupted rotation now, instead of waiting for Holdfast to do that.' },
+  allowDowntime: { type: 'flag', description: 'For an engine whose servers must restart: continue even if no other node can take over.' },
 } as const;
 
 const STAYS = 'Holdfast logs in with either password until the rotation is finished.';
@@ -16,7 +18,7 @@ const STAYS = 'Holdfast logs in with either password until the rotation is finis
  */
 export const rotatePasswords = operation<typeof INPUT, InputOf<typeof INPUT>>({
   name: PASSWORD_ROTATION,
-  summary: 'Replaces the passwords with which Holdfast, the replicas and the pool log in. Clients keep theirs, and no server is restarted.',
+  summary: 'Replaces the passwords with which Holdfast, the replicas and the pool log in. Clients keep theirs. The plan says whether servers restart.',
   route: 'POST /v1/clusters/{cluster}/rotate-passwords',
   // For admins: Holdfast's earlier backups cannot manage the cluster afterwards.
   permission: 'passwords.rotate',
@@ -26,15 +28,21 @@ export const rotatePasswords = operation<typeof INPUT, InputOf<typeof INPUT>>({
   // A migration's logins are derived from these passwords.
   duringMigration: 'never',
   input: INPUT,
-  refuse: ({ cluster, input }) => whyNotOffered(cluster) ?? whyNotNow(cluster, input.finish === true) ?? whoWouldBeLeftOut(cluster),
-  runbook: ({ cluster, input, step, forwardStep }) => {
+  refuse: ({ cluster, input }) =>
+    whyPasswordsStay(cluster) ?? whyNotNow(cluster, input.finish === true) ?? whoWouldBeLeftOut(cluster) ?? whyNoRestarts({ cluster, input }),
+  runbook: (given) => {
+    const { cluster, input, step, forwardStep } = given;
+    const isOfPeers = topologyOf(cluster).dataPlacedBy === 'servers';
     const { nodes, name, pool } = cluster;
     if (input.finish !== true) {
       step('preflight', {
-        title: 'Check that every node admits Holdfast, and that every replica has caught up.',
+        title: `Check that every node admits Holdfast, and ${isOfPeers ? 'is healthy' : 'that every replica has caught up'}.`,
         nodes,
         deadline: '2m',
-        do: ({ engine }) => engine.preflightPasswords(),
+        do: async ({ engine }) => {
+          await engine.preflightPasswords();
+          if (isOfPeers) await engine.expectHealthy();
+        },
         noUndo: ONLY_READS,
       });
       step('add-passwords', {
@@ -45,13 +53,16 @@ export const rotatePasswords = operation<typeof INPUT, InputOf<typeof INPUT>>({
         undo: { title: 'Remove the new passwords, unless they are in use.', do: ({ engine }) => engine.withdrawNextPasswords(), skippable: true },
       });
     }
-    step('use-passwords', {
-      title: 'Make Holdfast, replication and backups log in with the new passwords.',
-      nodes,
-      deadline: '5m',
-      do: ({ engine }) => engine.useNextPasswords(),
-      noUndo: STAYS,
-    });
+    const ofPeers = isOfPeers ? switchPeers(given, STAYS) : undefined;
+    if (!isOfPeers) {
+      step('use-passwords', {
+        title: 'Make Holdfast, replication and backups log in with the new passwords.',
+        nodes,
+        deadline: '5m',
+        do: ({ engine }) => engine.useNextPasswords(),
+        noUndo: STAYS,
+      });
+    }
     if (pool !== undefined) {
       step('switch-pool', {
         title: 'Give the pool its new password. Its clients stay connected.',
@@ -81,7 +92,9 @@ export const rotatePasswords = operation<typeof INPUT, InputOf<typeof INPUT>>({
       // A node that is lost meanwhile must not block a failover.
       whenLate: 'undo',
       dataAtRisk: 'Nothing: no server is restarted, and existing connections stay open.',
+      ...ofPeers,
       warnings: [
+        ...(ofPeers?.warnings ?? []),
         `Earlier backups of Holdfast itself cannot log in to ${name} afterwards. The cluster’s own backups can still be restored.`,
         ...endingInspections(cluster),
       ],
@@ -89,12 +102,6 @@ export const rotatePasswords = operation<typeof INPUT, InputOf<typeof INPUT>>({
     };
   },
 });
-
-const whyNotOffered = (cluster: ClusterShape): Refusal | undefined => {
-  if (byTopology(cluster, { 'primary-replica': true, group: true, slots: true, peers: false })) return undefined;
-  const way = `A copy has its own: ./holdfast clusters clone ${cluster.name} --name NEW`;
-  return conflict('passwords-not-replaceable', `Holdfast cannot replace its own passwords in a ${cluster.engine} cluster. ${way}`);
-};
 
 const whyNotNow = (cluster: ClusterShape, isFinishing: boolean): Refusal | undefined => {
   const unfinished = `The passwords of ${cluster.name} are still being replaced. Repair or remove any node that is down, and use --finish.`;

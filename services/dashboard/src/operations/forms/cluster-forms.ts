@@ -159,7 +159,14 @@ export const CLUSTER_FORMS: Readonly<Record<string, Form>> = {
   },
   'clusters rotate-passwords': {
     intro: 'Replaces the passwords with which Holdfast, the replicas and the pool log in. Clients keep theirs.',
-    fields: { finish: { label: 'Finish the interrupted rotation', when: () => false } },
+    fields: {
+      finish: { label: 'Finish the interrupted rotation', when: () => false },
+      allowDowntime: {
+        label: 'Accept downtime',
+        hint: 'The servers restart, and with fewer than three nodes clients must wait.',
+        when: ({ cluster }) => describeEngine(cluster.engine)?.peers?.passwordRestarts !== undefined,
+      },
+    },
   },
   'credentials rotate': {
     intro: 'Creates a new password. The old one keeps working during the grace period.',
