@@ -1,4 +1,6 @@
 import {
+  checkPasswordReference,
+  INTERNAL_LOGINS,
   nextPasswordReference,
   nextPoolPassword,
   poolPasswordReference,
@@ -12,6 +14,7 @@ import {
   type EngineNode,
   type ExistingCluster,
   type InternalLogin,
+  type SqlCheck,
 } from '@holdfast/domain';
 import type { PasswordActivities, StepContext } from '@holdfast/workflows/contracts';
 import type { Ports } from './lib/backups/backup-jobs.js';
@@ -21,13 +24,14 @@ import { endpointMachine, engineNode, findSecret, unknownPassword, type ClusterA
 import { partOf, replicated } from './lib/cluster/engine-drivers.js';
 import { startPool } from './lib/endpoints/pool.js';
 import { unlessHung } from './lib/failover/hung-calls.js';
+import { whileEndpointLives } from './lib/failover/lost-node.js';
 import type { Certifier } from './lib/security/certifier.js';
 import { endInspections, problemsOn } from './lib/security/password-changes.js';
 
 const APPLIED = { timeoutMs: 30_000, intervalMs: 100 };
 const UNFINISHED = 'Holdfast finishes the rotation once every node is back or removed.';
 
-/** Replaces the passwords with which Holdfast, the replicas and the pool log in. */
+/** Replaces the passwords with which Holdfast, the replicas, the pool and the health check log in. */
 export class PasswordRotationActivities implements PasswordActivities {
   private readonly clusters: ClusterAccess;
 
@@ -55,6 +59,10 @@ export class PasswordRotationActivities implements PasswordActivities {
     const next = (login: InternalLogin, make?: () => Promise<string>): Promise<string> =>
       secrets.ensure(nextPasswordReference(context.clusterId, context.operationId, login), make);
     await next('pool', async () => nextPoolPassword((await findSecret(secrets, poolPasswordReference(context.clusterId))) ?? '', unknownPassword()));
+    // A check that sends fixed bytes would take another password only at the proxy's restart.
+    if (present.isCheckOpen !== true) {
+      await this.#tellCheck(open, { password: present.checkPassword, otherPassword: await next('check') }, 'The present passwords stay in use.');
+    }
     const both = {
       ...present,
       superuser: withOtherPassword(present.superuser, await next('superuser')),
@@ -124,18 +132,26 @@ export class PasswordRotationActivities implements PasswordActivities {
       if (former !== undefined && (await driver.admits(node, { user, password: former }))) throw notAsExpected(node, 'still accepts the former password');
     });
     requireNone(await endInspections(this.clusters, this.ports, context, open), UNFINISHED);
+    await this.#tellCheck(open, { password: credentials.checkPassword }, UNFINISHED);
   }
 
   async finishPasswordRotation(context: StepContext): Promise<void> {
     const { secrets, ledger } = this.clusters;
     const { clusterId } = context;
     const cluster = await ledger.held(context);
-    for (const login of ['superuser', 'replication', 'pool'] as const) {
+    for (const login of INTERNAL_LOGINS) {
       const password = await this.#findNext(cluster, login);
-      if (password !== undefined) await secrets.put(login === 'pool' ? poolPasswordReference(clusterId) : secretReference(clusterId, login), password);
+      if (password !== undefined) await secrets.put(storedReference(clusterId, login), password);
     }
     await ledger.record(context, [{ type: 'PasswordRotationFinished', data: { clusterId } }]);
     await secrets.destroy(nextPasswordReference(clusterId, cluster.passwordRotation?.id ?? context.operationId));
+  }
+
+  /** An endpoint that is opened or routed during the rotation gets both passwords by itself. */
+  async #tellCheck(open: OpenCluster, passwords: Pick<SqlCheck, 'password' | 'otherPassword'>, outcome: string): Promise<void> {
+    if (open.cluster.isCheckSecured !== true || open.cluster.endpoint === undefined) return;
+    const tell = (): Promise<void> => unlessHung(open, async () => this.clusters.drivers.endpoint.setCheckPasswords(await endpointMachine(open), passwords));
+    if (!(await whileEndpointLives(open, tell))) requireNone([`The machine of the endpoint of ${open.cluster.name} is unreachable.`], outcome);
   }
 
   /** Undefined once the rotation is finished, also if the events were restored from before its end. */
@@ -144,6 +160,11 @@ export class PasswordRotationActivities implements PasswordActivities {
     return rotationId && findSecret(this.clusters.secrets, nextPasswordReference(cluster.id, rotationId, login));
   }
 }
+
+const storedReference = (clusterId: string, login: InternalLogin): string => {
+  if (login === 'check') return checkPasswordReference(clusterId);
+  return login === 'pool' ? poolPasswordReference(clusterId) : secretReference(clusterId, login);
+};
 
 const withoutFormer = (credentials: EngineCredentials): EngineCredentials => ({
   ...credentials,

@@ -5,7 +5,10 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { expect } from '@jest/globals';
 import pg from 'pg';
 import {
+  CHECK_ACCOUNT,
+  checkPasswordReference,
   LOGINS,
+  logsIn,
   poolPasswordReference,
   poolUserOf,
   secretReference,
@@ -15,6 +18,7 @@ import {
   type ExistingCluster,
   type PasswordLogin,
 } from '@holdfast/domain';
+import { traitsOf } from '@holdfast/engines/specs';
 import { toolPassword } from '../../engines/src/mysql/accounts.js';
 import { replicaAccount } from '../../engines/src/mysql/layout.js';
 import { clientUrl } from './client-url.js';
@@ -36,7 +40,13 @@ export const internalLogins = async (stack: TestStack, name: string): Promise<No
   const stored = (login: 'superuser' | 'replication'): Promise<string> => stack.secrets.get(secretReference(cluster.id, login));
   const [superuser, replication] = [await stored('superuser'), await stored('replication')];
   const pool = cluster.pool && (await stack.secrets.get(poolPasswordReference(cluster.id)));
-  const everywhere = [{ ...LOGINS.superuser, password: superuser }, ...(pool === undefined ? [] : [{ user: poolUserOf(pool), password: pool }])];
+  const everywhere: PasswordLogin[] = [
+    { ...LOGINS.superuser, password: superuser },
+    ...(pool === undefined ? [] : [{ user: poolUserOf(pool), password: pool }]),
+  ];
+  if (logsIn(traitsOf(cluster.engine).memberChecks?.[cluster.mode])) {
+    everywhere.push({ user: CHECK_ACCOUNT, password: await stack.secrets.get(checkPasswordReference(cluster.id)) });
+  }
   return cluster.nodes.flatMap((node) => [...everywhere, ...replicationLogins(cluster, node, replication)].map((login) => ({ ...login, node })));
 };
 

@@ -1,9 +1,10 @@
-// Replacing the passwords with which Holdfast, the replicas and the pool log in.
+// Replacing the passwords with which Holdfast, the replicas, the pool and the health check log in.
 import { POOL_LOOKUP } from '../ports/endpoint.js';
 import type { PasswordLogin } from '../ports/engine.js';
 import { alternateUser, secretPrefix, type WithPasswordRotation } from './logins.js';
 
-export type InternalLogin = 'superuser' | 'replication' | 'pool';
+export const INTERNAL_LOGINS = ['superuser', 'replication', 'pool', 'check'] as const;
+export type InternalLogin = (typeof INTERNAL_LOGINS)[number];
 
 export const unfinishedRotationId = ({ passwordRotation }: WithPasswordRotation): string | undefined =>
   passwordRotation?.isUnfinished === true ? passwordRotation.id : undefined;

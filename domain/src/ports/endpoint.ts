@@ -28,6 +28,8 @@ interface Question extends Check {
   readonly yes: string;
   /** Set per cluster (see `EngineCredentials`); absent in the catalogue. */
   readonly password?: string;
+  /** During a rotation a server may have this one instead. */
+  readonly otherPassword?: string;
   /** The check answers the server's challenge. If absent it sends fixed bytes: no password to MySQL, and a cleartext one to PostgreSQL. */
   readonly provesPassword?: true;
 }
@@ -92,6 +94,8 @@ export interface EndpointDriver {
    * Changes the routing of new connections, immediately and persistently. Existing connections to servers that are still in use stay open.
    */
   route(machine: Machine, routing: Routing, options?: RouteOptions): Promise<void>;
+  /** Gives an open endpoint's check these passwords, if it `provesPassword`. Changes no route, and closes no connection. */
+  setCheckPasswords(machine: Machine, passwords: Pick<SqlCheck, 'password' | 'otherPassword'>): Promise<void>;
   /** How many connections clients have to this server. */
   connectionsTo(machine: Machine, server: Backend): Promise<number>;
   /**

@@ -16,6 +16,9 @@ export const checkIdentifiedBy = (dialect: Dialect, credentials: EngineCredentia
   return login === undefined ? dialect.noPassword : dialect.identifiedBy(login, credentials);
 };
 
+export const isCheckOpenOn = async (dialect: Dialect, { machine }: EngineNode): Promise<boolean> =>
+  (await readIfThere(machine, LAYOUT.accounts))?.includes(dialect.noPassword) === true;
+
 /** Gives this server's health check account its password, now and at later starts. Each server has its own copy of the account. */
 export const closeCheckAccount = async (session: Session, { machine }: EngineNode, credentials: EngineCredentials, isGalera: boolean): Promise<void> => {
   const { dialect } = session;

@@ -6,6 +6,7 @@ import { logsIn } from '../kit/logs-in.js';
 import { ReplicaNotReady, WrongNodeState } from '../kit/node-errors.js';
 import { listReplicaAccounts, renderAccounts, toolLogin, toolPassword } from './accounts.js';
 import { renewArchiverLogin } from './backups/archiver.js';
+import { checkLoginOf, isCheckOpenOn } from './check-account.js';
 import type { Dialect } from './dialect.js';
 import { GROUP_LAYOUT, membershipOf as galeraMembershipOf } from './galera/configuration.js';
 import { MemberServer as GaleraServer, renderMemberAccounts as renderGaleraAccounts } from './galera/member-server.js';
@@ -45,6 +46,7 @@ export const internalPasswords = (dialect: Dialect, { accounts, use, membersFile
     node.machine.writeFile(LAYOUT.accounts, await accounts(credentials, node), { mode: 0o600 });
   return {
     admits: (node, login) => logsIn(() => withSession(dialect, node, login, (session) => session.query('SELECT 1')), isAccessDenied),
+    isCheckOpen: (node) => isCheckOpenOn(dialect, node),
     accept: (node, credentials) =>
       withSession(dialect, node, credentials.superuser, async (session) => {
         if (membersFile !== undefined) await keepGroupName(node, membersFile, credentials);
@@ -52,7 +54,7 @@ export const internalPasswords = (dialect: Dialect, { accounts, use, membersFile
         if (isolate !== undefined) await session.query(isolate);
         const tools = [credentials.replication.user, ...(await listReplicaAccounts(session))].map((user) => toolLogin(user, credentials));
         await dialect.editAccounts(session, async () => {
-          for (const login of [...tools, credentials.superuser]) await setPasswords(session, login, credentials);
+          for (const login of [...tools, checkLoginOf(credentials), credentials.superuser]) if (login) await setPasswords(session, login, credentials);
         });
       }),
     use: async (node, credentials, signal) => {

@@ -208,6 +208,7 @@ export const fakeEndpoint = (world: FakeWorld): EndpointDriver => ({
   install: async (machine) => void world.endpointPrograms.add(machine.id),
   open: async (_, __, routing) => void (world.endpoint = { open: true, routing }),
   route: async (_, routing) => void (world.endpoint = { open: true, routing }),
+  setCheckPasswords: () => world.enter('set check passwords'),
   connectionsTo: async () => 0,
   admit: async (_, clients) => void (world.clients = clients),
   close: async () => void (world.endpoint = { open: false }),

@@ -1,6 +1,7 @@
 import { expect, it, jest } from '@jest/globals';
-import { Scene, THIRD } from './activities.harness.js';
-import { serving } from './activities.stages.js';
+import { checkPasswordReference } from '@holdfast/domain';
+import { FIRST, Scene, SECOND, THIRD } from './activities.harness.js';
+import { installed, serving } from './activities.stages.js';
 import { keys, store } from './activities.store.js';
 
 const olderCluster = async (): Promise<Scene> => {
@@ -35,6 +36,29 @@ it('changes nothing on request while a node is unreachable, and names a server t
   scene.world.gate = (call) => (call.startsWith(`configure ${THIRD.name}`) ? Promise.reject(new Error('It is down.')) : Promise.resolve());
   expect(await scene.run((a, c) => a.openEndpoint(c, 'secure-check'))).toEqual({ notice: expect.stringMatching(/It is down.*--health-check/) });
   expect(provesPassword(scene)).toBe(true);
+});
+
+it.each([
+  ['this version', false, 0],
+  ['an earlier version', true, 3],
+])('secures a deployment whose nodes %s has made', async (_, isOpen, count) => {
+  const scene = new Scene(store, keys);
+  await installed(scene);
+  for (const { name } of [FIRST, SECOND, THIRD]) scene.world.runs(name, name === FIRST.name ? 'primary' : 'replica');
+  Object.assign(scene.driver(), { internalPasswords: { isCheckOpen: async ({ name }: { name: string }) => isOpen && name === FIRST.name } });
+  const configure = jest.spyOn(scene.driver().server, 'configure');
+  await scene.run((a, c) => a.openEndpoint(c));
+  expect([provesPassword(scene), configure.mock.calls.map(([, , { isCheckOpen }]) => isCheckOpen)]).toEqual([true, Array(count).fill(undefined)]);
+});
+
+it.each([false, true])('replaces the check’s password only if the check is secured: %s', async (isSecured) => {
+  const scene = await olderCluster();
+  await scene.run((a, c) => a.openEndpoint(c, isSecured ? 'secure-check' : undefined));
+  Object.assign(scene.driver(), { internalPasswords: { use: async () => undefined, admits: async () => true } });
+  const stored = (): string | undefined => scene.world.passwords.get(checkPasswordReference(scene.clusterId));
+  const former = stored();
+  for (const call of ['addNextPasswords', 'useNextPasswords', 'finishPasswordRotation'] as const) await scene.run((a, c) => a[call](c));
+  expect([stored() !== former, scene.world.calls.includes('set check passwords')]).toEqual([isSecured, isSecured]);
 });
 
 it('opens the ports of a group only to its members', async () => {

@@ -1,9 +1,11 @@
 import { once } from 'node:events';
 import { connect, createServer, type AddressInfo } from 'node:net';
-import type { EngineNode, PasswordLogin, Routing, SqlCheck } from '@holdfast/domain';
-import { MARIADB_REPLICA_CHECK, MYSQL_REPLICA_CHECK } from '@holdfast/engines/mysql';
+import type { EngineNode, InternalPasswords, PasswordLogin, Routing, SqlCheck } from '@holdfast/domain';
+import { MARIADB, MARIADB_REPLICA_CHECK, MYSQL, MYSQL_REPLICA_CHECK } from '@holdfast/engines/mysql';
 import { POSTGRESQL_CHECK } from '@holdfast/engines/postgresql';
 import { HaproxyEndpoint } from '@holdfast/infra/endpoints/haproxy';
+import { replicatedPasswords } from '../../../engines/src/mysql/internal-passwords.js';
+import { POSTGRESQL_INTERNAL_PASSWORDS } from '../../../engines/src/postgresql/internal-passwords.js';
 import { deploy, type EngineHarness, PATIENCE_MS } from '../engines/engine.harness.js';
 import { connectTo as connectToMysql, mysqlHarness } from '../engines/mysql/engine-mysql.harness.js';
 import { connectTo as connectToPostgresql, postgresqlHarness } from '../engines/postgresql/engine-postgresql.harness.js';
@@ -17,11 +19,13 @@ interface Case {
   readonly check: SqlCheck;
   /** Part of the server's answer to the check's question. */
   readonly answer: string;
+  readonly internalPasswords: InternalPasswords;
   makeHarness(local: LocalHarness): EngineHarness;
   logIn(node: EngineNode, login: PasswordLogin): Promise<void>;
 }
 
-const ofMysql = (software: 'mysql' | 'mariadb', version: string): Pick<Case, 'makeHarness' | 'logIn'> => ({
+const ofMysql = (software: 'mysql' | 'mariadb', version: string): Pick<Case, 'internalPasswords' | 'makeHarness' | 'logIn'> => ({
+  internalPasswords: replicatedPasswords(software === 'mysql' ? MYSQL : MARIADB),
   makeHarness: ({ provider, destroy }) => mysqlHarness(software, version, (name, port) => provider.create(request([port], name)), destroy),
   logIn: async ({ machine, port }, login) => (await connectToMysql(machine.address, port, login)).close(),
 });
@@ -31,6 +35,7 @@ const CASES: readonly Case[] = [
     engine: 'PostgreSQL',
     check: POSTGRESQL_CHECK,
     answer: 'SELECT 1',
+    internalPasswords: POSTGRESQL_INTERNAL_PASSWORDS,
     makeHarness: ({ provider, destroy }) => postgresqlHarness('18', (name, port) => provider.create(request([port], name)), destroy),
     logIn: async (node, login) => (await connectToPostgresql(node, login)).end(),
   },
@@ -53,8 +58,8 @@ const tapOn = async ({ machine, port }: EngineNode): Promise<{ port: number; see
 };
 
 it.each(CASES)(
-  'secures the check of an older $engine cluster: its password is required, and cannot be read on the network',
-  async ({ check, answer, makeHarness, logIn }) => {
+  'secures the check of an older $engine cluster: its password is required, cannot be read on the network, and can be replaced',
+  async ({ check, answer, internalPasswords, makeHarness, logIn }) => {
     const local = await localHarness();
     const harness = makeHarness(local);
     const { engine, credentials } = harness;
@@ -76,7 +81,9 @@ it.each(CASES)(
       if (check.protocol === 'postgresql') expect(tap.seen).toContain(password);
       else await logIn(primary, { user, password: '' });
 
+      expect(await internalPasswords.isCheckOpen?.(primary)).toBe(true);
       await engine.configure(primary, {}, credentials);
+      expect(await internalPasswords.isCheckOpen?.(primary)).toBe(false);
       await expect(logIn(primary, { user, password: '' })).rejects.toThrow(/denied|password/);
       await driver.open(endpoint, PORTS, routing({ ...check, password: 'former', provesPassword: true }));
       tap.seen = '';
@@ -87,6 +94,16 @@ it.each(CASES)(
       const { pid } = await endpoint.serviceStatus('haproxy');
       await driver.route(endpoint, routing({ ...check, password, provesPassword: true }));
       await sees(answer);
+
+      // The first check after each change of the password is answered.
+      const [rule = ''] = /ask-member .*(?=\\n")/.exec(await endpoint.readFile('haproxy.cfg')) ?? [];
+      const ask = (): Promise<string> => endpoint.exchange('admin.sock', `${rule.replace('%[be_name] %[srv_name]', 'read_only primary')}\n`, 5_000);
+      await driver.setCheckPasswords(endpoint, { password, otherPassword: 'next-check' });
+      for (const checkPassword of ['next-check', password]) {
+        await (internalPasswords.accept ?? internalPasswords.use)(primary, { ...credentials, checkPassword }, AbortSignal.timeout(PATIENCE_MS));
+        expect(await ask()).toContain(answer);
+        await expect(logIn(primary, { user, password: checkPassword === password ? 'next-check' : password })).rejects.toThrow(/denied|password/);
+      }
       expect((await endpoint.serviceStatus('haproxy')).pid).toBe(pid);
 
       // As after a reboot: from the server's files alone.

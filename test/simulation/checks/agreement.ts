@@ -1,7 +1,7 @@
 // Where the events of a cluster at rest differ from the world, in any topology.
 import { CLIENT_LOGINS, findNode, grantorIdsOf, isAddressAstray, LOGINS, secretReference, type ClusterNode, type ExistingCluster } from '@holdfast/domain';
 import { loginsOn } from '../replicated/common.js';
-import { passwordsOn } from '../replicated/internal-passwords.js';
+import { admitsCheck, passwordsOn } from '../replicated/internal-passwords.js';
 import type { Simulation } from '../simulation.js';
 
 export const disagreements = (simulation: Simulation, cluster: ExistingCluster): string[] => [
@@ -29,6 +29,8 @@ function* ofNode({ world, secrets }: Simulation, cluster: ExistingCluster, node:
   const [stored, own] = [secrets.values.get(secretReference(cluster.id, 'superuser'))?.current, passwordsOn(server)];
   if (own?.some((password) => password === stored) === false) yield 'refuses the stored password of the superuser';
   if (cluster.passwordRotation?.isUnfinished === true) yield 'may accept the former password of the superuser';
+  const routing = world.hosts.get(cluster.endpoint?.machineId ?? '')?.routing;
+  if (routing !== undefined && !admitsCheck(server, routing)) yield 'refuses the health check';
   for (const kind of CLIENT_LOGINS) {
     const [login, accepted] = [cluster.logins?.[kind], loginsOn(server, LOGINS[kind].user)];
     if (login === undefined || accepted === undefined) continue;

@@ -1,4 +1,4 @@
-import { CommandFailed, type EndpointDriver, type PoolDriver } from '@holdfast/domain';
+import { CommandFailed, logsIn, type EndpointDriver, type PoolDriver } from '@holdfast/domain';
 import type { World } from './world.js';
 
 export const simulatedEndpoint = (world: World): EndpointDriver => ({
@@ -14,6 +14,10 @@ export const simulatedEndpoint = (world: World): EndpointDriver => ({
     if (options?.disconnect) for (const server of world.serversOf(host.request.clusterId)) world.withClients.delete(server);
     // Also starts a proxy that was closed.
     host.routing = routing;
+  },
+  setCheckPasswords: async (machine, { password, otherPassword }) => {
+    const host = world.command(machine);
+    if (logsIn(host.routing?.check)) host.routing = { ...host.routing, check: { ...host.routing.check, password, otherPassword } };
   },
   connectionsTo: async (machine) => {
     world.command(machine);

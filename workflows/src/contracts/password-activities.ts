@@ -1,10 +1,10 @@
 import type { StepContext } from './activity-context.js';
 
-/** Replacing the passwords with which Holdfast, the replicas and the pool log in. In the order of a rotation. */
+/** Replacing the passwords with which Holdfast, the replicas, the pool and the health check log in. In the order of a rotation. */
 export interface PasswordActivities {
   /** Throws unless every node is reachable and admits Holdfast, and every replica has caught up. */
   preflightPasswords(context: StepContext): Promise<void>;
-  /** Makes the new passwords. Where an account can have two, every server accepts both afterwards. */
+  /** Makes the new passwords, and gives the health check both of its own. Where an account can have two, every server accepts both afterwards. */
   addNextPasswords(context: StepContext): Promise<void>;
   /** Undoes that, unless the fact PasswordRotationBegun was recorded. */
   withdrawNextPasswords(context: StepContext): Promise<{ readonly notice: string } | undefined>;

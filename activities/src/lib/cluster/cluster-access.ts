@@ -5,7 +5,7 @@ import {
   ENDPOINT_REPLACEMENT, FAILOVER, lostEndpoint, primaryOf, type AcceptedLogins, type ClientLogin, type ClientLogins, type Cluster, type ClusterNode,
   type EndpointDriver, type EngineCredentials, type EngineNode, type EngineRegistry, type ExistingCluster, type FencingOptions, type Identity, type LoginKind,
   type Machine, type ModeDriver, type PasswordLogin, type PoolDriver, type Provider, type Secrets, type StoredLogin, type AcmeAuthority,
-  nextPasswordReference, unfinishedRotationId, withOtherPassword, type WithPasswordRotation,
+  nextPasswordReference, unfinishedRotationId, type InternalLogin, type WithPasswordRotation,
 } from '@holdfast/domain';
 import { traitsOf } from '@holdfast/engines/specs';
 import type { StepContext } from '@holdfast/workflows/contracts';
@@ -234,13 +234,12 @@ export const ensureCredentials = async (secrets: Secrets, clusterId: string, rea
   };
   const ownLogin = (login: 'superuser' | 'replication'): Promise<PasswordLogin> =>
     internalLogin(secrets, { id: clusterId, passwordRotation: options.passwordRotation }, login, () => passwordOf(login));
-  const [superuser, replication, application = unknownPassword(), known, checkPassword] = await Promise.all([
+  const [superuser, replication, application = unknownPassword(), known, { password: checkPassword }] = await Promise.all([
     ownLogin('superuser'),
     ownLogin('replication'),
     findPassword('application'),
     findPassword('administrator'),
-    // A new health check password is safe to generate: it locks no client out.
-    secrets.ensure(checkPasswordReference(clusterId)),
+    checkPasswords(secrets, { id: clusterId, passwordRotation: options.passwordRotation }),
   ]);
   const lost = logins.administrator && unknownPassword();
   const administrator = known ?? lost ?? (makesAdministrator ? await secrets.ensure(secretReference(clusterId, 'administrator')) : undefined);
@@ -254,17 +253,31 @@ export const ensureCredentials = async (secrets: Secrets, clusterId: string, rea
   };
 };
 
-/** During a rotation the login has both passwords. The new one is read first, since it is destroyed only after it has replaced the stored one. */
+type WithOwnPasswords = WithPasswordRotation & { readonly id: string };
+type Passwords = Omit<PasswordLogin, 'user'>;
+
 export const internalLogin = async (
   secrets: Pick<Secrets, 'get'>,
-  cluster: WithPasswordRotation & { readonly id: string },
+  cluster: WithOwnPasswords,
   login: 'superuser' | 'replication',
   readStored = (): Promise<string> => secrets.get(secretReference(cluster.id, login)),
-): Promise<PasswordLogin> => {
+): Promise<PasswordLogin> => ({ ...LOGINS[login], ...(await ownPasswords(secrets, cluster, login, readStored)) });
+
+/** A missing one is safe to generate: it locks no client out. */
+export const checkPasswords = (secrets: Secrets, cluster: WithOwnPasswords): Promise<Passwords> =>
+  ownPasswords(secrets, cluster, 'check', () => secrets.ensure(checkPasswordReference(cluster.id)));
+
+/** During a rotation the login has both passwords. The new one is read first, since it is destroyed only after it has replaced the stored one. */
+const ownPasswords = async (
+  secrets: Pick<Secrets, 'get'>,
+  cluster: WithOwnPasswords,
+  login: InternalLogin,
+  readStored: () => Promise<string>,
+): Promise<Passwords> => {
   const rotationId = unfinishedRotationId(cluster);
   const next = rotationId && (await findSecret(secrets, nextPasswordReference(cluster.id, rotationId, login)));
   const stored = await readStored();
-  return withOtherPassword({ ...LOGINS[login], password: next ?? stored }, stored);
+  return next === undefined || next === stored ? { password: stored } : { password: next, otherPassword: stored };
 };
 
 const rotatedOf = async (secrets: Secrets, logins: ClientLogins): Promise<Pick<EngineCredentials, 'rotated'>> => {

@@ -1,6 +1,5 @@
 import {
   allTold,
-  checkPasswordReference,
   forwardingOf,
   grantorOf,
   hasManagedFailover,
@@ -16,7 +15,7 @@ import {
 } from '@holdfast/domain';
 import { traitsOf } from '@holdfast/engines/specs';
 import { NOBODY, type RoutingChange, type StepContext } from '@holdfast/workflows/contracts';
-import { memberOf, type ClusterAccess, type OpenCluster } from '../cluster/cluster-access.js';
+import { checkPasswords, memberOf, type ClusterAccess, type OpenCluster } from '../cluster/cluster-access.js';
 import { ConditionNotMet } from '../calls/failures.js';
 import { grantLeases, isLeased, recordedLeases, waiveLease, type Leases } from '../failover/leases.js';
 
@@ -102,9 +101,8 @@ export const recordPending = async (clusters: ClusterAccess, context: StepContex
 /** Returns the endpoint's health check, with its password. */
 const checkOf = async ({ secrets }: ClusterAccess, { cluster }: OpenCluster): Promise<MemberCheck | undefined> => {
   const check = traitsOf(cluster.engine).memberChecks?.[cluster.mode];
-  const password = (): Promise<string> => secrets.ensure(checkPasswordReference(cluster.id));
-  if (logsIn(check) && cluster.isCheckSecured === true) return { ...check, password: await password(), provesPassword: true };
-  if (check?.protocol === 'postgresql') return { ...check, password: await password() };
+  if (logsIn(check) && cluster.isCheckSecured === true) return { ...check, ...(await checkPasswords(secrets, cluster)), provesPassword: true };
+  if (check?.protocol === 'postgresql') return { ...check, ...(await checkPasswords(secrets, cluster)) };
   const isEncrypted = cluster.nodes.some(({ certificate }) => certificate !== undefined);
   return check?.protocol === 'redis' && isEncrypted ? { ...check, encrypted: true } : check;
 };

@@ -12,13 +12,11 @@ local MESSAGE_BYTES_MAX = 16384
 -- Each round costs the proxy's only thread some microseconds.
 local ITERATIONS_MAX = 16384
 
-local password
-
--- Called again after each refusal, so that a new password needs no restart.
-local function read_password()
-  local file = assert(io.open(PASSWORD_FILE))
-  password = file:read("l")
-  file:close()
+-- One a line. There are two during a rotation, which changes one server after the other.
+local function read_passwords()
+  local passwords = {}
+  for line in io.lines(PASSWORD_FILE) do passwords[#passwords + 1] = line end
+  return passwords
 end
 
 -- Both have the same length, a multiple of four.
@@ -62,7 +60,7 @@ end
 
 local client_keys, client_key_count = {}, 0
 
-local function client_key(c, salt, iterations)
+local function client_key(c, password, salt, iterations)
   local name = string.pack("s4s4I4", password, salt, iterations)
   if client_keys[name] then return client_keys[name] end
   local hmac = hmac_with(c, password)
@@ -104,13 +102,13 @@ local function ask_postgresql(applet, address, check)
     local challenge = request:sub(5)
     local nonce, salt, iterations = challenge:match("^r=([^,]+),s=([^,]+),i=(%d+)")
     if tonumber(iterations) > ITERATIONS_MAX then return CANNOT_ASK end
-    local key = client_key(c, c:b64dec(salt), tonumber(iterations))
+    local key = client_key(c, check.password, c:b64dec(salt), tonumber(iterations))
     local last = "c=biws,r=" .. nonce
     local proof = xor(key, hmac_with(c, c:sha2(key))(first .. "," .. challenge .. "," .. last))
     socket:send(message("p", last .. ",p=" .. c:base64(proof)))
     kind, request = read_message(socket)
     if kind ~= "R" then
-      read_password()
+      check.is_refused = true
       return request
     end
     repeat
@@ -149,7 +147,8 @@ end
 
 local QUIT = packet(0, "\1")
 
-local function proof_for(c, method, greeting)
+local function proof_for(c, check, greeting)
+  local method, password = check.method, check.password
   local _, _, _, start, rest_at = string.unpack("<BzI4c8", greeting)
   local nonce = start .. greeting:sub(rest_at + 19, rest_at + 30)
   if method == "mysql_native_password" then return xor(c:sha1(password), c:sha1(nonce .. c:sha1(c:sha1(password)))) end
@@ -160,13 +159,11 @@ local function ask_by_challenge(applet, address, check)
   return with_socket("connect", address, ANSWER_SECONDS, function(socket)
     local reply, head = read_packet(socket)
     if reply:byte() == ERROR then return head .. reply end
-    socket:send(packet(1, login(CAPABILITIES, check, proof_for(applet.c, check.method, reply))))
+    socket:send(packet(1, login(CAPABILITIES, check, proof_for(applet.c, check, reply))))
     reply, head = read_packet(socket)
     if reply == FAST_LOGIN then reply, head = read_packet(socket) end
-    if reply:byte() ~= OK then
-      read_password()
-      return reply == FULL_LOGIN and FULL_LOGIN or head .. reply
-    end
+    check.is_refused = reply:byte() ~= OK
+    if check.is_refused then return reply == FULL_LOGIN and FULL_LOGIN or head .. reply end
     socket:send(packet(0, "\3" .. check.question) .. QUIT)
     return socket:receive("*a")
   end)
@@ -183,7 +180,7 @@ local function log_in_with_tls(address, check)
   with_socket("connect_ssl", TLS_RELAY, 0.5, function(socket)
     socket:send(packet(2, login(CAPABILITIES | CLIENT_SSL, check, string.rep("?", 32))))
     if read_packet(socket) ~= FULL_LOGIN then return end
-    socket:send(packet(4, password .. "\0"))
+    socket:send(packet(4, check.password .. "\0"))
     if read_packet(socket):byte() == OK then socket:send(QUIT) end
   end)
   relayed = nil
@@ -211,12 +208,30 @@ core.register_action("drop_greeting", { "tcp-res" }, function(txn)
   txn.res:set(bytes:sub(5 + string.unpack("<I3", bytes)))
 end)
 
+local first_password = read_passwords()[1]
+-- By address, the password that the server has admitted last.
+local admitted = {}
+
+-- After a refusal the file is read again and its other passwords are tried, so that a new one needs no restart and costs no answer.
+local function ask_with_any_password(applet, address, check)
+  local ask = check.method == "scram-sha-256" and ask_postgresql or ask_mysql
+  local usual = admitted[address] or first_password
+  check.password = usual
+  local answer = ask(applet, address, check)
+  if not check.is_refused then return answer end
+  for _, password in ipairs(read_passwords()) do
+    if password ~= usual and check.is_refused then
+      check.password, check.is_refused = password, false
+      answer = ask(applet, address, check)
+    end
+  end
+  if not check.is_refused then admitted[address] = check.password end
+  return answer
+end
+
 local USAGE = "ask-member <backend> <server> <method> <account> <database> <question in base64>"
 
 core.register_cli({ "ask-member" }, USAGE, function(applet, _, backend, server, method, account, database, question)
   local check = { method = method, account = account, database = database, question = applet.c:b64dec(question) }
-  local ask = method == "scram-sha-256" and ask_postgresql or ask_mysql
-  applet:send(ask(applet, core.backends[backend].servers[server]:get_addr(), check) or "")
+  applet:send(ask_with_any_password(applet, core.backends[backend].servers[server]:get_addr(), check) or "")
 end)
-
-read_password()

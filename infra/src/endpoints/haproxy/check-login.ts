@@ -45,8 +45,9 @@ listen start_tls
 `
     : '';
 
-/** A running HAProxy reads the password again when a server refuses the former one. */
+/** A running HAProxy reads the passwords again when a server refuses one. */
 export const writeLoginFiles = async (machine: Machine, check: MemberCheck | undefined): Promise<void> => {
   if (!provesPassword(check)) return;
-  await Promise.all([machine.writeFile(SCRIPT_FILE, SCRIPT), machine.writeFile(PASSWORD_FILE, `${check.password ?? ''}\n`, { mode: 0o600 })]);
+  const lines = [check.password ?? '', ...(check.otherPassword === undefined ? [] : [check.otherPassword])];
+  await Promise.all([machine.writeFile(SCRIPT_FILE, SCRIPT), machine.writeFile(PASSWORD_FILE, `${lines.join('\n')}\n`, { mode: 0o600 })]);
 };

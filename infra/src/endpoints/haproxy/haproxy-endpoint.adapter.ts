@@ -1,10 +1,10 @@
 import { isDeepStrictEqual } from 'node:util';
-import type { Backend, EndpointDriver, Machine, MemberCheck, ReaderGate, RouteOptions, Routing } from '@holdfast/domain';
+import type { Backend, EndpointDriver, Machine, MemberCheck, ReaderGate, RouteOptions, Routing, SqlCheck } from '@holdfast/domain';
 import { readIfThere } from '../../machine-files/index.js';
 import { inNetworks, SOCKET_UNREACHABLE_CODES } from '../../networks/index.js';
 import { readScript } from '../../scripts/index.js';
 import { waitFor } from '../../waiting/index.js';
-import { LOGIN_FILES, writeLoginFiles } from './check-login.js';
+import { LOGIN_FILES, provesPassword, writeLoginFiles } from './check-login.js';
 import {
   asksReplicas, CLIENTS_FILE, CONFIG_FILE, listensAt, NOWHERE, planSlots, PRIMARY_SLOT, READ_ONLY, READ_STALE, READ_WRITE, readState, renderConfig, replicaSlot,
   REVISION, rulesOf, sameServer, SOCKET_FILE, WAIT_SCRIPT_FILE, type Ports, type RoutingState,
@@ -63,6 +63,11 @@ export class HaproxyEndpoint implements EndpointDriver, ReaderGate {
     await this.settle(machine, state, running ?? (await this.start(machine)), options);
     await this.save(machine, state, isDeepStrictEqual(before.check, state.check));
     await this.settle(machine, state, (await this.runningServers(machine)) ?? (await this.start(machine)), options);
+  }
+
+  async setCheckPasswords(machine: Machine, { password, otherPassword }: Pick<SqlCheck, 'password' | 'otherPassword'>): Promise<void> {
+    const state = await this.stateOn(machine);
+    if (state !== undefined && provesPassword(state.check)) await this.save(machine, { ...state, check: { ...state.check, password, otherPassword } });
   }
 
   /** Uses weights, which `route` does not look at, and leaves the backend of stale replicas alone. */
@@ -192,8 +197,9 @@ const routingOf = (state: RoutingState): Routing => ({ ...(state.readWrite ? { r
 const hasSameRules = (one: RoutingState, other: RoutingState): boolean =>
   isDeepStrictEqual([one.ports, one.checksClients, one.allTakeWrites], [other.ports, other.checksClients, other.allTakeWrites]) && asksTheSame(one.check, other.check);
 
-/** Ignores the password, to avoid a restart that would close all connections. A check that `provesPassword` reads the new one by itself. */
-const asksTheSame = (one: MemberCheck | undefined, other: MemberCheck | undefined): boolean => isDeepStrictEqual({ ...one, password: '' }, { ...other, password: '' });
+/** Ignores the passwords, to avoid a restart that would close all connections. A check that `provesPassword` reads new ones by itself. */
+const asksTheSame = (one: MemberCheck | undefined, other: MemberCheck | undefined): boolean =>
+  isDeepStrictEqual({ ...one, password: '', otherPassword: '' }, { ...other, password: '', otherPassword: '' });
 
 /** The check stays what it was when the endpoint was opened: the servers may not have its account, and a restart of HAProxy would end all connections. */
 const askedAs = ({ check: before }: RoutingState, { check: now, ...routing }: Routing): Routing => {

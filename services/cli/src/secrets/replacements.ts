@@ -6,7 +6,7 @@ const REPLACEMENTS: readonly (readonly [RegExp, string])[] = [
   [/^(master|audit)-key$/, 'secrets rotate master-key'],
   [/^payload-key\//, 'secrets rotate payload-key'],
   [/^answer-key$/, 'secrets rotate answer-key'],
-  [/^cluster\/(superuser|replication|pool)$/, 'clusters rotate-passwords OWNER'],
+  [/^cluster\/(superuser|replication|pool|check)$/, 'clusters rotate-passwords OWNER'],
   // A former key that encrypts stays until its backups have expired, so only the key that signs tells the age.
   [/^backup\/manifest$/, 'backups rotate-key OWNER'],
   [/^cloud\/login$/, 'clusters rotate-keys OWNER'],

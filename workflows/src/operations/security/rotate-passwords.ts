@@ -1,4 +1,5 @@
-import { PASSWORD_ROTATION, topologyOf, unfinishedRotationId, type ClusterShape, type Refusal } from '@holdfast/domain';
+import { PASSWORD_ROTATION, logsIn, topologyOf, unfinishedRotationId, type ClusterShape, type Refusal } from '@holdfast/domain';
+import { traitsOf } from '@holdfast/engines/specs';
 import { operation, type InputOf } from '../../lib/operation.js';
 import { conflict } from '../../lib/plan-operation.js';
 import { ONLY_READS } from '../shared/common-steps.js';
@@ -18,7 +19,7 @@ const STAYS = 'Holdfast logs in with either password until the rotation is finis
  */
 export const rotatePasswords = operation<typeof INPUT, InputOf<typeof INPUT>>({
   name: PASSWORD_ROTATION,
-  summary: 'Replaces the passwords with which Holdfast, the replicas and the pool log in. Clients keep theirs. The plan says whether servers restart.',
+  summary: 'Replaces the passwords with which Holdfast, the replicas, the pool and the health check log in. Clients keep theirs. The plan says whether servers restart.',
   route: 'POST /v1/clusters/{cluster}/rotate-passwords',
   // For admins: Holdfast's earlier backups cannot manage the cluster afterwards.
   permission: 'passwords.rotate',
@@ -97,11 +98,17 @@ export const rotatePasswords = operation<typeof INPUT, InputOf<typeof INPUT>>({
         ...(ofPeers?.warnings ?? []),
         `Earlier backups of Holdfast itself cannot log in to ${name} afterwards. The cluster’s own backups can still be restored.`,
         ...endingInspections(cluster),
+        ...keepingCheck(cluster),
       ],
       undo: 'It cannot be undone. If it is interrupted, Holdfast finishes it.',
     };
   },
 });
+
+const keepingCheck = ({ name, engine, mode, isCheckSecured }: ClusterShape): string[] =>
+  logsIn(traitsOf(engine).memberChecks?.[mode]) && isCheckSecured !== true
+    ? [`The health check is not secured, so its password stays. To replace it too, first run ./holdfast clusters repair ${name} --health-check`]
+    : [];
 
 const whyNotNow = (cluster: ClusterShape, isFinishing: boolean): Refusal | undefined => {
   const unfinished = `The passwords of ${cluster.name} are still being replaced. Repair or remove any node that is down, and use --finish.`;
