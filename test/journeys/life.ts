@@ -1,6 +1,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { expect } from '@jest/globals';
 import type { ClusterNode, ExistingCluster } from '@holdfast/domain';
+import { checkOwnSecurity } from '../../services/cli/src/system/doctor-own-security.js';
 import type { Json } from '../support/api-client.js';
 import { clientUrl } from '../support/client-url.js';
 import { holdsSoon } from '../support/holds-soon.js';
@@ -106,11 +107,16 @@ export class Life {
     await this.findUnknownPorts();
   }
 
-  /** All that listens on the cluster's machines is in docs/reference/ports.generated.md, and behind the allowlist. */
+  /** All that listens on the cluster's machines or in Holdfast's processes is in docs/reference/ports.generated.md, and as closed as that says. */
   private async findUnknownPorts(): Promise<void> {
     await holdsSoon(async () => {
       const { findings } = await this.operator.get('/security');
       expect(findings.filter(({ check, verdict }: Json) => verdict === 'bad' || check === 'not-checked')).toEqual([]);
+      const parts = await this.stack.status();
+      const own = await checkOwnSecurity(this.stack.places, parts);
+      expect(own.filter(({ what, verdict }) => verdict === 'bad' || what.startsWith('ports of'))).toMatchObject(
+        parts.map(({ name }) => ({ what: `ports of ${name}`, verdict: 'good' })),
+      );
     }, WORKER_START_MS).catch((problem: Error) => this.findings.push(problem.message));
   }
 

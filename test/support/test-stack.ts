@@ -69,6 +69,14 @@ export class TestStack {
     return new TestStack(stack, configuration, new TestApi(configuration.api.url, token), store, secrets);
   }
 
+  get places(): Stack['places'] {
+    return this.stack.places;
+  }
+
+  status(): ReturnType<Stack['status']> {
+    return this.stack.status();
+  }
+
   get env(): NodeJS.ProcessEnv {
     return this.stack.places.env;
   }

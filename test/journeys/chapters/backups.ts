@@ -3,9 +3,10 @@ import { expect } from '@jest/globals';
 import { subjectOf } from '../../peers/subjects.js';
 import type { Json } from '../../support/api-client.js';
 import { holdsSoon } from '../../support/holds-soon.js';
-import { archivesLog, capturesChanges, hasEndpoint, hasOnePrimary, isOfPeers, isSql, type Chapter } from '../chapter.js';
+import { archivesLog, capturesChanges, hasEndpoint, hasOnePrimary, isOfPeers, isOnServers, isSql, type Chapter } from '../chapter.js';
 import type { NamedChange } from '../differences.js';
 import { writeDirectly } from '../direct-writer.js';
+import type { Inventory } from '../inventory/index.js';
 import type { Life } from '../life.js';
 import { NAME, PATIENCE_MS } from '../operator.js';
 import type { Journey } from '../table.js';
@@ -14,6 +15,7 @@ import { CAPTURE_ENDS, replaceLogin } from './settings.js';
 const COPY = 'copy';
 /** In Kafka's backups. */
 export const USERS_NOT_KEPT: NamedChange = [/^(account|login)\/inv_reader/, /must be created again/];
+const USERS_LOCKED: NamedChange = [/^login\/(?!shown-a)/, /cannot log in to the copy/];
 const IN_A_COPY: readonly NamedChange[] = [
   USERS_NOT_KEPT,
   CAPTURE_ENDS,
@@ -21,8 +23,8 @@ const IN_A_COPY: readonly NamedChange[] = [
   [/^login\/(application|administrator)$/, /passwords/],
   [/^cluster\/(address|addressOn|endpoint|hosts)$/, /addresses/],
   [/^cluster\/backups$/, /backed up|backups/],
-  // The request asks for one node, to save time. It has no settings for failovers.
-  [/^cluster\/(nodes|mode|replication|autoFailover|failoversPerHour|maxLagMs|maxLossBytes|replaceAfterMs)$/, /Create 1 machine|Reserve copy-1\./],
+  // The request asks for fewer nodes, to save time. One has no settings for failovers.
+  [/^cluster\/(nodes|mode|replication|autoFailover|failoversPerHour|maxLagMs|maxLossBytes|replaceAfterMs)$/, /Create 1 machine|Reserve copy-1(, copy-2)?\./],
 ];
 
 export const BACKUPS: readonly Chapter[] = [
@@ -35,8 +37,9 @@ export const BACKUPS: readonly Chapter[] = [
       const listed = async () => (await life.operator.get('/backups')).items;
       const backup = await backUp(life);
       // The later chapters restore across this rotation.
+      const { formerKeyCount = 0 } = await life.operator.get('/backups');
       await life.operator.run('rotate-backup-key');
-      expect(await life.operator.get('/backups')).toMatchObject({ formerKeyCount: 1, needsRecoveryFile: true });
+      expect(await life.operator.get('/backups')).toMatchObject({ formerKeyCount: formerKeyCount + 1, needsRecoveryFile: true });
       await life.operator.run('verify-backup', { backup });
       expect((await listed()).find(({ id }) => id === backup)).toMatchObject({ proof: { outcome: 'proven' } });
       await life.operator.run('delete-backup', { backup });
@@ -47,8 +50,18 @@ export const BACKUPS: readonly Chapter[] = [
     name: 'clone',
     operations: ['clone-cluster'],
     run: async (life) => {
+      const { operator, journey } = life;
       const before = await life.application.nextWrite();
-      await examineCopy(life, await life.operator.run('clone-cluster', copyOf(life.journey)), before);
+      // Only a source that is open to all lets its copy choose a list. The inventories show that the copy has it.
+      const { allow } = archivesLog(journey) && !isOnServers(journey) ? await operator.get('/allowlist') : { allow: undefined };
+      const sync = journey.replication === 'async' && { nodes: 2, replication: 'sync' };
+      const lockUsers = hasOnePrimary(journey) || undefined;
+      if (allow) await operator.run('restrict-access', { allow: [] });
+      const cloned = await operator.run('clone-cluster', { ...copyOf(journey), ...sync, allow, lockUsers });
+      if (allow) await operator.run('restrict-access', { allow, allowLockout: true });
+      if (sync) expect((await life.cluster(COPY)).replication).toBe('sync');
+      const copy = await examineCopy(life, cloned, before, ...(lockUsers ? [USERS_LOCKED] : []));
+      if (lockUsers) expect(life.logins.filter(({ label }) => copy[`login/${label}`] !== 'refused').map(({ label }) => label)).toEqual([]);
     },
   },
   {
@@ -150,8 +163,8 @@ const timeBetweenWrites = async (): Promise<string> => {
 
 const copyOf = (journey: Journey): object => ({ name: COPY, ...(hasOnePrimary(journey) && { nodes: 1 }) });
 
-const examineCopy = async (life: Life, operation: Json, lastWrite: number): Promise<void> => {
-  const copy = await life.compareCopy(COPY, operation, ...IN_A_COPY);
+const examineCopy = async (life: Life, operation: Json, lastWrite: number, ...changes: NamedChange[]): Promise<Inventory> => {
+  const copy = await life.compareCopy(COPY, operation, ...IN_A_COPY, ...changes);
   if (await restoresRows(life.journey)) expect(await life.application.missing(COPY, lastWrite)).toEqual([]);
   for (const { label } of life.logins.filter((login) => ['application', 'administrator'].includes(login.label)))
     if (copy[`login/${label}`] !== 'refused') life.findings.push(`${operation.kind}: the source's ${label} can log in to the copy`);
@@ -161,4 +174,5 @@ const examineCopy = async (life: Life, operation: Json, lastWrite: number): Prom
   if ('publication/app/changes' in copy && !(await life.operator.get('/cdc', COPY)).enabled)
     life.findings.push(`${operation.kind}: capture is off, but its publication stays`);
   await life.operator.run('delete-cluster', { noBackup: true }, { cluster: COPY });
+  return copy;
 };

@@ -1,4 +1,6 @@
 import { expect } from '@jest/globals';
+import { logsIn } from '@holdfast/domain';
+import { traitsOf } from '@holdfast/engines/specs';
 import { holdsSoon } from '../../support/holds-soon.js';
 import { leftovers } from '../../support/leftovers.js';
 import { downtimeOf, isOfPeers, isOnServers, type Chapter } from '../chapter.js';
@@ -26,6 +28,7 @@ export const UPKEEP: readonly Chapter[] = [
       expect((await operator.request('repair-cluster', {}, {})).body).toMatchObject({ code: 'cluster-stopped' });
       await operator.run('start-cluster');
       await operator.run('repair-cluster', isOfPeers(journey) ? { rebalance: true } : {});
+      if (logsIn(traitsOf(journey.engine).memberChecks?.[journey.mode])) await operator.run('repair-cluster', { healthCheck: true });
     },
   },
   {

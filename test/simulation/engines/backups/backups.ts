@@ -5,6 +5,7 @@ import type { Host } from '../../world/host.js';
 import type { Server } from '../../world/server.js';
 import type { World } from '../../world/world.js';
 import { SLOT } from '../capture.js';
+import { USER } from '../sql.js';
 import { Peer, type Ring } from '../peers/ring.js';
 import { ShardNode, SLOT_COUNT } from '../shards/shard-node.js';
 import { Archive } from './archive.js';
@@ -113,10 +114,13 @@ export class Backups {
     }
     if (server.isEnabled) throw new WrongNodeState(server.name, 'it has already run.');
     for (const key of [...data.keys('logins/'), ...data.keys(SLOT)]) this.world.put(data, key, undefined);
+    for (const key of job.locksUsers ? data.keys(USER) : []) this.world.put(data, key, NO_PASSWORD);
     server.data = data;
     if (server instanceof ShardNode) server.slots = new Set(slots);
   }
 }
+
+export const NO_PASSWORD = 'none';
 
 const servingRing = ({ name, ring, takesWrites }: Peer): Ring => {
   if (!takesWrites || ring === undefined || ring.condition === 'unavailable') throw new WrongNodeState(name, 'some data of its cluster is unavailable.');

@@ -1,7 +1,9 @@
 import { timeOf, userPasswordReference } from '@holdfast/domain';
 import type { Fields, Scene } from '../../scenes/scene.js';
 import type { Simulation } from '../../simulation.js';
+import { NO_PASSWORD } from '../backups/backups.js';
 import { backupsOf } from '../backups/state.js';
+import { USER } from '../sql.js';
 import { addRepository, ALL, BACKED_UP, backupProven, FLOATING, newestBackup, run, scenes, type Kind, type Preparation } from './building.js';
 
 const WITH_ENDPOINT: readonly Kind[] = ['replicas', 'group'];
@@ -30,6 +32,18 @@ const isFurnished = (name?: string) => (_: unknown, simulation: Simulation) => {
   return simulation.secrets.values.has(userPasswordReference(id, 'clerk')) && userPasswords.every(({ isRefused }) => !isRefused);
 };
 
+/** The invariants check that the copy's machines have its allowlist. */
+const STRICTER = {
+  suffix: 'stricter',
+  after: [run('create-user', { user: 'clerk' }), addRepository],
+  fields: { ...COPY, lockUsers: true, allow: ['192.0.2.0/24'] },
+  isDone: (_: unknown, simulation: Simulation): boolean => {
+    const { id, nodes, allowlist } = simulation.cluster(COPY.name);
+    const isLocked = nodes.every((node) => simulation.server(node).data?.get(`${USER}clerk`) === NO_PASSWORD);
+    return isLocked && !simulation.secrets.values.has(userPasswordReference(id, 'clerk')) && allowlist?.length === 1;
+  },
+};
+
 const hasCopy = (_: unknown, simulation: Simulation): boolean => simulation.cluster(COPY.name).status === 'running';
 const hasBackups = (count: number) => (_: unknown, simulation: Simulation) => backupsOf(simulation).backups.length === count;
 
@@ -49,6 +63,13 @@ export const BACKUP_SCENES: readonly Scene[] = [
   }),
   ...scenes('clone-cluster', ALL, { after: [addRepository], fields: COPY, isDone: hasCopy }),
   ...scenes('clone-cluster', ['replicas'], { suffix: 'log', after: ARCHIVED, fields: COPY, isDone: hasCopy }),
+  ...scenes('clone-cluster', ['replicas'], {
+    ...STRICTER,
+    cluster: { replication: 'async' },
+    fields: { ...STRICTER.fields, replication: 'sync' },
+    isDone: (_, simulation) => STRICTER.isDone(_, simulation) && simulation.cluster(COPY.name).replication === 'sync',
+  }),
+  ...scenes('clone-cluster', ['group'], STRICTER),
   ...scenes('delete-cluster', ALL, { after: [addRepository], isDone: ({ status }) => status === 'deleted' }),
   ...scenes('undelete-cluster', ALL, { after: [addRepository, run('delete-cluster')], isDone: ({ status }) => status === 'running' }),
   ...scenes('restore-in-place', WITH_ENDPOINT, { after: BACKED_UP, fields: newestBackup, isDone: ({ swaps }) => swaps?.length === 1 }),
