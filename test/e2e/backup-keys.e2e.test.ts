@@ -1,14 +1,11 @@
 // A cluster whose nodes are confined in MinIO replaces the key of its backups.
-import { execFile } from 'node:child_process';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { promisify } from 'node:util';
 import { PutBucketVersioningCommand } from '@aws-sdk/client-s3';
 import { afterAll, beforeAll, expect, it } from '@jest/globals';
-import { findSoftware } from '@holdfast/infra/toolchain';
 import { Client } from 'pg';
-import { backupsOf, provenBackups, run } from '../support/backups.js';
+import { backupsOf, downloadBackup, provenBackups, run } from '../support/backups.js';
 import { clientUrl } from '../support/client-url.js';
 import { holdsSoon } from '../support/holds-soon.js';
 import { BUCKET, startS3, type S3Server } from '../support/s3-server.js';
@@ -26,11 +23,7 @@ const query = async (cluster: string, sql: string): Promise<unknown[]> => {
   return (await client.query<unknown[]>({ text: sql, rowMode: 'array' }).finally(() => client.end())).rows.flat();
 };
 const keysIn = (file: string): string[] => readFileSync(join(folder, file), 'utf8').match(/AGE-SECRET-KEY-\w+/g) ?? [];
-const downloadWith = async (file: string, backupId = ''): Promise<unknown> => {
-  writeFileSync(join(folder, 'backup.key'), keysIn(file).join('\n'));
-  const PATH = `${(await findSoftware('age', 'any', stack.configuration.tools)).binDirectory}:${process.env['PATH']}`;
-  return promisify(execFile)('bash', ['-c', await run(stack, `backups download keyed --backup ${backupId}`)], { cwd: folder, env: { PATH } });
-};
+const downloadWith = (file: string, backupId = ''): Promise<void> => downloadBackup(stack, 'keyed', backupId, keysIn(file));
 const imported = async (file: string) => JSON.parse(await run(stack, `backups import ${join(folder, file)} --json`));
 
 beforeAll(async () => {

@@ -3,11 +3,10 @@ import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from '@jest/globals';
 import { operationStream, primaryOf, replicasOf, type ClusterNode } from '@holdfast/domain';
-import { connectTemporal, createDataConverter, loadOrCreateCodecKeys, type CodecKeys } from '@holdfast/infra/temporal';
-import { TASK_QUEUE } from '@holdfast/workflows/contracts';
-import { lookAtRun } from '../../services/worker/src/main/operations/workflow-run.js';
+import { loadOrCreateCodecKeys } from '@holdfast/infra/temporal';
 import { eventually } from '../support/api-client.js';
 import { holdsSoon } from '../support/holds-soon.js';
+import { expectRun } from '../support/payload-keys.js';
 import { TestStack } from '../support/test-stack.js';
 import { readCluster } from '../support/truth.js';
 
@@ -31,17 +30,6 @@ const succeeds = async (...argv: string[]): Promise<string> => {
   return result.stdout;
 };
 const processes = async (): Promise<unknown> => (await stack.store.pool.query('select id from secrets.key_holders order by id')).rows;
-
-/** Starts a workflow with an argument under these keys, and waits until a worker has completed or refused it. */
-const expectRun = async (keys: CodecKeys, workflowId: string, state: 'closed' | 'refused'): Promise<void> => {
-  const client = connectTemporal({ ...stack.configuration.temporal, dataConverter: createDataConverter(keys) });
-  try {
-    await client.workflow.start('warmUp', { workflowId, taskQueue: TASK_QUEUE, args: ['any'] });
-    await holdsSoon(async () => expect(await lookAtRun(client, workflowId)).toMatchObject({ state }), PATIENCE_MS);
-  } finally {
-    await client.connection.close();
-  }
-};
 
 beforeAll(async () => {
   stack = await TestStack.start();
@@ -68,8 +56,8 @@ it(
     for (const key of ['payload-key', 'answer-key']) await succeeds('secrets', 'rotate', key);
     const refusal = { exitCode: 2, stderr: expect.stringMatching(new RegExp(`${open}.*key-still-needed`, 's')) };
     expect(await stack.cli('secrets', 'retire', 'payload-key')).toMatchObject(refusal);
-    await expectRun(oldKeys, 'accepted', 'closed');
-    await expectRun(loadOrCreateCodecKeys(stack.configuration.keys.codec), 'new', 'closed');
+    await expectRun(stack, oldKeys, 'closed');
+    await expectRun(stack, loadOrCreateCodecKeys(stack.configuration.keys.codec), 'closed');
     expect(await processes()).toEqual(before);
 
     // The next worker replays a history that has both keys.
@@ -87,7 +75,7 @@ it(
 
     await succeeds('secrets', 'retire', 'payload-key');
     await holdsSoon(async () => stack.succeeded(await promote(first)), PATIENCE_MS);
-    await expectRun(oldKeys, 'refused', 'refused');
+    await expectRun(stack, oldKeys, 'refused');
     const audit = await succeeds('audit', '--type', 'InstallationKeyRotated,InstallationKeysRetired');
     expect(audit).toMatch(/refuses its earlier payload keys.*answer key was replaced.*payload key was replaced/s);
   },

@@ -21,8 +21,9 @@ type Client = Omit<PeersClient, 'drop'>;
 /** A client that writes numbered rows, reconnects with the credentials that Holdfast shows, and remembers what was acknowledged. */
 export class Application {
   acknowledged: number[] = [];
+  /** Why it had to connect again. */
+  readonly problems: string[] = [];
   private lastId = 0;
-  private lastProblem: unknown;
   private writing: { readonly over: AbortController; readonly done: Promise<void> } | undefined;
 
   constructor(
@@ -53,7 +54,7 @@ export class Application {
   async nextWrite(): Promise<number> {
     const after = this.lastId;
     await holdsSoon(async () => {
-      if ((this.acknowledged.at(-1) ?? 0) <= after) throw new Error(`No write to ${this.table} is acknowledged: ${String(this.lastProblem)}`);
+      if ((this.acknowledged.at(-1) ?? 0) <= after) throw new Error(`No write to ${this.table} is acknowledged: ${String(this.problems.at(-1))}`);
     }, PATIENCE_MS);
     return this.acknowledged.at(-1)!;
   }
@@ -85,7 +86,7 @@ export class Application {
           this.acknowledged.push(id);
         }
       } catch (problem) {
-        this.lastProblem = problem;
+        this.problems.push(String(problem));
         await delay(RECONNECT_MS);
       }
       // A broken connection may also fail to close.

@@ -8,6 +8,8 @@ export interface Chapter {
   readonly name: string;
   /** The operations that succeed in it, in at least one journey. */
   readonly operations: readonly string[];
+  /** The chapters that it runs itself. A journey that has it leaves those out, and other journeys kill the worker in them. */
+  readonly includes?: readonly string[];
   /** Whether the journey's cluster offers it. By default all do. */
   readonly isIn?: (journey: Journey) => boolean;
   /** What it begins with, if not a cluster that is in use. Such a chapter runs without the writer and the inventories. */

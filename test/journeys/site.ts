@@ -5,8 +5,9 @@ import { localCrashes } from '../chaos/crashes.js';
 import { startTestCloud } from '../clouds/server/index.js';
 import { prepareAcmeServer, type AcmeServer } from '../support/acme-server.js';
 import { loseMachine } from '../support/lose-machine.js';
-import { startS3 } from '../support/s3-server.js';
+import { startS3, type S3Server } from '../support/s3-server.js';
 import { startSshHosts } from '../support/ssh-cluster.js';
+import type { SshContainers } from '../support/ssh-containers.js';
 import { TestStack } from '../support/test-stack.js';
 import type { Journey } from './table.js';
 
@@ -18,8 +19,10 @@ export interface Site {
   readonly repository: object;
   /** The networks from which the tests connect. */
   readonly clients: readonly string[];
-  /** Only over SSH. */
+  /** These three only over SSH. */
   readonly acme?: AcmeServer;
+  readonly containers?: SshContainers;
+  readonly s3?: S3Server;
   /** Cuts the machine's power. Returns the function that boots it. */
   crash(node: ClusterNode): Promise<() => Promise<unknown>>;
   /** The machine never returns. */
@@ -33,10 +36,10 @@ type Start = (journey: Journey, cleanup: (stop: () => Promise<void>) => void) =>
 /** Two sets of three nodes for a restore in place, and one that is lost. */
 const HOSTS = 7;
 
-const bucket = async (cleanup: Parameters<Start>[1], address?: string): Promise<object> => {
+const bucket = async (cleanup: Parameters<Start>[1], address?: string): Promise<Pick<Site, 'repository' | 's3'>> => {
   const s3 = await startS3(undefined, address === undefined ? undefined : { address, pid: process.pid });
   cleanup(() => s3.stop());
-  return { ...s3.location, login: s3.login };
+  return { s3, repository: { ...s3.location, login: s3.login } };
 };
 
 const local: Start = async ({ repository: kind }, cleanup) => {
@@ -47,7 +50,7 @@ const local: Start = async ({ repository: kind }, cleanup) => {
   return {
     stack,
     placement: {},
-    repository: kind === 's3' ? await bucket(cleanup) : { kind, ...(kind === 'borg' && { url: `${home}-borg` }) },
+    ...(kind === 's3' ? await bucket(cleanup) : { repository: { kind, ...(kind === 'borg' && { url: `${home}-borg` }) } }),
     clients: ['127.0.0.0/8'],
     crash: localCrashes(stack).machine,
     lose: (node) => loseMachine(stack, node, 'local'),
@@ -90,7 +93,8 @@ const ssh: Start = async ({ engine }, cleanup) => {
     stack,
     acme,
     placement: { address: containers.spareAddress() },
-    repository: await bucket(cleanup, containers.clientAddress),
+    containers,
+    ...(await bucket(cleanup, containers.clientAddress)),
     clients: [containers.clientAddress.replace(/\d+$/, '0/24')],
     ...onContainers(containers, addressesInUse),
   };
@@ -108,7 +112,7 @@ const hetzner: Start = async ({ engine }, cleanup) => {
   return {
     stack,
     placement: { region: front.example.region, size: front.example.size },
-    repository: await bucket(cleanup, containers.gateway),
+    ...(await bucket(cleanup, containers.gateway)),
     clients: [containers.gateway],
     ...onContainers(containers, servers),
   };

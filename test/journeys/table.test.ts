@@ -14,7 +14,9 @@ it('every operation has a chapter in some journey', () => {
 
 it('the worker is killed in every chapter of every topology', () => {
   const cells = (some: typeof all) => new Set(some.map(({ journey, chapter }) => `${topologyOf(journey).name}: ${chapter.name}`));
-  expect(cells(all.filter(({ journey, chapter }) => killsIn(journey, chapter.name)))).toEqual(cells(all));
+  expect(cells(all.filter(({ journey, chapter }) => killsIn(journey, chapter.name)))).toEqual(
+    cells(all.filter(({ chapter }) => chapter.includes === undefined)),
+  );
 });
 
 it('kills and expected failures name chapters that their journeys have', () => {

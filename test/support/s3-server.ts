@@ -19,6 +19,8 @@ export interface S3Server {
   readonly client: S3Client;
   /** Kills the server, and starts it again afterwards. */
   whileAway(work: () => Promise<void>): Promise<void>;
+  /** Restarts the server with another secret key, which it returns. `login` and `client` keep the former one. */
+  replaceLogin(): Promise<RepositoryLogin>;
   stop(): Promise<void>;
 }
 
@@ -55,6 +57,12 @@ export const startS3 = async (parent = tmpdir(), container?: { readonly pid: num
       } finally {
         kill = await start();
       }
+    },
+    replaceLogin: async () => {
+      await kill();
+      env.MINIO_ROOT_PASSWORD = randomUUID();
+      kill = await start();
+      return { ...login, secretAccessKey: env.MINIO_ROOT_PASSWORD };
     },
     stop: async () => {
       client.destroy();

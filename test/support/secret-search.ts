@@ -1,7 +1,7 @@
 import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
 import type { EngineCredentials } from '@holdfast/domain';
-import { loadOrCreateKeyFile } from '@holdfast/infra/secrets';
+import { MasterKeys } from '@holdfast/infra/secrets';
 import { connectTemporal, createDataConverter } from '@holdfast/infra/temporal';
 import { toolPassword } from '../../engines/src/mysql/accounts.js';
 import { open, type SealedSecret } from '../../infra/src/secrets/index.js';
@@ -45,10 +45,11 @@ export class SecretSearch {
 
   /** Those of clusters are named by the last part of their reference. */
   async everySecret(): Promise<Named[]> {
-    const { keys, tokenFile, eventStoreUrl } = this.stack.configuration;
+    const { tokenFile, eventStoreUrl } = this.stack.configuration;
+    const { ids, oldestFirst } = MasterKeys.loadPlain(this.stack.configuration);
     const { rows } = await this.stack.store.pool.query<SealedSecret & { reference: string }>('select distinct reference, key_id as "keyId", version, wrapped_key as "wrappedKey", ciphertext from secrets.ever');
     const ofClusters = rows.flatMap((row): Named[] => {
-      const [name, value] = [row.reference.replace(/.*\//, ''), open(loadOrCreateKeyFile(keys.secrets), row.reference, row)];
+      const [name, value] = [row.reference.replace(/.*\//, ''), open(oldestFirst[ids.toReversed().indexOf(row.keyId)], row.reference, row)];
       if (value.length < SEARCHABLE_LENGTH_MIN) return [];
       // Characters 48 to 90 of a P-256 key in PEM are its private part, and a line has 64.
       if (name === 'authority') return [[name, value.split('\n')[2]?.slice(0, 26) ?? '']];

@@ -7,16 +7,18 @@ import { LOSSES } from './losses.js';
 import { MIGRATION } from './migration.js';
 import { NODES } from './nodes.js';
 import { PASSWORDS } from './passwords.js';
+import { SECRETS } from './secrets.js';
 import { SETTINGS } from './settings.js';
 import { UPGRADES } from './upgrades.js';
 import { UPKEEP } from './upkeep.js';
 
 /** In the order of a cluster's life. */
-export const CHAPTERS: readonly Chapter[] = [BEGINNING, MIGRATION, SETTINGS, PASSWORDS, NODES, LOSSES, UPKEEP, BACKUPS, UPGRADES, END].flat();
+export const CHAPTERS: readonly Chapter[] = [BEGINNING, MIGRATION, SETTINGS, PASSWORDS, SECRETS, NODES, LOSSES, UPKEEP, BACKUPS, UPGRADES, END].flat();
 
 /** The journey's chapters, or only those that are wanted. Throws if it lacks one of these. */
 export const chaptersOf = (journey: Journey, wanted?: readonly string[]): Chapter[] => {
-  const chapters = CHAPTERS.filter(({ isIn }) => isIn?.(journey) ?? true);
+  const offered = CHAPTERS.filter(({ isIn }) => isIn?.(journey) ?? true);
+  const chapters = offered.filter(({ name }) => !offered.some(({ includes }) => includes?.includes(name)));
   const names = chapters.map(({ name }) => name);
   const unknown = wanted?.filter((name) => !names.includes(name)) ?? [];
   if (unknown.length > 0) throw new Error(`The journey ${journey.name} has no chapter ${unknown.join(', ')}. It has: ${names.join(', ')}.`);
