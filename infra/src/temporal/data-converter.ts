@@ -103,8 +103,11 @@ const text = (payload: Payload, name: string): string | undefined => {
 
 /** Thrown for a foreign, modified or misplaced payload. An ApplicationFailure, because Temporal's history records the type of no other error. */
 export class PayloadRefused extends ApplicationFailure {
+  /** Stored in histories, so it must not depend on the name of the class, which a bundler may change. */
+  static readonly TYPE = 'PayloadRefused';
+
   constructor(sentence: string, cause?: Error) {
-    super(sentence, PayloadRefused.name, false, undefined, cause);
+    super(sentence, PayloadRefused.TYPE, false, undefined, cause);
   }
 }
 

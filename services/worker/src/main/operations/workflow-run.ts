@@ -148,7 +148,7 @@ const lookAtTasks = async (client: Client, workflowId: string, runId: string): P
   const failureOf = (event: (typeof events)[number] | undefined) => event?.workflowTaskFailedEventAttributes?.failure;
   // Workers refuse a run that was reset, because its activity results belong to the previous run.
   const isReset = failed.some((event) => Number(event.workflowTaskFailedEventAttributes?.cause) === Number(WorkflowTaskFailedCause.WORKFLOW_TASK_FAILED_CAUSE_RESET_WORKFLOW));
-  if (isReset || failureOf(failed[0])?.applicationFailureInfo?.type === PayloadRefused.name) {
+  if (isReset || failureOf(failed[0])?.applicationFailureInfo?.type === PayloadRefused.TYPE) {
     return {
       state: 'refused',
       runId,
