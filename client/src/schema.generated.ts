@@ -1756,7 +1756,7 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** Finishes the replacement of the cluster’s CA: servers show certificates of the next one, and refuse the former one. No server is restarted. */
+        /** Finishes the replacement of the cluster’s CA: servers show certificates of the next one, and refuse the former one. */
         post: operations["retireca.request"];
         delete?: never;
         options?: never;
@@ -1858,7 +1858,7 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** Replaces the passwords with which Holdfast, the replicas and the pool log in. Clients keep theirs, and no server is restarted. */
+        /** Replaces the passwords with which Holdfast, the replicas, the pool and the health check log in. Clients keep theirs. Only some peers restart. */
         post: operations["rotatepasswords.request"];
         delete?: never;
         options?: never;
@@ -5274,11 +5274,22 @@ export interface components {
             /** @enum {string} */
             operation: "rotate-ca";
         } | {
-            input?: Record<string, never>;
+            input?: {
+                /**
+                 * @description Continue even if clients have to wait because no other node can take over.
+                 * @enum {boolean}
+                 */
+                allowDowntime?: true;
+            };
             /** @enum {string} */
             operation: "retire-ca";
         } | {
             input?: {
+                /**
+                 * @description For an engine whose servers must restart: continue even if no other node can take over.
+                 * @enum {boolean}
+                 */
+                allowDowntime?: true;
                 /**
                  * @description Finish an interrupted rotation now, instead of waiting for Holdfast to do that.
                  * @enum {boolean}
@@ -5837,7 +5848,7 @@ export interface components {
             findings: {
                 advice: string;
                 /** @enum {string} */
-                check: "not-checked" | "allowlist" | "unfiltered-port" | "unknown-port" | "other-programs" | "no-tls" | "health-check" | "disk" | "passwordless" | "superusers" | "plaintext";
+                check: "not-checked" | "allowlist" | "unfiltered-port" | "unknown-port" | "other-programs" | "no-tls" | "health-check" | "disk" | "passwordless" | "superusers" | "plaintext" | "peer-login";
                 found: string;
                 /** @description Empty if it is about the whole cluster. */
                 readonly machines: string[];
@@ -9448,7 +9459,13 @@ export interface components {
         } | {
             /** @description Id or name; absent for a deployment. */
             cluster?: string;
-            input?: Record<string, never>;
+            input?: {
+                /**
+                 * @description Continue even if clients have to wait because no other node can take over.
+                 * @enum {boolean}
+                 */
+                allowDowntime?: true;
+            };
             /** @description Start it in the cluster’s next maintenance window. */
             inWindow?: boolean;
             /** @enum {string} */
@@ -9463,6 +9480,11 @@ export interface components {
             /** @description Id or name; absent for a deployment. */
             cluster?: string;
             input?: {
+                /**
+                 * @description For an engine whose servers must restart: continue even if no other node can take over.
+                 * @enum {boolean}
+                 */
+                allowDowntime?: true;
                 /**
                  * @description Finish an interrupted rotation now, instead of waiting for Holdfast to do that.
                  * @enum {boolean}
@@ -10765,6 +10787,11 @@ export interface components {
             rows?: true;
         };
         RetireCaBody: {
+            /**
+             * @description Continue even if clients have to wait because no other node can take over.
+             * @enum {boolean}
+             */
+            allowDowntime?: true;
             /** @description The name of the target, typed as confirmation. */
             confirm: string;
             /** @description Start it in the cluster’s next maintenance window. */
@@ -10951,6 +10978,11 @@ export interface components {
             reason?: string;
         };
         RotatePasswordsBody: {
+            /**
+             * @description For an engine whose servers must restart: continue even if no other node can take over.
+             * @enum {boolean}
+             */
+            allowDowntime?: true;
             /**
              * @description Finish an interrupted rotation now, instead of waiting for Holdfast to do that.
              * @enum {boolean}
@@ -15878,7 +15910,7 @@ export interface operations {
             };
         };
         responses: {
-            /** @description Finishes the replacement of the cluster’s CA: servers show certificates of the next one, and refuse the former one. No server is restarted. */
+            /** @description Finishes the replacement of the cluster’s CA: servers show certificates of the next one, and refuse the former one. */
             202: {
                 headers: {
                     [name: string]: unknown;
@@ -16124,7 +16156,7 @@ export interface operations {
             };
         };
         responses: {
-            /** @description Replaces the passwords with which Holdfast, the replicas and the pool log in. Clients keep theirs, and no server is restarted. */
+            /** @description Replaces the passwords with which Holdfast, the replicas, the pool and the health check log in. Clients keep theirs. Only some peers restart. */
             202: {
                 headers: {
                     [name: string]: unknown;

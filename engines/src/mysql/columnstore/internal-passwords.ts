@@ -8,7 +8,10 @@ import { changeConfiguration } from './configuration.js';
 
 const nothing = (): Promise<void> => Promise.resolve();
 
-export const INTERNAL_PASSWORDS: InternalPasswords = { ...internalPasswords(MARIADB, { accounts: renderStartStatements, use: nothing }), use: nothing };
+export const INTERNAL_PASSWORDS: InternalPasswords = {
+  ...internalPasswords(MARIADB, { accounts: (credentials) => renderStartStatements(credentials), use: nothing }),
+  use: nothing,
+};
 
 export const PEER_PASSWORDS: PeerPasswords = {
   roundOf,

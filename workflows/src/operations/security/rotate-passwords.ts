@@ -19,7 +19,7 @@ const STAYS = 'Holdfast logs in with either password until the rotation is finis
  */
 export const rotatePasswords = operation<typeof INPUT, InputOf<typeof INPUT>>({
   name: PASSWORD_ROTATION,
-  summary: 'Replaces the passwords with which Holdfast, the replicas, the pool and the health check log in. Clients keep theirs. The plan says whether servers restart.',
+  summary: 'Replaces the passwords with which Holdfast, the replicas, the pool and the health check log in. Clients keep theirs. Only some peers restart.',
   route: 'POST /v1/clusters/{cluster}/rotate-passwords',
   // For admins: Holdfast's earlier backups cannot manage the cluster afterwards.
   permission: 'passwords.rotate',
