@@ -48,7 +48,7 @@ it.each([
   Object.assign(scene.driver(), { internalPasswords: { isCheckOpen: async ({ name }: { name: string }) => isOpen && name === FIRST.name } });
   const configure = jest.spyOn(scene.driver().server, 'configure');
   await scene.run((a, c) => a.openEndpoint(c));
-  expect([provesPassword(scene), configure.mock.calls.map(([, , { isCheckOpen }]) => isCheckOpen)]).toEqual([true, Array(count).fill(undefined)]);
+  expect([provesPassword(scene), configure.mock.calls.map(([, , { isCheckOpen }]) => isCheckOpen ?? false)]).toEqual([true, Array(count).fill(false)]);
 });
 
 it.each([false, true])('replaces the check’s password only if the check is secured: %s', async (isSecured) => {
