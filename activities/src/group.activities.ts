@@ -1,4 +1,4 @@
-import type { EngineNode, MemberHealth, Told } from '@holdfast/domain';
+import { statusWord, type EngineNode, type MemberHealth, type Told } from '@holdfast/domain';
 import type { GroupActivities, StepContext } from '@holdfast/workflows/contracts';
 import { engineNode, engineNodes, hasServed, isGone, memberOf, nodesInReach, type ClusterAccess } from './lib/cluster/cluster-access.js';
 import { ConditionNotMet } from './lib/calls/failures.js';
@@ -115,7 +115,8 @@ export class GroupActivitiesOnDriver implements GroupActivities {
     const wrong = open.cluster.nodes.filter(({ differs }) => differs !== undefined).map(({ name }) => name);
     await updateFormerRules(open, context, members.map(({ machine }) => machine.id));
     await readmitReturned({ driver, open, credentials }, members.map(({ machine }) => machine.id));
-    const { missing = [] } = await driver.startGroup(members, credentials, cancellationSignal(), { lost, wrong });
+    const mayConvert = statusWord(open.cluster) === 'starting';
+    const { missing = [] } = await driver.startGroup(members, credentials, cancellationSignal(), { lost, wrong, ...(mayConvert && { mayConvert }) });
     await noteGivenUp(members.filter(({ name }) => !missing.includes(name)), withoutSilent || isComplete ? [...lost, ...missing] : []);
   }
 }

@@ -42,6 +42,8 @@ export interface GroupStartOptions {
   readonly lost?: readonly string[];
   /** Members known to have wrong data. They join last, are the last choice as donors, and start the group only if no other member has as much. */
   readonly wrong?: readonly string[];
+  /** A person has asked for this start, so an older group may change to a safer protocol. There is no way back. */
+  readonly mayConvert?: boolean;
 }
 
 /**

@@ -11,6 +11,7 @@ import type { Dialect } from './dialect.js';
 import { GROUP_LAYOUT, membershipOf as galeraMembershipOf } from './galera/configuration.js';
 import { MemberServer as GaleraServer, renderMemberAccounts as renderGaleraAccounts } from './galera/member-server.js';
 import { memberAccountsOf, MEMBERS_FILE, RECOVERY_CHANNEL } from './group-replication/configuration.js';
+import { editOnMember } from './group-replication/member-accounts.js';
 import { LAYOUT } from './layout.js';
 import { noteApplied } from './relay-log.js';
 import { Server } from './server.js';
@@ -31,6 +32,7 @@ interface Kind {
   readonly membersFile?: string;
   /** Keeps a session's changes of accounts on its server, where turning the binary log off does not. */
   readonly isolate?: string;
+  readonly edit?: Dialect['editAccounts'];
 }
 
 export const replicatedPasswords = (dialect: Dialect): InternalPasswords =>
@@ -41,7 +43,7 @@ export const replicatedPasswords = (dialect: Dialect): InternalPasswords =>
 
 export const groupPasswords = (dialect: Dialect): InternalPasswords => internalPasswords(dialect, dialect.software === 'mysql' ? GROUP_REPLICATION : GALERA);
 
-export const internalPasswords = (dialect: Dialect, { accounts, use, membersFile, isolate }: Kind): InternalPasswords => {
+export const internalPasswords = (dialect: Dialect, { accounts, use, membersFile, isolate, edit = dialect.editAccounts }: Kind): InternalPasswords => {
   const saveAccounts = async (node: EngineNode, credentials: EngineCredentials): Promise<void> =>
     node.machine.writeFile(LAYOUT.accounts, await accounts(credentials, node), { mode: 0o600 });
   return {
@@ -53,7 +55,7 @@ export const internalPasswords = (dialect: Dialect, { accounts, use, membersFile
         await saveAccounts(node, credentials);
         if (isolate !== undefined) await session.query(isolate);
         const tools = [credentials.replication.user, ...(await listReplicaAccounts(session))].map((user) => toolLogin(user, credentials));
-        await dialect.editAccounts(session, async () => {
+        await edit(session, async () => {
           for (const login of [...tools, checkLoginOf(credentials), credentials.superuser]) if (login) await setPasswords(session, login, credentials);
         });
       }),
@@ -122,6 +124,7 @@ const awaitApplied = async (session: Session, node: EngineNode, received: string
 const GROUP_REPLICATION: Kind = {
   accounts: memberAccountsOf,
   membersFile: MEMBERS_FILE,
+  edit: editOnMember,
   use: async (session, _, credentials) => {
     await session.query('CHANGE REPLICATION SOURCE TO SOURCE_PASSWORD = ? FOR CHANNEL ?', [toolPassword(credentials), RECOVERY_CHANNEL]);
   },

@@ -227,19 +227,26 @@ const adoptEvents = async ({ node, members, credentials }: Joining): Promise<voi
 
 /**
  * See MultiPrimaryEngine. Stops every server before comparing positions, even those without quorum, so that none can still write.
- * Each is then started read-only outside the group, to read its position. From then on, members that all have certificates log in to each other.
+ * Each is then started read-only outside the group, to read its position.
  */
-const startGroup = async (server: MemberServer, members: readonly EngineNode[], credentials: EngineCredentials, signal: AbortSignal, { lost = [], wrong = [] }: GroupStartOptions = {}): Promise<GroupStart> => {
+const startGroup = async (server: MemberServer, members: readonly EngineNode[], credentials: EngineCredentials, signal: AbortSignal, options: GroupStartOptions = {}): Promise<GroupStart> => {
+  const { lost = [], wrong = [], mayConvert = false } = options;
   const { running, present, whole, missing } = await findGroup({ server: server.programs, members, lost, wrong, signal, look: (node) => memberHealth(node, credentials) });
-  const start = running ? { startedFrom: running.name, position: running.position } : await startAnew({ server, members: whole, credentials }, present, missing, signal);
+  const start = running ? { startedFrom: running.name, position: running.position } : await startAnew({ server, members: whole, credentials, mayConvert }, present, missing, signal);
   // The bootstrapping member comes first, so that it rejoins automatically from then on.
   const inOrder = [...present].sort((one, other) => Number(other.name === start.startedFrom) - Number(one.name === start.startedFrom));
   for (const node of inOrder) await joinGroup({ server, node, members: whole, credentials }, signal);
   return { ...start, ...(missing.length > 0 ? { missing } : {}) };
 };
 
-const startAnew = async ({ server, members, credentials }: Omit<Joining, 'node'>, candidates: readonly EngineNode[], lost: readonly string[], signal: AbortSignal): Promise<GroupStart> => {
+const startAnew = async (
+  { server, members, credentials, mayConvert }: Omit<Joining, 'node'> & { readonly mayConvert: boolean },
+  candidates: readonly EngineNode[],
+  lost: readonly string[],
+  signal: AbortSignal,
+): Promise<GroupStart> => {
   const known = await Promise.all(candidates.map(membershipOf));
+  const login = mayConvert || known.some((each) => each?.logsIn) ? loginAmong(candidates) : {};
   await Promise.all(members.map((node) => server.programs.stopInAnyCase(node)));
   const found: Found[] = [];
   for (const [at, node] of candidates.entries()) {
@@ -247,7 +254,7 @@ const startAnew = async ({ server, members, credentials }: Omit<Joining, 'node'>
     // A node that was never in sync cannot bootstrap the group.
     if (stage !== 'member' && stage !== 'held') continue;
     signal.throwIfAborted();
-    await server.save(node, { members: peersOf(members), stage: 'held', ...named(identity), ...loginAmong(candidates) }, credentials);
+    await server.save(node, { members: peersOf(members), stage: 'held', ...named(identity), ...login }, credentials);
     await server.launch(node, credentials);
     found.push({ node, position: await positionOf(node, credentials) });
   }
@@ -255,7 +262,7 @@ const startAnew = async ({ server, members, credentials }: Omit<Joining, 'node'>
   signal.throwIfAborted();
   // GTIDs contain the group name. Rename the group if lost members may have more transactions, so that their GTIDs are not reused.
   const identity = lost.length > 0 ? randomUUID() : (await membershipOf(node))?.identity;
-  await beginWith({ server, node, members, credentials }, { stage: 'held', ...named(identity), ...loginAmong(candidates) });
+  await beginWith({ server, node, members, credentials }, { stage: 'held', ...named(identity), ...login });
   return { startedFrom: node.name, position };
 };
 

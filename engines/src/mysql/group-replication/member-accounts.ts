@@ -33,12 +33,16 @@ export const admitOnly = async (session: Session, names: readonly string[], cred
   const missing = names.filter((name) => !complete.some(({ user }) => user === replicaAccount(name)));
   const removed = (await listReplicaAccounts(session)).filter((user) => !names.map(replicaAccount).includes(user));
   if (missing.length + removed.length === 0) return;
-  const wasOnline = await isOnline(session);
-  await MYSQL.editAccounts(session, async () => {
+  await editOnMember(session, async () => {
     for (const user of removed) await session.query("DROP USER IF EXISTS ?@'%'", [user]);
     for (const statement of missing.flatMap((name) => admit(name, credentials))) await session.query(statement);
   });
-  // An edit restores the read-only mode that it has found, which the group may have ended meanwhile.
+};
+
+/** An edit restores the read-only mode that it has found, which the group may have ended meanwhile. */
+export const editOnMember = async (session: Session, work: () => Promise<void>): Promise<void> => {
+  const wasOnline = await isOnline(session);
+  await MYSQL.editAccounts(session, work);
   if (!wasOnline && (await isOnline(session))) await session.query('SET GLOBAL read_only = 0');
 };
 

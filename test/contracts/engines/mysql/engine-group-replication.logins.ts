@@ -122,7 +122,7 @@ export const admittingMembers = (context: GroupContext): void => {
   );
 
   it(
-    'keeps a group without logins as it is while it grows, and gives it logins when it starts as a whole',
+    'keeps a group without logins as it is while it grows and is repaired, and gives it logins when a person starts it',
     async () => {
       const { harness } = context;
       const { engine, credentials } = harness;
@@ -141,6 +141,9 @@ export const admittingMembers = (context: GroupContext): void => {
 
       for (const node of [late, first]) await engine.stop(node, credentials, LEAVE_MS);
       await engine.startGroup([first], credentials, never(), { lost: [late.name] });
+      await expectOpen([first], true);
+      await engine.stop(first, credentials, LEAVE_MS);
+      await engine.startGroup([first], credentials, never(), { lost: [late.name], mayConvert: true });
       await write(open, first);
       // It comes back with its former settings.
       await harness.powerOn(late);
