@@ -17,8 +17,8 @@ import {
 import type { DataOrigin, InheritanceActivities, PoolActivities, StepContext } from '@holdfast/workflows/contracts';
 import { Context } from '@temporalio/activity';
 import { ATTEMPTS_MAX } from './lib/backups/backup-checks.js';
-import { claimedNode, type ClusterAccess } from './lib/cluster/cluster-access.js';
-import { partOf } from './lib/cluster/engine-drivers.js';
+import { claimedNode, engineNode, type ClusterAccess } from './lib/cluster/cluster-access.js';
+import { partOf, replicated } from './lib/cluster/engine-drivers.js';
 import { ConditionNotMet, problemOf } from './lib/calls/failures.js';
 import { forAll } from './lib/calls/poll.js';
 import { adoptCapture, adoptPasswords } from './lib/backups/restored-accounts.js';
@@ -71,7 +71,8 @@ export class InheritanceActivitiesOnDriver implements InheritanceActivities {
   }
 
   async stopDirectWrites(context: StepContext): Promise<Told> {
-    const [{ problems }] = await Promise.all([admitClients(this.clusters, context, false), expectStandby(this.clusters, context)]);
+    if (context.aside !== true) await expectStandby(this.clusters, context);
+    const { problems } = await admitClients(this.clusters, context, false);
     return problems === '' ? undefined : { notice: `Stop the clients that connect to these nodes directly, or their writes are lost. ${problems}` };
   }
 
@@ -100,12 +101,24 @@ const timeOfData = async (store: EventStore, { operationId }: StepContext, { clu
   return at ?? findBackup(await readBackups(store, clusterId), backupId)?.startedAt;
 };
 
-/** The last check before a swap, which cannot be undone. One machine is enough, since a failover can replace the others. */
+/** The last check before a swap, which cannot be undone. */
 const expectStandby = async (clusters: ClusterAccess, context: StepContext): Promise<void> => {
-  if (context.aside === true) return;
-  const { cluster, provider, fencing } = await clusters.open(context);
-  const answers = (cluster.aside?.nodes ?? []).map(async ({ id }) => (await provider.get(id, fencing)).assertFencingToken());
-  if (answers.length > 0) await Promise.any(answers).catch(() => answers[0]);
+  if ((await clusters.ledger.held(context)).aside === undefined) return;
+  const [open, credentials] = [await clusters.open({ ...context, aside: true }), await clusters.credentials(context)];
+  const writers = open.cluster.nodes.filter(({ role }) => role !== 'replica');
+  const answers = writers.map(async ({ id, name }) => {
+    const node = await engineNode(open, id);
+    const { engine } = open;
+    const health = await (engine.topology === 'group' ? engine.server.memberHealth(node, credentials) : replicated(open).health(node, credentials));
+    if (health.reachable && !('hasQuorum' in health && !health.hasQuorum)) return;
+    throw new ConditionNotMet(
+      'verification-failed',
+      `${name} cannot take over: ${health.reachable ? 'its group has no majority.' : health.problem}`,
+      name,
+      false,
+    );
+  });
+  await Promise.any(answers).catch(() => answers[0]);
 };
 
 /** On every node that takes writes. Returns what went wrong, and on which nodes. */
