@@ -3,7 +3,7 @@ import { generateKeyPairSync, randomUUID } from 'node:crypto';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it, jest } from '@jest/globals';
 import { BackupAccess } from '@holdfast/activities';
 import { backupKeyReference, backupsStream, ControlPlaneSuperseded, RepositoryFailed, repositoryLoginReference, type Backup, type ClusterBackups, type Provider, type RepositoryKind } from '@holdfast/domain';
-import { CONTROL_PLANE_STREAM, RELEASE_NOTE } from '@holdfast/domain';
+import { CONTROL_PLANE_STREAM, RELEASE_NOTE, replacedKeyMark } from '@holdfast/domain';
 import { PostgresEventStore } from '@holdfast/infra/event-store-postgres';
 import { AnswerSigner } from '@holdfast/infra/temporal';
 import { BackupKeeper } from '../../../services/worker/src/background/backups/backup-keeper.js';
@@ -197,6 +197,14 @@ describe('the keeper reports within two minutes', () => {
     const { [backupId]: until, ...later } = { ...scene.backups.reading.restorableUntil };
     expect([until, Object.values(later).map((time) => Date.now() + scene.aheadMs - Date.parse(time) < MINUTE_MS)]).toEqual([before[backupId], [true]]);
     expect(await problem()).toContain('backups rotate-key');
+  });
+
+  it('nothing for a rotation after a recovery whose worker has died before its event', async () => {
+    await recover();
+    await (await accessOf(scene).open(BUCKET)).writeText(replacedKeyMark(), JSON.stringify({ nextId: 'next', at: new Date(Date.now() + 1_000) }));
+    keeper = newKeeper();
+    await live(2 * MINUTE_MS);
+    expect((await problem()) ?? '').not.toContain('rotate-key');
   });
 
   it('nodes that another control plane has taken over; it begins and removes nothing', async () => {

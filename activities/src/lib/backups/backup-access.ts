@@ -94,14 +94,15 @@ export class BackupAccess {
     return this.ports.backups.repositories.open(await accessTo(this.ports.secrets, this.clusterId, repository, await this.read()));
   }
 
-  async wasRecovered(): Promise<boolean> {
-    return (await this.ports.store.readStream(CONTROL_PLANE_STREAM)).length > 0;
+  /** When Holdfast was last recovered from a backup of its own, if ever. */
+  async recoveredAt(): Promise<string | undefined> {
+    return (await this.ports.store.readStream(CONTROL_PLANE_STREAM)).at(-1)?.at;
   }
 
   /** After a recovery, the facts may lack the cluster's release. */
   async openForRemoval(repository: Repository): Promise<BackupRepository> {
     const opened = await this.open(repository);
-    if (!(await this.wasRecovered()) || (await opened.list(RELEASE_NOTE.prefix)).length === 0) return opened;
+    if ((await this.recoveredAt()) === undefined || (await opened.list(RELEASE_NOTE.prefix)).length === 0) return opened;
     const sentence = `The backups in ${repository.location.url} were released to their owner, so none is removed. See ${RELEASE_GUIDE}.`;
     throw new ConditionNotMet('cluster-released', sentence, undefined, true);
   }

@@ -1,5 +1,14 @@
 import type { BackupAccess } from '@holdfast/activities';
-import { FIRST_KEY, replacedKeyMark, timeOf, type Backup, type ClusterBackups, type KeyReplacement, type Repository } from '@holdfast/domain';
+import {
+  FIRST_KEY,
+  replacedKeyMark,
+  timeOf,
+  type Backup,
+  type BackupRepository,
+  type ClusterBackups,
+  type KeyReplacement,
+  type Repository,
+} from '@holdfast/domain';
 
 type Lost = KeyReplacement & { readonly replacedId: string };
 
@@ -28,12 +37,20 @@ export class LostKeys {
     return new Date(Math.max(Date.parse(timeOf(backup)), Math.min(...[until, ...ends].map((time) => Date.parse(time))))).toISOString();
   }
 
+  /** A mark from after the recovery is that of a rotation whose event may still follow. */
   private async find({ keyId = FIRST_KEY, formerKeys = [], lacksNewerKey }: ClusterBackups, repository: Repository): Promise<Lost[]> {
-    if (lacksNewerKey !== true && !(await this.access.wasRecovered())) return [];
+    const before = lacksNewerKey === true ? this.access.ports.clock.now().toISOString() : await this.access.recoveredAt();
+    if (before === undefined) return [];
     const [opened, knownIds] = [await this.access.open(repository), [keyId, ...formerKeys.map(({ id }) => id)]];
     const marks = await opened.list(replacedKeyMark(''));
-    const read = async (id: string): Promise<Lost> => ({ ...(JSON.parse(await opened.readText(replacedKeyMark(id))) as KeyReplacement), replacedId: id });
-    const replacements = await Promise.all(knownIds.filter((id) => marks.includes(replacedKeyMark(id))).map(read));
-    return replacements.filter(({ nextId }) => !knownIds.includes(nextId));
+    const replacements = await Promise.all(knownIds.filter((id) => marks.includes(replacedKeyMark(id))).map((id) => readMark(opened, id)));
+    return replacements.filter(({ nextId, at }) => at < before && !knownIds.includes(nextId));
   }
 }
+
+/** A node may be able to write the mark, so its content is checked. */
+const readMark = async (opened: BackupRepository, replacedId: string): Promise<Lost> => {
+  const { nextId, at, archivedUntil } = JSON.parse(await opened.readText(replacedKeyMark(replacedId))) as KeyReplacement;
+  const [replacedAt, until] = [new Date(at).toISOString(), archivedUntil && new Date(archivedUntil).toISOString()];
+  return { replacedId, nextId, at: replacedAt, archivedUntil: until };
+};
