@@ -7,6 +7,7 @@ import {
   primaryOf,
   secretReference,
   servingPrimaryOf,
+  topologyOf,
   unfinishedRotationId,
   withOtherPassword,
   type ClusterNode,
@@ -29,7 +30,7 @@ import type { Certifier } from './lib/security/certifier.js';
 import { endInspections, problemsOn } from './lib/security/password-changes.js';
 
 const APPLIED = { timeoutMs: 30_000, intervalMs: 100 };
-const UNFINISHED = 'Holdfast finishes the rotation once every node is back or removed.';
+const UNFINISHED = 'Once every node is back or removed, Holdfast finishes the rotation. If servers must restart for that, use --finish.';
 
 /** Replaces the passwords with which Holdfast, the replicas, the pool and the health check log in. */
 export class PasswordRotationActivities implements PasswordActivities {
@@ -58,9 +59,11 @@ export class PasswordRotationActivities implements PasswordActivities {
     const present = await this.clusters.credentials(context);
     const next = (login: InternalLogin, make?: () => Promise<string>): Promise<string> =>
       secrets.ensure(nextPasswordReference(context.clusterId, context.operationId, login), make);
-    await next('pool', async () => nextPoolPassword((await findSecret(secrets, poolPasswordReference(context.clusterId))) ?? '', unknownPassword()));
+    const { hasEndpoint } = topologyOf(open.cluster);
+    if (hasEndpoint)
+      await next('pool', async () => nextPoolPassword((await findSecret(secrets, poolPasswordReference(context.clusterId))) ?? '', unknownPassword()));
     // A check that sends fixed bytes would take another password only at the proxy's restart.
-    if (present.isCheckOpen !== true) {
+    if (hasEndpoint && present.isCheckOpen !== true) {
       await this.#tellCheck(open, { password: present.checkPassword, otherPassword: await next('check') }, 'The present passwords stay in use.');
     }
     const both = {

@@ -25,7 +25,7 @@ export class PeerPasswordActivitiesOnDriver implements PeerPasswordActivities {
     // Not retried: the lock may be needed to repair or remove the node.
     throw new ConditionNotMet(
       'passwords-not-rotated',
-      `${problems.join(' ')} Holdfast finishes the rotation once every node is back or removed.`,
+      `${problems.join(' ')} Once every node is back or removed, run clusters rotate-passwords with --finish.`,
       undefined,
       true,
     );

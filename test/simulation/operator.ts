@@ -84,7 +84,9 @@ export class Operator {
   private async mend({ cluster, text }: Finding): Promise<void> {
     const isRepairOwed = cluster?.nodes.some(({ id }) => this.simulation.world.hosts.get(id)?.server?.hasCrashed) === true;
     // A known limit: the undo of `cdc disable` cannot see whether the login is gone, and tells the user to run it again.
-    const isRepeatOwed = cluster !== undefined && text.includes('login of capture') && advisedRequests(this.simulation, cluster, text) !== undefined;
+    // Nor does Holdfast restart peers unasked to finish a rotation.
+    const isRepeatOwed =
+      cluster !== undefined && /login of capture|former password/.test(text) && advisedRequests(this.simulation, cluster, text) !== undefined;
     const isDamaged =
       isRepeatOwed ||
       isRepairOwed ||

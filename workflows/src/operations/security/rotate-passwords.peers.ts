@@ -22,9 +22,11 @@ export const whyPasswordsStay = (cluster: ClusterShape): Refusal | undefined => 
   return conflict('passwords-not-replaceable', `Holdfast cannot replace its own passwords in ${cluster.name}. ${why} ${way}`);
 };
 
-/** The watcher finishes a rotation, so the consent that began it must last. */
+/** The watcher leaves such a rotation for a person to finish. */
+export const restartsForPasswords = (cluster: ClusterShape): boolean => roundsOf(cluster).length > 0;
+
 export const whyNoRestarts = ({ cluster, input }: Pick<Given, 'cluster' | 'input'>): Refusal | undefined =>
-  input.finish === true || roundsOf(cluster).length === 0 ? undefined : refuseRolling({ cluster, input }, { stops: 'server' });
+  restartsForPasswords(cluster) ? refuseRolling({ cluster, input }, { stops: 'server' }) : undefined;
 
 /** @param noUndo why the passwords stay when the operation fails */
 export const switchPeers = (given: Given, noUndo: string): Pick<RunbookSummary, 'warnings' | 'writePauseMs'> & { readonly dataAtRisk?: string } => {

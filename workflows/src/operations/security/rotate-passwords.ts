@@ -4,10 +4,10 @@ import { operation, type InputOf } from '../../lib/operation.js';
 import { conflict } from '../../lib/plan-operation.js';
 import { ONLY_READS } from '../shared/common-steps.js';
 import { endingInspections } from './rotate-credentials.js';
-import { switchPeers, whyNoRestarts, whyPasswordsStay } from './rotate-passwords.peers.js';
+import { restartsForPasswords, switchPeers, whyNoRestarts, whyPasswordsStay } from './rotate-passwords.peers.js';
 
 const INPUT = {
-  finish: { type: 'flag', description: 'Finish an interrupted rotation now, instead of waiting for Holdfast to do that.' },
+  finish: { type: 'flag', description: 'Finish a rotation that has failed half way. Holdfast does that by itself unless servers must restart.' },
   allowDowntime: { type: 'flag', description: 'For an engine whose servers must restart: continue even if no other node can take over.' },
 } as const;
 
@@ -15,11 +15,11 @@ const STAYS = 'Holdfast logs in with either password until the rotation is finis
 
 /**
  * The cluster works, and can fail over, after every call. So a rotation that fails or is cancelled once it has begun to switch is not undone:
- * the watcher finishes it when every node is back or removed. See `Remedies` in the worker.
+ * the watcher finishes it when every node is back or removed, unless that restarts servers. See `Remedies` in the worker.
  */
 export const rotatePasswords = operation<typeof INPUT, InputOf<typeof INPUT>>({
   name: PASSWORD_ROTATION,
-  summary: 'Replaces the passwords with which Holdfast, the replicas, the pool and the health check log in. Clients keep theirs. Only some peers restart.',
+  summary: 'Replaces the passwords with which Holdfast, the replicas, the pool and the health check log in. Clients keep theirs.',
   route: 'POST /v1/clusters/{cluster}/rotate-passwords',
   // For admins: Holdfast's earlier backups cannot manage the cluster afterwards.
   permission: 'passwords.rotate',
@@ -34,15 +34,17 @@ export const rotatePasswords = operation<typeof INPUT, InputOf<typeof INPUT>>({
   runbook: (given) => {
     const { cluster, input, step, forwardStep } = given;
     const isOfPeers = topologyOf(cluster).dataPlacedBy === 'servers';
+    const restarts = restartsForPasswords(cluster);
     const { nodes, name, pool } = cluster;
     if (input.finish !== true) {
       step('preflight', {
         title: `Check that every node admits Holdfast, and ${isOfPeers ? 'is healthy' : 'that every replica has caught up'}.`,
         nodes,
         deadline: '2m',
-        do: async ({ engine }) => {
+        do: async ({ engine, peers }) => {
           await engine.preflightPasswords();
           if (isOfPeers) await engine.expectHealthy();
+          if (restarts && input.allowDowntime !== true) for (const { id } of nodes) await peers.expectSafeToStop(id, false);
         },
         noUndo: ONLY_READS,
       });
@@ -100,7 +102,7 @@ export const rotatePasswords = operation<typeof INPUT, InputOf<typeof INPUT>>({
         ...endingInspections(cluster),
         ...keepingCheck(cluster),
       ],
-      undo: 'It cannot be undone. If it is interrupted, Holdfast finishes it.',
+      undo: `It cannot be undone. If it fails half way, ${restarts ? 'finish it with --finish' : 'Holdfast finishes it'}.`,
     };
   },
 });

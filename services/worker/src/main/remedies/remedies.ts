@@ -351,7 +351,9 @@ const neededRenewal = (cluster: ExistingCluster, _: readonly NodeReading[], now:
   return needsCertificates(cluster, now, window) ? {} : undefined;
 };
 
+/** Restarts need a person's consent, and a failing one must not be repeated for ever. */
 const neededFinish = (cluster: ExistingCluster, readings: readonly NodeReading[]): object | undefined => {
+  if (specOf(cluster.engine).traits.peers?.passwordRestarts !== undefined) return undefined;
   const isAway = ({ id, status }: ExistingCluster['nodes'][number]): boolean =>
     status !== 'active' || readings.some(({ nodeId, condition }) => nodeId === id && condition === 'unreachable');
   return unfinishedRotationId(cluster) === undefined || cluster.backupWork !== undefined || cluster.nodes.some(isAway) ? undefined : { finish: true };
