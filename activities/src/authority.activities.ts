@@ -79,10 +79,11 @@ export class AuthorityReplacement implements AuthorityActivities {
     const given = { key: await read('key'), certificate: await read('certificate') };
     const addresses = [...new Set(cluster.nodes.flatMap((node) => certificateNames(cluster, node)))];
     const { peers } = traitsOf(cluster.engine);
-    const present = peers?.trustsOnlySigners === true ? identityIn(await this.clusters.secrets.get(authorityReference(cluster.id))) : undefined;
+    const present = identityIn(await this.clusters.secrets.get(authorityReference(cluster.id)));
+    const apart = { replacedKey: present.key, ...(peers?.trustsOnlySigners === true && { apartFrom: present.certificate }) };
     const use = { addresses, now: this.certifier.clock.now(), mustBeRoot: !topologyOf(cluster).hasOnePrimary && peers === undefined };
     try {
-      return await this.certifier.issuer.importAuthority(given, { ...use, ...(present && { apartFrom: present.certificate }) });
+      return await this.certifier.issuer.importAuthority(given, { ...use, ...apart });
     } catch (error) {
       throw error instanceof AuthorityRefused ? new ConditionNotMet('invalid-ca', `The CA was refused. ${error.message}`, undefined, true) : error;
     }

@@ -70,6 +70,8 @@ export interface AuthorityUse {
   readonly mustBeRoot: boolean;
   /** The present CAs, PEM, where servers trust no CA's issuers. The new one may then be neither above nor below them in a chain. */
   readonly apartFrom?: string;
+  /** The key of the CA that it replaces. */
+  readonly replacedKey?: string;
 }
 
 /** Its message says why, and what to do. */

@@ -22,6 +22,7 @@ describe('the exposure of a cluster', () => {
     [{ allowlist: ['0.0.0.0/0'], provider: 'aws' }, ['allowlist bad']],
     [{ allowlist: [], provider: 'local' }, []],
     [{ hasOpenCheck: true }, ['health-check bad']],
+    [{ nextAuthority: {} }, ['former-ca note']],
     [{ nodes: [{ status: 'active' }, { status: 'joining' }] }, ['no-tls bad']],
     [{ nodes: [{ status: 'active' }], provider: 'local' }, ['no-tls note']],
   ])('judges %j', (cluster, expected) => {

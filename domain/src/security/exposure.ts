@@ -43,6 +43,7 @@ export const SECURITY_CHECKS = [
   'superusers',
   'plaintext',
   'peer-login',
+  'former-ca',
 ] as const;
 
 export interface SecurityFinding {
@@ -55,7 +56,7 @@ export interface SecurityFinding {
   readonly advice: string;
 }
 
-type Subject = Pick<ClusterShape, 'name' | 'provider' | 'nodes' | 'upgrade' | 'migration'> & {
+type Subject = Pick<ClusterShape, 'name' | 'provider' | 'nodes' | 'upgrade' | 'migration' | 'nextAuthority'> & {
   readonly allowlist?: readonly string[];
   readonly hasOpenCheck: boolean;
 };
@@ -71,7 +72,7 @@ export const judgeExposure = (cluster: Subject, known: readonly KnownPort[], mac
   return [...ofCluster(cluster), ...findings.values()];
 };
 
-const ofCluster = ({ name, provider, nodes, allowlist = [], hasOpenCheck }: Subject): SecurityFinding[] => {
+const ofCluster = ({ name, provider, nodes, allowlist = [], hasOpenCheck, nextAuthority }: Subject): SecurityFinding[] => {
   const { isCloud, isOnLoopback } = traitsOfProvider(provider);
   const open: SecurityFinding = {
     check: 'allowlist',
@@ -87,6 +88,13 @@ const ofCluster = ({ name, provider, nodes, allowlist = [], hasOpenCheck }: Subj
     found: 'the server has no certificate, so its connections are not encrypted',
     advice: `Run: ./holdfast clusters renew-certificates ${name}`,
   };
+  const formerCa: SecurityFinding = {
+    check: 'former-ca',
+    verdict: 'note',
+    machines: [],
+    found: 'a new CA is announced, but the former one is still in use',
+    advice: `Once all clients trust both, run: ./holdfast clusters retire-ca ${name}`,
+  };
   const check: SecurityFinding = {
     check: 'health-check',
     verdict: 'bad',
@@ -94,7 +102,12 @@ const ofCluster = ({ name, provider, nodes, allowlist = [], hasOpenCheck }: Subj
     found: "the endpoint's health check has no password, or sends it in plaintext",
     advice: `Run: ./holdfast clusters repair ${name} --health-check`,
   };
-  return [...(isWideOpen(allowlist) && !isOnLoopback ? [open] : []), ...(clear.machines.length > 0 ? [clear] : []), ...(hasOpenCheck ? [check] : [])];
+  return [
+    ...(isWideOpen(allowlist) && !isOnLoopback ? [open] : []),
+    ...(clear.machines.length > 0 ? [clear] : []),
+    ...(hasOpenCheck ? [check] : []),
+    ...(nextAuthority === undefined ? [] : [formerCa]),
+  ];
 };
 
 const notChecked = ({ name }: Subject, problem: string): Found => ({

@@ -48,11 +48,11 @@ export const readAuthority = (given: Identity, now: Date): Identity => {
 export const nameOf = ({ subject }: X509Certificate): string => (subject as string | undefined)?.replaceAll('\n', ', ') ?? 'a certificate without a name';
 
 const readKey = (pem: string): KeyObject => {
-  if (pem.includes('ENCRYPTED')) throw new AuthorityRefused('The key has a passphrase. Remove it with: openssl pkey -in FILE');
+  if (pem.includes('ENCRYPTED')) throw new AuthorityRefused('The key has a passphrase. Remove it with: openssl pkey -in FILE -out NEW');
   try {
     return createPrivateKey(pem);
   } catch (cause) {
-    throw new AuthorityRefused('The key cannot be read. Give a private key in PEM format.', { cause });
+    throw new AuthorityRefused('The key cannot be read. Give a private key in PEM format, and check that the two files are not swapped.', { cause });
   }
 };
 

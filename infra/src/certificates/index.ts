@@ -56,8 +56,11 @@ export class X509Issuer implements CertificateIssuer {
     return { key: await pemOf(keys.privateKey), certificate: `${certificate.toString('pem')}\n${intermediates.join('')}` };
   }
 
-  async importAuthority(given: Identity, { addresses, now, mustBeRoot, apartFrom = '' }: AuthorityUse): Promise<Identity> {
+  async importAuthority(given: Identity, { addresses, now, mustBeRoot, apartFrom = '', replacedKey }: AuthorityUse): Promise<Identity> {
     const authority = readAuthority(given, now);
+    if (replacedKey !== undefined && createPrivateKey(replacedKey).equals(createPrivateKey(authority.key))) {
+      throw new AuthorityRefused('It has the key of the present CA, so all former certificates would stay valid. Have it issued for a new key.');
+    }
     if (mustBeRoot && chainIn(authority.certificate).length > 1) {
       throw new AuthorityRefused('Members of this cluster would admit any server that has a certificate under the same root. Use a root CA of its own.');
     }

@@ -69,6 +69,7 @@ it.each<[string, string, Identity, Partial<AuthorityUse>?]>(
     ['an issuer that allows no CA', 'Clients would refuse', withChain(companyCa('Databases', { issuer: last }), last, root)],
     ['a shared root, for a group', 'root CA of its own', whole, { mustBeRoot: true }],
     ['the present one above it', 'above or below', whole, { apartFrom: root.certificate }],
+    ['the key of the present one', 'key of the present CA', whole, { replacedKey: whole.key }],
     ['the present one below it', 'above or below', root, { apartFrom: whole.certificate }],
   ].map(([name, cause, given, use = {}]) => [name, cause, given, use] as never),
 )('refuses a CA with %s', async (_, cause, given, use) => {

@@ -12,6 +12,10 @@ const INPUT = {
 
 type Input = InputOf<typeof INPUT>;
 
+const TRUSTS_ROOT =
+  'Holdfast will trust the root of your CA, and so any certificate that it issues for the nodes’ addresses. Some engines’ servers check no name in each ' +
+  'other’s certificates, so use this CA for nothing else, also for no other cluster.';
+
 /** The first half of a replacement: clients get time to trust the next CA. `retire-ca` is the second. */
 export const rotateCa = operation<typeof INPUT, Input>({
   name: 'rotate-ca',
@@ -68,7 +72,7 @@ export const rotateCa = operation<typeof INPUT, Input>({
       warnings: [
         `The present CA stays in use until you run ${retire}.`,
         ...(restartsForAuthority(cluster) ? [whyRestarts(cluster)] : []),
-        ...(isImported ? ['Holdfast and the servers will trust the root of your CA, and so any certificate that it issues for their addresses.'] : []),
+        ...(isImported ? [TRUSTS_ROOT] : []),
         ...(cluster.nextAuthority === undefined ? [] : ['Clients that already have the CA file of the unfinished rotation need the new one.']),
       ],
       undo: 'Nothing changes for clients or servers until the former CA is retired.',
