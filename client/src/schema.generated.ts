@@ -1858,7 +1858,7 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** Replaces the passwords with which Holdfast, the replicas, the pool and the health check log in. Clients keep theirs. Only some peers restart. */
+        /** Replaces the passwords with which Holdfast, the replicas, the pool and the health check log in. Clients keep theirs. */
         post: operations["rotatepasswords.request"];
         delete?: never;
         options?: never;
@@ -5291,7 +5291,7 @@ export interface components {
                  */
                 allowDowntime?: true;
                 /**
-                 * @description Finish an interrupted rotation now, instead of waiting for Holdfast to do that.
+                 * @description Finish a rotation that has failed half way. Holdfast does that by itself unless servers must restart.
                  * @enum {boolean}
                  */
                 finish?: true;
@@ -5848,7 +5848,7 @@ export interface components {
             findings: {
                 advice: string;
                 /** @enum {string} */
-                check: "not-checked" | "allowlist" | "unfiltered-port" | "unknown-port" | "other-programs" | "no-tls" | "health-check" | "disk" | "passwordless" | "superusers" | "plaintext" | "peer-login";
+                check: "not-checked" | "allowlist" | "unfiltered-port" | "unknown-port" | "other-programs" | "no-tls" | "health-check" | "disk" | "passwordless" | "superusers" | "plaintext" | "peer-login" | "former-ca";
                 found: string;
                 /** @description Empty if it is about the whole cluster. */
                 readonly machines: string[];
@@ -9486,7 +9486,7 @@ export interface components {
                  */
                 allowDowntime?: true;
                 /**
-                 * @description Finish an interrupted rotation now, instead of waiting for Holdfast to do that.
+                 * @description Finish a rotation that has failed half way. Holdfast does that by itself unless servers must restart.
                  * @enum {boolean}
                  */
                 finish?: true;
@@ -10984,7 +10984,7 @@ export interface components {
              */
             allowDowntime?: true;
             /**
-             * @description Finish an interrupted rotation now, instead of waiting for Holdfast to do that.
+             * @description Finish a rotation that has failed half way. Holdfast does that by itself unless servers must restart.
              * @enum {boolean}
              */
             finish?: true;
@@ -16156,7 +16156,7 @@ export interface operations {
             };
         };
         responses: {
-            /** @description Replaces the passwords with which Holdfast, the replicas, the pool and the health check log in. Clients keep theirs. Only some peers restart. */
+            /** @description Replaces the passwords with which Holdfast, the replicas, the pool and the health check log in. Clients keep theirs. */
             202: {
                 headers: {
                     [name: string]: unknown;

@@ -57,7 +57,7 @@ const OVERVIEW: Readonly<Record<string, Readonly<Record<string, string>>>> = {
     install: 'Install missing programs without starting anything',
     service: 'Run Holdfast as a systemd service',
     'control-plane': 'Run Holdfast on three servers, and back up its own state',
-    secrets: 'List all secrets, and replace the master key',
+    secrets: "List all secrets, and replace Holdfast's own keys",
     recover: 'Restore Holdfast from a backup of its state',
     reset: 'Delete all state, including clusters and their data',
   },

@@ -1,7 +1,7 @@
 // Every secret of an installation: in files, in the environment and in the database.
 import { lstatSync } from 'node:fs';
 import { join } from 'node:path';
-import { CLUSTER_FOLD, clusterStream, hostStream, type EventStore } from '@holdfast/domain';
+import { CLUSTER_FOLD, clusterStream, hostStream, secretReference, SHOWN_LOGINS, type EventStore } from '@holdfast/domain';
 import { embeddedStoreDirectory, readHomeFile, type Configuration } from '@holdfast/infra/configuration';
 import { IN_FILE, readKeeper, readSecretAges, type SecretAges } from '@holdfast/infra/secrets';
 import type { Storage } from '@holdfast/infra/storage';
@@ -85,8 +85,9 @@ const inDatabase = async (store: EventStore, { stored }: SecretAges): Promise<Li
     const prefix = reference.split('/', 2).join('/');
     const owner = owners.get(prefix) ?? (await ownerOf(store, prefix));
     owners.set(prefix, owner);
-    const replacement = owner.isGone === true ? {} : replacementOf(reference, owner.name, owner.project);
-    listed.push({ name: reference, owner: owner.label, keptIn: 'database', since: since?.toISOString() ?? null, opens: purposeOf(reference), ...replacement });
+    const role = owner.roles?.get(reference) ?? reference;
+    const replacement = owner.isGone === true ? {} : replacementOf(role, owner.name, owner.project);
+    listed.push({ name: reference, owner: owner.label, keptIn: 'database', since: since?.toISOString() ?? null, opens: purposeOf(role), ...replacement });
   }
   return listed.sort((one, other) => Number(other.owner === INSTALLATION) - Number(one.owner === INSTALLATION) || one.owner.localeCompare(other.owner));
 };
@@ -96,6 +97,8 @@ interface Owner {
   readonly name?: string;
   readonly project?: string | undefined;
   readonly isGone?: boolean;
+  /** For the present password of each rotated login, the reference that its first one had. */
+  readonly roles?: ReadonlyMap<string, string>;
 }
 
 /** Uses the id if the owner has no event yet. */
@@ -108,5 +111,6 @@ const ownerOf = async (store: EventStore, prefix: string): Promise<Owner> => {
   if (!['cluster', 'backup', 'cloud'].includes(kind)) return { label: INSTALLATION };
   const cluster = (await store.readState(clusterStream(id), CLUSTER_FOLD))?.state;
   if (cluster === undefined || cluster.status === 'absent') return { label: `cluster ${id}`, isGone: true };
-  return { label: `cluster ${cluster.name}`, name: cluster.name, project: cluster.project, isGone: cluster.status === 'deleted' };
+  const roles = new Map(SHOWN_LOGINS.map((login) => [cluster.logins?.[login]?.reference ?? '', secretReference(id, login)]));
+  return { label: `cluster ${cluster.name}`, name: cluster.name, project: cluster.project, isGone: cluster.status === 'deleted', roles };
 };

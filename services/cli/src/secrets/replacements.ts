@@ -7,6 +7,9 @@ const REPLACEMENTS: readonly (readonly [RegExp, string])[] = [
   [/^payload-key\//, 'secrets rotate payload-key'],
   [/^answer-key$/, 'secrets rotate answer-key'],
   [/^cluster\/(superuser|replication|pool|check)$/, 'clusters rotate-passwords OWNER'],
+  [/^cluster\/application$/, 'credentials rotate OWNER'],
+  [/^cluster\/administrator$/, 'credentials rotate OWNER --login administrator'],
+  [/^cluster\/cdc$/, 'credentials rotate OWNER --login cdc'],
   // A former key that encrypts stays until its backups have expired, so only the key that signs tells the age.
   [/^backup\/manifest$/, 'backups rotate-key OWNER'],
   [/^cloud\/login$/, 'clusters rotate-keys OWNER'],

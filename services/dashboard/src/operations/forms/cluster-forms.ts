@@ -158,12 +158,12 @@ export const CLUSTER_FORMS: Readonly<Record<string, Form>> = {
     },
   },
   'clusters rotate-passwords': {
-    intro: 'Replaces the passwords with which Holdfast, the replicas and the pool log in. Clients keep theirs.',
+    intro: 'Replaces the passwords with which Holdfast, the replicas, the pool and the health check log in. Clients keep theirs.',
     fields: {
       finish: { label: 'Finish the interrupted rotation', when: () => false },
       allowDowntime: {
         label: 'Accept downtime',
-        hint: 'The servers restart, and with fewer than three nodes clients must wait.',
+        hint: 'The servers restart. With fewer than three nodes, or with shards, clients must wait.',
         when: ({ cluster }) => describeEngine(cluster.engine)?.peers?.passwordRestarts !== undefined,
       },
     },
