@@ -1,5 +1,6 @@
 // Where members reach each other.
 import type { Address } from '../../kit/members.js';
+import { adminPortOf } from '../layout.js';
 
 /** The group communication port from MySQL's manual; the catalogue reserves it. */
 export const GROUP_PORT = 33_061;
@@ -18,6 +19,9 @@ export const localGroupAddress = (host: string): Address | undefined => {
   return { host: LOOPBACK.host, port: LOOPBACK.firstPort + (number % LOOPBACK.ports) };
 };
 
-/** A member's address for group communication. @param logsIn see `Membership` */
+/**
+ * A member's address for group communication. Logins use the admin port, which clients cannot fill.
+ * @param logsIn see `Membership`
+ */
 export const groupAddress = ({ host, port }: Address, logsIn: boolean = false): Address =>
-  localGroupAddress(host) ?? { host, port: logsIn ? port : GROUP_PORT };
+  localGroupAddress(host) ?? { host, port: logsIn ? adminPortOf(port) : GROUP_PORT };

@@ -42,8 +42,8 @@ describe('the configuration of a member of a group', () => {
   });
   it('speaks on the servers’ own ports where members log in', () => {
     expect(render('member', undefined, { logsIn: true })).toMatchObject({
-      loose_group_replication_local_address: '10.0.0.1:3306',
-      loose_group_replication_group_seeds: '10.0.0.1:3306,10.0.0.2:3306',
+      loose_group_replication_local_address: '10.0.0.1:3316',
+      loose_group_replication_group_seeds: '10.0.0.1:3316,10.0.0.2:3316',
       loose_group_replication_ssl_mode: 'VERIFY_CA',
       admin_port: '3316',
     });
