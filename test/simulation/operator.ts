@@ -86,7 +86,7 @@ export class Operator {
     // A known limit: the undo of `cdc disable` cannot see whether the login is gone, and tells the user to run it again.
     // Nor does Holdfast restart peers unasked to finish a rotation.
     const isRepeatOwed =
-      cluster !== undefined && /login of capture|former password/.test(text) && advisedRequests(this.simulation, cluster, text) !== undefined;
+      cluster !== undefined && /login of capture|password of the superuser/.test(text) && advisedRequests(this.simulation, cluster, text) !== undefined;
     const isDamaged =
       isRepeatOwed ||
       isRepairOwed ||

@@ -13,8 +13,11 @@ export const advisedRequests = ({ store, world }: Simulation, cluster: ExistingC
   const wasTold = (text: string): boolean => store.all.some(({ type, data }) => type !== 'OperationAccepted' && JSON.stringify(data).includes(text));
   if (status !== 'running' || gone?.role === 'primary') return undefined;
   if (finding.includes('replication is async') && wasTold('--to async')) return [['set-replication', { to: 'async' }]];
-  if (topology === 'peers' && finding.includes('former password') && gone === undefined) {
-    return [['rotate-passwords', { finish: true, allowDowntime: nodes.length < 3 }]];
+  if (topology === 'peers' && cluster.passwordRotation?.isUnfinished === true && finding.includes('of the superuser') && gone === undefined) {
+    return [
+      ['rotate-passwords', { finish: true, ...(nodes.length < 3 && { allowDowntime: true }) }],
+      ['repair-cluster', {}],
+    ];
   }
   // A removal that was interrupted may have taken effect.
   const removal = Object.values(cluster.operations).findLast(({ kind }) => kind === 'disable-cdc' || kind === 'drop-cdc-slot');
