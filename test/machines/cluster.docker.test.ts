@@ -37,7 +37,13 @@ interface Life {
   /** Suites of Debian that the machines' image needs for it beside its own, and what is downloaded into the image from there. */
   readonly from?: readonly string[];
   /** Other than a primary with a replica. */
-  readonly shape?: { readonly mode: 'sharded' | 'multi-primary'; readonly nodes: number; readonly shards?: number; readonly replicasPerShard?: number };
+  readonly shape?: {
+    readonly mode: 'sharded' | 'multi-primary';
+    readonly nodes: number;
+    readonly shards?: number;
+    readonly replicasPerShard?: number;
+    readonly plan?: string;
+  };
 }
 
 const TRIXIE = ['trixie'];
@@ -55,7 +61,7 @@ const LIVES: readonly Life[] = [
   { name: 'redis-sharded', engine: 'redis', version: '7', shape: { mode: 'sharded', nodes: 3, shards: 3, replicasPerShard: 0 } },
   { name: 'timescaledb', engine: 'timescaledb', version: '17', from: TRIXIE },
   { name: 'mysql', engine: 'mysql', version: '9.7', keepsItsClock: true, from: UNSTABLE },
-  { name: 'mysql-group', engine: 'mysql', version: '9.7', from: UNSTABLE, shape: { mode: 'multi-primary', nodes: 3 } },
+  { name: 'mysql-group', engine: 'mysql', version: '9.7', from: UNSTABLE, shape: { mode: 'multi-primary', nodes: 3, plan: 'SMALL-1C-2G' } },
   { name: 'postgresql-17', engine: 'postgresql', version: '17', from: TRIXIE },
   { name: 'mariadb-11.8', engine: 'mariadb', version: '11.8', from: TRIXIE },
 ];
