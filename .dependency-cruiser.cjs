@@ -142,7 +142,7 @@ module.exports = {
       comment: 'It reaches its machines as hosts over SSH, and gets its driver through a port.',
       severity: 'error',
       from: { path: '^infra/src/providers/cloud/' },
-      to: { path: '^infra/src/', pathNot: [`^infra/src/(providers/cloud|providers/ssh|hosts|${SHARED_INFRA.join('|')})/`, '^infra/src/providers/incomplete-list'] },
+      to: { path: '^infra/src/', pathNot: [`^infra/src/(providers/cloud|providers/ssh|hosts|${SHARED_INFRA.join('|')})/`, '^infra/src/providers/(incomplete-list|cluster-epoch)'] },
     },
     {
       name: 'services-apart',

@@ -43,7 +43,7 @@ export const replicatedPasswords = (dialect: Dialect): InternalPasswords =>
 
 export const groupPasswords = (dialect: Dialect): InternalPasswords => internalPasswords(dialect, dialect.software === 'mysql' ? GROUP_REPLICATION : GALERA);
 
-export const internalPasswords = (dialect: Dialect, { accounts, use, membersFile, isolate, edit = dialect.editAccounts }: Kind): InternalPasswords => {
+export const internalPasswords = (dialect: Dialect, { accounts, use, membersFile, isolate, edit }: Kind): InternalPasswords => {
   const saveAccounts = async (node: EngineNode, credentials: EngineCredentials): Promise<void> =>
     node.machine.writeFile(LAYOUT.accounts, await accounts(credentials, node), { mode: 0o600 });
   return {
@@ -55,7 +55,7 @@ export const internalPasswords = (dialect: Dialect, { accounts, use, membersFile
         await saveAccounts(node, credentials);
         if (isolate !== undefined) await session.query(isolate);
         const tools = [credentials.replication.user, ...(await listReplicaAccounts(session))].map((user) => toolLogin(user, credentials));
-        await edit(session, async () => {
+        await (edit ?? dialect.editAccounts.bind(dialect))(session, async () => {
           for (const login of [...tools, checkLoginOf(credentials), credentials.superuser]) if (login) await setPasswords(session, login, credentials);
         });
       }),

@@ -49,6 +49,6 @@ const modelOf = ({ ports, world, engines, topologies }: Simulation, engine: stri
   const own = { internalPasswords: internalPasswords(world, real.internalPasswords?.accept !== undefined) };
   const parts = Object.entries({ ...commonParts(world, passwords?.areReplicated ?? false), ...own, ...engines.parts(engine, topology), server })
     .filter(([name, part]) => part !== undefined && Reflect.get(real, name) !== undefined)
-    .map(([name, part]) => [name, ports.wrap(name, part as object)]);
+    .map(([name, part]) => [name, ports.wrap(name, part)]);
   return [{ topology, ...Object.fromEntries(parts) } as ModeDriver];
 };

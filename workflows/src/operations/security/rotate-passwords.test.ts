@@ -27,8 +27,7 @@ it.each([
   ['cassandra', 3, 0],
 ])('restarts %s with %i nodes %i times', (engine, count, restarts) => {
   const history = servingCluster(peersShape(engine, count));
-  // The watcher finishes a rotation without any other option.
-  for (const steps of [answerTo(history, { allowDowntime: true }), answerTo([...history, BEGUN], { finish: true })]) {
+  for (const steps of [answerTo(history, { allowDowntime: true }), answerTo([...history, BEGUN], { finish: true, allowDowntime: true })]) {
     expect(steps).toMatch(/use-passwords .* refuse-former publish$/);
     expect(steps.match(/stop-turn/g) ?? []).toHaveLength(restarts);
   }
@@ -37,6 +36,7 @@ it.each([
 it.each([
   ['for replicas of ClickHouse', 'passwords-not-replaceable', servingCluster({ ...peersShape('clickhouse', 3), mode: 'multi-primary' }), {}],
   ['where a restart is an outage', 'no-other-node', servingCluster(peersShape('kafka', 1)), {}],
+  ['to finish where a restart is an outage', 'no-other-node', [...servingCluster(peersShape('kafka', 1)), BEGUN], { finish: true }],
   ['while a peer is out of service', 'passwords-not-rotated', [...servingCluster(peersShape('kafka', 3)), FENCED], {}],
   ['during another', 'rotation-unfinished', [...servingCluster(), BEGUN], {}],
   ['with nothing to finish', 'nothing-to-finish', servingCluster(), { finish: true }],

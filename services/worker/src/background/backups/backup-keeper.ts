@@ -23,7 +23,6 @@ import {
   overlapsMemberChange,
   primaryOf,
   setUpPendingDefault,
-  writerOf,
   type Backup,
   type ClusterBackups,
   type ExistingCluster,
@@ -42,6 +41,7 @@ import { destroyUnneededKey, noteDelivery } from './former-keys.js';
 import { LastWork } from './last-backup-work.js';
 import { LostKeys } from './lost-keys.js';
 import { NodeConfinement } from './node-confinement.js';
+import { problemsInFacts } from './problems-in-facts.js';
 
 /** A cluster is checked at the next tick after a change, and otherwise at this interval. */
 const LOOK_INTERVAL_MS = 30_000;
@@ -51,8 +51,6 @@ const RETRY_MS = 15 * 60_000;
 const STANDSTILL_MS_MAX = 75_000;
 /** A listing has minutes before it fails, which is too long to say nothing. */
 const SILENCE_MS_MAX = 45_000;
-/** A scheduled backup may wait this long for others and their proofs. */
-const LATE_MS = 2 * 60 * 60_000;
 /** A purge of millions of objects goes on beside the next checks. */
 const PURGE_WAIT_MS = 5_000;
 
@@ -384,20 +382,3 @@ const lacksMigratedData = ({ migration }: ExistingCluster, { backups }: ClusterB
   if (validatedAt === undefined || schedule === undefined || isRetired === true) return false;
   return !backups.some(({ repositoryId, startedAt }) => repositoryId === id && Date.parse(startedAt) >= Date.parse(validatedAt));
 };
-
-/** @param wasInterrupted the last backup has not failed, but made room for a user's operation */
-const problemsInFacts = (cluster: ExistingCluster, state: ClusterBackups, now: Date, wasInterrupted: boolean): string[] =>
-  state.repositories.flatMap((repository) => {
-    const { name, swaps } = cluster;
-    const { id, location, schedule, isRetired } = repository;
-    const tried = state.backups.filter(({ repositoryId, proof }) => repositoryId === id && proof !== undefined).sort((one, other) => String(one.proof?.at).localeCompare(String(other.proof?.at))).at(-1);
-    // Until its cut-over, the target of a migration holds only a copy, and cannot be backed up.
-    if (isRetired === true || writerOf(cluster) === 'source') return [];
-    if (!wasInterrupted && isBackupDue(state, repository, now, swaps?.length) && state.unfinishedIn.includes(id)) return [`The last backup to ${location.kind} did not finish. See ./holdfast operations list --cluster ${name}.`];
-    const newest = state.backups.findLast(({ repositoryId, origin }) => repositoryId === id && origin === 'scheduled');
-    if (schedule && newest && now.getTime() - Date.parse(newest.startedAt) > schedule.everyMs + 4 * newest.durationMs + LATE_MS) {
-      return [`A backup to ${location.kind} is overdue; the last one started at ${newest.startedAt}. See ./holdfast operations list --cluster ${name}.`];
-    }
-    const failed = [newest, tried].find((backup) => (backup?.proof?.outcome ?? 'proven') !== 'proven');
-    return failed === undefined ? [] : [`Backup ${failed.id} could not be restored: ${failed.proof?.detail}`];
-  });
