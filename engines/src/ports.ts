@@ -21,7 +21,7 @@ const range = (first: number, length: number): number[] => Array.from({ length }
 
 const MEMBER_LOGIN = 'TLS and a password; members also show their certificates';
 const ofGroup = (ports: readonly number[], isOnLoopback: boolean): KnownPort[] => [
-  ofMembers(port(ports, 'Group Replication, only in a group whose members do not log in to each other yet', "TLS, and the group's random name")),
+  ofMembers(port(ports, 'Group Replication', `${MEMBER_LOGIN}. In an older group only TLS, and its random name`)),
   ...(isOnLoopback
     ? [{ ...port(range(10_000, 20_000), 'Group Replication on `local`, one for each node', MEMBER_LOGIN), from: 'loopback, once members log in' }]
     : []),

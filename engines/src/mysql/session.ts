@@ -7,7 +7,7 @@ import { type Address, addressOf } from '../kit/members.js';
 import { fieldOf, NodeNotAnswering } from '../kit/node-errors.js';
 import { ADDRESS_UNREACHABLE_CODES } from '@holdfast/infra/networks';
 import type { Dialect, Row, Session } from './dialect.js';
-import { localGroupAddress } from './group-replication/address.js';
+import { groupAddress } from './group-replication/address.js';
 import { adminPortOf } from './layout.js';
 
 export type { Row, Session } from './dialect.js';
@@ -69,8 +69,8 @@ const connect = async ({ host, port }: Address, login: PasswordLogin, connectTim
     return await to({ host, port });
   } catch (error) {
     if (errorCode(error) !== 'ER_CON_COUNT_ERROR') throw error;
-    // Only a certificate shows whose port that of a local member is.
-    const ofMember = authority === undefined ? undefined : localGroupAddress(host);
+    // A member of a group may have its admin port elsewhere. On loopback, only a certificate shows whose port that is.
+    const ofMember = authority === undefined ? undefined : groupAddress({ host });
     const toAdminPort = to({ host, port: adminPortOf(port) });
     try {
       return await (ofMember === undefined ? toAdminPort : toAdminPort.catch(() => to(ofMember)));

@@ -9,7 +9,7 @@ import { replicaAccount } from '../layout.js';
 import { MYSQL } from '../mysql.dialect.js';
 import { includeParameters, renderServer, serverIdOf, type NamedServer, type ServerSource } from '../server.js';
 import { renderTuning } from '../sizes.js';
-import { groupAddress, localGroupAddress } from './address.js';
+import { groupAddress } from './address.js';
 import { renderAdmissions } from './member-accounts.js';
 
 /** The group's membership, from which the configuration is rendered. Only the driver writes it. */
@@ -74,7 +74,7 @@ const withPort = ({ host, port }: { host: string; port: number }): string => `${
 
 /** Settings derived from the membership. Written to the configuration, and applied to a running server. */
 export const membershipSettings = ({ members, logsIn }: Membership): readonly Setting[] => {
-  const addresses = members.map((peer) => groupAddress(peer, logsIn));
+  const addresses = members.map(groupAddress);
   return [
     ['group_replication_group_seeds', addresses.map(withPort).join(',')],
     // Only members may connect to the group's port, even within the same network.
@@ -104,9 +104,9 @@ const WITHOUT_LOGIN: readonly Setting[] = [
 ];
 
 /** https://dev.mysql.com/doc/refman/9.7/en/group-replication-system-variables.html */
-const groupSettings = ({ address, port, memoryBytes, paths, membership, credentials, verifiesDonors = false }: MemberSource): readonly Setting[] => [
+const groupSettings = ({ address, memoryBytes, paths, membership, credentials, verifiesDonors = false }: MemberSource): readonly Setting[] => [
   ['group_replication_group_name', groupName(membership, credentials)],
-  ['group_replication_local_address', withPort(groupAddress({ host: address, port }, membership.logsIn))],
+  ['group_replication_local_address', withPort(groupAddress({ host: address }))],
   ['group_replication_start_on_boot', membership.stage === 'member' ? 'ON' : 'OFF'],
   // Only ever set in a running server, for one statement.
   ['group_replication_bootstrap_group', 'OFF'],
@@ -130,9 +130,9 @@ const groupSettings = ({ address, port, memoryBytes, paths, membership, credenti
 /** A server that takes writes as soon as it is a full member, and not before. */
 export const renderMember = (source: MemberSource): string => {
   const { address, announced = address, port, paths } = source;
-  const local = source.membership.logsIn && localGroupAddress(address);
+  const admin = source.membership.logsIn && groupAddress({ host: address });
   const settings: readonly Setting[] = [
-    ...(local ? MYSQL.adminSettings(local.host, local.port) : []),
+    ...(admin ? MYSQL.adminSettings(admin.host, admin.port) : []),
     ['init_file', paths.accounts],
     ['mysqlx', '0'],
     ['secure_file_priv', 'NULL'],

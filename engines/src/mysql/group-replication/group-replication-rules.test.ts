@@ -40,19 +40,19 @@ describe('the configuration of a member of a group', () => {
       loose_group_replication_ssl_mode: 'REQUIRED',
     });
   });
-  it('speaks on the servers’ own ports where members log in', () => {
+  it('makes that port the admin port where members log in', () => {
     expect(render('member', undefined, { logsIn: true })).toMatchObject({
-      loose_group_replication_local_address: '10.0.0.1:3316',
-      loose_group_replication_group_seeds: '10.0.0.1:3316,10.0.0.2:3316',
+      loose_group_replication_local_address: '10.0.0.1:33061',
+      loose_group_replication_group_seeds: '10.0.0.1:33061,10.0.0.2:33061',
       loose_group_replication_ssl_mode: 'VERIFY_CA',
-      admin_port: '3316',
+      admin_port: '33061',
     });
   });
   it('gives members on loopback addresses of one computer a port each', () => {
     const { loose_group_replication_group_seeds: seeds = '', loose_group_replication_ip_allowlist: allowed } = render('member', ['127.5.0.1', '127.5.0.2']);
     expect(allowed).toBe('127.0.0.1');
     expect(new Set(seeds.split(',')).size).toBe(2);
-    const ports = Array.from({ length: 254 }, (_, at) => groupAddress({ host: `127.5.0.${at + 1}`, port: 3306 }));
+    const ports = Array.from({ length: 254 }, (_, at) => groupAddress({ host: `127.5.0.${at + 1}` }));
     expect(new Set(ports.map(({ port }) => port)).size).toBe(254);
     for (const { host, port } of ports) {
       expect(host).toBe('127.0.0.1');
