@@ -64,7 +64,7 @@ describe('Borg', () => {
     await machine.exec({ argv: [borg, 'with-lock', files, 'sh', '-c', 'kill -9 $PPID'], env, timeoutMs });
     const store = join(dirname(program), 'store');
     writeFileSync(store, readFileSync(store, 'utf8').replaceAll(/(lock.wait.)\d+/g, (_, setting: string) => `${setting}1`));
-    expect((await push('log/a')).stderr).toMatch(/machine is off.*borg break-lock .*c\/files/);
+    expect((await push('log/a')).stderr).toMatch(/c\/files.*machine is off.*borg break-lock on the repositories in c/);
     await machine.run({ argv: [borg, 'break-lock', files], env, timeoutMs });
     expect(await push('log/a')).toMatchObject({ exitCode: 0 });
   });
