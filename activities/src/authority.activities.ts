@@ -7,6 +7,7 @@ import {
   inputReference,
   MachineUnreachable,
   nextAuthorityReference,
+  SecretNotFound,
   topologyOf,
   certificateNames,
   type AuthorityStage,
@@ -22,6 +23,7 @@ import { memberOf, type ClusterAccess } from './lib/cluster/cluster-access.js';
 import { startPool } from './lib/endpoints/pool.js';
 import { unlessHung } from './lib/failover/hung-calls.js';
 import type { Certifier } from './lib/security/certifier.js';
+import { replaceSecret } from './lib/security/replace-secret.js';
 
 /** Replaces a cluster's CA. */
 export class AuthorityReplacement implements AuthorityActivities {
@@ -54,11 +56,12 @@ export class AuthorityReplacement implements AuthorityActivities {
   }
 
   async stageAuthority(context: StepContext, reference: string, stage: AuthorityStage): Promise<void> {
-    const { ledger, secrets } = this.clusters;
-    const [present, next] = await Promise.all([secrets.get(authorityReference(context.clusterId)), secrets.get(reference)]);
-    const { key, certificate } = authorityAtStage(identityIn(present), identityIn(next), stage);
-    await ledger.held(context);
-    await secrets.put(authorityReference(context.clusterId), key + certificate);
+    const [own, next] = [authorityReference(context.clusterId), await this.clusters.secrets.get(reference)];
+    await replaceSecret(this.clusters, context, own, (present) => {
+      if (present === undefined) throw new SecretNotFound(own);
+      const { key, certificate } = authorityAtStage(identityIn(present), identityIn(next), stage);
+      return key + certificate;
+    });
   }
 
   async certifyAll(context: StepContext, nodeIds?: readonly string[]): Promise<void> {

@@ -28,6 +28,7 @@ import { unlessHung } from './lib/failover/hung-calls.js';
 import { whileEndpointLives } from './lib/failover/lost-node.js';
 import type { Certifier } from './lib/security/certifier.js';
 import { endInspections, problemsOn } from './lib/security/password-changes.js';
+import { replaceSecret } from './lib/security/replace-secret.js';
 
 const APPLIED = { timeoutMs: 30_000, intervalMs: 100 };
 const UNFINISHED = 'Once every node is back or removed, Holdfast finishes the rotation. If servers must restart for that, use --finish.';
@@ -116,8 +117,7 @@ export class PasswordRotationActivities implements PasswordActivities {
     await requireOn(open, primary, UNFINISHED, async (node) => replicated(open).admitPool?.(node, password, credentials));
     // No failover may lose the role that the pool logs in with.
     await awaitReplicas(open, credentials, UNFINISHED);
-    await ledger.held(context);
-    await secrets.put(poolPasswordReference(context.clusterId), password);
+    await replaceSecret(this.clusters, context, poolPasswordReference(context.clusterId), () => password);
     const { pool } = await unlessHung(open, () => startPool(this.certifier, open));
     await ledger.record(context, [{ type: 'PoolOpened', data: { clusterId: context.clusterId, ...pool } }]);
     await unlessHung(open, async () => drivers.pool.verify(await endpointMachine(open)));
@@ -144,7 +144,7 @@ export class PasswordRotationActivities implements PasswordActivities {
     const cluster = await ledger.held(context);
     for (const login of INTERNAL_LOGINS) {
       const password = await this.#findNext(cluster, login);
-      if (password !== undefined) await secrets.put(storedReference(clusterId, login), password);
+      if (password !== undefined) await replaceSecret(this.clusters, context, storedReference(clusterId, login), () => password);
     }
     await ledger.record(context, [{ type: 'PasswordRotationFinished', data: { clusterId } }]);
     await secrets.destroy(nextPasswordReference(clusterId, cluster.passwordRotation?.id ?? context.operationId));

@@ -1,7 +1,6 @@
 import {
   allTold,
   rotationReference,
-  SecretNotFound,
   SqlChangeRefused,
   userPasswordReference,
   type SqlAdministration,
@@ -15,6 +14,7 @@ import { partOf } from './lib/cluster/engine-drivers.js';
 import { ConditionNotMet, problemOf, Refused, toApplicationFailure } from './lib/calls/failures.js';
 import { unlessLost, whilePrimaryLives } from './lib/failover/lost-node.js';
 import { ensureOperationPassword } from './lib/security/operation-password.js';
+import { replaceSecret } from './lib/security/replace-secret.js';
 
 /** Creates and drops databases and users, and sets users' passwords. */
 export class SqlActivities implements SqlCalls {
@@ -70,12 +70,9 @@ export class SqlActivities implements SqlCalls {
   async publishUserPassword(context: StepContext, user: string): Promise<void> {
     const { ledger, secrets } = this.clusters;
     await ledger.held(context);
-    try {
-      await secrets.put(userPasswordReference(context.clusterId, user), await secrets.get(newPassword(context)));
-    } catch (error) {
-      // An earlier attempt has moved it.
-      if (!(error instanceof SecretNotFound)) throw error;
-    }
+    // Undefined if an earlier attempt has moved it.
+    const password = await findSecret(secrets, newPassword(context));
+    if (password !== undefined) await replaceSecret(this.clusters, context, userPasswordReference(context.clusterId, user), () => password);
     await secrets.destroy(newPassword(context));
   }
 

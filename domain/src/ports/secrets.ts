@@ -10,6 +10,8 @@ export interface Secrets {
   ensure(reference: string, make?: () => Promise<string>): Promise<string>;
   /** Stores the given secret. Replaces the current value and discards any next value. */
   put(reference: string, value: string): Promise<void>;
+  /** As `put`, but only if the current value is `replaced`, or if there is none and that is undefined. Returns whether it was stored. */
+  replace(reference: string, replaced: string | undefined, value: string): Promise<boolean>;
   /** The current value. Throws SecretNotFound. */
   get(reference: string): Promise<string>;
   /** The value that will replace the current one; created at the first call, the same until it is activated. Throws SecretNotFound. */

@@ -56,6 +56,14 @@ export class PostgresSecrets implements Secrets {
     await this.change(reference, (client, row, key) => this.store(client, key, reference, (row?.version ?? 0) + 1, value));
   }
 
+  async replace(reference: string, replaced: string | undefined, value: string): Promise<boolean> {
+    return this.change(reference, async (client, row, key) => {
+      if ((row && open(key, reference, currentOf(row))) !== replaced) return false;
+      await this.store(client, key, reference, (row?.version ?? 0) + 1, value);
+      return true;
+    });
+  }
+
   async get(reference: string): Promise<string> {
     const value = await this.find(reference);
     if (value === undefined) throw new SecretNotFound(reference);

@@ -233,6 +233,7 @@ export const fakeSecrets = (world: FakeWorld): Secrets => ({
     return world.passwords.get(reference) ?? '';
   },
   put: async (reference, value) => void world.passwords.set(reference, value),
+  replace: async (reference, replaced, value) => world.passwords.get(reference) === replaced && Boolean(world.passwords.set(reference, value)),
   get: async (reference) => {
     const password = world.passwords.get(reference);
     if (password === undefined) throw new SecretNotFound(reference);

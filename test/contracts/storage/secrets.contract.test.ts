@@ -109,6 +109,15 @@ describe('secrets on PostgreSQL', () => {
     expect(await secrets.prepareNext(reference)).not.toBe(next);
   });
 
+  it('lets one of several callers replace a value that they have read', async () => {
+    const reference = 'cluster/g/authority';
+    expect([await secrets.replace(reference, 'absent', 'none'), await secrets.replace(reference, undefined, 'first')]).toEqual([false, true]);
+    const values = ['one', 'two', 'three'];
+    const stored = await Promise.all(values.map((value) => secrets.replace(reference, 'first', value)));
+    expect(await secrets.replace(reference, undefined, 'late')).toBe(false);
+    expect(values.filter((_, at) => stored[at])).toEqual([await secrets.get(reference)]);
+  });
+
   it('discards the next value when somebody brings another', async () => {
     const reference = 'cluster/f/application';
     await secrets.ensure(reference);

@@ -14,6 +14,12 @@ export class MemorySecrets implements Secrets {
     this.values.set(reference, { current });
   }
 
+  async replace(reference: string, replaced: string | undefined, current: string): Promise<boolean> {
+    if (this.values.get(reference)?.current !== replaced) return false;
+    this.values.set(reference, { current });
+    return true;
+  }
+
   async get(reference: string): Promise<string> {
     return this.find(reference).current;
   }

@@ -20,6 +20,7 @@ export const guardDeletedClusters = (secrets: Secrets, store: EventStore): Secre
         return value;
       }),
     put: (reference, value) => secrets.put(reference, value).then(() => checkOwner(reference)),
+    replace: (reference, replaced, value) => secrets.replace(reference, replaced, value).finally(() => checkOwner(reference)),
     get: (reference) => secrets.get(reference),
     prepareNext: (reference) => secrets.prepareNext(reference),
     activateNext: (reference) => secrets.activateNext(reference),
