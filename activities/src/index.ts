@@ -68,6 +68,7 @@ export { guardDeletedClusters } from './lib/security/secrets-of-clusters.js';
 export * from './lib/backups/archive-index.js';
 export * from './lib/calls/forwarding.js';
 export * from './lib/backups/backup-access.js';
+export { LostKeys } from './lib/backups/lost-keys.js';
 export { hasSwitchedUnrecorded } from './lib/copies/lost-switch.js';
 export { observeUpgrade } from './lib/copies/upgrade-job.js';
 export { observeMigration } from './migration.activities.js';

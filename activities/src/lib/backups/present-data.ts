@@ -25,6 +25,7 @@ import { Context } from '@temporalio/activity';
 import { ArchiveIndex } from './archive-index.js';
 import type { BackupAccess } from './backup-access.js';
 import { backupIdOf, backupOf } from './backup-jobs.js';
+import { LostKeys } from './lost-keys.js';
 import { deterministicUuid } from '../cluster/cluster-ledger.js';
 import { Refused } from '../calls/failures.js';
 import { cancellationSignal } from '../calls/poll.js';
@@ -79,7 +80,10 @@ const presentInLog = async (source: BackupAccess, cluster: ExistingCluster, sign
   await log.flush(primary, await source.credentials(cluster), signal);
   const repository = await source.open(repositoryOf(state, backup));
   const listed = await new ArchiveIndex(log).check({ listPage: repository.listPage.bind(repository), kept: async () => [], inTurn: (work) => work() });
-  return Date.parse(listed.log.restorableUntil(backup, cluster)) >= atMs ? { backup, at: new Date(atMs).toISOString() } : undefined;
+  const lostKeys = new LostKeys(source);
+  await lostKeys.look(state, repositoryOf(state, backup));
+  const until = lostKeys.readable(backup, listed.log.restorableUntil(backup, cluster));
+  return Date.parse(until) >= atMs ? { backup, at: new Date(atMs).toISOString() } : undefined;
 };
 
 /** The backup is an operation of the source, which takes the lock of its backups. */

@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { attachEra, BackupAccess, deterministicUuid, toApplicationFailure, type BackupPorts } from '@holdfast/activities';
+import { attachEra, BackupAccess, deterministicUuid, LostKeys, toApplicationFailure, type BackupPorts } from '@holdfast/activities';
 import {
   acceptanceFacts,
   backupToVerify,
@@ -39,7 +39,6 @@ import { ArchiveWatch } from './archive-watch.js';
 import { BorgCapacity } from './borg-capacity.js';
 import { destroyUnneededKey, noteDelivery } from './former-keys.js';
 import { LastWork } from './last-backup-work.js';
-import { LostKeys } from './lost-keys.js';
 import { NodeConfinement } from './node-confinement.js';
 import { problemsInFacts } from './problems-in-facts.js';
 

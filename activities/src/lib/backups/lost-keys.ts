@@ -1,4 +1,3 @@
-import type { BackupAccess } from '@holdfast/activities';
 import {
   FIRST_KEY,
   replacedKeyMark,
@@ -9,6 +8,7 @@ import {
   type KeyReplacement,
   type Repository,
 } from '@holdfast/domain';
+import type { BackupAccess } from './backup-access.js';
 
 type Lost = KeyReplacement & { readonly replacedId: string };
 
