@@ -16,11 +16,12 @@ export interface SecretAges {
   /** When each token was created, by id. */
   readonly tokens: ReadonlyMap<string, Date>;
   /** By reference. `since` is null for a value that was replaced before such times were recorded. */
-  readonly stored: readonly { readonly reference: string; readonly since: Date | null }[];
+  readonly stored: readonly { readonly reference: string; readonly createdAt: Date; readonly since: Date | null }[];
 }
 
 const STORED = `
-  select reference, coalesce(changed_at, case when version = 1 then created_at end) as since from secrets.secrets order by reference collate "C"`;
+  select reference, created_at as "createdAt", coalesce(changed_at, case when version = 1 then created_at end) as since
+  from secrets.secrets order by reference collate "C"`;
 
 export const readSecretAges = async (pool: Pool): Promise<SecretAges> => {
   const timesOf = async (sql: string): Promise<Map<string, Date>> => new Map((await pool.query<[string, Date]>({ text: sql, rowMode: 'array' })).rows);

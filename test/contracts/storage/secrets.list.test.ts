@@ -1,7 +1,7 @@
 import { randomUUID } from 'node:crypto';
 import { rmSync } from 'node:fs';
 import { expect, it } from '@jest/globals';
-import { authorityReference, backupKeyReference, clusterStream, hostStream, secretReference } from '@holdfast/domain';
+import { authorityReference, backupKeyReference, cloudAccountsStream, clusterStream, hostStream, secretReference } from '@holdfast/domain';
 import { migrate, MIGRATIONS } from '@holdfast/infra/migrations';
 import { PostgresSecrets } from '@holdfast/infra/secrets';
 import { checkPayloadKeys, loadOrCreateCodecKeys, loadOrCreateSigningKeys } from '@holdfast/infra/temporal';
@@ -46,6 +46,31 @@ it('lists the keys and the stored secrets with their owners, and no value', asyn
   const printed = JSON.stringify([await holdfast('secrets', 'list'), await holdfast('secrets', 'list', '--json')]);
   const hidden = [...values, new URL(configuration.databaseUrl).password, ...[key, ...codec.byId.values()].map((each) => each.toString('base64'))];
   expect(hidden.filter((value) => printed.includes(value))).toEqual([]);
+});
+
+it('names the command that replaces a secret, and keeps the age of a CA until it is retired', async () => {
+  const installation = await install();
+  const { storage, key } = installation;
+  await storage.migrate();
+  const record = (stream: string, type: string, data: object): Promise<unknown> =>
+    storage.store.append(stream, 'any', [{ id: randomUUID(), type, schemaVersion: 1, data, meta: { actor: 'test', correlationId: 'test' } }]);
+  await record(clusterStream('c'), 'ClusterRequested', { name: 'shop' });
+  const account = { accountId: 'a', name: 'main', project: 'sales', provider: 'hetzner', credentialsReference: 'cloud-account/a/1' };
+  await record(cloudAccountsStream('sales'), 'CloudAccountAdded', account);
+  const secrets = new PostgresSecrets(storage.pool, key);
+  for (const reference of [authorityReference('c'), secretReference('c', 'administrator'), account.credentialsReference]) await secrets.ensure(reference);
+  await storage.pool.query("update secrets.secrets set created_at = now() - interval '400 days'");
+  const before = await listOf(installation);
+  expect(before).toMatchObject({
+    'cluster/c/authority': { replaceWith: './holdfast clusters rotate-ca shop' },
+    'cluster/c/administrator': { replaceWith: './holdfast credentials rotate shop --login administrator' },
+    'cloud-account/a/1': { owner: 'cloud account main', replaceWith: expect.stringMatching(/accounts rotate main.*sales|sales.*accounts rotate main/) },
+  });
+
+  await secrets.put(authorityReference('c'), 'both');
+  await record(clusterStream('c'), 'AuthorityAnnounced', { reference: 'next', subject: 'CN=next', fingerprint: '', expiresAt: '' });
+  const unfinished = { since: before['cluster/c/authority']?.since, replaceWith: './holdfast clusters retire-ca shop' };
+  expect((await listOf(installation))['cluster/c/authority']).toMatchObject(unfinished);
 });
 
 it('gives the age of the value, and says when an older release did not record it', async () => {

@@ -1,18 +1,19 @@
 // Every secret of an installation: in files, in the environment and in the database.
 import { lstatSync } from 'node:fs';
 import { join } from 'node:path';
-import { CLUSTER_FOLD, clusterStream, hostStream, secretReference, SHOWN_LOGINS, type EventStore } from '@holdfast/domain';
+import type { EventStore } from '@holdfast/domain';
 import { embeddedStoreDirectory, readHomeFile, type Configuration } from '@holdfast/infra/configuration';
 import { IN_FILE, readKeeper, readSecretAges, type SecretAges } from '@holdfast/infra/secrets';
 import type { Storage } from '@holdfast/infra/storage';
 import { parseCodecKeys } from '@holdfast/infra/temporal';
 import type { StackPlaces } from '../stack/stack-places.js';
+import { INSTALLATION, ownerOf, type Owner } from './owners.js';
 import { purposeOf } from './purposes.js';
-import { replacementOf } from './replacements.js';
+import { FORMER_AUTHORITY, replacementOf } from './replacements.js';
 
 export interface ListedSecret {
   readonly name: string;
-  /** `installation`, `cluster NAME` or `host ADDRESS`. */
+  /** `installation`, `cluster NAME`, `host ADDRESS` or `cloud account NAME`. */
   readonly owner: string;
   /** A file, `environment` or `database`. */
   readonly keptIn: string;
@@ -24,8 +25,6 @@ export interface ListedSecret {
   /** The command that replaces it. Absent if there is none. */
   readonly replaceWith?: string;
 }
-
-const INSTALLATION = 'installation';
 
 const VARIABLES = {
   HOLDFAST_DATABASE_URL: "Holdfast's database",
@@ -81,36 +80,15 @@ const inEnvironment = (env: NodeJS.ProcessEnv): ListedSecret[] =>
 const inDatabase = async (store: EventStore, { stored }: SecretAges): Promise<ListedSecret[]> => {
   const owners = new Map<string, Owner>();
   const listed: ListedSecret[] = [];
-  for (const { reference, since } of stored) {
+  for (const { reference, createdAt, since: storedAt } of stored) {
     const prefix = reference.split('/', 2).join('/');
     const owner = owners.get(prefix) ?? (await ownerOf(store, prefix));
     owners.set(prefix, owner);
     const role = owner.roles?.get(reference) ?? reference;
-    const replacement = owner.isGone === true ? {} : replacementOf(role, owner.name, owner.project);
+    const former = owner.formerAuthority?.reference === reference ? owner.formerAuthority : undefined;
+    const since = former === undefined ? storedAt : (former.since ?? createdAt);
+    const replacement = owner.isGone === true ? {} : replacementOf(former === undefined ? role : FORMER_AUTHORITY, owner.name, owner.project);
     listed.push({ name: reference, owner: owner.label, keptIn: 'database', since: since?.toISOString() ?? null, opens: purposeOf(role), ...replacement });
   }
   return listed.sort((one, other) => Number(other.owner === INSTALLATION) - Number(one.owner === INSTALLATION) || one.owner.localeCompare(other.owner));
-};
-
-interface Owner {
-  readonly label: string;
-  readonly name?: string;
-  readonly project?: string | undefined;
-  readonly isGone?: boolean;
-  /** For the present password of each rotated login, the reference that its first one had. */
-  readonly roles?: ReadonlyMap<string, string>;
-}
-
-/** Uses the id if the owner has no event yet. */
-const ownerOf = async (store: EventStore, prefix: string): Promise<Owner> => {
-  const [kind = '', id = ''] = prefix.split('/');
-  if (kind === 'host') {
-    const { address = id }: { address?: string } = (await store.readStream(hostStream(id), { limit: 1 }))[0]?.data ?? {};
-    return { label: `host ${address}`, name: id };
-  }
-  if (!['cluster', 'backup', 'cloud'].includes(kind)) return { label: INSTALLATION };
-  const cluster = (await store.readState(clusterStream(id), CLUSTER_FOLD))?.state;
-  if (cluster === undefined || cluster.status === 'absent') return { label: `cluster ${id}`, isGone: true };
-  const roles = new Map(SHOWN_LOGINS.map((login) => [cluster.logins?.[login]?.reference ?? '', secretReference(id, login)]));
-  return { label: `cluster ${cluster.name}`, name: cluster.name, project: cluster.project, isGone: cluster.status === 'deleted', roles };
 };

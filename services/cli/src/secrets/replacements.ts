@@ -1,7 +1,10 @@
 import { DEFAULT_PROJECT } from '@holdfast/domain';
 import { withCommandsIn } from '@holdfast/infra/configuration';
 
-/** By the name in `secrets list`, without its owner's id. OWNER stands for the cluster's name or the host's id. */
+/** Stands for a cluster's CA between `rotate-ca` and `retire-ca`. */
+export const FORMER_AUTHORITY = 'former-authority';
+
+/** By the name in `secrets list`, without its owner's id. OWNER stands for the name of the cluster or the cloud account, or for the host's id. */
 const REPLACEMENTS: readonly (readonly [RegExp, string])[] = [
   [/^(master|audit)-key$/, 'secrets rotate master-key'],
   [/^payload-key\//, 'secrets rotate payload-key'],
@@ -15,6 +18,8 @@ const REPLACEMENTS: readonly (readonly [RegExp, string])[] = [
   [/^cloud\/login$/, 'clusters rotate-keys OWNER'],
   [/^host\/(?!.*jump)/, 'hosts rotate-keys OWNER'],
   [/^cluster\/authority$/, 'clusters rotate-ca OWNER'],
+  [/^former-authority$/, 'clusters retire-ca OWNER'],
+  [/^cloud-account\//, 'accounts rotate OWNER'],
 ];
 
 export const withoutOwnerId = (name: string): string => name.replace(/^(cluster|backup|cloud|host)\/[^/]+\//, '$1/');
