@@ -16,7 +16,9 @@ const PEERS = [
 ];
 const render = (stage: Membership['stage'], hosts = ['10.0.0.1', '10.0.0.2'], more: Partial<Membership> = {}): Record<string, string> => {
   const members = PEERS.map((peer, at) => ({ ...peer, host: hosts[at] ?? '' }));
-  const text = renderMember({ name: 'my-1', machine: { id: 'cl-1-n1' }, address: hosts[0] ?? '', port: 3306, memoryBytes: 2 ** 30, paths: { data: '/d', accounts: '/a', identity: '/m/server.pem', authority: '/m/authority.pem', parameters: '/p', temporary: '/t' }, membership: { members, stage, ...more }, credentials: CREDENTIALS });
+  const paths = { data: '/d', accounts: '/a', identity: '/m/server.pem', authority: '/m/authority.pem', parameters: '/p', temporary: '/t' };
+  const server = { name: 'my-1', machine: { id: 'cl-1-n1' }, address: hosts[0] ?? '', port: 3306, memoryBytes: 2 ** 30, paths };
+  const text = renderMember({ ...server, membership: { members, stage, ...more }, credentials: CREDENTIALS });
   expect(text).not.toMatch(/secret/);
   return Object.fromEntries(text.split('\n').map((line) => line.split('=')));
 };

@@ -1,8 +1,10 @@
 import { expect, it } from '@jest/globals';
-import type { ClusterEvent } from '@holdfast/domain';
+import { clusterToPlan, type ClusterEvent } from '@holdfast/domain';
 import { CLUSTER_ID, clusterFor, existing, node, requiredOf, servingCluster } from '../../../../domain/src/cluster/cluster.test-support.js';
 import { peersShape } from '../../../../domain/src/cluster/peers.test-support.js';
 import { NOT_DURING_ROTATION } from '../../lib/during-rotation.js';
+import type { StepTools } from '../../lib/operation.js';
+import { givenOf, readRunbook } from '../../lib/plan-operation.js';
 import { operationNamed, planOperation } from '../index.js';
 
 const CONTEXT = { clusterId: CLUSTER_ID, generation: 1, offer: { engineVersions: [] } };
@@ -31,6 +33,22 @@ it.each([
     expect(steps).toMatch(/use-passwords .* refuse-former publish$/);
     expect(steps.match(/stop-turn/g) ?? []).toHaveLength(restarts);
   }
+});
+
+it.each([
+  ['kafka', {}, 3],
+  ['kafka', { allowDowntime: true }, 0],
+  ['cassandra', {}, 0],
+])('before any change to %s with %j, asks whether %i nodes can be stopped', async (engine, input, count) => {
+  const rotation = operationNamed('rotate-passwords');
+  const cluster = clusterToPlan(existing(...servingCluster(peersShape(engine, 3))), { kind: rotation.name, input }, CONTEXT);
+  const asked = new Set<string>();
+  const tools = {
+    engine: { preflightPasswords: async () => undefined, expectHealthy: async () => undefined },
+    peers: { expectSafeToStop: async (id: string) => asked.add(id) },
+  };
+  await readRunbook(rotation, givenOf(rotation, cluster, input), new Map()).steps[0]?.do(tools as unknown as StepTools);
+  expect(asked.size).toBe(count);
 });
 
 it.each([
