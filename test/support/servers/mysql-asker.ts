@@ -57,6 +57,12 @@ const ask = (target: ServerTarget): Promise<ServerSays> =>
   // These servers keep their log by age and size, and nothing for one replica.
   onServer(target, async (connection) => ({ role: await roleOf(connection), feeds: await feedsOf(connection, target.members), keptForNobody: [] }));
 
+/** In a group, a read could otherwise miss what another member has just acknowledged. Other servers ignore these settings. */
+const waitForOtherMembers = async (connection: Connection): Promise<void> => {
+  const sql = (await isMariadb(connection)) ? 'set session wsrep_sync_wait = 1' : "set session group_replication_consistency = 'BEFORE'";
+  await connection.query({ sql, timeout: ANSWER_MS });
+};
+
 const connect = async (url: string, table: string): Promise<RowConnection> => {
   const connection = await open(through(url));
   return {
@@ -65,7 +71,10 @@ const connect = async (url: string, table: string): Promise<RowConnection> => {
       return Number((await rowsOf(connection, `select coalesce(max(id), 0) + 1 as next from ${table}`))[0]?.['next']);
     },
     write: async (id) => void (await connection.query({ sql: `insert into ${table} (id) values (?)`, timeout: WRITE_MS, values: [id] })),
-    idsFrom: async (first) => (await rowsOf(connection, `select id from ${table} where id >= ?`, [first])).map((row) => String(row['id'])),
+    idsFrom: async (first) => {
+      await waitForOtherMembers(connection);
+      return (await rowsOf(connection, `select id from ${table} where id >= ?`, [first])).map((row) => String(row['id']));
+    },
     close: () => connection.destroy(),
   };
 };

@@ -3,6 +3,7 @@ import { type EngineNode } from '@holdfast/domain';
 import { GALERA_CHECK, GaleraEngine } from '@holdfast/engines/mysql';
 import { findEngine } from '@holdfast/engines/specs';
 import { ArgumentWatch, galeraSpecifics, secretsOf } from './engine-galera.specifics.js';
+import { applyingLate } from './engine-groups.stale-reads.js';
 import { addressBehind, ask, connectTo, cutPower, hindrancesOf, inOneSession, MYSQL_CREDENTIALS, MYSQL_PARAMETER, PORT, rowsOf, SERVICE } from './engine-mysql.harness.js';
 import { request } from '../../machines/machine.harness.js';
 import { localHarness } from '../../machines/machine.local-harness.js';
@@ -63,4 +64,7 @@ export const galeraHarness = async (): Promise<GroupHarness> => {
 };
 
 export const describeGalera = (): void =>
-  multiPrimaryEngineContract(`MariaDB ${VERSION} with Galera`, galeraHarness, (context) => galeraSpecifics(context, () => watch, SECRETS));
+  multiPrimaryEngineContract(`MariaDB ${VERSION} with Galera`, galeraHarness, (context) => {
+    applyingLate(context, 'SET SESSION wsrep_sync_wait = 1');
+    galeraSpecifics(context, () => watch, SECRETS);
+  });

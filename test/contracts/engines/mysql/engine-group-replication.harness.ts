@@ -5,6 +5,7 @@ import { GROUP_REPLICATION_CHECK, GroupReplicationEngine } from '@holdfast/engin
 import { findEngine } from '@holdfast/engines/specs';
 import { keepingEvents } from './engine-group-replication.events.js';
 import { admittingMembers } from './engine-group-replication.logins.js';
+import { applyingLate } from './engine-groups.stale-reads.js';
 import { addressBehind, ask, connectTo, cutPower, hindrancesOf, inOneSession, MYSQL_CREDENTIALS, MYSQL_PARAMETER, PORT, rowsOf, SERVICE } from './engine-mysql.harness.js';
 import { request } from '../../machines/machine.harness.js';
 import { localHarness } from '../../machines/machine.local-harness.js';
@@ -77,5 +78,6 @@ export const describeGroupReplication = (): void =>
   multiPrimaryEngineContract(`MySQL ${VERSION} with Group Replication`, onLocalMachines, (context) => {
     admittingMembers(context);
     beingBusy(context);
+    applyingLate(context, "SET SESSION group_replication_consistency = 'BEFORE'");
     keepingEvents(context);
   });
