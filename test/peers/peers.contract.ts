@@ -38,6 +38,8 @@ export interface PeersContract {
   readonly whileLost?: Tests;
   /** After the founder was removed and a killed node replaced. */
   readonly afterReplacing?: Tests;
+  /** The last tests on the cluster, which need not leave it settled. */
+  readonly spoiling?: Tests;
   /** Assertions on a cluster that was restored from a backup taken after `specifics`. */
   readonly restored?: (copy: PeersScene) => Promise<void>;
   /** Absent if the servers give clients no addresses. */
@@ -80,6 +82,7 @@ export const peersContract = (contract: PeersContract): void =>
     losing(context, contract);
     contract.afterReplacing?.(context);
     if (simulated === undefined && modeOf(subject).whyPasswordsStay === undefined) rotating(context, contract);
+    contract.spoiling?.(context);
 
     check('restores the backup into a new cluster with other passwords', async () => {
       if (store === undefined || taken === undefined) throw new Error('No backup was taken.');

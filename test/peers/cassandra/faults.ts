@@ -61,26 +61,26 @@ export const whileLost = ({ scene, check }: PeersContext): void => {
   });
 };
 
-export const afterReplacing = ({ scene, check, change, writes }: PeersContext): void => {
-  const warned = async (): Promise<string> => {
-    const health = await scene.health(scene.member());
-    if (!health.reachable) throw new Error(health.problem);
-    return health.warnings.join();
-  };
-  const repairEvery = (interval: string | null, nodes = scene.members): Promise<unknown> =>
-    Promise.all(nodes.map((node) => scene.driver.configure(node, { parameters: { repair_interval: interval } }, scene.credentials)));
+const warningsOf = async (scene: PeersScene): Promise<string> => {
+  const health = await scene.health(scene.member());
+  if (!health.reachable) throw new Error(health.problem);
+  return health.warnings.join();
+};
 
-  check('has repeated the repair that failed for lack of the killed node', async () => expect(await warned()).toBe(''));
+export const afterReplacing = ({ scene, check }: PeersContext): void => {
+  check('has repeated the repair that failed for lack of the killed node', async () => expect(await warningsOf(scene)).toBe(''));
 
   check('keeps a copy of every system keyspace when two nodes are lost, which their replacements need', async () => {
     const query = "SELECT * FROM system_schema.keyspaces WHERE keyspace_name IN ('system_auth', 'system_distributed', 'system_traces')";
     const rows = await cql(scene, scene.credentials.superuser, query);
     expect(rows.filter((row) => Number((row['replication'] as Record<string, string>)['replication_factor']) > 2)).toHaveLength(3);
   });
+};
 
+export const spoiling = ({ scene, check, change, writes }: PeersContext): void => {
   check('repairs on its own schedule', async () => {
     const since = Date.now();
-    await repairEvery('10s');
+    await Promise.all(scene.members.map((node) => scene.driver.configure(node, { parameters: { repair_interval: '10s' } }, scene.credentials)));
     await holdsSoon(async () => {
       const repairs = await cql(scene, scene.credentials.superuser, 'SELECT * FROM system_distributed.parent_repair_history');
       expect(repairs.some((row) => row['keyspace_name'] === 'app' && Number(row['started_at']) > since && row['successful_ranges'] !== null)).toBe(true);
@@ -90,7 +90,7 @@ export const afterReplacing = ({ scene, check, change, writes }: PeersContext): 
   change('warns of failed and overdue repairs while a node is down', async () => {
     await scene.driver.stop(scene.member(-1), scene.credentials, STOP_MS);
     await scene.member().machine.exec({ argv: ['sh', 'nodetool.sh', 'repair', '--full', 'app'], timeoutMs: NOTICED_MS });
-    await holdsSoon(async () => expect(await warned()).toMatch(/overdue.*last repair of .*app.* failed/), NOTICED_MS);
+    await holdsSoon(async () => expect(await warningsOf(scene)).toMatch(/overdue.*last repair of .*app.* failed/), NOTICED_MS);
   });
 
   check('keeps a node down that was away for longer than deletions are remembered', async () => {

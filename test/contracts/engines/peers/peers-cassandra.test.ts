@@ -2,7 +2,7 @@ import { advertised } from '../../../peers/cassandra/advertised.js';
 import { bans } from '../../../peers/cassandra/bans.js';
 import { belongings, inZones } from '../../../peers/cassandra/belongings.js';
 import { SUBJECT } from '../../../peers/cassandra/client.js';
-import { afterAdding, afterReplacing, growsAndLosesItsFounder, whileLost } from '../../../peers/cassandra/faults.js';
+import { afterAdding, afterReplacing, growsAndLosesItsFounder, spoiling, whileLost } from '../../../peers/cassandra/faults.js';
 import { restored, specifics } from '../../../peers/cassandra/specifics.js';
 import { furtherSecrets } from '../../../peers/cassandra/further-secrets.js';
 import { peersContract } from '../../../peers/peers.contract.js';
@@ -20,5 +20,6 @@ peersContract({
   afterAdding,
   whileLost,
   afterReplacing,
+  spoiling,
   restored: (copy) => restored(copy).then(() => growsAndLosesItsFounder(copy)),
 });
