@@ -2,6 +2,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { expect } from '@jest/globals';
 import type { ClusterNode, ExistingCluster } from '@holdfast/domain';
 import { checkOwnSecurity } from '../../services/cli/src/system/doctor-own-security.js';
+import { subjectOf } from '../peers/subjects.js';
 import type { Json } from '../support/api-client.js';
 import { clientUrl } from '../support/client-url.js';
 import { holdsSoon } from '../support/holds-soon.js';
@@ -109,8 +110,11 @@ export class Life {
 
   /** All that listens on the cluster's machines or in Holdfast's processes is in docs/reference/ports.generated.md, and as closed as that says. */
   private async findUnknownPorts(): Promise<void> {
+    const { portsOfStandIn = [] } = isOfPeers(this.journey) ? await subjectOf(this.journey.engine) : {};
+    const isOfStandIn = ({ check, found }: Json): boolean =>
+      check === 'unknown-port' && found.split(', ').every((socket: string) => portsOfStandIn.some((port) => socket.endsWith(`:${port}`)));
     await holdsSoon(async () => {
-      const { findings } = await this.operator.get('/security');
+      const findings = (await this.operator.get('/security')).findings.filter((finding: Json) => !isOfStandIn(finding));
       expect(findings.filter(({ check, verdict }: Json) => verdict === 'bad' || check === 'not-checked')).toEqual([]);
       const parts = await this.stack.status();
       const own = await checkOwnSecurity(this.stack.places, parts);
