@@ -170,7 +170,7 @@ const closedOutside = (store: PostgresEventStore, tokens: ApiTokens): Omit<ApiDe
     put: async () => undefined,
     ensure: async () => PASSWORD,
     get: async (reference) => {
-      if (!/\/(?:application|administrator)$/.test(reference)) throw new SecretNotFound(reference);
+      if (!/\/(?:application|administrator|key)$/.test(reference)) throw new SecretNotFound(reference);
       return PASSWORD;
     },
   },
