@@ -28,6 +28,7 @@ const ANSWERS: Readonly<Record<string, (args: readonly unknown[]) => unknown>> =
   mendReplicas: () => ({ leftOut: [] }),
   preflightCapture: ([wanted]) => ({ absent: wanted }),
   enableCapture: () => ({ reference: 'capture' }),
+  prepareAuthority: () => ({ reference: 'next', subject: 'CN=next', fingerprint: '00', expiresAt: '2037-01-01T00:00:00.000Z' }),
   preflightRotation: () => undefined,
   addPassword: () => undefined,
   withdrawPassword: () => undefined,
