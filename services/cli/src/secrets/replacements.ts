@@ -1,7 +1,7 @@
 import { DEFAULT_PROJECT } from '@holdfast/domain';
 import { withCommandsIn } from '@holdfast/infra/configuration';
 
-/** Stands for a cluster's CA between `rotate-ca` and `retire-ca`. */
+/** Stands for a cluster's CA that has a successor, and is not yet retired. */
 export const FORMER_AUTHORITY = 'former-authority';
 
 /** By the name in `secrets list`, without its owner's id. OWNER stands for the name of the cluster or the cloud account, or for the host's id. */
