@@ -79,7 +79,7 @@ export const OF_HOLDFAST: readonly Replacement[] = [
       const rotate = async ({ id, address }: { id: string; address: string }): Promise<string[]> => {
         const hostKeys = await hostKeysOf(address);
         // A supplied key is removed only if a person has another.
-        await containers.inside(address, 'sh', '-c', 'printf "\\nssh-ed25519 AAAA person\\n" >> /root/.ssh/authorized_keys');
+        await containers.inside(address, 'sh', '-c', 'printf "\\nssh-ed25519 AAAA person\\n" >> ~root/.ssh/authorized_keys');
         expect(await stack.api.post(`/hosts/${id}/rotate-keys`, { suppliedKey: 'remove', hostKey: true })).toMatchObject({ status: 200 });
         return hostKeys;
       };
