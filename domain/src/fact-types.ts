@@ -37,6 +37,8 @@ const TYPES: Readonly<Record<FactType | CloudAccountEvent['type'] | DnsEvent['ty
   ...{ CredentialsRotated: true, CredentialsRetired: true, ReplicationChanged: true, ExtensionsChanged: true, NodeTuned: true, ClusterRetuned: true },
   ...{ ChangeCaptureEnabled: true, ChangeCaptureDisabled: true, CaptureSlotDropped: true, UserPasswordsChecked: true },
   ...{ ClusterRequested: true, ClusterDeployed: true, SettingsChanged: true, ParametersChanged: true, SyncPolicyChanged: true, AllowlistChanged: true, AllowlistEnforced: true, CredentialsRevealed: true, ClusterDiscarded: true, ClusterDeleted: true },
+  ...{ StandbyLinked: true, StandbyUnlinked: true, SiteHeld: true, SiteReleased: true, SiteGivenUp: true, SiteNameGivenUp: true },
+  ...{ SourceSettingsAdopted: true, SourceFollowed: true, StandbyReplayChanged: true, StandbyPromoted: true },
   NodePriorityChanged: true,
   NodeQuorumChanged: true,
   ...{ MaintenanceBegan: true, MaintenanceEnded: true, ClusterStopped: true, ClusterStarted: true, NodeDrained: true, NodeUndrained: true, NodeRebooted: true },

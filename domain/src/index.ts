@@ -161,3 +161,8 @@ export * from './cluster/peers.rules.js';
 export { DAY_MS, GIB, HOUR_MS, KIB, MIB, MINUTE_MS } from './grammar/quantities.js';
 export * from './security/exposure.js';
 export * from './security/known-ports.js';
+export * from './ports/standby.js';
+export * from './standby/standby-health.js';
+export * from './standby/standby.decide.js';
+export * from './standby/standby.rules.js';
+export * from './standby/standby.state.js';

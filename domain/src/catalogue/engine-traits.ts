@@ -91,6 +91,8 @@ export interface EngineTraits {
   readonly oldestReaderOf?: (exactVersion: string) => string;
   /** A machine can have the programs of several major versions. */
   readonly runsVersionsSideBySide?: true;
+  /** Absent if a cluster with one primary can have no standby. */
+  readonly standby?: 'immediate' | 'delayable';
   /** Absent if the engine has no change data capture. */
   readonly changeCapture?: CaptureTrait;
   /** Whether `sync` acknowledges a commit only once a replica has it, so that a failover loses none. */

@@ -65,7 +65,8 @@ type Shape =
 type Bookkeeping =
   | ('status' | 'busyWith' | 'backupWork' | 'operations' | 'settingsChanged' | 'autoFailoverSince' | 'isRepairRequested' | 'requestedRepairId')
   | ('unconfirmed' | 'hasSoleCopy' | 'restricted' | 'withFormerRules' | 'aside' | 'borrowing' | 'swaps' | 'nodesEverReserved' | 'numbersNodes' | 'endpoint')
-  | ('migration' | 'upgrade' | 'measuredUpgrade' | 'lastStoppedId' | 'repairAwaitsIds' | 'released' | 'authority' | 'isCheckSecured' | 'passwordRotation');
+  | ('migration' | 'upgrade' | 'measuredUpgrade' | 'lastStoppedId' | 'repairAwaitsIds' | 'released' | 'authority' | 'isCheckSecured' | 'passwordRotation')
+  | 'heldBy';
 
 /** A new field of a cluster does not compile until it is in `BELONGINGS`, or in one of the two lists above. */
 export type BelongingName = Exclude<keyof ExistingCluster | keyof ClusterSchedule, Shape | Bookkeeping> | 'priorities' | 'publicCertificate';
@@ -137,6 +138,18 @@ export const BELONGINGS = {
         `Before the upgrade, let them catch up, and run ./holdfast clusters cdc disable ${name}`,
     },
     export: ALWAYS_KEPT.export,
+  },
+  standby: {
+    ...ALWAYS_KEPT,
+    isIn: ({ standby }) => standby !== undefined,
+    ...inNewClusters(left('It is no standby. It takes writes, and has only what its backups had.')),
+    export: left('That it is a standby is left out.'),
+  },
+  standbys: {
+    ...ALWAYS_KEPT,
+    isIn: ({ standbys }) => standbys !== undefined,
+    ...inNewClusters(left('It has no standby.')),
+    export: left('Its standbys are clusters of their own, and are left out.'),
   },
   schedule: {
     ...ALWAYS_KEPT,

@@ -9,6 +9,7 @@ import type { Divergence } from '../ports/engine.js';
 import type { MachineAddresses } from '../ports/machine.js';
 import type { UpgradeEvent } from '../upgrade/upgrade.state.js';
 import type { ScheduleEvent } from '../schedule/schedule.state.js';
+import type { StandbyEvent } from '../standby/standby.state.js';
 import type { VersionEvent } from '../upgrade/version.state.js';
 import type { ResizeEvent } from '../resize/resize.state.js';
 import type { CaptureObjects } from './change-capture.js';
@@ -18,7 +19,9 @@ import type {
 import type { ClientLogin, ShownLogin } from './logins.js';
 
 /** Everything that happens to one cluster, in stream `cluster-{id}`. The stream is also the lock: see OperationAccepted. */
-export type ClusterEvent = ClusterLifeEvent | ClusterNodeEvent | MigrationEvent | ResizeEvent | UpgradeEvent | ScheduleEvent | VersionEvent | OperationBoundaryEvent;
+export type ClusterEvent =
+  | (ClusterLifeEvent | ClusterNodeEvent | OperationBoundaryEvent)
+  | (MigrationEvent | ResizeEvent | UpgradeEvent | ScheduleEvent | VersionEvent | StandbyEvent);
 
 export type ClusterLifeEvent =
   | {
@@ -54,6 +57,7 @@ export type ClusterLifeEvent =
         encoding?: string;
         extensions?: readonly string[];
         clonedFrom?: ClusterShape['clonedFrom'];
+        standby?: ClusterShape['standby'];
         deleteAfterMs?: number;
         defaultBackups?: ClusterShape['defaultBackups'];
         hostLabels?: ClusterShape['hostLabels'];

@@ -9,6 +9,7 @@ import type { AuthorityDescription } from '../ports/secrets.js';
 import type { NextAuthority } from './authority.js';
 import type { ClientLogins, PasswordRotation } from './logins.js';
 import type { ReleasedServer } from './release.js';
+import type { LinkedStandby, Standby } from '../standby/standby.state.js';
 import type { Upgrade } from '../upgrade/upgrade.state.js';
 import type { Migration } from '../migration/migration.state.js';
 
@@ -255,6 +256,9 @@ export interface ClusterShape extends ClusterSettings, PlacementRules {
   readonly changeCapture?: CaptureObjects;
   readonly migration?: Migration;
   readonly upgrade?: Upgrade;
+  /** Present while it takes no writes, and follows another cluster. Its `primary` is then only the node that the read-write address leads to. */
+  readonly standby?: Standby;
+  readonly standbys?: readonly LinkedStandby[];
   /** The last measurement of an offline upgrade to this version. `work` names the part that was timed; a rehearsal times all of it. */
   readonly measuredUpgrade?: { readonly version: string; readonly durationMs: number; readonly work?: string; readonly at: string };
   /** In a stopped group: the member that has all transactions. */

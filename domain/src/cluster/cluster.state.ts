@@ -3,6 +3,7 @@ import type { RecordedFact } from '../kernel/fact.js';
 import { afterPromotion, evolveMigration, replacesFiles, type MigrationEvent } from '../migration/migration.state.js';
 import type { StateFold } from '../ports/event-store.js';
 import { evolveSchedule, isScheduleEvent, withExpiry, withNothingWaiting, withStarted, type ClusterSchedule } from '../schedule/schedule.state.js';
+import { evolveStandby, isStandbyEvent, withoutHold, type SiteHold } from '../standby/standby.state.js';
 import { evolveUpgrade, isUpgradeEvent, upgradeAfterPromotion } from '../upgrade/upgrade.state.js';
 import { evolveVersion, isVersionEvent } from '../upgrade/version.state.js';
 import { evolveResize, isResizeEvent } from '../resize/resize.state.js';
@@ -33,6 +34,7 @@ export interface ExistingCluster extends ClusterShape {
   readonly busyWith?: { readonly operationId: string; readonly kind: string };
   /** The operation that holds the second lock, that of the backups. It is not among `operations`, and changes nothing of the cluster. */
   readonly backupWork?: { readonly operationId: string; readonly kind: string };
+  readonly heldBy?: SiteHold;
   /** The newest operations, by id. Older ones are found by EventStore.readOperationBounds. */
   readonly operations: Readonly<Record<string, OperationRecord>>;
   /** Who may connect: addresses and ranges in canonical form; absent: everybody. */
@@ -86,6 +88,7 @@ export const evolveCluster = (cluster: Cluster, event: Told<ClusterEvent>): Clus
   if (isMigrationEvent(event)) return evolveMigrated(cluster, event, noteOf(event).at);
   if (isUpgradeEvent(event)) return evolveUpgrade(cluster, event, noteOf(event).at);
   if (isVersionEvent(event)) return evolveVersion(cluster, event, noteOf(event).at);
+  if (isStandbyEvent(event)) return evolveStandby(cluster, event, noteOf(event).at);
   if (isResizeEvent(event)) return evolveResize(cluster, event);
   if (isNodeEvent(event)) return evolveNode(cluster, event);
   return evolveLife(cluster, event);
@@ -100,7 +103,7 @@ export const foldCluster = (events: Iterable<ClusterEvent>): Cluster => {
 /** How the event store keeps the state of a cluster's stream. A test fails when `shape` must be raised. */
 export const CLUSTER_FOLD: StateFold<Cluster> = {
   name: 'cluster',
-  shape: 21,
+  shape: 22,
   initial: ABSENT_CLUSTER,
   evolve: (cluster, fact) => evolveCluster(cluster, fact as unknown as ClusterEvent),
 };
@@ -231,7 +234,7 @@ const evolveBoundary = (cluster: ExistingCluster, event: OperationBoundaryEvent)
     const { operationId, kind, requestHash, planHash } = event.data;
     const record: OperationRecord = { id: operationId, kind, requestHash, planHash, outcome: 'running' };
     const before = Object.entries(cluster.operations).slice(1 - OPERATIONS_MAX);
-    return { ...cluster, busyWith: { operationId, kind }, operations: { ...Object.fromEntries(before), [operationId]: record } };
+    return { ...withoutHold(cluster), busyWith: { operationId, kind }, operations: { ...Object.fromEntries(before), [operationId]: record } };
   }
   const { operationId } = event.data;
   const ended = cluster.operations[operationId];

@@ -1,4 +1,5 @@
 // How events change a cluster's nodes.
+import { withFormerRejoined } from '../standby/standby.state.js';
 import type { ClusterNodeEvent } from './cluster.events.js';
 import type { ClusterNode, ClusterShape } from './cluster.shape.js';
 import { topologyOf } from './topology.js';
@@ -13,13 +14,13 @@ export const patchNode = <C extends ClusterShape>(cluster: C, nodeId: string, pa
   }),
 });
 
-/** Wrong data stays wrong unless it is copied again. */
+/** Wrong data stays wrong unless it is copied again. A standby's node keeps its role. */
 export const rejoined = <C extends ClusterShape>(cluster: C, { nodeId, way, kept }: Extract<ClusterNodeEvent, { type: 'NodeRejoined' }>['data']): C => {
   const stillDiffers = way !== 'clone' && cluster.nodes.find(({ id }) => id === nodeId)?.differs === 'data';
   return patchNode(
-    cluster,
+    withFormerRejoined(cluster, nodeId),
     nodeId,
-    { role: 'replica', status: 'active', ...(kept && { kept }), ...(stillDiffers && { differs: 'data' }) },
+    { ...(cluster.standby === undefined && { role: 'replica' }), status: 'active', ...(kept && { kept }), ...(stillDiffers && { differs: 'data' }) },
     'returning',
     'differs',
   );

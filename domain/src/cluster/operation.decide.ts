@@ -3,9 +3,10 @@ import { accept, refuse, type Decision, type Fault, type Refusal } from '../kern
 import type { FactMetadata, NewFact } from '../kernel/fact.js';
 import type { OperationPlan } from '../operation/operation.state.js';
 import { DEFAULT_PROJECT, projectOfCluster } from '../people/people.js';
+import { STANDBY_CREATION } from '../standby/standby.state.js';
 import type { ClusterEvent, ClusterLifeEvent, OperationAcceptedData } from './cluster.events.js';
 import type { ClusterShape } from './cluster.shape.js';
-import { ABSENT_CLUSTER, endsCluster, evolveCluster, isBackupWork, type Cluster, type ExistingCluster } from './cluster.state.js';
+import { ABSENT_CLUSTER, endsCluster, evolveCluster, FAILOVER, isBackupWork, REPAIR, type Cluster, type ExistingCluster } from './cluster.state.js';
 import type { DeployClusterInput, Offer } from './deployment.rules.js';
 import { endpointOnNodesFor } from './endpoint.rules.js';
 import { loginsFor } from './inheritance.js';
@@ -45,7 +46,8 @@ export const UPGRADE_OPERATIONS: readonly string[] = ['upgrade-cluster', 'roll-b
 export const RESTORE_SWAPS: readonly string[] = ['restore-in-place', 'revert-restore'];
 
 /** Whether the operation makes its cluster; its input is then a DeployClusterInput. */
-export const makesCluster = (kind: string): boolean => [DEPLOYMENT, 'restore-backup', 'clone-cluster', REHEARSAL, 'undelete-cluster'].includes(kind);
+export const makesCluster = (kind: string): boolean =>
+  [DEPLOYMENT, 'restore-backup', 'clone-cluster', REHEARSAL, 'undelete-cluster', STANDBY_CREATION].includes(kind);
 
 /** Returns an id such as `promote-node.shop.9b0e6f2b8f8e7a11`. @param uuid random, or derived from the request so that a retry gets the same id */
 export const operationIdOf = (kind: string, clusterName: string, uuid: string): string => `${kind}.${clusterName}.${uuid.replaceAll('-', '').slice(-16)}`;
@@ -97,7 +99,8 @@ export const PASSWORD_ROTATION = 'rotate-passwords';
 /** A deletion or a release needs both locks. So does a rotation of the passwords, with which a backup's programs log in for hours. */
 export const needsBothLocks = (kind: string | undefined): boolean => endsCluster(kind) || kind === PASSWORD_ROTATION;
 
-const holderAgainst = ({ busyWith, backupWork }: ExistingCluster, kind: string): ExistingCluster['busyWith'] => {
+const holderAgainst = ({ busyWith, backupWork, heldBy }: ExistingCluster, kind: string): ExistingCluster['busyWith'] => {
+  if (heldBy !== undefined && kind !== FAILOVER && kind !== REPAIR) return { operationId: heldBy.operationId, kind: 'a switch of sites' };
   if (needsBothLocks(kind) || needsBothLocks(busyWith?.kind)) return busyWith ?? backupWork;
   return isBackupWork(kind) ? backupWork : busyWith;
 };
@@ -107,7 +110,7 @@ export const clusterToPlan = (cluster: Cluster, { kind, input }: OperationReques
   const existing = makesCluster(kind) ? evolveCluster(ABSENT_CLUSTER, clusterRequested(input as DeployClusterInput, context)) : cluster;
   if (existing.status === 'absent') throw new Error('There is no cluster to plan for.');
   const { operations: _, busyWith: __, autoFailoverSince: ___, maintenance: ____, backupWork: _____, allowlist, withFormerRules, ...rest }: ExistingCluster = existing;
-  const { schedule: _schedule, userPasswords: _userPasswords, ...shape } = rest;
+  const { schedule: _schedule, userPasswords: _userPasswords, heldBy: _heldBy, ...shape } = rest;
   return { ...shape, numbersNodes: true, ...((allowlist !== undefined || withFormerRules !== undefined) && { restricted: true }) };
 };
 

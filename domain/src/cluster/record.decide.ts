@@ -114,6 +114,8 @@ const isRecorded = (cluster: ExistingCluster, event: ClusterEvent): boolean => {
       return cluster.nextAuthority?.reference === event.data.reference;
     case 'AuthorityReplaced':
       return cluster.nextAuthority === undefined;
+    case 'StandbyPromoted':
+      return cluster.standby === undefined;
     case 'ChangeCaptureDisabled':
       return cluster.changeCapture === undefined;
     case 'NodeDrained':

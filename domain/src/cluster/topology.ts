@@ -95,7 +95,8 @@ export const byTopology = <Case>(cluster: EngineAndMode, cases: Readonly<Record<
 export const isSingleNode = ({ mode }: Pick<EngineAndMode, 'mode'>): boolean => mode === 'single';
 
 /** Reports whether the cluster has replicas of which Holdfast promotes one when the primary is lost. */
-export const hasManagedFailover = (cluster: EngineAndMode): boolean => topologyOf(cluster).failoverBy === 'holdfast' && !isSingleNode(cluster);
+export const hasManagedFailover = (cluster: EngineAndMode & { readonly standby?: object }): boolean =>
+  topologyOf(cluster).failoverBy === 'holdfast' && !isSingleNode(cluster) && cluster.standby === undefined;
 
 export const hasShardOnEachNode = (cluster: EngineAndMode): boolean => cluster.mode === 'sharded' && !topologyOf(cluster).hasShardPrimaries;
 

@@ -6,6 +6,7 @@ import { whyNonePromoted } from '../cluster/priority.js';
 import { maintenanceOf, replaceAfterMsOf } from '../cluster/settings.decide.js';
 import { confirmsCommits } from '../cluster/sync-policy.js';
 import { nextStepOf, writerOf } from '../migration/migration.state.js';
+import { adviceForStandby } from '../standby/standby-health.js';
 import { needsPowerOff, POWER_OFF_MS, waitsForEndpoint } from './cloud-health.js';
 import { whyPending, whyShortOfNodes, whyUnconfirmed } from './cluster-warnings.js';
 import { ADVICE_FOR_FULL_DISK, adviceForDisk, hasFullDisk, isStoppedByDisk, waitsForDisk, whyDiskHoldsFailover } from './disk-health.js';
@@ -58,7 +59,8 @@ const judge = (cluster: ExistingCluster, readings: ClusterReadings, advise: (fau
     const isEndpointFirst = endpoint !== undefined && (failure === undefined || canMoveEndpoint(cluster, readings.nodes));
     const advice = isEndpointFirst ? adviceForEndpoint(cluster, now) : failure === undefined ? adviceForLag(cluster) : advise(failure);
     const seen = endpoint === undefined || faults.some(({ nodeId }) => nodeId === endpoint.nodeId) ? faults : [...faults, endpoint];
-    const effects = [ofData, worst && (WITHOUT[worst.node.role] || whyCommitsWait(cluster, faults)), ...endpointLosses(cluster, readings.nodes)];
+    const ofWrites = worst && !cluster.standby && (WITHOUT[worst.node.role] || whyCommitsWait(cluster, faults));
+    const effects = [ofData, ofWrites, ...endpointLosses(cluster, readings.nodes)];
     return { state: 'degraded', ...told(seen, effects.filter(Boolean).join(' ')), advice };
   }
   if (ofData !== undefined) return { state: 'degraded', evidence: ofData, advice: adviceForPeerData(cluster) };
@@ -102,7 +104,7 @@ const told = (found: readonly NodeHealthNow[], first = ''): Pick<ClusterHealth, 
 /** Returns the faults, primaries first and lag last. Omits the consequences of a lost primary: broken replication on its replicas, and other shards that stop serving. */
 export const faultsOf = (cluster: ExistingCluster, readings: readonly NodeReading[]): readonly Fault[] => {
   const all = watchedNodes(cluster).flatMap((node) => readings.filter(({ nodeId, condition }) => nodeId === node.id && condition !== 'healthy' && condition !== 'unknown').map((reading) => ({ ...reading, node })));
-  const lost = all.filter(isPrimary);
+  const lost = cluster.standby === undefined ? all.filter(isPrimary) : [];
   const isConsequence = (fault: Fault): boolean =>
     fault.condition === 'replication-broken'
       ? lost.some((primary) => primary.node.shard === fault.node.shard && !stoppedBefore(fault, primary))
@@ -123,6 +125,7 @@ const adviceFor = (spec: EngineSpec, cluster: ExistingCluster, fault: Fault, rea
   const why = whyNoFailover(spec, cluster, readings, now) ?? whatHoldsFailover(cluster, readings) ?? running;
   if (why !== undefined) return why;
   if (isStoppedByDisk(fault)) return adviceForDisk(cluster, silentPrimary(cluster, readings) !== undefined);
+  if (cluster.standby !== undefined) return adviceForStandby(cluster, cluster.standby);
   const resting = restOf(cluster, node.id, now);
   if (resting !== undefined) return `${resting}: to bring it back now, run ./holdfast clusters repair ${name}`;
   const ownAdvice = byTopology(cluster, { 'primary-replica': undefined, group: undefined, slots: undefined, peers: adviceForPeer });
@@ -198,6 +201,8 @@ export const needsRepair = (spec: EngineSpec, cluster: ExistingCluster, found: r
   const isFaulty: IsFaulty = ({ condition, since }, lastedMs) =>
     condition !== 'healthy' && condition !== 'unknown' && now.getTime() - Date.parse(since) >= lastedMs;
   if (hasWorkLeft(cluster, readings) || isRequestedRepairDue(cluster, readings)) return true;
+  // The watcher does nothing until a hold has expired. A standby has rules of its own: see `needsStandbyRepair`.
+  if (cluster.heldBy !== undefined || cluster.standby !== undefined) return cluster.heldBy !== undefined;
   const rule = byTopology<RepairRule>(cluster, { 'primary-replica': replicationNeedsRepair, group: isGroupDown, slots: () => false, peers: isPeerLeftDown });
   return rule(cluster, readings, isFaulty, spec);
 };
@@ -391,8 +396,8 @@ export const replicasBehind = ({ nodes }: Pick<ExistingCluster, 'nodes'>, readin
   return readings.filter((reading) => reading.condition === 'replication-broken' && isBehind(reading)).map(({ nodeId }) => nodeId);
 };
 
-const silentPrimary = ({ engine, mode, status, nodes }: ExistingCluster, readings: readonly NodeReading[]): NodeReading | undefined => {
-  if (topologyOf({ engine, mode }).failoverBy !== 'holdfast' || status !== 'running') return undefined;
+const silentPrimary = ({ engine, mode, status, nodes, standby }: ExistingCluster, readings: readonly NodeReading[]): NodeReading | undefined => {
+  if (topologyOf({ engine, mode }).failoverBy !== 'holdfast' || status !== 'running' || standby !== undefined) return undefined;
   const primary = nodes.find(({ role }) => role === 'primary');
   return readings.find(({ nodeId, condition }) => nodeId === primary?.id && condition === 'unreachable');
 };

@@ -59,6 +59,18 @@ export interface PeerReading {
   readonly warnings: readonly string[];
 }
 
+/** How far a node of a standby has followed its source. */
+export interface StandbyReading {
+  /** It has all that the source wrote until a few seconds ago. */
+  readonly isCurrent?: true;
+  /** Otherwise, if that is known: it has received every commit until this time. RFC 3339 UTC. */
+  readonly hasAllUntil?: string;
+  /** It has reached the time at which it was told to stop. */
+  readonly isStopped?: true;
+  /** A digest of what a standby takes from the source besides the log. Absent while the source's primary does not answer. */
+  readonly sourceVersion?: string;
+}
+
 export interface NodeFinding {
   readonly condition: NodeCondition;
   /** A sentence that begins with the node's name. For a healthy node: a warning, or empty. */
@@ -92,6 +104,7 @@ export interface NodeFinding {
   readonly isDemoted?: boolean;
   /** Of a peer that has answered its last probe. A healthy reading lacks it while an operation has the server down. */
   readonly peer?: PeerReading;
+  readonly standby?: StandbyReading;
 }
 
 /** A finding confirmed by several consecutive checks. */

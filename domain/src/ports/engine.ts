@@ -4,6 +4,7 @@ import type { LocaleChoice } from '../cluster/locale.js';
 import type { LoginWithOwnPassword } from '../cluster/logins.js';
 import type { Identity } from './secrets.js';
 import type { Machine } from './machine.js';
+import type { Replay } from './standby.js';
 
 /** What is needed to connect to a node's server. */
 export interface ServerAddress {
@@ -32,6 +33,8 @@ export interface EngineNode extends ServerAddress, LocaleChoice, ServerSize {
   readonly isOtherVersion?: true;
   /** Names of the extensions that were added to its cluster. */
   readonly extensions?: readonly string[];
+  /** Present if its cluster is a standby: see `StandbyDriver`. */
+  readonly standby?: Replay;
 }
 
 /** How many replicas must confirm a commit, of which names. 0 means asynchronous. */

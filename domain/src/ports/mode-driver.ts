@@ -17,6 +17,7 @@ import type { PeersDriver } from './peers.js';
 import type { LagGauge } from './replica-lag.js';
 import type { SlotKeeper } from './slot-keeper.js';
 import type { SqlAdministration } from './sql-administration.js';
+import type { StandbyDriver } from './standby.js';
 import type { StatementPlanner } from './statement-planner.js';
 import type { EngineTuning } from './tuning.js';
 import type { LiveUpgrader } from './upgrader.js';
@@ -41,6 +42,8 @@ export interface DriverParts {
   readonly useBucket?: BucketUse;
   /** If absent, lag is not watched. */
   readonly lag?: LagGauge;
+  /** Present where the engine has the trait `standby`. */
+  readonly standby?: StandbyDriver;
   readonly backups?: EngineBackups;
   readonly extensions?: EngineExtensions;
   readonly migrator?: Migrator;

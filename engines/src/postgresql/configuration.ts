@@ -1,4 +1,4 @@
-import { GIB, LOG_BYTES_MIN, LOG_SHARE_OF_ROOM, type DiskSpace, type EngineCredentials, MIB, type ServerSize, type SyncPolicy } from '@holdfast/domain';
+import { GIB, LOG_BYTES_MIN, LOG_SHARE_OF_ROOM, type DiskSpace, type EngineCredentials, MIB, type Replay, type ServerSize, type SyncPolicy } from '@holdfast/domain';
 import { clamp } from '../kit/spec/values.js';
 import { POSTGRESQL_CHECK } from './spec/check.js';
 import { memoryOfPlan, settingsFor, workerProcessesFor } from './spec/tuning.js';
@@ -145,6 +145,7 @@ export interface UpstreamSettings {
   readonly slotName: string;
   /** The replica copies the upstream's logical slots. */
   readonly synchronizesSlots?: boolean;
+  readonly replay?: Replay | undefined;
 }
 
 /**
@@ -179,8 +180,14 @@ export const renderUpstreamConfig = (upstream: UpstreamSettings): string =>
     `primary_conninfo = ${quoteSetting(primaryConninfoOf(upstream))}`,
     `primary_slot_name = ${quoteSetting(upstream.slotName)}`,
     ...(upstream.synchronizesSlots === true ? ['sync_replication_slots = on', 'hot_standby_feedback = on'] : []),
-    '',
+    renderReplay(upstream.replay),
   ].join('\n');
+
+/** A target needs a restart. Settings are read before the names of time zones are known. */
+export const renderReplay = ({ delayMs, stopAt }: Replay = {}): string => {
+  if (stopAt === undefined) return delayMs === undefined ? '' : renderSharedConfig({ recovery_min_apply_delay: `${delayMs}ms` });
+  return renderSharedConfig({ recovery_target_time: stopAt.replace('Z', '+00'), recovery_target_inclusive: 'off', recovery_target_action: 'pause' });
+};
 
 /**
  * `ANY k ("a","b")`, or empty for asynchronous.

@@ -21,6 +21,7 @@ const driversOf = (flavour: PostgresqlFlavour): EngineDrivers => {
       server,
       ...parts,
       inPlace: server.inPlace,
+      standby: server.standby,
       monitor: POSTGRESQL_MONITOR,
       disk: POSTGRESQL_DISK,
       handOver: POSTGRESQL_HAND_OVER,

@@ -2,7 +2,7 @@ import type {
   ChangeCapture, Configured, CopyProgress, EngineBackups, EngineCredentials, EngineExtensions,
   EngineNode, EngineTuning, InPlaceUpgrader, Inspection,
   LogPosition, Migrator, NodeProbe, NodeSettings, OwnHealth, Rejoined, ReplicatedEngine,
-  RowComparison, ServerAddress, ServerIdentity,
+  RowComparison, ServerAddress, ServerIdentity, StandbyDriver,
 } from '@holdfast/domain';
 import { copyForInspection, endInspection } from '../kit/kept-data.js';
 import { postgresqlBackups } from './backups.js';
@@ -27,6 +27,7 @@ import { admitPool, dismissPool, PASSWORDS } from './passwords.js';
 import { followUpstream, startAsPrimary, waitUntilCaughtUp } from './start.js';
 import { condemnData, findDivergence, rejoinAsReplica, requireRoomForCopy } from './rejoin.js';
 import { Server } from './server.js';
+import { postgresqlStandby } from './standby.js';
 import { connectAhead, hasMore, prepareSwitchover, promote, stopCleanly, waitForPosition } from './switchover.js';
 import { postgresqlTuning } from './tuning.js';
 import { postgresqlUpgrader } from './upgrade/index.js';
@@ -56,6 +57,7 @@ export class PostgresqlEngine implements ReplicatedEngine {
   readonly changeCapture: ChangeCapture;
   readonly tuning: EngineTuning;
   readonly inPlace: InPlaceUpgrader;
+  readonly standby: StandbyDriver;
   readonly slots = POSTGRESQL_SLOTS;
   readonly reserveReplica = reserveReplica;
   readonly releaseIdle = releaseIdle;
@@ -84,6 +86,7 @@ export class PostgresqlEngine implements ReplicatedEngine {
     this.extensions = postgresqlExtensions(this.server);
     this.changeCapture = postgresqlCapture(this.server);
     this.inPlace = postgresqlInPlace(this.server, this.editions);
+    this.standby = postgresqlStandby(this.server);
     this.tuning = postgresqlTuning(this.server);
     this.upgrader = postgresqlUpgrader(this.server);
     this.migrator = postgresqlMigrator(this.server);

@@ -41,6 +41,7 @@ const POSTGRESQL_TRAITS: EngineTraits = {
   namedDatabases: true,
   administeredBy: 'holdfast',
   fencing: 'stop',
+  standby: 'delayable',
   switchoverPauseMs: 600,
   localTables: 'unlogged tables',
   sharedLimits: { max_connections: 200, max_worker_processes: 32, max_prepared_transactions: 0, max_locks_per_transaction: 64, max_wal_senders: 32 },

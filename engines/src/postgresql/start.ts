@@ -79,6 +79,7 @@ export const upstreamSettings = (node: EngineNode, upstream: EngineNode, credent
   nodeName: node.name,
   slotName: slotNameOf(node.name),
   synchronizesSlots: synchronizesSlots(node),
+  replay: node.standby,
 });
 
 /**

@@ -3,6 +3,7 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import type { Machine } from '@holdfast/domain';
+import { POSTGRESQL_LAG, type PostgresqlEngine } from '@holdfast/engines/postgresql';
 import { LocalProvider } from '@holdfast/infra/providers/local';
 import { LOCAL_SOFTWARE } from '@holdfast/engines/programs';
 import { findSoftware, unprivilegedUser } from '@holdfast/infra/toolchain';
@@ -14,6 +15,7 @@ import { keptSessions } from './engine-postgresql.sessions.js';
 import { postgresqlSpecifics } from './engine-postgresql.specifics.js';
 import { replicatedEngineContract } from '../engine.contract.js';
 import { successors } from '../engine.contract-successors.js';
+import { standbyContract } from '../standby.contract.js';
 import type { EngineHarness } from '../engine.harness.js';
 
 const repository = dirname(fileURLToPath(new URL('../../../../package.json', import.meta.url)));
@@ -63,4 +65,8 @@ for (const version of versions) {
   keptSessions(`PostgreSQL ${version}`, () => onLocalMachines(version));
   divergedPrimaries(`PostgreSQL ${version}`, () => onLocalMachines(version));
   successors(`PostgreSQL ${version}`, () => onLocalMachines(version), (node) => ask(node, 'select pg_switch_wal()'));
+  describe(`a standby of PostgreSQL ${version}`, () => {
+    const withStandby = (harness: EngineHarness) => ({ ...harness, standby: (harness.engine as PostgresqlEngine).standby, lag: POSTGRESQL_LAG });
+    standbyContract(() => onLocalMachines(version).then(withStandby), { canDelay: true });
+  });
 }

@@ -1,0 +1,154 @@
+// A standby is a cluster whose nodes replicate the primary of another, its source. See docs/decisions/0190-standby-clusters.md.
+import { withoutChangeCapture } from '../cluster/change-capture.js';
+import type { ClusterNode, ClusterShape } from '../cluster/cluster.shape.js';
+import type { ExistingCluster } from '../cluster/cluster.state.js';
+import type { Replay } from '../ports/standby.js';
+
+export interface Standby extends Replay {
+  /** That cluster may have become a standby itself since. */
+  readonly sourceId: string;
+  readonly sourceName: string;
+  /** Its source is synchronous, and so will it be once it takes over. Until then its `replication` is `async`. */
+  readonly isSync?: true;
+  /** A digest of what it last took from the source besides the log. */
+  readonly followed?: string;
+  /** From a switch of sites until the former primary is a replica. That node must not be started as it is. */
+  readonly former?: { readonly primaryId: string; readonly until: string };
+  /** The switch that made it a standby. */
+  readonly switchId?: string;
+}
+
+/** A standby as its source knows it. */
+export interface LinkedStandby {
+  readonly id: string;
+  readonly name: string;
+  readonly nodeNames: readonly string[];
+  /** From which its nodes connect. The source admits them besides its allowlist. */
+  readonly addresses: readonly string[];
+}
+
+/** A standby's operation is stopping the source's primary. Only a failover or a repair can begin, and that ends the hold and the switch. */
+export interface SiteHold {
+  readonly operationId: string;
+  /** From then on the watcher repairs the source. */
+  readonly until: string;
+}
+
+/** What a standby takes from its source besides the log. */
+export interface FollowedSettings extends Pick<ExistingCluster, 'logins' | 'userPasswords' | 'parameters' | 'extensions' | 'alternativeNames'> {
+  readonly source: Pick<Standby, 'sourceId' | 'sourceName' | 'isSync'>;
+}
+
+type Of<Data> = { clusterId: string } & Data;
+
+/** In the stream of a source. The standby's operation appends them without the source's lock: see standby.decide.ts. */
+export type SourceEvent =
+  | { type: 'StandbyLinked'; data: Of<{ standby: LinkedStandby }> }
+  | { type: 'StandbyUnlinked'; data: Of<{ standbyId: string }> }
+  | { type: 'SiteHeld'; data: Of<SiteHold> }
+  /** `isFenced`: its primary could not be made to serve again. */
+  | { type: 'SiteReleased'; data: Of<{ isFenced?: true }> }
+  /** This decides a switch of sites: the source is a standby from now on. `lostSince` is absent if nothing is lost. */
+  | { type: 'SiteGivenUp'; data: Of<Pick<Standby, 'sourceId' | 'sourceName'> & { switchId: string; lostSince?: string }> }
+  /** Comes after the other site has recorded the name, which is thus never removed from DNS. */
+  | { type: 'SiteNameGivenUp'; data: Of<object> };
+
+export type StandbyEvent =
+  | SourceEvent
+  | { type: 'SourceSettingsAdopted'; data: Of<FollowedSettings> }
+  /** Every node that answers has the source's settings, and was pointed at its primary. */
+  | { type: 'SourceFollowed'; data: Of<{ followed: string }> }
+  | { type: 'StandbyReplayChanged'; data: Of<Replay> }
+  /** It is no longer a standby. After a switch of sites, it has these standbys and its source's DNS name. */
+  | { type: 'StandbyPromoted'; data: Of<{ standbys: readonly LinkedStandby[]; dnsName?: string }> };
+
+export const STANDBY_CREATION = 'create-standby';
+
+const TYPES: readonly string[] = [
+  ...['StandbyLinked', 'StandbyUnlinked', 'SiteHeld', 'SiteReleased', 'SiteGivenUp', 'SiteNameGivenUp'],
+  ...['SourceSettingsAdopted', 'SourceFollowed', 'StandbyReplayChanged', 'StandbyPromoted'],
+];
+
+export const isStandbyEvent = (event: { readonly type: string }): event is StandbyEvent => TYPES.includes(event.type);
+
+export const evolveStandby = (cluster: ExistingCluster, event: StandbyEvent, at: string): ExistingCluster => {
+  switch (event.type) {
+    case 'StandbyLinked':
+      return withStandbys(cluster, [...othersThan(cluster, event.data.standby.id), event.data.standby]);
+    case 'StandbyUnlinked':
+      return withStandbys(cluster, othersThan(cluster, event.data.standbyId));
+    case 'SiteHeld':
+      return { ...cluster, heldBy: { operationId: event.data.operationId, until: event.data.until } };
+    case 'SiteReleased':
+      return withoutHold(event.data.isFenced ? { ...cluster, nodes: cluster.nodes.map(fencedIfPrimary) } : cluster);
+    case 'SiteGivenUp':
+      return givenUp(cluster, event.data, at);
+    case 'SiteNameGivenUp': {
+      const { dnsName: _, ...endpointOnNodes } = { ...cluster.endpointOnNodes };
+      return { ...cluster, endpointOnNodes };
+    }
+    default:
+      return cluster.standby === undefined ? cluster : evolveOwn(cluster, cluster.standby, event);
+  }
+};
+
+const evolveOwn = (cluster: ExistingCluster, standby: Standby, event: Exclude<StandbyEvent, SourceEvent>): ExistingCluster => {
+  switch (event.type) {
+    case 'SourceSettingsAdopted': {
+      const [{ clusterId: _, source, ...settings }, { isSync: __, ...kept }] = [event.data, standby];
+      return { ...withStandbys(cluster, []), ...settings, standby: { ...kept, ...source } };
+    }
+    case 'SourceFollowed':
+      return { ...cluster, standby: { ...standby, followed: event.data.followed } };
+    case 'StandbyReplayChanged': {
+      const [{ clusterId: _, ...replay }, { delayMs: __, stopAt: ___, ...kept }] = [event.data, standby];
+      return { ...cluster, standby: { ...kept, ...replay } };
+    }
+    case 'StandbyPromoted': {
+      const [{ standby: _, ...own }, { standbys, dnsName }] = [cluster, event.data];
+      const isSync = standby.isSync === true && cluster.nodes.length > 1;
+      return {
+        ...withStandbys(own, standbys),
+        ...(isSync && { replication: 'sync', hasSoleCopy: true }),
+        ...(dnsName !== undefined && { endpointOnNodes: { ...cluster.endpointOnNodes, dnsName } }),
+      };
+    }
+  }
+};
+
+/** Maintenance ends, since it would keep the watcher from fencing the site. The site's backups and archived log end with their era. */
+const givenUp = (cluster: ExistingCluster, data: Extract<SourceEvent, { type: 'SiteGivenUp' }>['data'], at: string): ExistingCluster => {
+  const { maintenance: _, unconfirmed: __, hasSoleCopy: ___, ...rest } = withoutHold(withoutChangeCapture(cluster));
+  const { sourceId, sourceName, switchId } = data;
+  const [former] = cluster.nodes.filter(({ role }) => role === 'primary').map(({ id }) => ({ primaryId: id, until: at }));
+  return {
+    ...rest,
+    replication: 'async',
+    nodes: cluster.nodes.map(({ quorum: _quorum, returning: _returning, ...node }) => fencedIfPrimary(node)),
+    swaps: [...(cluster.swaps ?? []), { at, replacedIds: [] }],
+    standby: { sourceId, sourceName, switchId, ...(former && { former }), ...(cluster.replication === 'sync' && { isSync: true }) },
+  };
+};
+
+const fencedIfPrimary = (node: ClusterNode): ClusterNode => (node.role === 'primary' ? { ...node, status: 'fenced' } : node);
+
+const othersThan = ({ standbys = [] }: ClusterShape, id: string): LinkedStandby[] => standbys.filter((standby) => standby.id !== id);
+
+const withStandbys = ({ standbys: _, ...cluster }: ExistingCluster, standbys: readonly LinkedStandby[]): ExistingCluster =>
+  standbys.length === 0 ? cluster : { ...cluster, standbys };
+
+export const withoutHold = ({ heldBy: _, ...cluster }: ExistingCluster): ExistingCluster => cluster;
+
+/** Whether a switch of sites may have stopped the primary on purpose. */
+export const isHeld = ({ heldBy }: Pick<ExistingCluster, 'heldBy'>, now: Date): boolean => heldBy !== undefined && now.getTime() < Date.parse(heldBy.until);
+
+/** A former primary that has rejoined may be started again. */
+export const withFormerRejoined = <C extends ClusterShape>(cluster: C, nodeId: string): C => {
+  if (cluster.standby?.former?.primaryId !== nodeId) return cluster;
+  const { former: _, ...standby } = cluster.standby;
+  return { ...cluster, standby };
+};
+
+export const standbyAddressesOf = ({ standbys = [] }: Pick<ClusterShape, 'standbys'>): string[] => standbys.flatMap(({ addresses }) => addresses);
+
+export const replayOf = ({ delayMs, stopAt }: Replay): Replay => ({ ...(delayMs !== undefined && { delayMs }), ...(stopAt !== undefined && { stopAt }) });
