@@ -2,6 +2,7 @@ import type { CertificateIssuer, ControlPlaneMembers } from '@holdfast/domain';
 import type {
   BackupActivities, BackupInspectionActivities, ClusterActivities, EndpointActivities, EngineActivities, GroupActivities, JournalActivities, MachineActivities,
   ChainJournalActivities, ConversionActivities, MigrationActivities, PeersActivities, PoolActivities, RehearsalActivities, ShardActivities, UpgradeActivities,
+  StandbyActivities,
 } from '@holdfast/workflows/contracts';
 import { BackupInspectionActivitiesOnDriver } from './backup-inspection.activities.js';
 import { BackupKeyRotation } from './backup-key.activities.js';
@@ -48,6 +49,9 @@ import { ResyncActivities } from './resync.activities.js';
 import { NodeResyncActivities } from './resync-nodes.activities.js';
 import { RollingActivitiesOnOthers } from './rolling.activities.js';
 import { ShardActivitiesOnDriver } from './shard.activities.js';
+import { SiteSwitchActivities } from './site-switch.activities.js';
+import { FollowingActivities } from './standby.activities.js';
+import { engineForSite } from './lib/standby/site-engines.js';
 import { SwitchoverActivities } from './switchover.activities.js';
 import { UpgradeActivitiesOnDriver } from './upgrade.activities.js';
 import { TuningActivitiesOnDriver } from './tuning.activities.js';
@@ -70,12 +74,14 @@ export * from './lib/calls/forwarding.js';
 export * from './lib/backups/backup-access.js';
 export { LostKeys } from './lib/backups/lost-keys.js';
 export { hasSwitchedUnrecorded } from './lib/copies/lost-switch.js';
+export { findSource, sourceVersionOf } from './lib/standby/source.js';
 export { observeUpgrade } from './lib/copies/upgrade-job.js';
 export { observeMigration } from './migration.activities.js';
 
 /** Every activity that workflows may call. */
 export type AllActivities = JournalActivities & ChainJournalActivities & BackupActivities & ClusterActivities & MachineActivities & EngineActivities &
-  GroupActivities & PeersActivities & ShardActivities & EndpointActivities & MigrationActivities & UpgradeActivities & RehearsalActivities;
+  GroupActivities & PeersActivities & ShardActivities & EndpointActivities & MigrationActivities & UpgradeActivities & RehearsalActivities &
+  StandbyActivities;
 
 export interface ActivityPorts extends BackupPorts, UpdatePorts, Pick<MigrationPorts, 'migrations' | 'whyNotSource'> {
   readonly certificates: CertificateIssuer;
@@ -89,7 +95,7 @@ export interface ActivityPorts extends BackupPorts, UpdatePorts, Pick<MigrationP
 export const createActivities = (ports: ActivityPorts): AllActivities => {
   const { store, secrets, certificates, clock, signatures, drivers, watches } = ports;
   const ledger = new ClusterLedger(store);
-  const clusters = new ClusterAccess(ledger, drivers, secrets, watches);
+  const clusters = new ClusterAccess(ledger, drivers, secrets, watches, engineForSite);
   const buckets = new DataBuckets(clusters, ports.backups, store);
   const certifier = new Certifier(clusters, certificates, clock);
   const endpoint = new EndpointActivitiesOnDriver(clusters, certifier);
@@ -116,6 +122,8 @@ export const createActivities = (ports: ActivityPorts): AllActivities => {
     ...methodsOf<MigrationActivities>(new MigrationActivitiesOnDriver(clusters, ports, endpoint)),
     ...methodsOf<UpgradeActivities>(new UpgradeActivitiesOnDriver(clusters, ports)),
     ...methodsOf<RehearsalActivities>(new RehearsalActivitiesOnDriver(clusters, store)),
+    ...methodsOf<Pick<StandbyActivities, keyof FollowingActivities>>(new FollowingActivities(certifier, ports)),
+    ...methodsOf<Pick<StandbyActivities, keyof SiteSwitchActivities>>(new SiteSwitchActivities(clusters, watches)),
     ...methodsOf<GroupActivities>(new GroupActivitiesOnDriver(clusters, watches)),
     ...methodsOf<Pick<PeersActivities, keyof PeerPasswordActivitiesOnDriver>>(new PeerPasswordActivitiesOnDriver(clusters)),
     ...methodsOf<Omit<PeersActivities, keyof PeerPasswordActivitiesOnDriver>>(

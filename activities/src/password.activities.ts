@@ -1,12 +1,11 @@
 import {
-  checkPasswordReference,
   INTERNAL_LOGINS,
   nextPasswordReference,
   nextPoolPassword,
   poolPasswordReference,
   primaryOf,
-  secretReference,
   servingPrimaryOf,
+  storedPasswordReference,
   topologyOf,
   unfinishedRotationId,
   withOtherPassword,
@@ -144,7 +143,7 @@ export class PasswordRotationActivities implements PasswordActivities {
     const cluster = await ledger.held(context);
     for (const login of INTERNAL_LOGINS) {
       const password = await this.#findNext(cluster, login);
-      if (password !== undefined) await replaceSecret(this.clusters, context, storedReference(clusterId, login), () => password);
+      if (password !== undefined) await replaceSecret(this.clusters, context, storedPasswordReference(clusterId, login), () => password);
     }
     await ledger.record(context, [{ type: 'PasswordRotationFinished', data: { clusterId } }]);
     await secrets.destroy(nextPasswordReference(clusterId, cluster.passwordRotation?.id ?? context.operationId));
@@ -163,11 +162,6 @@ export class PasswordRotationActivities implements PasswordActivities {
     return rotationId && findSecret(this.clusters.secrets, nextPasswordReference(cluster.id, rotationId, login));
   }
 }
-
-const storedReference = (clusterId: string, login: InternalLogin): string => {
-  if (login === 'check') return checkPasswordReference(clusterId);
-  return login === 'pool' ? poolPasswordReference(clusterId) : secretReference(clusterId, login);
-};
 
 const withoutFormer = (credentials: EngineCredentials): EngineCredentials => ({
   ...credentials,

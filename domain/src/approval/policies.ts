@@ -143,5 +143,5 @@ const isBackedUp = ({ cluster, backups }: ClusterWithBackups): boolean =>
   );
 
 /** A group agrees on each commit, and peers leave the choice to each table or topic. */
-const lacksSync = (cluster: Pick<DeployClusterInput, 'engine' | 'mode' | 'replication'>): boolean =>
-  topologyOf(cluster).offersSync && cluster.replication !== 'sync';
+const lacksSync = (cluster: Pick<DeployClusterInput, 'engine' | 'mode' | 'replication' | 'standby'>): boolean =>
+  topologyOf(cluster).offersSync && cluster.replication !== 'sync' && (cluster.standby?.isSync !== true || isSingleNode(cluster));

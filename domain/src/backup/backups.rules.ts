@@ -304,7 +304,7 @@ const isListingStale = (spec: EngineSpec, { cluster, backups, reading, now }: Ba
   return hasLog && listedAt < (backups.retention?.since ?? new Date(now.getTime() - LISTING_AGE_MS_MAX).toISOString());
 };
 
-const TIME_PATTERN = /^\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(?:\.\d+)?(?:Z|[+-]\d\d:\d\d)$/;
+export const TIME_PATTERN = /^\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(?:\.\d+)?(?:Z|[+-]\d\d:\d\d)$/;
 
 /** Returns the backup to restore and, if needed, the recovery target time. Without an id or a time, chooses the newest data. */
 export const chooseRestorePoint = (

@@ -51,6 +51,8 @@ export interface DeployClusterInput extends BucketChoice, LocaleChoice, Endpoint
   readonly clonedFrom?: { readonly id: string; readonly name: string };
   readonly deleteAfterMs?: number;
   readonly standby?: Standby;
+  /** Only of a standby. */
+  readonly inherited?: Inheritance;
   /** Absent: the cluster begins empty. */
   readonly source?: RestoreSource;
 }

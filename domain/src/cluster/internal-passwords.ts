@@ -1,13 +1,18 @@
 // Replacing the passwords with which Holdfast, the replicas, the pool and the health check log in.
 import { POOL_LOOKUP } from '../ports/endpoint.js';
 import type { PasswordLogin } from '../ports/engine.js';
-import { alternateUser, secretPrefix, type WithPasswordRotation } from './logins.js';
+import { alternateUser, checkPasswordReference, poolPasswordReference, secretPrefix, secretReference, type WithPasswordRotation } from './logins.js';
 
 export const INTERNAL_LOGINS = ['superuser', 'replication', 'pool', 'check'] as const;
 export type InternalLogin = (typeof INTERNAL_LOGINS)[number];
 
 export const unfinishedRotationId = ({ passwordRotation }: WithPasswordRotation): string | undefined =>
   passwordRotation?.isUnfinished === true ? passwordRotation.id : undefined;
+
+export const storedPasswordReference = (clusterId: string, login: InternalLogin): string => {
+  if (login === 'check') return checkPasswordReference(clusterId);
+  return login === 'pool' ? poolPasswordReference(clusterId) : secretReference(clusterId, login);
+};
 
 /** Holds a new password until its rotation is finished. Without a login, the prefix of all. */
 export const nextPasswordReference = (clusterId: string, rotationId: string, login: InternalLogin | '' = ''): string =>

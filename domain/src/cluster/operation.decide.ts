@@ -132,7 +132,8 @@ export const clusterRequested = (
   context: Pick<OperationContext, 'clusterId' | 'generation' | 'project' | 'nodesBefore'> & Partial<Pick<OperationContext, 'offer'>>,
 ): ClusterLifeEvent => {
   const { nodes: _, shards: __, allowLockout: ___, source, preview: _____, addressOn: _addressOn, ...asked } = input;
-  const { endpoint: _endpoint, address: _address, dnsName: _dnsName, hosts: _hosts, account: _account, size: _size, disk: _disk, cloudOrder, ...kept } = asked;
+  const { endpoint: _endpoint, address: _address, dnsName: _dnsName, hosts: _hosts, account: _account, size: _size, disk: _disk, cloudOrder, ...others } = asked;
+  const { inherited: _inherited, ...kept } = others;
   const logins = source?.inherited?.logins;
   const rest = { ...kept, ...(cloudOrder && cloudOfOrder(cloudOrder)), ...(logins && { logins: loginsFor(context.clusterId, logins) }) };
   const project = projectOfCluster(context);

@@ -19,7 +19,8 @@ export type StandbyLoss = { readonly is: 'nothing' | 'unknown' } | { readonly is
 
 /** By the best node that answers, since that one would take over. */
 export const lossOf = ({ standby, nodes }: Pick<ClusterShape, 'standby' | 'nodes'>, readings: readonly NodeReading[]): StandbyLoss => {
-  const seen = readings.filter(({ nodeId, condition }) => condition !== 'unreachable' && nodes.some(({ id }) => id === nodeId));
+  const ids = standby?.stoppedIds ?? nodes.map(({ id }) => id);
+  const seen = readings.filter(({ nodeId, condition }) => condition !== 'unreachable' && ids.includes(nodeId));
   if (standby?.stopAt === undefined && seen.some((reading) => reading.standby?.isCurrent === true)) return { is: 'nothing' };
   const since =
     seen
@@ -49,6 +50,8 @@ export const needsStandbyRepair = (cluster: ClusterShape, readings: readonly Nod
   return inReach.some((each) => {
     const { sourceVersion } = { ...each.standby };
     if (sourceVersion === undefined) return false;
+    // A stopped standby follows nothing.
+    if (standby.stopAt !== undefined) return each.condition === 'unreachable' && lasted(each) >= DOWN_MS;
     const isOutdated = sourceVersion !== standby.followed || unfinishedRotationId(cluster) !== undefined;
     const patienceMs = { 'replication-broken': BROKEN_MS, unreachable: DOWN_MS }[each.condition as string] ?? Infinity;
     return isOutdated || each.node.status === 'fenced' || lasted(each) >= patienceMs;

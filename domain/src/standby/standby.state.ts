@@ -14,6 +14,8 @@ export interface Standby extends Replay {
   readonly followed?: string;
   /** From a switch of sites until the former primary is a replica. That node must not be started as it is. */
   readonly former?: { readonly primaryId: string; readonly until: string };
+  /** With `stopAt`: the nodes that were stopped in time. */
+  readonly stoppedIds?: readonly string[];
   /** The switch that made it a standby. */
   readonly switchId?: string;
 }
@@ -58,7 +60,7 @@ export type StandbyEvent =
   | { type: 'SourceSettingsAdopted'; data: Of<FollowedSettings> }
   /** Every node that answers has the source's settings, and was pointed at its primary. */
   | { type: 'SourceFollowed'; data: Of<{ followed: string }> }
-  | { type: 'StandbyReplayChanged'; data: Of<Replay> }
+  | { type: 'StandbyReplayChanged'; data: Of<Replay & Pick<Standby, 'stoppedIds'>> }
   /** It is no longer a standby. After a switch of sites, it has these standbys and its source's DNS name. */
   | { type: 'StandbyPromoted'; data: Of<{ standbys: readonly LinkedStandby[]; dnsName?: string }> };
 
@@ -101,7 +103,7 @@ const evolveOwn = (cluster: ExistingCluster, standby: Standby, event: Exclude<St
     case 'SourceFollowed':
       return { ...cluster, standby: { ...standby, followed: event.data.followed } };
     case 'StandbyReplayChanged': {
-      const [{ clusterId: _, ...replay }, { delayMs: __, stopAt: ___, ...kept }] = [event.data, standby];
+      const [{ clusterId: _, ...replay }, { delayMs: __, stopAt: ___, stoppedIds: ____, ...kept }] = [event.data, standby];
       return { ...cluster, standby: { ...kept, ...replay } };
     }
     case 'StandbyPromoted': {

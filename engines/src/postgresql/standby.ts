@@ -130,10 +130,12 @@ const setReplay = async (server: Server, node: EngineNode, credentials: EngineCr
   return 'set';
 };
 
+/** A server that waits for its delay confirms no pause, but takes it before the commit. */
 const pauseReplay = async (node: EngineNode, session: Session): Promise<void> => {
   await session.query('select pg_wal_replay_pause()');
   const onTimeout = (): Error => new ReplicaNotReady(node.name, `its replay did not pause within ${CONNECT_MS / 1000} s.`);
-  await waitFor(async () => (await readRecovery(session)).isPaused || undefined, { timeoutMs: CONNECT_MS, intervalMs: 20, onTimeout });
+  const look = (): Promise<true | undefined> => readRecovery(session).then(({ isPaused, isDelaying }) => isPaused || isDelaying || undefined);
+  await waitFor(look, { timeoutMs: CONNECT_MS, intervalMs: 20, onTimeout });
 };
 
 /** A promotion ignores the delay. It fails before the target is reached, so a target without any later commit is removed. */

@@ -84,6 +84,18 @@ const OF_CLUSTERS: Sentences = {
   CredentialsRetired: ({ login }, { cluster }) => `The previous passwords of the ${login} login of ${cluster} were retired`,
   ChangeCaptureEnabled: (_, { cluster }) => `Change data capture of ${cluster} was enabled`,
   ChangeCaptureDisabled: (_, { cluster }) => `Change data capture of ${cluster} was disabled`,
+  StandbyLinked: ({ standby }, { cluster }) => `${standby.name} follows ${cluster} as a standby with ${count(standby.nodeNames.length, 'node')}`,
+  StandbyUnlinked: (_, { cluster }) => `A standby no longer follows ${cluster}`,
+  SiteHeld: (_, { cluster }) => `The writes of ${cluster} were paused for a switch of sites`,
+  SiteReleased: (_, { cluster }) => `The switch of sites was given up, and ${cluster} keeps the writes`,
+  SiteGivenUp: ({ sourceName, lostSince }, { cluster }) =>
+    `${sourceName} took the writes over from ${cluster}${lostSince === undefined ? '' : ` by force, without those after ${lostSince || 'an unknown time'}`}`,
+  SiteNameGivenUp: (_, { cluster }) => `The DNS name of ${cluster} went to the other site`,
+  SourceSettingsAdopted: ({ source }, { cluster }) => `${cluster} took over the logins, parameters and extensions of ${source.sourceName}`,
+  SourceFollowed: (_, { cluster }) => `Every reachable node of ${cluster} follows its source`,
+  StandbyReplayChanged: ({ delayMs = 0, stopAt }, { cluster }) =>
+    stopAt === undefined ? `${cluster} now applies each commit after ${delayMs / 1000} s` : `${cluster} was stopped just before ${stopAt}`,
+  StandbyPromoted: (_, { cluster }) => `${cluster} is no longer a standby, and takes writes`,
   UserPasswordsChecked: (_, { cluster }) => `The stored passwords of the users of ${cluster} were checked against the restored data`,
   CaptureSlotDropped: ({ slot }, { cluster }) => `The replication slot ${slot} of ${cluster} was dropped`,
   CredentialsRevealed: ({ login = 'application' }, { cluster }) => `The ${login} password of ${cluster} was shown`,

@@ -47,10 +47,11 @@ export class Api {
     };
     const measured = withMachineSizes.bind(undefined, { call: measure as never });
     const withoutClouds = { complete: async <R>(_: unknown, __: unknown, request: R): Promise<R> => request };
-    const planner = new OperationPlanner(new Offers(Object.fromEntries(versions)), locator, async (_, request) => request, measured, withoutClouds);
+    const readingsOf = async (id: string) => ({ nodes: await watches.kept(id) });
+    const planner = new OperationPlanner(new Offers(Object.fromEntries(versions)), locator, async (_, request) => request, measured, withoutClouds, readingsOf);
     const signer = { sign: (answer: OperatorAnswer) => ({ answer, signature: SIGNATURE }) };
     const gateway = Object.assign(new TemporalClientGateway(client, signer as never, undefined as never), { check: async () => undefined });
-    this.answers = new OperationAnswers(reader, { readingsOf: async (id: string) => ({ nodes: await watches.kept(id) }) } as never, gateway);
+    this.answers = new OperationAnswers(reader, { readingsOf } as never, gateway);
     const offer = (input: OperationWorkflowInput): Promise<void> =>
       startWith(client)(input).catch((error: unknown) => {
         // A worker starts it when Temporal is back.

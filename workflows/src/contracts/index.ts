@@ -22,3 +22,4 @@ export type * from './update-activities.js';
 export type * from './replication-mode-activities.js';
 export type * from './resize-activities.js';
 export type * from './rehearsal-activities.js';
+export type * from './standby-activities.js';

@@ -31,7 +31,7 @@ export const toolsFor = (context: StepContext, watch: StepWatch): StepTools => {
   return {
     ...activityTools(context.clusterId, (name, timeout, args, side) =>
       callInRounds(name, pacedTimeout(name, args, timeout), { ...context, ...side }, args,
-        name in CLUSTER_TIMEOUTS || name === 'retainBackups' ? anywhere : watch)),
+        name in CLUSTER_TIMEOUTS || ['retainBackups', 'leaveSource'].includes(name) ? anywhere : watch)),
     expectHostGone: () => expectNobodyAt(watch, context),
     each: inParallel,
     patched,

@@ -3,6 +3,7 @@ import type {
 } from '@holdfast/domain';
 import type { PeersActivities } from '../contracts/peers-activities.js';
 import type { RehearsalActivities } from '../contracts/rehearsal-activities.js';
+import type { StandbyActivities } from '../contracts/standby-activities.js';
 import type { UpgradeActivities } from '../contracts/upgrade-activities.js';
 import type { BackupActivities } from '../contracts/backup-activities.js';
 import type { EndpointActivities, MachineActivities } from '../contracts/machine-activities.js';
@@ -42,6 +43,8 @@ export interface Operation<F extends Fields = Fields, I extends object = object>
   readonly withBackups?: (input: InputOf<F>, subject: BackupSubject) => Resolved<I>;
   /** As `complete`, from the present allowlist of the route's cluster. It may refuse. */
   readonly withAllowlist?: (input: InputOf<F>, allowlist: Allowlist) => Resolved<I>;
+  /** As `complete`, from what the watcher sees of the route's cluster now. It may refuse. */
+  readonly withReadings?: (input: InputOf<F>, cluster: ClusterShape, readings: readonly NodeReading[]) => Resolved<I>;
   /** A sentence that names what the operation removes or replaces although the request does not say so. The response to the request repeats it. */
   readonly removes?: (given: Pick<Given<I>, 'cluster' | 'input'>) => string | undefined;
   /** Whether it makes nodes of a cluster that exists: the provider is asked for free machines before the plan is made. */
@@ -237,6 +240,7 @@ export interface ActivityTools {
   readonly backups: InStep<BackupActivities>;
   readonly migration: InStep<MigrationActivities>;
   readonly rehearsal: InStep<RehearsalActivities>;
+  readonly standby: InStep<StandbyActivities>;
   readonly upgrade: InStep<UpgradeActivities>;
   readonly group: InStep<GroupActivities>;
   readonly peers: InStep<PeersActivities>;

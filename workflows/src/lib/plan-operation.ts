@@ -18,6 +18,7 @@ import type { Duration, ForwardStep, Given, Operation, RunbookSummary, StepResul
 import { rotationRefusal } from './during-rotation.js';
 import { upgradeRefusal } from './during-upgrade.js';
 import { cloudFieldFault, withCosts } from './plan-costs.js';
+import { standbyRefusal } from './with-standbys.js';
 import { planHosts } from './plan-hosts.js';
 
 /** What an operation would do, or why it cannot be done now. */
@@ -29,7 +30,7 @@ export const makePlan = (operation: Operation, cluster: Cluster, request: Operat
   if (unfit !== undefined) return { planned: false, refusal: unfit };
   const given = givenOf(operation, clusterToPlan(cluster, request, context), request.input);
   const refusal = subjectRefusal(operation, given) ?? migrationRefusal(operation, given) ?? upgradeRefusal(operation.name, given.cluster) ??
-    rotationRefusal(operation.name, given.cluster) ??
+    standbyRefusal(operation.name, given.cluster) ?? rotationRefusal(operation.name, given.cluster) ??
     operation.refuse?.(Object.assign(givenOf(operation, given.cluster, request.input), { offer: context.offer, caller: context.caller })) ?? nameRefusal(operation, cluster);
   if (refusal !== undefined) return { planned: false, refusal };
   const { steps, summary } = readRunbook(operation, given);

@@ -1,6 +1,7 @@
 import type { ClusterEvent } from '@holdfast/domain';
 import type { PeersActivities } from '../contracts/peers-activities.js';
 import type { RehearsalActivities } from '../contracts/rehearsal-activities.js';
+import type { StandbyActivities } from '../contracts/standby-activities.js';
 import type { UpgradeActivities } from '../contracts/upgrade-activities.js';
 import type { BackupActivities } from '../contracts/backup-activities.js';
 import type { ClusterActivities } from '../contracts/operation-workflow.js';
@@ -173,6 +174,12 @@ export const REHEARSAL_TIMEOUTS: TimeoutsOf<RehearsalActivities> = {
   ...{ beginRehearsal: '2m', checkRehearsal: '2h', planStatements: '1h', compareStatements: '1h', publishRehearsedPause: '30s' },
 };
 
+export const STANDBY_TIMEOUTS: TimeoutsOf<StandbyActivities> = {
+  ...{ joinSource: '2m', releaseSource: '2m', leaveSource: '30s', fenceSite: '5m', followSource: '24d', setReplay: '10m' },
+  ...{ prepareTakeOver: '5m', fenceSourceSite: '1m', unfenceSource: '2m', recordTakeOver: '30s', stopFormerSource: '30s', finishReplay: '24h' },
+  moveSiteName: '1m',
+};
+
 export const CLUSTER_TIMEOUTS: TimeoutsOf<ClusterActivities> = { recordFacts: '30s', destroySecrets: '30s' };
 
 /** The tools of a step that are activities, each of them made by `call`. */
@@ -191,6 +198,7 @@ const toolsOn = (clusterId: string, call: Call, side: Parameters<Call>[3]): Acti
     backups: bound<BackupActivities>(BACKUP_TIMEOUTS),
     migration: bound<MigrationActivities>(MIGRATION_TIMEOUTS),
     rehearsal: bound<RehearsalActivities>(REHEARSAL_TIMEOUTS),
+    standby: bound<StandbyActivities>(STANDBY_TIMEOUTS),
     upgrade: bound<UpgradeActivities>(UPGRADE_TIMEOUTS),
     group: bound<GroupActivities>(GROUP_TIMEOUTS),
     peers: bound<PeersActivities>(PEERS_TIMEOUTS),

@@ -56,6 +56,10 @@ import { rollBackMigration } from './migration/roll-back-migration.js';
 import { rollBackUpgrade } from './upgrades/roll-back-upgrade.js';
 import { rotateCredentials } from './security/rotate-credentials.js';
 import { releaseCluster } from './clusters/release-cluster.js';
+import { configureStandby } from './standbys/configure-standby.js';
+import { createStandby } from './standbys/create-standby.js';
+import { detachStandby } from './standbys/detach-standby.js';
+import { switchSite } from './standbys/switch-site.js';
 import { setPriority } from './nodes/set-priority.js';
 import { setReplication } from './configuration/set-replication.js';
 import { startCluster } from './clusters/start-cluster.js';
@@ -111,6 +115,7 @@ export const OPERATIONS: readonly Operation[] = [
   ...[upgradeCluster, rollBackUpgrade, finishUpgrade],
   ...[restoreInPlace, revertRestore, acceptRestore],
   ...[inspectBackup, endBackupInspection, rotateBackupKey],
+  ...[createStandby, configureStandby, switchSite, detachStandby],
   ...[enableCdc, disableCdc, dropCdcSlot],
   ...[rotateCredentials, retireCredentials, rotateCa, retireCa, rotatePasswords],
   rotateMachineKeys,

@@ -5,7 +5,7 @@ import {
   ENDPOINT_REPLACEMENT, FAILOVER, lostEndpoint, primaryOf, type AcceptedLogins, type ClientLogin, type ClientLogins, type Cluster, type ClusterNode,
   type EndpointDriver, type EngineCredentials, type EngineNode, type EngineRegistry, type ExistingCluster, type FencingOptions, type Identity, type LoginKind,
   type Machine, type ModeDriver, type PasswordLogin, type PoolDriver, type Provider, type Secrets, type StoredLogin, type AcmeAuthority,
-  nextPasswordReference, unfinishedRotationId, type InternalLogin, type WithPasswordRotation,
+  nextPasswordReference, unfinishedRotationId, replayOf, type InternalLogin, type WithPasswordRotation,
 } from '@holdfast/domain';
 import { traitsOf } from '@holdfast/engines/specs';
 import type { StepContext } from '@holdfast/workflows/contracts';
@@ -49,6 +49,8 @@ export class ClusterAccess {
     readonly drivers: Drivers,
     readonly secrets: Secrets,
     private readonly watches: WatchRecord,
+    /** Adapts the driver to a standby, or to a cluster that has one. */
+    private readonly forSite: (clusters: ClusterAccess, context: StepContext, open: OpenCluster) => ModeDriver = (_, __, { engine }) => engine,
   ) {}
 
   /** Throws Refused when the operation no longer holds the lock, and WrongWorkerHost where the cluster's machines cannot be reached from here. */
@@ -59,7 +61,8 @@ export class ClusterAccess {
     const silentIds = async (): Promise<string[]> => (cluster.endpointOnNodes === undefined ? [] : silentNodeIds(await this.watches.kept(cluster.id)));
     const failoverWaitsSince = (): Promise<number | undefined> => this.failoverWaitsSince(context, cluster);
     const watched = { silentIds, failoverWaitsSince, ...(context.aside !== true && { isFailoverWaiting: () => this.isFailoverWaiting(context) }) };
-    return { cluster, engine: driverFor(this.drivers.engines, cluster), provider, fencing: fencingOf(context), authority: authority?.certificate, ...watched };
+    const open = { cluster, engine: driverFor(this.drivers.engines, cluster), provider, fencing: fencingOf(context), authority: authority?.certificate, ...watched };
+    return { ...open, engine: this.forSite(this, context, open) };
   }
 
   /** As `open`, but reads no secret: a deployment that is undone has destroyed its secrets before its machines. */
@@ -111,6 +114,11 @@ export class ClusterAccess {
     const credentials = await ensureCredentials(this.secrets, context.clusterId, () => this.ledger.held(context), { ...options, logins, passwordRotation });
     return hasOpenCheck(cluster, traitsOf(cluster.engine).memberChecks?.[cluster.mode]) ? { ...credentials, isCheckOpen: true } : credentials;
   }
+
+  /** Of a deployed cluster whose lock the caller does not hold. */
+  credentialsOf(cluster: ExistingCluster): Promise<EngineCredentials> {
+    return ensureCredentials(this.secrets, cluster.id, () => Promise.resolve(cluster), cluster);
+  }
 }
 
 /** Returns the cluster's CA key and certificate, or undefined if no node has a certificate. Not cached. */
@@ -151,6 +159,7 @@ export const engineNode = async ({ cluster, provider, fencing, authority }: Omit
     ...localeChoiceOf(cluster),
     ...(cluster.extensions && { extensions: cluster.extensions }),
     ...(cluster.changeCapture !== undefined && { capturesChanges: true }),
+    ...(cluster.standby && { standby: replayOf(cluster.standby) }),
     ...(certificate === undefined || authority === undefined ? {} : { authority, onlyEncrypted: certificate.onlyEncrypted }),
   };
 };

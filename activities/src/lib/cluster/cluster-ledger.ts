@@ -2,7 +2,7 @@ import { createHash, randomUUID } from 'node:crypto';
 import {
   aboutAside, ABSENT_CLUSTER, CLUSTER_FOLD, clusterStream, decideRecord, evolveCluster, exchangeNodes, operationStream, VersionConflict, type Cluster, type ClusterEvent,
   CLUSTER_STREAM_PREFIX, usesAddress, type EventStore, type ExistingCluster, type NewFact, type OperationAcceptedData, type RecordedFact,
-  CONTROL_PLANE_STREAM, type ControlPlaneRecovered,
+  CONTROL_PLANE_STREAM, type ControlPlaneRecovered, type Decision, type SourceEvent,
 } from '@holdfast/domain';
 import type { StepContext } from '@holdfast/workflows/contracts';
 import { Refused } from '../calls/failures.js';
@@ -20,7 +20,7 @@ export class ClusterLedger {
   /** The nodes of a step record at the same moment, and would cause each other conflicts. */
   private readonly writers = new Queues(TURN_WAIT_MS_MAX);
 
-  constructor(private readonly store: EventStore) {}
+  constructor(readonly store: EventStore) {}
 
   /**
    * The cluster, provided that the operation still holds its lock: a worker that was paused until its operation had ended must
@@ -47,6 +47,23 @@ export class ClusterLedger {
     if (cluster.status !== 'running' || (cluster.isRepairRequested === true && cluster.repairAwaitsIds === undefined)) return;
     const fact = factOf(context, { type: 'RepairRequested', data: { clusterId, cause, ...(awaitedIds && { awaitedIds }) } }, 0);
     await this.store.append(clusterStream(clusterId), 'any', [{ ...fact, id: randomUUID() }]);
+  }
+
+  /** Appends to the stream of a standby's source, without that cluster's lock, and returns its new state. Throws Refused. */
+  async recordOn(context: StepContext, sourceId: string, decide: (source: ExistingCluster) => Decision<SourceEvent>): Promise<ExistingCluster> {
+    for (let attempt = 1; ; attempt += 1) {
+      const [known] = await Promise.all([this.store.readState(clusterStream(sourceId), CLUSTER_FOLD), this.held(context)]);
+      if (known === undefined || known.state.status === 'absent') throw new Refused({ code: 'unknown-cluster', detail: `There is no cluster ${sourceId}.` });
+      const decision = decide(known.state);
+      if (!decision.accepted) throw new Refused(decision.refusal);
+      const facts = decision.events.map((event) => ({ ...factOf(context, event, 0), id: randomUUID() }));
+      try {
+        if (facts.length > 0) await this.store.append(clusterStream(sourceId), known.last.version, facts);
+        return decision.events.reduce<Cluster>(evolveCluster, known.state) as ExistingCluster;
+      } catch (error) {
+        if (!(error instanceof VersionConflict) || attempt >= ATTEMPTS_MAX) throw error;
+      }
+    }
   }
 
   /** Repeats a requested repair when one of the serving nodes that it has missed is back. Does nothing in other operations. */

@@ -32,7 +32,7 @@ export const oneAtATime = (): Turn => {
 export const restartFollower = async (open: OpenCluster, node: EngineNode, credentials: EngineCredentials, turn = oneAtATime()): Promise<void> => {
   const [{ cluster }, engine] = [open, replicated(open)];
   const leader = primaryOf(cluster);
-  if (leader === undefined || leader.name === node.name) return;
+  if (leader === undefined || (leader.name === node.name && cluster.standby === undefined)) return;
   const primary = await engineNode(open, leader.id);
   await engine.waitUntilCaughtUp(node, primary, credentials, cancellationSignal());
   await turn(async () => {

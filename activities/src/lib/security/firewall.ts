@@ -6,6 +6,7 @@ import {
   MachineUnreachable,
   portsOfEndpoint,
   portsOfNode,
+  standbyAddressesOf,
   type ExistingCluster,
   type Machine,
   type MachineAddresses,
@@ -39,7 +40,9 @@ export const admitClientsTo = async (open: OpenCluster, nodeIds: readonly string
 };
 
 const applyAllowlist = async ({ cluster }: OpenCluster, { machine, ports }: FoundPlace, peers: readonly string[]): Promise<void> =>
-  cluster.allowlist?.length ? machine.firewall?.restrict(ports, [...cluster.allowlist, ...peers], memberPortsOf(cluster, peers)) : machine.firewall?.open();
+  cluster.allowlist?.length
+    ? machine.firewall?.restrict(ports, [...cluster.allowlist, ...standbyAddressesOf(cluster), ...peers], memberPortsOf(cluster, peers))
+    : machine.firewall?.open();
 
 /**
  * Gives the current rules to those of these nodes that missed a change, so that peers added since can connect. Call it before data moves between them.

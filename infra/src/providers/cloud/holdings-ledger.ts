@@ -6,6 +6,7 @@ import {
   evolveHoldings,
   HOLDINGS_FOLD,
   HOLDINGS_STREAM_PREFIX,
+  standbyAddressesOf,
   holdingsStream,
   isWanted,
   MachineGone,
@@ -31,7 +32,8 @@ export class HoldingsLedger {
   /** Who may connect to the cluster, from its own stream. */
   async readAccess(clusterId: string): Promise<Pick<ExistingCluster, 'allowlist' | 'private'>> {
     const cluster = (await this.store.readState(clusterStream(clusterId), CLUSTER_FOLD))?.state;
-    return cluster === undefined || cluster.status === 'absent' ? {} : cluster;
+    if (cluster === undefined || cluster.status === 'absent') return {};
+    return cluster.allowlist === undefined ? cluster : { ...cluster, allowlist: [...cluster.allowlist, ...standbyAddressesOf(cluster)] };
   }
 
   /** By cluster; only those that may still hold something. */

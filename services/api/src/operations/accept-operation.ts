@@ -2,7 +2,7 @@ import {
   acceptanceFacts, clusterStream, clusterToPlan, decideOperation, DEFAULT_PROJECT, DuplicateFact, inputReference, makesCluster, modeWithNodes,
   operationIdOf, portsOfNode, PROPOSALS_FOLD, proposalsStream, scopeOfAddition, scopeOfBorrowing, VersionConflict, withoutPriceDate, type Cluster,
   type ClusterEvent, type DeployClusterInput, type EventStore, type ExpectedVersion, type OperationContext, type OperationPlan, type OperationRequest,
-  needsSecondPerson, type OperatorVerb, type RecordedFact, type Secrets, type SupplyScope,
+  needsSecondPerson, type ClusterReadings, type OperatorVerb, type RecordedFact, type Secrets, type SupplyScope,
 } from '@holdfast/domain';
 import { specOf } from '@holdfast/engines/specs';
 import { digestOf } from '@holdfast/infra/digest';
@@ -99,6 +99,7 @@ export class OperationPlanner {
     private readonly withDefaultBackups: (project: string, request: OperationRequest) => Promise<OperationRequest>,
     private readonly withMachineSizes: (cluster: Cluster, request: OperationRequest) => Promise<OperationRequest>,
     private readonly cloudOrders: Pick<CloudOrders, 'complete'>,
+    private readonly readingsOf: (clusterId: string) => Promise<ClusterReadings>,
   ) {}
 
   /** Throws the refusal as a problem. @param named the cluster that `target` names, if any */
@@ -122,7 +123,13 @@ export class OperationPlanner {
   /** Completes a request from the backups of the cluster that it names. A restore then acts on another cluster: the one that it makes. */
   private async resolve(caller: InProject, { kind, input }: OperationRequest, named: ExistingHistory | undefined, target: string):
     Promise<Resolved> {
-    const { withBackups } = operationNamed(kind);
+    const { withBackups, withReadings } = operationNamed(kind);
+    if (withReadings !== undefined && named !== undefined) {
+      const { nodes, lostAt } = await this.readingsOf(named.clusterId);
+      const seen = withReadings(input, named.cluster, lostAt === undefined ? nodes : []);
+      if (seen.refusal !== undefined) throw refused(seen.refusal);
+      return { request: { kind, input: (seen as { input: object }).input }, history: named };
+    }
     if (withBackups === undefined) return { request: { kind, input }, history: named };
     const subject = await this.locator.findBackups(caller, target);
     const resolved = withBackups(input, subject);

@@ -266,7 +266,8 @@ class PlansController {
         const WithinPolicies = withPolicies(ports.backsUpByDefault === true ? PatientPlanner : OperationPlanner, ports.store);
         const Planner = withMonthlyLimit(withEndpointChecks(WithinPolicies, ports), ports.store);
         const measured = withMachineSizes.bind(undefined, new NodeGateway(ports, locator));
-        return new Planner(offers, locator, (project, request) => withDefaultBackups(ports, project, request), measured, new CloudOrders(ports, offers, locator));
+        const orders = new CloudOrders(ports, offers, locator);
+        return new Planner(offers, locator, (project, request) => withDefaultBackups(ports, project, request), measured, orders, (id) => ports.readModels.readingsOf(id));
       },
     },
     {

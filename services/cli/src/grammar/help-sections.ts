@@ -41,6 +41,7 @@ const OVERVIEW: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   },
   'Migrations and infrastructure': {
     migrations: 'Migrate an external database into a cluster',
+    standbys: 'Keep a copy of a cluster at another site, and switch to it',
     costs: 'Show cloud costs, and set a monthly limit',
     accounts: 'Add cloud accounts, and see what they hold',
     hosts: 'Register and check your own servers',

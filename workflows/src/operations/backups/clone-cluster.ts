@@ -74,13 +74,15 @@ const deploymentOfPresent = (subject: BackupSubject, asked: InputOf<typeof RESTO
 };
 
 const whyNoPresent = (subject: BackupSubject): Refusal | undefined => {
-  const { name, status } = subject.cluster;
+  const { name, status, standby } = subject.cluster;
   if (status !== 'running') {
     return conflict(
       'cluster-not-running',
       `Cluster ${name} is ${status}, so its present data cannot be read. Add --at, or see ./holdfast backups restore --help.`,
     );
   }
+  if (standby !== undefined)
+    return conflict('cluster-is-standby', `Cluster ${name} is a standby, and has no backups of the present. Clone ${standby.sourceName}.`);
   if (writerOf(subject.cluster) === 'source') return conflict('migration-running', `A migration into ${name} is running. Clone it after the cut-over.`);
   return repositoryRefusal(subject);
 };

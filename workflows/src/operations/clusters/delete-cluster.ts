@@ -59,7 +59,7 @@ export const deleteCluster = operation({
     if (cluster.status !== 'stopped' && hasEndpoint) closeEndpoint(given);
     if ((hasShardPrimaries || shutsClientsOut(cluster)) && takesLastBackup(cluster, input)) disconnectClients(given);
     const last = takesLastBackup(cluster, input) && step('take-last-backup', { title: 'Take a last backup, and verify it in a sandbox if there is enough space.', deadline: '12h', do: ({ backups }) => backups.takeBackup({ origin: 'last' }), undo: CLEAN_UP });
-    if (cluster.status === 'running' && input.skipLastBackup === true) {
+    if (cluster.status === 'running' && input.skipLastBackup === true && hasData(cluster)) {
       step('flush-log', { title: 'Archive the rest of the log, if archiving is on and the primary is reachable.', deadline: '5m', do: ({ backups }) => backups.flushLog(), noUndo: 'It does not change the cluster.' });
     }
     // Stop the primary last, so that replicas do not keep trying to reconnect.
@@ -75,6 +75,7 @@ export const deleteCluster = operation({
       // `doctor` reports any leftover machine once its node is released.
       skippable: true,
     });
+    leaveSource(given);
     if (input.noBackup === true) destroyBackups(given);
     else retainBackups(given);
     forwardStep('destroy-secrets', { title: 'Destroy the passwords.', deadline: '1m', do: (tools) => tools.destroySecrets() });
@@ -100,11 +101,26 @@ export const deleteCluster = operation({
 
 type Input = InputOf<typeof INPUT>;
 
-const hasData = ({ status }: ClusterShape): boolean => status === 'running' || status === 'stopped';
+/** A standby's data is its source's. */
+const hasData = ({ status, standby }: ClusterShape): boolean => (status === 'running' || status === 'stopped') && standby === undefined;
 
 const takesLastBackup = (cluster: ClusterShape, { noBackup, skipLastBackup, hostIsGone }: Input): boolean => hasData(cluster) && (noBackup ?? skipLastBackup ?? hostIsGone) === undefined;
 
+const leaveSource = ({ cluster, input, forwardStep }: RunbookGiven<Input>): void => {
+  if (cluster.standby === undefined) return;
+  forwardStep('leave-source', {
+    title: `Let ${cluster.standby.sourceName} forget the standby.`,
+    deadline: '5m',
+    do: async ({ standby }) => {
+      const told = input.hostIsGone === true ? undefined : await standby.releaseSource(namesOf(cluster.nodes));
+      await standby.leaveSource();
+      return told;
+    },
+  });
+};
+
 const dataAtRisk = (cluster: ClusterShape, input: Input): string => {
+  if (cluster.standby !== undefined) return `Only what ${cluster.standby.sourceName} lacks: a delayed state, and writes that a forced switch has left here.`;
   if (!takesLastBackup(cluster, input))
     return input.noBackup === true ? `All data of ${cluster.name}.` : `All data of ${cluster.name} that is not in an earlier backup.`;
   if (shutsClientsOut(cluster)) return 'What a restore does not give: see the warnings.';
@@ -148,7 +164,7 @@ const protectedBy = ({ settingsChanged }: ClusterShape): string => {
 };
 
 /** Deletes a cluster whose computer is gone, and records the machines left there. If the computer comes back, its worker stops and removes them. */
-const forgetCluster = (given: RunbookGiven): RunbookSummary => {
+const forgetCluster = (given: RunbookGiven<Input>): RunbookSummary => {
   const { cluster, step, forwardStep } = given;
   const { name, endpoint } = cluster;
   const nodes = allNodesOf(cluster);
@@ -172,6 +188,7 @@ const forgetCluster = (given: RunbookGiven): RunbookSummary => {
       await tools.destroySecrets();
     },
   });
+  leaveSource(given);
   forwardStep('publish', { title: `Record that the cluster is deleted, and that ${left.join(', ')} were left behind; its name is free.`, deadline: '1m', do: ({ record }) => record({ type: 'ClusterDeleted', left }) });
   return {
     nodesTouched: nodes,

@@ -9,6 +9,7 @@ import { updateAddresses } from '../shared/cloud-steps.js';
 import { peersWarnings } from '../shared/peers-rules.js';
 import { finishJoins, rebalance, YIELDING } from '../shared/peers-steps.js';
 import { settleUpgrade } from '../shared/copies/upgrade-switch.js';
+import { repairStandby } from '../standbys/repair-standby.js';
 import { resumeDirectWrites } from '../shared/direct-writes.js';
 
 const INPUT = {
@@ -67,6 +68,7 @@ export const repairCluster = operation({
     const { cluster, input, step, forwardStep } = given;
     const restricting = { title: 'Apply the allowlist on every reachable machine.', nodes: cluster.nodes, deadline: '5m' } as const;
     if (input.healthCheck === true) return secureHealthCheck(given);
+    if (cluster.standby !== undefined && input.addressesOnly !== true) return repairStandby(given, cluster.standby);
     updateAddresses(given);
     if (input.addressesOnly === true && cluster.restricted === true) {
       step('restrict-access', { ...restricting, do: ({ machines }) => machines.enforceAllowlist(), noUndo: 'The former addresses are gone.' });
@@ -124,7 +126,18 @@ export const startServers = (given: StartGiven, undoing: Undoing, how?: 'unless-
   const { cluster, input } = given;
   const nodes = cluster.nodes.filter((node) => !isLeftOut(cluster, input, node));
   const start = byTopology<Start>(cluster, { 'primary-replica': startPrimaryAndReplicas, group: startGroup, slots: startShards, peers: startPeers });
-  start(given, nodes, undoing, how);
+  (cluster.standby === undefined ? start : startStandby)(given, nodes, undoing, how);
+};
+
+/** Needs no source. The watcher's repair follows it afterwards. */
+const startStandby: Start = ({ input, step }, nodes, undoing) => {
+  step('start-nodes', {
+    title: 'Start every node.',
+    nodes,
+    deadline: '10m',
+    do: ({ engine, each }) => each(nodes, ({ id }) => (input.withoutSilent === true ? engine.startNode(id, 'unless-lost') : engine.startNode(id))),
+    ...undoing,
+  });
 };
 
 const startGroup: Start = ({ cluster, input, step }, nodes, undoing) => {

@@ -159,7 +159,7 @@ export class BackupKeeper {
     if (until !== undefined && standstillMs > STANDSTILL_MS_MAX) {
       problems.set(GAP, `The archived log has a gap after ${until}. A new backup will be taken; point-in-time recovery resumes from there.`);
     }
-    const inFacts = cluster.status === 'running' ? problemsInFacts(cluster, state, this.ports.clock.now(), this.lastWork.wasInterrupted) : [];
+    const inFacts = cluster.status === 'running' && !cluster.standby ? problemsInFacts(cluster, state, this.ports.clock.now(), this.lastWork.wasInterrupted) : [];
     for (const problem of inFacts) problems.set(problem, problem);
     const { attackedAt } = await this.access.read();
     if (attackedAt !== undefined) problems.set(ATTACK, `Someone with the bucket's login deleted or replaced backups, which were recovered at ${attackedAt}. See "After an attack" in docs/how-to/set-up-a-repository.md.`);
@@ -234,12 +234,13 @@ export class BackupKeeper {
   private async setArchiving(cluster: ExistingCluster, state: ClusterBackups, nodeId: string): Promise<void> {
     const driver = this.access.driver(cluster);
     const { log } = driver;
-    const archive = state.repositories.find(({ id }) => id === state.archiveId);
+    const archive = cluster.standby === undefined ? state.repositories.find(({ id }) => id === state.archiveId) : undefined;
     const isSettled = log === undefined || (archive === undefined && this.stopped.has(nodeId));
     if (isSettled && driver.guard === undefined) return;
     const [node, credentials] = await Promise.all([this.access.node(cluster, nodeId), this.access.credentials(cluster)]);
     await driver.guard?.(node, credentials);
-    if (isSettled) return;
+    // A former primary still archives what it wrote.
+    if (isSettled || (cluster.standby !== undefined && (await log.awaitRest?.(node, 0, AbortSignal.timeout(LOOK_INTERVAL_MS))) === false)) return;
     this.stopped.delete(nodeId);
     if (archive !== undefined) return log.start(node, credentials, await attachEra(await this.access.open(archive), node.machine, eraOf(cluster)));
     await log.stop(node, credentials);
@@ -266,7 +267,7 @@ export class BackupKeeper {
 
     if (obsolete.length > 0) await (await this.access.openForRemoval(repository)).remove(obsolete);
 
-    const primary = primaryOf(cluster);
+    const primary = cluster.standby === undefined ? primaryOf(cluster) : undefined;
     if (repository.id !== state.archiveId || cluster.status !== 'running' || primary === undefined) return undefined;
     const [node, credentials] = [await this.access.node(cluster, primary.id), await this.access.credentials(cluster)];
     const problem = await log.findProblem(node, credentials, eras.namesOf(eraOf(cluster)));
@@ -309,7 +310,7 @@ export class BackupKeeper {
     for (const [key, atMs] of this.begunAt) if (performance.now() - atMs >= RETRY_MS) this.begunAt.delete(key);
     // Read the backups after the cluster, so that they include what the last operation recorded.
     const state = await this.access.read();
-    const due = this.due(cluster, state).find(({ key }) => !this.begunAt.has(key));
+    const due = this.due(cluster, state).find(({ key, request }) => !this.begunAt.has(key) && !(cluster.standby && request.kind === backUpCluster.name));
     const isFirst = isFirstBackupDue(cluster, state) && !this.lastWork.isStarved;
     if (due === undefined || this.lastWork.isPausing || (isFirst && cluster.busyWith !== undefined)) return;
     const { key, reason } = due;

@@ -5,7 +5,7 @@ import {
   DISK_FAILOVER_INTERVAL_MS, isNodeOwed, maintenanceOf,
   healthWithoutAdvice, healthStream, loginsToRetire, lostEndpoint, neededFailover, neededRepair, neededReplacement, needsCertificates,
   holderOf, neededPeerReplacement, needsEndpointMoved, needsEndpointTidied, needsSecondGrantor, lostGrantor, operationIdOf, primaryOf,
-  neededQuorumChange, PASSWORD_ROTATION, unfinishedRotationId, needsPublicCertificate, waitsForAdmission,
+  neededQuorumChange, PASSWORD_ROTATION, unfinishedRotationId, needsPublicCertificate, waitsForAdmission, isUnfenced, needsStandbyRepair,
   topologyOf, VersionConflict, type Clock, type ClusterEvent, type EventStore, type ExistingCluster, type FailoverTrigger,
   type HealthEvent, type NodeReading, type OperationRequest,
   type Offer, type Provider, type RecordedFact, type SettingsChange,
@@ -77,6 +77,8 @@ export class Remedies {
     this.all = [
       // First, since such a machine only seems lost.
       new Remedy(repairCluster.name, (cluster) => this.addresses.neededRepair(cluster), { min: 15_000, max: HOUR_MS }),
+      // A site that has lost the writes must stop taking them, whatever else runs there.
+      new Remedy(repairCluster.name, (...seen) => (needsStandbyRepair(...seen) ? {} : undefined), { min: 3_000, max: 5 * 60_000 }, isUnfenced),
       // Without the endpoint, the addresses are down and the primary gets no leases.
       new Remedy(replaceEndpoint.name, neededMachine, { min: 60_000, max: HOUR_MS }, isEndpointLostLong),
       new Remedy(replaceEndpoint.name, neededMove, { min: 3_000, max: 5 * 60_000 }, isMoveUrgent).evenInMaintenance(),
@@ -97,7 +99,7 @@ export class Remedies {
       // One remedy per login: neither retirement finishes while a node is down, so one would block the other.
       ...SHOWN_LOGINS.map(
         (login) =>
-          new Remedy(retireCredentials.name, (cluster, _, now) => (loginsToRetire(cluster, now).includes(login) ? { login } : undefined), {
+          new Remedy(retireCredentials.name, (cluster, _, now) => (!cluster.standby && loginsToRetire(cluster, now).includes(login) ? { login } : undefined), {
             min: 15_000,
             max: 10 * 60_000,
           }),
@@ -353,7 +355,7 @@ const neededRenewal = (cluster: ExistingCluster, _: readonly NodeReading[], now:
 
 /** Restarts need a person's consent, and a failing one must not be repeated for ever. */
 const neededFinish = (cluster: ExistingCluster, readings: readonly NodeReading[]): object | undefined => {
-  if (specOf(cluster.engine).traits.peers?.passwordRestarts !== undefined) return undefined;
+  if (specOf(cluster.engine).traits.peers?.passwordRestarts !== undefined || cluster.standby !== undefined) return undefined;
   const isAway = ({ id, status }: ExistingCluster['nodes'][number]): boolean =>
     status !== 'active' || readings.some(({ nodeId, condition }) => nodeId === id && condition === 'unreachable');
   return unfinishedRotationId(cluster) === undefined || cluster.backupWork !== undefined || cluster.nodes.some(isAway) ? undefined : { finish: true };

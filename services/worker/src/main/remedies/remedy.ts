@@ -1,4 +1,4 @@
-import { maintenanceOf, statusWord, type ExistingCluster, type NodeReading } from '@holdfast/domain';
+import { isHeld, maintenanceOf, statusWord, type ExistingCluster, type NodeReading } from '@holdfast/domain';
 import { usableAddresses } from './address-changes.js';
 
 /** One kind of automatic operation, with exponential backoff while it does not fix the fault. */
@@ -34,6 +34,7 @@ export class Remedy {
       return undefined;
     }
     if (busyWith !== undefined && (['deleting', 'stopping'].includes(statusWord(cluster)) || !this.takesOver(cluster, readings, now))) return undefined;
+    if (isHeld(cluster, now)) return undefined;
     if (cluster.status !== 'running' || (this.heedsMaintenance && maintenanceOf(cluster, cluster.id, now) !== undefined)) return undefined;
     const input = this.needed(cluster, readings, now);
     const addresses = usableAddresses(cluster);

@@ -1,6 +1,6 @@
 import { factId, findDriver, type ProviderRegistry } from '@holdfast/activities';
 import {
-  allowForMigration, certificateWarning, grantorIdsOf, healthStream, HEALTHY, holderOf, ignoringLag, isExpected, messageOf, standbyHolderOf, statusWord, traitsOfProvider,
+  allowForMigration, certificateWarning, grantorIdsOf, healthStream, HEALTHY, holderOf, ignoringLag, isExpected, isHeld, messageOf, standbyHolderOf, statusWord, traitsOfProvider,
   watchedNodes, type ClusterEvent, type ClusterNode, type EngineRegistry, type ExistingCluster, type HealthEvent, type NodeCondition, type NodeFinding,
   confirmsCommits, mayBeSuccessor, primaryOf, replicasOf, trustVersionOf, type ReaderGate, type RecordedFact, type RunningOperation, type Secrets,
 } from '@holdfast/domain';
@@ -17,6 +17,7 @@ import { asEvidence, probeNode, serverAndLogin, type Positioned, type Watched } 
 import { Remedies, type RemedyParts } from '../remedies/remedies.js';
 import { RenewalWatch } from './renewal-watch.js';
 import { Sleeper } from './sleeper.js';
+import { StandbyWatch } from './standby-watch.js';
 import { JobWatch } from './job-watch.js';
 import { SlotWatch } from './slot-watch.js';
 import { PoolWatch, type PoolWatchParts } from './pool-watch.js';
@@ -79,6 +80,7 @@ export class ClusterWatch {
   private readonly pool: PoolWatch;
   private readonly slots: SlotWatch;
   private readonly jobs = new JobWatch();
+  private readonly standby: StandbyWatch;
   private readonly address: AddressWatch;
 
   constructor(
@@ -99,6 +101,7 @@ export class ClusterWatch {
       nowMs: () => performance.now(),
     });
     this.pool = new PoolWatch(parts);
+    this.standby = new StandbyWatch(parts, (nodeId) => this.readings.get(nodeId));
     this.withholding = parts.readerGate && new Withholding(parts, parts.readerGate);
   }
 
@@ -117,7 +120,7 @@ export class ClusterWatch {
     }
     await Promise.all([renewals, this.remedies.settled(), this.withholding?.settled(), this.slots.settled()]);
     await this.parts.direct.stop(this.clusterId);
-    for (const server of this.servers.values()) server.close();
+    for (const probe of [...this.servers.values(), this.standby]) probe.close();
     this.machines.keepOnly([]);
   }
 
@@ -161,6 +164,7 @@ export class ClusterWatch {
 
   private async lookAtAll(cluster: ExistingCluster): Promise<void> {
     const nodes = watchedNodes(cluster);
+    this.standby.update(cluster);
     // Not awaited: a slow machine must not delay the checks of its server.
     if (performance.now() - this.epochPresentedAt > EPOCH_INTERVAL_MS) void this.presentEpoch(cluster);
     // Once the primary is lost, do not suppress faults that an operation would explain: the failover needs the replicas' real state.
@@ -171,18 +175,18 @@ export class ClusterWatch {
     this.disks.update({ cluster, readings }, nodes);
     this.forgetOthers(nodes);
     this.machines.keepOnly([...nodes.map(({ id }) => id), standbyHolderOf(cluster)?.id ?? cluster.endpoint?.machineId ?? '']);
-    let isHeld = true;
+    let isOurs = true;
     try {
-      isHeld = await this.save(cluster, readings);
-      if (isHeld) await this.save(cluster, await Promise.all(readings.map((reading) => this.announce(nodes, reading))));
+      isOurs = await this.save(cluster, readings);
+      if (isOurs) await this.save(cluster, await Promise.all(readings.map((reading) => this.announce(nodes, reading))));
     } finally {
       // A failure to store readings must not block a failover.
       const withLogs = readings.map((reading) => ({ ...reading, ...this.positions.of(reading.nodeId) }));
-      if (isHeld) this.withholding?.update(cluster, this.lag.outAmong(nodes));
-      if (isHeld) this.slots.update(cluster, findDriver(this.parts.engines, cluster)?.slots);
-      if (isHeld) void this.jobs.update(this.parts, cluster, findDriver(this.parts.engines, cluster)?.jobs);
-      if (isHeld) void this.address.update(cluster, readings);
-      if (isHeld) await this.remedies.beginIfNeeded(this.clusterId, cluster, ignoringLag(withLogs));
+      if (isOurs) this.withholding?.update(cluster, this.lag.outAmong(nodes));
+      if (isOurs) this.slots.update(cluster, findDriver(this.parts.engines, cluster)?.slots);
+      if (isOurs) void this.jobs.update(this.parts, cluster, findDriver(this.parts.engines, cluster)?.jobs);
+      if (isOurs) void this.address.update(cluster, readings);
+      if (isOurs) await this.remedies.beginIfNeeded(this.clusterId, cluster, ignoringLag(withLogs));
     }
   }
 
@@ -238,7 +242,7 @@ export class ClusterWatch {
     const isNeeded = finding.isSilent === true && cluster.nodes.length > 1 && [holderOf(cluster)?.id, ...grantorIdsOf(cluster)].includes(node.id);
     const explained = isNeeded && statusWord(cluster) !== 'deleting' ? undefined : operation;
     const isExplained = (lastedMs: number): boolean =>
-      mayBeSuccessor(cluster, node, finding, lastedMs) || (explained !== undefined && isExpected(cluster, node, explained, lastedMs));
+      isHeld(cluster, this.parts.clock.now()) || mayBeSuccessor(cluster, node, finding, lastedMs) || (explained !== undefined && isExpected(cluster, node, explained, lastedMs));
     const reading = this.certain(node.id, finding, isExplained);
     if (reading?.peer === undefined || finding.condition === 'healthy') return reading;
     // What a peer has said of its cluster is out of date once it stops serving, even if its own reading stays.
@@ -280,7 +284,7 @@ export class ClusterWatch {
 
   private withLag(cluster: ExistingCluster, node: ClusterNode, { position, ...finding }: Positioned, askedAtMs: number): NodeFinding {
     const gauge = findDriver(this.parts.engines, cluster)?.lag;
-    if (gauge === undefined) return finding;
+    if (gauge === undefined || cluster.standby !== undefined) return finding;
     const diagnose: ClusterGauge['diagnose'] = async (of, goals) => gauge.diagnose(...(await serverAndLogin(this.parts.secrets, cluster, of)), goals);
     try {
       return this.lag.review(cluster, node, { finding, position, askedAtMs }, { hasReached: gauge.hasReached, diagnose });
@@ -310,13 +314,15 @@ export class ClusterWatch {
       const isQuiet = (): Promise<boolean> => this.renewals.isQuiet(cluster, node.id);
       const isSilent = async (): Promise<boolean> => cluster.endpointOnNodes !== undefined && this.machines.isSilent(cluster.provider, node, isQuiet);
       const wasSilent = isSilent();
-      const finding = allowForMigration(cluster, node, await server.look(node, cluster.nodes));
+      const look = async (): Promise<Positioned> =>
+        cluster.standby === undefined ? allowForMigration(cluster, node, await server.look(node, cluster.nodes)) : this.standby.check(cluster, node, server);
+      const finding = await look();
       if (finding.condition !== 'unreachable') return finding;
       // Asked twice, since a move breaks every client's connection.
       const isLost = finding.isDown !== true && (await wasSilent) && ((await isQuiet()) || (await isSilent()));
       if (!isLost) await this.parts.admission.ask(cluster, node);
       // If its machine or its lease renewals have fallen silent too, the node is lost. Otherwise retry, since only one connection may have broken.
-      const again = isLost || (await isQuiet()) ? finding : allowForMigration(cluster, node, await server.look(node, cluster.nodes));
+      const again = isLost || (await isQuiet()) ? finding : await look();
       if (again.condition !== 'unreachable') return again;
       const seen = { isQuiet: await isQuiet(), ...(cluster.endpointOnNodes && { isSilent: isLost || (again.isDown !== true && (await isSilent())) }) };
       const hasCrashed = node.role === 'primary' && again.isDown === true && (await this.machines.hasCrashed(cluster.provider, node));
@@ -373,9 +379,9 @@ export class ClusterWatch {
     const stored = this.positions.toStore(cluster, readings).map((reading) => ({ ...reading, ...this.remedies.waitOf(reading) }));
     const text = JSON.stringify(stored);
     if (text === this.stored) return true;
-    const isHeld = await this.parts.readings.save(this.parts.worker, this.clusterId, stored);
-    if (isHeld) this.stored = text;
-    return isHeld;
+    const isOurs = await this.parts.readings.save(this.parts.worker, this.clusterId, stored);
+    if (isOurs) this.stored = text;
+    return isOurs;
   }
 
   /** Records what has changed since the last fact about the node. A repeat, by another worker too, has the same id and writes nothing. */

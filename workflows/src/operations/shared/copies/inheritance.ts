@@ -10,6 +10,7 @@ import {
   type BackupSubject,
   type DeployClusterInput,
   type Fault,
+  type Inheritance,
   type NewClusterTransfer,
   type RestoreSource,
 } from '@holdfast/domain';
@@ -78,7 +79,7 @@ const UNUSED = 'It is removed with the cluster.';
 /** The last steps before a new cluster is published. */
 export const inheritSteps = ({ cluster, step }: Pick<RunbookGiven, 'cluster' | 'step'>, source: RestoreSource): void => {
   if (source.inherited === undefined) return;
-  const { settings = {}, window, pool, changeCapture } = source.inherited;
+  const { changeCapture } = source.inherited;
   const { traits } = specOf(cluster.engine);
   if (traits.administeredBy === 'holdfast') {
     step('adopt-accounts', {
@@ -88,6 +89,10 @@ export const inheritSteps = ({ cluster, step }: Pick<RunbookGiven, 'cluster' | '
       noUndo: UNUSED,
     });
   }
+  inheritSettings({ cluster, step }, source.inherited);
+};
+
+export const inheritSettings = ({ cluster, step }: Pick<RunbookGiven, 'cluster' | 'step'>, { settings = {}, window, pool }: Inheritance): void => {
   if (pool !== undefined) {
     step('open-pool', {
       title: 'Open a pooled address, as the source has.',

@@ -1,0 +1,234 @@
+import { setTimeout as delay } from 'node:timers/promises';
+import {
+  allTold,
+  decideGivingUp,
+  decideHold,
+  decideRelease,
+  decideUnlink,
+  hasServed,
+  linkOf,
+  lossOf,
+  primaryOf,
+  PROMOTION_LAG_BYTES_MAX,
+  servingPrimaryOf,
+  syncPolicyOf,
+  whyNotHeld,
+  type ClusterEvent,
+  type EngineCredentials,
+  type EngineNode,
+  type ExistingCluster,
+  type Replay,
+  type Told,
+} from '@holdfast/domain';
+import type { StandbyActivities, StepContext, TakeOver } from '@holdfast/workflows/contracts';
+import { ConditionNotMet, problemOf, Refused, toApplicationFailure } from './lib/calls/failures.js';
+import { cancellationSignal, forAll, untilContent } from './lib/calls/poll.js';
+import { claimedNode, engineNode, memberOf, nodesInReach, type ClusterAccess, type OpenCluster } from './lib/cluster/cluster-access.js';
+import { partOf, replicated } from './lib/cluster/engine-drivers.js';
+import { recordedServers } from './lib/cluster/recorded-servers.js';
+import type { WatchRecord } from './lib/cluster/watch-record.js';
+import { pointName } from './lib/endpoints/dns-name.js';
+import { isLost } from './lib/failover/lost-node.js';
+import { answeringOf } from './lib/nodes/answering.js';
+import { problemsOn } from './lib/security/password-changes.js';
+import { openOther, standbyOf } from './lib/standby/source.js';
+
+/** Longer than the step that fences, with its undo. */
+const HOLD_MS = 90_000;
+const FENCE_MS = 15_000;
+const CATCH_UP_MS = 10_000;
+/** A site that answers is stopped within this time. Clients wait meanwhile. */
+const STOP_FORMER_MS = 3_000;
+const PREFLIGHT = { timeoutMs: 3_000, intervalMs: 200 };
+
+type SwitchCalls = Omit<StandbyActivities, 'joinSource' | 'releaseSource' | 'leaveSource' | 'fenceSite' | 'followSource' | 'setReplay'>;
+
+/** Lets a standby take the writes. */
+export class SiteSwitchActivities implements SwitchCalls {
+  constructor(
+    private readonly clusters: ClusterAccess,
+    private readonly watches: WatchRecord,
+  ) {}
+
+  async prepareTakeOver(context: StepContext, takeOver: TakeOver): Promise<{ readonly nodeId: string }> {
+    const standby = await this.clusters.open(context);
+    const open = { ...standby, engine: (await openOther(this.clusters, standby.cluster)).engine };
+    const credentials = await this.clusters.credentials(context);
+    const node = await (takeOver.how === 'planned' ? this.#preparePlanned(context, open, credentials) : mostAdvanced(open, credentials));
+    const nodeId = node.machine.id;
+    if (takeOver.how !== 'forced' || takeOver.lostSince === '') return { nodeId };
+    // The plan's time is that of the best node, which may be lost by now. One that has no less than that node is as good.
+    const readings = await this.watches.kept(open.cluster.id);
+    const inReach = (await answeringOf(open, candidatesOf(open.cluster), credentials)).map(({ node: { machine } }) => machine.id);
+    const loss = lossOf(
+      open.cluster,
+      readings.filter((reading) => inReach.includes(reading.nodeId)),
+    );
+    if (loss.is === 'nothing' || (loss.is === 'since' && loss.since >= takeOver.lostSince)) return { nodeId };
+    throw new ConditionNotMet('data-at-risk', `No reachable node is known to have all writes until ${takeOver.lostSince}. Review a new plan.`, node.name, true);
+  }
+
+  /** Not retried, since each attempt pauses the clients. */
+  async fenceSourceSite(context: StepContext, nodeId: string): Promise<void> {
+    const { ledger } = this.clusters;
+    const open = await this.clusters.open(context);
+    const hold = { operationId: context.operationId, until: new Date((await ledger.now()).getTime() + HOLD_MS).toISOString() };
+    const held = await ledger.recordOn(context, standbyOf(open.cluster).sourceId, (now) => decideHold(now, hold));
+    const source = await openOther(this.clusters, held, open.fencing);
+    const [engine, credentials] = [replicated(source), await this.clusters.credentials(context)];
+    const [primary, node] = await Promise.all([claimedNode(source, servingPrimaryOf(held).id), engineNode(open, nodeId)]);
+    await engine.connectAhead?.(node, credentials);
+    const replicas = held.nodes.filter(({ role, status }) => role === 'replica' && status === 'active');
+    try {
+      const position = await engine.fence(primary, await this.clusters.credentialsOf(held), FENCE_MS, [node, ...recordedServers(replicas, primary)]);
+      await engine.waitForPosition(node, position, credentials, CATCH_UP_MS);
+    } catch (error) {
+      cancellationSignal().throwIfAborted();
+      const { type, message } = toApplicationFailure(error);
+      throw type === 'stale-fencing-token' ? error : new ConditionNotMet('switch-not-complete', `${held.name} keeps the writes. ${message}`, undefined, true);
+    }
+  }
+
+  async unfenceSource(context: StepContext): Promise<Told> {
+    const { ledger } = this.clusters;
+    const open = await this.clusters.open(context);
+    const held = await this.#other(context, standbyOf(open.cluster).sourceId);
+    if (held.heldBy?.operationId !== context.operationId) return undefined;
+    const [source, primaryId] = [await openOther(this.clusters, held, open.fencing), servingPrimaryOf(held).id];
+    const problem = await problemOf(async () => replicated(source).unfence(await claimedNode(source, primaryId), await this.clusters.credentialsOf(held)));
+    if (problem !== undefined && !(await isLost(source, primaryId))) throw new ConditionNotMet('source-not-serving', problem, undefined, false);
+    await ledger.recordOn(context, held.id, (now) => decideRelease(now, context.operationId, problem !== undefined));
+    return allTold(problem && `The primary of ${held.name} may be stopped. It is replaced or repaired as soon as its site can be reached. ${problem}`);
+  }
+
+  async recordTakeOver(context: StepContext, nodeId: string, takeOver: TakeOver): Promise<{ readonly refusal?: { code: string; message: string } }> {
+    const [{ ledger }, { clusterId, operationId }] = [this.clusters, context];
+    const cluster = await ledger.held(context);
+    if (cluster.standby === undefined) return {};
+    let source: ExistingCluster;
+    try {
+      source = await ledger.recordOn(context, cluster.standby.sourceId, (now) =>
+        takeOver.how === 'detached'
+          ? decideUnlink(now, clusterId)
+          : decideGivingUp(now, cluster, operationId, takeOver.how === 'forced' ? takeOver.lostSince : undefined),
+      );
+    } catch (error) {
+      if (error instanceof Refused && error.code !== 'lock-not-held') return { refusal: { code: error.code, message: error.message } };
+      throw error;
+    }
+    const [first, dnsName] = [servingPrimaryOf(cluster), source.endpointOnNodes?.dnsName];
+    const standbys = [...(source.standbys ?? []).filter(({ id }) => id !== clusterId), linkOf(source)];
+    const taken = takeOver.how === 'detached' ? { standbys: [] } : { standbys, ...(dnsName !== undefined && cluster.endpointOnNodes && { dnsName }) };
+    const events: (ClusterEvent | false)[] = [
+      memberOf(cluster, nodeId).status === 'fenced' && { type: 'NodeUnfenced', data: { clusterId, nodeId } },
+      first.id !== nodeId && { type: 'NodePromoted', data: { clusterId, nodeId, demotedId: first.id } },
+      { type: 'StandbyPromoted', data: { clusterId, ...taken } },
+    ];
+    await ledger.record(
+      context,
+      events.filter((event) => event !== false),
+    );
+    return {};
+  }
+
+  async stopFormerSource(context: StepContext, sourceId: string): Promise<Told> {
+    const open = await this.clusters.open(context);
+    const former = await this.#other(context, sourceId);
+    const { primaryId } = { ...former.standby?.former };
+    if (primaryId === undefined || former.standby?.switchId !== context.operationId) return undefined;
+    const source = await openOther(this.clusters, former, open.fencing);
+    const stopping = problemOf(async () => replicated(source).halt(await claimedNode(source, primaryId)));
+    const problem = await Promise.race([stopping, delay(STOP_FORMER_MS, 'It does not respond.', { ref: false })]);
+    // Its end no longer matters.
+    stopping.catch(() => undefined);
+    return allTold(
+      problem && `${former.name} was not stopped, and clients at its site may still write to it. It is stopped once it can be reached. ${problem}`,
+    );
+  }
+
+  async finishReplay(context: StepContext, nodeId: string, replay: Replay): Promise<void> {
+    const open = await this.clusters.open(context);
+    const [{ cluster }, credentials] = [open, await this.clusters.credentials(context)];
+    if (cluster.standby !== undefined) throw new Refused({ code: 'site-taken-over', detail: `${cluster.standby.sourceName} has taken the writes back.` });
+    const node = { ...(await claimedNode(open, nodeId)), standby: replay };
+    if (!(await replicated(open).health(node, credentials)).reachable) await replicated(open).start(node, credentials);
+    await partOf(open, 'standby').finishReplay?.(node, credentials, cancellationSignal());
+    if (cluster.replication !== 'sync') return;
+    // No commit may be acknowledged before a replica has it. A replica that is passed over gets the policy from a repair.
+    const policy = syncPolicyOf(
+      cluster,
+      cluster.nodes.map(({ name }) => name),
+    );
+    const others = cluster.nodes.filter(({ id, status }) => id !== nodeId && status === 'active');
+    const setPolicy = (server: EngineNode): Promise<void> => replicated(open).setSyncPolicy(server, policy, credentials);
+    await forAll([() => engineNode(open, nodeId).then(setPolicy), () => problemsOn(open, others, setPolicy)], (part): Promise<unknown> => part());
+  }
+
+  async moveSiteName(context: StepContext, sourceId: string): Promise<Told> {
+    const { ledger, drivers } = this.clusters;
+    const cluster = await ledger.held(context);
+    const { dnsName } = { ...cluster.endpointOnNodes };
+    if (dnsName === undefined || cluster.standby !== undefined) return undefined;
+    await ledger.recordOn(context, sourceId, ({ id: clusterId, endpointOnNodes }) => ({
+      accepted: true,
+      events: endpointOnNodes?.dnsName === dnsName ? [{ type: 'SiteNameGivenUp', data: { clusterId } }] : [],
+    }));
+    return allTold(await pointName(drivers, { cluster }));
+  }
+
+  #other(context: StepContext, clusterId: string): Promise<ExistingCluster> {
+    return this.clusters.ledger.current({ ...context, clusterId }) as Promise<ExistingCluster>;
+  }
+
+  async #preparePlanned(context: StepContext, open: OpenCluster, credentials: EngineCredentials): Promise<EngineNode> {
+    const held = await this.#other(context, standbyOf(open.cluster).sourceId);
+    const refusal = whyNotHeld(held, context.operationId);
+    if (refusal !== undefined) throw new Refused(refusal);
+    const source = await openOther(this.clusters, held);
+    const [engine, theirs] = [replicated(source), await this.clusters.credentialsOf(held)];
+    const [primary, node] = await Promise.all([engineNode(source, servingPrimaryOf(held).id), engineNode(open, servingPrimaryOf(open.cluster).id)]);
+    await untilContent(async () => {
+      const health = await engine.health(primary, theirs);
+      const view = health.reachable ? health.replicas.find(({ name, streaming }) => name === node.name && streaming) : undefined;
+      if (view !== undefined && view.replayLagBytes <= PROMOTION_LAG_BYTES_MAX) return undefined;
+      const why = health.reachable ? `${node.name} is ${view ? 'too far behind' : 'not streaming from'} ${primary.name}.` : health.problem;
+      return new ConditionNotMet('standby-behind', `${why} Switch when it has caught up; if the site is lost, add --force.`, node.name, true);
+    }, PREFLIGHT);
+    const lost = (await engine.tablesLostBySwitchover?.(primary, theirs)) ?? [];
+    if (lost.length > 0 && ((await this.clusters.ledger.accepted(context))?.input as { allowDataLoss?: true }).allowDataLoss !== true) {
+      const names = lost.map(({ name }) => name).join(', ');
+      throw new ConditionNotMet(
+        'data-at-risk',
+        `These tables are not replicated, and would be empty: ${names}. To accept that, add --allow-data-loss.`,
+        undefined,
+        true,
+      );
+    }
+    const others = (held.standbys ?? []).filter(({ id }) => id !== open.cluster.id).flatMap(({ nodeNames }) => nodeNames);
+    for (const name of others) await engine.releaseReplica(primary, name, theirs);
+    await engine.prepareSwitchover(primary, node, credentials);
+    return node;
+  }
+}
+
+/** A stopped standby's other nodes have the mistake. */
+const candidatesOf = ({ nodes, standby }: ExistingCluster): string[] =>
+  nodes.filter((node) => hasServed(node) && (standby?.stoppedIds?.includes(node.id) ?? true)).map(({ id }) => id);
+
+/** A former primary that has not rejoined has all that its site had. Among equals, the read-write address keeps its node. */
+const mostAdvanced = async (open: OpenCluster, credentials: EngineCredentials): Promise<EngineNode> => {
+  const { cluster } = open;
+  const [former] = await nodesInReach(
+    open,
+    candidatesOf(cluster).filter((id) => id === cluster.standby?.former?.primaryId),
+  );
+  if (former !== undefined && (await replicated(open).hasCompleteData(former))) return former;
+  const active = candidatesOf(cluster).filter((id) => memberOf(cluster, id).status === 'active');
+  const isFirst = ({ name }: EngineNode): number => Number(name === primaryOf(cluster)?.name);
+  const answering = (await answeringOf(open, active, credentials)).map(({ node }) => node).sort((one, other) => isFirst(other) - isFirst(one));
+  let [best] = answering;
+  if (best === undefined) throw new ConditionNotMet('no-replica-answers', `No server of ${cluster.name} answers. Repair it first.`, undefined, true);
+  if (cluster.standby?.stopAt !== undefined) return best;
+  for (const other of answering.slice(1)) if (await replicated(open).hasMore(other, best, credentials)) best = other;
+  return best;
+};

@@ -1,0 +1,216 @@
+import {
+  allTold,
+  decideUnlink,
+  hasServed,
+  primaryOf,
+  settingsToFollow,
+  type ClusterNode,
+  type EngineNode,
+  type ExistingCluster,
+  type Replay,
+  type Told,
+} from '@holdfast/domain';
+import type { StandbyActivities, StepContext } from '@holdfast/workflows/contracts';
+import type { Ports } from './lib/backups/backup-jobs.js';
+import { ConditionNotMet, problemOf } from './lib/calls/failures.js';
+import { cancellationSignal } from './lib/calls/poll.js';
+import { claimedNode, memberOf, nodesInReach, type ClusterAccess, type OpenCluster } from './lib/cluster/cluster-access.js';
+import { partOf, replicated } from './lib/cluster/engine-drivers.js';
+import { endFormerGrants } from './lib/failover/leases.js';
+import { answeringOf } from './lib/nodes/answering.js';
+import { restartIfNeeded } from './lib/nodes/restarts.js';
+import type { Certifier } from './lib/security/certifier.js';
+import { problemsOn } from './lib/security/password-changes.js';
+import { followNode, sentenceFor } from './lib/standby/follow-node.js';
+import {
+  applyPasswords,
+  beginFollowingPasswords,
+  copyClientSecrets,
+  copyOwnSecrets,
+  finishFollowingPasswords,
+  followAuthority,
+} from './lib/standby/followed-secrets.js';
+import { findSource, linkToSource, openOther, openSource, primaryOfSource, sourceVersionOf, standbyOf } from './lib/standby/source.js';
+
+type FollowingCalls = Pick<StandbyActivities, 'joinSource' | 'releaseSource' | 'leaveSource' | 'fenceSite' | 'followSource' | 'setReplay'>;
+
+/** Keeps a standby following its source. */
+export class FollowingActivities implements FollowingCalls {
+  private readonly clusters: ClusterAccess;
+
+  constructor(
+    private readonly certifier: Certifier,
+    private readonly ports: Ports,
+  ) {
+    this.clusters = certifier.clusters;
+  }
+
+  async joinSource(context: StepContext): Promise<void> {
+    const { cluster: source } = await linkToSource(this.clusters, context, await this.clusters.ledger.held(context));
+    await copyOwnSecrets(this.clusters, context, source);
+    await this.#adoptSettings(context, source);
+    await this.clusters.ledger.record(context, [{ type: 'SourceFollowed', data: { clusterId: context.clusterId, followed: sourceVersionOf(source) } }]);
+  }
+
+  async releaseSource(context: StepContext, nodeNames: readonly string[]): Promise<Told> {
+    const cluster = await this.clusters.ledger.held(context);
+    const problem = await problemOf(async () => {
+      const source = await openSource(this.clusters, cluster);
+      const [primary, credentials] = [await primaryOfSource(source), await this.clusters.credentialsOf(source.cluster)];
+      for (const name of nodeNames) await replicated(source).releaseReplica(primary, name, credentials);
+    });
+    return allTold(problem && `The source may retain log for ${cluster.name} until that reaches its limit. ${problem}`);
+  }
+
+  async leaveSource(context: StepContext): Promise<void> {
+    const { ledger } = this.clusters;
+    const source = await findSource(ledger.store, await ledger.held(context));
+    if (source === undefined) return;
+    await ledger.recordOn(context, source.id, (now) => decideUnlink(now, context.clusterId));
+    if (source.allowlist !== undefined) await ledger.requestRepair({ ...context, clusterId: source.id }, 'it still admits the nodes of a former standby');
+  }
+
+  async fenceSite(context: StepContext): Promise<Told> {
+    const { clusterId } = context;
+    const open = await this.#ownDriver(context);
+    const [{ cluster }, credentials] = [open, await this.clusters.credentials(context)];
+    const writers: string[] = [];
+    const problems = await problemsOn(open, cluster.nodes.filter(hasServed), async (node) => {
+      const nodeId = node.machine.id;
+      const isFormer = nodeId === cluster.standby?.former?.primaryId;
+      const health = isFormer ? undefined : await replicated(open).health(node, credentials);
+      if (health !== undefined && !(health.reachable && health.role === 'primary')) return;
+      await replicated(open).halt(node);
+      writers.push(nodeId);
+    });
+    const fenced = writers.filter((id) => memberOf(cluster, id).status !== 'fenced');
+    await this.clusters.ledger.record(
+      context,
+      fenced.map((nodeId) => ({ type: 'NodeFenced', data: { clusterId, nodeId } })),
+    );
+    const first = primaryOf(cluster);
+    if (first !== undefined && (await nodesInReach(open, [first.id])).length === 0) {
+      const others = cluster.nodes.filter(({ id, status }) => id !== first.id && status === 'active' && !writers.includes(id));
+      const [next] = await answeringOf(
+        open,
+        others.map(({ id }) => id),
+        credentials,
+      );
+      if (next) await this.clusters.ledger.record(context, [{ type: 'NodePromoted', data: { clusterId, nodeId: next.node.machine.id, demotedId: first.id } }]);
+    }
+    return allTold(...problems);
+  }
+
+  async followSource(context: StepContext): Promise<Told> {
+    const { clusters, certifier } = this;
+    const told: (string | undefined)[] = [];
+    const problem = await problemOf(async () => {
+      const before = await clusters.open(context);
+      // The source's passwords may be ahead of a stopped standby's for good.
+      if (standbyOf(before.cluster).stopAt !== undefined) return void told.push(...(await this.#startAll(context, before)));
+      const { cluster: source } = await openSource(clusters, before.cluster);
+      await beginFollowingPasswords(clusters, context, source);
+      const problems = await followAuthority(certifier, context, source);
+      problems.push(...(await this.#installExtensions(context, source)));
+      await this.#adoptSettings(context, source);
+      const inReach = await nodesInReach(
+        before,
+        before.cluster.nodes.filter(hasServed).map(({ id }) => id),
+      );
+      // One at a time, so that the others can take over during a copy.
+      for (const { machine } of inReach) {
+        const failed = await problemOf(async () => void told.push(await this.#follow(context, machine.id)));
+        if (failed !== undefined) problems.push(failed);
+      }
+      told.push(...problems, ...(await finishFollowingPasswords(certifier, context)));
+      const missed = before.cluster.nodes.filter((node) => hasServed(node) && !inReach.some(({ name }) => name === node.name));
+      if (missed.length > 0)
+        await clusters.ledger.requestRepair(
+          context,
+          'a node has missed changes of the source',
+          missed.map(({ id }) => id),
+        );
+      const followed = { clusterId: context.clusterId, followed: sourceVersionOf(source) };
+      if (problems.length === 0) await clusters.ledger.record(context, [{ type: 'SourceFollowed', data: followed }]);
+    });
+    return allTold(...told, problem);
+  }
+
+  async setReplay(context: StepContext, replay: Replay): Promise<Told> {
+    const open = await this.clusters.open(context);
+    const [{ cluster }, credentials] = [open, await this.clusters.credentials(context)];
+    const [nodes, doneIds] = [cluster.nodes.filter(({ status }) => status === 'active'), [] as string[]];
+    const problems = await problemsOn(open, nodes, async (node) => {
+      if ((await partOf(open, 'standby').setReplay?.({ ...node, standby: replay }, credentials)) !== 'too-late') return void doneIds.push(node.machine.id);
+      throw new ConditionNotMet('already-applied', `${node.name} has already applied later commits.`, node.name, true);
+    });
+    if (doneIds.length === 0) {
+      const sentence = `Nothing was changed. ${problems.join(' ')} For an earlier time, restore a backup of ${standbyOf(cluster).sourceName}.`;
+      throw new ConditionNotMet('replay-not-changed', sentence, undefined, true);
+    }
+    const stopped = replay.stopAt !== undefined && { stoppedIds: doneIds.sort() };
+    await this.clusters.ledger.record(context, [{ type: 'StandbyReplayChanged', data: { clusterId: cluster.id, ...replay, ...stopped } }]);
+    if (problems.length === 0) return undefined;
+    await this.clusters.ledger.requestRepair(context, 'a node has missed a change of the delay');
+    return allTold(...problems, stopped ? 'Only the other nodes have stopped, and only they can take over.' : undefined);
+  }
+
+  async #ownDriver(context: StepContext): Promise<OpenCluster> {
+    const open = await this.clusters.open(context);
+    return { ...open, engine: (await openOther(this.clusters, open.cluster)).engine };
+  }
+
+  async #adoptSettings(context: StepContext, source: ExistingCluster): Promise<void> {
+    const { ledger } = this.clusters;
+    await copyClientSecrets(this.clusters, context, source);
+    const settings = settingsToFollow(source, await ledger.held(context));
+    await ledger.record(context, [{ type: 'SourceSettingsAdopted', data: { clusterId: context.clusterId, ...settings } }]);
+  }
+
+  async #installExtensions(context: StepContext, { extensions = [] }: ExistingCluster): Promise<string[]> {
+    const [open, credentials] = [await this.clusters.open(context), await this.clusters.credentials(context)];
+    const added = extensions.filter((name) => open.cluster.extensions?.includes(name) !== true);
+    if (added.length === 0) return [];
+    return problemsOn(open, open.cluster.nodes.filter(hasServed), (node) => partOf(open, 'extensions').install(node, added, credentials));
+  }
+
+  async #startAll(context: StepContext, open: OpenCluster): Promise<string[]> {
+    const credentials = await this.clusters.credentials(context);
+    const isActive = ({ status }: ClusterNode): boolean => status === 'active';
+    return problemsOn(open, open.cluster.nodes.filter(isActive), (node) => replicated(open).start(node, credentials));
+  }
+
+  async #follow(context: StepContext, nodeId: string): Promise<string | undefined> {
+    const { clusters, ports } = this;
+    const open = await clusters.open(context);
+    const [node, credentials] = [await claimedNode(open, nodeId), await clusters.credentials(context)];
+    const { clusterId } = context;
+    const isFenced = memberOf(open.cluster, nodeId).status === 'fenced';
+    const from = await linkToSource(clusters, context, open.cluster);
+    const [engine, source] = [replicated(from), await primaryOfSource(from)];
+    await giveUpLeases(open, node, isFenced ? () => engine.halt(node) : undefined);
+    const mustRejoin = isFenced || !(await engine.hasCompleteData(node));
+    // The server's own accounts come first where it runs, since it may log in to the source with one of them.
+    if (!mustRejoin && (await engine.health(node, credentials)).reachable) requireNone(await applyPasswords(clusters, context, [nodeId]));
+    const rejoined = await followNode({ node, source, credentials, signal: cancellationSignal(), ports, context, from, mustRejoin });
+    if (rejoined !== undefined) {
+      await clusters.ledger.record(context, [{ type: 'NodeRejoined', data: { clusterId, nodeId, upstreamId: source.machine.id, ...rejoined } }]);
+    }
+    requireNone(await applyPasswords(clusters, context, [nodeId]));
+    await open.engine.extensions?.apply(node, credentials);
+    await restartIfNeeded(await clusters.open(context), node, credentials);
+    return rejoined && sentenceFor(node, rejoined);
+  }
+}
+
+/** A former primary may have restarted, blocked only by its missing lease, so it is stopped first. */
+const giveUpLeases = async (open: OpenCluster, { machine }: EngineNode, halt: (() => Promise<void>) | undefined): Promise<void> => {
+  await halt?.();
+  if (machine.leases === undefined) return;
+  await machine.leases.waive();
+  await endFormerGrants(open, machine);
+};
+
+const requireNone = (problems: readonly string[]): void => {
+  if (problems.length > 0) throw new ConditionNotMet('passwords-not-rotated', problems.join(' '), undefined, false);
+};

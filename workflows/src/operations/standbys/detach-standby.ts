@@ -1,0 +1,42 @@
+import type { Standby } from '@holdfast/domain';
+import { operation } from '../../lib/operation.js';
+import { namesOf } from '../../lib/plan-operation.js';
+import { attachOthers, chooseNode, promoteStandby, refuseUnlessStandby } from './switch-site.js';
+
+const DETACHED = { how: 'detached' } as const;
+
+/** Promotes a standby beside its source, which goes on taking writes. The two never replicate again. */
+export const detachStandby = operation({
+  name: 'detach-standby',
+  summary: 'Turns a standby into a cluster of its own, for example to take rows from it. Its source goes on.',
+  route: 'POST /v1/clusters/{cluster}/standby/detach',
+  permission: 'cluster.delete',
+  command: 'standbys detach <cluster>',
+  examples: ['shop-late --confirm shop-late --wait'],
+  confirm: true,
+  input: {},
+  refuse: ({ cluster }) => refuseUnlessStandby(cluster),
+  runbook: (given) => {
+    const { cluster, step } = given;
+    const { sourceName, stopAt } = cluster.standby as Standby;
+    const chosen = chooseNode(given, DETACHED);
+    step('release-source', {
+      title: `Let ${sourceName} drop the log that it retains for ${cluster.name}.`,
+      deadline: '5m',
+      do: ({ standby }) => standby.releaseSource(namesOf(cluster.nodes)),
+      noUndo: 'A repair reserves the log again.',
+    });
+    promoteStandby(given, chosen, DETACHED);
+    attachOthers(given, chosen);
+    return {
+      nodesTouched: cluster.nodes,
+      writes: 'none',
+      dataAtRisk: `Nothing, but ${sourceName} loses this standby.`,
+      warnings: [
+        stopAt === undefined ? 'It applies all that it has received, whatever its delay.' : `It has the data from just before ${stopAt}.`,
+        `Both clusters then take writes and run their scheduled jobs. They share passwords and a CA until you rotate those of ${cluster.name}.`,
+      ],
+      undo: 'None. Create another standby.',
+    };
+  },
+});

@@ -1,0 +1,171 @@
+import { lossOf, replayOf, type ClusterShape, type Refusal, type Standby } from '@holdfast/domain';
+import { traitsOf } from '@holdfast/engines/specs';
+import type { TakeOver } from '../../contracts/standby-activities.js';
+import { operation, type InputOf, type RunbookGiven, type StepResult } from '../../lib/operation.js';
+import { conflict } from '../../lib/plan-operation.js';
+import { PROMOTION_INPUT } from '../nodes/promote-node.js';
+
+const INPUT = {
+  force: { type: 'flag', description: 'Take over without the source, whose site is lost or cut off. The plan says which writes are lost.' },
+  allowDataLoss: { ...PROMOTION_INPUT.allowDataLoss, description: 'Switch even if tables that are not replicated have rows (PostgreSQL: unlogged tables).' },
+} as const;
+
+/** `lostSince` as in `TakeOver`. */
+type Input = InputOf<typeof INPUT> & { readonly lostSince?: string };
+
+/** A round trip or two between the sites, and Holdfast's own to one of them. */
+const BETWEEN_SITES_MS = 1_000;
+
+export const refuseUnlessStandby = ({ name, standby, standbys = [] }: ClusterShape): Refusal | undefined => {
+  const instead =
+    standbys.length === 0 ? `To create one: ./holdfast standbys create ${name}` : `Its standbys: ${standbys.map((each) => each.name).join(', ')}.`;
+  return standby === undefined ? conflict('not-a-standby', `Cluster ${name} takes the writes, and is no standby. ${instead}`) : undefined;
+};
+
+/**
+ * Makes a standby the site that takes writes, and its source a standby. One event in the source's stream decides that, so no two sites ever both get them.
+ * Until then a failure lets the source serve again. If the operation is stuck after it because this site is cut off, force a switch back at the other.
+ * The former source is repaired by its own watcher: that fences it, and makes it follow.
+ */
+export const switchSite = operation<typeof INPUT, Input>({
+  name: 'switch-site',
+  summary: 'Lets a standby take the writes, and makes its source a standby. Without --force, no acknowledged write is lost.',
+  route: 'POST /v1/clusters/{cluster}/standby/switch',
+  permission: 'cluster.fail-over',
+  command: 'standbys switch <cluster>',
+  examples: ['shop-west --plan-only', 'shop-west --confirm shop-west --wait', 'shop-west --force'],
+  confirm: true,
+  input: INPUT,
+  withReadings: (input, cluster, readings) => {
+    if (input.force !== true || cluster.standby === undefined) return { input };
+    const loss = lossOf(cluster, readings);
+    if (loss.is !== 'nothing') return { input: { ...input, lostSince: loss.is === 'since' ? loss.since : '' } };
+    return {
+      refusal: conflict('source-serves', `${cluster.standby.sourceName} serves, and ${cluster.name} has caught up. Leave out --force, and nothing is lost.`),
+    };
+  },
+  refuse: ({ cluster, input }) => {
+    const { name, standby } = cluster;
+    if (standby === undefined || input.force === true) return refuseUnlessStandby(cluster);
+    if (standby.former !== undefined) return conflict('site-not-rejoined', `${name} does not follow ${standby.sourceName} yet. Switch when it is healthy.`);
+    if ((standby.delayMs ?? standby.stopAt) === undefined) return undefined;
+    return conflict('standby-delayed', `${name} is behind on purpose. First run ./holdfast standbys configure ${name} --delay 0 --resume, or add --force.`);
+  },
+  runbook: (given) => {
+    const { cluster, input, step, forwardStep } = given;
+    const { name, engine, nodes } = cluster;
+    const { sourceId, sourceName, delayMs, stopAt, isSync } = cluster.standby as Standby;
+    const takeOver: TakeOver = input.force === true ? { how: 'forced', lostSince: input.lostSince ?? '' } : { how: 'planned' };
+    const chosen = chooseNode(given, takeOver);
+    if (takeOver.how === 'planned') {
+      step('fence-source', {
+        title: `End the writes of ${sourceName}, and check that ${name} has all of them.`,
+        deadline: '30s',
+        writes: 'paused',
+        isChained: true,
+        do: ({ standby }) => standby.fenceSourceSite(chosen.result.nodeId),
+        undo: { title: `Let ${sourceName} take writes again.`, do: ({ standby }) => standby.unfenceSource() },
+      });
+    }
+    promoteStandby(given, chosen, takeOver);
+    forwardStep('move-name', {
+      title: `Move the DNS name of ${sourceName}, if it has one, and admit its nodes.`,
+      deadline: '5m',
+      do: async ({ standby, machines }) => {
+        const told = await standby.moveSiteName(sourceId);
+        if (cluster.restricted === true) await machines.enforceAllowlist();
+        return told;
+      },
+    });
+    attachOthers(given, chosen);
+    const { localTables, switchoverPauseMs } = traitsOf(engine);
+    const isForced = takeOver.how === 'forced';
+    return {
+      nodesTouched: nodes,
+      ...(isForced ? { writes: 'none' } : { whenLate: 'undo', writePauseMs: switchoverPauseMs + BETWEEN_SITES_MS }),
+      dataAtRisk: [
+        ...(localTables !== undefined && (isForced || input.allowDataLoss === true) ? [`All rows of ${localTables}.`] : []),
+        isForced ? lossInWords(sourceName, takeOver.lostSince) : `No acknowledged write of a replicated table: ${name} takes over only once it has all.`,
+      ].join(' '),
+      warnings: [
+        isForced
+          ? `${sourceName} is stopped as soon as it can be reached. Until then clients at its site may write to it, and those writes are lost too.`
+          : `Connections to ${sourceName} are closed. Clients must know both sites, or use the DNS name.`,
+        ...(delayMs !== undefined && stopAt === undefined ? [`It applies all that it has delayed. To leave a mistake out, first stop it with --stop-at.`] : []),
+        `${sourceName} becomes a standby of ${name}. Backups continue in the repositories of ${name}, and consumers of changes need a new snapshot.`,
+        ...(isSync === true && nodes.length === 1 ? [`${name} has one node, so commits are no longer synchronous.`] : []),
+      ],
+      undo: `Once ${sourceName} follows: ./holdfast standbys switch ${sourceName}`,
+    };
+  },
+});
+
+const lossInWords = (source: string, since: string): string =>
+  `${since === '' ? `An unknown number of the last writes of ${source}` : `Every write that ${source} acknowledged after ${since}`}. ` +
+  'They are preserved on its machines if those return.';
+
+type Given = Pick<RunbookGiven, 'cluster' | 'step' | 'forwardStep'>;
+type Chosen = StepResult<{ readonly nodeId: string }>;
+
+export const chooseNode = ({ cluster, step }: Given, takeOver: TakeOver): Chosen =>
+  step('preflight', {
+    title: takeOver.how === 'planned' ? 'Check that the standby has caught up, and prepare both sites.' : 'Find the node that has the most.',
+    nodes: cluster.nodes,
+    deadline: '5m',
+    do: ({ standby }) => standby.prepareTakeOver(takeOver),
+    noUndo: 'Clients are not affected.',
+  });
+
+const othersThan = ({ nodes }: ClusterShape, nodeId: string): string[] =>
+  nodes.filter(({ id, status }) => id !== nodeId && status === 'active').map(({ id }) => id);
+
+/** Its first step is the point of no return. */
+export const promoteStandby = ({ cluster, forwardStep }: Given, chosen: Chosen, takeOver: TakeOver): void => {
+  const standby = cluster.standby as Standby;
+  const pause = { deadline: '30s', writes: takeOver.how === 'planned' ? 'paused' : 'none' } as const;
+  forwardStep('take-over', {
+    title: `Record that ${cluster.name} ${takeOver.how === 'detached' ? 'is a cluster of its own' : `has taken over from ${standby.sourceName}`}.`,
+    ...pause,
+    isChained: true,
+    do: async ({ standby: { recordTakeOver } }) => {
+      const { refusal } = await recordTakeOver(chosen.result.nodeId, takeOver);
+      return refusal && { failsWith: refusal };
+    },
+  });
+  if (takeOver.how === 'forced') {
+    const title = `Stop ${standby.sourceName}, if it can be reached.`;
+    forwardStep('stop-source', { title, ...pause, isChained: true, do: ({ standby: { stopFormerSource } }) => stopFormerSource(standby.sourceId) });
+  }
+  forwardStep('promote', {
+    title: 'Promote that node, and route the read-write address to it.',
+    nodes: cluster.nodes,
+    ...pause,
+    deadline: takeOver.how === 'planned' ? '5m' : '1h',
+    isChained: true,
+    do: async ({ standby: { finishReplay }, engine, endpoint }) => {
+      const { nodeId } = chosen.result;
+      await finishReplay(nodeId, replayOf(standby));
+      const told = await engine.promoteSuccessor(nodeId, othersThan(cluster, nodeId));
+      await endpoint.routeEndpoint({ writesTo: nodeId });
+      return told;
+    },
+  });
+};
+
+/** As after a failover. */
+export const attachOthers = ({ cluster, forwardStep }: Given, chosen: Chosen): void => {
+  forwardStep('publish', {
+    title: 'Point the other nodes at the new primary, and route reads to them.',
+    nodes: cluster.nodes,
+    deadline: '5m',
+    do: async ({ engine, endpoint }) => {
+      const { nodeId } = chosen.result;
+      const { leftOut } = await engine.attachFollowers(nodeId, othersThan(cluster, nodeId));
+      if (cluster.standby?.isSync === true && cluster.nodes.length > 1) await engine.confirmByFollowers(nodeId);
+      const told = await endpoint.routeEndpoint();
+      return leftOut.length === 0 ? told : { notice: `${leftOut.join(', ')} is unreachable, and is not replicating. A repair will retry.` };
+    },
+    // A repair does the same.
+    skippable: true,
+  });
+};
