@@ -3,6 +3,7 @@ import type { EngineCredentials, EngineNode } from '@holdfast/domain';
 import { ParameterRefused } from '../kit/node-errors.js';
 import { type Dialect, dialectOf, REDIS_7 } from './dialect.js';
 import { type Session, withSession } from './session.js';
+import { saveAcl } from './standby-login.js';
 
 /**
  * An application may use all data commands and read status, but not configuration, replication, ACL, client management or debugging commands.
@@ -60,7 +61,7 @@ export const setDefaultUser = async (node: EngineNode, value: string | null, cre
     const wasAllowed = await allowsDefaultUser(session);
     await alignDefaultUser(node, session, credentials, value === 'yes');
     if (wasAllowed && value !== 'yes') await endDefaultSessions(session);
-    await session.ask('ACL', 'SAVE');
+    await saveAcl(session);
   });
 };
 
@@ -72,5 +73,5 @@ export const grantReplayRights = async (session: Session): Promise<void> => {
   const lines = await usersOn(session);
   if (!lines.some((line) => WITHOUT_RIGHTS.test(line)) || lines.some((line) => /^user (?!default )\S+ off\b/.test(line))) return;
   await session.ask('ACL', 'SETUSER', 'default', ...applicationRights(REDIS_7));
-  await session.ask('ACL', 'SAVE');
+  await saveAcl(session);
 };

@@ -3,10 +3,11 @@ import { allEnded } from '@holdfast/infra/waiting';
 import { ReplicaNotReady } from '../kit/node-errors.js';
 import { isDonor, markAsDonor, unmarkDonor } from './donor.js';
 import { replicaOf, roleOf } from './layout.js';
+import { setEach } from './primary.js';
 import { pointTo, waitUntilCaughtUp } from './replica.js';
 import type { Server } from './server.js';
 import { withSession } from './session.js';
-import { releaseReplica, reserveReplica } from './users.js';
+import { loginOf, releaseReplica, reserveReplica } from './users.js';
 
 const PAUSE_MARGIN_MS = 10_000;
 
@@ -25,7 +26,12 @@ export const catchUpFrom = async (server: Server, node: EngineNode, donor: Engin
       await session.ask('CLIENT', 'PAUSE', String(timeoutMs + PAUSE_MARGIN_MS), 'WRITE');
       await session.ask(...replicaOf(undefined));
     });
-    await withSession(node, credentials.superuser, (session) => node.machine.assertFencingToken().then(() => pointTo(session, donor)));
+    await withSession(node, credentials.superuser, async (session) => {
+      const { standby: _, ...peer } = node;
+      await node.machine.assertFencingToken();
+      await setEach(session, loginOf(peer, credentials));
+      await pointTo(session, donor);
+    });
     await waitUntilCaughtUp({ server, node, upstream: donor, credentials, signal });
   } catch (error) {
     throw signal.aborted ? new ReplicaNotReady(node.name, `it did not receive the data of ${donor.name} within ${timeoutMs} ms.`) : error;
@@ -43,6 +49,7 @@ export const endCatchUp = async (node: EngineNode, credentials: EngineCredential
 const resumeRole = (node: EngineNode, { superuser }: EngineCredentials): Promise<void> =>
   withSession(node, superuser, async (session) => {
     const role = await roleOf(node);
+    if (role?.role === 'replica') await setEach(session, role.settings ?? []);
     if (role?.role === 'replica' || role?.role === 'primary') await session.ask(...replicaOf('upstream' in role ? role.upstream : undefined));
     await unmarkDonor(session, node);
   });

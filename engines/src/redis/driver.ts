@@ -27,9 +27,10 @@ const partsOf = (flavour: RedisFlavour): DriverParts => ({
 const driversOf = (flavour: RedisFlavour): EngineDrivers => {
   const [replicated, sharded] = [new RedisEngine(flavour), new RedisShardedEngine(flavour)];
   const shared = { passwords: replicated.passwords, ...partsOf(flavour) };
+  const { migrator, standby } = replicated;
   const upgrader = new RedisUpgrader(flavour);
   return [
-    { ...shared, topology: 'primary-replica', server: replicated, backups: replicated.backups, migrator: replicated.migrator, upgrader },
+    { ...shared, topology: 'primary-replica', server: replicated, backups: replicated.backups, migrator, upgrader, standby },
     { ...shared, topology: 'slots', server: sharded, backups: sharded.backups },
   ];
 };

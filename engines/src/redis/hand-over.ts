@@ -5,6 +5,7 @@ import { LAYOUT, roleOf } from './layout.js';
 import { STARTER } from './server.js';
 import { withSession } from './session.js';
 import { removeShardKeeper } from './shard-keeper.js';
+import { saveAcl } from './standby-login.js';
 import { hashOf, reserveReplica } from './users.js';
 
 export const REDIS_HAND_OVER: EngineHandOver = {
@@ -18,7 +19,7 @@ export const REDIS_HAND_OVER: EngineHandOver = {
       for (const user of replicas) await session.ask('ACL', 'SETUSER', user, 'resetpass', hashOf(replication.password));
       await session.ask('ACL', 'SETUSER', superuser.user, 'resetpass', hashOf(superuser.password));
       await session.ask('CONFIG', 'SET', 'masterauth', replication.password);
-      await session.ask('ACL', 'SAVE');
+      await saveAcl(session);
     });
     // On replicas too, so that the owner can promote any of them. The members of a sharded cluster share one user.
     const others = (await roleOf(node))?.role === 'member' ? [] : (node.members ?? []);

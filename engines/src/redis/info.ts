@@ -4,6 +4,7 @@ import { NodeNotAnswering } from '../kit/node-errors.js';
 import { grantReplayRights } from './application-user.js';
 import { SERVICE } from './layout.js';
 import { FULL, type Session, withSession } from './session.js';
+import { standbyNameIn } from './standby-login.js';
 import { replicaNameOf } from './users.js';
 import { readWeakAccounts } from './weak-accounts.js';
 
@@ -183,9 +184,10 @@ const replicasOf = async (session: Session, state: ReplicationState, credentials
     if (name !== undefined) names.set((client.get('addr') ?? '').replace(/:\d+$/, ''), name);
   }
   return state.replicas.map((replica) => ({
-    name: names.get(replica.host) ?? `${replica.host}:${replica.port}`,
+    name: standbyNameIn(replica.host) ?? names.get(replica.host) ?? `${replica.host}:${replica.port}`,
     streaming: replica.online,
-    synchronous: replica.online && state.minReplicasToWrite,
+    // The server counts a standby too, but no operation may rely on one.
+    synchronous: replica.online && state.minReplicasToWrite && standbyNameIn(replica.host) === undefined,
     replayLagBytes: Math.max(0, state.offset - replica.offset),
   }));
 };

@@ -1,4 +1,4 @@
-import { passwordsOf, type EngineNode, type InternalPasswords } from '@holdfast/domain';
+import { passwordsOf, type EngineCredentials, type EngineNode, type InternalPasswords } from '@holdfast/domain';
 import { logsIn } from '../kit/logs-in.js';
 import { quoteWord } from './configuration.js';
 import { LAYOUT } from './layout.js';
@@ -19,10 +19,12 @@ export const REDIS_INTERNAL_PASSWORDS: InternalPasswords = {
       }
       await saveUsers(node, session, credentials);
     }),
-  use: async (node, { superuser, replication }) => {
-    await saveUpstreamPassword(node, replication.password);
-    await withSession(node, superuser, (session) => session.ask('CONFIG', 'SET', 'masterauth', replication.password));
-  },
+  use: (node, credentials) => useUpstreamPassword(node, credentials),
+};
+
+export const useUpstreamPassword = async (node: EngineNode, { superuser, replication }: EngineCredentials): Promise<void> => {
+  await saveUpstreamPassword(node, replication.password);
+  await withSession(node, superuser, (session) => session.ask('CONFIG', 'SET', 'masterauth', replication.password));
 };
 
 /** For the server's next start. */

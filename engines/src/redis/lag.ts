@@ -16,8 +16,10 @@ const diagnosisOf = (info: ReadonlyMap<string, string>): LagDiagnosis => {
 
 export const REDIS_LAG: LagGauge = {
   hasReached: (position, goal) => {
-    const [own, wanted] = [parsePosition(position), parsePosition(goal)];
-    return own.replid !== wanted.replid || own.offset >= wanted.offset;
+    const [histories, wanted] = [position.split(',').map(parsePosition), parsePosition(goal)];
+    const own = histories.find(({ replid }) => replid === wanted.replid);
+    // A standby lists both histories that it knows. It stays out of any other, whereas a replica copies it at once.
+    return own === undefined ? histories.length === 1 : own.offset >= wanted.offset;
   },
   diagnose: (server, superuser) => withSession(server, superuser, async (session) => diagnosisOf(parseInfo(await session.text('INFO', 'default'))), LIMITS),
 };

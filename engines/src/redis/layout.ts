@@ -72,14 +72,17 @@ export const SINGLE_LOG = 'appendonly.aof';
 /** Absolute path on the machine. */
 export const pathOn = (node: EngineNode, relative: string): string => `${node.machine.dataDirectory.replace(/\/+$/, '')}/${relative}`;
 
+export type Settings = readonly (readonly [name: string, value: string])[];
+
 /** The node's role, also after a restart. Only the driver writes it: CONFIG REWRITE would make the file with the password readable by others. */
 export type Role =
   | { readonly role: 'primary' }
-  | { readonly role: 'replica'; readonly upstream: Address }
+  /** Only the node of a standby has `settings`: its login. */
+  | { readonly role: 'replica'; readonly upstream: Address; readonly settings?: Settings }
   /** A primary that rejects writes, as a replica of an unreachable address. `position` is where its log ends. */
   | { readonly role: 'fenced'; readonly position: LogPosition }
   /** The cluster's primary while a migration keeps it closed to writes. Only the migration opens it. */
-  | { readonly role: 'migrating'; readonly upstream: Address; readonly settings: readonly (readonly [name: string, value: string])[] }
+  | { readonly role: 'migrating'; readonly upstream: Address; readonly settings: Settings }
   /** A node of a sharded cluster, whose servers keep the roles themselves. */
   | { readonly role: 'member' };
 
@@ -91,7 +94,7 @@ const MARK = '# holdfast ';
 /** The first line is the role as JSON, to be read again. */
 export const renderRole = (role: Role): string => {
   const upstream = 'upstream' in role ? role.upstream : role.role === 'fenced' ? NOBODY : undefined;
-  const settings = role.role === 'migrating' ? role.settings.map(([name, value]) => `${name} ${quoteWord(value)}\n`).join('') : '';
+  const settings = (('settings' in role && role.settings) || []).map(([name, value]) => `${name} ${quoteWord(value)}\n`).join('');
   return `${MARK}${JSON.stringify(role)}\n${settings}${upstream ? `replicaof ${upstream.host} ${upstream.port}\n` : ''}`;
 };
 
@@ -120,12 +123,6 @@ export const saveRole = async ({ machine }: EngineNode, role: Role): Promise<voi
 export const termOf = async ({ machine }: EngineNode): Promise<number> => Number((await readIfThere(machine, LAYOUT.term)) ?? 0);
 
 export const saveTerm = ({ machine }: EngineNode, term: number): Promise<void> => machine.writeFile(LAYOUT.term, String(term));
-
-/** Makes the node a replica of the upstream from its next start on. */
-export const saveUpstream = async (node: EngineNode, upstream: EngineNode): Promise<void> => {
-  await saveTerm(node, await termOf(upstream));
-  await saveRole(node, { role: 'replica', upstream: peerOf(upstream) });
-};
 
 /** The command that gives a running server the upstream; `undefined` makes it a primary. */
 export const replicaOf = (upstream: Address | undefined): [string, ...string[]] =>

@@ -1,6 +1,6 @@
 /** Decides which of two servers has more data: for the successor of a lost primary, and for a primary that returns after an unclean stop. */
-import type { EngineCredentials, EngineNode } from '@holdfast/domain';
-import { downloadAtMost } from '../kit/node-output.js';
+import type { Command, EngineCredentials, EngineNode } from '@holdfast/domain';
+import { downloadAtMost, NodeOutput } from '../kit/node-output.js';
 import { dialectOf } from './dialect.js';
 import { readState, type ReplicationState } from './info.js';
 import { LAYOUT, SINGLE_LOG, termOf } from './layout.js';
@@ -77,10 +77,9 @@ export interface LogEnd {
 }
 
 /** Writes are in files of this name, the newest in the last one: https://valkey.io/topics/persistence/ */
-const SCRIPT = `cd "$1" && { [ -e ${SINGLE_LOG} ] || cd appendonlydir; } || exit 1
-if [ -e ${SINGLE_LOG} ]; then echo ${SINGLE_LOG}; else ls -v -- *.incr.aof; fi > "$2"
-while read -r file; do tail -c "$3" "$file"; done < "$2" | tail -c "$3" > "$2.end"
-mv "$2.end" "$2"
+const PRINT_END = `cd "$1" && { [ -e ${SINGLE_LOG} ] || cd appendonlydir; } || exit 1
+if [ -e ${SINGLE_LOG} ]; then echo ${SINGLE_LOG}; else ls -v -- *.incr.aof; fi | while read -r file; do tail -c "$2" "$file"; done | tail -c "$2"`;
+const SCRIPT = `${PRINT_END} > "$3"
 LC_ALL=C stat -c %.6Y -- *.aof *.rdb 2> /dev/null | LC_ALL=C sort -n | tail -n 1`;
 
 /** The end marker and checksum of the snapshot with which a single file begins. Writes follow it, the first of which is a SELECT. */
@@ -96,10 +95,19 @@ export const afterSnapshot = (text: string): string => {
 export const readLogEnd = async (node: EngineNode, folder: string = LAYOUT.data): Promise<LogEnd> => {
   const { machine } = node;
   const copy = `${machine.dataDirectory.replace(/\/+$/, '')}/${LAYOUT.logEnd}`;
-  const { stdout } = await machine.run({ argv: ['sh', '-c', SCRIPT, 'sh', folder, copy, String(COMPARED_BYTES)], timeoutMs: READ_TIMEOUT_MS });
+  const { stdout } = await machine.run({ argv: ['sh', '-c', SCRIPT, 'sh', folder, String(COMPARED_BYTES), copy], timeoutMs: READ_TIMEOUT_MS });
   const text = (await downloadAtMost(node, LAYOUT.logEnd, COMPARED_BYTES)).toString('latin1');
   await machine.removePath(LAYOUT.logEnd);
   return { text: dialectOf(node).hasLogFolder ? text : afterSnapshot(text), writtenAt: Number(stdout) };
+};
+
+/** As `readLogEnd`, for a node of another cluster: writes nothing there. */
+export const peekLogEnd = async (node: EngineNode): Promise<string> => {
+  const output = new NodeOutput(node.name, 'the end of its log', 2 * COMPARED_BYTES);
+  const onOutput: Command['onOutput'] = ({ stream, text }) => stream === 'stdout' && output.add(text);
+  await node.machine.run({ argv: ['sh', '-c', `${PRINT_END} | base64`, 'sh', LAYOUT.data, String(COMPARED_BYTES)], timeoutMs: READ_TIMEOUT_MS, onOutput });
+  const text = Buffer.from(output.bytes().toString(), 'base64').toString('latin1');
+  return dialectOf(node).hasLogFolder ? text : afterSnapshot(text);
 };
 
 /** Returns the end of a replica's log. A server that truncates a partial command at its start changes the file's time, so the starter notes the former one. */

@@ -1,13 +1,14 @@
 import type { EngineCredentials, EngineNode, LogPosition, ServerAddress, SyncPolicy } from '@holdfast/domain';
 import { NodeNotAnswering, ReplicaNotReady, StopTimedOut, WrongNodeState } from '../kit/node-errors.js';
-import { type Address, amongMembers } from '../kit/members.js';
+import { type Address, amongMembers, peerOf } from '../kit/members.js';
 import { waitFor } from '@holdfast/infra/waiting';
 import { renderRequired, renderSync, replicasRequired, syncSettings } from './configuration.js';
-import { type ConnectedReplica, hasReached, isClosed, parseClients, positionOf, readState } from './info.js';
+import { type ConnectedReplica, hasReached, isClosed, parseClients, positionOf, readState, type ReplicationState } from './info.js';
 import { unmarkDonor } from './donor.js';
 import { LAYOUT, NOBODY, replicaOf, roleOf, saveRole, saveTerm, termOf } from './layout.js';
 import type { Server } from './server.js';
 import { isConnectionProblem, type Session, withSession, withSessionAt } from './session.js';
+import { isStandbyUser, standbyNameIn } from './standby-login.js';
 
 /** Throws for a closed primary: if it were promoted, its replicas would discard their newer data. */
 const requireNotClosed = async (node: EngineNode, session: Session): Promise<void> => {
@@ -53,7 +54,14 @@ const CONFIRM_TIMEOUT_MS = 1_000;
 const PAUSE_MARGIN_MS = 2_000;
 
 const isAt = (replica: ConnectedReplica, { machine, port }: EngineNode): boolean => replica.host === machine.addresses.peers && replica.port === port;
-const onlineReplicas = async (session: Session): Promise<ConnectedReplica[]> => (await readState(session)).replicas.filter(({ online }) => online);
+
+/** A standby's node is listed by its name. It counts only if it is among `known`, as in a switch of sites, and gets its address from there. */
+const onlineReplicas = ({ replicas }: ReplicationState, known: readonly ServerAddress[] = []): (ConnectedReplica & { readonly announced: string })[] =>
+  replicas.flatMap((replica) => {
+    const name = standbyNameIn(replica.host);
+    const standby = known.find((each) => each.name === name);
+    return replica.online && (name === undefined || standby) ? [{ ...replica, ...(standby && peerOf(standby)), announced: replica.host }] : [];
+  });
 
 /**
  * Waits until the replica itself reports that it has applied the position. The primary's information is up to a second old, and it
@@ -86,21 +94,22 @@ export const prepareSwitchover = async (
   await withSession(primary, credentials.superuser, async (session) => {
     const state = await readState(session);
     if (state.role !== 'primary') throw new WrongNodeState(primary.name, 'it is not the primary.');
-    const online = amongMembers(state.replicas.filter((replica) => replica.online), others && [candidate, ...others]);
+    const online = amongMembers(onlineReplicas(state, [candidate, ...(others ?? [])]), others && [candidate, ...others]);
     if (!online.some((replica) => isAt(replica, candidate))) throw new ReplicaNotReady(candidate.name, `it is not replicating from ${primary.name}.`);
     const answers = await Promise.all(online.map((each) => confirms(session.authority, each.reachedAt, positionOf(state), credentials, CONFIRM_TIMEOUT_MS)));
     const silent = online.filter((_, at) => !answers[at]);
     if (silent.some((replica) => isAt(replica, candidate))) {
       throw new ReplicaNotReady(candidate.name, `it did not acknowledge ${positionOf(state)} in ${CONFIRM_TIMEOUT_MS} ms.`);
     }
-    await disconnect(session, silent);
+    await disconnect(session, silent.map(({ announced }) => announced));
   });
 };
 
-const disconnect = async (session: Session, replicas: readonly ConnectedReplica[]): Promise<void> => {
-  if (replicas.length === 0) return;
+const disconnect = async (session: Session, hosts: readonly string[]): Promise<void> => {
+  if (hosts.length === 0) return;
   const connections = parseClients(await session.text('CLIENT', 'LIST', 'TYPE', 'replica'));
-  const ids = connections.filter((client) => replicas.some(({ host }) => (client.get('addr') ?? '').startsWith(`${host}:`))).map((client) => client.get('id') ?? '');
+  const isFrom = (host: string, user = '', address = ''): boolean => (isStandbyUser(user) ? user.endsWith(`@${host}`) : address.startsWith(`${host}:`));
+  const ids = connections.filter((client) => hosts.some((host) => isFrom(host, client.get('user'), client.get('addr')))).map((client) => client.get('id') ?? '');
   for (const id of ids) await session.ask('CLIENT', 'KILL', 'ID', id);
 };
 
@@ -147,7 +156,7 @@ const confirmAll = async (
 ): Promise<void> => {
   const position = positionOf(await readState(session));
   try {
-    const replicas = amongMembers(await onlineReplicas(session), members);
+    const replicas = amongMembers(onlineReplicas(await readState(session), members), members);
     await Promise.all(replicas.map(({ reachedAt }) => confirm(session.authority, reachedAt, position, credentials, timeoutMs)));
   } catch (error) {
     if (!(error instanceof ReplicaNotReady) && !(error instanceof NodeNotAnswering)) throw error;
@@ -210,7 +219,7 @@ export const setSyncPolicy = async (node: EngineNode, policy: SyncPolicy, creden
 };
 
 /** KeyDB takes only one setting in a command. */
-const setEach = async (session: Session, settings: readonly (readonly string[])[]): Promise<void> => {
+export const setEach = async (session: Session, settings: readonly (readonly string[])[]): Promise<void> => {
   for (const setting of settings) await session.ask('CONFIG', 'SET', ...setting);
 };
 

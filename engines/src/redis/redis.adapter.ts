@@ -1,8 +1,9 @@
 import type {
   Configured, CopyProgress, EngineCredentials, EngineNode, LogPosition, NodeSettings,
-  Rejoined, Reopened, ReopenOptions, ReplicatedEngine, RowComparison, ServerAddress, ServerIdentity,
+  Rejoined, Reopened, ReopenOptions, ReplicatedEngine, RowComparison, ServerAddress, ServerIdentity, StandbyDriver,
 } from '@holdfast/domain';
 import { readScript } from '@holdfast/infra/scripts';
+import { WrongNodeState } from '../kit/node-errors.js';
 import { DEFAULT_USER_PARAMETER, setDefaultUser } from './application-user.js';
 import { RedisBackups } from './backups.js';
 import { dialectOf } from './dialect.js';
@@ -18,6 +19,7 @@ import { cloneFrom, condemnData, findDivergence, followUpstream, rejoinAsReplica
 import { Server } from './server.js';
 import { withSession, type Session } from './session.js';
 import { certify, setParameters } from './settings.js';
+import { follow, redisStandby, rejoinAsStandby } from './standby.js';
 import { reopenPrimary } from './unclean-stop.js';
 import { ensureOwnUsers, PASSWORDS, releaseReplica, reserveReplica } from './users.js';
 
@@ -40,6 +42,7 @@ export class RedisEngine implements ReplicatedEngine {
   readonly passwords = PASSWORDS;
   readonly backups: RedisBackups;
   readonly migrator: RedisMigrator;
+  readonly standby: StandbyDriver;
   readonly reserveReplica = reserveReplica;
   readonly releaseReplica = releaseReplica;
   readonly setSyncPolicy = setSyncPolicy;
@@ -62,6 +65,7 @@ export class RedisEngine implements ReplicatedEngine {
     this.server = new Server(FLAVOURS[flavour]);
     this.backups = new RedisBackups(this.server, FLAVOURS[flavour], false);
     this.migrator = new RedisMigrator(this.server);
+    this.standby = redisStandby(this.server);
   }
 
   async install(node: EngineNode): Promise<void> {
@@ -80,8 +84,10 @@ export class RedisEngine implements ReplicatedEngine {
     return cloneFrom({ server: this.server, node, upstream, credentials, signal, onProgress });
   }
 
-  followUpstream(node: EngineNode, upstream: EngineNode, credentials: EngineCredentials): Promise<void> {
-    return followUpstream(this.server, node, upstream, credentials);
+  async followUpstream(node: EngineNode, upstream: EngineNode, credentials: EngineCredentials): Promise<void> {
+    if (node.standby === undefined) return followUpstream(this.server, node, upstream, credentials);
+    const outcome = await follow({ server: this.server, node, upstream, credentials, signal: new AbortController().signal });
+    if (outcome === 'diverged') throw new WrongNodeState(node.name, `it may have writes that ${upstream.name} lacks, and must rejoin. Repair its cluster.`);
   }
 
   waitUntilCaughtUp(node: EngineNode, upstream: EngineNode, credentials: EngineCredentials, signal: AbortSignal): Promise<void> {
@@ -121,7 +127,8 @@ export class RedisEngine implements ReplicatedEngine {
   }
 
   rejoinAsReplica(node: EngineNode, upstream: EngineNode, credentials: EngineCredentials, signal: AbortSignal, onProgress?: OnProgress): Promise<Rejoined> {
-    return rejoinAsReplica({ server: this.server, node, upstream, credentials, signal, onProgress });
+    const rejoin = node.standby === undefined ? rejoinAsReplica : rejoinAsStandby;
+    return rejoin({ server: this.server, node, upstream, credentials, signal, onProgress });
   }
 }
 

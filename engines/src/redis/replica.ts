@@ -9,15 +9,15 @@ import { waitFor, whileChanging } from '@holdfast/infra/waiting';
 import { parseClusterNodes } from './cluster-view.js';
 import { dialectOf } from './dialect.js';
 import { hasReached, isOfHistory, parseInfo, positionOf, readState, type ReplicationState } from './info.js';
-import { isReplicaOf, LAYOUT, pathOn, replicaOf, roleOf, saveTerm, saveUpstream, SERVICE, SINGLE_LOG, termOf } from './layout.js';
+import { isReplicaOf, LAYOUT, pathOn, replicaOf, roleOf, saveRole, saveTerm, SERVICE, SINGLE_LOG, termOf, type Role } from './layout.js';
 import { leadOf, readLogEnd } from './most-advanced.js';
 import { peoplesParametersOf } from '../kit/own-parameters.js';
 import { adoptParameters } from './settings.js';
-import { endClients } from './primary.js';
+import { endClients, setEach } from './primary.js';
 import { matchRelease, runningRelease } from './releases.js';
 import type { Server } from './server.js';
 import { type Session, withSession } from './session.js';
-import { adoptUsers, releaseAllReplicas, reserveReplica } from './users.js';
+import { admitStandby, adoptUsers, loginOf, releaseAllReplicas, reserveReplica } from './users.js';
 
 /** Limit for a copy that has not begun. A running copy has none. */
 const NO_PROGRESS_TIMEOUT_MS = 60_000;
@@ -54,9 +54,10 @@ export const cloneFrom = async (copy: Copy): Promise<void> => {
     await server.stopInAnyCase(node);
     await matchRelease(server, node, await runningRelease(upstream, credentials), { isEmpty: true });
     await machine.removePath(LAYOUT.data);
-    await reserveReplica(upstream, node.name, credentials);
+    if (node.standby === undefined) await reserveReplica(upstream, node.name, credentials);
+    else await withSession(upstream, credentials.superuser, (session) => admitStandby(upstream, session, node.name, credentials));
     await saveTerm(node, await termOf(upstream));
-    await server.startAs(node, { role: 'replica', upstream: peerOf(upstream) }, credentials);
+    await server.startAs(node, replicaRole(node, upstream, credentials), credentials);
   }
   try {
     await waitUntilLinked(copy);
@@ -67,6 +68,18 @@ export const cloneFrom = async (copy: Copy): Promise<void> => {
   }
   await adoptSettings(node, upstream, credentials);
   await machine.removePath(LAYOUT.unfinished);
+};
+
+const replicaRole = (node: EngineNode, upstream: EngineNode, credentials: EngineCredentials): Role => ({
+  role: 'replica',
+  upstream: peerOf(upstream),
+  ...(node.standby && { settings: loginOf(node, credentials) }),
+});
+
+/** Makes the node a replica of the upstream from its next start on. */
+const saveUpstream = async (node: EngineNode, upstream: EngineNode, credentials: EngineCredentials): Promise<void> => {
+  await saveTerm(node, await termOf(upstream));
+  await saveRole(node, replicaRole(node, upstream, credentials));
 };
 
 /** Copies the users and parameters that people have set: replication does not include them. */
@@ -106,9 +119,9 @@ export const followUpstream = async (server: Server, node: EngineNode, upstream:
   if (role?.role !== 'replica') throw new WrongNodeState(node.name, role === undefined ? 'it has no data yet.' : 'it is a primary, and must rejoin to become a replica.');
   await reserveReplica(upstream, node.name, credentials);
   // The file comes first, so that the server follows the new upstream after a restart too.
-  await saveUpstream(node, upstream);
+  await saveUpstream(node, upstream, credentials);
   await server.startWhole(node, credentials);
-  await withSession(node, credentials.superuser, (session) => pointTo(session, upstream));
+  await withSession(node, credentials.superuser, (session) => setEach(session, loginOf(node, credentials)).then(() => pointTo(session, upstream)));
   await adoptSettings(node, upstream, credentials);
 };
 
@@ -175,7 +188,7 @@ export const waitUntilCaughtUp = async (copy: Copy): Promise<void> => {
 export type RejoinWay = 'as-is' | 'clone';
 
 /** A long copy logs many lines; the one that tells how it began must be among these. */
-const LOG_LINES = 2_000;
+export const LOG_LINES = 2_000;
 
 /**
  * Makes a former primary a replica. The servers themselves decide how: the upstream sends only what the node lacks when its history
@@ -248,17 +261,22 @@ const requirePrimary = async (upstream: EngineNode, credentials: EngineCredentia
   if (role !== 'primary') throw new WrongNodeState(upstream.name, 'it is not a primary, so a former primary cannot replicate from it.');
 };
 
-/** The file comes first, so that the node is a replica after a restart too. */
-const turnTo = async ({ server, node, upstream, credentials }: Copy): Promise<void> => {
+/**
+ * The file comes first, so that the node is a replica after a restart too.
+ * @param admit lets a standby's node in. Its own replicas are shut out before, since they would copy its new data over theirs. Its readers stay.
+ */
+export const turnTo = async ({ server, node, upstream, credentials }: Copy, admit?: () => Promise<void>): Promise<void> => {
   // A running server would keep the migration's login for its upstream.
   if ((await roleOf(node))?.role === 'migrating') await server.stopInAnyCase(node);
   // A server that starts needs a full copy.
   if (!(await server.isRunning(node))) await matchRelease(server, node, await runningRelease(upstream, credentials));
-  await saveUpstream(node, upstream);
+  await saveUpstream(node, upstream, credentials);
   await server.start(node, credentials);
   await withSession(node, credentials.superuser, async (session) => {
+    await setEach(session, loginOf(node, credentials));
+    if (admit) await releaseAllReplicas(node, session, credentials).then(admit);
     await pointTo(session, upstream);
-    await endClients(session);
+    if (!admit) await endClients(session);
     await releaseAllReplicas(node, session, credentials);
     await session.ask('CONFIG', 'SET', 'replica-serve-stale-data', 'yes');
   });
@@ -320,6 +338,10 @@ const settleFormerData = async (node: EngineNode, upstream: EngineNode, way: Rej
     if (way === 'clone' && !(await hasAllOf(upstream, node))) return keepFormerData(node);
     await machine.removePath(LAYOUT.former);
   }
+  return lastKept(node);
+};
+
+export const lastKept = async ({ machine }: EngineNode): Promise<KeptData | undefined> => {
   const text = await readIfThere(machine, KEPT_FILE);
   return text === undefined ? undefined : (JSON.parse(text) as KeptData);
 };

@@ -91,7 +91,7 @@ export const REDIS_FAMILY: readonly CatalogueEngine[] = [
     endOfLife: { '7': '2029-12-01', '7.0': '2024-07-29' },
     tested: REDIS_TESTED,
     capabilities: REDIS_CAPABILITIES,
-    traits: { ...REDIS_TRAITS, upgrade: REDIS_UPGRADE, minorsChangeFormat: true, oldestReaderOf },
+    traits: { ...REDIS_TRAITS, upgrade: REDIS_UPGRADE, standby: 'immediate', minorsChangeFormat: true, oldestReaderOf },
   },
   {
     id: 'valkey',
@@ -103,7 +103,7 @@ export const REDIS_FAMILY: readonly CatalogueEngine[] = [
     endOfLife: { '8': '2030-03-31' },
     tested: VALKEY_TESTED,
     capabilities: REDIS_CAPABILITIES,
-    traits: { ...REDIS_TRAITS, shortName: 'vk', client: clientOf('valkey'), upgrade: REDIS_UPGRADE },
+    traits: { ...REDIS_TRAITS, shortName: 'vk', client: clientOf('valkey'), upgrade: REDIS_UPGRADE, standby: 'immediate' },
   },
   {
     id: 'keydb',

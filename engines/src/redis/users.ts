@@ -1,11 +1,12 @@
 import { createHash } from 'node:crypto';
 import { passwordsOf, type ClientPasswords, type EngineCredentials, type EngineNode, type LoginWithOwnPassword, type PasswordLogin } from '@holdfast/domain';
 import { readIfThere } from '@holdfast/infra/machine-files';
-import { LAYOUT } from './layout.js';
+import { LAYOUT, type Settings } from './layout.js';
 import { REDIS_CHECK } from './spec/check.js';
 import { alignDefaultUser, allowsDefaultUser, applicationRights, defaultUserRule, endDefaultSessions, hasDefaultUser } from './application-user.js';
 import { type Dialect, dialectOf, REDIS_7 } from './dialect.js';
 import { type Session, withSession } from './session.js';
+import { isStandbyUser, saveAcl, standbyHost, standbyUser } from './standby-login.js';
 
 /**
  * The administrator may also inspect the server. It cannot manage users or settings directly, because those commands cannot be restricted
@@ -33,6 +34,12 @@ export const hashOf = (password: string): string => `#${createHash('sha256').upd
 
 /** Each replica has its own user, by which the upstream identifies it and can revoke its access. */
 export const replicaUser = (credentials: EngineCredentials, replicaName: string): string => `${credentials.replication.user}:${replicaName}`;
+
+/** How a replica logs in and names itself on its upstream. */
+export const loginOf = ({ name, machine, standby }: EngineNode, credentials: EngineCredentials): Settings => [
+  ['masteruser', standby === undefined ? replicaUser(credentials, name) : standbyUser(credentials, name)],
+  ['replica-announce-ip', standby === undefined ? machine.addresses.peers : standbyHost(name)],
+];
 
 export const replicaNameOf = (credentials: EngineCredentials, user: string): string | undefined => {
   const prefix = replicaUser(credentials, '');
@@ -91,36 +98,37 @@ export const reserveReplica = async (upstream: EngineNode, replicaName: string, 
   });
 };
 
+/** Lets a standby's node in until the source restarts. Deletes its ordinary user, with which even a single node would start closed after a crash. */
+export const admitStandby = async (source: EngineNode, session: Session, name: string, credentials: EngineCredentials): Promise<void> => {
+  await session.ask('ACL', 'SETUSER', standbyUser(credentials, name), ...ownRule(credentials.replication, REPLICATION_RIGHTS));
+  if (await removeUsers(session, [replicaUser(credentials, name)])) await saveUsers(source, session, credentials);
+};
+
 /** Deletes the replica's user, which disconnects it. Does nothing if the user does not exist. */
 export const releaseReplica = async (upstream: EngineNode, replicaName: string, credentials: EngineCredentials): Promise<void> => {
   await withSession(upstream, credentials.superuser, async (session) => {
-    if (await removeUsers(session, [replicaUser(credentials, replicaName)])) await saveUsers(upstream, session, credentials);
+    if (await removeUsers(session, [replicaUser(credentials, replicaName), standbyUser(credentials, replicaName)])) await saveUsers(upstream, session, credentials);
   });
 };
 
 /** Deletes the replica users left on a former primary. */
 export const releaseAllReplicas = async (node: EngineNode, session: Session, credentials: EngineCredentials): Promise<void> => {
   const users = (await session.ask('ACL', 'USERS')) as string[];
-  if (await removeUsers(session, users.filter((user) => replicaNameOf(credentials, user) !== undefined))) await saveUsers(node, session, credentials);
+  const replicas = users.filter((user) => replicaNameOf(credentials, user) !== undefined || isStandbyUser(user));
+  if (await removeUsers(session, replicas)) await saveUsers(node, session, credentials);
 };
 
 /** Removing a user also ends its connections. Returns whether any existed. */
 const removeUsers = async (session: Session, users: readonly string[]): Promise<boolean> =>
   users.length > 0 && (await session.ask('ACL', 'DELUSER', ...users)) !== 0;
 
-/** Saves the ACL file. Users that `admitPeople` has switched off are on in the file, and stay off for clients: the transaction is atomic. */
+/** Saves the ACL file. Users that `admitPeople` has switched off are on in the file, and stay off for clients. */
 export const saveUsers = async (node: EngineNode, session: Session, credentials: EngineCredentials): Promise<void> => {
   const lines = (await session.ask('ACL', 'LIST')) as string[];
   const off = disabledIn(lines, credentials);
   const disabledByOwner = off.includes(credentials.application.user) ? await readIfThere(node.machine, LAYOUT.disabledUsers) : undefined;
-  if (disabledByOwner === undefined) return void (await session.ask('ACL', 'SAVE'));
-  const shutOut = [...off.filter((user) => !disabledByOwner.split(' ').includes(user)), ...(hasDefaultUser(lines) ? ['default'] : [])];
-  await session.ask('MULTI');
-  for (const user of shutOut) await session.ask('ACL', 'SETUSER', user, 'on');
-  await session.ask('ACL', 'SAVE');
-  for (const user of shutOut) await session.ask('ACL', 'SETUSER', user, 'off');
-  const failure = ((await session.ask('EXEC')) as unknown[]).find((reply) => reply instanceof Error);
-  if (failure !== undefined) throw failure;
+  if (disabledByOwner === undefined) return saveAcl(session);
+  await saveAcl(session, [...off.filter((user) => !disabledByOwner.split(' ').includes(user)), ...(hasDefaultUser(lines) ? ['default'] : [])]);
 };
 
 /** The unreserved users that are switched off. @param lines of ACL LIST */

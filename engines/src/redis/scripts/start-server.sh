@@ -67,6 +67,10 @@ if [ -e running.pid ]; then
     sleep $given_up_seconds
   fi
 fi
+# A standby must not copy this server before Holdfast has compared their data (standby-login.ts). Somebody may have saved its user by hand.
+if grep -qs '^user [^ ]*@holdfast-standby-' users.acl; then
+  (umask 077 && grep -v '^user [^ ]*@holdfast-standby-' users.acl > users.new) && sync -d users.new && mv users.new users.acl || exit 1
+fi
 echo "$boot" > boot
 : > running.pid
 sync -d boot running.pid .

@@ -2,6 +2,7 @@ import type { RedisFlavour } from '@holdfast/engines/redis';
 import { keydbSpecifics } from './engine-redis.keydb.js';
 import { redisHarness } from './engine-redis.harness.js';
 import { redisSpecifics } from './engine-redis.specifics.js';
+import { redisStandbys } from './engine-redis.standby.js';
 import { redisSuccessors } from './engine-redis.successors.js';
 import { redisUncleanStops } from './engine-redis.unclean-stop.js';
 import { replicatedEngineContract } from '../engine.contract.js';
@@ -34,6 +35,7 @@ for (const [flavour, version] of chosen) {
   redisSpecifics(`${flavour} ${version}`, () => onLocalMachines(flavour, version));
   if (flavour === 'keydb') keydbSpecifics(() => onLocalMachines(flavour, version));
   redisUncleanStops(`${flavour} ${version}`, () => onLocalMachines(flavour, version));
+  if (flavour !== 'keydb') redisStandbys(`${flavour} ${version}`, () => onLocalMachines(flavour, version));
   redisSuccessors(`${flavour} ${version}`, () => onLocalMachines(flavour, version));
   successors(`${flavour} ${version}`, () => onLocalMachines(flavour, version));
 }
