@@ -28,6 +28,11 @@ export const redisStandby = (server: Server): StandbyDriver => ({
     ),
   follow: ({ node, source, credentials, signal }: Following) =>
     follow({ server, node: { ...node, standby: node.standby ?? {} }, upstream: source, credentials, signal }),
+  // A full copy from a lost source would block the promotion for a minute. The node has its former data until it loads the copy.
+  finishReplay: async (node, credentials) => {
+    await server.start(node, credentials);
+    await withSession(node, credentials.superuser, (session) => node.machine.assertFencingToken().then(() => session.ask(...replicaOf(NOBODY))));
+  },
 });
 
 /** The default of repl-timeout, after which a replica gives a silent connection up. Users cannot change it. */

@@ -1,24 +1,26 @@
+import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { connect, createServer, type Socket } from 'node:net';
 import type { EngineNode, KeptData, SourceLink } from '@holdfast/domain';
 import { REDIS_LAG, type RedisEngine } from '@holdfast/engines/redis';
 import { holdsSoon } from '../../../support/holds-soon.js';
 import { deploy, join, type MakeEngineHarness, never, PATIENCE_MS, readRows, switchOver, writeRows } from '../engine.harness.js';
+import { identityFor } from '../node-identity.js';
 import { standbyContract, type StandbyHarness } from '../standby.contract.js';
-import { ask, powerCut, REDIS_CREDENTIALS, setUser } from './engine-redis.harness.js';
+import { ask, powerCut, REDIS_CREDENTIALS, SERVICE, setUser } from './engine-redis.harness.js';
 
 const ONE_WAY_MS = 25;
 
 /** The public address of a server at a distant site. */
 const distantLink = async (host: string, port: number, target: () => EngineNode) => {
   const sockets = new Set<Socket>();
-  const link = { isCut: false, carried: '' };
+  const link = { isCut: false, carried: '', stallsAfterBytes: Infinity };
   const pass = (from: Socket, to: Socket): void => {
     sockets.add(from);
     from.on('error', () => to.destroy()).on('close', () => setTimeout(() => to.destroy(), ONE_WAY_MS));
     from.on('data', (bytes) => {
       link.carried += bytes.toString('latin1');
-      setTimeout(() => to.write(bytes), ONE_WAY_MS);
+      if (link.carried.length <= link.stallsAfterBytes) setTimeout(() => to.write(bytes), ONE_WAY_MS);
     });
   };
   const server = createServer((near) => {
@@ -116,6 +118,19 @@ export const redisStandbys = (title: string, make: MakeEngineHarness): void => {
       for (const each of [node, sibling]) await follow(each);
     });
 
+    it('refuses a server with a certificate of another authority', async () => {
+      const [genuine, other] = [source, await harness.createNode('other')];
+      const identity = await identityFor(other, { isForeign: true });
+      await harness.engine.certify?.(other, identity);
+      source = { ...other, authority: identity.authority };
+      await harness.engine.startAsPrimary(source, credentials);
+      link.cut();
+      link.isCut = false;
+      await holdsSoon(async () => expect((await node.machine.serviceLog(SERVICE, 20)).join()).toContain('certificate verify failed'));
+      source = genuine;
+      for (const each of [node, sibling]) await follow(each);
+    });
+
     it('is no synchronous replica to Holdfast, although WAIT counts it', async () => {
       await harness.engine.setSyncPolicy(source, { required: 1, among: [replica.name] }, credentials);
       const health = await harness.engine.health(source, credentials);
@@ -144,8 +159,9 @@ export const redisStandbys = (title: string, make: MakeEngineHarness): void => {
       [source, replica] = [replica, source];
       await writeRows(harness, source, [5]);
       expect(await claimsAll()).toBe(false);
+      const reader = await harness.connect(node);
       for (const each of [node, sibling]) expect(await follow(each)).toBe('follows');
-      await hasRow(node, 5);
+      await holdsSoon(async () => expect(await reader.read()).toContain(5)).finally(() => reader.close());
       await holdsSoon(async () => expect(await claimsAll()).toBe(true));
       expect(await countOf(source, 'sync_full')).toBe(0);
     });
@@ -221,6 +237,21 @@ export const redisStandbys = (title: string, make: MakeEngineHarness): void => {
       await isShutOut();
       for (const attempt of [follow, rejoin]) await expect(attempt()).rejects.toThrow('seems to have lost its data');
       expect([await readRows(harness, node), await claimsAll()]).toEqual([[1, 2, 3, 4, 5, 6, 7], false]);
+    });
+
+    it('takes over with its former data when the source is lost during a full copy', async () => {
+      const { engine, standby } = harness;
+      await ask(source, ['MSET', 'large', randomBytes(300_000).toString('hex'), 'a', '1', 'b', '2', 'c', '3']);
+      link.stallsAfterBytes = link.carried.length + 100_000;
+      const stop = new AbortController();
+      const copying = expect(engine.rejoinAsReplica(node, afar(), credentials, stop.signal)).rejects.toThrow();
+      await holdsSoon(async () => expect(await countOf(node, 'master_sync_read_bytes')).toBeGreaterThan(0));
+      stop.abort();
+      await copying;
+      await standby.finishReplay?.(node, credentials, never());
+      await engine.promote(node, credentials);
+      await writeRows(harness, node, [8]);
+      expect(await readRows(harness, node)).toEqual([1, 2, 3, 4, 5, 6, 7, 8]);
     });
   });
 };
