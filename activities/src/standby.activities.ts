@@ -5,6 +5,7 @@ import {
   primaryOf,
   settingsToFollow,
   type ClusterNode,
+  type EngineCredentials,
   type EngineNode,
   type ExistingCluster,
   type Replay,
@@ -76,12 +77,7 @@ export class FollowingActivities implements FollowingCalls {
     const [{ cluster }, credentials] = [open, await this.clusters.credentials(context)];
     const writers: string[] = [];
     const problems = await problemsOn(open, cluster.nodes.filter(hasServed), async (node) => {
-      const nodeId = node.machine.id;
-      const isFormer = nodeId === cluster.standby?.former?.primaryId;
-      const health = isFormer ? undefined : await replicated(open).health(node, credentials);
-      if (health !== undefined && !(health.reachable && health.role === 'primary')) return;
-      await replicated(open).halt(node);
-      writers.push(nodeId);
+      if (await haltIfWriting(open, node, credentials)) writers.push(node.machine.id);
     });
     const fenced = writers.filter((id) => memberOf(cluster, id).status !== 'fenced');
     await this.clusters.ledger.record(
@@ -188,7 +184,10 @@ export class FollowingActivities implements FollowingCalls {
     const isFenced = memberOf(open.cluster, nodeId).status === 'fenced';
     const from = await linkToSource(clusters, context, open.cluster);
     const [engine, source] = [replicated(from), await primaryOfSource(from)];
-    await giveUpLeases(open, node, isFenced ? () => engine.halt(node) : undefined);
+    // A former primary may have restarted, blocked only by its missing lease.
+    if (isFenced) await haltIfWriting({ ...open, engine: from.engine }, node, credentials);
+    await node.machine.leases?.waive();
+    if (node.machine.leases !== undefined) await endFormerGrants(open, node.machine);
     const mustRejoin = isFenced || !(await engine.hasCompleteData(node));
     // The server's own accounts come first where it runs, since it may log in to the source with one of them.
     if (!mustRejoin && (await engine.health(node, credentials)).reachable) requireNone(await applyPasswords(clusters, context, [nodeId]));
@@ -203,12 +202,12 @@ export class FollowingActivities implements FollowingCalls {
   }
 }
 
-/** A former primary may have restarted, blocked only by its missing lease, so it is stopped first. */
-const giveUpLeases = async (open: OpenCluster, { machine }: EngineNode, halt: (() => Promise<void>) | undefined): Promise<void> => {
-  await halt?.();
-  if (machine.leases === undefined) return;
-  await machine.leases.waive();
-  await endFormerGrants(open, machine);
+/** Also stops a fenced server that does not answer. One that is read-only goes on, since it may then rejoin without a copy. Needs the engine's own driver. */
+const haltIfWriting = async (open: OpenCluster, node: EngineNode, credentials: EngineCredentials): Promise<boolean> => {
+  const health = await replicated(open).health(node, credentials);
+  const mayWrite = health.reachable ? health.role === 'primary' : memberOf(open.cluster, node.name).status === 'fenced';
+  if (mayWrite) await replicated(open).halt(node);
+  return mayWrite;
 };
 
 const requireNone = (problems: readonly string[]): void => {

@@ -1934,6 +1934,74 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/v1/clusters/{cluster}/standby/detach": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Turns a standby into a cluster of its own, for example to take rows from it. Its source goes on. */
+        post: operations["detachstandby.request"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/clusters/{cluster}/standby/replay": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Changes the delay of a standby, stops it just before a mistake, or lets it go on. */
+        post: operations["configurestandby.request"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/clusters/{cluster}/standby/switch": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Lets a standby take the writes, and makes its source a standby. Without --force, no acknowledged write is lost. */
+        post: operations["switchsite.request"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/clusters/{cluster}/standbys": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Creates a standby: a read-only cluster at another site that follows this one, and can take its place. */
+        post: operations["createstandby.request"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/v1/clusters/{cluster}/start": {
         parameters: {
             query?: never;
@@ -5187,6 +5255,105 @@ export interface components {
             operation: "rotate-backup-key";
         } | {
             input?: {
+                /** @description Clouds: the name of the cloud account. Needed if the project has several for the provider. */
+                account?: string;
+                /**
+                 * @description A floating address: a spare address in the hosts’ network that moves between nodes.
+                 * @example 10.0.0.100
+                 */
+                address?: string;
+                /**
+                 * @description With `primary`, losing a replica pauses no write. With `replica`, pooled connections survive a switchover. Default: `primary` with an address of your own, three or more nodes and no transaction pool.
+                 * @enum {string}
+                 */
+                addressOn?: "primary" | "replica";
+                /** @description An address or range that may connect, if the source is open to all. */
+                allow?: string[];
+                /** @description PostgreSQL, MySQL and MariaDB: apply each commit only this long after it was made, such as 1h. It is received at once. */
+                delayMs?: number;
+                /** @description Clouds: the disk size, such as 200GB or 1TB. Where the disk comes with the machine type, it is a minimum. */
+                disk?: string;
+                /**
+                 * @description Where the proxy runs. Default: on the nodes with a cloud, an address, a DNS name or no free host; otherwise on a dedicated machine.
+                 * @enum {string}
+                 */
+                endpoint?: "nodes" | "machine";
+                /** @description Provider ssh: a label that the hosts must have, including those of nodes added later. */
+                hostLabels?: {
+                    [key: string]: string;
+                };
+                /** @description Provider ssh: the host of each new node, starting with the primary, then the endpoint’s host. Holdfast chooses the rest. */
+                hosts?: string[];
+                /**
+                 * @description Name of the standby.
+                 * @example shop-west
+                 */
+                name: string;
+                /**
+                 * @description Schedule no backups for the new cluster. By default it is backed up to the default repository immediately, and then daily.
+                 * @enum {boolean}
+                 */
+                noBackups?: true;
+                /** @description Number of nodes. Default: the same as the source. */
+                nodes?: number;
+                /** @description Machine size. Default: the source’s size. */
+                plan?: string;
+                /**
+                 * @description Clouds: clients connect only in the cloud’s private network. It cannot be changed, and copies inherit it.
+                 * @enum {boolean}
+                 */
+                private?: true;
+                /** @description Default: the source’s provider. */
+                provider?: string;
+                /** @description Default: the source’s region, or the first one of another provider. */
+                region?: string;
+                /** @description Clouds: the machine type. Default: the cheapest that fits the plan, or that of the existing nodes. */
+                size?: string;
+                /** @description Major version. It must be the source’s, which is the default. */
+                version?: string;
+                /** @description Provider ssh: the minimum number of zones that the nodes must span, even after later changes. */
+                zones?: number;
+            };
+            /** @enum {string} */
+            operation: "create-standby";
+        } | {
+            input?: {
+                /** @description PostgreSQL, MySQL and MariaDB: apply each commit only this long after it was made, such as 1h. It is received at once. 0 ends the delay. */
+                delayMs?: number;
+                /**
+                 * @description Go on after a stop, with the delay. What it was stopped for is then applied.
+                 * @enum {boolean}
+                 */
+                resume?: true;
+                /**
+                 * @description Apply every commit before this past time now, and no other.
+                 * @example 2026-11-21T12:00:01Z
+                 */
+                stopAt?: string;
+            };
+            /** @enum {string} */
+            operation: "configure-standby";
+        } | {
+            input?: {
+                /**
+                 * @description Switch even if tables that are not replicated have rows (PostgreSQL: unlogged tables).
+                 * @enum {boolean}
+                 */
+                allowDataLoss?: true;
+                /**
+                 * @description Take over without the source, whose site is lost or cut off. The plan says which writes are lost.
+                 * @enum {boolean}
+                 */
+                force?: true;
+            };
+            /** @enum {string} */
+            operation: "switch-site";
+        } | {
+            input?: Record<string, never>;
+            /** @enum {string} */
+            operation: "detach-standby";
+        } | {
+            input?: {
                 /**
                  * @description The database of these publications and slots. Default: `app`.
                  * @example app
@@ -6016,6 +6183,26 @@ export interface components {
             /** @description An account on the source. Validation names any privilege that it lacks. Optional for Valkey and Redis, which use the default user. */
             user?: string;
         };
+        ConfigureStandbyBody: {
+            /** @description PostgreSQL, MySQL and MariaDB: apply each commit only this long after it was made, such as 1h. It is received at once. 0 ends the delay. */
+            delayMs?: number;
+            /** @description Start it in the cluster’s next maintenance window. */
+            inWindow?: boolean;
+            /** @description The hash of the confirmed plan: 412 if the plan has changed. */
+            planHash?: string;
+            /** @description The reason, recorded in the events. */
+            reason?: string;
+            /**
+             * @description Go on after a stop, with the delay. What it was stopped for is then applied.
+             * @enum {boolean}
+             */
+            resume?: true;
+            /**
+             * @description Apply every commit before this past time now, and no other.
+             * @example 2026-11-21T12:00:01Z
+             */
+            stopAt?: string;
+        };
         /** @enum {string} */
         Consent: "downtime" | "data-loss" | "lockout" | "preview";
         ControlPlane: {
@@ -6091,6 +6278,72 @@ export interface components {
             id: string;
             /** @description Shown only once. */
             token: string;
+        };
+        CreateStandbyBody: {
+            /** @description Clouds: the name of the cloud account. Needed if the project has several for the provider. */
+            account?: string;
+            /**
+             * @description A floating address: a spare address in the hosts’ network that moves between nodes.
+             * @example 10.0.0.100
+             */
+            address?: string;
+            /**
+             * @description With `primary`, losing a replica pauses no write. With `replica`, pooled connections survive a switchover. Default: `primary` with an address of your own, three or more nodes and no transaction pool.
+             * @enum {string}
+             */
+            addressOn?: "primary" | "replica";
+            /** @description An address or range that may connect, if the source is open to all. */
+            allow?: string[];
+            /** @description PostgreSQL, MySQL and MariaDB: apply each commit only this long after it was made, such as 1h. It is received at once. */
+            delayMs?: number;
+            /** @description Clouds: the disk size, such as 200GB or 1TB. Where the disk comes with the machine type, it is a minimum. */
+            disk?: string;
+            /**
+             * @description Where the proxy runs. Default: on the nodes with a cloud, an address, a DNS name or no free host; otherwise on a dedicated machine.
+             * @enum {string}
+             */
+            endpoint?: "nodes" | "machine";
+            /** @description Provider ssh: a label that the hosts must have, including those of nodes added later. */
+            hostLabels?: {
+                [key: string]: string;
+            };
+            /** @description Provider ssh: the host of each new node, starting with the primary, then the endpoint’s host. Holdfast chooses the rest. */
+            hosts?: string[];
+            /** @description Start it in the cluster’s next maintenance window. */
+            inWindow?: boolean;
+            /**
+             * @description Name of the standby.
+             * @example shop-west
+             */
+            name: string;
+            /**
+             * @description Schedule no backups for the new cluster. By default it is backed up to the default repository immediately, and then daily.
+             * @enum {boolean}
+             */
+            noBackups?: true;
+            /** @description Number of nodes. Default: the same as the source. */
+            nodes?: number;
+            /** @description Machine size. Default: the source’s size. */
+            plan?: string;
+            /** @description The hash of the confirmed plan: 412 if the plan has changed. */
+            planHash?: string;
+            /**
+             * @description Clouds: clients connect only in the cloud’s private network. It cannot be changed, and copies inherit it.
+             * @enum {boolean}
+             */
+            private?: true;
+            /** @description Default: the source’s provider. */
+            provider?: string;
+            /** @description The reason, recorded in the events. */
+            reason?: string;
+            /** @description Default: the source’s region, or the first one of another provider. */
+            region?: string;
+            /** @description Clouds: the machine type. Default: the cheapest that fits the plan, or that of the existing nodes. */
+            size?: string;
+            /** @description Major version. It must be the source’s, which is the default. */
+            version?: string;
+            /** @description Provider ssh: the minimum number of zones that the nodes must span, even after later changes. */
+            zones?: number;
         };
         CreateUserBody: {
             /** @description Start it in the cluster’s next maintenance window. */
@@ -6597,6 +6850,16 @@ export interface components {
             };
             /** @enum {string} */
             operation: "deploy-cluster";
+        };
+        DetachStandbyBody: {
+            /** @description The name of the target, typed as confirmation. */
+            confirm: string;
+            /** @description Start it in the cluster’s next maintenance window. */
+            inWindow?: boolean;
+            /** @description The hash of the confirmed plan: 412 if the plan has changed. */
+            planHash?: string;
+            /** @description The reason, recorded in the events. */
+            reason?: string;
         };
         DeviceLogin: {
             /** @description A secret, with which the client collects its token. */
@@ -7736,7 +7999,7 @@ export interface components {
             undone?: string[];
         };
         /** @enum {string} */
-        OperationKind: "deploy-cluster" | "add-node" | "promote-node" | "remove-node" | "drain-node" | "undrain-node" | "reboot-node" | "inspect-node" | "end-inspection" | "resync-cluster" | "enable-pool" | "disable-pool" | "enable-acme" | "disable-acme" | "fail-over-cluster" | "repair-cluster" | "replace-endpoint" | "configure-cluster" | "restrict-access" | "renew-certificates" | "stop-cluster" | "start-cluster" | "delete-cluster" | "add-extensions" | "reboot-cluster" | "set-replication" | "set-priority" | "release-cluster" | "retune-cluster" | "resize-cluster" | "update-cluster" | "move-endpoint" | "upgrade-cluster" | "roll-back-upgrade" | "finish-upgrade" | "restore-in-place" | "revert-restore" | "accept-restore" | "inspect-backup" | "end-backup-inspection" | "rotate-backup-key" | "enable-cdc" | "disable-cdc" | "drop-cdc-slot" | "rotate-credentials" | "retire-credentials" | "rotate-ca" | "retire-ca" | "rotate-passwords" | "rotate-machine-keys" | "create-database" | "drop-database" | "create-user" | "drop-user" | "reset-user-password" | "back-up-cluster" | "verify-backup" | "restore-backup" | "delete-backup" | "undelete-cluster" | "clone-cluster" | "rehearse-upgrade" | "configure-migration" | "validate-migration" | "start-migration" | "compare-migration" | "cut-over-migration" | "roll-back-migration" | "finish-migration" | "cancel-migration" | "repeat-request";
+        OperationKind: "deploy-cluster" | "add-node" | "promote-node" | "remove-node" | "drain-node" | "undrain-node" | "reboot-node" | "inspect-node" | "end-inspection" | "resync-cluster" | "enable-pool" | "disable-pool" | "enable-acme" | "disable-acme" | "fail-over-cluster" | "repair-cluster" | "replace-endpoint" | "configure-cluster" | "restrict-access" | "renew-certificates" | "stop-cluster" | "start-cluster" | "delete-cluster" | "add-extensions" | "reboot-cluster" | "set-replication" | "set-priority" | "release-cluster" | "retune-cluster" | "resize-cluster" | "update-cluster" | "move-endpoint" | "upgrade-cluster" | "roll-back-upgrade" | "finish-upgrade" | "restore-in-place" | "revert-restore" | "accept-restore" | "inspect-backup" | "end-backup-inspection" | "rotate-backup-key" | "create-standby" | "configure-standby" | "switch-site" | "detach-standby" | "enable-cdc" | "disable-cdc" | "drop-cdc-slot" | "rotate-credentials" | "retire-credentials" | "rotate-ca" | "retire-ca" | "rotate-passwords" | "rotate-machine-keys" | "create-database" | "drop-database" | "create-user" | "drop-user" | "reset-user-password" | "back-up-cluster" | "verify-backup" | "restore-backup" | "delete-backup" | "undelete-cluster" | "clone-cluster" | "rehearse-upgrade" | "configure-migration" | "validate-migration" | "start-migration" | "compare-migration" | "cut-over-migration" | "roll-back-migration" | "finish-migration" | "cancel-migration" | "repeat-request";
         OperationList: {
             items: components["schemas"]["OperationRow"][];
             nextCursor?: string;
@@ -9302,6 +9565,145 @@ export interface components {
             inWindow?: boolean;
             /** @enum {string} */
             operation: "rotate-backup-key";
+            /** @description The hash of the confirmed plan: 412 if the plan has changed. */
+            planHash?: string;
+            /** @description The reason, recorded in the events. */
+            reason?: string;
+            /** @description If the same is already proposed and open, returns that proposal instead of a new one. */
+            reuse?: boolean;
+        } | {
+            /** @description Id or name; absent for a deployment. */
+            cluster?: string;
+            input?: {
+                /** @description Clouds: the name of the cloud account. Needed if the project has several for the provider. */
+                account?: string;
+                /**
+                 * @description A floating address: a spare address in the hosts’ network that moves between nodes.
+                 * @example 10.0.0.100
+                 */
+                address?: string;
+                /**
+                 * @description With `primary`, losing a replica pauses no write. With `replica`, pooled connections survive a switchover. Default: `primary` with an address of your own, three or more nodes and no transaction pool.
+                 * @enum {string}
+                 */
+                addressOn?: "primary" | "replica";
+                /** @description An address or range that may connect, if the source is open to all. */
+                allow?: string[];
+                /** @description PostgreSQL, MySQL and MariaDB: apply each commit only this long after it was made, such as 1h. It is received at once. */
+                delayMs?: number;
+                /** @description Clouds: the disk size, such as 200GB or 1TB. Where the disk comes with the machine type, it is a minimum. */
+                disk?: string;
+                /**
+                 * @description Where the proxy runs. Default: on the nodes with a cloud, an address, a DNS name or no free host; otherwise on a dedicated machine.
+                 * @enum {string}
+                 */
+                endpoint?: "nodes" | "machine";
+                /** @description Provider ssh: a label that the hosts must have, including those of nodes added later. */
+                hostLabels?: {
+                    [key: string]: string;
+                };
+                /** @description Provider ssh: the host of each new node, starting with the primary, then the endpoint’s host. Holdfast chooses the rest. */
+                hosts?: string[];
+                /**
+                 * @description Name of the standby.
+                 * @example shop-west
+                 */
+                name: string;
+                /**
+                 * @description Schedule no backups for the new cluster. By default it is backed up to the default repository immediately, and then daily.
+                 * @enum {boolean}
+                 */
+                noBackups?: true;
+                /** @description Number of nodes. Default: the same as the source. */
+                nodes?: number;
+                /** @description Machine size. Default: the source’s size. */
+                plan?: string;
+                /**
+                 * @description Clouds: clients connect only in the cloud’s private network. It cannot be changed, and copies inherit it.
+                 * @enum {boolean}
+                 */
+                private?: true;
+                /** @description Default: the source’s provider. */
+                provider?: string;
+                /** @description Default: the source’s region, or the first one of another provider. */
+                region?: string;
+                /** @description Clouds: the machine type. Default: the cheapest that fits the plan, or that of the existing nodes. */
+                size?: string;
+                /** @description Major version. It must be the source’s, which is the default. */
+                version?: string;
+                /** @description Provider ssh: the minimum number of zones that the nodes must span, even after later changes. */
+                zones?: number;
+            };
+            /** @description Start it in the cluster’s next maintenance window. */
+            inWindow?: boolean;
+            /** @enum {string} */
+            operation: "create-standby";
+            /** @description The hash of the confirmed plan: 412 if the plan has changed. */
+            planHash?: string;
+            /** @description The reason, recorded in the events. */
+            reason?: string;
+            /** @description If the same is already proposed and open, returns that proposal instead of a new one. */
+            reuse?: boolean;
+        } | {
+            /** @description Id or name; absent for a deployment. */
+            cluster?: string;
+            input?: {
+                /** @description PostgreSQL, MySQL and MariaDB: apply each commit only this long after it was made, such as 1h. It is received at once. 0 ends the delay. */
+                delayMs?: number;
+                /**
+                 * @description Go on after a stop, with the delay. What it was stopped for is then applied.
+                 * @enum {boolean}
+                 */
+                resume?: true;
+                /**
+                 * @description Apply every commit before this past time now, and no other.
+                 * @example 2026-11-21T12:00:01Z
+                 */
+                stopAt?: string;
+            };
+            /** @description Start it in the cluster’s next maintenance window. */
+            inWindow?: boolean;
+            /** @enum {string} */
+            operation: "configure-standby";
+            /** @description The hash of the confirmed plan: 412 if the plan has changed. */
+            planHash?: string;
+            /** @description The reason, recorded in the events. */
+            reason?: string;
+            /** @description If the same is already proposed and open, returns that proposal instead of a new one. */
+            reuse?: boolean;
+        } | {
+            /** @description Id or name; absent for a deployment. */
+            cluster?: string;
+            input?: {
+                /**
+                 * @description Switch even if tables that are not replicated have rows (PostgreSQL: unlogged tables).
+                 * @enum {boolean}
+                 */
+                allowDataLoss?: true;
+                /**
+                 * @description Take over without the source, whose site is lost or cut off. The plan says which writes are lost.
+                 * @enum {boolean}
+                 */
+                force?: true;
+            };
+            /** @description Start it in the cluster’s next maintenance window. */
+            inWindow?: boolean;
+            /** @enum {string} */
+            operation: "switch-site";
+            /** @description The hash of the confirmed plan: 412 if the plan has changed. */
+            planHash?: string;
+            /** @description The reason, recorded in the events. */
+            reason?: string;
+            /** @description If the same is already proposed and open, returns that proposal instead of a new one. */
+            reuse?: boolean;
+        } | {
+            /** @description Id or name; absent for a deployment. */
+            cluster?: string;
+            input?: Record<string, never>;
+            /** @description Start it in the cluster’s next maintenance window. */
+            inWindow?: boolean;
+            /** @enum {string} */
+            operation: "detach-standby";
             /** @description The hash of the confirmed plan: 412 if the plan has changed. */
             planHash?: string;
             /** @description The reason, recorded in the events. */
@@ -11248,6 +11650,26 @@ export interface components {
         };
         SwitchProjectBody: {
             project: string;
+        };
+        SwitchSiteBody: {
+            /**
+             * @description Switch even if tables that are not replicated have rows (PostgreSQL: unlogged tables).
+             * @enum {boolean}
+             */
+            allowDataLoss?: true;
+            /** @description The name of the target, typed as confirmation. */
+            confirm: string;
+            /**
+             * @description Take over without the source, whose site is lost or cut off. The plan says which writes are lost.
+             * @enum {boolean}
+             */
+            force?: true;
+            /** @description Start it in the cluster’s next maintenance window. */
+            inWindow?: boolean;
+            /** @description The hash of the confirmed plan: 412 if the plan has changed. */
+            planHash?: string;
+            /** @description The reason, recorded in the events. */
+            reason?: string;
         };
         TerminalOffer: {
             /** @description A terminal ends after this long without input. */
@@ -16302,6 +16724,170 @@ export interface operations {
                 };
                 content: {
                     "application/json": components["schemas"]["Cluster"];
+                };
+            };
+            /** @description A problem. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    "detachstandby.request": {
+        parameters: {
+            query?: never;
+            header?: {
+                /** @description Makes a retry of this request return the same response. */
+                "Idempotency-Key"?: string;
+                /** @description From a comparison: 412 if somebody has changed the cluster since. */
+                "If-Match"?: string;
+            };
+            path: {
+                /** @description Id or name. */
+                cluster: string;
+            };
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["DetachStandbyBody"];
+            };
+        };
+        responses: {
+            /** @description Turns a standby into a cluster of its own, for example to take rows from it. Its source goes on. */
+            202: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["AcceptedOperation"];
+                };
+            };
+            /** @description A problem. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    "configurestandby.request": {
+        parameters: {
+            query?: never;
+            header?: {
+                /** @description Makes a retry of this request return the same response. */
+                "Idempotency-Key"?: string;
+                /** @description From a comparison: 412 if somebody has changed the cluster since. */
+                "If-Match"?: string;
+            };
+            path: {
+                /** @description Id or name. */
+                cluster: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: {
+            content: {
+                "application/json": components["schemas"]["ConfigureStandbyBody"];
+            };
+        };
+        responses: {
+            /** @description Changes the delay of a standby, stops it just before a mistake, or lets it go on. */
+            202: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["AcceptedOperation"];
+                };
+            };
+            /** @description A problem. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    "switchsite.request": {
+        parameters: {
+            query?: never;
+            header?: {
+                /** @description Makes a retry of this request return the same response. */
+                "Idempotency-Key"?: string;
+                /** @description From a comparison: 412 if somebody has changed the cluster since. */
+                "If-Match"?: string;
+            };
+            path: {
+                /** @description Id or name. */
+                cluster: string;
+            };
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["SwitchSiteBody"];
+            };
+        };
+        responses: {
+            /** @description Lets a standby take the writes, and makes its source a standby. Without --force, no acknowledged write is lost. */
+            202: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["AcceptedOperation"];
+                };
+            };
+            /** @description A problem. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    "createstandby.request": {
+        parameters: {
+            query?: never;
+            header?: {
+                /** @description Makes a retry of this request return the same response. */
+                "Idempotency-Key"?: string;
+                /** @description From a comparison: 412 if somebody has changed the cluster since. */
+                "If-Match"?: string;
+            };
+            path: {
+                /** @description Id or name. */
+                cluster: string;
+            };
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["CreateStandbyBody"];
+            };
+        };
+        responses: {
+            /** @description Creates a standby: a read-only cluster at another site that follows this one, and can take its place. */
+            202: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["AcceptedOperation"];
                 };
             };
             /** @description A problem. */

@@ -27,7 +27,6 @@ export const followNode = async (job: NodeToFollow): Promise<Rejoined | undefine
     if (way === 'lacks-log' && (await replayArchive(job))) way = await driver.follow(job);
     if (way === 'follows') return undefined;
   }
-  await replicated(from).halt(node);
   return replicated(from).rejoinAsReplica(node, source, credentials, signal, showProgress());
 };
 
