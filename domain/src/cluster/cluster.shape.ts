@@ -9,7 +9,7 @@ import type { AuthorityDescription } from '../ports/secrets.js';
 import type { NextAuthority } from './authority.js';
 import type { ClientLogins, PasswordRotation } from './logins.js';
 import type { ReleasedServer } from './release.js';
-import type { LinkedStandby, Standby } from '../standby/standby.state.js';
+import type { LinkedStandby, Standby } from '../standby/standby.shape.js';
 import type { Upgrade } from '../upgrade/upgrade.state.js';
 import type { Migration } from '../migration/migration.state.js';
 

@@ -7,7 +7,7 @@ import { refuse, type Fault, type Refusal } from '../kernel/decision.js';
 import type { DefaultBackups } from '../backup/backup-choice.js';
 import type { PlacementRequest } from '../host/host-offer.js';
 import type { MachineSupply } from '../ports/provider.js';
-import type { Standby } from '../standby/standby.state.js';
+import type { Standby } from '../standby/standby.shape.js';
 import type { Rehearsal } from '../upgrade/rehearsal.js';
 import { alternativeNamesFault } from './certificates.js';
 import type { ServerParameters } from './cluster.shape.js';

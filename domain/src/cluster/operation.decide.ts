@@ -3,10 +3,11 @@ import { accept, refuse, type Decision, type Fault, type Refusal } from '../kern
 import type { FactMetadata, NewFact } from '../kernel/fact.js';
 import type { OperationPlan } from '../operation/operation.state.js';
 import { DEFAULT_PROJECT, projectOfCluster } from '../people/people.js';
-import { STANDBY_CREATION } from '../standby/standby.state.js';
 import type { ClusterEvent, ClusterLifeEvent, OperationAcceptedData } from './cluster.events.js';
 import type { ClusterShape } from './cluster.shape.js';
-import { ABSENT_CLUSTER, endsCluster, evolveCluster, FAILOVER, isBackupWork, REPAIR, type Cluster, type ExistingCluster } from './cluster.state.js';
+import {
+  ABSENT_CLUSTER, DELETION, endsCluster, evolveCluster, FAILOVER, isBackupWork, RELEASE, REPAIR, type Cluster, type ExistingCluster,
+} from './cluster.state.js';
 import type { DeployClusterInput, Offer } from './deployment.rules.js';
 import { endpointOnNodesFor } from './endpoint.rules.js';
 import { loginsFor } from './inheritance.js';
@@ -44,6 +45,9 @@ export const REHEARSAL = 'rehearse-upgrade';
 export const UPGRADE_OPERATIONS: readonly string[] = ['upgrade-cluster', 'roll-back-upgrade', 'finish-upgrade'];
 /** These shut clients out of the serving nodes, and then swap those for the nodes aside. */
 export const RESTORE_SWAPS: readonly string[] = ['restore-in-place', 'revert-restore'];
+export const STANDBY_CREATION = 'create-standby';
+/** These replace or end the log that a standby follows. */
+export const NOT_WITH_STANDBYS: readonly string[] = [DELETION, RELEASE, ...UPGRADE_OPERATIONS, ...RESTORE_SWAPS, 'start-migration'];
 
 /** Whether the operation makes its cluster; its input is then a DeployClusterInput. */
 export const makesCluster = (kind: string): boolean =>

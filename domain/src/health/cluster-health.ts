@@ -1,5 +1,5 @@
 import type { EngineSpec } from '../catalogue/engine-traits.js';
-import { isCloudProvider, traitsOfProvider } from '../catalogue/providers.js';
+import { traitsOfProvider } from '../catalogue/providers.js';
 import type { ClusterNode, NodeRole } from '../cluster/cluster.shape.js';
 import { FAILOVER, REPAIR, statusWord, type ExistingCluster } from '../cluster/cluster.state.js';
 import { whyNonePromoted } from '../cluster/priority.js';
@@ -14,6 +14,7 @@ import { hasWorkLeft, lostEndpoint } from './endpoint-health.js';
 import { adviceForEndpoint, canMoveEndpoint, endpointLosses } from './endpoint-loss.js';
 import type { FailoverTrigger } from './node-reading.js';
 import { healthOfNode, watchedNodes, type ClusterReadings, type NodeCondition, type NodeHealthNow, type NodeReading } from './node-health.js';
+import { canBeReplaced, isReplaceable, neededReplacement } from './node-replacement.js';
 import { adviceForPeerData, peerDataFault, peerWarnings, withoutPeerRisks } from './peer-health.js';
 import { adviceForPeer, isPeerLeftDown } from './peer-remedies.js';
 import { adviceForLag, ignoringLag } from './replica-lag.js';
@@ -234,31 +235,6 @@ const replicationNeedsRepair: RepairRule = ({ nodes, unconfirmed, hasSoleCopy },
     const isIdle = node.status === 'fenced' || reading.condition === 'replication-broken' || reading.condition === 'wrong-role';
     return isIdle && isFaulty(reading, FENCED_MS);
   });
-};
-
-/** Whether add-node can replace a node of this role on every provider. */
-export const isReplaceable = ({ role }: ClusterNode): boolean => role === 'member' || role === 'shard-replica';
-export const canBeReplaced = ({ provider }: Pick<ExistingCluster, 'provider'>, node: ClusterNode): boolean =>
-  isReplaceable(node) || (node.role === 'replica' && isCloudProvider(provider));
-
-/**
- * The member or replica that shall be replaced now. Each node must be healthy or lost for long enough, and none in maintenance. The healthy ones
- * must include every primary, or be the majority of the group. For peers, see `neededPeerReplacement`.
- */
-export const neededReplacement = (cluster: ExistingCluster, readings: readonly NodeReading[], now: Date): { readonly replace: string } | undefined => {
-  const { nodes } = cluster;
-  const afterMs = replaceAfterMsOf(cluster) ?? 0;
-  // A new node would get the same data, and run out of room too.
-  if (afterMs === 0 || readings.some(waitsForDisk) || nodes.some(({ id }) => maintenanceOf(cluster, id, now) !== undefined)) return undefined;
-  const seen = ignoringLag(readings);
-  const seenAs = (is: (reading: NodeReading) => boolean): ClusterNode[] => nodes.filter(({ id }) => seen.some((reading) => reading.nodeId === id && is(reading)));
-  const healthy = seenAs(({ condition, isDemoted }) => condition === 'healthy' && isDemoted !== true);
-  // Somebody works on a drained node. Beside one with wrong data, the lost node may have had the right data.
-  const lost = seenAs(({ condition, since }) => condition === 'unreachable' && now.getTime() - Date.parse(since) >= afterMs)
-    .filter((node) => canBeReplaced(cluster, node) && node.drained !== true && (isReplaceable(node) || !seenAs(({ isDown }) => isDown === true).includes(node)));
-  const hasQuorum = !topologyOf(cluster).allTakeWrites || healthy.length * 2 > nodes.length;
-  const isAllowed = hasQuorum && healthy.length + lost.length === nodes.length && healthy.every(({ differs }) => differs === undefined);
-  return isAllowed && lost[0] !== undefined ? { replace: lost[0].name } : undefined;
 };
 
 /** Time for a crashed server to be restarted by its machine and serve again. systemd waits one second before a restart. */

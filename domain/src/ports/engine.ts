@@ -4,7 +4,7 @@ import type { LocaleChoice } from '../cluster/locale.js';
 import type { LoginWithOwnPassword } from '../cluster/logins.js';
 import type { Identity } from './secrets.js';
 import type { Machine } from './machine.js';
-import type { Replay } from './standby.js';
+import type { Replay } from '../standby/standby.shape.js';
 
 /** What is needed to connect to a node's server. */
 export interface ServerAddress {

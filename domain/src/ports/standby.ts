@@ -1,14 +1,6 @@
 import type { AttachedRepository } from './backups.js';
 import type { EngineCredentials, EngineNode, LogPosition, NodeProbe, ServerAddress } from './engine.js';
 
-/** When a standby's nodes apply what they receive. */
-export interface Replay {
-  /** A commit is applied only this long after it was made. */
-  readonly delayMs?: number;
-  /** Every commit before this time is applied without delay, and no later one. RFC 3339 UTC. */
-  readonly stopAt?: string;
-}
-
 /** How a node of a standby is connected to its source. */
 export interface SourceLink {
   readonly reachable: true;

@@ -3,7 +3,7 @@ import type { ClusterNode, ClusterShape } from '../cluster/cluster.shape.js';
 import { unfinishedRotationId } from '../cluster/internal-passwords.js';
 import type { NodeFinding, NodeReading } from '../health/node-reading.js';
 import type { SourceLink } from '../ports/standby.js';
-import type { Standby } from './standby.state.js';
+import type { Standby } from './standby.shape.js';
 
 /** Combines the usual check of a replica with that of its link. A delayed or stopped node is healthy. */
 export const judgeStandbyNode = ({ name }: ClusterNode, { sourceName }: Standby, found: NodeFinding, seen: SourceLink | undefined): NodeFinding => {

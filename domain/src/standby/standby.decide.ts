@@ -1,15 +1,13 @@
 // What a standby's operation may append to the stream of its source. That stream orders a switch among all that can compete with it.
 import { clientAddressOf } from '../cloud/private-cluster.js';
 import type { ClusterShape } from '../cluster/cluster.shape.js';
-import { DELETION, RELEASE, type ExistingCluster } from '../cluster/cluster.state.js';
+import type { ExistingCluster } from '../cluster/cluster.state.js';
 import { loginsFor } from '../cluster/inheritance.js';
-import { RESTORE_SWAPS, UPGRADE_OPERATIONS } from '../cluster/operation.decide.js';
+import { NOT_WITH_STANDBYS } from '../cluster/operation.decide.js';
 import { accept, refuse, type Decision, type Refusal } from '../kernel/decision.js';
 import { writerOf } from '../migration/migration.state.js';
-import type { FollowedSettings, LinkedStandby, SiteHold, SourceEvent } from './standby.state.js';
-
-/** These replace or end the log that a standby follows. */
-export const NOT_WITH_STANDBYS: readonly string[] = [DELETION, RELEASE, ...UPGRADE_OPERATIONS, ...RESTORE_SWAPS, 'start-migration'];
+import type { LinkedStandby } from './standby.shape.js';
+import type { FollowedSettings, SiteHold, SourceEvent } from './standby.state.js';
 
 /** Each node of a standby takes a WAL sender and a slot of the source's primary. */
 export const STANDBYS_MAX = 4;

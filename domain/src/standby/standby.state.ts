@@ -1,33 +1,7 @@
-// A standby is a cluster whose nodes replicate the primary of another, its source. See docs/decisions/0190-standby-clusters.md.
+// How events change a standby and its source.
 import { withoutChangeCapture } from '../cluster/change-capture.js';
 import type { ClusterNode, ClusterShape } from '../cluster/cluster.shape.js';
-import type { ExistingCluster } from '../cluster/cluster.state.js';
-import type { Replay } from '../ports/standby.js';
-
-export interface Standby extends Replay {
-  /** That cluster may have become a standby itself since. */
-  readonly sourceId: string;
-  readonly sourceName: string;
-  /** Its source is synchronous, and so will it be once it takes over. Until then its `replication` is `async`. */
-  readonly isSync?: true;
-  /** A digest of what it last took from the source besides the log. */
-  readonly followed?: string;
-  /** From a switch of sites until the former primary is a replica. That node must not be started as it is. */
-  readonly former?: { readonly primaryId: string; readonly until: string };
-  /** With `stopAt`: the nodes that were stopped in time. */
-  readonly stoppedIds?: readonly string[];
-  /** The switch that made it a standby. */
-  readonly switchId?: string;
-}
-
-/** A standby as its source knows it. */
-export interface LinkedStandby {
-  readonly id: string;
-  readonly name: string;
-  readonly nodeNames: readonly string[];
-  /** From which its nodes connect. The source admits them besides its allowlist. */
-  readonly addresses: readonly string[];
-}
+import type { LinkedStandby, Replay, Standby } from './standby.shape.js';
 
 /** A standby's operation is stopping the source's primary. Only a failover or a repair can begin, and that ends the hold and the switch. */
 export interface SiteHold {
@@ -37,7 +11,8 @@ export interface SiteHold {
 }
 
 /** What a standby takes from its source besides the log. */
-export interface FollowedSettings extends Pick<ExistingCluster, 'logins' | 'userPasswords' | 'parameters' | 'extensions' | 'alternativeNames'> {
+export interface FollowedSettings extends Pick<ClusterShape, 'logins' | 'parameters' | 'extensions' | 'alternativeNames'> {
+  readonly userPasswords?: readonly { readonly user: string; readonly setAt: string }[];
   readonly source: Pick<Standby, 'sourceId' | 'sourceName' | 'isSync'>;
 }
 
@@ -64,7 +39,8 @@ export type StandbyEvent =
   /** It is no longer a standby. After a switch of sites, it has these standbys and its source's DNS name. */
   | { type: 'StandbyPromoted'; data: Of<{ standbys: readonly LinkedStandby[]; dnsName?: string }> };
 
-export const STANDBY_CREATION = 'create-standby';
+/** The part of a cluster's state that these events change. */
+type Site = ClusterShape & { readonly heldBy?: SiteHold; readonly maintenance?: object };
 
 const TYPES: readonly string[] = [
   ...['StandbyLinked', 'StandbyUnlinked', 'SiteHeld', 'SiteReleased', 'SiteGivenUp', 'SiteNameGivenUp'],
@@ -73,7 +49,9 @@ const TYPES: readonly string[] = [
 
 export const isStandbyEvent = (event: { readonly type: string }): event is StandbyEvent => TYPES.includes(event.type);
 
-export const evolveStandby = (cluster: ExistingCluster, event: StandbyEvent, at: string): ExistingCluster => {
+export const evolveStandby = <C extends Site>(cluster: C, event: StandbyEvent, at: string): C => evolveSite(cluster, event, at) as C;
+
+const evolveSite = (cluster: Site, event: StandbyEvent, at: string): Site => {
   switch (event.type) {
     case 'StandbyLinked':
       return withStandbys(cluster, [...othersThan(cluster, event.data.standby.id), event.data.standby]);
@@ -94,7 +72,7 @@ export const evolveStandby = (cluster: ExistingCluster, event: StandbyEvent, at:
   }
 };
 
-const evolveOwn = (cluster: ExistingCluster, standby: Standby, event: Exclude<StandbyEvent, SourceEvent>): ExistingCluster => {
+const evolveOwn = (cluster: Site, standby: Standby, event: Exclude<StandbyEvent, SourceEvent>): Site => {
   switch (event.type) {
     case 'SourceSettingsAdopted': {
       const [{ clusterId: _, source, ...settings }, { isSync: __, ...kept }] = [event.data, standby];
@@ -119,7 +97,7 @@ const evolveOwn = (cluster: ExistingCluster, standby: Standby, event: Exclude<St
 };
 
 /** Maintenance ends, since it would keep the watcher from fencing the site. The site's backups and archived log end with their era. */
-const givenUp = (cluster: ExistingCluster, data: Extract<SourceEvent, { type: 'SiteGivenUp' }>['data'], at: string): ExistingCluster => {
+const givenUp = (cluster: Site, data: Extract<SourceEvent, { type: 'SiteGivenUp' }>['data'], at: string): Site => {
   const { maintenance: _, unconfirmed: __, hasSoleCopy: ___, ...rest } = withoutHold(withoutChangeCapture(cluster));
   const { sourceId, sourceName, switchId } = data;
   const [former] = cluster.nodes.filter(({ role }) => role === 'primary').map(({ id }) => ({ primaryId: id, until: at }));
@@ -136,13 +114,13 @@ const fencedIfPrimary = (node: ClusterNode): ClusterNode => (node.role === 'prim
 
 const othersThan = ({ standbys = [] }: ClusterShape, id: string): LinkedStandby[] => standbys.filter((standby) => standby.id !== id);
 
-const withStandbys = ({ standbys: _, ...cluster }: ExistingCluster, standbys: readonly LinkedStandby[]): ExistingCluster =>
+const withStandbys = ({ standbys: _, ...cluster }: Site, standbys: readonly LinkedStandby[]): Site =>
   standbys.length === 0 ? cluster : { ...cluster, standbys };
 
-export const withoutHold = ({ heldBy: _, ...cluster }: ExistingCluster): ExistingCluster => cluster;
+export const withoutHold = <C extends Site>({ heldBy: _, ...cluster }: C): C => cluster as C;
 
 /** Whether a switch of sites may have stopped the primary on purpose. */
-export const isHeld = ({ heldBy }: Pick<ExistingCluster, 'heldBy'>, now: Date): boolean => heldBy !== undefined && now.getTime() < Date.parse(heldBy.until);
+export const isHeld = ({ heldBy }: Pick<Site, 'heldBy'>, now: Date): boolean => heldBy !== undefined && now.getTime() < Date.parse(heldBy.until);
 
 /** A former primary that has rejoined may be started again. */
 export const withFormerRejoined = <C extends ClusterShape>(cluster: C, nodeId: string): C => {

@@ -9,7 +9,7 @@ import { updateAddresses } from '../shared/cloud-steps.js';
 import { peersWarnings } from '../shared/peers-rules.js';
 import { finishJoins, rebalance, YIELDING } from '../shared/peers-steps.js';
 import { settleUpgrade } from '../shared/copies/upgrade-switch.js';
-import { repairStandby } from '../standbys/repair-standby.js';
+import { repairStandby } from './repair-cluster.standby.js';
 import { resumeDirectWrites } from '../shared/direct-writes.js';
 
 const INPUT = {
