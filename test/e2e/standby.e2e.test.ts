@@ -90,7 +90,7 @@ it('follows a failover of its source', async () => {
 });
 
 it('follows new passwords, parameters and a new CA', async () => {
-  await succeeds('credentials rotate east --grace 0 --confirm east');
+  await succeeds('credentials rotate east --grace 0');
   await succeeds(`clusters configure east --set ${PARAMETER}`);
   await succeeds('clusters rotate-passwords east');
   await succeeds('clusters rotate-ca east');
@@ -99,7 +99,7 @@ it('follows new passwords, parameters and a new CA', async () => {
   await holdsSoon(async () => expect(await readCluster(stack, 'west')).toMatchObject({ parameters, authority }), SOON_MS);
   await settled('west');
   // The link is made anew, with the new password and CA.
-  await succeeds(`nodes reboot ${primaryOf(await readCluster(stack, 'west'))?.name} --confirm ${primaryOf(await readCluster(stack, 'west'))?.name}`);
+  await succeeds(`nodes reboot ${primaryOf(await readCluster(stack, 'west'))?.name}`);
   await arrives(4, 'east', 'west');
   expect(new URL(await urlOf('west')).password).toBe(new URL(await urlOf('east')).password);
   await settled('east', 'west');

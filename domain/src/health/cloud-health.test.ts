@@ -6,7 +6,8 @@ import type { ExistingCluster } from '../cluster/cluster.state.js';
 import { CLUSTER_ID, existing, node, servingCluster } from '../cluster/cluster.test-support.js';
 import { idOf, onNodes, routed } from '../cluster/endpoint.test-support.js';
 import { replaceAfterMsOf } from '../cluster/settings.decide.js';
-import { neededFailover, neededReplacement, needsRepair } from './cluster-health.js';
+import { neededFailover, needsRepair } from './cluster-health.js';
+import { neededReplacement } from './node-replacement.js';
 import type { NodeReading } from './node-reading.js';
 
 const spec = specOf('postgresql');

@@ -1,7 +1,8 @@
 import type { ClusterEvent } from '../cluster/cluster.events.js';
 import { evolveCluster, type ExistingCluster } from '../cluster/cluster.state.js';
 import { acceptedOperation, CLUSTER_ID, existing, node, reserved, servingCluster } from '../cluster/cluster.test-support.js';
-import { failoverTrigger, neededReplacement, replicasBehind } from './cluster-health.js';
+import { failoverTrigger, replicasBehind } from './cluster-health.js';
+import { neededReplacement } from './node-replacement.js';
 import { lostEndpoint } from './endpoint-health.js';
 import { healthOfCluster, neededFailover, neededRepair, needsRepair, whyNoFailover } from '../rules-with-specs.test-support.js';
 import type { NodeCondition, NodeReading } from './node-health.js';

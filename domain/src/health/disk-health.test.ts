@@ -2,7 +2,8 @@ import { describe, expect, it } from '@jest/globals';
 import type { ExistingCluster } from '../cluster/cluster.state.js';
 import { existing, node, servingCluster } from '../cluster/cluster.test-support.js';
 import { healthOfCluster, neededFailover, neededRepair, whyNoFailover } from '../rules-with-specs.test-support.js';
-import { failoverTrigger, neededReplacement } from './cluster-health.js';
+import { failoverTrigger } from './cluster-health.js';
+import { neededReplacement } from './node-replacement.js';
 import { contentsInWords, isDiskFull } from './disk-health.js';
 import type { NodeFinding, NodeReading } from './node-reading.js';
 

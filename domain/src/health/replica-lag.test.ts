@@ -3,7 +3,8 @@ import type { ClusterNode } from '../cluster/cluster.shape.js';
 import type { ExistingCluster } from '../cluster/cluster.state.js';
 import { existing, servingCluster } from '../cluster/cluster.test-support.js';
 import { decideSettings, maxLagMsOf } from '../cluster/settings.decide.js';
-import { neededReplacement, replicasBehind } from './cluster-health.js';
+import { replicasBehind } from './cluster-health.js';
+import { neededReplacement } from './node-replacement.js';
 import { healthOfCluster, neededFailover, needsRepair } from '../rules-with-specs.test-support.js';
 import type { NodeCondition, NodeReading } from './node-reading.js';
 import {
