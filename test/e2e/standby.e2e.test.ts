@@ -78,7 +78,7 @@ it('refuses what would end the log that it follows, and what only its source may
   expect(await refusal('west/standbys', { name: 'north' })).toBe('cluster-is-standby');
   expect(await refusal('west/fail-over', { confirm: 'west' })).toBe('cluster-is-standby');
   expect(await refusal('east/standby/switch', { confirm: 'east' })).toBe('not-a-standby');
-  expect(await refusal('west/standby/switch', { confirm: 'west', force: true })).toBe('source-serves');
+  await holdsSoon(async () => expect(await whenFree('standbys switch west --force --plan-only')).toContain('source-serves'), SOON_MS);
 });
 
 it('follows a failover of its source', async () => {

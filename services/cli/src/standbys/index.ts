@@ -1,5 +1,5 @@
 import type { Command } from 'commander';
-import type { Leaf, Running } from '../leaf.js';
+import type { Running } from '../leaf.js';
 import { addWithOperations } from '../operations/add-with-operations.js';
 
 export const addStandbyCommands = async (program: Command, running: Running, verb?: string): Promise<void> => {
