@@ -26,13 +26,17 @@ interface ReadingRow {
   is_disk_short: boolean | null;
   disk: DiskReading | null;
   peer: PeerReading | null;
-  troubles: Pick<NodeReading, 'addressProblem' | 'poolProblem' | 'failoverWaitsFor'> | null;
+  troubles: Pick<NodeReading, 'addressProblem' | 'poolProblem' | 'failoverWaitsFor' | 'standby'> | null;
 }
 
-const toRow = ({ nodeId, logBytes, pendingRestart, isSilent, isDiskShort, addressProblem, poolProblem, failoverWaitsFor, ...rest }: KeptReading): object => ({
-  ...{ node_id: nodeId, log_bytes: logBytes, pending_restart: pendingRestart, is_silent: isSilent, is_disk_short: isDiskShort, ...rest },
-  ...((addressProblem ?? poolProblem ?? failoverWaitsFor) !== undefined && { troubles: { addressProblem, poolProblem, failoverWaitsFor } }),
-});
+const toRow = ({ nodeId, logBytes, pendingRestart, isSilent, isDiskShort, ...reading }: KeptReading): object => {
+  const { addressProblem, poolProblem, failoverWaitsFor, standby, ...rest } = reading;
+  const troubles = { addressProblem, poolProblem, failoverWaitsFor, standby };
+  return {
+    ...{ node_id: nodeId, log_bytes: logBytes, pending_restart: pendingRestart, is_silent: isSilent, is_disk_short: isDiskShort, ...rest },
+    ...(Object.values(troubles).some((each) => each !== undefined) && { troubles }),
+  };
+};
 
 const toReading = (row: ReadingRow & { node_id: string }): KeptReading => ({
   nodeId: row.node_id,
