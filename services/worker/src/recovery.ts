@@ -104,7 +104,9 @@ class Recovery {
     const hasSwitched = await hasSwitchedUnrecorded({ secrets: this.wiring.secrets, drivers: this.wiring.ports.drivers }, cluster);
     const serving = hasSwitched ? exchangeNodes(cluster) : cluster;
     if (hasSwitched) this.note(about(servingPrimaryOf(serving).name), SWITCHED, `Version ${serving.version} has the writes. That will be recorded.`);
-    await Promise.all(watchedNodes(serving).map((node) => this.askServer(serving, node, about(node.name))));
+    // Every server of a standby is a replica.
+    const nodes = watchedNodes(serving).map((node) => (cluster.standby === undefined ? node : { ...node, role: 'replica' as const }));
+    await Promise.all(nodes.map((node) => this.askServer(serving, node, about(node.name))));
   }
 
   /** Reads the machine's epoch and token by sending the lowest possible token: the refusal contains both. */
