@@ -3,6 +3,7 @@ import { createConnection as createSocket, type Socket } from 'node:net';
 import type { PasswordLogin, ServerAddress } from '@holdfast/domain';
 import { type Connection, type ConnectionOptions, createConnection, type RowDataPacket } from 'mysql2/promise';
 import { requireOwnListener, unprovenOr, withAnswerLimit } from '../kit/connection-checks.js';
+import { withEitherPassword } from '../kit/logs-in.js';
 import { type Address, addressOf } from '../kit/members.js';
 import { fieldOf, NodeNotAnswering } from '../kit/node-errors.js';
 import { ADDRESS_UNREACHABLE_CODES } from '@holdfast/infra/networks';
@@ -42,7 +43,8 @@ export const withSessionAt = async <T>(dialect: Dialect, name: string, address: 
   if (authority === undefined) await requireOwnListener(at);
   let connection: Connection | undefined;
   try {
-    connection = await connect(address, login, options.connectTimeoutMs ?? options.timeoutMs ?? CONNECT_TIMEOUT_MS, authority);
+    const timeoutMs = options.connectTimeoutMs ?? options.timeoutMs ?? CONNECT_TIMEOUT_MS;
+    connection = await withEitherPassword(login, isAccessDenied, (used) => connect(address, { ...login, ...used }, timeoutMs, authority));
     // A connection that breaks is reported by the query that was under way.
     connection.on('error', options.onBroken ?? (() => undefined));
     const open = connection;

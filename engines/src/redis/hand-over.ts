@@ -1,9 +1,9 @@
 import type { EngineHandOver } from '@holdfast/domain';
 import { acceptedOf, removeOwnTools } from '../kit/hand-over.js';
-import { isWrongPassword, saveUpstreamPassword } from './internal-passwords.js';
+import { saveUpstreamPassword } from './internal-passwords.js';
 import { LAYOUT, roleOf } from './layout.js';
 import { STARTER } from './server.js';
-import { withSession } from './session.js';
+import { isWrongPassword, withSession } from './session.js';
 import { removeShardKeeper } from './shard-keeper.js';
 import { saveAcl } from './standby-login.js';
 import { hashOf, reserveReplica } from './users.js';

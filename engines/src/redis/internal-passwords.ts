@@ -2,10 +2,8 @@ import { passwordsOf, type EngineCredentials, type EngineNode, type InternalPass
 import { logsIn } from '../kit/logs-in.js';
 import { quoteWord } from './configuration.js';
 import { LAYOUT } from './layout.js';
-import { errorCode, withSession } from './session.js';
+import { isWrongPassword, withSession } from './session.js';
 import { hashOf, saveUsers } from './users.js';
-
-export const isWrongPassword = (error: unknown): boolean => errorCode(error) === 'WRONGPASS';
 
 /** Each server has its own users, and a user can have several passwords. A replica keeps its connection when `masterauth` changes. */
 export const REDIS_INTERNAL_PASSWORDS: InternalPasswords = {

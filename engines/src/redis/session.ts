@@ -1,6 +1,7 @@
 import { ClientClosedError, ClientOfflineError, ConnectionTimeoutError, DisconnectsClientError, RedisClient, RESP_TYPES, SocketClosedUnexpectedlyError } from '@redis/client';
 import type { PasswordLogin, ServerAddress } from '@holdfast/domain';
 import { requireOwnListener, tlsTo, unprovenOr } from '../kit/connection-checks.js';
+import { withEitherPassword } from '../kit/logs-in.js';
 import { type Address, addressOf } from '../kit/members.js';
 import { fieldOf, NodeNotAnswering } from '../kit/node-errors.js';
 import { ADDRESS_UNREACHABLE_CODES, NoAnswer, within } from '@holdfast/infra/networks';
@@ -41,7 +42,9 @@ export interface Session {
  * @throws NodeNotAnswering when the server is not listening, does not accept connections yet, or the connection breaks.
  */
 export const withSession = <T>(node: ServerAddress, login: PasswordLogin, work: (session: Session) => Promise<T>, options: SessionOptions = {}): Promise<T> =>
-  withSessionAt(node.name, addressOf(node), login, work, { authority: node.authority, ...options });
+  withEitherPassword(login, isWrongPassword, (used) => withSessionAt(node.name, addressOf(node), used, work, { authority: node.authority, ...options }));
+
+export const isWrongPassword = (error: unknown): boolean => errorCode(error) === 'WRONGPASS';
 
 /** As `withSession`, for a server that is known by its address alone. */
 export const withSessionAt = async <T>(name: string, { host, port }: Address, login: PasswordLogin, work: (session: Session) => Promise<T>, options: SessionOptions = {}): Promise<T> => {
