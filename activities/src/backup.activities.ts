@@ -6,6 +6,7 @@ import {
   DAY_MS,
   eraOf,
   findBackup,
+  heldRefusal,
   objectPrefix,
   parentFor,
   RepositoryFailed,
@@ -240,7 +241,9 @@ export class BackupActivitiesOnRepositories implements Omit<BackupActivities, ke
     const cluster = await this.clusters.ledger.held(context);
     const access = accessFor(this.ports, context);
     const notices: string[] = [];
-    const { repositories } = await accessFor(this.ports, context, clusterId).read();
+    const { repositories, policy } = await accessFor(this.ports, context, clusterId).read();
+    // First, since it may be what allows a folder its schedule.
+    await access.record((state) => (policy && state.policy === undefined ? [{ type: 'BackupRetentionChanged', data: { policy } }] : []));
     // A default comes last, since configuring another repository would retire it.
     for (const { id, isRetired, schedule, ...place } of repositories.toSorted((one, other) => Number('defaultOf' in one) - Number('defaultOf' in other))) {
       if (isRetired === true) continue;
@@ -367,6 +370,8 @@ const begin = async (access: BackupAccess, cluster: ExistingCluster, backupId: s
 };
 
 const expectUnneeded = async (access: BackupAccess, state: ClusterBackups, backupId: string): Promise<void> => {
+  const held = heldRefusal(state, ({ id }) => id === backupId);
+  if (held !== undefined) throw new Refused(held);
   const child = state.backups.find(({ parentId }) => parentId === backupId);
   if (child !== undefined) throw new Refused({ code: 'backup-needed', detail: `The incremental backup ${child.id} depends on ${backupId}. Delete it first.` });
   if ((await access.claimed(state)).some(({ id }) => id === backupId)) throw new Refused({ code: 'backup-needed', detail: `Backup ${backupId} is being restored. Try again after the restore.` });

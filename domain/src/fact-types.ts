@@ -69,6 +69,7 @@ const TYPES: Readonly<Record<FactType | CloudAccountEvent['type'] | DnsEvent['ty
   ...{ RepositoryConfigured: true, RepositoryPurged: true, LogArchiveChosen: true, RecoveryFileRevealed: true, BackupsImported: true, BackupObjectsRecovered: true, BackupProblemFound: true, BackupProblemSolved: true },
   ...{ BackupStarted: true, BackupTaken: true, BackupVerified: true, BackupDeleted: true, BackupPurged: true, BackupDownloaded: true, RestoreStarted: true },
   ...{ BackupScheduleChanged: true, RepositoryLoginChanged: true, RepositoryForgotten: true, BackupsRetained: true, RetentionDayCounted: true, BackupKeysDestroyed: true },
+  ...{ BackupRetentionChanged: true, BackupHeld: true, BackupHoldReleased: true, BackupVersionsChecked: true },
   ...{ BackupKeyRotated: true, BackupKeyDelivered: true, FormerBackupKeyDestroyed: true },
   ...{ BackupInspected: true, BackupInspectionEnded: true, DefaultRepositorySet: true, DefaultRepositoryRemoved: true },
   ...{ CloudAccountAdded: true, CloudAccountRotated: true, CloudAccountRemoved: true, CloudResourceReleased: true },

@@ -12,10 +12,11 @@ it('every operation has a chapter in some journey', () => {
   expect(new Set(all.flatMap(({ chapter }) => chapter.operations))).toEqual(new Set(OPERATIONS.map(({ name }) => name)));
 });
 
-it('the worker is killed in every chapter of every topology', () => {
+it('the worker is killed in every chapter with operations, in every topology', () => {
   const cells = (some: typeof all) => new Set(some.map(({ journey, chapter }) => `${topologyOf(journey).name}: ${chapter.name}`));
-  expect(cells(all.filter(({ journey, chapter }) => killsIn(journey, chapter.name)))).toEqual(
-    cells(all.filter(({ chapter }) => chapter.includes === undefined)),
+  const running = all.filter(({ chapter }) => chapter.operations.length > 0);
+  expect(cells(running.filter(({ journey, chapter }) => killsIn(journey, chapter.name)))).toEqual(
+    cells(running.filter(({ chapter }) => chapter.includes === undefined)),
   );
 });
 

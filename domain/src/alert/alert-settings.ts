@@ -47,7 +47,7 @@ export const ALERT_RULES = {
   lag: { summary: 'A replica is behind its primary, or a member behind its group.', severity: 'warning', forSeconds: 60, limit: 60, unit: 's' },
   certificate: { summary: 'A certificate expires soon, and was not renewed.', severity: 'warning', forSeconds: 0, limit: 15, unit: 'days' },
   updates: { summary: 'An update, or the restart after one, is waiting.', severity: 'warning', forSeconds: 3600 },
-  'end-of-life': { summary: 'The major version is within 180 days of its end of life, or past it.', severity: 'warning', forSeconds: 3600 },
+  'end-of-life': { summary: 'The version of a cluster or an old backup is near or past its end of life.', severity: 'warning', forSeconds: 3600 },
 } as const satisfies Record<string, Rule>;
 
 export type AlertRuleName = keyof typeof ALERT_RULES;

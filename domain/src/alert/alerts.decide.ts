@@ -21,7 +21,7 @@ import { diskTroublesOf } from './disk-alerts.js';
 import { dnsFailuresOf } from './dns-name.js';
 import { publicCertificateTroublesOf } from './public-certificate-alert.js';
 import { addressFailuresOf } from './endpoint-alerts.js';
-import { missingBackupsOf } from './no-backups.js';
+import { missingBackupsOf, outdatedBackupsOf } from './no-backups.js';
 import { notStartedOf } from './not-started.js';
 import { peerTroublesOf, withoutPeerTroubles } from './peer-alerts.js';
 import { slotTroublesOf } from './replication-slots.js';
@@ -29,7 +29,7 @@ import { upgradeTroublesOf } from './upgrade-alerts.js';
 
 /** The latest fact of its sort that may deserve an alert. `text` is one line. */
 export type AlertSignal = { readonly at: string; readonly text: string } & (
-  | { readonly type: 'backups' }
+  | { readonly type: 'backups' | 'backup-versions' }
   | { readonly type: 'dns' }
   | { readonly type: 'not-started'; readonly kind: string }
   /** A repository has a backup schedule, or a user has ended it. */
@@ -197,7 +197,7 @@ const findAlerts = (subject: AlertSubject, alerts: ClusterAlerts): AlertFinding[
   if (isServing) all.push(...missingBackupsOf(subject), ...slotTroublesOf(subject), ...dnsFailuresOf(subject), ...diskTroublesOf(subject));
   if (isServing) all.push(...addressFailuresOf(subject), ...upgradeTroublesOf(subject), ...outdatedSoftwareOf(subject), ...peerTroublesOf(subject));
   if (isServing) all.push(...publicCertificateTroublesOf(subject.cluster, Number(ruleIn(subject.settings, 'certificate').limit), subject.now));
-  all.push(...notStartedOf(subject), ...(isServing ? authorityTroublesOf(subject) : []));
+  all.push(...outdatedBackupsOf(subject), ...notStartedOf(subject), ...(isServing ? authorityTroublesOf(subject) : []));
   const rests = (id = cluster.id): boolean => maintenanceOf(cluster, id, now) !== undefined;
   // An operation that fails beside a node in maintenance may have failed because of it.
   const isQuiet = ({ nodeId, cause }: AlertFinding): boolean => rests() || rests(nodeId) || (cause === FAILURE && nodeId === undefined && failed.length > 0 && failed.every((id) => rests(id)));

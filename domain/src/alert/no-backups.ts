@@ -24,3 +24,19 @@ export const missingBackupsOf = ({ cluster, signals, expectsBackups }: Subject):
     },
   ];
 };
+
+/** Finds backups that may not be restorable, because their server's version is not to be had. */
+export const outdatedBackupsOf = ({
+  cluster,
+  signals,
+}: Pick<Subject, 'cluster'> & { readonly signals: readonly { type: string; text: string }[] }): (AlertDescription & { readonly cause: string })[] =>
+  signals
+    .filter(({ type }) => type === 'backup-versions' && cluster.status !== 'deleted')
+    .map(({ text }) => ({
+      cause: 'backup-versions',
+      rule: 'end-of-life',
+      title: 'some of its backups may soon not be restorable',
+      evidence: text,
+      advice: 'Keep the packages of that version, or restore each backup that you need, upgrade the copy, and back that up.',
+      command: `./holdfast backups list ${cluster.name}`,
+    }));

@@ -1,7 +1,8 @@
 // What a project can require of its clusters, and whether a cluster or a change meets it.
-import { isDefaultPending, keepsSnapshots, RETENTION } from '../backup/backups.rules.js';
+import { isDefaultPending } from '../backup/backups.rules.js';
 import type { ClusterBackups, Repository } from '../backup/backups.state.js';
 import { nodeAccessOf } from '../backup/confinement.js';
+import { keepsNothing } from '../backup/retention.js';
 import type { CatalogueEngine } from '../catalogue/engine-traits.js';
 import type { Cluster, ExistingCluster } from '../cluster/cluster.state.js';
 import { sharesBucketKey } from '../cluster/data-bucket.js';
@@ -138,9 +139,7 @@ const whom = (allowlist: readonly string[] = []): string => (allowlist.length ==
 /** A schedule counts only if the support level keeps its backups. */
 const isBackedUp = ({ cluster, backups }: ClusterWithBackups): boolean =>
   isDefaultPending(cluster, backups) ||
-  backups.repositories.some(
-    (each) => each.schedule !== undefined && each.isRetired !== true && (!keepsSnapshots(each) || RETENTION[cluster.supportLevel].snapshots > 0),
-  );
+  backups.repositories.some((each) => each.schedule !== undefined && each.isRetired !== true && !keepsNothing(cluster, backups, each));
 
 /** A group agrees on each commit, and peers leave the choice to each table or topic. */
 const lacksSync = (cluster: Pick<DeployClusterInput, 'engine' | 'mode' | 'replication' | 'standby'>): boolean =>

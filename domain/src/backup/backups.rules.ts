@@ -5,27 +5,19 @@ import { topologyOf } from '../cluster/topology.js';
 import type { ClusterShape } from '../cluster/cluster.shape.js';
 import type { ExistingCluster } from '../cluster/cluster.state.js';
 import { DAY_MS, HOUR_MS } from '../grammar/quantities.js';
-import { isObjectName } from './object-name.js';
 import type { DeployClusterInput } from '../cluster/deployment.rules.js';
 import { localeChoiceOf } from '../cluster/locale.js';
 import { extensionsToRestore } from '../catalogue/extensions.js';
 import { accept, refuse, type Decision, type Refusal } from '../kernel/decision.js';
-import type { ObjectLock, RepositoryLocation, RepositoryLogin } from '../ports/backups.js';
+import type { RepositoryLocation, RepositoryLogin } from '../ports/backups.js';
 import type { RepositoryKind } from './backup-choice.js';
+import type { BackupReading } from './backup-reading.js';
+import { CHAIN_LENGTH_MAX, lastRunOf } from './backup-schedule.js';
 import {
-  chainOf, currentRepository, findBackup, isStale, loginTraitsOf, MANIFEST, repositoryOf, retires, timeOf, trustedBackups, type Backup, type BackupEvent,
-  type BackupInspection, type BackupReading, type BackupSchedule, type ClusterBackups, type Proof, type Repository,
+  chainOf, currentRepository, findBackup, isStale, loginTraitsOf, retires, timeOf, trustedBackups, type Backup, type BackupEvent,
+  type BackupInspection, type ClusterBackups, type Proof, type Repository,
 } from './backups.state.js';
-
-/** Retention of scheduled backups by support level: days for remote backups, a count for local ones (snapshots). */
-export const RETENTION = { 1: { days: 7, snapshots: 0 }, 2: { days: 14, snapshots: 2 }, 3: { days: 30, snapshots: 4 } } as const;
-/** How long the backups of a deleted cluster are kept. */
-export const DELETED_DAYS = 15;
-/** A full backup and the incremental ones after it. */
-const CHAIN_LENGTH_MAX = 7;
-/** The times between scheduled backups that users can choose. */
-export const BACKUP_INTERVALS_HOURS: readonly number[] = [1, 2, 3, 4, 6, 8, 12, 24, 48, 72, 168];
-export const DEFAULT_SCHEDULE: BackupSchedule = { everyMs: DAY_MS, offsetMs: 3 * HOUR_MS };
+import { excessRefusal, heldRefusal, isReplacedDefault, keepsNothing, lastingBackups, recentBackups, retentionStep } from './retention.js';
 
 /** A cluster with what is known of its backups. */
 export interface BackupSubject {
@@ -41,9 +33,6 @@ export const hasPointInTime = (spec: EngineSpec, cluster: ClusterShape): boolean
 /** Whether the cluster is still to get the default repository that its deployment has asked for. */
 export const isDefaultPending = (cluster: ClusterShape, state: ClusterBackups): boolean =>
   cluster.defaultBackups?.outcome === 'scheduled' && state.wasScheduled !== true && !areBackupsClosed(cluster, state);
-
-/** Whether its scheduled backups are snapshots, which are kept by count and not by days. */
-export const keepsSnapshots = ({ location, keepsDays }: Repository): boolean => location.kind === 'local' && keepsDays !== true;
 
 const willHaveDefault = (cluster: ClusterShape, state: ClusterBackups, kind: RepositoryKind | undefined): boolean =>
   isDefaultPending(cluster, state) && (kind === undefined || kind === (cluster.defaultBackups as { kind: RepositoryKind }).kind);
@@ -84,9 +73,12 @@ export const decideRepository = (
   if (areBackupsClosed(cluster, state)) return refuse('conflict', 'cluster-deleted', `Cluster ${cluster.name} is deleted.`);
   const nested = nestingRefusal(repository.location);
   if (nested !== undefined && !state.repositories.some(({ id }) => id === repository.id)) return { accepted: false, refusal: nested };
-  if (repository.schedule !== undefined && keepsSnapshots(repository) && RETENTION[cluster.supportLevel].snapshots === 0) {
-    return refuse('invalid', 'no-snapshots', `Support level 1 keeps no scheduled local backups. Configure a borg or s3 repository, or run ./holdfast clusters support ${cluster.name} 2.`);
+  if (repository.schedule !== undefined && keepsNothing(cluster, state, repository)) {
+    const advice = `Configure a borg or s3 repository, or run ./holdfast backups retention ${cluster.name} --days 7.`;
+    return refuse('invalid', 'no-snapshots', `Support level 1 keeps no scheduled local backups. ${advice}`);
   }
+  const excess = excessRefusal(state.policy, [repository]);
+  if (excess !== undefined) return { accepted: false, refusal: excess };
   return accept(...repositoryEvents(spec, cluster, state, repository, type));
 };
 
@@ -129,11 +121,12 @@ export const withNewLogin = (
   return { repository, events: [{ type: 'RepositoryConfigured', data: { repository: unscheduled } }, { type: 'BackupScheduleChanged', data: { repository } }] };
 };
 
-/** The repositories that a recovery file names. A default that was replaced is left out unless it holds a manual backup: an import needs all of them. */
-export const repositoriesToRecover = ({ repositories, backups }: ClusterBackups): Repository[] =>
-  repositories.filter((each) => !isReplacedDefault(each) || backups.some(({ repositoryId, origin }) => repositoryId === each.id && origin !== 'scheduled'));
-
-export const isReplacedDefault = ({ defaultOf, isRetired }: Repository): boolean => defaultOf !== undefined && isRetired === true;
+/** The repositories that a recovery file names. A default that was replaced is left out unless it holds a lasting backup: an import needs all of them. */
+export const repositoriesToRecover = (state: ClusterBackups): Repository[] => {
+  const lasting = lastingBackups(state);
+  const staying = state.backups.filter(({ id, origin }) => origin !== 'scheduled' || lasting.has(id));
+  return state.repositories.filter((each) => !isReplacedDefault(each) || staying.some(({ repositoryId }) => repositoryId === each.id));
+};
 
 /** The repository of a deleted cluster that gets a new login. What is given of its location must be as it was. */
 export const chooseForNewLogin = ({ name }: ClusterShape, state: ClusterBackups, given: Partial<RepositoryLocation>): { readonly repository: Repository } | { readonly refusal: Refusal } => {
@@ -151,20 +144,11 @@ export const decideForget = ({ backups: state, reading, now }: Omit<BackupSubjec
   if (state.retention !== undefined && retentionStep(state, now) !== 'purge') return refuse('conflict', 'backup-retained', `Its backups are retained until ${state.retention.until}.`);
   const isScheduled = state.retention === undefined && repository.isRetired !== true && repository.schedule !== undefined;
   if (isScheduled || state.started?.repositoryId === repositoryId) return refuse('conflict', 'repository-in-use', 'Backups are still written there. Configure another repository of its kind, or turn off its schedule.');
+  const held = heldRefusal(state, (backup) => backup.repositoryId === repositoryId);
+  if (held !== undefined) return { accepted: false, refusal: held };
   const lockedUntil = reading.lockedUntil?.[repositoryId] ?? '';
   if (lockedUntil > now.toISOString()) return refuse('conflict', 'backup-retained', `Objects there are locked until ${lockedUntil}, and need their key. If the bucket is lost, forget it after that time.`);
   return accept<BackupEvent>({ type: 'RepositoryForgotten', data: { repositoryId } });
-};
-
-/** The newest time at which a run was due, in milliseconds. */
-export const lastRunOf = ({ everyMs, offsetMs }: BackupSchedule, now: Date): number => Math.floor((now.getTime() - offsetMs) / everyMs) * everyMs + offsetMs;
-
-export const nextRunsOf = (schedule: BackupSchedule, now: Date): string[] => [1, 2, 3].map((count) => new Date(lastRunOf(schedule, now) + count * schedule.everyMs).toISOString());
-
-/** `every day at 03:00 UTC`. */
-export const scheduleInWords = ({ everyMs, offsetMs }: BackupSchedule): string => {
-  const [count, unit, word] = everyMs < DAY_MS ? [everyMs / HOUR_MS, 'hour', 'from'] : [everyMs / DAY_MS, 'day', 'at'];
-  return `every ${count === 1 ? unit : `${count} ${unit}s`} ${word} ${new Date(offsetMs).toISOString().slice(11, 16)} UTC`;
 };
 
 const isSound = (state: ClusterBackups, backup: Backup): boolean => chainOf(state, backup).every(({ proof }) => proof?.outcome !== 'damaged');
@@ -195,12 +179,18 @@ export const backupToVerify = (state: ClusterBackups, now: Date): Backup | undef
 /** Between two repeated proofs lie at least four hours, and ten times the duration of the first. */
 export const REPEAT_PAUSE = { msMin: 4 * HOUR_MS, durations: 10 };
 
+/** For backups beyond the days of the retention, of which there may be hundreds. */
+export const OLD_PROOF_AGE_MS_MAX = 30 * DAY_MS;
+
 /** The backup with the oldest stale proof. The pause also holds after a jump of the clock, which makes all proofs stale at once. */
 const backupToProveAgain = (state: ClusterBackups, now: Date): Backup | undefined => {
   const { repeatedProof: last } = state;
   if (last !== undefined && Math.abs(now.getTime() - Date.parse(last.at)) < Math.max(REPEAT_PAUSE.msMin, REPEAT_PAUSE.durations * last.durationMs)) return undefined;
   const provenMs = ({ proof }: Backup): number => Date.parse((proof as Proof).at);
-  return state.backups.filter((backup) => isStale(backup.proof, now.getTime()) && isSound(state, backup)).sort((one, other) => provenMs(one) - provenMs(other))[0];
+  const stale = state.backups.filter((backup) => isStale(backup.proof, now.getTime()) && isSound(state, backup));
+  const recent = new Set(stale.length === 0 ? [] : recentBackups(state));
+  const due = stale.filter((backup) => recent.has(backup) || Math.abs(now.getTime() - provenMs(backup)) > OLD_PROOF_AGE_MS_MAX);
+  return due.sort((one, other) => provenMs(one) - provenMs(other))[0];
 };
 
 /** What an incremental backup builds on; undefined when it is time for a full one. */
@@ -208,67 +198,6 @@ export const parentFor = (state: ClusterBackups, repositoryId: string, era = 0):
   const newest = state.backups.findLast((backup) => backup.repositoryId === repositoryId && (backup.era ?? 0) === era);
   const chain = newest === undefined ? [] : chainOf(state, newest);
   return chain.length < CHAIN_LENGTH_MAX && chain.every(({ proof }) => proof === undefined || proof.outcome === 'proven') ? newest : undefined;
-};
-
-/**
- * Scheduled backups that are no longer kept. Only newer backups make one expire, never the clock alone: the time between two of them counts for one interval of the
- * schedule at most. The newest proven backup of each kind stays, and so does whatever a kept backup builds on.
- */
-export const expiredBackups = (state: ClusterBackups): readonly Backup[] => {
-  // The backup after a restore in place comes out of turn, and must not push out the one that was restored.
-  const outOfTurn = new Set(state.backups.filter((backup) => backup.era && state.backups.find(({ era, repositoryId }) => era === backup.era && repositoryId === backup.repositoryId) === backup));
-  const kept = state.backups.filter((backup, index) => {
-    const repository = repositoryOf(state, backup);
-    const { location, isRetired, schedule = DEFAULT_SCHEDULE } = repository;
-    // No more backups of its kind may come after a default that was replaced.
-    const succeeds = (other: Backup): boolean => isReplacedDefault(repository) || repositoryOf(state, other).location.kind === location.kind;
-    const later = state.backups.slice(index + 1).filter((other) => other.origin === 'scheduled' && !outOfTurn.has(other) && succeeds(other) && other.proof?.outcome !== 'damaged');
-    if (backup.id === state.inspection?.backupId) return true;
-    if (backup.forCopy) return !state.backups.slice(index + 1).some((other) => other.repositoryId === repository.id && other.proof?.outcome === 'proven');
-    if (backup.origin !== 'scheduled' || ((backup.wasProven ?? backup.proof?.outcome === 'proven') && later.every(({ proof }) => proof?.outcome !== 'proven'))) return true;
-    const { days, snapshots } = RETENTION[backup.shape.supportLevel];
-    const times = later.map(({ startedAt }) => Date.parse(startedAt));
-    if (keepsSnapshots(repository) && isRetired !== true) return isSnapshotKept(backup, times, Math.max(snapshots, 1));
-    const coveredMs = times.slice(1).reduce((sum, time, before) => sum + Math.max(0, Math.min(time - Number(times[before]), Math.max(schedule.everyMs, DAY_MS) + HOUR_MS)), 0);
-    return coveredMs < days * DAY_MS;
-  });
-  const needed = new Set(kept.flatMap((backup) => chainOf(state, backup)));
-  return state.backups.filter((backup) => !needed.has(backup));
-};
-
-/** A snapshot stays until it has `count` successors, and one of them is as many runs of its own schedule away. A later change of the schedule thus cannot push it out sooner. */
-const isSnapshotKept = ({ startedAt, schedule = DEFAULT_SCHEDULE }: Backup, laterTimes: readonly number[], count: number): boolean => {
-  const runsTo = (time: number): number => Math.abs(lastRunOf(schedule, new Date(time)) - lastRunOf(schedule, new Date(startedAt))) / schedule.everyMs;
-  return new Set(laterTimes.map((time) => Math.floor(time / HOUR_MS))).size < count || laterTimes.every((time) => runsTo(time) < count);
-};
-
-/** For a deleted cluster. Days are counted one by one, so a clock that jumps ahead costs one of them at most. */
-export const retentionStep = ({ retention }: ClusterBackups, now: Date): 'wait' | 'count' | 'purge' => {
-  if (retention === undefined) return 'wait';
-  if (retention.daysLeft <= 0) return now.getTime() >= Date.parse(retention.until) ? 'purge' : 'wait';
-  return retention.countedAt === undefined || Math.abs(now.getTime() - Date.parse(retention.countedAt)) >= DAY_MS ? 'count' : 'wait';
-};
-
-/** What is kept beyond its days stays locked this far ahead, and so remains this long after it has expired. */
-const LOCK_AHEAD_MS = 4 * DAY_MS;
-
-/** How long each object of a repository is locked, by its name. What is not kept gets no lock. */
-export const objectLocksOf = (state: ClusterBackups, repositoryId: string, now: Date, isLogKept: (name: string) => boolean): ((name: string) => ObjectLock | undefined) => {
-  const backups = state.isImported === true ? [] : state.backups.filter((backup) => backup.repositoryId === repositoryId);
-  const { retention } = state;
-  const lockFor = (fromWriteMs: number): ObjectLock =>
-    retention ? { fromWriteMs: 0, fromNowMs: Math.max(0, Math.min(Date.parse(retention.until) - now.getTime(), DELETED_DAYS * DAY_MS)) } : { fromWriteMs, fromNowMs: LOCK_AHEAD_MS };
-  const keptMs = ({ origin, shape }: Backup): number => (origin === 'last' ? DELETED_DAYS : RETENTION[shape.supportLevel].days) * DAY_MS;
-  // A parent is locked as long as the newest backup that builds on it. The limit is for a clock that has jumped between them.
-  const laterMs = (child: Backup, parent: Backup): number => Math.max(0, Math.min(Date.parse(timeOf(child)) - Date.parse(timeOf(parent)), CHAIN_LENGTH_MAX * DAY_MS));
-  const locks = new Map(backups.flatMap((backup) => chainOf(state, backup).map((link) => [link.id, lockFor(keptMs(backup) + laterMs(backup, link))] as const)));
-  const newest = backups.at(-1);
-  const recorded = new Set(backups.flatMap(({ parts }) => parts.flatMap(({ objects }) => objects.map(({ name }) => name))));
-  return (name) => {
-    if (!isObjectName(name)) return undefined;
-    if (name.startsWith('log/')) return newest && isLogKept(name) ? lockFor(keptMs(newest)) : undefined;
-    return recorded.has(name) || name.endsWith(MANIFEST) ? locks.get(String(name.split('/')[1])) : undefined;
-  };
 };
 
 export interface TimeRange {

@@ -13,6 +13,17 @@ export interface BackupSchedule {
   readonly offsetMs: number;
 }
 
+/** How long scheduled backups are kept, in place of the support level's preset. */
+export interface RetentionPolicy {
+  /** Every backup, and the log, for point-in-time recovery. */
+  readonly days: number;
+  /** Of so many days, weeks, months and years, the first backup stays, without log. */
+  readonly daily: number;
+  readonly weekly: number;
+  readonly monthly: number;
+  readonly yearly: number;
+}
+
 export interface Repository {
   /** Also the name of its folder. Partly random: two installations with a cluster of the same name may share a bucket. */
   readonly id: string;
@@ -52,7 +63,7 @@ export interface TakenBackup {
   readonly parentId?: string;
   /** Whose archived log continues it: see `eraOf`. 0 when absent. */
   readonly era?: number;
-  /** The cluster at that time. Its support level decides how long the backup is kept. */
+  /** The cluster at that time. Without a retention policy, its support level decides how long the backup is kept. */
   readonly shape: Pick<DeployClusterInput, 'version' | 'mode' | 'nodes' | 'shards' | 'supportLevel'>;
   /** In the order of the shards. */
   readonly parts: readonly [ServerBackup, ...ServerBackup[]];
@@ -115,6 +126,12 @@ export type BackupEvent =
   /** It can no longer be restored. Its objects stay until BackupPurged. */
   | { type: 'BackupDeleted'; data: BackupPlace & { cause: 'unfinished' | 'expired' | 'requested' } }
   | { type: 'BackupPurged'; data: { backupId: string } }
+  /** Without a policy, the support level's preset applies again. */
+  | { type: 'BackupRetentionChanged'; data: { policy?: RetentionPolicy } }
+  | { type: 'BackupHeld'; data: { backupId: string } }
+  | { type: 'BackupHoldReleased'; data: { backupId: string } }
+  /** Which backups may not be restorable for lack of their server's version. Without a text, none. */
+  | { type: 'BackupVersionsChecked'; data: { warning?: string } }
   | { type: 'BackupDownloaded'; data: { backupId: string } }
   | { type: 'RestoreStarted'; data: BackupClaim }
   /** Somebody with the bucket's login had deleted or replaced locked objects. */
@@ -167,7 +184,19 @@ export interface ClusterBackups extends KeyState {
   readonly wasScheduled?: true;
   /** Its nodes may hold a login that other projects use too: that of the installation's default repository, or the machines' own role. */
   readonly hasHadSharedLogin?: true;
-  readonly retention?: { readonly since: string; readonly until: string; readonly isHostGone: boolean; readonly daysLeft: number; readonly countedAt?: string };
+  readonly policy?: RetentionPolicy | undefined;
+  /** Since when each held backup is held, by its id. */
+  readonly holds?: Readonly<Record<string, string>>;
+  readonly versionWarning?: string | undefined;
+  /** Of a deleted cluster. `daysLeft` goes below zero while lasting backups remain. */
+  readonly retention?: {
+    readonly since: string;
+    readonly until: string;
+    readonly isHostGone: boolean;
+    readonly days: number;
+    readonly daysLeft: number;
+    readonly countedAt?: string;
+  };
   readonly isDestroyed?: true;
 }
 
@@ -182,7 +211,8 @@ export const isStale = (proof: Proof | undefined, nowMs: number): boolean => pro
 export const retires = (type: 'RepositoryConfigured' | 'BackupScheduleChanged', repository: Repository, other: Repository): boolean =>
   other.location.kind === repository.location.kind || (type === 'RepositoryConfigured' && other.defaultOf !== undefined && repository.schedule !== undefined);
 
-export const evolveBackups = (state: ClusterBackups, { type, data }: BackupEvent, at: string): ClusterBackups => {
+export const evolveBackups = (state: ClusterBackups, event: BackupEvent, at: string): ClusterBackups => {
+  const { type, data } = event;
   switch (type) {
     case 'BackupScheduleChanged':
     case 'RepositoryConfigured': {
@@ -251,12 +281,28 @@ export const evolveBackups = (state: ClusterBackups, { type, data }: BackupEvent
       const keys = data.keyId !== undefined && { keyId: data.keyId, formerKeys: formerKeysOf(data) };
       return { ...state, ...keys, ...(data.lacksNewerKey && { lacksNewerKey: true }), isImported: true, isRevealed: true };
     }
-    case 'BackupsRetained':
-      return { ...state, retention: { since: at, until: data.until, isHostGone: data.isHostGone === true, daysLeft: data.days } };
-    case 'RetentionDayCounted':
-      return { ...state, ...(state.retention && { retention: { ...state.retention, daysLeft: state.retention.daysLeft - 1, countedAt: data.countedAt } }) };
     case 'BackupKeysDestroyed':
       return { ...NO_BACKUPS, isDestroyed: true };
+    default:
+      return evolveKeeping(state, event, at);
+  }
+};
+
+/** The events that say how long backups are kept. */
+const evolveKeeping = (state: ClusterBackups, { type, data }: BackupEvent, at: string): ClusterBackups => {
+  switch (type) {
+    case 'BackupRetentionChanged':
+      return { ...state, policy: data.policy };
+    case 'BackupHeld':
+      return { ...state, holds: { ...state.holds, [data.backupId]: at } };
+    case 'BackupHoldReleased':
+      return { ...state, holds: Object.fromEntries(Object.entries({ ...state.holds }).filter(([id]) => id !== data.backupId)) };
+    case 'BackupVersionsChecked':
+      return { ...state, versionWarning: data.warning };
+    case 'BackupsRetained':
+      return { ...state, retention: { since: at, until: data.until, isHostGone: data.isHostGone === true, days: data.days, daysLeft: data.days } };
+    case 'RetentionDayCounted':
+      return { ...state, ...(state.retention && { retention: { ...state.retention, daysLeft: state.retention.daysLeft - 1, countedAt: data.countedAt } }) };
     default:
       return state;
   }
@@ -279,7 +325,7 @@ const withProof = ({ wasProven, ...backup }: Backup, proof: Proof): Backup => {
   return { ...backup, proof: backup.proof?.isSuspect ? { ...proof, isSuspect: true } : proof };
 };
 
-export const BACKUPS_FOLD: StateFold<ClusterBackups> = { name: 'backups', shape: 5, initial: NO_BACKUPS, evolve: (state, fact) => evolveBackups(state, fact as unknown as BackupEvent, fact.at) };
+export const BACKUPS_FOLD: StateFold<ClusterBackups> = { name: 'backups', shape: 6, initial: NO_BACKUPS, evolve: (state, fact) => evolveBackups(state, fact as unknown as BackupEvent, fact.at) };
 
 export const readBackups = async (store: Pick<EventStore, 'readState'>, clusterId: string): Promise<ClusterBackups> => (await store.readState(backupsStream(clusterId), BACKUPS_FOLD))?.state ?? NO_BACKUPS;
 
@@ -344,46 +390,3 @@ export const accessTo = async (secrets: Pick<Secrets, 'get'>, clusterId: string,
   login: JSON.parse(await secrets.get(repositoryLoginReference(clusterId, id))) as RepositoryLogin,
   ...(await readBackupKeys(secrets, clusterId, keys)),
 });
-
-/** Backup status that changes too often to be recorded as facts. */
-export interface BackupReading {
-  /** How far the archived log rolls each backup forward, by its id. */
-  readonly restorableUntil?: Readonly<Record<string, string>>;
-  /** When the listing of the log began. */
-  readonly listedAt?: string;
-  /** The repositories in which objects are locked. */
-  readonly lockedIds?: readonly string[];
-  /** When the last lock that is known in a repository ends, by its id. */
-  readonly lockedUntil?: Readonly<Record<string, string>>;
-  /** The attempt that may use the nodes' work folders. `order` grows within a run. */
-  readonly attempt?: { readonly run: string; readonly order: number };
-  /** The nodes whose work folders the backup keeper has to remove. */
-  readonly uncleanedIds?: readonly string[];
-  readonly progress?: { readonly operationId: string; readonly step: string; readonly doneBytes: number; readonly totalBytes?: number; readonly elapsedMs: number };
-  /** What a step of a cluster of peers waits for. */
-  readonly awaited?: { readonly operationId: string; readonly step: string; readonly text: string };
-  readonly [work: `work ${string}`]: BackupProgressNote | null;
-}
-
-/** How far the attempts at one step have come. Without it, the step starts again. */
-export interface BackupProgressNote {
-  /** Of the operation and the step. */
-  readonly id: string;
-  readonly failures: number;
-  /** The work since the last failure. */
-  readonly run?: {
-    readonly key: string;
-    /** What must stay the same for the work to be continued. */
-    readonly basis: string;
-    readonly startedAt: string;
-    /** How long it had run when contact with its nodes was lost. */
-    readonly cutOffAfterMs?: number;
-    readonly results: Readonly<Record<string, { readonly value?: unknown }>>;
-  };
-}
-
-export interface BackupReadings {
-  read(clusterId: string): Promise<BackupReading>;
-  /** Replaces the fields that are given. */
-  write(clusterId: string, reading: BackupReading): Promise<void>;
-}

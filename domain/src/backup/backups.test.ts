@@ -2,23 +2,11 @@ import { acceptedOperation, CLUSTER_ID, existing, servingCluster } from '../clus
 import * as rules from '../index.js';
 import * as withSpecs from '../rules-with-specs.test-support.js';
 import type { Backup, BackupEvent, BackupSubject, ClusterBackups, ClusterEvent, Proof, RecordedFact, Repository } from '../index.js';
+import { backup, cluster, daily, day, having, LOCAL, proof, S3, time } from './backups.test-support.js';
 
 const domain = { ...rules, ...withSpecs };
 
 const [HOUR_MS, DAY_MS] = [3_600_000, 86_400_000];
-const day = (number: number): Date => new Date(Date.UTC(2027, 0, 1, 3) + number * DAY_MS);
-const time = (number: number): string => day(number).toISOString();
-const cluster = existing(...servingCluster());
-const S3: Repository = { id: 's3', location: { kind: 's3', url: 's3://b' }, schedule: domain.DEFAULT_SCHEDULE };
-const LOCAL: Repository = { id: 'local', location: { kind: 'local', url: '/b' } };
-const proof = (outcome: Proof['outcome']): Partial<Backup> => ({ proof: { outcome, at: time(0), durationMs: 1, detail: '' } });
-const backup = (number: number, changes: Partial<Backup> = {}): Backup => ({
-  ...{ id: `b${number}`, repositoryId: 's3', origin: 'scheduled', startedAt: time(number), durationMs: 1, shape: { version: '18', mode: 'primary-replica', nodes: 3, supportLevel: 1 } },
-  parts: [{ objects: [{ name: `base/b${number}/x`, bytes: 1, storedBytes: 1, checksum: '' }], isIncremental: false, consistentAt: time(number), dataBytes: 1, details: {} }],
-  ...changes,
-});
-const daily = (from: number, to: number, changes?: Partial<Backup>): Backup[] => Array.from({ length: to - from + 1 }, (_, index) => backup(from + index, changes));
-const having = (...backups: Backup[]): ClusterBackups => ({ ...domain.NO_BACKUPS, repositories: [LOCAL, S3], backups });
 const after = (state: ClusterBackups, ...events: readonly BackupEvent[]): ClusterBackups => events.reduce((before, event) => domain.BACKUPS_FOLD.evolve(before, { ...event, at: time(0) } as RecordedFact), state);
 
 it('after a swap, a full backup is due at once', () => {

@@ -8,7 +8,8 @@ import type { BackupRepositories, RepositoryLocation, RepositoryLogin } from '..
 import type { DefaultScope } from './backup-choice.js';
 import type { EventStore, StateFold } from '../ports/event-store.js';
 import type { Secrets } from '../ports/secrets.js';
-import { DEFAULT_SCHEDULE, isDefaultPending, isSamePlace, repositoryEvents } from './backups.rules.js';
+import { DEFAULT_SCHEDULE } from './backup-schedule.js';
+import { isDefaultPending, isSamePlace, repositoryEvents } from './backups.rules.js';
 import { backupSecretPrefix, ensureBackupKeys } from './backup-keys.js';
 import { loginTraitsOf, newRepositoryId, recordBackups, repositoryLoginReference, type ClusterBackups, type Repository } from './backups.state.js';
 import { requireUsableByNodes } from './cloud-repository.js';

@@ -1,5 +1,6 @@
 import { expect, it } from '@jest/globals';
-import { DEFAULT_SCHEDULE, withNewLogin } from './backups.rules.js';
+import { DEFAULT_SCHEDULE } from './backup-schedule.js';
+import { withNewLogin } from './backups.rules.js';
 import { evolveBackups, NO_BACKUPS, type ClusterBackups, type Repository } from './backups.state.js';
 
 const OWN: Repository = { id: 'own', location: { kind: 's3', url: 's3://own' } };

@@ -1,5 +1,5 @@
 import { notStartedOf } from '../alert/not-started.js';
-import { expiredBackups } from '../backup/backups.rules.js';
+import { expiredBackups } from '../backup/retention.js';
 import { NO_BACKUPS, type Backup } from '../backup/backups.state.js';
 import type { ClusterEvent } from '../cluster/cluster.events.js';
 import { evolveCluster, type ExistingCluster } from '../cluster/cluster.state.js';

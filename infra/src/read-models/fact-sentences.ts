@@ -1,5 +1,5 @@
 // What each fact means, as a sentence for the audit. Sentences are made when they are read, so their wording can change freely.
-import { showMoney, type ControlPlaneBackedUp, type ControlPlaneMoveStarted, type CostEvent } from '@holdfast/domain';
+import { policyInWords, showMoney, type ControlPlaneBackedUp, type ControlPlaneMoveStarted, type CostEvent } from '@holdfast/domain';
 import type {
   AlertEvent, AlertSettingsEvent, AuditEvent, BackupEvent, ClusterEvent, ControlPlaneRecovered, CredentialsRevealed, DomainEvent, HealthEvent, HostEvent, MachineEvent, OperationEvent, ProjectEvent,
   CloudAccountEvent, DefaultRepositoryEvent, DnsEvent, DnsNameReserved, ProposalEvent, SessionEvent, SqlAccessEvent, TerminalEvent, TokenEvent,
@@ -212,6 +212,10 @@ const OF_BACKUPS: Sentences = {
   BackupVerified: ({ backupId, proof }, { cluster }) => `Backup ${backupId} of ${cluster} was verified (${proof.outcome}): ${proof.detail}`,
   BackupDeleted: ({ backupId, cause }, { cluster }) => `Backup ${backupId} of ${cluster} was deleted (${cause})`,
   BackupPurged: ({ backupId }, { cluster }) => `The files of backup ${backupId} of ${cluster} were removed`,
+  BackupRetentionChanged: ({ policy }, { cluster }) => `The backups of ${cluster} are kept ${policy ? `for ${policyInWords(policy)}` : 'by its support level'}`,
+  BackupHeld: ({ backupId }, { cluster }) => `Backup ${backupId} of ${cluster} was put on hold`,
+  BackupHoldReleased: ({ backupId }, { cluster }) => `The hold on backup ${backupId} of ${cluster} was released`,
+  BackupVersionsChecked: ({ warning }, { cluster }) => `The versions of the backups of ${cluster} were checked: ${warning ?? 'all can be installed'}`,
   BackupDownloaded: ({ backupId }, { cluster }) => `Backup ${backupId} of ${cluster} was downloaded`,
   RestoreStarted: ({ backupId, targetId }, { cluster, of }) => `A restore of backup ${backupId} of ${cluster} into ${of(targetId)} started`,
   BackupObjectsRecovered: (data, { cluster }) => `${count(data.count, 'object')} of the backups of ${cluster} had to be recovered from earlier versions`,

@@ -63,6 +63,8 @@ const signalChanges = (fact: RecordedFact): Change[] => {
       return [set('backups', { type: 'backups', at, text: firstLine(data.problem) })];
     case 'BackupProblemSolved':
       return [clear('backups')];
+    case 'BackupVersionsChecked':
+      return [data.warning === undefined ? clear(type) : set(type, { type: 'backup-versions', at, text: firstLine(data.warning) })];
     // By name, since another cluster may take the name over.
     case 'DnsHookFailed':
       return [[fact.stream, { cluster_id: clusterId, at, signal: { type: 'dns', at, text: dnsFailureText(data) } satisfies AlertSignal }]];

@@ -27,6 +27,9 @@ type wanted struct {
 	secrets map[string]string
 }
 
+// emptyMeans has the words for which `{}` stands, by attribute.
+var emptyMeans = map[string]string{"window": "off", "backup_retention": "preset"}
+
 // documentOf leaves out the attributes that are null or not fully known.
 func documentOf(cluster values) api.Document {
 	document := api.Document{"name": cluster.text("name")}
@@ -35,8 +38,10 @@ func documentOf(cluster values) api.Document {
 			document[fieldName(name)] = toJSON(cluster[name])
 		}
 	}
-	if window, ok := document["window"].(map[string]any); ok && len(window) == 0 {
-		document["window"] = "off"
+	for name, word := range emptyMeans {
+		if object, ok := document[fieldName(name)].(map[string]any); ok && len(object) == 0 {
+			document[fieldName(name)] = word
+		}
 	}
 	if hosts, ok := document["hosts"].([]any); ok && len(hosts) == 0 {
 		delete(document, "hosts")
@@ -103,7 +108,7 @@ func attributesOf(ctx context.Context, document api.Document) (values, error) {
 	result := values{}
 	for name, attribute := range documentAttributes {
 		given := document[fieldName(name)]
-		if name == "window" && given == "off" {
+		if word, ok := emptyMeans[name]; ok && given == word {
 			given = map[string]any{}
 		}
 		value, err := fromJSON(given, attribute.GetType().TerraformType(ctx))

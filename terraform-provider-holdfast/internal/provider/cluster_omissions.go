@@ -14,7 +14,7 @@ import (
 // withLeftAlone completes a changed attribute with the prior values that the change keeps.
 func withLeftAlone(name string, config, prior tftypes.Value) tftypes.Value {
 	switch name {
-	case "window":
+	case "window", "backup_retention":
 		isOff := config.Equal(values{}.object(config.Type()))
 		return filled(config, prior, func(string) bool { return !isOff })
 	case "cdc":

@@ -85,6 +85,13 @@ var documentAttributes = attributes{
 			Required: true, NestedObject: schema.NestedAttributeObject{Attributes: repositoryAttributes}, Description: "At most one of each kind.",
 		},
 	}),
+	"backup_retention": kept.object("How long scheduled backups are kept. `{}` lets `support_level` decide. Shortening it needs `data-loss`.", attributes{
+		"days":    kept.number("For so many days, every backup and the log are kept."),
+		"daily":   kept.number("Of so many days, the first backup is kept."),
+		"weekly":  kept.number("Of so many weeks, the first backup is kept."),
+		"monthly": kept.number("Of so many months, the first backup is kept."),
+		"yearly":  kept.number("Of so many years, the first backup is kept."),
+	}),
 	"cdc": kept.object("Turns on change data capture. No apply turns it off, or drops a publication or slot.", attributes{
 		"publications": kept.objects("PostgreSQL: publications of all tables of a database.", attributes{
 			"name":     schema.StringAttribute{Required: true, Description: "The publication's name."},
@@ -103,7 +110,7 @@ var documentAttributes = attributes{
 		"length":      kept.text("Such as `2h`."),
 		"auto_update": kept.text("`off`, `on` or `with-downtime`."),
 	}),
-	"support_level":          kept.number("1, 2 or 3: how long scheduled backups are kept."),
+	"support_level":          kept.number("1, 2 or 3: how long scheduled backups are kept without `backup_retention`."),
 	"termination_protection": kept.flag("Refuses to delete the cluster or to drop its databases."),
 	"auto_failover":          kept.flag("Whether a replica takes over from a lost primary."),
 	"max_loss_bytes":         kept.text("How far behind a replica may be to take over, such as `16MB`."),

@@ -36,6 +36,8 @@ func TestAPlanShowsNoRemovalOfWhatIsLeftAlone(t *testing.T) {
 	for _, each := range []struct{ name, prior, config, planned string }{
 		{"window", `{"day":"monday","time_zone":"CET"}`, `{"day":"sunday"}`, `{"day":"sunday","timeZone":"CET"}`},
 		{"window", `{"day":"monday"}`, `{}`, `{}`},
+		{"backup_retention", `{"days":7,"yearly":10}`, `{"days":14}`, `{"days":14,"yearly":10}`},
+		{"backup_retention", `{"days":7}`, `{}`, `{}`},
 		{"cdc", `{"slots":[{"name":"a"}]}`, `{"publications":[{"name":"b"}]}`, `{"publications":[{"name":"b"}],"slots":[{"name":"a"}]}`},
 		{"backups", bucket, `{"repositories":[{"kind":"s3","every":"2d"}]}`, `[{"every":"2d","kind":"s3","region":"r","url":"a"}]`},
 		{"backups", bucket, `{"repositories":[{"kind":"local"},{"kind":"s3","url":"b"}]}`, `[{"kind":"local"},{"every":"1d","kind":"s3","url":"b"}]`},

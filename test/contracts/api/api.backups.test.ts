@@ -1,6 +1,10 @@
 import { randomUUID } from 'node:crypto';
-import { afterAll, beforeAll, expect, it } from '@jest/globals';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { dirname, join } from 'node:path';
+import { afterAll, beforeAll, describe, expect, it } from '@jest/globals';
 import { DEFAULT_SCHEDULE, loginTraitsOf, readBackups, recordBackups, repositoryLoginReference, type BackupEvent, type TakenBackup } from '@holdfast/domain';
+import { runCommandLine } from '../../support/command-line.js';
 import { FakeBackups } from '../activities/activities.backup-fakes.js';
 import { FakeWorld } from '../activities/activities.fakes.js';
 import { ApiHarness, expectProblem, type Reply } from './api.harness.js';
@@ -147,4 +151,76 @@ it('a running backup shows its bytes and the remaining time', async () => {
   await api.facts.journal(about.operationId, { type: 'StepStarted', data: { ...about, clusterId, attempt: 1 } });
   backups.reading = { progress: { ...about, doneBytes: 100, totalBytes: 400, elapsedMs: 1_000 } };
   expect((await api.get(`/operations/${about.operationId}`)).body.steps[0].progress).toEqual({ doneBytes: 100, totalBytes: 400, remainingMs: 3_000 });
+});
+
+describe('retention', () => {
+  const path = '/clusters/kept/backup-retention';
+  const cli = async (...args: string[]): ReturnType<typeof runCommandLine> =>
+    runCommandLine({ HOLDFAST_API_URL: await api.app.getUrl(), HOLDFAST_TOKEN_FILE: tokenFile }, 'backups', ...args);
+  const tokenWith = async (...permissions: string[]): Promise<Record<string, string>> => ({ authorization: `Bearer ${(await api.newToken({ permissions })).token}` });
+  const tokenFile = join(mkdtempSync(join(tmpdir(), 'holdfast-retention-')), 'token');
+  let id: string;
+  afterAll(() => rmSync(dirname(tokenFile), { recursive: true }));
+
+  beforeAll(async () => {
+    writeFileSync(tokenFile, api.token);
+    await api.app.listen(0, '127.0.0.1');
+    id = await deploy('kept');
+    await backUp(id);
+    await api.request('PUT', path, { days: 2, yearly: 10 });
+    const [manual] = (await readBackups(api.store, id)).backups;
+    const dates = ['2024-01-01', '2025-01-01', '2026-01-01', '2026-01-02', '2026-01-03', '2026-01-04'];
+    const scheduled = dates.map((date): TakenBackup => ({ ...manual, id: `b-${date}`, origin: 'scheduled', startedAt: `${date}T03:00:00.000Z` }));
+    await record(id, ...scheduled.map((backup) => ({ type: 'BackupTaken', data: { backup } }) as const));
+  });
+
+  it('refuses bad input, and names the field', async () => {
+    for (const body of [{ days: 0 }, { yearly: 101 }, { weekly: 1.5 }, { monthly: -1 }, { hourly: 1 }]) {
+      expect(JSON.stringify((await api.request('PUT', path, body)).body)).toMatch(new RegExp(`"status":4.*${Object.keys(body)[0]}`));
+    }
+    for (const body of [{}, { preset: true, days: 7 }]) expectProblem(await api.request('PUT', path, body), 422, 'contradicting-options');
+  });
+
+  it('is shortened only by a caller who names what is lost, and may destroy backups', async () => {
+    const { deletes, losing } = (await api.post(`${path}/plan`, { yearly: 2 })).body;
+    expect(deletes).toMatchObject([{ id: 'b-2024-01-01' }]);
+    expect(expectProblem(await api.request('PUT', path, { yearly: 2 }), 409, 'deletes-backups').detail).toContain('b-2024-01-01');
+    const admin = await tokenWith('backup.configure', 'backup.delete');
+    expect(expectProblem(await api.request('PUT', path, { yearly: 2, losing }, admin), 403, 'forbidden').detail).toContain('backup.destroy');
+    expect((await api.request('PUT', path, { yearly: 3 }, admin)).body.retention).toMatchObject({ days: 2, yearly: 3, isPreset: false });
+    expect(await cli('retention', 'kept', '--yearly', '2')).toMatchObject({ code: 2, out: expect.stringContaining('Deletes       b-2024-01-01') });
+    expect(await cli('retention', 'kept', '--yearly', '2', '--yes')).toMatchObject({ code: 0, out: expect.stringContaining('2 days and 2 yearly backups') });
+  });
+
+  it('is exported, and a file that shortens it names what it destroys', async () => {
+    const compare = async (backupRetention: unknown, allow: string[] = []): Promise<Reply['body']> =>
+      (await api.post('/comparisons', { clusters: [{ name: 'kept', backupRetention }], allow })).body.items[0];
+    const { backupRetention } = (await api.get('/clusters/kept/document')).body.document;
+    expect([backupRetention.yearly, (await compare(backupRetention)).result]).toEqual([2, 'unchanged']);
+    expect((await compare({ yearly: 1 })).refusals).toMatchObject([{ consent: 'data-loss', detail: expect.stringContaining('b-2025-01-01') }]);
+    const [{ destroys, request }] = (await compare({ yearly: 1 }, ['data-loss'])).changes;
+    expect([destroys, request.body.losing]).toEqual([expect.stringContaining('b-2025-01-01'), ['b-2025-01-01']]);
+    expect((await compare('Preset')).changes).toMatchObject([{ request: { body: { preset: true } } }]);
+  });
+
+  it('a hold keeps a backup from being deleted, also with its cluster', async () => {
+    expect((await cli('hold', 'kept', '--backup', 'b-1')).code).toBe(0);
+    expect((await api.get('/clusters/kept/backups')).body.items.at(-1)).toMatchObject({ keptAs: 'hold', heldSince: expect.any(String) });
+    for (const [route, body] of [['/backups', { backup: 'b-1' }], ['', { noBackup: true }]] as const) {
+      expectProblem(await api.request('DELETE', `/clusters/kept${route}`, { confirm: 'kept', ...body }), 409, 'backup-held');
+    }
+    expect((await api.post('/clusters/kept/plans', { operation: 'delete-cluster' })).body.plan.warnings[0]).toContain('only the held and long-term backups');
+    expectProblem(await api.request('DELETE', '/clusters/kept/backups/b-1/hold', undefined, await tokenWith('backup.configure', 'backup.delete')), 403, 'forbidden');
+    expect((await cli('release-hold', 'kept', '--backup', 'b-1', '--yes')).code).toBe(0);
+    expect((await readBackups(api.store, id)).holds).toEqual({});
+  });
+
+  it('a cluster that has only long-term backups left is not undeleted', async () => {
+    const counted = { type: 'RetentionDayCounted', data: { countedAt: new Date().toISOString() } } as const;
+    await api.request('DELETE', '/clusters/kept', { confirm: 'kept' });
+    await record(id, { type: 'BackupsRetained', data: { until: '2026-02-01T00:00:00.000Z', days: 1 } }, counted);
+    await api.facts.deleted(id);
+    expect(expectProblem(await api.post('/clusters/kept/undelete', {}), 409, 'backup-expired').detail).toContain('backups restore kept');
+    expect((await api.post('/clusters/kept/restores', { name: 'kept', backup: 'b-2026-01-01' })).status).toBe(202);
+  });
 });

@@ -50,6 +50,7 @@ const CHANGES: Record<string, (headers: Headers) => Promise<Reply>> = {
   window: (headers) => put('window', { day: 'monday' }, headers),
   'no window': (headers) => api.request('DELETE', `/clusters/${name}/window`, undefined, headers),
   repository: (headers) => put('backup-repository', { kind: 'local', url: '/srv/other' }, headers),
+  retention: (headers) => put('backup-retention', { yearly: 10 }, headers),
   schedule: (headers) => put('backup-schedule', { kind: 'local', everyMs: 6 * 3_600_000 }, headers),
 };
 

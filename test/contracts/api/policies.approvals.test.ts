@@ -33,6 +33,7 @@ const invite = (role = 'owner', by = scene.ana): Promise<Reply> => post('/member
 const REQUESTS: Readonly<Record<string, () => Promise<Reply>>> = {
   'change-settings': () => put('/clusters/shop/settings', { autoFailover: false }),
   'set-backup-schedule': () => put('/clusters/shop/backup-schedule', { kind: 'local', everyMs: 0 }),
+  'set-backup-retention': () => put('/clusters/shop/backup-retention', { yearly: 10 }),
   'download-backup': () => post('/clusters/shop/backups/b-1/download'),
   'show-recovery-file': () => post('/clusters/shop/recovery-file'),
   'forget-repository': async () => post('/clusters/shop/backup-repository/forget', { repositoryId: await scene.repositoryId(clusterId) }),

@@ -1,116 +1,12 @@
-// The keeper and the activities of backups on the real event store, with fake servers and clocks that the tests move.
-import { generateKeyPairSync, randomUUID } from 'node:crypto';
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it, jest } from '@jest/globals';
+import { beforeEach, describe, expect, it, jest } from '@jest/globals';
 import { BackupAccess } from '@holdfast/activities';
-import { backupKeyReference, backupsStream, ControlPlaneSuperseded, RepositoryFailed, repositoryLoginReference, type Backup, type ClusterBackups, type Provider, type RepositoryKind } from '@holdfast/domain';
-import { CONTROL_PLANE_STREAM, RELEASE_NOTE, replacedKeyMark } from '@holdfast/domain';
-import { PostgresEventStore } from '@holdfast/infra/event-store-postgres';
-import { AnswerSigner } from '@holdfast/infra/temporal';
-import { BackupKeeper } from '../../../services/worker/src/background/backups/backup-keeper.js';
-import { startEventStoreServer, type EventStoreServer } from '../../support/event-store-server.js';
+import { backupKeyReference, ControlPlaneSuperseded, RepositoryFailed, repositoryLoginReference, type Backup, type Provider } from '@holdfast/domain';
+import { RELEASE_NOTE, replacedKeyMark } from '@holdfast/domain';
 import { accessOf, backedUp, BUCKET, withBucket } from '../activities/activities.backup-stages.js';
-import { Scene, THIRD } from '../activities/activities.harness.js';
-import { clusterOf, end } from '../activities/activities.stages.js';
-
-const [LOOK_MS, MINUTE_MS, HOUR_MS, DAY_MS] = [30_000, 60_000, 3_600_000, 86_400_000];
-const { privateKey, publicKey } = generateKeyPairSync('ed25519');
-const realNow = performance.now.bind(performance);
-jest.setTimeout(120_000);
-
-let server: EventStoreServer, store: PostgresEventStore, scene: Scene, keeper: BackupKeeper;
-let passedMs: number, warnings: unknown[], looks: Promise<void>[];
-
-beforeAll(async () => {
-  server = await startEventStoreServer();
-  store = PostgresEventStore.connect(server.url);
-  await store.migrate();
-});
-afterAll(async () => {
-  await store.close();
-  await server.stop();
-});
-beforeEach(() => {
-  [passedMs, warnings, looks] = [0, [], []];
-  scene = new Scene(store, { signer: new AnswerSigner(privateKey), publicKey });
-  // An hour after a run of the schedule.
-  scene.aheadMs = Date.UTC(2027, 0, 1, 4) - Date.now();
-  keeper = newKeeper();
-  jest.spyOn(performance, 'now').mockImplementation(() => realNow() + passedMs);
-});
-afterEach(() => {
-  jest.restoreAllMocks();
-  expect(warnings).toEqual([]);
-});
-
-const newKeeper = (): BackupKeeper => {
-  const made = new BackupKeeper(scene.ports, scene.clusterId, { warn: (details: unknown) => void warnings.push(details) });
-  const look = made.look.bind(made);
-  made.look = (cluster) => (looks[0] = look(cluster));
-  return made;
-};
-
-const state = (): Promise<ClusterBackups> => accessOf(scene).read();
-const ids = async (): Promise<string[]> => (await state()).backups.map(({ id }) => id);
-const problem = async (): Promise<string | undefined> => (await state()).problem?.text;
-const alerts = async (): Promise<string[]> => (await store.readStream(backupsStream(scene.clusterId))).map(({ type }) => type).filter((type) => type.startsWith('BackupProblem'));
-const endOperation = (kind = 'promote-node'): Promise<unknown> => scene.run((a, c) => a.endOperation(c, { type: 'OperationSucceeded', data: { ...end(c), kind } }));
-
-const tickAfter = (ms: number): Promise<void> => {
-  passedMs += ms;
-  scene.aheadMs += ms;
-  return keeper.tick(undefined);
-};
-
-/** Does what the workflow would do with an operation that the keeper has accepted. Returns the reason of a backup. */
-const runAccepted = async (): Promise<string[]> => {
-  const { backupWork } = await clusterOf(scene);
-  if (backupWork === undefined) return [];
-  scene.operationId = backupWork.operationId;
-  const accepted = (await scene.facts()).findLast(({ type }) => type === 'OperationAccepted');
-  const { backup, to } = (accepted?.data as { input: { backup?: string; to: RepositoryKind } }).input;
-  await scene.run(async (a, c) => {
-    if (backup !== undefined) return a.publishProof(c, backup, await a.verifyBackup(c, backup));
-    if (!scene.backups.isAway) return a.publishBackup(c, await a.takeBackup(c, { origin: 'scheduled', to }));
-    await expect(a.takeBackup(c, { origin: 'scheduled' })).rejects.toThrow('It is away.');
-    return a.cleanUpBackup(c);
-  });
-  await endOperation(backupWork.kind);
-  return backup === undefined ? [String(accepted?.meta.reason)] : [];
-};
-
-/** Lets the time pass, look by look. Returns the reasons of the backups that were begun. */
-const live = async (ms: number, { stepMs = LOOK_MS, logAdvances = true, operationsRun = true } = {}): Promise<string[]> => {
-  const reasons: string[] = [];
-  for (let left = ms; left > 0; left -= stepMs) {
-    if (logAdvances && !scene.backups.isAway) scene.backups.objects.set(`${BUCKET.id}/log/${new Date(Date.now() + scene.aheadMs + stepMs).toISOString().replaceAll(':', '_')}`, '');
-    await tickAfter(stepMs);
-    await Promise.all(looks);
-    if (operationsRun) reasons.push(...(await runAccepted()));
-  }
-  return reasons;
-};
-
-/** Holds up the next call of this name until it is released, with or without a failure. */
-const hold = (name: string): Promise<(failure?: Error) => void> =>
-  new Promise((reached) => {
-    scene.world.gate = async (call) => {
-      if (call !== name) return;
-      scene.world.gate = undefined;
-      await new Promise<void>((resolve, reject) => reached((failure) => (failure ? reject(failure) : resolve())));
-    };
-  });
-
-const recover = async (): Promise<void> => {
-  const recovered = { type: 'ControlPlaneRecovered', data: { epoch: 1, backupAt: new Date().toISOString(), differences: [] } };
-  await store.append(CONTROL_PLANE_STREAM, 'any', [{ ...recovered, id: randomUUID(), schemaVersion: 1, meta: accessOf(scene).meta }]);
-};
-
-const DUE = expect.stringContaining('scheduled backup');
-const begin = async (): Promise<void> => {
-  await withBucket(scene);
-  await endOperation();
-  expect(await live(20 * MINUTE_MS, { stepMs: 5 * MINUTE_MS })).toEqual([DUE]);
-};
+import { THIRD } from '../activities/activities.harness.js';
+import { clusterOf } from '../activities/activities.stages.js';
+import { alerts, begin, DAY_MS, DUE, endOperation, hold, HOUR_MS, ids, keeper, live, LOOK_MS, looks, MINUTE_MS, problem } from './backup-keeper.scene.js';
+import { recover, restartKeeper, scene, state, store, tickAfter, warnings } from './backup-keeper.scene.js';
 
 describe('the keeper reports within two minutes', () => {
   beforeEach(begin);
@@ -192,7 +88,7 @@ describe('the keeper reports within two minutes', () => {
     lose.mockRestore();
     await endOperation('rotate-backup-key');
     await recover();
-    keeper = newKeeper();
+    restartKeeper();
     expect(await live(5 * MINUTE_MS)).toEqual([expect.stringContaining('log has a gap')]);
     const { [backupId]: until, ...later } = { ...scene.backups.reading.restorableUntil };
     expect([until, Object.values(later).map((time) => Date.now() + scene.aheadMs - Date.parse(time) < MINUTE_MS)]).toEqual([before[backupId], [true]]);
@@ -202,7 +98,7 @@ describe('the keeper reports within two minutes', () => {
   it('nothing for a rotation after a recovery whose worker has died before its event', async () => {
     await recover();
     await (await accessOf(scene).open(BUCKET)).writeText(replacedKeyMark(), JSON.stringify({ nextId: 'next', at: new Date(Date.now() + 1_000) }));
-    keeper = newKeeper();
+    restartKeeper();
     await live(2 * MINUTE_MS);
     expect((await problem()) ?? '').not.toContain('rotate-key');
   });
@@ -237,6 +133,40 @@ describe('over days, the keeper', () => {
     expect((await state()).backups).toEqual([backup]);
     await live(2 * HOUR_MS, { stepMs: HOUR_MS });
     expect(Date.parse(String((await state()).backups[0]?.proof?.at)) - Date.parse(String(backup?.proof?.at))).toBeGreaterThan(7 * DAY_MS);
+  });
+
+  it('keeps a monthly and a held backup without their log, also after a deletion, and says when their version is gone', async () => {
+    const policy = { days: 1, daily: 0, weekly: 0, monthly: 2, yearly: 0 };
+    await live(DAY_MS, { stepMs: 8 * HOUR_MS });
+    const [monthly = '', held = ''] = await ids();
+    jest.spyOn(scene.ports.drivers.providers['local'] as Provider, 'softwareVersions').mockResolvedValue(['19']);
+    await accessOf(scene).record(() => [{ type: 'BackupRetentionChanged', data: { policy } }, { type: 'BackupHeld', data: { backupId: held } }]);
+    await live(5 * DAY_MS, { stepMs: 8 * HOUR_MS });
+    await live(MINUTE_MS);
+    const logDays = (): string[] => [...new Set([...scene.backups.objects.keys()].flatMap((name) => /log\/2027-01-(\d\d)/.exec(name)?.[1] ?? []))];
+    expect([(await ids()).slice(0, 2), (await ids()).length, logDays()]).toEqual([[monthly, held], 4, ['06', '07']]);
+    expect((await state()).versionWarning).toMatch(new RegExp(`cannot install PostgreSQL 18.*${monthly}.*${held}`));
+
+    const until = new Date(scene.ports.clock.now().getTime() + DAY_MS).toISOString();
+    await accessOf(scene).record(() => [{ type: 'BackupsRetained', data: { until, days: 1 } }]);
+    await scene.write([{ type: 'ClusterDeleted', data: { clusterId: scene.clusterId } }]);
+    await live(3 * DAY_MS, { stepMs: DAY_MS, logAdvances: false });
+    expect([await ids(), logDays()]).toEqual([[monthly, held], []]);
+    await accessOf(scene).record(() => [{ type: 'BackupHoldReleased', data: { backupId: held } }]);
+    await live(60 * DAY_MS, { stepMs: DAY_MS, logAdvances: false });
+    expect([(await state()).isDestroyed, scene.backups.objects.size]).toEqual([true, 0]);
+  });
+
+  it('expires nothing while its repository is away for a week, and goes on afterwards', async () => {
+    await live(3 * DAY_MS, { stepMs: 8 * HOUR_MS });
+    await accessOf(scene).record(() => [{ type: 'BackupRetentionChanged', data: { policy: { days: 3, daily: 0, weekly: 0, monthly: 0, yearly: 0 } } }]);
+    const before = await ids();
+    scene.backups.isAway = true;
+    await live(7 * DAY_MS, { stepMs: 12 * HOUR_MS });
+    expect([await ids(), await problem()]).toEqual([before, expect.stringContaining('It is away.')]);
+    scene.backups.isAway = false;
+    expect(await live(HOUR_MS, { stepMs: 10 * MINUTE_MS })).toEqual([DUE]);
+    expect([(await ids()).slice(0, -1), await problem(), (await state()).toPurge]).toEqual([before.slice(1), undefined, []]);
   });
 
   it('reports a backup that is overdue because no operation runs', async () => {

@@ -47,6 +47,22 @@ export const BACKUPS: readonly Chapter[] = [
     },
   },
   {
+    name: 'retention',
+    operations: [],
+    run: async ({ operator }) => {
+      const { id } = (await operator.get('/backups')).items.findLast(({ origin }) => origin === 'scheduled')!;
+      const keptAs = (view: Json): unknown => view.items.find((backup) => backup.id === id).keptAs;
+      const policy = { days: 40, daily: 0, weekly: 0, monthly: 12, yearly: 10 };
+      expect(keptAs(await operator.send('PUT', '/backup-retention', policy))).toBe('yearly');
+      expect((await operator.get('/document')).document.backupRetention).toEqual(policy);
+      expect(keptAs(await operator.send('PUT', `/backups/${id}/hold`, {}))).toBe('hold');
+      await expect(operator.run('delete-cluster', { noBackup: true })).rejects.toThrow('backup-held');
+      await operator.send('DELETE', `/backups/${id}/hold`);
+      const { losing } = await operator.send('POST', '/backup-retention/plan', { preset: true });
+      expect(keptAs(await operator.send('PUT', '/backup-retention', { preset: true, losing }))).toBeUndefined();
+    },
+  },
+  {
     name: 'clone',
     operations: ['clone-cluster'],
     run: async (life) => {

@@ -7,6 +7,8 @@ import {
   CLUSTER_FOLD,
   clusterStream,
   CONTROL_PLANE_STREAM,
+  isDayToCount,
+  isLogSpent,
   isObjectName,
   EventStoreUnavailable,
   exchangeNodes,
@@ -217,12 +219,11 @@ export class BackupAccess {
   async expire(): Promise<void> {
     const now = this.ports.clock.now();
     await this.record(async (state) => {
-      const step = retentionStep(state, now);
-      if (step === 'count') return [{ type: 'RetentionDayCounted', data: { countedAt: now.toISOString() } }];
-      const expired = step === 'purge' ? state.backups : expiredBackups(state);
-      if (expired.length === 0 || state.isImported === true) return [];
-      const claimed = await this.claimed(state);
-      return expired.filter((backup) => !claimed.includes(backup)).map(({ id, repositoryId }) => ({ type: 'BackupDeleted', data: { backupId: id, repositoryId, cause: 'expired' } }));
+      const expired = state.isImported === true ? [] : expiredBackups(state, now);
+      const claimed = expired.length === 0 ? [] : await this.claimed(state);
+      const events = expired.flatMap((backup): BackupEvent[] =>
+        claimed.includes(backup) ? [] : [{ type: 'BackupDeleted', data: { backupId: backup.id, repositoryId: backup.repositoryId, cause: 'expired' } }]);
+      return isDayToCount(state, now) ? [...events, { type: 'RetentionDayCounted', data: { countedAt: now.toISOString() } }] : events;
     });
   }
 
@@ -257,11 +258,17 @@ export class BackupAccess {
       const isUsed = [state.started, ...state.backups].some((backup) => backup?.repositoryId === repository.id);
       if (isOver || (repository.isRetired === true && !isUsed)) return purge(repository, '', { type: 'RepositoryPurged', data: { repositoryId: repository.id } });
       for (const { backupId } of state.toPurge.filter((place) => repositoryOf(state, place) === repository)) await purge(repository, objectPrefix(backupId), { type: 'BackupPurged', data: { backupId } });
+      if (isLogSpent(state, repository, this.ports.clock.now()) && (await this.claimed(state)).length === 0) await this.purgeLog(repository);
     });
     if (!isOver || lockEnds.length > 0) return lockEnds.sort().at(-1);
     await this.ports.secrets.destroy(backupSecretPrefix(this.clusterId));
     await this.record(({ isDestroyed }) => (isDestroyed === true ? [] : [{ type: 'BackupKeysDestroyed', data: {} }]));
     return undefined;
+  }
+
+  private async purgeLog(repository: Repository): Promise<void> {
+    const opened = await this.openForRemoval(repository);
+    if ((await opened.listPage('log/', { skip: [], limit: 1 })).length > 0) await this.noteLock(repository, await opened.purge('log/'));
   }
 
   /** The repository cannot be forgotten before that time, even if it no longer answers. */

@@ -20,7 +20,7 @@ export const verifyWithOwnVersion = async (driver: EngineBackups, cluster: Exist
   }
   await readBack(driver, job);
   const found = `Its objects are intact. Version ${version} cannot run on ${job.node.name}`;
-  if (backup.proof?.outcome === 'proven') return `${found}, so the earlier test restore was not repeated.`;
+  if (backup.wasProven ?? backup.proof?.outcome === 'proven') return `${found}, so the earlier test restore was not repeated.`;
   const command = `./holdfast backups restore ${cluster.name} --backup ${backup.id} --name COPY`;
   throw new Refused({ code: 'backup-of-other-version', detail: `${found}, so it was not test-restored. To test it: ${command}` });
 };

@@ -63,6 +63,11 @@ export const PERMISSIONS = {
   'PUT /v1/default-repositories/installation': 'project.manage',
   'DELETE /v1/default-repositories/installation': 'project.manage',
   'PUT /v1/clusters/{cluster}/backup-schedule': 'backup.configure',
+  'POST /v1/clusters/{cluster}/backup-retention/plan': 'backup.read',
+  /** A change that deletes backups or log also needs `backup.destroy`. */
+  'PUT /v1/clusters/{cluster}/backup-retention': 'backup.configure',
+  'PUT /v1/clusters/{cluster}/backups/{backup}/hold': 'backup.configure',
+  'DELETE /v1/clusters/{cluster}/backups/{backup}/hold': 'backup.destroy',
   'POST /v1/clusters/{cluster}/backups/{backup}/download': 'backup.download',
   'POST /v1/clusters/{cluster}/recovery-file': 'backup.key',
   /** Also needed to delete a cluster that cannot be brought back afterwards. */

@@ -20,14 +20,12 @@ import {
   DELETION,
   deploymentFaults,
   ensureBackupKeys,
-  evolveBackups,
   HOUR_MS,
   importedBelongings,
   loginTraitsOf,
   MANIFEST,
   newRepositoryId,
   readBackupKeys,
-  recordBackups,
   replacedKeyMark,
   repositoriesToRecover,
   RepositoryFailed,
@@ -36,13 +34,10 @@ import {
   repositoryOf,
   setUpPendingDefault,
   traitsOfProvider,
-  violationsOfChange,
   violationsOfRepository,
   withNewLogin,
   type BackupEvent,
-  type ClusterBackups,
   type ClusterWithBackups,
-  type Decision,
   type DeployClusterInput,
   type ExistingCluster,
   type Repository,
@@ -68,7 +63,9 @@ import { requirePolicies } from '../proposals/policy-checks.js';
 import { requireSecondPerson } from '../proposals/second-person.js';
 import { backupsView, repositoryKind, viewBackups, type BackupsView } from '../views/backups.view.js';
 import { DefaultRepositoriesController } from './default-repositories.controller.js';
+import { eventsOf, record, requireBackups } from './recording.js';
 import { location, login, refuseBorrowedRole, replacing, shownOf, text } from './repository-input.js';
+import { RetentionController } from './retention.controller.js';
 import { savedBelongings } from './saved-belongings.js';
 
 const MANIFESTS_LENGTH_MAX = 32 * 2 ** 20;
@@ -166,7 +163,7 @@ export class BackupsController {
     const request = { kind: 'set-repository', cluster, input: shownOf({ ...place, url }, given), permissions: ['backup.configure'], reason: why } as const;
     const approve = (): Promise<void> => requireSecondPerson(this.ports, context, request);
     const newId = newRepositoryId(cluster.id, v4());
-    await this.record(context, cluster.id, why, async (state) => {
+    await record(this.ports, context, cluster.id, why, async (state) => {
       requireMatch(context, { cluster, backups: state });
       if (areBackupsClosed(cluster, state)) return this.replaceLogin({ cluster, backups: state }, { ...place, url }, given, approve);
       const before = currentRepository(state, place.kind);
@@ -177,7 +174,7 @@ export class BackupsController {
       const updated = withNewLogin(state, { ...place, url }, kept);
       const repository: Repository = updated?.repository ?? { id, location: { ...place, url }, ...traits };
       const events = updated?.events ?? eventsOf(decideRepository(specOf(cluster.engine), cluster, state, repository));
-      await this.requireBackups(context, { cluster, backups: state }, events, 'kind');
+      await requireBackups(this.ports, context, { cluster, backups: state }, events, 'kind');
       const keys = await ensureBackupKeys(this.ports, cluster.id, state);
       const mustExist = state.backups.some(({ repositoryId }) => repositoryId === repository.id);
       await backups.repositories.open({ clusterId: repository.id, location: repository.location, login: kept, ...keys }).check({ mustExist });
@@ -193,7 +190,7 @@ export class BackupsController {
   async schedule(@Context() context: RequestContext, @Param('cluster') name: string, @Body({ schema: scheduleBody }) { kind, everyMs, at, reason: why }: z.infer<typeof scheduleBody>): Promise<BackupsView> {
     const { cluster } = await this.locator.findOr404(context, name);
     await this.setUpDefault(context, cluster);
-    await this.record(context, cluster.id, why, async (state) => {
+    await record(this.ports, context, cluster.id, why, async (state) => {
       requireMatch(context, { cluster, backups: state });
       const repository = currentRepository(state, kind);
       if (repository === undefined) throw new Problem(409, 'no-repository', `Cluster ${cluster.name} has no ${kind} repository. Run ./holdfast backups configure ${cluster.name} ${kind} URL first.`);
@@ -208,7 +205,7 @@ export class BackupsController {
           'BackupScheduleChanged',
         ),
       );
-      await this.requireBackups(context, { cluster, backups: state }, events, 'everyMs');
+      await requireBackups(this.ports, context, { cluster, backups: state }, events, 'everyMs');
       const input = { kind, everyMs, at };
       await requireSecondPerson(this.ports, context, { kind: 'set-backup-schedule', cluster, input, permissions: ['backup.configure'], reason: why });
       return events;
@@ -220,7 +217,7 @@ export class BackupsController {
   @Answers(200, 'Abandons a lost repository and its backups. Nothing in it is deleted. Refused while objects there are locked.', backupsView)
   async forget(@Context() context: RequestContext, @Param('cluster') name: string, @Body({ schema: forgetBody }) body: z.infer<typeof forgetBody>): Promise<BackupsView> {
     const subject = await this.locator.findBackups(context, name);
-    await this.record(context, subject.cluster.id, body.reason, async (backups) => {
+    await record(this.ports, context, subject.cluster.id, body.reason, async (backups) => {
       const events = eventsOf(decideForget({ ...subject, backups }, body.repositoryId));
       const about = { cluster: subject.cluster, input: { repositoryId: body.repositoryId }, reason: body.reason };
       await requireSecondPerson(this.ports, context, { kind: 'forget-repository', ...about, permissions: ['backup.destroy'] });
@@ -239,7 +236,7 @@ export class BackupsController {
     const repository = this.ports.backups.repositories.open(access);
     const input = { backupId: chosen.backup.id };
     await requireSecondPerson(this.ports, context, { kind: 'download-backup', cluster: subject.cluster, input, permissions: ['backup.download'] });
-    await this.record(context, subject.cluster.id, undefined, () => [{ type: 'BackupDownloaded', data: { backupId } }]);
+    await record(this.ports, context, subject.cluster.id, undefined, () => [{ type: 'BackupDownloaded', data: { backupId } }]);
     const objects = chainOf(subject.backups, chosen.backup).flatMap(({ id, parts }) => parts.flatMap((part) => part.objects.map((object) => ({ backupId: id, name: object.name }))));
     return { items: await Promise.all(objects.map(async (object) => ({ ...object, command: await repository.downloadCommand(object.name) }))) };
   }
@@ -253,7 +250,7 @@ export class BackupsController {
   async reveal(@Context() context: RequestContext, @Param('cluster') name: string): Promise<RecoveryFile> {
     const { cluster } = await this.locator.findBackups(context, name);
     await this.setUpDefault(context, cluster);
-    const revealed = await this.record(context, cluster.id, undefined, async (state) => {
+    const revealed = await record(this.ports, context, cluster.id, undefined, async (state) => {
       if (state.repositories.length === 0) throw new Problem(409, 'no-repository', `Cluster ${cluster.name} has no backup repository.`);
       if (state.isRevealed === true) {
         throw new Problem(
@@ -302,19 +299,13 @@ export class BackupsController {
     const requested = clusterRequested(newest, { clusterId, generation: 1, project: context.project });
     const events = [requested, ...(belongings ? importedBelongings(clusterId, belongings) : []), { type: 'ClusterDeleted', data: { clusterId } } as const];
     await store.append(clusterStream(clusterId), 'no-stream', events.map((event) => factOf(event, context)));
-    await this.record(context, clusterId, undefined, () => [
+    await record(this.ports, context, clusterId, undefined, () => [
       ...file.repositories.map(({ id, location: place, login: given = {} }): BackupEvent =>
         ({ type: 'RepositoryConfigured', data: { repository: { id, location: place, ...loginTraitsOf(given) } } })),
       ...found.map(({ backup }): BackupEvent => ({ type: 'BackupTaken', data: { backup } })),
       { type: 'BackupsImported', data: { ...keys, ...(lacksNewerKey && { lacksNewerKey }) } },
     ]);
     return this.show(context, clusterId);
-  }
-
-  /** Throws 422 if the events would break a policy, such as by ending the last schedule. */
-  private requireBackups(context: RequestContext, { cluster, backups }: ClusterWithBackups, events: readonly BackupEvent[], field: string): Promise<void> {
-    const after = events.reduce((state, event) => evolveBackups(state, event, ''), backups);
-    return requirePolicies(this.ports.store, context.project, violationsOfChange({ cluster, backups }, { cluster, backups: after }, field));
   }
 
   /** For a request that comes just after the deployment, before the keeper. */
@@ -373,19 +364,10 @@ export class BackupsController {
     found.sort((one, other) => one.backup.startedAt.localeCompare(other.backup.startedAt));
     return { found: found.filter(({ backup }) => known.has(backup.parentId) && !known.has(backup.id) && known.add(backup.id)), lacksNewerKey };
   }
-
-  private record({ actor, correlationId }: RequestContext, clusterId: string, why: string | undefined, decide: Parameters<typeof recordBackups>[2]): Promise<ClusterBackups> {
-    return recordBackups(this.ports.store, { clusterId, newId: v4, meta: { actor, correlationId, ...(why !== undefined && { reason: why }) } }, decide);
-  }
 }
 
 const confinedLoginOf = (clusterId: string, repository: Repository | undefined): string | undefined =>
   repository?.hasConfinedNodes && repositoryLoginReference(clusterId, repository.id);
 
-const eventsOf = (decision: Decision<BackupEvent>): readonly BackupEvent[] => {
-  if (!decision.accepted) throw refused(decision.refusal);
-  return decision.events;
-};
-
-@Module({ imports: [ClustersModule], controllers: [BackupsController, DefaultRepositoriesController] })
+@Module({ imports: [ClustersModule], controllers: [BackupsController, DefaultRepositoriesController, RetentionController] })
 export class BackupsModule {}

@@ -21,7 +21,7 @@ type Subject = Pick<BackupSubject, 'cluster' | 'backups'>;
 /** The routes that are documented to take the header. */
 export const CONDITIONAL_ROUTES: ReadonlySet<string> = new Set([
   ...OPERATIONS.map(({ route }) => route),
-  ...['settings', 'window', 'backup-repository', 'backup-schedule'].map((part) => `PUT /v1/clusters/{cluster}/${part}`),
+  ...['settings', 'window', 'backup-repository', 'backup-schedule', 'backup-retention'].map((part) => `PUT /v1/clusters/{cluster}/${part}`),
   'DELETE /v1/clusters/{cluster}/window',
   'POST /v1/clusters/{cluster}/backup-repository/default',
   'POST /v1/proposals',
@@ -57,6 +57,7 @@ const repositoriesOf = ({ cluster, backups }: Subject): object => {
   const current = backups.repositories.filter(({ isRetired }) => isRetired !== true);
   const chosen = current.filter(({ defaultOf, schedule }) => defaultOf === undefined || !isDeepStrictEqual(schedule, DEFAULT_SCHEDULE));
   return {
+    policy: backups.policy,
     hasDefault: chosen.length < current.length || isDefaultPending(cluster, backups),
     chosen: Object.fromEntries(chosen.map(({ location, schedule, hasMachineRole }) => [location.kind, { location, schedule, hasMachineRole }])),
   };

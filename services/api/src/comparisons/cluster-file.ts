@@ -17,13 +17,14 @@ import { cleanName, HOUR_MS, readSize, readTimeOfDay, readTimeZone, readWeekday,
 import { CONSENTS, deployCluster, SQL_OBJECTS_MAX, type ClusterDocument, type Consent } from '@holdfast/workflows/operations';
 import { z } from 'zod';
 import { location, login } from '../backups/repository-input.js';
+import { RETENTION_FIELDS } from '../views/retention.view.js';
 import { cleanLocation } from '../http/repository-location.js';
 import { boundedList } from '../http/values.js';
 import { fieldsOf as requestFieldsOf, networks } from '../operations/operation-request.js';
 import { Problem } from '../problems/problem.js';
 import { readLocalTime } from '../schedule/schedule.module.js';
 import { addFault, between, distinctList, duration, fieldsOf, filled, offOr, onOrOff, readAs } from './file-values.js';
-import { isRecord, secretSource, size, wordOf, wordOrSwitch } from './file-values.js';
+import { isRecord, secretSource, size, wordOf, wordOr, wordOrSwitch } from './file-values.js';
 
 export const DOCUMENTS_MAX = 1000;
 const PARAMETERS_MAX = 200;
@@ -145,7 +146,7 @@ const unlimited = (): undefined => undefined;
 
 const SETTINGS: Shape = {
   terminationProtection: onOrOff.meta({ description: 'Refuses to delete the cluster or drop a database.' }),
-  supportLevel: z.literal([1, 2, 3]).meta({ description: 'Scheduled backups are kept for 7, 14 or 30 days. It can be changed once a month.' }),
+  supportLevel: z.literal([1, 2, 3]).meta({ description: 'Without `backupRetention`: keeps backups for 7, 14 or 30 days. Changed once a month at most.' }),
   autoFailover: onOrOff.meta({ description: 'Lets a replica take over automatically from a lost primary.' }),
   maxLossBytes: size(unlimited).meta({ description: 'The most log that an automatic failover may lose, such as `16MB`.' }),
   failoversPerHour: z.int().min(1).max(FAILOVERS_PER_HOUR_MAX).meta({ description: 'After so many within an hour, automatic failover is turned off.' }),
@@ -213,6 +214,9 @@ export const clusterDocument = fieldsOf(
       },
       {},
     ).meta({ description: 'Where and when the cluster is backed up. No backup is ever deleted.' }),
+    backupRetention: wordOr('preset', fieldsOf({}, RETENTION_FIELDS), 'Expected preset, or days and counts of backups.').meta({
+      description: 'How long scheduled backups are kept, or `preset` for the support level’s days. Shortening it deletes backups.',
+    }),
     window: offOr(window, 'Expected off, or a window with a day and a time.').meta({ description: 'The weekly maintenance window, or `off`.' }),
     ...SETTINGS,
   },

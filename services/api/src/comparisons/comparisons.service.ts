@@ -33,7 +33,13 @@ import type { PlanBudget } from './plan-budget.js';
 const CONCURRENCY = 8;
 
 /** The permission that other routes need to show a field, besides `cluster.read`. */
-const READ_PERMISSIONS = { users: 'database.read', databases: 'database.read', backups: 'backup.read', window: 'operation.read' } as const;
+const READ_PERMISSIONS = {
+  users: 'database.read',
+  databases: 'database.read',
+  backups: 'backup.read',
+  backupRetention: 'backup.read',
+  window: 'operation.read',
+} as const;
 
 /** What all documents of a request share. */
 interface Terms {

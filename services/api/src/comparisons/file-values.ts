@@ -114,14 +114,20 @@ export const wordOrSwitch = (words: readonly string[], on: string): z.ZodType =>
 const switchedTo = (isOn: boolean, value: unknown, error: string): z.ZodType =>
   z.union([z.literal(isOn), textAmong(isOn ? ON : OFF, error)]).transform(() => value);
 
-/** An object, or `off`. A union alone would hide which of the object's fields is wrong. @param on the object that `on` means, if any */
+/** An object, or `off`. @param on the object that `on` means, if any */
 export const offOr = (object: z.ZodType, error: string, on?: object): z.ZodType =>
+  objectOr(object, [switchedTo(false, 'off', error), ...(on ? [switchedTo(true, on, error)] : [])], error);
+
+export const wordOr = (word: string, object: z.ZodType, error: string): z.ZodType => objectOr(object, [textAmong([word], error).transform(cleanName)], error);
+
+/** A union alone would hide which of the object's fields is wrong. */
+const objectOr = (object: z.ZodType, others: readonly z.ZodType[], error: string): z.ZodType =>
   z.preprocess(
     (given, context) => {
       if (isRecord(given)) for (const issue of object.safeParse(given).error?.issues ?? []) context.addIssue({ ...issue });
       return given;
     },
-    z.union([object, switchedTo(false, 'off', error), ...(on ? [switchedTo(true, on, error)] : [])], { error }),
+    z.union([object, ...others], { error }),
   );
 
 type Limit = (value: number) => string | undefined;

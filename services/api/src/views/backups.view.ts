@@ -1,10 +1,12 @@
 import {
   currentRepository, clientAddressOf, findNode, hasPointInTime, isDefaultPending, isReplacedDefault, justBefore, keepsSnapshots, nextRunsOf, openInspection, REPOSITORY_KINDS,
   NODE_ACCESSES, nodeAccessOf, repositoryOf, restorableRanges, restoreCommandFor, RETENTION, scheduleInWords, timeOf,
+  keepsNothing, lastingBackups, TIERS, versionWarningOf,
   type Backup, type BackupSubject, type Repository,
 } from '@holdfast/domain';
 import { specOf } from '@holdfast/engines/specs';
 import { z } from 'zod';
+import { retentionView, viewRetention } from './retention.view.js';
 
 export const repositoryKind = z.enum(REPOSITORY_KINDS);
 
@@ -16,6 +18,8 @@ const backupView = z
     origin: z.enum(['manual', 'scheduled', 'last']),
     parentId: z.string().optional().meta({ description: 'Only for an incremental backup.' }),
     serverVersion: z.string().optional().meta({ description: 'The exact version that took it. Earlier releases did not record it.' }),
+    keptAs: z.enum(['hold', ...TIERS]).optional().meta({ description: 'Why it stays beyond the days of the retention.' }),
+    heldSince: z.iso.datetime().optional(),
     dataBytes: z.int(),
     storedBytes: z.int(),
     durationMs: z.int(),
@@ -58,6 +62,8 @@ export const backupsView = z
     cluster: z.object({ id: z.string(), name: z.string() }),
     summary: z.string().meta({ description: 'What can be restored and when that was verified, as a sentence.' }),
     problem: z.object({ text: z.string(), since: z.iso.datetime() }).optional(),
+    retention: retentionView,
+    versionWarning: z.string().optional().meta({ description: 'Which backups cannot be restored, or may soon not be, for lack of their server’s version.' }),
     restorable: z.array(z.object({ from: z.iso.datetime(), to: z.iso.datetime() })).meta({ description: 'Times between two ranges cannot be restored.' }),
     hasPointInTime: z.boolean().meta({ description: 'Whether the engine, in this mode, can be restored to times between its backups.' }),
     restoreGives: z.string().optional().meta({ description: 'What a restore gives and what it does not, in sentences. Only for some engines.' }),
@@ -66,7 +72,7 @@ export const backupsView = z
     keyRotatedAt: z.iso.datetime().optional().meta({ description: 'When the key was last replaced.' }),
     formerKeyCount: z.int().optional().meta({ description: 'How many former keys are kept for older backups.' }),
     isScheduled: z.boolean().meta({ description: 'Whether Holdfast takes backups automatically, or is about to.' }),
-    keptUntil: z.iso.datetime().optional().meta({ description: 'Only for a deleted cluster.' }),
+    keptUntil: z.iso.datetime().optional().meta({ description: 'Only for a deleted cluster. Backups with `keptAs` stay longer.' }),
     operationId: z.string().optional().meta({ description: 'The backup, verification or backup deletion that is running now.' }),
     inspection: inspectionView.optional(),
     repositories: z.array(repositoryView),
@@ -78,10 +84,13 @@ export type BackupsView = z.infer<typeof backupsView>;
 export const viewBackups = (subject: BackupSubject): BackupsView => {
   const { cluster, backups, now } = subject;
   const { peers } = specOf(cluster.engine).traits;
+  const lasting = lastingBackups(backups, now);
   return {
     cluster: { id: cluster.id, name: cluster.name },
     summary: summaryOf(subject, now),
     ...(backups.problem && { problem: backups.problem }),
+    retention: viewRetention(subject),
+    versionWarning: versionWarningOf(specOf(cluster.engine), subject, subject.reading.offeredVersions ?? []),
     restorable: restorableRanges(subject),
     hasPointInTime: hasPointInTime(specOf(cluster.engine), cluster),
     ...(peers && { restoreGives: peers.restoreGives }),
@@ -95,7 +104,7 @@ export const viewBackups = (subject: BackupSubject): BackupsView => {
     repositories: backups.repositories
       .toSorted((one, other) => Number(isReplacedDefault(one)) - Number(isReplacedDefault(other)))
       .map((repository) => viewRepository(subject, repository, now)),
-    items: backups.backups.map((backup) => viewBackup(subject, backup)).reverse(),
+    items: backups.backups.map((backup) => ({ ...viewBackup(subject, backup), keptAs: lasting.get(backup.id) })).reverse(),
   };
 };
 
@@ -120,7 +129,7 @@ const summaryOf = (subject: BackupSubject, now: Date): string => {
   return [
     range === undefined ? 'none' : range.from === range.to ? `restorable as of ${range.to}` : `restorable from ${range.from} to ${range.to}`,
     range && (proof === undefined ? 'not verified' : `verified ${ageOf(now.getTime() - Date.parse(proof.at))} ago in ${Math.ceil(proof.durationMs / 1000)} s`),
-    range && retention && `kept until ${retention.until}`,
+    range && retention && `kept until ${retention.until}${lastingBackups(subject.backups, now).size > 0 ? ' (held and long-term backups longer)' : ''}`,
     subject.backups.lacksNewerKey && 'later backups and log need a newer recovery file, since the key was replaced',
     range === undefined && isScheduled(subject) && 'the first backup is due',
     isUnscheduled && subject.cluster.defaultBackups?.outcome === 'declined' && subject.backups.wasScheduled !== true && 'declined at deployment',
@@ -133,7 +142,7 @@ const summaryOf = (subject: BackupSubject, now: Date): string => {
 const howToSchedule = ({ cluster: { name, supportLevel }, backups }: BackupSubject): string => {
   const repository = currentRepository(backups);
   if (repository === undefined) return `see ./holdfast backups configure --help, or run ./holdfast backups use-default ${name}`;
-  if (keepsSnapshots(repository) && RETENTION[supportLevel].snapshots === 0) {
+  if (keepsNothing({ supportLevel }, backups, repository)) {
     return `at support level ${supportLevel} it needs a borg or s3 repository, or ./holdfast backups use-default ${name}; to back up manually: ` +
       `./holdfast backups create ${name}`;
   }
@@ -144,14 +153,15 @@ const ageOf = (ms: number): string => (ms < 2 * 3_600_000 ? `${Math.max(0, Math.
 
 const viewRepository = ({ cluster, backups, reading }: BackupSubject, repository: Repository, now: Date): z.infer<typeof repositoryView> => {
   const { id, location: { kind, url }, schedule, isRetired, defaultOf } = repository;
-  const { days, snapshots } = RETENTION[cluster.supportLevel];
+  const { snapshots } = RETENTION[cluster.supportLevel];
+  const keeps = keepsSnapshots(backups, repository) ? `the newest ${Math.max(snapshots, 1)}` : viewRetention({ cluster, backups }).words;
   const isInUse = isRetired !== true && cluster.status !== 'deleted';
   return {
     ...{ kind, url: `${url.replace(/\/+$/, '')}/${id}`, isRetired: isRetired === true, archivesLog: isInUse && backups.archiveId === id },
     isDefault: defaultOf !== undefined,
     nodeAccess: nodeAccessOf({ kind }, repository.hasConfinedNodes),
     hasObjectLock: reading.lockedIds?.includes(id) === true,
-    ...(isInUse && schedule && { schedule: { words: scheduleInWords(schedule), keeps: keepsSnapshots(repository) ? `the newest ${Math.max(snapshots, 1)}` : `${days} days`, next: nextRunsOf(schedule, now) } }),
+    ...(isInUse && schedule && { schedule: { words: scheduleInWords(schedule), keeps, next: nextRunsOf(schedule, now) } }),
   };
 };
 
@@ -160,6 +170,7 @@ const viewBackup = ({ backups }: BackupSubject, backup: Backup): z.infer<typeof 
   return {
     ...{ id, at: timeOf(backup), repository: repositoryOf(backups, backup).location.kind, origin, parentId, durationMs, proof },
     serverVersion: parts[0].serverVersion,
+    heldSince: backups.holds?.[id],
     dataBytes: parts.reduce((sum, { dataBytes }) => sum + dataBytes, 0),
     storedBytes: parts.flatMap(({ objects }) => objects).reduce((sum, { storedBytes }) => sum + storedBytes, 0),
   };

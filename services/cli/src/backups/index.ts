@@ -11,6 +11,7 @@ import { CliFailure, malformed } from '../problem.js';
 import { CONFINEMENT_OPTIONS, confinementOf, NODE_ACCESS_WORDS, type ConfinementOptions } from './confinement.js';
 import { setDefault, showDefaults, unsetDefault } from './defaults.js';
 import { awaitFirstBackup } from './first-backup.js';
+import { hold, releaseHold, retention } from './retention.js';
 import { ROLE_OPTIONS, roleOf, s3Login, type RoleOptions } from './s3-login.js';
 
 type Backups = components['schemas']['Backups'];
@@ -28,7 +29,8 @@ export const addBackupCommands = async (program: Command, running: Running, verb
   const summary = 'Backups: create, list, show, restore, configure, schedule, verify, download';
   const noun = program.command('backups').summary(summary).description(`${summary}.`);
   const defaults = [showDefaults, setDefault<RepositoryOptions>(configure.options ?? [], putRepository), unsetDefault, useDefault];
-  await addWithOperations(noun, running, verb, [show, list, withWait(configure), schedule, ...defaults, forget, recoveryFile, download, importBackups]);
+  const keeping = [retention, hold, releaseHold];
+  await addWithOperations(noun, running, verb, [show, list, withWait(configure), schedule, ...defaults, forget, recoveryFile, download, importBackups, ...keeping]);
   const named = (name: string): Command | undefined => noun.commands.find((command) => command.name() === name);
   for (const [name, effect] of Object.entries(KINDS_OF_RESTORE)) {
     // Only for the help: `run` turns these options into the commands of the same name.
@@ -47,6 +49,7 @@ const COLUMNS: readonly Column<Backups['items'][number]>[] = [
   { header: 'data as of', cell: (row) => row.at },
   { header: 'repository', cell: (row) => row.repository },
   { header: 'kind', cell: (row) => `${row.origin}, ${row.parentId === undefined ? 'full' : 'incremental'}` },
+  { header: 'kept as', cell: (row) => row.keptAs },
   { header: 'size', cell: (row) => showBytes(row.dataBytes) },
   { header: 'stored', cell: (row) => showBytes(row.storedBytes) },
   { header: 'took', cell: (row) => showDuration(row.durationMs) },
@@ -127,7 +130,7 @@ const configure: Leaf<RepositoryOptions & { wait?: boolean }> = {
     else if (view.repositories.some((each) => each.kind === kind && !each.isRetired && each.schedule === undefined)) {
       context.print(`Next          No backup was started: support level 1 has no schedule for a local repository.
   manually    ./holdfast backups create ${name} --to local
-  every day   ./holdfast clusters support ${name} 2 && ./holdfast backups schedule ${name} local --every 1d
+  every day   ./holdfast backups retention ${name} --days 7 && ./holdfast backups schedule ${name} local --every 1d
 `);
     }
   },
@@ -224,6 +227,8 @@ const read = (context: CliContext, cluster: string): Promise<Backups> => {
   return new HoldfastApi(context).GET('/v1/clusters/{cluster}/backups', { params: { path: { cluster } } });
 };
 
+const EARLIER_MAX = 10;
+
 const print = (context: CliContext, view: Backups): void => {
   const { cluster, summary, problem, restorable, repositories, operationId } = view;
   const lines = [
@@ -231,8 +236,10 @@ const print = (context: CliContext, view: Backups): void => {
     `Backups       ${summary}`,
     ...(view.restoreGives === undefined ? [] : [`Restores      ${view.restoreGives}`]),
     problem && `Problem       since ${problem.since}: ${problem.text}`,
+    view.versionWarning && `Warning       ${view.versionWarning}`,
     operationId && `Running       ./holdfast operations watch ${operationId}`,
-    ...restorable.slice(0, -1).reverse().map(({ from, to }) => `Earlier       ${from === to ? `only ${from}` : `${from} to ${to}`}`),
+    ...restorable.slice(-EARLIER_MAX - 1, -1).reverse().map(({ from, to }) => `Earlier       ${from === to ? `only ${from}` : `${from} to ${to}`}`),
+    restorable.length > EARLIER_MAX + 1 && `              and more, back to ${restorable[0]?.from}: ./holdfast backups list ${cluster.name}`,
     ...repositories.flatMap(({ kind, url, isRetired, archivesLog, hasObjectLock, nodeAccess, schedule: runs }) => [
       `Repository    ${kind}, ${url}${kind === 's3' ? `, ${hasObjectLock ? 'with' : 'no'} object lock` : ''}${isRetired ? ', no longer written to' : ''}${archivesLog ? ', with point-in-time recovery' : ''}`,
       runs && `              ${runs.words}, keeps ${runs.keeps}; next: ${runs.next.map((time) => time.slice(0, 16).replace('T', ' ')).join(', ')}`,

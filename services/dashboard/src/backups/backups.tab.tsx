@@ -13,6 +13,7 @@ import { inWords, showBytes, showDuration, showTime, State, Time } from '../part
 import { DataTable, Empty, Facts, Loaded, Problem, Section } from '../parts/page.js';
 import { RestorableRanges, useBackups, type Backups } from './backups.js';
 import { KIND_TITLES, Repositories } from './repositories.js';
+import { Retention } from './retention.js';
 
 export const BackupsTab = (): ReactNode => {
   const cluster = useCluster();
@@ -26,6 +27,7 @@ export const BackupsTab = (): ReactNode => {
           {backups.items.length > 0 && <Restore cluster={cluster} backups={backups} />}
           {backups.inspection && <Inspection cluster={cluster} inspection={backups.inspection} />}
           <BackupList cluster={cluster} backups={backups} />
+          <Retention cluster={cluster} backups={backups} />
           <Repositories cluster={cluster} backups={backups} />
           {backups.repositories.length > 0 && <Key cluster={cluster} backups={backups} />}
         </>
@@ -105,7 +107,10 @@ const Inspection = ({ cluster, inspection: { at, until, host, port, moments, sea
 
 const BackupList = ({ cluster, backups: { items } }: { cluster: Cluster; backups: Backups }): ReactNode => {
   const download = useChange((backup: string) => answer(api.POST('/v1/clusters/{cluster}/backups/{backup}/download', { params: { path: { cluster: cluster.id, backup } } })));
-  const actions = ({ id, origin }: Schemas['Backup']): ReactNode => {
+  const hold = useChange((backup: string) =>
+    answer(api.PUT('/v1/clusters/{cluster}/backups/{backup}/hold', { params: { path: { cluster: cluster.id, backup } }, body: {} })),
+  );
+  const actions = ({ id, origin, heldSince }: Schemas['Backup']): ReactNode => {
     const { asNew, inPlace } = restoresOf(cluster, { backup: id }, []);
     return (
       <MoreMenu label={`Actions of backup ${id}`}>
@@ -113,6 +118,7 @@ const BackupList = ({ cluster, backups: { items } }: { cluster: Cluster; backups
         {cluster.peers === undefined && <OperationItem wish={{ ...inPlace, omit: ['at'] }} whyNot={whyDeleted(cluster)} />}
         <OperationItem wish={{ command: 'backups verify', verb: 'Verify with a test restore', title: `Verify backup ${id}`, cluster, input: { backup: id } }} />
         <ActionItem permission="backup.download" onClick={() => download.mutate(id)}>Download</ActionItem>
+        {heldSince === undefined && <ActionItem permission="backup.configure" onClick={() => hold.mutate(id)}>Put on hold</ActionItem>}
         <Menu.Divider />
         <OperationItem wish={{ command: 'backups delete', verb: 'Delete', title: `Delete backup ${id}`, cluster, input: { backup: id }, destroys: true }} whyNot={origin === 'manual' ? undefined : 'It expires automatically.'} />
       </MoreMenu>
@@ -120,6 +126,7 @@ const BackupList = ({ cluster, backups: { items } }: { cluster: Cluster; backups
   };
   return (
     <Section title="Backups">
+      <Problem error={hold.error} />
       {items.length === 0 ? (
         <Empty title="There is no backup yet." action={<OperationButton {...offersOf(cluster).backUp} variant="filled">Take the first backup</OperationButton>} command={`./holdfast backups create ${cluster.name}`} />
       ) : (
@@ -129,7 +136,7 @@ const BackupList = ({ cluster, backups: { items } }: { cluster: Cluster; backups
           keyOf={({ id }) => id}
           columns={{
             Time: ({ at }) => <Time at={at} exact />,
-            Type: ({ origin, parentId }) => `${inWords(origin)}${parentId === undefined ? '' : ', incremental'}`,
+            Type: ({ origin, parentId, keptAs }) => [inWords(origin), parentId && 'incremental', keptAs === 'hold' ? 'on hold' : keptAs].filter(Boolean).join(', '),
             Repository: ({ repository }) => KIND_TITLES[repository],
             Size: ({ storedBytes, dataBytes }) => `${showBytes(storedBytes)} (${showBytes(dataBytes)} of data)`,
             Duration: ({ durationMs }) => showDuration(durationMs),

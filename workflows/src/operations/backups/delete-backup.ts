@@ -1,4 +1,4 @@
-import { chooseBackup } from '@holdfast/domain';
+import { chooseBackup, heldRefusal } from '@holdfast/domain';
 import { operation } from '../../lib/operation.js';
 import { conflict } from '../../lib/plan-operation.js';
 import { ONLY_READS } from '../shared/common-steps.js';
@@ -20,6 +20,8 @@ export const deleteBackup = operation({
   withBackups: (input, subject) => {
     const chosen = chooseBackup(subject, input.backup);
     if ('refusal' in chosen) return chosen;
+    const held = heldRefusal(subject.backups, (backup) => backup === chosen.backup);
+    if (held !== undefined) return { refusal: held };
     return chosen.backup.origin === 'scheduled' ? { refusal: conflict('backup-retained', `Backup ${input.backup} is retained by its schedule, and expires automatically.`) } : { input };
   },
   runbook: ({ input: { backup }, step, forwardStep }) => {

@@ -1,4 +1,4 @@
-import { releasedText, type BackupSubject, type DeployClusterInput } from '@holdfast/domain';
+import { releasedText, retentionStep, type BackupSubject, type DeployClusterInput } from '@holdfast/domain';
 import { BUCKET_FIELDS, requireWholeKey } from '../shared/fields/bucket-fields.js';
 import { CLOUD_FIELDS } from '../shared/fields/cloud-fields.js';
 import { DECLINED, NO_BACKUPS_FIELD } from '../shared/default-backups.js';
@@ -39,6 +39,10 @@ export const undeleteCluster = operation<typeof INPUT, DeployClusterInput>({
   withBackups: (input, subject) => {
     const { name, status, released } = subject.cluster;
     if (released !== undefined) return { refusal: conflict('cluster-released', releasedText(name)) };
+    if (retentionStep(subject.backups, subject.now) === 'purge' && subject.backups.backups.length > 0) {
+      const advice = `Choose one with ./holdfast backups list ${name}, and run ./holdfast backups restore ${name} --backup ID --name ${name}.`;
+      return { refusal: conflict('backup-expired', `The time to undelete ${name} is over, and only its long-term backups are left. ${advice}`) };
+    }
     if (status === 'deleted') {
       const resolved = deploymentFrom(subject, { name, ...input }, 'undelete');
       return 'input' in resolved ? { input: { ...formerBackups(subject), ...resolved.input } } : resolved;

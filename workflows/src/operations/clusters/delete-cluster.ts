@@ -1,5 +1,6 @@
 import {
-  byTopology, allNodesOf, asideServedUntil, chooseBackup, DELETED_DAYS, holderOf, repositoryRefusal, topologyOf, type ClusterShape,
+  byTopology, allNodesOf, asideServedUntil, chooseBackup, DELETED_DAYS, heldRefusal, holderOf, lastingBackups, repositoryRefusal,
+  topologyOf, type ClusterShape,
 } from '@holdfast/domain';
 import { operation, type InputOf, type RunbookGiven, type RunbookSummary } from '../../lib/operation.js';
 import { conflict, invalid, namesOf } from '../../lib/plan-operation.js';
@@ -18,7 +19,7 @@ const INPUT = {
  * Cuts clients off, takes a last backup, and destroys the machines. Until the servers have stopped a cancel brings everything back; from then
  * on the operation is tried until only the backups are left, from which undelete-cluster brings the cluster back.
  */
-export const deleteCluster = operation({
+export const deleteCluster = operation<typeof INPUT, Input>({
   name: 'delete-cluster',
   summary: `Deletes a cluster; a last backup is kept for ${DELETED_DAYS} days. Refused under termination protection.`,
   route: 'DELETE /v1/clusters/{cluster}',
@@ -35,7 +36,9 @@ export const deleteCluster = operation({
     const refusal = takesLastBackup(subject.cluster, input) && !subject.cluster.terminationProtection ? repositoryRefusal(subject) : undefined;
     const isFinal = hasData(subject.cluster) && !takesLastBackup(subject.cluster, input) && 'refusal' in chooseBackup(subject);
     const needs = isFinal ? { permission: 'backup.destroy', why: `Cluster ${subject.cluster.name} has no backup that can be restored, so without a last backup it cannot be recovered.` } : undefined;
-    return { input, needs, refusal: refusal && { ...refusal, detail: `${refusal.detail} To delete it permanently instead, add --no-backup.` } };
+    if (input.noBackup === true) return { input, needs, refusal: heldRefusal(subject.backups, () => true) };
+    const completed = { ...input, ...(lastingBackups(subject.backups).size > 0 && { hasLastingBackups: true as const }) };
+    return { input: completed, needs, refusal: refusal && { ...refusal, detail: `${refusal.detail} To delete it permanently instead, add --no-backup.` } };
   },
   refuse: ({ cluster, input }) => {
     if (cluster.terminationProtection) return conflict('termination-protected', `Cluster ${cluster.name} is protected from deletion${protectedBy(cluster)}. Turn off termination protection first.`);
@@ -87,7 +90,7 @@ export const deleteCluster = operation({
       destroys: nodes,
       dataAtRisk: [...(input.noBackup === true ? [] : lackedByBackups(cluster)), dataAtRisk(cluster, input)].join(' '),
       warnings: [
-        input.noBackup === true ? `All data of ${name} is destroyed, and all its backups.` : `After ${DELETED_DAYS} days all backups of ${name} are destroyed, manual ones too.`,
+        input.noBackup === true ? `All data of ${name} is destroyed, and all its backups.` : fateOfBackups(name, input),
         ...(input.noBackup === true ? [] : restoreWarnings(cluster)),
         ...(cluster.aside && !cluster.upgrade
           ? [`The data that a restore in place has set aside on ${namesOf(cluster.aside.nodes).join(', ')} is destroyed without a last backup.`] : []),
@@ -99,7 +102,12 @@ export const deleteCluster = operation({
   },
 });
 
-type Input = InputOf<typeof INPUT>;
+type Input = InputOf<typeof INPUT> & { readonly hasLastingBackups?: true };
+
+const fateOfBackups = (name: string, { hasLastingBackups }: Input): string =>
+  hasLastingBackups
+    ? `After ${DELETED_DAYS} days only the held and long-term backups of ${name} stay, until they are released or expire. Other manual ones are destroyed.`
+    : `After ${DELETED_DAYS} days all backups of ${name} are destroyed, manual ones too.`;
 
 /** A standby's data is its source's. */
 const hasData = ({ status, standby }: ClusterShape): boolean => (status === 'running' || status === 'stopped') && standby === undefined;

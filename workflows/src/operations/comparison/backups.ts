@@ -7,8 +7,8 @@ import {
   hasPointInTime,
   isDefaultPending,
   isSamePlace,
+  keepsNothing,
   loginTraitsOf,
-  RETENTION,
   traitsOfProvider,
   whyUnusableOnCloud,
   withNewLogin,
@@ -175,9 +175,9 @@ export const scheduleOfNew = (
   kind: RepositoryLocation['kind'],
 ): Pick<Repository, 'schedule' | 'keepsDays'> => {
   const before = currentRepository(state, kind);
-  const hasNoSnapshots = kind === 'local' && RETENTION[cluster.supportLevel].snapshots === 0;
+  const hasNoSnapshots = keepsNothing(cluster, state, { location: { kind, url: '' } });
   const hasDefault = isDefaultPending(cluster, state) || state.repositories.some(({ defaultOf, isRetired }) => defaultOf && !isRetired);
-  const keepsDays = hasNoSnapshots && (before?.keepsDays ?? hasDefault);
+  const keepsDays = keepsNothing(cluster, {}, { location: { kind, url: '' } }) && (before?.keepsDays ?? hasDefault);
   return hasNoSnapshots && !keepsDays ? {} : { schedule: before?.schedule ?? DEFAULT_SCHEDULE, ...(keepsDays && { keepsDays }) };
 };
 

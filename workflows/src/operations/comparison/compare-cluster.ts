@@ -14,6 +14,7 @@ import type { OperationCall, Outcome, Step, Surroundings } from './findings.js';
 import { addedNodes, removedNodes, removedSpareReplicas, replication } from './nodes.js';
 import { extensions, parameters } from './parameters.js';
 import { priorities } from './priorities.js';
+import { retention } from './retention.js';
 import { size } from './size.js';
 import { createdObjects, droppedObjects, protectionOffForDrops } from './sql-objects.js';
 import { version } from './version.js';
@@ -24,7 +25,7 @@ import { version } from './version.js';
  * An upgrade follows all other operations, since most are refused until a person has finished it.
  */
 const ASPECTS: readonly Aspect[] = [
-  ...[protectionOn, allowlist, supportLevel, backups, window],
+  ...[protectionOn, allowlist, supportLevel, retention, backups, window],
   ...[addedNodes, priorities, removedSpareReplicas, size, extensions, parameters, replication, pool, acme, addressOn, settings],
   ...[createdObjects, capture, protectionOffForDrops, droppedObjects, removedNodes],
   ...[version, alternativeNames, protectionOff, mode],

@@ -1,5 +1,14 @@
 // What a cluster file says about one cluster, after the API has cleaned its values. See docs/reference/cluster-file.md.
-import type { ClusterMode, MaintenanceWindow, Priority, Replication, RepositoryKind, RepositoryLocation, SettingsChange } from '@holdfast/domain';
+import type {
+  ClusterMode,
+  MaintenanceWindow,
+  Priority,
+  Replication,
+  RepositoryKind,
+  RepositoryLocation,
+  RetentionChange,
+  SettingsChange,
+} from '@holdfast/domain';
 
 /** A field that is absent is left alone. */
 export interface ClusterDocument extends SettingsChange {
@@ -45,6 +54,7 @@ export interface ClusterDocument extends SettingsChange {
   readonly acme?: boolean;
   readonly cdc?: WantedCapture | 'off';
   readonly backups?: { readonly repositories: readonly WantedRepository[] };
+  readonly backupRetention?: RetentionChange;
   readonly window?: WantedWindow | 'off';
 }
 

@@ -57,7 +57,7 @@ export const exportCluster = (
     pool: { pool: cluster.pool === undefined && capabilitiesOf(specOf(engine), version).pool !== 'works' ? undefined : poolOf(cluster) },
     publicCertificate: { acme: cluster.pool && endpointOnNodes?.dnsName !== undefined ? cluster.pool.publicCertificate !== undefined : undefined },
     changeCapture: { cdc: cluster.changeCapture },
-    defaultBackups: { backups: { repositories: repositories.map(repositoryOf) } },
+    defaultBackups: { backups: { repositories: repositories.map(repositoryOf) }, backupRetention: state.backups.policy },
     window: {
       window: window
         ? { day: window.day, time: window.time, timeZone: window.timeZone, length: writeDuration(window.lengthMs), autoUpdate: window.autoUpdate }

@@ -1,5 +1,5 @@
 // The allowlist, the pool, the maintenance window and the settings.
-import { decideNoWindow, decideWindow, RETENTION, scheduleOf, withAddressForPool, type ExistingCluster, type MaintenanceWindow } from '@holdfast/domain';
+import { daysOf, decideNoWindow, decideWindow, scheduleOf, withAddressForPool, type ExistingCluster, type MaintenanceWindow } from '@holdfast/domain';
 import { HOUR_MS, writeDuration } from '@holdfast/domain/grammar';
 import { disablePool } from '../endpoints/disable-pool.js';
 import { enablePool } from '../endpoints/enable-pool.js';
@@ -16,8 +16,8 @@ export const protectionOff: Aspect = ({ terminationProtection }, { cluster }, { 
   terminationProtection === false ? changeSetting('terminationProtection', false, cluster, now) : [];
 
 /** It decides which schedules backups may have. */
-export const supportLevel: Aspect = ({ supportLevel: level }, { cluster }, { now }) => {
-  const [from, to] = [RETENTION[cluster.supportLevel].days, RETENTION[level ?? cluster.supportLevel].days];
+export const supportLevel: Aspect = ({ supportLevel: level }, { cluster, backups }, { now }) => {
+  const [from, to] = [daysOf(backups, cluster), daysOf(backups, { supportLevel: level ?? cluster.supportLevel })];
   const warnings = to < from ? [`New scheduled backups are kept for ${to} days instead of ${from}. The level can be changed only once a month.`] : [];
   return changeSetting('supportLevel', level, cluster, now, warnings);
 };

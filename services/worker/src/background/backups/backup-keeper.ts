@@ -3,19 +3,16 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { attachEra, BackupAccess, deterministicUuid, LostKeys, toApplicationFailure, type BackupPorts } from '@holdfast/activities';
 import {
   acceptanceFacts,
-  backupToVerify,
+  backupsWithLog,
   CLUSTER_FOLD,
   clusterStream,
   currentRepository,
   decideOperation,
   endsCluster,
   eraOf,
-  isBackupDue,
   isDefaultPending,
   isFirstBackupDue,
   KEEPER,
-  keepsSnapshots,
-  lastRunOf,
   machineIdsOf,
   makesCluster,
   NO_BACKUPS,
@@ -27,20 +24,21 @@ import {
   type ClusterBackups,
   type ExistingCluster,
   type ListPage,
-  type OperationRequest,
   type Repository,
 } from '@holdfast/domain';
 import { specOf } from '@holdfast/engines/specs';
 import { digestOf } from '@holdfast/infra/digest';
 import { presentEpoch } from '@holdfast/infra/providers';
-import { backUpCluster, endBackupInspection, planOperation, verifyBackup } from '@holdfast/workflows/operations';
+import { planOperation } from '@holdfast/workflows/operations';
 import type { Logger } from 'pino';
 import { ArchiveWatch } from './archive-watch.js';
 import { BorgCapacity } from './borg-capacity.js';
+import { dueWorkOf } from './due-work.js';
 import { destroyUnneededKey, noteDelivery } from './former-keys.js';
 import { LastWork } from './last-backup-work.js';
 import { NodeConfinement } from './node-confinement.js';
 import { problemsInFacts } from './problems-in-facts.js';
+import { VersionWatch } from './version-watch.js';
 
 /** A cluster is checked at the next tick after a change, and otherwise at this interval. */
 const LOOK_INTERVAL_MS = 30_000;
@@ -63,6 +61,7 @@ export class BackupKeeper {
   private readonly lastWork: LastWork;
   private readonly confinement: NodeConfinement;
   private readonly lostKeys: LostKeys;
+  private readonly versions: VersionWatch;
   private isFinished = false;
   private hasTriedDefault = false;
   private last = { atMs: -Infinity, digest: '' };
@@ -94,6 +93,7 @@ export class BackupKeeper {
     this.lastWork = new LastWork(ports.store);
     this.confinement = new NodeConfinement(this.access);
     this.lostKeys = new LostKeys(this.access);
+    this.versions = new VersionWatch(this.access, logger);
   }
 
   /** Does not wait for the check: a repository that hangs must not delay other clusters. */
@@ -145,10 +145,11 @@ export class BackupKeeper {
       ...state.repositories.map((repository) => check(`Locks in ${repository.location.url}`, () => this.releaseRemoved(cluster, repository))),
       check('Removing backups', () => this.purge()),
       this.beginCleanUps(cluster),
+      this.versions.look(cluster, state),
     ]);
     if (nodes.length > 0 && cluster.nodes.every(({ id }) => settledIds.has(id))) await noteDelivery(this.access, state);
     // Also after a failed look, which an intruder can cause.
-    for (const repository of (await this.access.read()).repositories) await check(subjectOf(repository), () => this.protect(cluster, state, repository));
+    for (const repository of (await this.access.read()).repositories) await check(subjectOf(repository), () => this.protect(cluster, repository));
 
     const archive = state.repositories.find(({ id }) => id === state.archiveId);
     const until = restorableUntil[state.backups.findLast(({ repositoryId, era = 0 }) => repositoryId === archive?.id && era === eraOf(cluster))?.id ?? ''];
@@ -209,9 +210,9 @@ export class BackupKeeper {
   }
 
   /** Object lock cannot be switched off, so a bucket that seems to have lost it is a problem. */
-  private async protect(cluster: ExistingCluster, { backups }: ClusterBackups, repository: Repository): Promise<string | undefined> {
+  private async protect(cluster: ExistingCluster, repository: Repository): Promise<string | undefined> {
     const { readings } = this.ports.backups;
-    const kept = await this.needingLog(cluster, backups.filter(({ repositoryId }) => repositoryId === repository.id), repository);
+    const kept = await this.needingLog(cluster, repository);
     const isLocked = await this.access.protect(repository, this.watchOf(cluster, repository)?.sweep(kept));
     const { lockedIds = [] } = await readings.read(this.clusterId);
     if (lockedIds.includes(repository.id)) return isLocked ? undefined : 'Objects are no longer locked. Allow the login s3:GetBucketObjectLockConfiguration.';
@@ -260,7 +261,7 @@ export class BackupKeeper {
     if (log === undefined || watch === undefined) return void (await listPage('log/', { skip: [], limit: 1 }));
     const backups = state.backups.filter(({ repositoryId }) => repositoryId === repository.id);
     const isLocked = (await this.ports.backups.readings.read(cluster.id)).lockedIds?.includes(repository.id) === true;
-    const { log: eras, isEmpty, obsolete } = await watch.check({ listPage, isLocked, kept: () => this.needingLog(cluster, backups, repository) });
+    const { log: eras, isEmpty, obsolete } = await watch.check({ listPage, isLocked, kept: () => this.needingLog(cluster, repository) });
     for (const backup of backups) restorableUntil[backup.id] = this.lostKeys.readable(backup, eras.restorableUntil(backup, cluster));
     const isArchive = repository.id === state.archiveId || (state.isImported && (!isEmpty || repository === currentRepository(state)));
     await this.ports.backups.readings.write(cluster.id, { restorableUntil, ...(isArchive && { listedAt }) });
@@ -281,11 +282,12 @@ export class BackupKeeper {
     return this.archives.get(id);
   }
 
-  /** Manual backups never expire and are self-contained, so no log is retained for them. Returns none if no log may expire. */
-  private async needingLog(cluster: ExistingCluster, backups: readonly Backup[], { id }: Repository): Promise<Backup[]> {
-    const scheduled = backups.filter(({ origin }) => origin === 'scheduled');
+  /** Manual and lasting backups are self-contained, so no log is retained for them. Returns none if no log may expire. */
+  private async needingLog(cluster: ExistingCluster, { id }: Repository): Promise<Backup[]> {
+    const state = await this.access.read();
+    const scheduled = backupsWithLog(state).filter(({ repositoryId }) => repositoryId === id);
     if (scheduled.length === 0 || cluster.status === 'deleted') return [];
-    return [...scheduled, ...(await this.access.claimed(await this.access.read())).filter(({ repositoryId }) => repositoryId === id)];
+    return [...scheduled, ...(await this.access.claimed(state)).filter(({ repositoryId }) => repositoryId === id)];
   }
 
   /** A problem becomes a fact when it has lasted, so that a switchover raises no alert. Its text may change without another fact. */
@@ -310,7 +312,7 @@ export class BackupKeeper {
     for (const [key, atMs] of this.begunAt) if (performance.now() - atMs >= RETRY_MS) this.begunAt.delete(key);
     // Read the backups after the cluster, so that they include what the last operation recorded.
     const state = await this.access.read();
-    const due = this.due(cluster, state).find(({ key, request }) => !this.begunAt.has(key) && !(cluster.standby && request.kind === backUpCluster.name));
+    const due = dueWorkOf(cluster, state, this.ports.clock.now(), this.reported?.includes(GAP) === true).find(({ key }) => !this.begunAt.has(key));
     const isFirst = isFirstBackupDue(cluster, state) && !this.lastWork.isStarved;
     if (due === undefined || this.lastWork.isPausing || (isFirst && cluster.busyWith !== undefined)) return;
     const { key, reason } = due;
@@ -326,59 +328,8 @@ export class BackupKeeper {
     this.begunAt.set(key, performance.now());
     this.lastWork.begun(key, operationId);
   }
-
-  private due(cluster: ExistingCluster, state: ClusterBackups): { key: string; request: OperationRequest; reason: string }[] {
-    const [now, era] = [this.ports.clock.now(), eraOf(cluster)];
-    const backups = state.repositories.flatMap((repository) => {
-      const { id, schedule, location } = repository;
-      if (lacksMigratedData(cluster, state, repository)) {
-        const request = { kind: backUpCluster.name, input: { to: location.kind, scheduled: true } };
-        return [{ key: `${id} migrated ${cluster.migration?.validation?.at}`, request, reason: 'No backup has the migrated data.' }];
-      }
-      const hasGap = id === state.archiveId && this.reported?.includes(GAP) === true;
-      if (schedule === undefined || !(hasGap || isBackupDue(state, repository, now, era))) return [];
-      // Snapshots are retained by count, so each must be a full backup. A schedule that nobody has asked for must not keep a manual backup from being deleted.
-      const followsManual = repository.keepsDays === true && state.backups.findLast(({ repositoryId }) => repositoryId === id)?.origin === 'manual';
-      const input = { to: location.kind, scheduled: true, ...(!keepsSnapshots(repository) && !followsManual && { incremental: true }) };
-      return [
-        {
-          // A gap must not wait as if its backup were a repeat of the scheduled one.
-          key: `${id} ${era} ${lastRunOf(schedule, now)}${hasGap ? ' gap' : ''}`,
-          request: { kind: backUpCluster.name, input },
-          reason: hasGap ? 'The archived log has a gap.' : 'A scheduled backup is due.',
-        },
-      ];
-    });
-    const unproven = backupToVerify(state, now);
-    const proofs =
-      unproven
-        ? [
-          {
-            key: unproven.id,
-            request: { kind: verifyBackup.name, input: { backup: unproven.id } },
-            reason: 'Every backup is verified with the log after it, and again once its verification is a week old.',
-          },
-        ]
-        : [];
-    if (era > (state.era ?? 0) && currentRepository(state) !== undefined) {
-      // No backup holds the present data, so this comes first, and also without a schedule.
-      const first = backups.length > 0 ? backups : [{ key: `era ${era}`, request: { kind: backUpCluster.name, input: {} } }];
-      return [...first.map((backup) => ({ ...backup, reason: 'The data was replaced.' })), ...proofs];
-    }
-    const { until } = state.inspection ?? {};
-    const ends = until !== undefined && Date.parse(until) <= now.getTime() ? [{ key: until, request: { kind: endBackupInspection.name, input: {} }, reason: 'The inspection has expired.' }] : [];
-    // Backups that take longer than their interval must not keep the newest from being proven.
-    return unproven === state.backups.at(-1) ? [...ends, ...proofs, ...backups] : [...ends, ...backups, ...proofs];
-  }
 }
 
 const ATTACK = 'Attack';
 const GAP = 'Gap in the log';
 const subjectOf = ({ location }: Repository): string => `Repository ${location.kind} (${location.url})`;
-
-/** Whether a migration was cut over, and the repository's backups are all of the empty cluster. None is taken between the last validation and the cut-over. */
-const lacksMigratedData = ({ migration }: ExistingCluster, { backups }: ClusterBackups, { id, schedule, isRetired }: Repository): boolean => {
-  const validatedAt = migration?.phase === 'cut-over' || migration?.phase === 'finished' ? migration.validation?.at : undefined;
-  if (validatedAt === undefined || schedule === undefined || isRetired === true) return false;
-  return !backups.some(({ repositoryId, startedAt }) => repositoryId === id && Date.parse(startedAt) >= Date.parse(validatedAt));
-};

@@ -1,0 +1,49 @@
+import { lostIdsOf, POLICY_MAX, policyInWords, policyOf, timeOf, type Backup, type BackupSubject, type RetentionPlan, type Tier } from '@holdfast/domain';
+import { z } from 'zod';
+
+const countOf = (tier: Tier, periods: string): z.ZodInt =>
+  z
+    .int()
+    .min(0)
+    .max(POLICY_MAX[tier])
+    .meta({ description: `Of so many ${periods}, the first scheduled backup is kept, without log.` });
+
+export const RETENTION_FIELDS = {
+  days: z.int().min(1).max(POLICY_MAX.days).meta({ description: 'For so many days, every scheduled backup and the log are kept.' }),
+  daily: countOf('daily', 'days'),
+  weekly: countOf('weekly', 'weeks'),
+  monthly: countOf('monthly', 'months'),
+  yearly: countOf('yearly', 'years'),
+};
+
+export const retentionView = z
+  .object({ ...RETENTION_FIELDS, isPreset: z.boolean().meta({ description: 'Whether the support level decides.' }), words: z.string() })
+  .meta({ id: 'BackupRetention' });
+
+export const viewRetention = ({ cluster, backups }: Pick<BackupSubject, 'cluster' | 'backups'>): z.infer<typeof retentionView> => {
+  const policy = policyOf(backups, cluster);
+  return { ...policy, isPreset: backups.policy === undefined, words: policyInWords(policy) };
+};
+
+const named = z.array(z.object({ id: z.string(), at: z.iso.datetime() }));
+
+export const retentionPlanView = z
+  .object({
+    retention: retentionView,
+    deletes: named.meta({ description: 'The backups that are deleted at once.' }),
+    deletesLogAfter: named.meta({ description: 'These stay, but can then be restored only to their own time.' }),
+    losing: z.array(z.string()).meta({ description: 'The ids of both, by which the change agrees to their loss.' }),
+    warnings: z.array(z.string()),
+  })
+  .meta({ id: 'BackupRetentionPlan' });
+
+export const viewRetentionPlan = ({ cluster, backups }: BackupSubject, plan: RetentionPlan): z.infer<typeof retentionPlanView> => {
+  const name = (backup: Backup): { id: string; at: string } => ({ id: backup.id, at: timeOf(backup) });
+  return {
+    retention: viewRetention({ cluster, backups: { ...backups, policy: plan.policy } }),
+    deletes: plan.deleted.map(name),
+    deletesLogAfter: plan.withoutLog.map(name),
+    losing: lostIdsOf(plan),
+    warnings: [...plan.warnings],
+  };
+};

@@ -1,0 +1,56 @@
+// A standby that was away for longer than its source keeps WAL catches up from the archive, across a switchover and without a new copy.
+import { jest } from '@jest/globals';
+import type { EngineNode } from '@holdfast/domain';
+import { holdsSoon } from '../../../support/holds-soon.js';
+import { never, PATIENCE_MS } from '../engine.harness.js';
+import { POSTGRESQL_CREDENTIALS as credentials } from './engine-postgresql.harness.js';
+import { app, engine, OrdinaryScene, run, superuser } from './postgresql-ordinary.scene.js';
+
+jest.setTimeout(240_000);
+
+const scene = new OrdinaryScene();
+beforeAll(() => scene.open());
+afterAll(() => scene.close());
+
+const archive = async (node: EngineNode) => engine.backups.log?.start(node, credentials, (await scene.job(node)).repository);
+
+/** Writes a row into each of some segments, archives them, and lets the server drop them. */
+const writeAndForget = async (source: EngineNode) => {
+  for (let segment = 0; segment < 4; segment += 1) {
+    await run(source, app, 'insert into t default values');
+    await run(source, superuser, 'select pg_switch_wal()');
+  }
+  await engine.backups.log?.flush(source, credentials, never());
+  await run(source, superuser, `alter system set wal_keep_size = 0`);
+  await run(source, superuser, 'select pg_reload_conf()');
+  for (let round = 0; round < 2; round += 1) await run(source, superuser, 'checkpoint');
+};
+
+it('catches up from the archive, also with a delay', async () => {
+  const first = await scene.primary('here-1');
+  await run(first, app, 'create table t (id serial primary key)');
+  const second = await scene.replica('here-2', first);
+  const standbys = [
+    { ...(await scene.replica('there-1', first)), standby: {} },
+    { ...(await scene.replica('late-1', first)), standby: { delayMs: 3_600_000 } },
+  ];
+  await Promise.all([first, second].map(archive));
+  for (const node of standbys) await engine.halt(node).then(() => engine.releaseReplica(first, node.name, credentials));
+  await writeAndForget(first);
+  await engine.waitForPosition(second, await engine.fence(first, credentials, PATIENCE_MS), credentials, PATIENCE_MS);
+  await engine.promote(second, credentials);
+  await writeAndForget(second);
+
+  for (const node of standbys) {
+    const job = { ...(await scene.job(node)), source: second };
+    expect(await engine.standby.follow(job)).toBe('lacks-log');
+    await engine.standby.replayArchive?.(job);
+    expect(await engine.standby.follow(job)).toBe('follows');
+  }
+  await run(second, app, 'insert into t default values');
+  const [prompt, late] = standbys as [EngineNode, EngineNode];
+  await holdsSoon(async () => expect(await run(prompt, app, 'select count(*) from t')).toEqual(['9']), PATIENCE_MS);
+  expect(await run(late, app, 'select count(*) from t')).toEqual(['0']);
+  await engine.standby.setReplay?.({ ...late, standby: {} }, credentials);
+  await holdsSoon(async () => expect(await run(late, app, 'select count(*) from t')).toEqual(['9']), PATIENCE_MS);
+});
