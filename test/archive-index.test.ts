@@ -3,7 +3,7 @@ import { describe, expect, it } from '@jest/globals';
 import type { Backup, ListPage } from '@holdfast/domain';
 import fc from 'fast-check';
 import { ArchiveIndex, type ArchiveLimits, type CheckedArchive } from '../activities/src/lib/backups/archive-index.js';
-import { ArchivedLog, inEra } from '../activities/src/lib/backups/backup-access.js';
+import { ArchivedLog, inEra } from '../activities/src/lib/backups/archived-log.js';
 import { planReplay } from '../engines/src/postgresql/archived-log.js';
 import { findReplayTo } from '../engines/src/postgresql/replay-listing.js';
 import { type GeneratedEngine, MYSQL, pageOf, POSTGRESQL, scheduled, steadyArchive } from './support/generated-archive.js';

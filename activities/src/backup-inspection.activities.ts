@@ -47,7 +47,7 @@ export class BackupInspectionActivitiesOnDriver implements BackupInspectionActiv
       await expectGuarded(cluster, nodeId, node, port);
       const [inspector, credentials] = [inspectorOf(access, cluster), await access.credentials(cluster)];
       await onNodesInReach(access, cluster, async (other) => other.name !== node.name && inspector.end(other));
-      const job = { ...(await restoreJob(access, context, node, backupId, 0, work.elapsedMs)), credentials, key, at, port, forMs };
+      const job = { ...(await restoreJob(access, context, node, { backupId }, 0, work.elapsedMs)), credentials, key, at, port, forMs };
       const shown = await work.onNode(() => inspector.show(job));
       const until = new Date(this.ports.clock.now().getTime() + forMs).toISOString();
       const moments = nearestMoments([...shown.moments.map((moment) => ({ at: new Date(moment.at).toISOString(), what: forFact(moment.what) })), ...(await operationsAround(this.ports, cluster, at))], at, Infinity);

@@ -1,7 +1,9 @@
 import {
   accessTo,
   backupKeyReference,
+  backupsIn,
   currentRepository,
+  logEndOf,
   replacedKeyMark,
   repositoryOf,
   withNextKey,
@@ -89,7 +91,7 @@ const openWithNext = async ({ ports, clusterId }: BackupAccess, state: ClusterBa
   ports.backups.repositories.open(await accessTo(ports.secrets, clusterId, repository, withNextKey(state, keyId)));
 
 const replacementIn = async ({ ports, clusterId }: BackupAccess, state: ClusterBackups, { id }: Repository, nextId: string): Promise<KeyReplacement> => {
-  const { restorableUntil = {} } = await ports.backups.readings.read(clusterId);
-  const ends = state.backups.flatMap((backup) => (backup.repositoryId === id ? (restorableUntil[backup.id] ?? []) : []));
+  const reading = await ports.backups.readings.read(clusterId);
+  const ends = backupsIn(state, id).flatMap((backup) => logEndOf(state, reading, { ...backup, repositoryId: id }) ?? []);
   return { nextId, at: ports.clock.now().toISOString(), archivedUntil: ends.sort((one, other) => Date.parse(one) - Date.parse(other)).at(-1) };
 };

@@ -7,6 +7,7 @@ import {
   eraOf,
   findBackup,
   heldRefusal,
+  logEndOf,
   objectPrefix,
   parentFor,
   RepositoryFailed,
@@ -36,7 +37,7 @@ import {
   ATTEMPTS_MAX, CATCH_UP_MS_MAX, chooseNodes, ensureManifestKey, expectSameSlots, findCompleted, givingUp, objectNamesOf,
   purge, removeOtherAttempts, settleAbandoned, slotsBasisOf, tolerating, verdictOn, verifyOrReadBack, whileCaughtUp, writeManifest,
 } from './lib/backups/backup-checks.js';
-import { accessFor, backupIdOf, backupOf, cleanUpNodes, onNodesInReach, progressOf, restoreJob, type Ports } from './lib/backups/backup-jobs.js';
+import { accessFor, backupIdOf, backupOf, cleanUpNodes, onNodesInReach, progressOf, restoreJob, sourceOf, type Ports } from './lib/backups/backup-jobs.js';
 import { expectAllInReach, expectDataInReach, withPeers, withRestoreGives } from './lib/backups/backup-peers.js';
 import { clientSecrets, copySecret, restoreClientSecrets } from './lib/backups/backup-secrets.js';
 import { BACKUPS, BackupWork } from './lib/backups/backup-work.js';
@@ -54,7 +55,7 @@ import { admitPeerClients } from './lib/peers/peer-clients.js';
 /** Takes, verifies, restores and deletes backups. */
 export class BackupActivitiesOnRepositories implements Omit<BackupActivities, keyof BackupInspectionActivities | keyof InheritanceActivities |
   keyof BackupKeyActivities |
-  'captureSource' | 'shutOutClients' | 'adoptSettings' | 'endArchiving' | 'stopReplaced' | 'expectUnrouted' | 'hasNode' | 'areNodesUp'> {
+  'copyLastBackup' | 'captureSource' | 'shutOutClients' | 'adoptSettings' | 'endArchiving' | 'stopReplaced' | 'expectUnrouted' | 'hasNode' | 'areNodesUp'> {
   constructor(
     private readonly clusters: ClusterAccess,
     private readonly ports: Ports,
@@ -125,7 +126,7 @@ export class BackupActivitiesOnRepositories implements Omit<BackupActivities, ke
     let began = performance.now();
     const proofOf = (outcome: Proof['outcome'], detail: string): Proof => ({ outcome, detail, at: this.ports.clock.now().toISOString(), durationMs: Math.round(performance.now() - began) });
     // The log is proven too, up to the next backup.
-    const [until, next] = [(await this.ports.backups.readings.read(cluster.id)).restorableUntil?.[backupId], successorOf(state, backup)];
+    const [until, next] = [logEndOf(state, await this.ports.backups.readings.read(cluster.id), backup), successorOf(state, backup)];
     const untilMs = Math.min(Date.parse(until ?? timeOf(backup)), next ? Date.parse(timeOf(next)) : Infinity);
     const latest = untilMs > Date.parse(timeOf(backup)) ? { at: new Date(untilMs).toISOString() } : {};
     await access.beginAttempt(context);
@@ -144,7 +145,7 @@ export class BackupActivitiesOnRepositories implements Omit<BackupActivities, ke
         for (const part of backup.parts.keys()) {
           sentences.push(await work.once(`proof ${part}`, async () => {
             const node = await access.node(cluster, (nodes[part % nodes.length] as ClusterNode).id);
-            const restore = await restoreJob(access, context, node, backupId, part, work.elapsedMs, await access.peers(cluster));
+            const restore = await restoreJob(access, context, node, { backupId }, part, work.elapsedMs, await access.peers(cluster));
             const job = { ...restore, credentials: await access.credentials(cluster), key, ...at };
             return work.onNode(() => verifyWithOwnVersion(access.driver(cluster), cluster, backup, job));
           }));
@@ -224,14 +225,14 @@ export class BackupActivitiesOnRepositories implements Omit<BackupActivities, ke
       if (peers) expectAllInReach(peers, 'the backup cannot be restored');
       // The same after a failure: the driver knows whether its work is spoilt.
       const key = `${context.operationId} ${context.step}`;
-      const job = { ...(await restoreJob(source, context, node, backupId, part, work.elapsedMs, peers)), credentials, key, ...(at !== undefined && { at }) };
+      const job = { ...(await restoreJob(source, context, node, from, part, work.elapsedMs, peers)), credentials, key, ...(at !== undefined && { at }) };
       const purpose = { ...((rehearsal ?? withoutJobs) && { withoutJobs: true as const }), ...((open.cluster.clonedFrom ?? isBesideSource) && { isClone: true as const }) };
       const locking = from.locksUsers && { locksUsers: from.locksUsers };
       await work.onNode(() => source.driver(open.cluster).restore({ ...job, ...purpose, ...locking, ...(clusterId === context.clusterId && { isInPlace: true }) }));
     });
     // The new cluster must not keep the key and login of the source.
     const state = await source.read();
-    const repository = await source.open(repositoryOf(state, backupOf(state, backupId)));
+    const repository = await source.open(repositoryOf(state, sourceOf(state, from)));
     await forAll(peers?.members ?? [node], ({ machine }) => repository.detach(machine));
     return allTold(told, withoutJobs && (await source.driver(open.cluster).howToResumeJobs?.(node)));
   }
@@ -249,7 +250,8 @@ export class BackupActivitiesOnRepositories implements Omit<BackupActivities, ke
       if (isRetired === true) continue;
       const settings = { ...place, ...(schedule && cluster.defaultBackups?.outcome !== 'declined' && { schedule }) };
       const add = async (): Promise<void> => addRepository(access, cluster, settings, await this.ports.secrets.get(repositoryLoginReference(clusterId, id)));
-      notices.push(...Object.values(await tolerating(add, `No backups go there until you run ./holdfast backups configure ${cluster.name} ${settings.location.kind} ${settings.location.url} again.`)));
+      const command = `./holdfast backups configure${place.isSecond ? '-second' : ''} ${cluster.name} ${place.location.kind} ${place.location.url}`;
+      notices.push(...Object.values(await tolerating(add, `No backups go there until you run ${command} again.`)));
     }
     return notices.length === 0 ? {} : { notice: notices.join(' ') };
   }

@@ -5,6 +5,7 @@ import type {
   StandbyActivities,
 } from '@holdfast/workflows/contracts';
 import { BackupInspectionActivitiesOnDriver } from './backup-inspection.activities.js';
+import { BackupCopying } from './backup-copy.activities.js';
 import { BackupKeyRotation } from './backup-key.activities.js';
 import { BackupActivitiesOnRepositories } from './backup.activities.js';
 import { CaptureActivities } from './capture.activities.js';
@@ -70,6 +71,8 @@ export { Queues } from './lib/calls/queues.js';
 export { runningVersionOf } from './lib/nodes/running-version.js';
 export { guardDeletedClusters } from './lib/security/secrets-of-clusters.js';
 export * from './lib/backups/archive-index.js';
+export * from './lib/backups/archived-log.js';
+export * from './lib/backups/second-copier.js';
 export * from './lib/calls/forwarding.js';
 export * from './lib/backups/backup-access.js';
 export { LostKeys } from './lib/backups/lost-keys.js';
@@ -114,6 +117,7 @@ export const createActivities = (ports: ActivityPorts): AllActivities => {
     ...methodsOf<BackupInspectionActivities>(new BackupInspectionActivitiesOnDriver(clusters, ports)),
     ...methodsOf<Pick<BackupActivities, keyof BackupActivitiesOnRepositories>>(new BackupActivitiesOnRepositories(clusters, ports)),
     ...methodsOf<Pick<BackupActivities, keyof BackupKeyRotation>>(new BackupKeyRotation(clusters, ports)),
+    ...methodsOf<Pick<BackupActivities, keyof BackupCopying>>(new BackupCopying(ledger, ports)),
     ...methodsOf<Pick<BackupActivities, keyof CloneActivities>>(new CloneActivities(ledger, ports)),
     ...methodsOf<Pick<BackupActivities, keyof SwapActivities>>(new SwapActivities(clusters, store)),
     ...methodsOf<Pick<BackupActivities, keyof InheritanceActivitiesOnDriver>>(

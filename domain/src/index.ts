@@ -18,6 +18,7 @@ export * from './backup/backups.rules.js';
 export * from './backup/object-locks.js';
 export * from './backup/retention.js';
 export * from './backup/retention.decide.js';
+export * from './backup/second-repository.js';
 export * from './backup/confinement.js';
 export * from './backup/moments.js';
 export * from './backup/backups.state.js';

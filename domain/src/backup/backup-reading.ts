@@ -4,6 +4,10 @@ export interface BackupReading {
   readonly restorableUntil?: Readonly<Record<string, string>>;
   /** When the listing of the log began. */
   readonly listedAt?: string;
+  /** Of a cluster with a second repository: the other repositories that did not answer their last listing, or have lost their backups. */
+  readonly awayIds?: readonly string[];
+  /** By the repository's id. */
+  readonly [second: `second ${string}`]: SecondReading;
   /** The repositories in which objects are locked. */
   readonly lockedIds?: readonly string[];
   /** When the last lock that is known in a repository ends, by its id. */
@@ -24,6 +28,12 @@ export interface BackupReading {
   /** What a step of a cluster of peers waits for. */
   readonly awaited?: { readonly operationId: string; readonly step: string; readonly text: string };
   readonly [work: `work ${string}`]: BackupProgressNote | null;
+}
+
+/** From the last listing of a second repository that has succeeded. */
+export interface SecondReading {
+  readonly restorableUntil: Readonly<Record<string, string>>;
+  readonly listedAt: string;
 }
 
 /** How far the attempts at one step have come. Without it, the step starts again. */

@@ -14,7 +14,8 @@ import type { RepositoryKind } from './backup-choice.js';
 import type { BackupReading } from './backup-reading.js';
 import { CHAIN_LENGTH_MAX, lastRunOf } from './backup-schedule.js';
 import {
-  chainOf, currentRepository, findBackup, isStale, loginTraitsOf, retires, timeOf, trustedBackups, type Backup, type BackupEvent,
+  chainOf, currentRepository, evolveBackups, findBackup, isStale, loginTraitsOf, repositoryOf, retires, secondOf, timeOf,
+  trustedBackups, type Backup, type BackupEvent,
   type BackupInspection, type ClusterBackups, type Proof, type Repository,
 } from './backups.state.js';
 import { excessRefusal, heldRefusal, isReplacedDefault, keepsNothing, lastingBackups, recentBackups, retentionStep } from './retention.js';
@@ -77,6 +78,10 @@ export const decideRepository = (
     const advice = `Configure a borg or s3 repository, or run ./holdfast backups retention ${cluster.name} --days 7.`;
     return refuse('invalid', 'no-snapshots', `Support level 1 keeps no scheduled local backups. ${advice}`);
   }
+  if ([secondOf(state)].some((second) => second && isSamePlace(second.location, repository.location))) {
+    const advice = `To send backups there directly, run ./holdfast backups stop-second ${cluster.name} first.`;
+    return refuse('conflict', 'same-repository', `${repository.location.url} is the second repository of ${cluster.name}. ${advice}`);
+  }
   const excess = excessRefusal(state.policy, [repository]);
   if (excess !== undefined) return { accepted: false, refusal: excess };
   return accept(...repositoryEvents(spec, cluster, state, repository, type));
@@ -125,7 +130,9 @@ export const withNewLogin = (
 export const repositoriesToRecover = (state: ClusterBackups): Repository[] => {
   const lasting = lastingBackups(state);
   const staying = state.backups.filter(({ id, origin }) => origin !== 'scheduled' || lasting.has(id));
-  return state.repositories.filter((each) => !isReplacedDefault(each) || staying.some(({ repositoryId }) => repositoryId === each.id));
+  return state.repositories.filter(
+    (each) => !each.isSecond && (!isReplacedDefault(each) || staying.some(({ repositoryId }) => repositoryId === each.id)),
+  );
 };
 
 /** The repository of a deleted cluster that gets a new login. What is given of its location must be as it was. */
@@ -144,11 +151,13 @@ export const decideForget = ({ backups: state, reading, now }: Omit<BackupSubjec
   if (state.retention !== undefined && retentionStep(state, now) !== 'purge') return refuse('conflict', 'backup-retained', `Its backups are retained until ${state.retention.until}.`);
   const isScheduled = state.retention === undefined && repository.isRetired !== true && repository.schedule !== undefined;
   if (isScheduled || state.started?.repositoryId === repositoryId) return refuse('conflict', 'repository-in-use', 'Backups are still written there. Configure another repository of its kind, or turn off its schedule.');
-  const held = heldRefusal(state, (backup) => backup.repositoryId === repositoryId);
+  const event: BackupEvent = { type: 'RepositoryForgotten', data: { repositoryId } };
+  const after = evolveBackups(state, event, '');
+  const held = heldRefusal(state, ({ id }) => findBackup(after, id) === undefined);
   if (held !== undefined) return { accepted: false, refusal: held };
   const lockedUntil = reading.lockedUntil?.[repositoryId] ?? '';
   if (lockedUntil > now.toISOString()) return refuse('conflict', 'backup-retained', `Objects there are locked until ${lockedUntil}, and need their key. If the bucket is lost, forget it after that time.`);
-  return accept<BackupEvent>({ type: 'RepositoryForgotten', data: { repositoryId } });
+  return accept(event);
 };
 
 const isSound = (state: ClusterBackups, backup: Backup): boolean => chainOf(state, backup).every(({ proof }) => proof?.outcome !== 'damaged');
@@ -205,10 +214,14 @@ export interface TimeRange {
   readonly to: string;
 }
 
+/** How far the log in its repository rolls a backup forward, if that is known. */
+export const logEndOf = (state: ClusterBackups, reading: BackupReading, backup: Backup): string | undefined =>
+  (repositoryOf(state, backup).isSecond ? reading[`second ${backup.repositoryId}`] : reading)?.restorableUntil?.[backup.id];
+
 const spansOf = ({ backups, reading }: Omit<BackupSubject, 'cluster'>, among = trustedBackups(backups)): (TimeRange & { readonly backup: Backup })[] =>
   among
     .filter((backup) => isSound(backups, backup))
-    .map((backup) => ({ backup, from: timeOf(backup), to: new Date(reading.restorableUntil?.[backup.id] ?? timeOf(backup)).toISOString() }))
+    .map((backup) => ({ backup, from: timeOf(backup), to: new Date(logEndOf(backups, reading, backup) ?? timeOf(backup)).toISOString() }))
     .sort((one, other) => one.from.localeCompare(other.from));
 
 /** The times that can be restored, in order. A backup without archived log is a range of one instant. */

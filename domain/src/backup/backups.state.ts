@@ -1,157 +1,19 @@
-import type { DeployClusterInput } from '../cluster/deployment.rules.js';
 import type { FactMetadata } from '../kernel/fact.js';
-import type { RepositoryAccess, RepositoryLocation, RepositoryLogin, ServerBackup, ShownCopy } from '../ports/backups.js';
-import type { DefaultScope, RepositoryKind } from './backup-choice.js';
+import type { RepositoryAccess, RepositoryLogin } from '../ports/backups.js';
+import type { RepositoryKind } from './backup-choice.js';
 import { backupSecretPrefix, readBackupKeys, withNextKey, type KeyState } from './backup-keys.js';
+import type { Backup, BackupClaim, BackupEvent, BackupInspection, BackupPlace, LoginTraits, Proof, Repository, RetentionPolicy } from './backups.events.js';
 import { confinesNodes } from './confinement.js';
 import { VersionConflict, type EventStore, type StateFold } from '../ports/event-store.js';
 import type { Secrets } from '../ports/secrets.js';
 
-/** Runs are due at `offsetMs` after each multiple of `everyMs` since 1970, in UTC. */
-export interface BackupSchedule {
-  readonly everyMs: number;
-  readonly offsetMs: number;
-}
-
-/** How long scheduled backups are kept, in place of the support level's preset. */
-export interface RetentionPolicy {
-  /** Every backup, and the log, for point-in-time recovery. */
-  readonly days: number;
-  /** Of so many days, weeks, months and years, the first backup stays, without log. */
-  readonly daily: number;
-  readonly weekly: number;
-  readonly monthly: number;
-  readonly yearly: number;
-}
-
-export interface Repository {
-  /** Also the name of its folder. Partly random: two installations with a cluster of the same name may share a bucket. */
-  readonly id: string;
-  readonly location: RepositoryLocation;
-  readonly schedule?: BackupSchedule;
-  /** New backups go to another repository of the same kind, or to one that has replaced this default. */
-  readonly isRetired?: true;
-  /** It came from a default, and is retired when a user configures a repository of any kind. */
-  readonly defaultOf?: DefaultScope;
-  /** Its scheduled backups are kept for the days of the support level, even if it is of kind `local`. */
-  readonly keepsDays?: true;
-  /** It was given the machines' own role as its login. */
-  readonly hasMachineRole?: true;
-  /** See `RepositoryLogin.confineNodes`. */
-  readonly hasConfinedNodes?: true;
-}
+export * from './backups.events.js';
 
 /** What the facts say of a login, which is itself a secret. */
 export const loginTraitsOf = (login: RepositoryLogin): LoginTraits => ({
   ...(login.machineRole === true && { hasMachineRole: true }),
   ...(confinesNodes(login) && { hasConfinedNodes: true }),
 });
-type LoginTraits = Pick<Repository, 'hasMachineRole' | 'hasConfinedNodes'>;
-
-export interface TakenBackup {
-  readonly id: string;
-  readonly repositoryId: string;
-  /** `last`: taken when the cluster was deleted. */
-  readonly origin: 'manual' | 'scheduled' | 'last';
-  /** Taken for a clone. It expires when its repository has a newer backup that is proven. */
-  readonly forCopy?: true;
-  readonly startedAt: string;
-  readonly durationMs: number;
-  /** Of a scheduled backup: its repository's schedule at that time. Earlier versions did not record it. */
-  readonly schedule?: BackupSchedule;
-  /** Of an incremental backup. */
-  readonly parentId?: string;
-  /** Whose archived log continues it: see `eraOf`. 0 when absent. */
-  readonly era?: number;
-  /** The cluster at that time. Without a retention policy, its support level decides how long the backup is kept. */
-  readonly shape: Pick<DeployClusterInput, 'version' | 'mode' | 'nodes' | 'shards' | 'supportLevel'>;
-  /** In the order of the shards. */
-  readonly parts: readonly [ServerBackup, ...ServerBackup[]];
-}
-
-/** The result of restoring a backup in a sandbox. `failed` may be the sandbox's fault; `damaged` is the backup's. */
-export interface Proof {
-  readonly outcome: 'proven' | 'failed' | 'damaged';
-  /** It has `failed`, and nothing says that the cause was outside the backup. */
-  readonly isSuspect?: true;
-  readonly at: string;
-  readonly durationMs: number;
-  readonly detail: string;
-}
-
-export interface Backup extends TakenBackup {
-  readonly proof?: Proof;
-  /** Its last proof could not be completed, and an earlier one succeeded. */
-  readonly wasProven?: true;
-}
-
-/** A read-only copy of the cluster as it was at `at`. The node's machine removes it at `until`. */
-export interface BackupInspection extends ShownCopy {
-  readonly backupId: string;
-  readonly at: string;
-  readonly nodeId: string;
-  readonly port: number;
-  readonly forMs: number;
-  readonly until: string;
-}
-
-interface BackupPlace {
-  readonly backupId: string;
-  readonly repositoryId: string;
-}
-
-/** A restore needs this backup while its operation holds the target cluster. Earlier versions named no operation. */
-export interface BackupClaim {
-  readonly backupId: string;
-  readonly targetId: string;
-  readonly operationId?: string;
-}
-
-/** The facts of stream `backups-{clusterId}`. Each is stored with the `clusterId`. */
-export type BackupEvent =
-  /** Retires another repository of the same kind, and a default one. */
-  | { type: 'RepositoryConfigured'; data: { repository: Repository } }
-  | { type: 'BackupScheduleChanged'; data: { repository: Repository } }
-  /** A user has changed nothing else, or the traits of the login of the cluster's default have changed. */
-  | { type: 'RepositoryLoginChanged'; data: { repositoryId: string } & LoginTraits }
-  /** A listing has shown that nothing of Holdfast's is left there. */
-  | { type: 'RepositoryPurged'; data: { repositoryId: string } }
-  /** A user gave up the repository. Its objects were not touched. */
-  | { type: 'RepositoryForgotten'; data: { repositoryId: string } }
-  /** Without a repository, archiving is off. */
-  | { type: 'LogArchiveChosen'; data: { repositoryId?: string } }
-  | { type: 'BackupStarted'; data: BackupPlace }
-  | { type: 'BackupTaken'; data: { backup: TakenBackup } }
-  | { type: 'BackupVerified'; data: { backupId: string; proof: Proof } }
-  /** It can no longer be restored. Its objects stay until BackupPurged. */
-  | { type: 'BackupDeleted'; data: BackupPlace & { cause: 'unfinished' | 'expired' | 'requested' } }
-  | { type: 'BackupPurged'; data: { backupId: string } }
-  /** Without a policy, the support level's preset applies again. */
-  | { type: 'BackupRetentionChanged'; data: { policy?: RetentionPolicy } }
-  | { type: 'BackupHeld'; data: { backupId: string } }
-  | { type: 'BackupHoldReleased'; data: { backupId: string } }
-  /** Which backups may not be restorable for lack of their server's version. Without a text, none. */
-  | { type: 'BackupVersionsChecked'; data: { warning?: string } }
-  | { type: 'BackupDownloaded'; data: { backupId: string } }
-  | { type: 'RestoreStarted'; data: BackupClaim }
-  /** Somebody with the bucket's login had deleted or replaced locked objects. */
-  | { type: 'BackupObjectsRecovered'; data: { repositoryId: string; count: number } }
-  /** Also for each move to another time. */
-  | { type: 'BackupInspected'; data: { inspection: BackupInspection } }
-  | { type: 'BackupInspectionEnded'; data: object }
-  | { type: 'BackupProblemFound'; data: { problem: string } }
-  | { type: 'BackupProblemSolved'; data: object }
-  | { type: 'RecoveryFileRevealed'; data: object }
-  | { type: 'BackupKeyRotated'; data: { keyId: string } }
-  /** Every node that archives has this key, so backups that begin later need no former one. */
-  | { type: 'BackupKeyDelivered'; data: { keyId: string } }
-  | { type: 'FormerBackupKeyDestroyed'; data: { keyId: string } }
-  /** The backups belong to another installation and are read-only. */
-  | { type: 'BackupsImported'; data: KeyState & Pick<ClusterBackups, 'lacksNewerKey'> }
-  /** The cluster was deleted. Its backups are purged once `until` has passed and `days` days have been counted. */
-  | { type: 'BackupsRetained'; data: { until: string; days: number; isHostGone?: true } }
-  | { type: 'RetentionDayCounted'; data: { countedAt: string } }
-  | { type: 'BackupKeysDestroyed'; data: object };
 
 /** The backups of one cluster. They outlive it. */
 export interface ClusterBackups extends KeyState {
@@ -160,6 +22,8 @@ export interface ClusterBackups extends KeyState {
   readonly backups: readonly Backup[];
   /** The repository that receives the log. */
   readonly archiveId?: string | undefined;
+  /** The second repositories that hold each backup with its chain, by the backup's id. The newest last. */
+  readonly copies?: Readonly<Record<string, readonly string[]>>;
   readonly started?: BackupPlace | undefined;
   readonly toPurge: readonly BackupPlace[];
   /** Repositories whose newest attempt did not finish. */
@@ -208,8 +72,11 @@ export const PROOF_AGE_MS_MAX = 7 * 86_400_000;
 export const isStale = (proof: Proof | undefined, nowMs: number): boolean => proof !== undefined && Math.abs(nowMs - Date.parse(proof.at)) > PROOF_AGE_MS_MAX;
 
 /** Whether the event about `repository` retires the other one. A repository without a schedule does not end the default's. */
-export const retires = (type: 'RepositoryConfigured' | 'BackupScheduleChanged', repository: Repository, other: Repository): boolean =>
-  other.location.kind === repository.location.kind || (type === 'RepositoryConfigured' && other.defaultOf !== undefined && repository.schedule !== undefined);
+export const retires = (type: 'RepositoryConfigured' | 'BackupScheduleChanged', repository: Repository, other: Repository): boolean => {
+  if (repository.isSecond ?? other.isSecond) return repository.isSecond === other.isSecond;
+  const endsDefault = type === 'RepositoryConfigured' && other.defaultOf !== undefined && repository.schedule !== undefined;
+  return other.location.kind === repository.location.kind || endsDefault;
+};
 
 export const evolveBackups = (state: ClusterBackups, event: BackupEvent, at: string): ClusterBackups => {
   const { type, data } = event;
@@ -235,10 +102,8 @@ export const evolveBackups = (state: ClusterBackups, event: BackupEvent, at: str
       return { ...changed, repositories, ...(hasMachineRole && { hasHadSharedLogin: true }) };
     }
     case 'RepositoryForgotten':
-    case 'RepositoryPurged': {
-      const isElsewhere = ({ repositoryId }: Pick<Backup, 'repositoryId'>): boolean => repositoryId !== data.repositoryId;
-      return { ...state, repositories: state.repositories.filter(({ id }) => id !== data.repositoryId), backups: state.backups.filter(isElsewhere), toPurge: state.toPurge.filter(isElsewhere) };
-    }
+    case 'RepositoryPurged':
+      return withoutRepository(state, data.repositoryId);
     case 'LogArchiveChosen':
       return { ...state, archiveId: data.repositoryId };
     case 'BackupStarted':
@@ -253,10 +118,13 @@ export const evolveBackups = (state: ClusterBackups, event: BackupEvent, at: str
     case 'BackupDeleted': {
       const { backupId, repositoryId, cause } = data;
       const unfinished = cause === 'unfinished' && { started: undefined, unfinishedIn: [...new Set([...state.unfinishedIn, repositoryId])] };
-      return { ...state, ...unfinished, backups: state.backups.filter(({ id }) => id !== backupId), toPurge: [...state.toPurge, { backupId, repositoryId }] };
+      // The present second repository may have a part of it.
+      const seconds = unfinished ? [] : [...(state.copies?.[backupId] ?? []), secondOf(state)?.id ?? repositoryId];
+      const toPurge = [...state.toPurge, ...[...new Set([repositoryId, ...seconds])].map((id) => ({ backupId, repositoryId: id }))];
+      return { ...withCopies(state, (id, held) => (id === backupId ? [] : held)), ...unfinished, backups: state.backups.filter(({ id }) => id !== backupId), toPurge };
     }
     case 'BackupPurged':
-      return { ...state, toPurge: state.toPurge.filter(({ backupId }) => backupId !== data.backupId) };
+      return { ...state, toPurge: state.toPurge.filter(({ backupId, repositoryId: id }) => backupId !== data.backupId || id !== (data.repositoryId ?? id)) };
     case 'RestoreStarted':
       return { ...state, claims: [...state.claims, data].slice(-CLAIMS_MAX) };
     case 'BackupObjectsRecovered':
@@ -288,9 +156,16 @@ export const evolveBackups = (state: ClusterBackups, event: BackupEvent, at: str
   }
 };
 
-/** The events that say how long backups are kept. */
+/** The events that say how long backups are kept, and where else. */
 const evolveKeeping = (state: ClusterBackups, { type, data }: BackupEvent, at: string): ClusterBackups => {
   switch (type) {
+    case 'SecondRepositoryChanged':
+      if (data.repository !== undefined) return evolveBackups(state, { type: 'RepositoryConfigured', data: { repository: data.repository } }, at);
+      return { ...state, repositories: state.repositories.map((each) => (each.isSecond ? { ...each, isRetired: true } : each)) };
+    case 'BackupCopied':
+      return { ...state, copies: { ...state.copies, [data.backupId]: [...(state.copies?.[data.backupId] ?? []), data.repositoryId] } };
+    case 'BackupCopyLost':
+      return withCopies(state, (id, held) => held.filter((each) => id !== data.backupId || each !== data.repositoryId));
     case 'BackupRetentionChanged':
       return { ...state, policy: data.policy };
     case 'BackupHeld':
@@ -307,6 +182,36 @@ const evolveKeeping = (state: ClusterBackups, { type, data }: BackupEvent, at: s
       return state;
   }
 };
+
+const withCopies = (state: ClusterBackups, change: (backupId: string, held: readonly string[]) => readonly string[]): ClusterBackups => {
+  const changed = Object.entries({ ...state.copies }).map(([id, held]) => [id, change(id, held)] as const);
+  return state.copies === undefined ? state : { ...state, copies: Object.fromEntries(changed.filter(([, held]) => held.length > 0)) };
+};
+
+/** Of its backups, the copies stay. */
+const withoutRepository = (before: ClusterBackups, goneId: string): ClusterBackups => {
+  const state = withCopies(before, (_, held) => held.filter((id) => id !== goneId));
+  return {
+    ...state,
+    repositories: state.repositories.filter(({ id }) => id !== goneId),
+    backups: state.backups.flatMap((backup) => (backup.repositoryId === goneId ? (copyOf(state, backup) ?? []) : backup)),
+    toPurge: state.toPurge.filter(({ repositoryId }) => repositoryId !== goneId),
+  };
+};
+
+/** The backup as its newest copy has it. Damage that was found in the original may not be in the copy, and only makes that suspect. */
+export const copyOf = ({ copies }: ClusterBackups, backup: Backup): Backup | undefined => {
+  const [repositoryId, { proof }] = [copies?.[backup.id]?.at(-1), backup];
+  const doubt = proof?.outcome === 'damaged' && { proof: { ...proof, outcome: 'failed', isSuspect: true } as const };
+  return repositoryId === undefined ? undefined : { ...backup, repositoryId, ...doubt };
+};
+
+/** The repository that gets copies now. */
+export const secondOf = ({ repositories }: ClusterBackups): Repository | undefined => repositories.find(({ isSecond, isRetired }) => isSecond && !isRetired);
+
+/** The backups that were taken there, or copied there. */
+export const backupsIn = ({ backups, copies }: ClusterBackups, repositoryId: string): Backup[] =>
+  backups.filter((backup) => backup.repositoryId === repositoryId || copies?.[backup.id]?.includes(repositoryId) === true);
 
 const formerKeysOf = ({ formerKeys = [] }: KeyState): NonNullable<KeyState['formerKeys']> => formerKeys;
 
@@ -325,7 +230,7 @@ const withProof = ({ wasProven, ...backup }: Backup, proof: Proof): Backup => {
   return { ...backup, proof: backup.proof?.isSuspect ? { ...proof, isSuspect: true } : proof };
 };
 
-export const BACKUPS_FOLD: StateFold<ClusterBackups> = { name: 'backups', shape: 6, initial: NO_BACKUPS, evolve: (state, fact) => evolveBackups(state, fact as unknown as BackupEvent, fact.at) };
+export const BACKUPS_FOLD: StateFold<ClusterBackups> = { name: 'backups', shape: 7, initial: NO_BACKUPS, evolve: (state, fact) => evolveBackups(state, fact as unknown as BackupEvent, fact.at) };
 
 export const readBackups = async (store: Pick<EventStore, 'readState'>, clusterId: string): Promise<ClusterBackups> => (await store.readState(backupsStream(clusterId), BACKUPS_FOLD))?.state ?? NO_BACKUPS;
 
@@ -357,7 +262,8 @@ export const REPOSITORY_KINDS = ['s3', 'borg', 'local'] as const satisfies reado
 
 /** The repository that gets new backups: that of the kind, or else the safest. */
 export const currentRepository = ({ repositories }: ClusterBackups, kind?: RepositoryKind): Repository | undefined =>
-  (kind === undefined ? REPOSITORY_KINDS : [kind]).flatMap((wanted) => repositories.filter(({ location, isRetired }) => location.kind === wanted && isRetired !== true))[0];
+  (kind === undefined ? REPOSITORY_KINDS : [kind]).flatMap((wanted) =>
+    repositories.filter(({ location, isRetired, isSecond }) => location.kind === wanted && !isRetired && !isSecond))[0];
 
 /** Always finds one: a repository stays in the state as long as its backups do. */
 export const repositoryOf = ({ repositories }: ClusterBackups, { repositoryId }: Pick<Backup, 'repositoryId'>): Repository => repositories.find(({ id }) => id === repositoryId) as Repository;

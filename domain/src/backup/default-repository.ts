@@ -101,7 +101,7 @@ export const adoptDefault = (
     const { kind, url, endpoint } = location;
     // Stored, so that repeated and concurrent attempts make the same folder.
     const suffix = await secrets.ensure(`${backupSecretPrefix(cluster.id)}folder/${JSON.stringify([kind, url, endpoint])}`, async () => recording.newId());
-    const id = state.repositories.find((other) => isSamePlace(other.location, location))?.id ?? newRepositoryId(cluster.id, suffix);
+    const id = state.repositories.find((other) => !other.isSecond && isSamePlace(other.location, location))?.id ?? newRepositoryId(cluster.id, suffix);
     const keys = await ensureBackupKeys({ secrets, backups }, cluster.id, state);
     const login = loginReference === undefined ? '{}' : await secrets.get(loginReference);
     const given = JSON.parse(login) as RepositoryLogin;

@@ -1,7 +1,7 @@
 import { DAY_MS } from '../grammar/quantities.js';
 import type { ObjectLock } from '../ports/backups.js';
 import { CHAIN_LENGTH_MAX } from './backup-schedule.js';
-import { chainOf, MANIFEST, repositoryOf, timeOf, type Backup, type ClusterBackups } from './backups.state.js';
+import { backupsIn, chainOf, MANIFEST, repositoryOf, timeOf, type Backup, type ClusterBackups } from './backups.state.js';
 import { isObjectName } from './object-name.js';
 import { daysOf, DELETED_DAYS, isLogSpent, lastingBackups } from './retention.js';
 
@@ -17,7 +17,7 @@ export const objectLocksOf = (
   now: Date,
   isLogKept: (name: string) => boolean,
 ): ((name: string) => ObjectLock | undefined) => {
-  const backups = state.isImported === true ? [] : state.backups.filter((backup) => backup.repositoryId === repositoryId);
+  const backups = state.isImported === true ? [] : backupsIn(state, repositoryId);
   const { retention } = state;
   const lockFor = (fromWriteMs: number): ObjectLock =>
     retention
@@ -38,7 +38,7 @@ export const objectLocksOf = (
     }
   }
   const newest = backups.at(-1);
-  const isSpent = newest !== undefined && isLogSpent(state, repositoryOf(state, newest), now);
+  const isSpent = newest !== undefined && isLogSpent(state, repositoryOf(state, { repositoryId }), now);
   const recorded = new Set(backups.flatMap(({ parts }) => parts.flatMap(({ objects }) => objects.map(({ name }) => name))));
   return (name) => {
     if (!isObjectName(name)) return undefined;

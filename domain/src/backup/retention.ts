@@ -3,7 +3,7 @@ import type { ClusterShape } from '../cluster/cluster.shape.js';
 import { DAY_MS, HOUR_MS } from '../grammar/quantities.js';
 import { refuse, type Refusal } from '../kernel/decision.js';
 import { DEFAULT_SCHEDULE, lastRunOf } from './backup-schedule.js';
-import { chainOf, repositoryOf, trustedBackups, type Backup, type ClusterBackups, type Repository, type RetentionPolicy } from './backups.state.js';
+import { backupsIn, chainOf, repositoryOf, trustedBackups, type Backup, type ClusterBackups, type Repository, type RetentionPolicy } from './backups.state.js';
 
 /** The presets, by support level: days for remote backups, a count for local ones (snapshots). */
 export const RETENTION = { 1: { days: 7, snapshots: 0 }, 2: { days: 14, snapshots: 2 }, 3: { days: 30, snapshots: 4 } } as const;
@@ -93,12 +93,12 @@ export const backupsWithLog = (state: ClusterBackups, now?: Date): Backup[] => {
 
 /** Whether a repository gets no more log, and is left with backups that need none. Log otherwise expires through a newer backup in its repository. */
 export const isLogSpent = (state: ClusterBackups, { id, isRetired }: Repository, now: Date): boolean => {
-  const isScheduledHere = ({ repositoryId, origin }: Backup): boolean => repositoryId === id && origin === 'scheduled';
-  return isPastDeletedDays(state, now) || (isRetired === true && state.backups.some(isScheduledHere) && !backupsWithLog(state).some(isScheduledHere));
+  const scheduled = backupsIn(state, id).filter(({ origin }) => origin === 'scheduled');
+  return isPastDeletedDays(state, now) || (isRetired === true && scheduled.length > 0 && !backupsWithLog(state).some((backup) => scheduled.includes(backup)));
 };
 
 /** No more backups may come to its repository's kind, so those of any kind succeed it. */
-const takesAnySuccessor = (repository: Repository): boolean => isReplacedDefault(repository);
+const takesAnySuccessor = (repository: Repository): boolean => isReplacedDefault(repository) || repository.isSecond === true;
 
 /**
  * The manual backups, and the scheduled ones within the days of the retention. Only newer backups push one out, never the clock alone: the time between

@@ -64,6 +64,8 @@ export interface RestoreSource {
   readonly backupAt: string;
   /** The archived log is replayed up to this time. */
   readonly at?: string;
+  /** Backup and log are read from the second repository. */
+  readonly fromSecond?: true;
   readonly parameters?: ServerParameters;
   /** These three follow from `BELONGINGS` and the engine's `contents`. Operations of earlier releases lack them. */
   readonly inherited?: Inheritance;

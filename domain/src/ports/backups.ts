@@ -111,7 +111,7 @@ export interface BackupRepository {
   /** A shell pipeline of standard tools that prints the object's content, given the keys in the file `backup.key`, newest first. For S3 it holds an address that is signed for an hour. */
   downloadCommand(name: string): Promise<string>;
   /** Installs the tools, login and key on a machine, so that data moves directly between it and the repository. Cheap when repeated. */
-  attach(machine: Machine): Promise<AttachedRepository>;
+  attach(machine: Machine): Promise<CopyingRepository>;
   /** Ends the machine's transfers with this repository, and removes login and key from it. */
   detach(machine: Machine): Promise<void>;
 }
@@ -179,6 +179,15 @@ export interface AttachedRepository {
    * Every other failure exits with 1 and explains itself on standard error.
    */
   readonly program: string;
+}
+
+export interface CopyingRepository extends AttachedRepository {
+  /**
+   * Streams an object from another repository on the same machine, without using its disk. The object keeps its name and checksum, and gets this
+   * repository's present key. Does nothing if the name exists here. The codes `object-missing` and `object-damaged` are the source's.
+   * @param object what `put` has returned, or the name of what `push` has stored
+   */
+  copyFrom(source: CopyingRepository, object: StoredObject | string, options: TransferOptions): Promise<void>;
 }
 
 export class RepositoryFailed extends Error {

@@ -1,5 +1,5 @@
 import type { RepositoryAccess, RepositoryLocation } from '@holdfast/domain';
-import { partMebibytes } from './repositories.adapter.js';
+import { partMebibytes } from './transfers.js';
 import { checkedName, checkedPrefix, programFailure, readPlace, refuseLinkLocal, serversOf } from './place.js';
 import { stsEndpointOf } from './s3-login.js';
 

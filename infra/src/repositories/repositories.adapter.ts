@@ -5,11 +5,10 @@ import { constants, lchown, mkdir, mkdtemp, open, readdir, realpath, rmdir, writ
 import { basename, dirname, join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import {
-  allKeysOf, CommandFailed, confinesNodes, FIRST_KEY, RepositoryFailed, type AttachedRepository, type BackupRepositories, type BackupRepository,
-  type ListPage, type Machine, type PipedCommand, type Protection, type StoredObject, type TransferOptions,
+  allKeysOf, confinesNodes, FIRST_KEY, RepositoryFailed, type BackupRepositories, type BackupRepository, type CopyingRepository,
+  type ListPage, type Machine, type Protection,
 } from '@holdfast/domain';
 import { digestOf } from '../digest/index.js';
-import { execIn } from '../node-jobs/index.js';
 import { sendSignal } from '../processes/index.js';
 import { findSoftware, unprivilegedUser } from '../toolchain/index.js';
 import { quoteForShell } from '../scripts/index.js';
@@ -19,6 +18,7 @@ import { pageInput } from './name-ranges.js';
 import { authorize, placeOfNodes, type ServerShell } from './node-login.js';
 import type { KnownLocks } from './object-lock.js';
 import { checkedName, checkedPrefix, failure, modeOf, PROGRAM, programFailure, programFiles, readPlace, refuseLinkLocal, type Place } from './place.js';
+import { Transfers } from './transfers.js';
 
 export interface BackupRepositoriesOptions {
   readonly toolsDirectory: string;
@@ -34,18 +34,11 @@ export interface BackupRepositoriesOptions {
 export const MARKER = '.holdfast-repository';
 /** How the names of Holdfast's objects begin. Whatever else lies in a cluster's folder is somebody else's, and is never purged. */
 const OWN_PREFIXES = ['base/', 'log/', 'check-'];
-/** Exit code of `put` and `get` when the caller's command has failed. Standard error then holds its exit code, and its output from the next line on. */
-const COMMAND_FAILED = 5;
-/** Begins the lines by which `get` shows that it is at work while it delivers nothing. */
-export const SKIPPED = 'skipped';
-
 const CALL_MS = 5 * 60_000;
 const REMOVAL_MS = 60 * 60_000;
 /** For each tool that runs on the control plane. */
 const MEMORY_KIB_MAX = 2 * 2 ** 20;
 const COMMAND_MS = 60_000;
-/** Longer than a spread checkpoint, and than the wait for Borg's lock. */
-const STANDSTILL_MINUTES = 30;
 
 /** By the address of a cluster's objects. */
 const knownLocks = new Map<string, KnownLocks>();
@@ -175,7 +168,7 @@ class Repository implements BackupRepository {
     return `${ssh ? `ssh -p ${quoteForShell([ssh.port, `${ssh.user}@${ssh.host}`])} ` : ''}cat ${quoteForShell([`${this.folder}/${name}`])} | ${decode}`;
   }
 
-  async attach(machine: Machine): Promise<AttachedRepository> {
+  async attach(machine: Machine): Promise<CopyingRepository> {
     await refuseLinkLocal(this.place);
     return attach(await placeOfNodes(this.place, 'only', this.shell), machine, this.listPage);
   }
@@ -253,7 +246,7 @@ class Repository implements BackupRepository {
   }
 }
 
-const attach = async (place: Place, machine: Machine, listPage: ListPage): Promise<AttachedRepository> => {
+const attach = async (place: Place, machine: Machine, listPage: ListPage): Promise<CopyingRepository> => {
   const folder = folderOn(machine, place);
   const files = await programFiles(place, (software) => machine.ensureSoftware(software, 'any'), machine.id);
   // Of the files themselves: two calls at once, around a change of the key or the login, may leave some of each.
@@ -272,61 +265,6 @@ const detach = async (place: Place, machine: Machine): Promise<void> => {
 /** Independent of the login, so that scripts keep their path when it changes. */
 const folderOn = (machine: Machine, { clusterId, location: { kind, url, endpoint } }: Place): string =>
   join(machine.dataDirectory, 'repositories', digestOf({ clusterId, kind, url, endpoint }).slice(0, 16));
-
-/** S3 allows 10,000 parts, and a stream's length is not known in advance. With parts of this size, twice the data on the disk fits. */
-export const partMebibytes = (diskUsedBytes: number): number => Math.max(16, Math.ceil((2 * diskUsedBytes) / 10_000 / 2 ** 20));
-
-class Transfers implements AttachedRepository {
-  constructor(
-    private readonly place: Place,
-    private readonly machine: Machine,
-    readonly program: string,
-    readonly listPage: ListPage,
-  ) {}
-
-  async put(name: string, producer: PipedCommand, options: TransferOptions): Promise<StoredObject> {
-    const { diskTotalBytes, diskFreeBytes } = await this.machine.metrics();
-    const env = { ...producer.env, HOLDFAST_PART_MIB: String(partMebibytes(diskTotalBytes - diskFreeBytes)) };
-    const output = await this.transfer(`Storing ${name}`, ['put', checkedName(name)], { ...producer, env }, options);
-    const [, bytes, storedBytes, checksum] = /(\d+)\nstored (\d+) (\S+)\n$/.exec(output) ?? [];
-    if (checksum === undefined) throw new Error(`The transfer of ${name} on ${this.machine.id} did not report its size: ${output.slice(-200)}`);
-    return { name, bytes: Number(bytes), storedBytes: Number(storedBytes), checksum };
-  }
-
-  async get({ name, checksum, bytes }: StoredObject, consumer: PipedCommand, { onProgress, ...options }: TransferOptions): Promise<void> {
-    if (!/^[\w-]+$/.test(checksum)) throw failure(this.place.location, 'object-damaged', `Reading ${name}`, 'Its recorded checksum is malformed');
-    await this.transfer(`Reading ${name}`, ['get', checkedName(name), checksum], consumer, { ...options, onProgress: (progress) => onProgress?.({ ...progress, totalBytes: bytes }) });
-  }
-
-  /** Throws CommandFailed when the caller's command has failed or the signal has ended it, and RepositoryFailed otherwise. */
-  private async transfer(doing: string, args: readonly string[], command: PipedCommand, { signal, onProgress, place }: TransferOptions): Promise<string> {
-    const where = `${doing} on ${this.machine.id}`;
-    const standstill = new AbortController();
-    const timer = setTimeout(() => standstill.abort(), STANDSTILL_MINUTES * 60_000);
-    let doneBytes = -1;
-    let skippedBefore: string | undefined;
-    const onLook = ({ stdout }: { readonly stdout: string }): void => {
-      const lines = stdout.split('\n').slice(0, -1);
-      const [bytes, skipped] = [Number(lines.findLast((line) => /^\d+$/.test(line)) ?? -1), lines.findLast((line) => line.startsWith(SKIPPED))];
-      if (bytes > doneBytes || (skipped !== undefined && skipped !== skippedBefore)) timer.refresh();
-      [doneBytes, skippedBefore] = [bytes, skipped];
-      if (bytes >= 0) onProgress?.({ doneBytes });
-    };
-    try {
-      const watch = { signal: AbortSignal.any([signal, standstill.signal]), onLook };
-      const { exitCode, stdout, stderr } = await execIn(this.machine, place, { ...command, argv: [this.program, ...args, ...command.argv] }, watch);
-      if (place !== undefined) onLook({ stdout });
-      if (exitCode === 0) return stdout;
-      if (exitCode !== COMMAND_FAILED) throw programFailure(this.place, where, stderr);
-      const [, code, output = ''] = /^(\d+)\n(.*)/ms.exec(stderr) ?? [];
-      throw new CommandFailed(this.machine.id, command.argv, Number(code), output.trim());
-    } catch (problem) {
-      throw standstill.signal.aborted ? failure(this.place.location, 'repository-unreachable', where, `It has stalled for ${STANDSTILL_MINUTES} minutes`) : problem;
-    } finally {
-      clearTimeout(timer);
-    }
-  }
-}
 
 const runIn = async (folder: string, args: readonly string[], limitMs: number): Promise<{ isDone: boolean; stdout: string; stderr: string }> => {
   const env = { PATH: '/usr/local/bin:/usr/bin:/bin', HOME: folder };

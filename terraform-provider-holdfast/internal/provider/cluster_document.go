@@ -28,7 +28,7 @@ type wanted struct {
 }
 
 // emptyMeans has the words for which `{}` stands, by attribute.
-var emptyMeans = map[string]string{"window": "off", "backup_retention": "preset"}
+var emptyMeans = map[string]string{"window": "off", "backup_retention": "preset", "second_repository": "off"}
 
 // documentOf leaves out the attributes that are null or not fully known.
 func documentOf(cluster values) api.Document {
@@ -91,8 +91,15 @@ func loginsOf(config values) map[string]values {
 	return logins
 }
 
+// second stands in the place of the second repository's kind.
+const second = "second"
+
 // repositoryOf returns nil if the document lists none of the kind.
 func repositoryOf(document api.Document, kind string) map[string]any {
+	if kind == second {
+		repository, _ := document["secondRepository"].(map[string]any)
+		return repository
+	}
 	backups, _ := document["backups"].(map[string]any)
 	repositories, _ := backups["repositories"].([]any)
 	for _, each := range repositories {

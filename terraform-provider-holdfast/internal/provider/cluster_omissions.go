@@ -17,6 +17,11 @@ func withLeftAlone(name string, config, prior tftypes.Value) tftypes.Value {
 	case "window", "backup_retention":
 		isOff := config.Equal(values{}.object(config.Type()))
 		return filled(config, prior, func(string) bool { return !isOff })
+	case "second_repository":
+		if config.Equal(values{}.object(config.Type())) {
+			return config
+		}
+		return filledRepository(config, prior)
 	case "cdc":
 		return filled(config, prior, func(string) bool { return true })
 	case "backups":

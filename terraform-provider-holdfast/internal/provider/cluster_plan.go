@@ -211,8 +211,8 @@ type stillBusy struct{ error }
 func (p clusterPlan) compare(ctx context.Context) (api.Comparison, error) {
 	w := wantedOf(p.config)
 	for kind := range loginsOf(p.config) {
-		if p.config["backups"].IsFullyKnown() && repositoryOf(w.document, kind) == nil {
-			return api.Comparison{}, errors.New("backup_logins_wo has a key that is not the kind of a repository in backups")
+		if p.config["backups"].IsFullyKnown() && p.config["second_repository"].IsFullyKnown() && repositoryOf(w.document, kind) == nil {
+			return api.Comparison{}, errors.New("backup_logins_wo has a key that is not the kind of a repository in backups, nor second beside second_repository")
 		}
 	}
 	for {

@@ -194,7 +194,11 @@ func (run *clusterRun) replaceLogins(ctx context.Context, kinds []string) error 
 			}
 			setField(body, "login."+name, value)
 		}
-		request := api.Request{Method: http.MethodPut, Path: api.Path("clusters", run.id, "backup-repository"), Body: body}
+		route := "backup-repository"
+		if kind == second {
+			route = "second-repository"
+		}
+		request := api.Request{Method: http.MethodPut, Path: api.Path("clusters", run.id, route), Body: body}
 		if err := run.api.Change(ctx, request, nil); err != nil {
 			return err
 		}

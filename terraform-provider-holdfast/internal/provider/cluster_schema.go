@@ -92,6 +92,7 @@ var documentAttributes = attributes{
 		"monthly": kept.number("Of so many months, the first backup is kept."),
 		"yearly":  kept.number("Of so many years, the first backup is kept."),
 	}),
+	"second_repository": kept.object("Gets a copy of all backups and the log. `{}` ends that. Its secrets have the key `second`.", secondAttributes()),
 	"cdc": kept.object("Turns on change data capture. No apply turns it off, or drops a publication or slot.", attributes{
 		"publications": kept.objects("PostgreSQL: publications of all tables of a database.", attributes{
 			"name":     schema.StringAttribute{Required: true, Description: "The publication's name."},
@@ -141,6 +142,14 @@ var repositoryAttributes = attributes{
 	}),
 }
 
+func secondAttributes() attributes {
+	fields := maps.Clone(repositoryAttributes)
+	delete(fields, "every")
+	delete(fields, "at")
+	fields["kind"] = kept.text("`s3`, `borg` or `local`.")
+	return fields
+}
+
 // loginAttributes are not in `backups`, because a computed attribute cannot hold a write-only one.
 var loginAttributes = attributes{
 	"access_key_id":     secret("S3: the id of the access key."),
@@ -173,7 +182,7 @@ func (r clusterResource) Schema(_ context.Context, _ resource.SchemaRequest, res
 			Computed: true, ElementType: types.StringType, Description: "Those changes of the plan that destroy something, such as a node. No others may.",
 		},
 		"backup_logins_wo": schema.MapNestedAttribute{
-			Optional: true, Sensitive: true, WriteOnly: true, NestedObject: logins, Description: "The secrets of backup repositories, by their `kind`.",
+			Optional: true, Sensitive: true, WriteOnly: true, NestedObject: logins, Description: "The secrets of backup repositories, by their `kind`, or `second`.",
 		},
 		"bucket_secret_wo":   secret("The secret of `bucket_key_id`. Used only to create the cluster."),
 		"secrets_wo_version": plain.number("Change it to replace the stored logins of backup repositories."),

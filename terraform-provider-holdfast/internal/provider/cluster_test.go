@@ -81,7 +81,7 @@ func TestTheResourceHasEveryFieldOfAClusterFile(t *testing.T) {
 	})
 	own := append(fieldsOf(documentType(t.Context()), ""), "name", "bucketSecret")
 	for name := range loginAttributes {
-		own = append(own, "backups.repositories.login."+fieldName(name))
+		own = append(own, "backups.repositories.login."+fieldName(name), "secondRepository.login."+fieldName(name))
 	}
 	if wanted := slices.Sorted(maps.Keys(found)); !slices.Equal(slices.Sorted(slices.Values(own)), wanted) {
 		t.Errorf("the resource has\n%v\nand a file has\n%v", slices.Sorted(slices.Values(own)), wanted)

@@ -1,5 +1,6 @@
 import type { ActivityPorts } from '@holdfast/activities';
-import { RepositoryFailed, type AttachedRepository, type BackupReading, type BackupRepository, type EngineBackups, type EngineNode } from '@holdfast/domain';
+import { RepositoryFailed, type AttachedRepository, type BackupReading, type BackupRepository } from '@holdfast/domain';
+import type { CopyingRepository, EngineBackups, EngineNode } from '@holdfast/domain';
 import { pageOf } from '../../support/generated-archive.js';
 import type { FakeWorld } from './activities.fakes.js';
 
@@ -11,6 +12,11 @@ export class FakeBackups {
   readonly nodes: Record<string, { restored?: string | undefined; admitsClients?: boolean }> = {};
   reading: BackupReading = {};
   isAway = false;
+  /** Single repositories that are away, or do not answer for a while. */
+  readonly awayIds = new Set<string>();
+  hanging: { readonly id: string; readonly until: Promise<void> } | undefined;
+  /** For copies. */
+  isUnreadable = (_name: string): boolean => false;
   /** While it is set, a purge removes nothing. */
   lockedUntil: string | undefined;
   archiverProblem: string | undefined;
@@ -64,7 +70,8 @@ export class FakeBackups {
   private open(root: string, keyId = ''): BackupRepository {
     const reached = async (): Promise<Map<string, string>> => {
       await this.world.gate?.('repository');
-      if (this.isAway) throw new RepositoryFailed('repository-unreachable', 'It is away.');
+      if (root === `${this.hanging?.id}/`) await this.hanging?.until;
+      if (this.isAway || this.awayIds.has(root.slice(0, -1))) throw new RepositoryFailed('repository-unreachable', 'It is away.');
       if (keyId === this.revokedKeyId) throw new RepositoryFailed('repository-refused', 'The key is revoked.');
       return this.objects;
     };
@@ -75,7 +82,12 @@ export class FakeBackups {
     };
     const listPage: BackupRepository['listPage'] = async (prefix, request) => pageOf(await list(prefix), prefix, request);
     const put: AttachedRepository['put'] = (name) => writeText(name, '').then(() => ({ name, bytes: 1, storedBytes: 1, checksum: '' }));
-    const attached: AttachedRepository = { program: '', listPage, put, get: async () => undefined };
+    const copyFrom: CopyingRepository['copyFrom'] = async (source, object) => {
+      const name = typeof object === 'string' ? object : object.name;
+      if ((await source.listPage(name, { skip: [], limit: 1 }))[0] !== name || this.isUnreadable(name)) throw new RepositoryFailed('object-missing', `${name} is gone.`);
+      await writeText(name, '');
+    };
+    const attached: CopyingRepository = { program: '', listPage, put, copyFrom, get: async () => undefined };
     return {
       ...{ list, listPage, writeText, remove },
       check: async () => void (await reached()),

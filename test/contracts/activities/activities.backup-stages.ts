@@ -6,6 +6,7 @@ import { installed, serving, type Call } from './activities.stages.js';
 
 const AT = '2020-01-01T00:00:00.000Z';
 export const BUCKET: Repository = { id: 'bucket', location: { kind: 's3', url: 's3://bucket' }, schedule: DEFAULT_SCHEDULE };
+export const SECOND: Repository = { id: 'far', location: { kind: 's3', url: 's3://far' }, isSecond: true, keepsDays: true };
 const PROOF: Proof = { outcome: 'proven', at: AT, durationMs: 1, detail: 'It was checked.' };
 
 const backupNamed = (id: string): Backup => ({
@@ -28,6 +29,10 @@ const configure = async (scene: Scene, clusterId: string, ...backupIds: string[]
 
 export const withBucket = (scene: Scene): Promise<void> => serving(scene).then(() => configure(scene, scene.clusterId));
 export const backedUp = (scene: Scene): Promise<void> => serving(scene).then(() => configure(scene, scene.clusterId, 'b-1'));
+export const withSecond = async (scene: Scene): Promise<void> => {
+  scene.world.passwords.set(repositoryLoginReference(scene.clusterId, SECOND.id), '{}');
+  await accessOf(scene).record(() => [{ type: 'SecondRepositoryChanged', data: { repository: SECOND } }]);
+};
 const restoring = (scene: Scene): Promise<void> => installed(scene).then(() => configure(scene, sourceOf(scene.context()).clusterId, 'b-1'));
 const taken = (scene: Scene): Promise<void> => withBucket(scene).then(() => scene.run(async (a, c) => void (await a.takeBackup(c, { origin: 'manual' }))));
 const givenUp = (scene: Scene): Promise<void> => backedUp(scene).then(() => scene.run(async (a, c) => void (await a.retainBackups(c, 0))));
@@ -63,6 +68,7 @@ export const BACKUP_ACTIVITIES: readonly (readonly [keyof AllActivities, (scene:
   ['discardBackupKey', prepared, (a, c) => a.discardBackupKey(c), []],
   ['switchBackupKey', prepared, (a, c) => a.switchBackupKey(c), ['BackupKeyRotated']],
   ['handOutBackupKey', backedUp, (a, c) => a.handOutBackupKey(c), []],
+  ['copyLastBackup', (scene) => backedUp(scene).then(() => withSecond(scene)), (a, c) => a.copyLastBackup(c), ['BackupCopied']],
   ['retainBackups', backedUp, (a, c) => a.retainBackups(c, 15), ['BackupsRetained']],
   ['purgeBackups', givenUp, (a, c) => a.purgeBackups(c), ['BackupDeleted', 'RepositoryPurged', 'BackupKeysDestroyed']],
   ['inspectBackup', backedUp, inspect, ['BackupInspected']],

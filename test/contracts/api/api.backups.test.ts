@@ -153,6 +153,29 @@ it('a running backup shows its bytes and the remaining time', async () => {
   expect((await api.get(`/operations/${about.operationId}`)).body.steps[0].progress).toEqual({ doneBytes: 100, totalBytes: 400, remainingMs: 3_000 });
 });
 
+it('a second repository is tested, shown apart from one of its kind, exported, and set by a file', async () => {
+  const id = await deploy('copied');
+  await backUp(id);
+  const setSecond = (body: object): Promise<Reply> => api.request('PUT', '/clusters/copied/second-repository', { kind: 's3', url: 's3://far', ...body });
+  backups.revokedKeyId = 'revoked';
+  expect((await setSecond({ login: { accessKeyId: 'revoked' } })).body.code).toBe('repository-refused');
+  expectProblem(await setSecond({ url: 's3://bucket' }), 409, 'same-repository');
+  expectProblem(await api.post('/clusters/copied/restores', { name: 'copy', fromSecond: true }), 409, 'no-copy');
+  await setSecond({});
+  const view = { repositories: [{ isRetired: false, archivesLog: true }], secondRepositories: [{ uncopiedCount: 1 }], items: [{ isCopied: false }] };
+  expect((await setSecond({ login: { accessKeyId: 'new' } })).body).toMatchObject(view);
+
+  const compare = async (fields: object): Promise<Reply['body']> => (await api.post('/comparisons', { clusters: [{ name: 'copied', ...fields }] })).body.items[0];
+  const { secondRepository, backups: listed } = (await api.get('/clusters/copied/document')).body.document;
+  expect([secondRepository, await compare({ secondRepository, backups: listed })]).toMatchObject([{ url: 's3://far' }, { result: 'unchanged', notes: [] }]);
+  expect((await compare({ secondRepository: { kind: 's3', url: 's3://other' } })).refusals).toMatchObject([{ field: 'secondRepository.login' }]);
+  for (const wanted of [{ kind: 'borg', url: '/borg' }, 'off']) {
+    const [{ request }] = (await compare({ secondRepository: wanted })).changes;
+    expect((await api.request(request.method, request.path.replace('/v1', ''), request.body, request.headers)).status).toBe(200);
+    expect((await compare({ secondRepository: wanted })).result).toBe('unchanged');
+  }
+});
+
 describe('retention', () => {
   const path = '/clusters/kept/backup-retention';
   const cli = async (...args: string[]): ReturnType<typeof runCommandLine> =>

@@ -51,6 +51,7 @@ const CHANGES: Record<string, (headers: Headers) => Promise<Reply>> = {
   'no window': (headers) => api.request('DELETE', `/clusters/${name}/window`, undefined, headers),
   repository: (headers) => put('backup-repository', { kind: 'local', url: '/srv/other' }, headers),
   retention: (headers) => put('backup-retention', { yearly: 10 }, headers),
+  second: (headers) => put('second-repository', { kind: 'local', url: '/srv/second' }, headers),
   schedule: (headers) => put('backup-schedule', { kind: 'local', everyMs: 6 * 3_600_000 }, headers),
 };
 

@@ -34,6 +34,8 @@ const REQUESTS: Readonly<Record<string, () => Promise<Reply>>> = {
   'change-settings': () => put('/clusters/shop/settings', { autoFailover: false }),
   'set-backup-schedule': () => put('/clusters/shop/backup-schedule', { kind: 'local', everyMs: 0 }),
   'set-backup-retention': () => put('/clusters/shop/backup-retention', { yearly: 10 }),
+  'set-second-repository': () => put('/clusters/shop/second-repository', { ...BUCKET, url: 's3://far' }),
+  'stop-second-repository': () => scene.api.request('DELETE', '/clusters/shop/second-repository', undefined, scene.ana),
   'download-backup': () => post('/clusters/shop/backups/b-1/download'),
   'show-recovery-file': () => post('/clusters/shop/recovery-file'),
   'forget-repository': async () => post('/clusters/shop/backup-repository/forget', { repositoryId: await scene.repositoryId(clusterId) }),

@@ -2,7 +2,7 @@
 import { expect, it } from '@jest/globals';
 import type { Backup } from '@holdfast/domain';
 import { ArchiveIndex, type ArchiveCheck } from '../../../activities/src/lib/backups/archive-index.js';
-import { ArchivedLog } from '../../../activities/src/lib/backups/backup-access.js';
+import { ArchivedLog } from '../../../activities/src/lib/backups/archived-log.js';
 import { MYSQL, pageOf, POSTGRESQL, scheduled, steadyArchive } from '../../support/generated-archive.js';
 
 const engine = process.env['HOLDFAST_TEST_ENGINES'] === 'mysql' ? MYSQL : POSTGRESQL;

@@ -6,7 +6,7 @@ import { PostgresEventStore } from '@holdfast/infra/event-store-postgres';
 import { AnswerSigner } from '@holdfast/infra/temporal';
 import { BackupKeeper } from '../../../services/worker/src/background/backups/backup-keeper.js';
 import { startEventStoreServer, type EventStoreServer } from '../../support/event-store-server.js';
-import { accessOf, BUCKET, withBucket } from '../activities/activities.backup-stages.js';
+import { accessOf, withBucket } from '../activities/activities.backup-stages.js';
 import { Scene } from '../activities/activities.harness.js';
 import { clusterOf, end } from '../activities/activities.stages.js';
 
@@ -85,9 +85,10 @@ export const live = async (ms: number, { stepMs = LOOK_MS, logAdvances = true, o
   const reasons: string[] = [];
   for (let left = ms; left > 0; left -= stepMs) {
     if (logAdvances && !scene.backups.isAway)
-      scene.backups.objects.set(`${BUCKET.id}/log/${new Date(Date.now() + scene.aheadMs + stepMs).toISOString().replaceAll(':', '_')}`, '');
+      scene.backups.objects.set(`${(await state()).archiveId}/log/${new Date(Date.now() + scene.aheadMs + stepMs).toISOString().replaceAll(':', '_')}`, '');
     await tickAfter(stepMs);
     await Promise.all(looks);
+    await Promise.all([...keeper.seconds.values()].flatMap(({ rounds }) => [...rounds.values()]));
     if (operationsRun) reasons.push(...(await runAccepted()));
   }
   return reasons;

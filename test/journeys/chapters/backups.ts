@@ -1,3 +1,5 @@
+import { rm } from 'node:fs/promises';
+import { basename } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { expect } from '@jest/globals';
 import { subjectOf } from '../../peers/subjects.js';
@@ -101,6 +103,30 @@ export const BACKUPS: readonly Chapter[] = [
       const restored = await life.operator.run('restore-backup', { ...copyOf(life.journey), ...point });
       expect(await life.application.rows(COPY)).not.toContain(after);
       await examineCopy(life, restored, before);
+    },
+  },
+  {
+    name: 'second-repository',
+    // Its restore has the steps of the chapter above.
+    operations: [],
+    isIn: ({ name }) => name === 'postgresql' || name === 'influxdb',
+    run: async (life) => {
+      const { operator, journey, site } = life;
+      const url = `${life.stack.configuration.home}-second`;
+      await operator.send('PUT', '/second-repository', { kind: 'local', url });
+      const { before, point, after } = await restorablePoint(life);
+      const isCopied = ({ uncopiedCount, restorable }: Json): boolean => uncopiedCount === 0 && restorable.at(-1).to > (point.at ?? '');
+      await holdsSoon(async () => expect((await operator.get('/backups')).secondRepositories.map(isCopied)).toEqual([true]), PATIENCE_MS);
+      const restore = async (): Promise<void> => {
+        const restored = await operator.run('restore-backup', { ...copyOf(journey), ...point, fromSecond: true });
+        expect(await life.application.rows(COPY)).not.toContain(after);
+        await examineCopy(life, restored, before, [/^cluster\/secondRepository$/, /backups, repositories/]);
+      };
+      await (site.s3?.whileAway(restore) ?? restore());
+      await operator.send('DELETE', '/second-repository');
+      const [{ url: folder }] = (await operator.get('/backups')).secondRepositories;
+      await operator.send('POST', '/backup-repository/forget', { repositoryId: basename(folder) });
+      await rm(url, { recursive: true, force: true });
     },
   },
   {

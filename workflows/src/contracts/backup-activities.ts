@@ -64,6 +64,8 @@ export interface BackupActivities extends BackupInspectionActivities, BackupKeyA
   /** Throws when the backup is needed by another one or by a restore. */
   expectUnneeded(context: StepContext, backupId: string): Promise<void>;
   deleteBackup(context: StepContext, backupId: string): Promise<{ notice?: string }>;
+  /** Copies the newest backup and the log to the second repository, if there is one. Returns a notice instead of failing. */
+  copyLastBackup(context: StepContext): Promise<Told>;
   /** Keeps the backups of a cluster that is being deleted for so many days, with its clients' credentials. */
   retainBackups(context: StepContext, days: number, how?: 'host-is-gone'): Promise<{ notice?: string }>;
   /** Removes from the repositories what is no longer kept. */

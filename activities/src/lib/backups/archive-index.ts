@@ -1,5 +1,5 @@
 import { RepositoryFailed, type Backup, type ListPage, type LogArchiving, type LogRun, type NameRange } from '@holdfast/domain';
-import { ArchivedLog, inEra } from './backup-access.js';
+import { ArchivedLog, inEra } from './archived-log.js';
 
 export type ArchiveDriver = Pick<LogArchiving, 'restorableUntil' | 'obsolete' | 'condense'>;
 

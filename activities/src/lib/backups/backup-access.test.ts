@@ -1,6 +1,7 @@
 import { backupsStream, clusterStream, DEFAULT_SCHEDULE, type Backup, type RecordedFact, type StateFold } from '@holdfast/domain';
 import { CLUSTER_ID, requestedCluster, succeeded } from '../../../../domain/src/cluster/cluster.test-support.js';
-import { ArchivedLog, BackupAccess, type BackupPorts } from './backup-access.js';
+import { ArchivedLog } from './archived-log.js';
+import { BackupAccess, type BackupPorts } from './backup-access.js';
 
 const time = (day: number): string => new Date(Date.UTC(2027, 0, 1 + day)).toISOString();
 const backup = (day: number, changes: Partial<Backup> = {}): Backup => ({

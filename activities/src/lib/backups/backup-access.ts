@@ -3,13 +3,13 @@ import {
   accessTo,
   BACKUP,
   backupSecretPrefix,
+  backupsIn,
   chainOf,
   CLUSTER_FOLD,
   clusterStream,
   CONTROL_PLANE_STREAM,
   isDayToCount,
   isLogSpent,
-  isObjectName,
   EventStoreUnavailable,
   exchangeNodes,
   expiredBackups,
@@ -24,7 +24,6 @@ import {
   RELEASE_NOTE,
   repositoryOf,
   retentionStep,
-  timeOf,
   topologyOf,
   type AttachedRepository,
   type Backup,
@@ -35,7 +34,6 @@ import {
   type BackupRepository,
   type Clock,
   type ClusterBackups,
-  type ClusterShape,
   type EngineBackups,
   type EngineCredentials,
   type EngineNode,
@@ -43,7 +41,6 @@ import {
   type ExistingCluster,
   type FactMetadata,
   type ListPage,
-  type LogArchiving,
   type LogScope,
   type Machine,
   type Peers,
@@ -58,6 +55,7 @@ import { driverFor, partOf } from '../cluster/engine-drivers.js';
 import { ConditionNotMet } from '../calls/failures.js';
 import { peersOf } from '../peers/peers-access.js';
 import { forAll } from '../calls/poll.js';
+import { folderOf, inEra } from './archived-log.js';
 
 export interface BackupPorts {
   readonly store: EventStore;
@@ -242,8 +240,9 @@ export class BackupAccess {
   /**
    * Removes only what facts have given up: objects that no fact names may be newer than a restored event store. Throws RepositoryFailed.
    * If locked objects are left for a later call, returns when the last lock ends.
+   * @param second purges only this one. Second repositories are otherwise left out until the very end, so that one that is away holds nothing up.
    */
-  async purge(): Promise<string | undefined> {
+  async purge(second?: Repository): Promise<string | undefined> {
     const state = await this.read();
     if (state.isImported === true) return undefined;
     const lockEnds: string[] = [];
@@ -254,10 +253,13 @@ export class BackupAccess {
       await this.noteLock(repository, lockedUntil);
     };
     const isOver = retentionStep(state, this.ports.clock.now()) === 'purge' && state.backups.length === 0;
-    await forAll(state.repositories, async (repository) => {
-      const isUsed = [state.started, ...state.backups].some((backup) => backup?.repositoryId === repository.id);
+    if (isOver && second !== undefined) return undefined;
+    await forAll(state.repositories.filter(({ id, isSecond }) => (second ? id === second.id : isOver || !isSecond)), async (repository) => {
+      const isUsed = state.started?.repositoryId === repository.id || backupsIn(state, repository.id).length > 0;
       if (isOver || (repository.isRetired === true && !isUsed)) return purge(repository, '', { type: 'RepositoryPurged', data: { repositoryId: repository.id } });
-      for (const { backupId } of state.toPurge.filter((place) => repositoryOf(state, place) === repository)) await purge(repository, objectPrefix(backupId), { type: 'BackupPurged', data: { backupId } });
+      for (const place of state.toPurge.filter((each) => repositoryOf(state, each) === repository)) {
+        await purge(repository, objectPrefix(place.backupId), { type: 'BackupPurged', data: place });
+      }
       if (isLogSpent(state, repository, this.ports.clock.now()) && (await this.claimed(state)).length === 0) await this.purgeLog(repository);
     });
     if (!isOver || lockEnds.length > 0) return lockEnds.sort().at(-1);
@@ -318,12 +320,6 @@ export const afterPromotion = async (read: () => Promise<Pick<OpenCluster, 'clus
   }
 };
 
-/** Each era of a cluster (see `eraOf`) has its own folder in the archived log. Drivers see one of them at a time, always as `log/`. */
-const ERA_FOLDER = /^log\/era-(\d+)\//;
-const folderOf = (era: number): string => (era === 0 ? 'log/' : `log/era-${era}/`);
-/** Turns a name as drivers see it into the stored one. */
-export const inEra = (name: string, era: number): string => (era === 0 ? name : name.replace('log/', folderOf(era)));
-
 /** Stored as PROGRAM-era-NUMBER. Runs the repository's program with that era's folder in place of `log/`. */
 const ERA_PROGRAM = `#!/bin/bash
 set -o pipefail; folder=log/era-\${0##*-era-}/
@@ -345,49 +341,3 @@ export const attachEra = async (repository: BackupRepository, machine: Machine, 
   };
   return { program, listPage, put: attached.put.bind(attached), get: attached.get.bind(attached) };
 };
-
-/** A listing of `log/`, divided by era. */
-export class ArchivedLog {
-  private readonly eras = new Map<number, string[]>();
-
-  constructor(
-    private readonly log: Pick<LogArchiving, 'restorableUntil' | 'obsolete'>,
-    listed: readonly string[],
-  ) {
-    for (const name of listed) {
-      const era = Number(ERA_FOLDER.exec(name)?.[1] ?? 0);
-      const names = this.eras.get(era) ?? [];
-      names.push(era === 0 ? name : name.replace(folderOf(era), 'log/'));
-      this.eras.set(era, names);
-    }
-  }
-
-  get eraNumbers(): number[] {
-    return [...this.eras.keys()];
-  }
-
-  namesOf(era = 0): readonly string[] {
-    return this.eras.get(era) ?? [];
-  }
-
-  /** Replaced nodes archive until they are stopped, but their data is the cluster's only up to the swap. */
-  restorableUntil(backup: Backup, { swaps = [] }: Pick<ClusterShape, 'swaps'>): string {
-    const [until, swap] = [this.log.restorableUntil(backup.parts[0], this.namesOf(backup.era)), swaps[backup.era ?? 0]];
-    return swap === undefined ? until : new Date(Math.max(Date.parse(timeOf(backup)), Math.min(Date.parse(until), Date.parse(swap.at)))).toISOString();
-  }
-
-  /** The names that are not obsolete, as they are stored. */
-  needed(backups: readonly Backup[]): string[] {
-    const obsolete = new Set(this.obsolete(backups));
-    return [...this.eras].flatMap(([era, names]) => names.map((name) => inEra(name, era))).filter((name) => !obsolete.has(name));
-  }
-
-  /** The objects that none of these backups needs, nor any later one. */
-  obsolete(backups: readonly Backup[]): string[] {
-    return [...this.eras].flatMap(([era, names]) => {
-      const [oldest, ...others] = backups.filter((backup) => (backup.era ?? 0) === era).map(({ parts }) => parts[0]);
-      const isOver = backups.length > 0 && backups.every((backup) => (backup.era ?? 0) > era);
-      return (oldest ? this.log.obsolete([oldest, ...others], names) : isOver ? names : []).map((name) => inEra(name, era)).filter(isObjectName);
-    });
-  }
-}

@@ -1,6 +1,7 @@
 import {
   allNodesOf,
   chainOf,
+  copyOf,
   findBackup,
   repositoryOf,
   type Backup,
@@ -10,6 +11,7 @@ import {
   type ExistingCluster,
   type Peers,
   type RestoreJob,
+  type RestoreSource,
   type ServerBackup,
 } from '@holdfast/domain';
 import type { StepContext } from '@holdfast/workflows/contracts';
@@ -36,17 +38,24 @@ export const backupOf = (state: ClusterBackups, backupId: string): Backup => {
   return backup;
 };
 
+/** The backup, in the repository from which it is to be read. */
+export const sourceOf = (state: ClusterBackups, { backupId, fromSecond }: Pick<RestoreSource, 'backupId' | 'fromSecond'>): Backup => {
+  const backup = fromSecond ? copyOf(state, backupOf(state, backupId)) : backupOf(state, backupId);
+  if (backup === undefined) throw new Refused({ code: 'no-copy', detail: `The second repository no longer has backup ${backupId}.` });
+  return backup;
+};
+
 export const restoreJob = async (
   access: BackupAccess,
   context: StepContext,
   node: EngineNode,
-  backupId: string,
+  from: Pick<RestoreSource, 'backupId' | 'fromSecond'>,
   part: number,
   earlierMs = 0,
   peers?: Peers,
 ): Promise<Omit<RestoreJob, 'credentials'>> => {
   const state = await access.read();
-  const backup = backupOf(state, backupId);
+  const backup = sourceOf(state, from);
   const chain = chainOf(state, backup).map(({ parts }) => parts[part]) as [ServerBackup, ...ServerBackup[]];
   const repository = await attachForRestore(access, repositoryOf(state, backup), node.machine, backup.era);
   const members = withPeers(peers, async (machine) => (await access.open(repositoryOf(state, backup))).attach(machine));

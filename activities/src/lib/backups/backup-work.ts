@@ -107,7 +107,8 @@ export class BackupWork {
   /** One after the other, since shards finish side by side. */
   private async save(note: BackupProgressNote): Promise<void> {
     this.note = note;
-    await this.inTurn(() => this.access.note({ [this.slot]: note }));
+    const reading: Record<`work ${string}`, BackupProgressNote> = { [this.slot]: note };
+    await this.inTurn(() => this.access.note(reading));
   }
 }
 

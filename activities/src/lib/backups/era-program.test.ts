@@ -4,7 +4,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, it } from '@jest/globals';
 import type { BackupRepository, Machine } from '@holdfast/domain';
-import { attachEra, inEra } from './backup-access.js';
+import { inEra } from './archived-log.js';
+import { attachEra } from './backup-access.js';
 
 const folder = mkdtempSync(join(tmpdir(), 'my-era-3-'));
 afterAll(() => rmSync(folder, { recursive: true }));

@@ -6,8 +6,8 @@ import {
   identityIn,
   loginOf,
   peerAddressOf,
+  placesToRecover,
   readBackupKeys,
-  repositoriesToRecover,
   repositoryOf,
   SHOWN_LOGINS,
   timeOf,
@@ -21,7 +21,7 @@ import {
   type Secrets,
 } from '@holdfast/domain';
 import { quoteForShell } from '@holdfast/domain/grammar';
-import { inEra } from '../backups/backup-access.js';
+import { inEra } from '../backups/archived-log.js';
 import { findSecret, type OpenCluster } from '../cluster/cluster-access.js';
 import { partOf } from '../cluster/engine-drivers.js';
 
@@ -56,7 +56,7 @@ const backupFiles = (cluster: string, state: ClusterBackups, keys: BackupKeys): 
       .map(({ key }) => `${key}\n`)
       .join(''),
     'backups.tsv': state.backups.flatMap(linesOf).join(''),
-    'recovery.json': asJson({ cluster, ...keys, repositories: repositoriesToRecover(state).map(({ id, location }) => ({ id, location })) }),
+    'recovery.json': asJson({ cluster, ...keys, ...placesToRecover(state) }),
   };
 };
 

@@ -37,9 +37,9 @@ if [ "${HOLDFAST_TRANSFER:-}" != "$transfer" ]; then
   priority=()
   case $action in
     detach) rm -f "$here/settings"; end_transfers "HOLDFAST_TRANSFER=$here "; exit ;;
-    put) end_transfers -x "HOLDFAST_TRANSFER=$transfer" ;;&
+    put | take) end_transfers -x "HOLDFAST_TRANSFER=$transfer" ;;&
     # Logs keep their priority: an archiver that starves fills the disk.
-    put | get) priority=(nice -n 10 ionice -t -c 2 -n 7) ;;
+    put | get | take | give) priority=(nice -n 10 ionice -t -c 2 -n 7) ;;
   esac
   HOLDFAST_TRANSFER=$transfer exec "${priority[@]}" "$BASH" "$0" "$@"
 fi
@@ -58,7 +58,7 @@ mkdir "$tmp" && exec 9< "$tmp" && flock 9 || exit 1
 trap 'rm -rf "$tmp"' EXIT
 
 # With autogroups, nice only counts within a session (sched(7)). A transfer that lasts lowers its whole session, too.
-case $action in put | get) exec 8> >(exec &> /dev/null; read -r -t 10; [ $? -le 128 ] || echo 10 > /proc/self/autogroup) ;; esac
+case $action in put | get | take) exec 8> >(exec &> /dev/null; read -r -t 10; [ $? -le 128 ] || echo 10 > /proc/self/autogroup) ;; esac
 
 fail() { echo "$1: $2" >&2; exit "${3:-1}"; }
 
@@ -140,6 +140,9 @@ case $action in
     store_write "stream-$unique" produce "${@:3}" || explain
     echo "stored $(tail -n 1 "$tmp/stored") $unique" ;;
   get) store_read "stream-$3" | stage count count | stage command consume "${@:4}" || explain_read ;;
+  # take NAME VERSION PROGRAM: copies an object from the repository of another such program.
+  take) exists || store_write "$3" produce "$4" give "$name" "$3" || explain ;;
+  give) store_read "$3" || explain_read ;;
   push)
     [[ -f ${3:-} && -r $3 ]] || { echo "The file ${3:-} cannot be read." >&2; exit 1; }
     if exists; then require_same "$3"

@@ -8,7 +8,8 @@ import { readScript } from '../../scripts/index.js';
 import { LISTING_BYTES_MAX } from '../limits.js';
 import { pageInput } from '../name-ranges.js';
 import { PROGRAM, programFiles, readPlace } from '../place.js';
-import { MARKER, SKIPPED } from '../repositories.adapter.js';
+import { MARKER } from '../repositories.adapter.js';
+import { SKIPPED } from '../transfers.js';
 
 let folder = '';
 const path = (name: string) => join(folder, name);

@@ -8,7 +8,7 @@
 read -r -a role <<< "${role_environment:-AWS_EC2_METADATA_DISABLED=true}"
 rclone=(env -i "PATH=$PATH" "HOME=$here" "HOLDFAST_TRANSFER=$transfer" "AWS_CONFIG_FILE=$here/aws.conf" "${role[@]}")
 rclone+=("$rclone_bin/rclone" --config "$here/rclone.conf" --retries 1 --contimeout 10s --timeout 60s --use-server-modtime)
-case $action in put | get) rclone+=(--low-level-retries 6) ;; *) rclone+=(--low-level-retries 2) ;; esac
+case $action:${3:-} in put:* | get:* | take:stream-* | give:stream-*) rclone+=(--low-level-retries 6) ;; *) rclone+=(--low-level-retries 2) ;; esac
 place=repository:$base/$cluster
 
 outdated='The rclone of this machine is older than 1.68. Install a newer one; see docs/how-to/set-up-a-repository.md.'

@@ -63,6 +63,8 @@ export const PERMISSIONS = {
   'PUT /v1/default-repositories/installation': 'project.manage',
   'DELETE /v1/default-repositories/installation': 'project.manage',
   'PUT /v1/clusters/{cluster}/backup-schedule': 'backup.configure',
+  'PUT /v1/clusters/{cluster}/second-repository': 'backup.configure',
+  'DELETE /v1/clusters/{cluster}/second-repository': 'backup.configure',
   'POST /v1/clusters/{cluster}/backup-retention/plan': 'backup.read',
   /** A change that deletes backups or log also needs `backup.destroy`. */
   'PUT /v1/clusters/{cluster}/backup-retention': 'backup.configure',

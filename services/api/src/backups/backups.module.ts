@@ -22,12 +22,13 @@ import {
   ensureBackupKeys,
   HOUR_MS,
   importedBelongings,
+  isSamePlace,
   loginTraitsOf,
   MANIFEST,
   newRepositoryId,
+  placesToRecover,
   readBackupKeys,
   replacedKeyMark,
-  repositoriesToRecover,
   RepositoryFailed,
   requireUsableByNodes,
   repositoryLoginReference,
@@ -64,9 +65,10 @@ import { requireSecondPerson } from '../proposals/second-person.js';
 import { backupsView, repositoryKind, viewBackups, type BackupsView } from '../views/backups.view.js';
 import { DefaultRepositoriesController } from './default-repositories.controller.js';
 import { eventsOf, record, requireBackups } from './recording.js';
-import { location, login, refuseBorrowedRole, replacing, shownOf, text } from './repository-input.js';
+import { confinedLoginOf, location, login, refuseBorrowedRole, refuseOwnFolder, replacing, shownOf, text } from './repository-input.js';
 import { RetentionController } from './retention.controller.js';
 import { savedBelongings } from './saved-belongings.js';
+import { SecondRepositoryController } from './second-repository.controller.js';
 
 const MANIFESTS_LENGTH_MAX = 32 * 2 ** 20;
 const identifier = z.string().regex(/^[a-z0-9][a-z0-9-]{0,63}$/);
@@ -87,12 +89,14 @@ const scheduleBody = z
   })
   .meta({ id: 'BackupScheduleBody' });
 
+const recoveryPlaces = z.array(z.strictObject({ id: identifier, location, login: login.optional() })).min(1).max(100);
 const recoveryFile = z.strictObject({
   cluster: text,
   key: text,
   keyId: identifier.optional().meta({ description: 'Only after a rotation.' }),
   formerKeys: z.array(z.strictObject({ id: identifier, key: text })).max(1_000).optional().meta({ description: 'For older backups; newest first.' }),
-  repositories: z.array(z.strictObject({ id: identifier, location, login: login.optional() })).min(1).max(100),
+  repositories: recoveryPlaces,
+  secondRepositories: recoveryPlaces.optional().meta({ description: 'An import ignores them. To use their copies, give them as `repositories`.' }),
 });
 type RecoveryFile = z.infer<typeof recoveryFile>;
 
@@ -154,10 +158,7 @@ export class BackupsController {
     const { sharesComputer } = traitsOfProvider(cluster.provider);
     const url = place.url ?? (place.kind === 'local' && sharesComputer ? backups.defaultFolder : undefined);
     if (url === undefined) throw new Problem(422, 'no-url', `Specify where the ${place.kind} repository is: url is missing.`);
-    // A folder is opened on the control plane's computer, where the files of all projects are.
-    if (context.token.role !== undefined && place.kind !== 's3' && !url.startsWith('ssh:') && !(sharesComputer && url === backups.defaultFolder)) {
-      throw new Problem(403, 'forbidden', 'A repository in a folder of your choice needs an installation token. Use S3, or a server over SSH.');
-    }
+    if (!sharesComputer || url !== backups.defaultFolder) refuseOwnFolder(context, { ...place, url });
     if (cluster.status === 'deploying') throw new Problem(409, 'cluster-not-running', `Cluster ${cluster.name} is not deployed yet.`);
     requireUsableByNodes(cluster, { ...place, url }, given);
     const request = { kind: 'set-repository', cluster, input: shownOf({ ...place, url }, given), permissions: ['backup.configure'], reason: why } as const;
@@ -167,7 +168,7 @@ export class BackupsController {
       requireMatch(context, { cluster, backups: state });
       if (areBackupsClosed(cluster, state)) return this.replaceLogin({ cluster, backups: state }, { ...place, url }, given, approve);
       const before = currentRepository(state, place.kind);
-      const same = state.repositories.find(({ location: other }) => other.kind === place.kind && other.url === url && other.endpoint === place.endpoint);
+      const same = state.repositories.find((other) => !other.isSecond && isSamePlace(other.location, { ...place, url }));
       const id = same !== undefined && (same === before || state.backups.some(({ repositoryId }) => repositoryId === same.id)) ? same.id : newId;
       const kept = await replacing(secrets, confinedLoginOf(cluster.id, same), given);
       const traits = { ...scheduleOfNew(cluster, state, place.kind), ...loginTraitsOf(kept) };
@@ -214,7 +215,7 @@ export class BackupsController {
   }
 
   @Post('clusters/:cluster/backup-repository/forget')
-  @Answers(200, 'Abandons a lost repository and its backups. Nothing in it is deleted. Refused while objects there are locked.', backupsView)
+  @Answers(200, 'Abandons a lost repository, and its backups that have no copy. Nothing in it is deleted. Refused while objects there are locked.', backupsView)
   async forget(@Context() context: RequestContext, @Param('cluster') name: string, @Body({ schema: forgetBody }) body: z.infer<typeof forgetBody>): Promise<BackupsView> {
     const subject = await this.locator.findBackups(context, name);
     await record(this.ports, context, subject.cluster.id, body.reason, async (backups) => {
@@ -262,10 +263,9 @@ export class BackupsController {
       await requireSecondPerson(this.ports, context, { kind: 'show-recovery-file', cluster, input: {}, permissions: ['backup.key'] });
       return [{ type: 'RecoveryFileRevealed', data: {} }];
     });
-    const repositories = repositoriesToRecover(revealed);
     const { formerKeys, ...present } = await readBackupKeys(this.ports.secrets, cluster.id, revealed);
     const keys = { ...present, ...(formerKeys && { formerKeys: [...formerKeys] }) };
-    return { cluster: cluster.name, ...keys, repositories: repositories.map((each) => ({ id: each.id, location: each.location })) };
+    return { cluster: cluster.name, ...keys, ...placesToRecover(revealed) };
   }
 
   @Post('backups/import')
@@ -331,7 +331,7 @@ export class BackupsController {
   }
 
   /** Oldest first, and without incremental backups whose parent is gone, or that were taken with a newer key. */
-  private async readManifests({ cluster: _, repositories, ...keys }: RecoveryFile): Promise<{ found: Manifest[]; lacksNewerKey: boolean }> {
+  private async readManifests({ cluster: _, repositories, secondRepositories: __, ...keys }: RecoveryFile): Promise<{ found: Manifest[]; lacksNewerKey: boolean }> {
     const found: Manifest[] = [];
     let [length, lacksNewerKey] = [0, false];
     for (const { id, ...place } of repositories) {
@@ -366,8 +366,5 @@ export class BackupsController {
   }
 }
 
-const confinedLoginOf = (clusterId: string, repository: Repository | undefined): string | undefined =>
-  repository?.hasConfinedNodes && repositoryLoginReference(clusterId, repository.id);
-
-@Module({ imports: [ClustersModule], controllers: [BackupsController, DefaultRepositoriesController, RetentionController] })
+@Module({ imports: [ClustersModule], controllers: [BackupsController, DefaultRepositoriesController, RetentionController, SecondRepositoryController] })
 export class BackupsModule {}

@@ -1,4 +1,4 @@
-import { keepingConfinement, type RepositoryLocation, type RepositoryLogin, type Secrets } from '@holdfast/domain';
+import { keepingConfinement, repositoryLoginReference, type Repository, type RepositoryLocation, type RepositoryLogin, type Secrets } from '@holdfast/domain';
 import { cleanPem } from '@holdfast/domain/grammar';
 import { z } from 'zod';
 import { allows } from '../access/permissions.js';
@@ -57,6 +57,15 @@ export const refuseBorrowedRole = ({ token }: RequestContext, { machineRole }: R
   const advice = 'Use an access key, or ask the installation’s administrator to set up this repository.';
   throw new Problem(403, 'forbidden', `The machines’ own role needs an installation token with the permission project.manage. ${advice}`);
 };
+
+/** A folder is opened on the control plane's computer, where the files of all projects are. */
+export const refuseOwnFolder = ({ token }: RequestContext, { kind, url }: RepositoryLocation): void => {
+  if (token.role === undefined || kind === 's3' || url.startsWith('ssh:')) return;
+  throw new Problem(403, 'forbidden', 'A repository in a folder of your choice needs an installation token. Use S3, or a server over SSH.');
+};
+
+export const confinedLoginOf = (clusterId: string, repository: Repository | undefined): string | undefined =>
+  repository?.hasConfinedNodes && repositoryLoginReference(clusterId, repository.id);
 
 /** @param reference of the login that the given one replaces, if that confines the nodes */
 export const replacing = async (secrets: Pick<Secrets, 'get'>, reference: string | undefined, given: RepositoryLogin): Promise<RepositoryLogin> =>

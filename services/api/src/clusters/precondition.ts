@@ -5,6 +5,7 @@ import {
   isDefaultPending,
   readBackups,
   scheduleOf,
+  secondOf,
   type BackupSubject,
   type ClusterSettings,
   type EventStore,
@@ -21,8 +22,11 @@ type Subject = Pick<BackupSubject, 'cluster' | 'backups'>;
 /** The routes that are documented to take the header. */
 export const CONDITIONAL_ROUTES: ReadonlySet<string> = new Set([
   ...OPERATIONS.map(({ route }) => route),
-  ...['settings', 'window', 'backup-repository', 'backup-schedule', 'backup-retention'].map((part) => `PUT /v1/clusters/{cluster}/${part}`),
+  ...['settings', 'window', 'backup-repository', 'backup-schedule', 'backup-retention', 'second-repository'].map(
+    (part) => `PUT /v1/clusters/{cluster}/${part}`,
+  ),
   'DELETE /v1/clusters/{cluster}/window',
+  'DELETE /v1/clusters/{cluster}/second-repository',
   'POST /v1/clusters/{cluster}/backup-repository/default',
   'POST /v1/proposals',
 ]);
@@ -54,10 +58,11 @@ const configurationOf = (cluster: ExistingCluster): object => {
 
 /** The default repository counts the same before and after the keeper has set it up, moments after a deployment. */
 const repositoriesOf = ({ cluster, backups }: Subject): object => {
-  const current = backups.repositories.filter(({ isRetired }) => isRetired !== true);
+  const current = backups.repositories.filter(({ isRetired, isSecond }) => !isRetired && !isSecond);
   const chosen = current.filter(({ defaultOf, schedule }) => defaultOf === undefined || !isDeepStrictEqual(schedule, DEFAULT_SCHEDULE));
   return {
     policy: backups.policy,
+    second: secondOf(backups)?.location,
     hasDefault: chosen.length < current.length || isDefaultPending(cluster, backups),
     chosen: Object.fromEntries(chosen.map(({ location, schedule, hasMachineRole }) => [location.kind, { location, schedule, hasMachineRole }])),
   };

@@ -102,13 +102,19 @@ const timeText = z.preprocess((given, context) => {
   return given;
 }, z.string());
 
+const PLACE: Shape = {
+  ...taken(location.shape, PLACE_FIELDS),
+  pathStyle: onOrOff.meta({ description: 'S3: the bucket is named in the path, and not in the host name.' }),
+  checksums: onOrOff.meta({ description: '`false` for services that refuse CRC32 headers.' }),
+  login: repositoryLogin.meta({ description: 'Sent when the repository is new or differs. A stored login cannot be compared.' }),
+};
+
+const secondRepository = fieldsOf({ kind: wordOf(REPOSITORY_KINDS) }, PLACE).transform(cleanRepository);
+
 const repository = fieldsOf(
   { kind: wordOf([...REPOSITORY_KINDS, 'default']).meta({ description: '`default` is the default repository of the project or the installation.' }) },
   {
-    ...taken(location.shape, PLACE_FIELDS),
-    pathStyle: onOrOff.meta({ description: 'S3: the bucket is named in the path, and not in the host name.' }),
-    checksums: onOrOff.meta({ description: '`false` for services that refuse CRC32 headers.' }),
-    login: repositoryLogin.meta({ description: 'Sent when the repository is new or differs. A stored login cannot be compared.' }),
+    ...PLACE,
     every: duration(intervalLimit).meta({ description: 'Time between backups, such as `1d`, or `off`.' }),
     at: readAs(timeText, readTimeOfDay).meta({ description: 'Time of day in UTC.' }),
   },
@@ -216,6 +222,9 @@ export const clusterDocument = fieldsOf(
     ).meta({ description: 'Where and when the cluster is backed up. No backup is ever deleted.' }),
     backupRetention: wordOr('preset', fieldsOf({}, RETENTION_FIELDS), 'Expected preset, or days and counts of backups.').meta({
       description: 'How long scheduled backups are kept, or `preset` for the support level’s days. Shortening it deletes backups.',
+    }),
+    secondRepository: offOr(secondRepository, 'Expected off, or a repository with its kind and url.').meta({
+      description: 'Gets a copy of all backups and the log, or `off`.',
     }),
     window: offOr(window, 'Expected off, or a window with a day and a time.').meta({ description: 'The weekly maintenance window, or `off`.' }),
     ...SETTINGS,

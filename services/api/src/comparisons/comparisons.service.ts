@@ -38,6 +38,7 @@ const READ_PERMISSIONS = {
   databases: 'database.read',
   backups: 'backup.read',
   backupRetention: 'backup.read',
+  secondRepository: 'backup.read',
   window: 'operation.read',
 } as const;
 

@@ -14,6 +14,8 @@ const SUMMARIES = {
   'use-default-repository': 'Send the backups of the cluster to the default repository.',
   'forget-repository': 'Abandon this repository and its backups.',
   'set-backup-schedule': 'Change the backup schedule; an interval of 0 ends it.',
+  'set-second-repository': 'Copy the backups of the cluster to this repository.',
+  'stop-second-repository': 'Copy the backups of the cluster to its second repository no longer.',
   'set-backup-retention': 'Change how long backups are kept, and delete those in `losing`, or the log after them.',
   'release-backup-hold': 'Release the hold on this backup, which may then be deleted.',
   'set-default-repository': 'Send the backups of the project’s new clusters to this repository.',

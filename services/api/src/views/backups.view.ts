@@ -1,7 +1,7 @@
 import {
   currentRepository, clientAddressOf, findNode, hasPointInTime, isDefaultPending, isReplacedDefault, justBefore, keepsSnapshots, nextRunsOf, openInspection, REPOSITORY_KINDS,
   NODE_ACCESSES, nodeAccessOf, repositoryOf, restorableRanges, restoreCommandFor, RETENTION, scheduleInWords, timeOf,
-  keepsNothing, lastingBackups, TIERS, versionWarningOf,
+  keepsNothing, lastingBackups, statusOfSecond, TIERS, versionWarningOf,
   type Backup, type BackupSubject, type Repository,
 } from '@holdfast/domain';
 import { specOf } from '@holdfast/engines/specs';
@@ -19,6 +19,7 @@ const backupView = z
     parentId: z.string().optional().meta({ description: 'Only for an incremental backup.' }),
     serverVersion: z.string().optional().meta({ description: 'The exact version that took it. Earlier releases did not record it.' }),
     keptAs: z.enum(['hold', ...TIERS]).optional().meta({ description: 'Why it stays beyond the days of the retention.' }),
+    isCopied: z.boolean().optional().meta({ description: 'Whether a second repository has it. Only if the cluster has one.' }),
     heldSince: z.iso.datetime().optional(),
     dataBytes: z.int(),
     storedBytes: z.int(),
@@ -44,6 +45,15 @@ const repositoryView = z.object({
   schedule: z.object({ words: z.string(), keeps: z.string(), next: z.array(z.iso.datetime()) }).optional(),
 });
 
+const ranges = z.array(z.object({ from: z.iso.datetime(), to: z.iso.datetime() }));
+
+const secondView = repositoryView.pick({ kind: true, url: true, isRetired: true, hasObjectLock: true, nodeAccess: true }).extend({
+  restorable: ranges.meta({ description: 'The times that it alone can restore.' }),
+  lagMs: z.int().optional().meta({ description: 'How much would be lost with the first repository now. Absent while it has no backup.' }),
+  uncopiedCount: z.int().meta({ description: 'How many backups it lacks.' }),
+  listedAt: z.iso.datetime().optional().meta({ description: 'When it last answered a worker.' }),
+});
+
 const inspectionView = z.object({
   at: z.iso.datetime().meta({ description: 'The time that the read-only copy shows.' }),
   until: z.iso.datetime().meta({ description: 'When it is removed.' }),
@@ -64,7 +74,7 @@ export const backupsView = z
     problem: z.object({ text: z.string(), since: z.iso.datetime() }).optional(),
     retention: retentionView,
     versionWarning: z.string().optional().meta({ description: 'Which backups cannot be restored, or may soon not be, for lack of their server’s version.' }),
-    restorable: z.array(z.object({ from: z.iso.datetime(), to: z.iso.datetime() })).meta({ description: 'Times between two ranges cannot be restored.' }),
+    restorable: ranges.meta({ description: 'Times between two ranges cannot be restored.' }),
     hasPointInTime: z.boolean().meta({ description: 'Whether the engine, in this mode, can be restored to times between its backups.' }),
     restoreGives: z.string().optional().meta({ description: 'What a restore gives and what it does not, in sentences. Only for some engines.' }),
     needsRecoveryFile: z.boolean(),
@@ -76,6 +86,7 @@ export const backupsView = z
     operationId: z.string().optional().meta({ description: 'The backup, verification or backup deletion that is running now.' }),
     inspection: inspectionView.optional(),
     repositories: z.array(repositoryView),
+    secondRepositories: z.array(secondView).meta({ description: 'They hold copies. At most one is not retired.' }),
     items: z.array(backupView).meta({ description: 'Newest first.' }),
   })
   .meta({ id: 'Backups' });
@@ -101,7 +112,9 @@ export const viewBackups = (subject: BackupSubject): BackupsView => {
     ...(backups.retention && { keptUntil: backups.retention.until }),
     ...(cluster.backupWork && { operationId: cluster.backupWork.operationId }),
     ...viewInspection(subject),
+    secondRepositories: backups.repositories.filter(({ isSecond }) => isSecond).map((repository) => viewSecond(subject, repository)),
     repositories: backups.repositories
+      .filter(({ isSecond }) => !isSecond)
       .toSorted((one, other) => Number(isReplacedDefault(one)) - Number(isReplacedDefault(other)))
       .map((repository) => viewRepository(subject, repository, now)),
     items: backups.backups.map((backup) => ({ ...viewBackup(subject, backup), keptAs: lasting.get(backup.id) })).reverse(),
@@ -165,12 +178,20 @@ const viewRepository = ({ cluster, backups, reading }: BackupSubject, repository
   };
 };
 
+const viewSecond = (subject: BackupSubject, repository: Repository): z.infer<typeof secondView> => {
+  const { kind, url, isRetired, hasObjectLock, nodeAccess } = viewRepository(subject, repository, subject.now);
+  const { restorable, lagMs, uncopied } = statusOfSecond(subject, repository);
+  const listedAt = subject.reading[`second ${repository.id}`]?.listedAt;
+  return { kind, url, isRetired, hasObjectLock, nodeAccess, restorable, lagMs, uncopiedCount: uncopied.length, listedAt };
+};
+
 const viewBackup = ({ backups }: BackupSubject, backup: Backup): z.infer<typeof backupView> => {
   const { id, origin, parentId, durationMs, proof, parts } = backup;
   return {
     ...{ id, at: timeOf(backup), repository: repositoryOf(backups, backup).location.kind, origin, parentId, durationMs, proof },
     serverVersion: parts[0].serverVersion,
     heldSince: backups.holds?.[id],
+    ...(backups.repositories.some(({ isSecond }) => isSecond) && { isCopied: backups.copies?.[id] !== undefined }),
     dataBytes: parts.reduce((sum, { dataBytes }) => sum + dataBytes, 0),
     storedBytes: parts.flatMap(({ objects }) => objects).reduce((sum, { storedBytes }) => sum + storedBytes, 0),
   };

@@ -29,7 +29,7 @@ export const addBackupCommands = async (program: Command, running: Running, verb
   const summary = 'Backups: create, list, show, restore, configure, schedule, verify, download';
   const noun = program.command('backups').summary(summary).description(`${summary}.`);
   const defaults = [showDefaults, setDefault<RepositoryOptions>(configure.options ?? [], putRepository), unsetDefault, useDefault];
-  const keeping = [retention, hold, releaseHold];
+  const keeping = [retention, hold, releaseHold, configureSecond, stopSecond];
   await addWithOperations(noun, running, verb, [show, list, withWait(configure), schedule, ...defaults, forget, recoveryFile, download, importBackups, ...keeping]);
   const named = (name: string): Command | undefined => noun.commands.find((command) => command.name() === name);
   for (const [name, effect] of Object.entries(KINDS_OF_RESTORE)) {
@@ -47,7 +47,7 @@ const withWait = <Options>(leaf: Leaf<Options>): Leaf<Options> => ({
 const COLUMNS: readonly Column<Backups['items'][number]>[] = [
   { header: 'backup', cell: (row) => row.id },
   { header: 'data as of', cell: (row) => row.at },
-  { header: 'repository', cell: (row) => row.repository },
+  { header: 'repository', cell: (row) => `${row.repository}${row.isCopied ? ', copied' : ''}` },
   { header: 'kind', cell: (row) => `${row.origin}, ${row.parentId === undefined ? 'full' : 'incremental'}` },
   { header: 'kept as', cell: (row) => row.keptAs },
   { header: 'size', cell: (row) => showBytes(row.dataBytes) },
@@ -136,6 +136,23 @@ const configure: Leaf<RepositoryOptions & { wait?: boolean }> = {
   },
 };
 
+const configureSecond: Leaf<RepositoryOptions> = {
+  usage: 'configure-second <cluster> <s3|borg|local> <url>',
+  summary: 'Copy all backups and the log to a second repository, or update its credentials',
+  examples: ['AWS_ACCESS_KEY_ID=… AWS_SECRET_ACCESS_KEY=… ./holdfast backups configure-second shop s3 s3://other-bucket/holdfast --region eu-west-1'],
+  options: configure.options ?? [],
+  run: async (context, [cluster = '', ...place], options) => print(context, await putRepository(context, `${pathOf(cluster)}/second-repository`, place, options)),
+};
+
+const stopSecond: Leaf<{ reason?: string }> = {
+  usage: 'stop-second <cluster>',
+  summary: 'Stop copying to the second repository; its copies stay until their backups expire',
+  examples: ['./holdfast backups stop-second shop'],
+  options: [reasonOption()],
+  run: async (context, [cluster = ''], { reason }) =>
+    print(context, await new HoldfastApi(context).send('DELETE', `${pathOf(cluster)}/second-repository`, { reason })),
+};
+
 const schedule: Leaf<{ every: number; at?: string; reason?: string }> = {
   usage: 'schedule <cluster> <s3|borg|local>',
   summary: 'Set how often the cluster is backed up to a repository',
@@ -150,7 +167,7 @@ const schedule: Leaf<{ every: number; at?: string; reason?: string }> = {
 
 const forget: Leaf<{ reason?: string }> = {
   usage: 'forget <cluster> <repository-id>',
-  summary: 'Forget a lost repository and its backups, without deleting any files',
+  summary: 'Forget a lost repository and its backups that have no copy, without deleting any files',
   examples: ['./holdfast backups forget shop cl-1f2e3d4c5b6a7988-70cbb870'],
   options: [reasonOption()],
   run: async (context, [cluster = '', repositoryId], { reason }) => print(context, await new HoldfastApi(context).send('POST', `${pathOf(cluster)}/backup-repository/forget`, { repositoryId, reason })),
@@ -190,15 +207,17 @@ const download: Leaf<{ backup: string }> = {
   },
 };
 
-const importBackups: Leaf<RoleOptions & ConfinementOptions & { sshKey?: string }> = {
+const importBackups: Leaf<RoleOptions & ConfinementOptions & { sshKey?: string; fromSecond?: true }> = {
   usage: 'import <file>',
   summary: "Import another installation's backups from its recovery file",
   examples: ['AWS_ACCESS_KEY_ID=… AWS_SECRET_ACCESS_KEY=… ./holdfast backups import shop.recovery.json', './holdfast backups import shop.recovery.json --ssh-key id_backup'],
-  options: [...ROLE_OPTIONS, SSH_KEY, ...CONFINEMENT_OPTIONS],
-  run: async (context, [file = ''], { sshKey, ...role }) => {
+  options: [...ROLE_OPTIONS, SSH_KEY, ...CONFINEMENT_OPTIONS, new Option('--from-second', 'read the second repository, with its login, instead of the first')],
+  run: async (context, [file = ''], { sshKey, fromSecond, ...role }) => {
     const confinement = await confinementOf(context, role, false);
     const body = withFile(file, () => {
-      const saved = JSON.parse(textIn(file)) as unknown;
+      const { secondRepositories, ...rest } = { ...(JSON.parse(textIn(file)) as { secondRepositories?: unknown } | null) };
+      if (fromSecond && secondRepositories === undefined) throw malformed(`${file} names no second repository. Use a file that was saved after configuring it.`);
+      const saved: unknown = { ...rest, ...(fromSecond && { repositories: secondRepositories }) };
       if (!isRecoveryFile(saved)) throw malformed(`${file} is not a recovery file. Give the file that ./holdfast backups recovery-file has saved.`);
       if (role.machineRole !== true && saved.repositories.some(({ login }) => login?.machineRole === true))
         throw malformed(`${file} asks for this installation's own cloud role. Check its endpoints, then add --machine-role.`);
@@ -245,12 +264,21 @@ const print = (context: CliContext, view: Backups): void => {
       runs && `              ${runs.words}, keeps ${runs.keeps}; next: ${runs.next.map((time) => time.slice(0, 16).replace('T', ' ')).join(', ')}`,
       nodeAccess in NODE_ACCESS_WORDS && `              ${NODE_ACCESS_WORDS[nodeAccess]}`,
     ]),
+    ...view.secondRepositories.flatMap(secondLines),
     view.keyRotatedAt && `Key           replaced at ${view.keyRotatedAt}; former keys kept for older backups: ${view.formerKeyCount}`,
     ...inspectionLines(view),
     view.needsRecoveryFile && `To do         ./holdfast backups recovery-file ${cluster.name} ${cluster.name}.recovery.json   (without it the backups are lost with this installation)`,
   ];
   context.document(view);
   context.print(lines.map((line) => (line ? `${escapeLine(line)}\n` : '')).join(''));
+};
+
+const secondLines = ({ kind, url, isRetired, hasObjectLock, restorable, lagMs, uncopiedCount, listedAt }: Backups['secondRepositories'][number]): string[] => {
+  const reach = lagMs === undefined ? 'has no backup yet' : `restorable up to ${restorable.at(-1)?.to}, ${showDuration(lagMs)} behind`;
+  return [
+    `Second        ${kind}, ${url}${hasObjectLock ? ', with object lock' : ''}${isRetired ? ', no longer written to' : ''}`,
+    `              ${reach}; backups that it lacks: ${uncopiedCount}; last seen: ${listedAt ?? 'not yet'}`,
+  ];
 };
 
 const inspectionLines = ({ cluster, inspection }: Backups): string[] => {

@@ -94,7 +94,7 @@ const NOUNS: Readonly<Record<string, Sections>> = {
     'Daily commands': 'create list show restore verify download delete',
     'Other ways to restore': 'in-place accept revert inspect end-inspection import recovery-file',
     Retention: 'retention hold release-hold',
-    'Repositories and schedules': 'configure schedule defaults set-default unset-default use-default forget rotate-key',
+    'Repositories and schedules': 'configure schedule configure-second stop-second defaults set-default unset-default use-default forget rotate-key',
   },
 };
 

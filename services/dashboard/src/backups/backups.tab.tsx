@@ -14,6 +14,7 @@ import { DataTable, Empty, Facts, Loaded, Problem, Section } from '../parts/page
 import { RestorableRanges, useBackups, type Backups } from './backups.js';
 import { KIND_TITLES, Repositories } from './repositories.js';
 import { Retention } from './retention.js';
+import { SecondRepository } from './second-repository.js';
 
 export const BackupsTab = (): ReactNode => {
   const cluster = useCluster();
@@ -29,6 +30,7 @@ export const BackupsTab = (): ReactNode => {
           <BackupList cluster={cluster} backups={backups} />
           <Retention cluster={cluster} backups={backups} />
           <Repositories cluster={cluster} backups={backups} />
+          <SecondRepository cluster={cluster} backups={backups} />
           {backups.repositories.length > 0 && <Key cluster={cluster} backups={backups} />}
         </>
       )}
@@ -137,7 +139,7 @@ const BackupList = ({ cluster, backups: { items } }: { cluster: Cluster; backups
           columns={{
             Time: ({ at }) => <Time at={at} exact />,
             Type: ({ origin, parentId, keptAs }) => [inWords(origin), parentId && 'incremental', keptAs === 'hold' ? 'on hold' : keptAs].filter(Boolean).join(', '),
-            Repository: ({ repository }) => KIND_TITLES[repository],
+            Repository: ({ repository, isCopied }) => `${KIND_TITLES[repository]}${isCopied ? ', copied' : ''}`,
             Size: ({ storedBytes, dataBytes }) => `${showBytes(storedBytes)} (${showBytes(dataBytes)} of data)`,
             Duration: ({ durationMs }) => showDuration(durationMs),
             Verification: ({ proof }) => <Proof proof={proof} />,

@@ -141,7 +141,7 @@ const NodeLogin = ({ takesKey, needs }: { takesKey: boolean; needs: string }): R
 };
 
 /** @param provider the cluster's. `local` has a folder that needs no location; a cloud's machines have no shared folder and no role. */
-export const RepositoryForm = ({ provider, change, ...button }: FormProps & { provider?: string }): ReactNode => {
+export const RepositoryForm = ({ provider, needsUrl, change, ...button }: FormProps & { provider?: string; needsUrl?: true }): ReactNode => {
   const [kind, setKind] = useState<Kind>('s3');
   const [url, setUrl] = useState('');
   const example = kind !== 's3' && isCloud(provider) ? 'ssh://user@host/path' : PLACES[kind];
@@ -162,7 +162,7 @@ export const RepositoryForm = ({ provider, change, ...button }: FormProps & { pr
         name="url"
         label="Location"
         placeholder={example}
-        required={kind !== 'local' || !providerHas(provider, 'sharesComputer')}
+        required={needsUrl ?? (kind !== 'local' || !providerHas(provider, 'sharesComputer'))}
         error={faultOf(change.error, 'url')}
         value={url}
         onChange={(event) => setUrl(event.target.value)}

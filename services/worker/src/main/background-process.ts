@@ -14,7 +14,7 @@ export type FromBackground = ActivityReport | { readonly kind: 'checks'; readonl
 /** The activities that list or transfer what a repository holds, and the comparison of a migration's rows. */
 const FORWARDED: readonly (keyof AllActivities)[] = [
   ...(['checkRepository', 'takeBackup', 'publishBackup', 'cleanUpBackup', 'verifyBackup'] as const),
-  ...(['deleteBackup', 'retainBackups', 'purgeBackups', 'captureSource', 'restoreNode', 'inspectBackup'] as const),
+  ...(['deleteBackup', 'retainBackups', 'purgeBackups', 'captureSource', 'restoreNode', 'inspectBackup', 'copyLastBackup'] as const),
   ...(['prepareBackupKey', 'discardBackupKey', 'switchBackupKey', 'handOutBackupKey'] as const),
   'compareWithSource',
 ];

@@ -1,4 +1,5 @@
 import { allKeysOf, RepositoryFailed, type AttachedRepository, type BackupRepositories, type BackupRepository, type RepositoryAccess } from '@holdfast/domain';
+import type { CopyingRepository, Machine } from '@holdfast/domain';
 import { pageOf } from '../../../support/generated-archive.js';
 import type { Host } from '../../world/host.js';
 import type { World } from '../../world/world.js';
@@ -56,6 +57,13 @@ export class Repositories implements BackupRepositories {
     const remove = async (names: readonly string[]): Promise<undefined> => {
       for (const name of names) folder.objects.delete(name);
     };
+    const copyOn =
+      (machine: Machine): CopyingRepository['copyFrom'] =>
+      async (source, object) => {
+        const name = typeof object === 'string' ? object : object.name;
+        world.command(machine);
+        if (!folder.objects.has(name)) folder.objects.set(name, this.placeOf(source).folder.read(name));
+      };
     const notSimulated = (): Promise<never> => Promise.reject(new Error('Simulated machines run no pipelines.'));
     return {
       check,
@@ -75,7 +83,7 @@ export class Repositories implements BackupRepositories {
       async attach(machine) {
         await check();
         folder.attached.add(world.command(machine));
-        return { program, listPage, put: notSimulated, get: async ({ name }) => void folder.read(name) };
+        return { program, listPage, copyFrom: copyOn(machine), put: notSimulated, get: async ({ name }) => void folder.read(name) };
       },
     };
   }

@@ -1,10 +1,11 @@
-import { timeOf, userPasswordReference } from '@holdfast/domain';
+import { secondOf, timeOf, userPasswordReference } from '@holdfast/domain';
 import type { Fields, Scene } from '../../scenes/scene.js';
 import type { Simulation } from '../../simulation.js';
 import { NO_PASSWORD } from '../backups/backups.js';
 import { backupsOf } from '../backups/state.js';
 import { USER } from '../sql.js';
-import { addRepository, ALL, BACKED_UP, backupProven, FLOATING, newestBackup, run, scenes, type Kind, type Preparation } from './building.js';
+import { addRepository, addSecondRepository, ALL, BACKED_UP, backupProven, FLOATING, newestBackup, run, scenes, SECOND_URL } from './building.js';
+import type { Kind, Preparation } from './building.js';
 
 const WITH_ENDPOINT: readonly Kind[] = ['replicas', 'group'];
 const COPY = { name: 'copy' };
@@ -13,6 +14,14 @@ const ARCHIVING_MS = 36_000;
 
 const ARCHIVED: readonly Preparation[] = [(simulation) => addRepository(simulation, true), (simulation) => simulation.pass(2 * ARCHIVING_MS), backupProven];
 const RESTORED: readonly Preparation[] = [...BACKED_UP, run('restore-in-place', newestBackup)];
+
+const WITH_SECOND: readonly Preparation[] = [...ARCHIVED, addSecondRepository, (simulation) => simulation.pass(2 * ARCHIVING_MS)];
+
+/** Empties the first repository, and gives the keeper time to notice. */
+const loseFirst: Preparation = (simulation) => {
+  for (const { access, objects } of simulation.engines.backups.repositories.folders.values()) if (access.location.url !== SECOND_URL) objects.clear();
+  return simulation.pass(ARCHIVING_MS);
+};
 
 /** A time that only the archived log reaches. */
 export const afterBackup = (simulation: Simulation): Fields => {
@@ -60,6 +69,18 @@ export const BACKUP_SCENES: readonly Scene[] = [
     after: ARCHIVED,
     fields: (simulation) => ({ ...COPY, ...afterBackup(simulation) }),
     isDone: hasCopy,
+  }),
+  ...scenes('restore-backup', ['replicas'], {
+    suffix: 'second',
+    after: [...WITH_SECOND, run('stop-cluster'), loseFirst],
+    fields: (simulation) => ({ ...COPY, ...afterBackup(simulation) }),
+    isDone: hasCopy,
+  }),
+  ...scenes('delete-cluster', ['replicas'], { suffix: 'second', after: WITH_SECOND, isDone: ({ status }) => status === 'deleted' }),
+  ...scenes('undelete-cluster', ['replicas'], {
+    suffix: 'second',
+    after: [...WITH_SECOND, run('delete-cluster'), loseFirst],
+    isDone: ({ status }, simulation) => status === 'running' && secondOf(backupsOf(simulation)) !== undefined && backupsOf(simulation).policy?.yearly === 10,
   }),
   ...scenes('clone-cluster', ALL, { after: [addRepository], fields: COPY, isDone: hasCopy }),
   ...scenes('clone-cluster', ['replicas'], { suffix: 'log', after: ARCHIVED, fields: COPY, isDone: hasCopy }),

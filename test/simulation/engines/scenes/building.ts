@@ -1,7 +1,15 @@
 // The clusters and the preparations from which scenes are built.
 import assert from 'node:assert/strict';
 import { randomUUID } from 'node:crypto';
-import { backupKeyReference, decideRepository, newRepositoryId, recordBackups, repositoryLoginReference, type ExistingCluster } from '@holdfast/domain';
+import {
+  backupKeyReference,
+  decideRepository,
+  decideSecond,
+  newRepositoryId,
+  recordBackups,
+  repositoryLoginReference,
+  type ExistingCluster,
+} from '@holdfast/domain';
 import { specOf } from '@holdfast/engines/specs';
 import type { Fields, Scene } from '../../scenes/scene.js';
 import type { Simulation } from '../../simulation.js';
@@ -75,6 +83,21 @@ export const addRepository = async (simulation: Simulation, isScheduled = false)
     const decision = decideRepository(specOf(cluster.engine), cluster, state, repository);
     assert.ok(decision.accepted);
     return decision.events;
+  });
+};
+
+export const SECOND_URL = 's3://far/holdfast';
+
+/** Also keeps backups for years, which an undeletion must carry over. */
+export const addSecondRepository = async (simulation: Simulation): Promise<void> => {
+  const { store, secrets } = simulation;
+  const cluster = simulation.cluster();
+  const id = newRepositoryId(cluster.id, randomUUID());
+  await secrets.put(repositoryLoginReference(cluster.id, id), '{}');
+  await recordBackups(store, { clusterId: cluster.id, meta: { actor: 'token:admin', correlationId: id }, newId: randomUUID }, (state) => {
+    const decision = decideSecond(cluster, state, { id, location: { kind: 's3', url: SECOND_URL } });
+    assert.ok(decision.accepted);
+    return [...decision.events, { type: 'BackupRetentionChanged', data: { policy: { days: 7, daily: 0, weekly: 0, monthly: 12, yearly: 10 } } }];
   });
 };
 

@@ -17,7 +17,7 @@ import { withInheritance } from '../shared/copies/inheritance.js';
 import { refuseWiderCopy } from '../shared/fields/stricter-copy.js';
 import { deploymentFrom, deploymentOf, refuseDeployment, RESTORE_INPUT, restoreBackup } from './restore-backup.js';
 
-const { backup: _, ...AS_RESTORE } = RESTORE_INPUT;
+const { backup: _, fromSecond: __, ...AS_RESTORE } = RESTORE_INPUT;
 
 const INPUT = {
   ...AS_RESTORE,

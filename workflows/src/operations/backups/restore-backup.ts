@@ -1,7 +1,7 @@
 import {
-  byTopology, hasShardOnEachNode, isSingleNode, chooseRestorePoint, deploymentFaults, deploymentLike, findProvider, modeWithNodes, timeOf,
+  byTopology, hasShardOnEachNode, isSingleNode, chooseRestoreSource, deploymentFaults, deploymentLike, findProvider, modeWithNodes, timeOf,
   defaultPlanFor, HOST_PLAN, isCloudProvider, privateAllowlist, parametersFor, type BackupSubject, type DeployClusterInput, type Fault, type RestoreSource,
-  bucketChoiceOf, suspectWarnings, type NewClusterTransfer,
+  bucketChoiceOf, type NewClusterTransfer,
 } from '@holdfast/domain';
 import { ENGINES, specOf } from '@holdfast/engines/specs';
 import { BUCKET_FIELDS, requireWholeKey } from '../shared/fields/bucket-fields.js';
@@ -17,9 +17,14 @@ import { refuseGrowth } from '../shared/peers-rules.js';
 import { inheritedPlacement, PLACEMENT_FIELDS, placementOf } from '../shared/fields/placement-fields.js';
 import { refuseWiderCopy, STRICTER_FIELDS, stricterChoiceOf } from '../shared/fields/stricter-copy.js';
 
+export const FROM_SECOND = {
+  fromSecond: { type: 'flag', description: 'Read from the second repository, which may lack the newest data.' },
+} as const;
+
 export const RESTORE_POINT = {
   backup: { type: 'text', description: 'The backup’s id. Without an id or a time, the latest data is restored.' },
   at: { type: 'text', option: '--at <time>', description: 'Restore every commit up to this time, and none after it.', example: '2026-11-21T12:00:01Z' },
+  ...FROM_SECOND,
 } as const;
 
 export const RESTORE_INPUT = {
@@ -66,13 +71,13 @@ export const restoreBackup = operation<typeof RESTORE_INPUT, DeployClusterInput>
 export const deploymentFrom = (subject: BackupSubject, asked: InputOf<typeof RESTORE_INPUT>, transfer: NewClusterTransfer): Resolved<DeployClusterInput> => {
   const refusal = refuseWiderCopy(subject.cluster, asked);
   if (refusal !== undefined) return { refusal };
-  const point = chooseRestorePoint(specOf(subject.cluster.engine), subject, asked);
+  const point = chooseRestoreSource(specOf(subject.cluster.engine), subject, asked);
   if ('refusal' in point) return point;
-  const { backup, at } = point;
-  const source = { backupId: backup.id, backupAt: timeOf(backup), ...(at !== undefined && { at }), ...(transfer === 'undelete' && { isUndeletion: true as const }) };
+  const { backup, warnings: ofBackup, ...how } = point;
+  const source = { backupId: backup.id, backupAt: timeOf(backup), ...how, ...(transfer === 'undelete' && { isUndeletion: true as const }) };
   const input = withInheritance(transfer, subject, deploymentOf(subject.cluster, asked, backup, source), backup);
   const { warnings = [], ...inherited } = input.source as RestoreSource;
-  return { input: { ...input, source: { ...inherited, warnings: [...suspectWarnings(subject, backup), ...warnings] } } };
+  return { input: { ...input, source: { ...inherited, warnings: [...ofBackup, ...warnings] } } };
 };
 
 /** Where the data does not fit another number of nodes, the result is a shape that the rules refuse. */

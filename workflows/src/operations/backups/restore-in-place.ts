@@ -1,6 +1,6 @@
 import {
-  chooseRestorePoint, eraOf, exchangeNodes, parameterRefusal, replicasOf, timeOf, topologyOf, type CloudChoice, type ClusterNode, type ClusterShape,
-  inheritedPriority, suspectWarnings, transferWarnings,
+  chooseRestoreSource, eraOf, exchangeNodes, parameterRefusal, replicasOf, timeOf, topologyOf, type CloudChoice, type ClusterNode, type ClusterShape,
+  inheritedPriority, transferWarnings,
 } from '@holdfast/domain';
 import { specOf } from '@holdfast/engines/specs';
 import { NOBODY } from '../../contracts/activity-context.js';
@@ -25,6 +25,7 @@ const INPUT = { ...RESTORE_POINT, ...BORROW_FIELDS, ...HOST_FIELDS, ...SIZE_FIEL
 /** `version` is the backup's, if the cluster has another by now. */
 type Input = CloudChoice & BorrowChoice & {
   readonly backup: string; readonly backupAt: string; readonly at?: string; readonly version?: string; readonly warnings?: readonly string[];
+  readonly fromSecond?: true;
 };
 
 /**
@@ -43,11 +44,11 @@ export const restoreInPlace = operation<typeof INPUT, Input>({
   input: INPUT,
   makesNodes: true,
   withBackups: ({ at: asked, ...input }, subject) => {
-    const point = chooseRestorePoint(specOf(subject.cluster.engine), subject, { ...input, ...(asked !== undefined && { at: asked }) });
+    const point = chooseRestoreSource(specOf(subject.cluster.engine), subject, { ...input, ...(asked !== undefined && { at: asked }) });
     if ('refusal' in point) return point;
     const [{ cluster }, { version }] = [subject, point.backup.shape];
     const completed = { ...input, ...point, backup: point.backup.id, backupAt: timeOf(point.backup), ...(version !== cluster.version && { version }) };
-    const warnings = [...suspectWarnings(subject, point.backup), ...transferWarnings(specOf(cluster.engine), 'restoreInPlace', cluster, point.backup)];
+    const warnings = [...point.warnings, ...transferWarnings(specOf(cluster.engine), 'restoreInPlace', cluster, point.backup)];
     return { input: { ...completed, warnings }, refusal: parameterRefusal(specOf(cluster.engine), cluster, version) };
   },
   refuse: ({ cluster, input }) => {
@@ -63,13 +64,13 @@ export const restoreInPlace = operation<typeof INPUT, Input>({
     return conflict('restore-not-accepted', `Cluster ${name} has a restore in place that is not accepted. ${advice}`);
   },
   runbook: (given) => {
-    const { cluster, input: { backup: backupId, backupAt, at, cloudOrder, version = cluster.version }, step, forwardStep } = given;
+    const { cluster, input: { backup: backupId, backupAt, at, fromSecond, cloudOrder, version = cluster.version }, step, forwardStep } = given;
     const lenders = lendersOf(cluster, given.input);
     const nodes = nodesOfCopy({ ...cluster, version }, lenders, cloudOrder);
     const both = { ...withoutLenders(cluster, lenders), aside: { nodes, mode: cluster.mode, version } };
     const aside = onNodesAside({ step, forwardStep, cluster: both });
 
-    const source = { clusterId: cluster.id, backupId, backupAt, ...(at !== undefined && { at }) };
+    const source = { clusterId: cluster.id, backupId, backupAt, ...(at !== undefined && { at }), ...(fromSecond && { fromSecond }) };
     makeNodes(aside, nodes, { endpoint: false, source, beforeMachines: () => borrowServers(given, lenders) });
     if (lenders.length > 0) hideCopy(aside);
     startCopy(aside);

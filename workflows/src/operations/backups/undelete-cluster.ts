@@ -7,10 +7,11 @@ import { conflict } from '../../lib/plan-operation.js';
 import { PLACEMENT_FIELDS } from '../shared/fields/placement-fields.js';
 import { ENDPOINT_FIELDS } from '../shared/fields/endpoint-choice.js';
 import { STRICTER_FIELDS } from '../shared/fields/stricter-copy.js';
-import { deploymentFrom, refuseDeployment, restoreBackup } from './restore-backup.js';
+import { deploymentFrom, FROM_SECOND, refuseDeployment, restoreBackup } from './restore-backup.js';
 
 const INPUT = {
   noBackups: { ...NO_BACKUPS_FIELD, description: 'Schedule no backups, not even its previous ones.' },
+  ...FROM_SECOND,
   ...ENDPOINT_FIELDS,
   ...PLACEMENT_FIELDS,
   ...CLOUD_FIELDS,

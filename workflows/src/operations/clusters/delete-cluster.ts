@@ -1,6 +1,6 @@
 import {
   byTopology, allNodesOf, asideServedUntil, chooseBackup, DELETED_DAYS, heldRefusal, holderOf, lastingBackups, repositoryRefusal,
-  topologyOf, type ClusterShape,
+  secondOf, topologyOf, type ClusterShape,
 } from '@holdfast/domain';
 import { operation, type InputOf, type RunbookGiven, type RunbookSummary } from '../../lib/operation.js';
 import { conflict, invalid, namesOf } from '../../lib/plan-operation.js';
@@ -37,7 +37,8 @@ export const deleteCluster = operation<typeof INPUT, Input>({
     const isFinal = hasData(subject.cluster) && !takesLastBackup(subject.cluster, input) && 'refusal' in chooseBackup(subject);
     const needs = isFinal ? { permission: 'backup.destroy', why: `Cluster ${subject.cluster.name} has no backup that can be restored, so without a last backup it cannot be recovered.` } : undefined;
     if (input.noBackup === true) return { input, needs, refusal: heldRefusal(subject.backups, () => true) };
-    const completed = { ...input, ...(lastingBackups(subject.backups).size > 0 && { hasLastingBackups: true as const }) };
+    const lasting = lastingBackups(subject.backups).size > 0 && { hasLastingBackups: true as const };
+    const completed = { ...input, ...lasting, ...(secondOf(subject.backups) && { hasSecondRepository: true as const }) };
     return { input: completed, needs, refusal: refusal && { ...refusal, detail: `${refusal.detail} To delete it permanently instead, add --no-backup.` } };
   },
   refuse: ({ cluster, input }) => {
@@ -70,6 +71,7 @@ export const deleteCluster = operation<typeof INPUT, Input>({
 
     // Point of no return: data is destroyed.
     if (last) forwardStep('publish-backup', { title: 'Record the last backup.', deadline: '1h', do: ({ backups }) => backups.publishBackup(last.result) });
+    if (input.hasSecondRepository && cluster.status === 'running') copyLastBackup(given);
     forwardStep('destroy-machines', {
       title: 'Destroy the machines with their data.',
       nodes,
@@ -102,7 +104,7 @@ export const deleteCluster = operation<typeof INPUT, Input>({
   },
 });
 
-type Input = InputOf<typeof INPUT> & { readonly hasLastingBackups?: true };
+type Input = InputOf<typeof INPUT> & { readonly hasLastingBackups?: true; readonly hasSecondRepository?: true };
 
 const fateOfBackups = (name: string, { hasLastingBackups }: Input): string =>
   hasLastingBackups
@@ -147,6 +149,15 @@ const disconnectClients = ({ cluster, step }: RunbookGiven): void => {
     deadline: '2m',
     do: ({ backups }) => backups.admitShardClients(false),
     undo: { title: 'Admit clients again.', skippable: true, do: ({ backups }) => backups.admitShardClients(true) },
+  });
+};
+
+const copyLastBackup = ({ forwardStep }: RunbookGiven): void => {
+  forwardStep('copy-backup', {
+    title: 'Copy the newest backup and the log to the second repository. If that fails, go on without.',
+    deadline: '12h',
+    do: ({ backups }) => backups.copyLastBackup(),
+    skippable: true,
   });
 };
 

@@ -2,6 +2,7 @@
 import {
   currentRepository,
   decideRepository,
+  decideSecond,
   DEFAULT_SCHEDULE,
   evolveBackups,
   hasPointInTime,
@@ -9,6 +10,8 @@ import {
   isSamePlace,
   keepsNothing,
   loginTraitsOf,
+  secondAt,
+  secondOf,
   traitsOfProvider,
   whyUnusableOnCloud,
   withNewLogin,
@@ -16,11 +19,12 @@ import {
   type ClusterBackups,
   type Repository,
   type RepositoryLocation,
+  type RepositoryLogin,
 } from '@holdfast/domain';
 import { writeDuration } from '@holdfast/domain/grammar';
 import { specOf } from '@holdfast/engines/specs';
 import type { WantedRepository } from './document.js';
-import { defined, refusedAt, wrong, type Aspect, type ClusterState, type Finding, type Step, type Surroundings } from './findings.js';
+import { defined, refusedAt, wrong, type Aspect, type ClusterState, type Finding, type RouteCall, type Step, type Surroundings } from './findings.js';
 
 const ROUTE = '/v1/clusters/{cluster}';
 
@@ -29,7 +33,7 @@ const ORDER: readonly WantedRepository['kind'][] = ['local', 'borg', 's3', 'defa
 
 /** The repositories that get new backups. A default counts from the deployment on, although the keeper sets it up moments later. */
 export const repositoriesOf = (state: ClusterState, surroundings: Pick<Surroundings, 'defaultRepository'>): Repository[] =>
-  settled(state, surroundings).repositories.filter(({ isRetired }) => isRetired !== true);
+  settled(state, surroundings).repositories.filter(({ isRetired, isSecond }) => !isRetired && !isSecond);
 
 const settled = ({ cluster, backups: present }: ClusterState, { defaultRepository }: Pick<Surroundings, 'defaultRepository'>): ClusterBackups =>
   defaultRepository !== undefined && isDefaultPending(cluster, present)
@@ -120,42 +124,87 @@ const place = (
   { defaultFolder, retiresDefault }: Surroundings & { retiresDefault: boolean },
 ): Finding[] => {
   const { cluster, backups: present } = state;
+  const { kind } = wanted as Pick<RepositoryLocation, 'kind'>;
+  const before = currentRepository(present, kind);
+  const folder = kind === 'local' && traitsOfProvider(cluster.provider).sharesComputer ? defaultFolder : undefined;
+  const change = changeOfPlace(field, wanted, before, cluster, { folder, isForced: before?.defaultOf !== undefined && retiresDefault });
+  if (change === undefined || !('location' in change)) return change === undefined ? [] : [change];
+  const { location, login, body, secrets } = change;
+  const step = {
+    key: `repository:${kind}`,
+    field,
+    ...inWords('Back up', location, wanted.login),
+    call: { route: `PUT ${ROUTE}/backup-repository`, body },
+    secrets,
+  };
+  const updated = withNewLogin(present, location, login);
+  if (updated !== undefined) return [withOutcome(step, state, updated.events)];
+  const id = before !== undefined && isSamePlace(before.location, location) ? before.id : `new-${kind}`;
+  return [recording(step, state, { id, location, ...scheduleOfNew(cluster, present, kind), ...loginTraitsOf(login) })];
+};
+
+export const secondRepository: Aspect = ({ secondRepository: wanted }, state) => {
+  if (wanted === undefined) return [];
+  const [field, { cluster, backups: present }] = ['secondRepository', state];
+  const before = secondOf(present);
+  const decided = (step: Omit<Step, 'after' | 'key' | 'field'>, repository?: Repository): Finding[] => {
+    const decision = decideSecond(cluster, present, repository);
+    return [decision.accepted ? withOutcome({ key: 'repository:second', field, ...step }, state, decision.events) : refusedAt(field, decision.refusal)];
+  };
+  if (wanted === 'off') return before ? decided({ summary: 'Copy no more backups.', call: { route: `DELETE ${ROUTE}/second-repository`, body: {} } }) : [];
+  const change = changeOfPlace(field, wanted, before?.location.kind === wanted.kind ? before : undefined, cluster);
+  if (change === undefined || !('location' in change)) return change === undefined ? [] : [change];
+  const { location, login, body, secrets } = change;
+  const step = { ...inWords('Copy all backups', location, wanted.login), call: { route: `PUT ${ROUTE}/second-repository`, body }, secrets };
+  return decided(step, { id: secondAt(present, location)?.id ?? 'new-second', location, ...loginTraitsOf(login) });
+};
+
+interface PlaceChange {
+  readonly location: RepositoryLocation;
+  /** Only says which fields it has, and its traits. */
+  readonly login: RepositoryLogin;
+  readonly body: RouteCall['body'];
+  readonly secrets: NonNullable<Step['secrets']>;
+}
+
+/** Undefined if the repository is as wanted. `folder` is the address if there is no other. */
+const changeOfPlace = (
+  field: string,
+  wanted: WantedRepository,
+  before: Repository | undefined,
+  cluster: ClusterState['cluster'],
+  { folder, isForced = false }: { readonly folder?: string | undefined; readonly isForced?: boolean } = {},
+): PlaceChange | Finding | undefined => {
   const { every: _, at: __, login = {}, ...given } = wanted as WantedRepository & Pick<RepositoryLocation, 'kind'>;
   const { kind } = given;
-  const before = currentRepository(present, kind);
   const isKept = given.url === undefined || given.url === before?.location.url;
   const isSame = Object.entries(defined(given)).every(([name, value]) => before?.location[name as keyof RepositoryLocation] === value);
   const machineRole = login['machineRole'] === true;
-  const stays = before?.defaultOf === undefined || !retiresDefault;
   const wasConfined = isKept && before?.hasConfinedNodes === true;
   const confineNodes = (login['confineNodes'] ?? (login['nodeAccessKeyId'] !== undefined || wasConfined)) === true;
   const hasSameTraits = machineRole === (before?.hasMachineRole === true) && confineNodes === wasConfined;
-  if (isSame && stays && (wanted.login === undefined || hasSameTraits)) return [];
+  if (isSame && !isForced && (wanted.login === undefined || hasSameTraits)) return undefined;
 
-  const url = given.url ?? before?.location.url ?? (kind === 'local' && traitsOfProvider(cluster.provider).sharesComputer ? defaultFolder : undefined);
-  if (url === undefined) return [wrong(`${field}.url`, 'no-url', `Specify where the ${kind} repository is: url is missing.`)];
+  const url = given.url ?? before?.location.url ?? folder;
+  if (url === undefined) return wrong(`${field}.url`, 'no-url', `Specify where the ${kind} repository is: url is missing.`);
   const location = { ...(isKept && before?.location), ...defined(given), url };
   const cause = cluster.cloud && whyUnusableOnCloud(location, { machineRole });
-  if (cause !== undefined) return [wrong(`${field}.url`, 'repository-refused', cause)];
+  if (cause !== undefined) return wrong(`${field}.url`, 'repository-refused', cause);
   const needed = kind === 's3' ? (machineRole ? [] : ['accessKeyId', 'secretAccessKey']) : url.startsWith('ssh:') ? ['sshPrivateKey'] : [];
   if (needed.some((name) => login[name] === undefined)) {
-    return [wrong(`${field}.login`, 'login-required', `The repository ${url} is new or differs, so its login is needed: give ${needed.join(' and ')}.`)];
+    return wrong(`${field}.login`, 'login-required', `The repository ${url} is new or differs, so its login is needed: give ${needed.join(' and ')}.`);
   }
   const entries = Object.entries(login);
   const secrets = entries.flatMap(([name, source]) => (typeof source === 'object' ? [{ field: `login.${name}`, ...source }] : []));
   const body = { ...location, ...(entries.length > 0 && { login: Object.fromEntries(entries.filter(([, value]) => typeof value !== 'object')) }) };
-  const step = { key: `repository:${kind}`, field, ...inWords(location, login), call: { route: `PUT ${ROUTE}/backup-repository`, body }, secrets };
-  const updated = withNewLogin(present, location, { ...login, ...(confineNodes && { confineNodes }) });
-  if (updated !== undefined) return [withOutcome(step, state, updated.events)];
-  const id = before !== undefined && isSamePlace(before.location, location) ? before.id : `new-${kind}`;
-  return [recording(step, state, { id, location, ...scheduleOfNew(cluster, present, kind), ...loginTraitsOf({ machineRole, confineNodes }) })];
+  return { location, login: { ...login, ...(confineNodes && { confineNodes }) }, body, secrets };
 };
 
 /** The fields of a login that say where it is used. No other value is shown. */
 const SHOWN_OF_LOGIN: readonly string[] = ['roleArn', 'stsEndpoint', 'metadataEndpoint'];
 
 /** Tells a reviewer who gets the data, and which secrets are read for it. */
-const inWords = ({ url, endpoint }: RepositoryLocation, login: NonNullable<WantedRepository['login']>): Pick<Step, 'summary' | 'warnings'> => {
+const inWords = (verb: string, { url, endpoint }: RepositoryLocation, login: WantedRepository['login'] = {}): Pick<Step, 'summary' | 'warnings'> => {
   const parts = Object.entries(login).flatMap(([name, value]) => {
     if (typeof value === 'object') return [`${name} from the ${value.env === undefined ? `file ${value.file}` : `variable ${value.env}`}`];
     if (name === 'confineNodes') return [value === true ? 'confined nodes' : 'unconfined nodes'];
@@ -163,7 +212,7 @@ const inWords = ({ url, endpoint }: RepositoryLocation, login: NonNullable<Wante
     return SHOWN_OF_LOGIN.includes(name) ? [`${name} ${String(value)}`] : [];
   });
   return {
-    summary: `Back up to ${url}${endpoint === undefined ? '' : ` at ${endpoint}`}.`,
+    summary: `${verb} to ${url}${endpoint === undefined ? '' : ` at ${endpoint}`}.`,
     warnings: parts.length === 0 ? [] : [`The login for ${endpoint ?? url} has ${parts.join(', ')}.`],
   };
 };

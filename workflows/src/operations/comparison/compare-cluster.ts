@@ -5,7 +5,7 @@ import { givenOf, readRunbook } from '../../lib/plan-operation.js';
 import { allowlist, alternativeNames, pool, protectionOff, protectionOn, settings, supportLevel, window } from './settings.js';
 import { acme } from './acme.js';
 import { addressOn } from './address.js';
-import { backups } from './backups.js';
+import { backups, secondRepository } from './backups.js';
 import { capture } from './capture.js';
 import { deploymentOf, fixedFieldRefusals, mode } from './deployment.js';
 import type { ClusterDocument, Consent } from './document.js';
@@ -25,7 +25,7 @@ import { version } from './version.js';
  * An upgrade follows all other operations, since most are refused until a person has finished it.
  */
 const ASPECTS: readonly Aspect[] = [
-  ...[protectionOn, allowlist, supportLevel, retention, backups, window],
+  ...[protectionOn, allowlist, supportLevel, retention, backups, secondRepository, window],
   ...[addedNodes, priorities, removedSpareReplicas, size, extensions, parameters, replication, pool, acme, addressOn, settings],
   ...[createdObjects, capture, protectionOffForDrops, droppedObjects, removedNodes],
   ...[version, alternativeNames, protectionOff, mode],

@@ -55,6 +55,7 @@ export interface ClusterDocument extends SettingsChange {
   readonly cdc?: WantedCapture | 'off';
   readonly backups?: { readonly repositories: readonly WantedRepository[] };
   readonly backupRetention?: RetentionChange;
+  readonly secondRepository?: (WantedRepository & Pick<RepositoryLocation, 'kind'>) | 'off';
   readonly window?: WantedWindow | 'off';
 }
 

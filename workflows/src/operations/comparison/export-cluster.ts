@@ -9,6 +9,7 @@ import {
   modeWithNodes,
   replaceAfterMsOf,
   scheduleOf,
+  secondOf,
   shardPrimariesOf,
   topologyOf,
   traitsOfProvider,
@@ -41,7 +42,9 @@ export const exportCluster = (
   const { name, engine, version, provider, region, locale, encoding, extensions, hostLabels, zones, endpointOnNodes } = cluster;
   const { window } = scheduleOf(cluster);
   const repositories = repositoriesOf(state, surroundings);
-  if (repositories.some(needsLogin)) note('The logins of repositories are secret, and left out. Add them before you use the document for another cluster.');
+  const second = secondOf(state.backups);
+  if ([...repositories, ...(second ? [second] : [])].some(needsLogin))
+    note('The logins of repositories are secret, and left out. Add them before you use the document for another cluster.');
   const ranked = cluster.nodes.filter(({ priority }) => priority !== undefined);
   const belongings: Record<Exclude<KeptBy<'export'>, keyof ClusterSettings>, Fields> = {
     endpointOnNodes: placeOf(cluster, note),
@@ -57,7 +60,11 @@ export const exportCluster = (
     pool: { pool: cluster.pool === undefined && capabilitiesOf(specOf(engine), version).pool !== 'works' ? undefined : poolOf(cluster) },
     publicCertificate: { acme: cluster.pool && endpointOnNodes?.dnsName !== undefined ? cluster.pool.publicCertificate !== undefined : undefined },
     changeCapture: { cdc: cluster.changeCapture },
-    defaultBackups: { backups: { repositories: repositories.map(repositoryOf) }, backupRetention: state.backups.policy },
+    defaultBackups: {
+      backups: { repositories: repositories.map(repositoryOf) },
+      backupRetention: state.backups.policy,
+      secondRepository: second && { ...second.location, ...loginOf(second) },
+    },
     window: {
       window: window
         ? { day: window.day, time: window.time, timeZone: window.timeZone, length: writeDuration(window.lengthMs), autoUpdate: window.autoUpdate }

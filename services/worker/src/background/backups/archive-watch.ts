@@ -41,6 +41,11 @@ export class ArchiveWatch {
     return checked;
   }
 
+  /** The ranges that had no gap at the last check. */
+  get settled(): readonly NameRange[] {
+    return this.last.settled;
+  }
+
   /** For one round of object lock. @param kept the backups whose log must stay; none if nothing may expire */
   sweep(kept: readonly Backup[]): LogSweep {
     const { log, settled } = this.last;

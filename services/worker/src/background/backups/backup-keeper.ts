@@ -3,7 +3,6 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { attachEra, BackupAccess, deterministicUuid, LostKeys, toApplicationFailure, type BackupPorts } from '@holdfast/activities';
 import {
   acceptanceFacts,
-  backupsWithLog,
   CLUSTER_FOLD,
   clusterStream,
   currentRepository,
@@ -20,7 +19,6 @@ import {
   overlapsMemberChange,
   primaryOf,
   setUpPendingDefault,
-  type Backup,
   type ClusterBackups,
   type ExistingCluster,
   type ListPage,
@@ -38,6 +36,8 @@ import { destroyUnneededKey, noteDelivery } from './former-keys.js';
 import { LastWork } from './last-backup-work.js';
 import { NodeConfinement } from './node-confinement.js';
 import { problemsInFacts } from './problems-in-facts.js';
+import { SecondKeeper } from './second-keeper.js';
+import { needingLog, protect, SILENCE_MS_MAX } from './upkeep.js';
 import { VersionWatch } from './version-watch.js';
 
 /** A cluster is checked at the next tick after a change, and otherwise at this interval. */
@@ -46,8 +46,6 @@ const LOOK_INTERVAL_MS = 30_000;
 const RETRY_MS = 15 * 60_000;
 /** When archiving works and the newest backup has reached no further for this long, there is a gap. It is reported a look later, when an archiver that only lags has said so. */
 const STANDSTILL_MS_MAX = 75_000;
-/** A listing has minutes before it fails, which is too long to say nothing. */
-const SILENCE_MS_MAX = 45_000;
 /** A purge of millions of objects goes on beside the next checks. */
 const PURGE_WAIT_MS = 5_000;
 
@@ -82,6 +80,10 @@ export class BackupKeeper {
   private readonly cleaning = new Set<string>();
   /** By repository. */
   private readonly archives = new Map<string, ArchiveWatch>();
+  /** By repository. */
+  readonly seconds = new Map<string, SecondKeeper>();
+  /** The repositories whose last listing has failed. */
+  private readonly awayIds = new Set<string>();
   private readonly borgCapacity = new BorgCapacity();
 
   constructor(
@@ -113,22 +115,30 @@ export class BackupKeeper {
     this.looking = this.look(known.state).catch(warn).finally(() => (this.looking = undefined));
   }
 
+  /** Stops copying to second repositories. A node that copies a backup goes on, for whoever asks next. */
+  stop(): void {
+    for (const second of this.seconds.values()) second.stop();
+    this.seconds.clear();
+  }
+
   async look(cluster: ExistingCluster): Promise<void> {
     // The cluster's nodes and secrets are being destroyed or handed over.
-    if (endsCluster(cluster.busyWith?.kind)) return;
+    if (endsCluster(cluster.busyWith?.kind)) return this.stop();
     const problems = new Map<string, string>();
     const check = async (subject: string, work: () => Promise<string | undefined | void>): Promise<void> => {
       const problem = await work().catch((error: unknown) => toApplicationFailure(error).message);
       if (problem && !problems.has(subject)) problems.set(subject, `${subject}: ${problem}`);
     };
     await check('Backup maintenance is failing', () => this.requireOurs(cluster));
-    if (problems.size > 0) return this.report(problems);
+    if (problems.size > 0) return this.report(problems).finally(() => this.stop());
     let isSetUp = false;
     await check('Setting up the default repository', async () => void (isSetUp = await this.settleDefault(cluster)));
     // That takes seconds, in which a script may have stopped or deleted the cluster. The next tick sees the cluster as it is then.
     if (isSetUp) return;
     await this.access.expire();
     const state = await this.access.read();
+    const firsts = state.repositories.filter(({ isSecond }) => !isSecond);
+    this.tendSeconds(cluster, state);
     const before = (await this.ports.backups.readings.read(cluster.id)).restorableUntil ?? {};
     const restorableUntil = Object.fromEntries(Object.entries(before).filter(([id]) => state.backups.some((backup) => backup.id === id)));
     const nodes = cluster.status === 'running' ? cluster.nodes.filter(({ status }) => status === 'active') : [];
@@ -136,20 +146,24 @@ export class BackupKeeper {
     await Promise.all([
       ...nodes.map(async ({ id, name }) => {
         await check(`Archiving on ${name}`, () => this.setArchiving(cluster, state, id).then(() => void settledIds.add(id)));
-        await check(`Confining ${name}`, () => this.confinement.apply(cluster, state, id));
+        await check(`Confining ${name}`, () => this.confinement.apply(cluster, firsts, id));
       }),
-      ...state.repositories.map(async (repository) => {
+      ...firsts.map(async (repository) => {
         await check(`Backups in ${repository.location.url}`, () => this.lostKeys.look(state, repository));
         await check(subjectOf(repository), () => this.lookAtRepository(cluster, state, repository, restorableUntil));
       }),
-      ...state.repositories.map((repository) => check(`Locks in ${repository.location.url}`, () => this.releaseRemoved(cluster, repository))),
+      ...firsts.map((repository) => check(`Locks in ${repository.location.url}`, () => this.releaseRemoved(cluster, repository))),
       check('Removing backups', () => this.purge()),
       this.beginCleanUps(cluster),
       this.versions.look(cluster, state),
     ]);
     if (nodes.length > 0 && cluster.nodes.every(({ id }) => settledIds.has(id))) await noteDelivery(this.access, state);
     // Also after a failed look, which an intruder can cause.
-    for (const repository of (await this.access.read()).repositories) await check(subjectOf(repository), () => this.protect(cluster, repository));
+    for (const repository of (await this.access.read()).repositories.filter(({ isSecond }) => !isSecond)) {
+      await check(subjectOf(repository), () => protect(this.access, cluster, repository, this.watchOf(cluster, repository)));
+    }
+    await this.noteAway(state);
+    for (const { subject, problem } of this.seconds.values()) if (problem !== undefined) problems.set(subject, `${subject}: ${problem}`);
 
     const archive = state.repositories.find(({ id }) => id === state.archiveId);
     const until = restorableUntil[state.backups.findLast(({ repositoryId, era = 0 }) => repositoryId === archive?.id && era === eraOf(cluster))?.id ?? ''];
@@ -165,6 +179,26 @@ export class BackupKeeper {
     const { attackedAt } = await this.access.read();
     if (attackedAt !== undefined) problems.set(ATTACK, `Someone with the bucket's login deleted or replaced backups, which were recovered at ${attackedAt}. See "After an attack" in docs/how-to/set-up-a-repository.md.`);
     await this.report(problems);
+  }
+
+  /** Does not wait: a second repository that hangs must delay nothing of the first. */
+  private tendSeconds(cluster: ExistingCluster, state: ClusterBackups): void {
+    for (const [id, second] of this.seconds) {
+      if (!state.repositories.some((repository) => repository.id === id) && this.seconds.delete(id)) second.stop();
+    }
+    for (const repository of state.repositories.filter(({ isSecond }) => isSecond)) {
+      const second = this.seconds.get(repository.id) ?? new SecondKeeper(this.access, repository, this.watchOf(cluster, repository));
+      this.seconds.set(repository.id, second);
+      second.tend(cluster, state, repository);
+    }
+  }
+
+  /** Tells plans which repositories cannot be read, so that they turn to the second. */
+  private async noteAway({ repositories }: ClusterBackups): Promise<void> {
+    if (this.seconds.size === 0) return;
+    const isSilent = (repository: Repository): boolean => performance.now() - (this.listingSince.get(subjectOf(repository)) ?? Infinity) > SILENCE_MS_MAX;
+    const awayIds = repositories.filter((each) => !each.isSecond && (this.awayIds.has(each.id) || isSilent(each))).map(({ id }) => id);
+    if (awayIds.join() !== ((await this.access.reading()).awayIds ?? []).join()) await this.access.note({ awayIds });
   }
 
   /** Returns true if it has set up a new cluster's default repository. If the cluster was deleted meanwhile, gives up the key and the folder. */
@@ -209,20 +243,11 @@ export class BackupKeeper {
     return this.purgeProblem;
   }
 
-  /** Object lock cannot be switched off, so a bucket that seems to have lost it is a problem. */
-  private async protect(cluster: ExistingCluster, repository: Repository): Promise<string | undefined> {
-    const { readings } = this.ports.backups;
-    const kept = await this.needingLog(cluster, repository);
-    const isLocked = await this.access.protect(repository, this.watchOf(cluster, repository)?.sweep(kept));
-    const { lockedIds = [] } = await readings.read(this.clusterId);
-    if (lockedIds.includes(repository.id)) return isLocked ? undefined : 'Objects are no longer locked. Allow the login s3:GetBucketObjectLockConfiguration.';
-    if (isLocked) await readings.write(this.clusterId, { lockedIds: [...lockedIds, repository.id] });
-    return undefined;
-  }
-
   private async reportSilence(): Promise<void> {
     const silent = [...this.listingSince].filter(([, sinceMs]) => performance.now() - sinceMs > SILENCE_MS_MAX);
-    if (silent.length > 0) await this.report(new Map([...silent.map(([subject]) => [subject, `${subject}: It is unreachable.`] as const), ...this.problems]));
+    if (silent.length === 0) return;
+    await this.noteAway(await this.access.read());
+    await this.report(new Map([...silent.map(([subject]) => [subject, `${subject}: It is unreachable.`] as const), ...this.problems]));
   }
 
   /** Throws ControlPlaneSuperseded if another control plane has taken over. Checks the nodes, since repositories have no fencing tokens. */
@@ -256,12 +281,19 @@ export class BackupKeeper {
       this.listingSince.set(subjectOf(repository), performance.now());
       return opened.listPage(prefix, request).finally(() => this.listingSince.delete(subjectOf(repository)));
     };
+    const backups = state.backups.filter(({ repositoryId }) => repositoryId === repository.id);
+    if (this.seconds.size > 0 && backups.length > 0) {
+      const found = await listPage('base/', { skip: [], limit: 1 }).catch((error: unknown) => {
+        this.awayIds.add(repository.id);
+        throw error;
+      });
+      this.awayIds[found.length === 0 ? 'add' : 'delete'](repository.id);
+    }
     const [{ log }, watch] = [this.access.driver(cluster), this.watchOf(cluster, repository)];
     // Without a log, a listing still shows that the repository is there.
     if (log === undefined || watch === undefined) return void (await listPage('log/', { skip: [], limit: 1 }));
-    const backups = state.backups.filter(({ repositoryId }) => repositoryId === repository.id);
     const isLocked = (await this.ports.backups.readings.read(cluster.id)).lockedIds?.includes(repository.id) === true;
-    const { log: eras, isEmpty, obsolete } = await watch.check({ listPage, isLocked, kept: () => this.needingLog(cluster, repository) });
+    const { log: eras, isEmpty, obsolete } = await watch.check({ listPage, isLocked, kept: () => needingLog(this.access, cluster, repository) });
     for (const backup of backups) restorableUntil[backup.id] = this.lostKeys.readable(backup, eras.restorableUntil(backup, cluster));
     const isArchive = repository.id === state.archiveId || (state.isImported && (!isEmpty || repository === currentRepository(state)));
     await this.ports.backups.readings.write(cluster.id, { restorableUntil, ...(isArchive && { listedAt }) });
@@ -280,14 +312,6 @@ export class BackupKeeper {
     const { log } = this.access.driver(cluster);
     if (log !== undefined && !this.archives.has(id)) this.archives.set(id, new ArchiveWatch(log));
     return this.archives.get(id);
-  }
-
-  /** Manual and lasting backups are self-contained, so no log is retained for them. Returns none if no log may expire. */
-  private async needingLog(cluster: ExistingCluster, { id }: Repository): Promise<Backup[]> {
-    const state = await this.access.read();
-    const scheduled = backupsWithLog(state).filter(({ repositoryId }) => repositoryId === id);
-    if (scheduled.length === 0 || cluster.status === 'deleted') return [];
-    return [...scheduled, ...(await this.access.claimed(state)).filter(({ repositoryId }) => repositoryId === id)];
   }
 
   /** A problem becomes a fact when it has lasted, so that a switchover raises no alert. Its text may change without another fact. */

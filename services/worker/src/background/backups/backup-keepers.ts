@@ -48,10 +48,15 @@ class BackupKeepers implements SharedWork {
       for (const clusterId of await clusters.list()) {
         if (signal.aborted) return;
         if (isOurs(clusterId)) await this.tick(clusterId);
-        else this.keepers.delete(clusterId);
+        else this.dismiss(clusterId);
         if (this.youngLooks.size >= LOOKS_AT_ONCE) await Promise.race(this.youngLooks);
       }
-    });
+    }).finally(() => [...this.keepers.values()].forEach((keeper) => keeper.stop()));
+  }
+
+  private dismiss(clusterId: string): void {
+    this.keepers.get(clusterId)?.stop();
+    this.keepers.delete(clusterId);
   }
 
   private async tick(clusterId: string): Promise<void> {

@@ -1,5 +1,5 @@
 import type { BackupAccess } from '@holdfast/activities';
-import type { ClusterBackups, ExistingCluster } from '@holdfast/domain';
+import type { ExistingCluster, Repository } from '@holdfast/domain';
 
 /** A node keeps the login that it got for its last backup, which may be the whole one. This replaces it once a repository confines the nodes. */
 export class NodeConfinement {
@@ -8,7 +8,7 @@ export class NodeConfinement {
 
   constructor(private readonly access: BackupAccess) {}
 
-  async apply(cluster: ExistingCluster, { repositories }: ClusterBackups, nodeId: string): Promise<void> {
+  async apply(cluster: ExistingCluster, repositories: readonly Repository[], nodeId: string): Promise<void> {
     for (const repository of repositories) {
       const pair = `${nodeId} ${repository.id}`;
       if (repository.hasConfinedNodes !== true) this.done.delete(pair);

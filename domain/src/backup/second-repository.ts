@@ -1,0 +1,138 @@
+// The repository that gets a copy of backups and log. See "The second repository" in docs/explanation/backups.md.
+import type { EngineSpec } from '../catalogue/engine-traits.js';
+import type { ClusterShape } from '../cluster/cluster.shape.js';
+import { accept, refuse, type Decision, type Refusal } from '../kernel/decision.js';
+import type { RepositoryLocation } from '../ports/backups.js';
+import {
+  areBackupsClosed,
+  chooseRestorePoint,
+  isSamePlace,
+  nestingRefusal,
+  repositoriesToRecover,
+  restorableRanges,
+  suspectWarnings,
+} from './backups.rules.js';
+import type { BackupSubject, TimeRange } from './backups.rules.js';
+import { backupsIn, chainOf, copyOf, repositoryOf, secondOf, timeOf } from './backups.state.js';
+import type { Backup, BackupEvent, ClusterBackups, LoginTraits, Repository } from './backups.state.js';
+import { backupsWithLog } from './retention.js';
+
+/** The second repository at this place that is in use, or still has copies. Configuring it again keeps its folder. */
+export const secondAt = (state: ClusterBackups, location: RepositoryLocation): Repository | undefined =>
+  state.repositories.find((each) => each.isSecond && isSamePlace(each.location, location) && (!each.isRetired || backupsIn(state, each.id).length > 0));
+
+/** @param wanted undefined ends the copying. Copies stay until their backups expire. */
+export const decideSecond = (
+  cluster: ClusterShape,
+  state: ClusterBackups,
+  wanted: (Pick<Repository, 'id' | 'location'> & LoginTraits) | undefined,
+): Decision<BackupEvent> => {
+  const { name } = cluster;
+  if (areBackupsClosed(cluster, state)) {
+    return refuse('conflict', 'cluster-deleted', `Cluster ${name} is deleted. To replace a repository's login, run ./holdfast backups configure.`);
+  }
+  if (wanted === undefined) return secondOf(state) === undefined ? accept() : accept({ type: 'SecondRepositoryChanged', data: {} });
+  const nested = nestingRefusal(wanted.location);
+  if (nested !== undefined) return { accepted: false, refusal: nested };
+  if (state.repositories.some(({ location, isSecond, isRetired }) => !isSecond && !isRetired && isSamePlace(location, wanted.location))) {
+    return refuse('conflict', 'same-repository', `${wanted.location.url} already gets the backups of ${name}. Choose a place that is not lost with it.`);
+  }
+  return accept({ type: 'SecondRepositoryChanged', data: { repository: { ...wanted, isSecond: true, keepsDays: true } } });
+};
+
+/** The backups that a second repository lacks, in the order of their copying: the newest chain first, and each after the one that it builds on. */
+export const uncopiedBackups = (state: ClusterBackups, secondId: string): Backup[] => {
+  const copied = new Set(backupsIn(state, secondId));
+  const chains = state.backups.toReversed().flatMap((backup) => (copied.has(backup) ? [] : [chainOf(state, backup)]));
+  const sound = chains.filter((chain) => chain.every((link) => copied.has(link) || link.proof?.outcome !== 'damaged'));
+  return [...new Set(sound.flat())].filter((backup) => !copied.has(backup));
+};
+
+/** The events for the copies of which a listing of `base/` lacks an object, and for those that build on them. */
+export const lostCopies = (state: ClusterBackups, repositoryId: string, listed: readonly string[]): BackupEvent[] => {
+  const names = new Set(listed);
+  const lacks = ({ parts }: Backup): boolean => parts.some(({ objects }) => objects.some(({ name }) => !names.has(name)));
+  // A backup whose original is gone cannot be copied again. Its verification reports it.
+  const lost = backupsIn(state, repositoryId).filter((backup) => backup.repositoryId !== repositoryId && chainOf(state, backup).some(lacks));
+  return lost.map(({ id }) => ({ type: 'BackupCopyLost', data: { backupId: id, repositoryId } }));
+};
+
+/** The backups from which a repository keeps the log. A second one also keeps it for those that it is still to get. */
+export const backupsWithLogIn = (state: ClusterBackups, { id, isSecond, isRetired }: Repository): Backup[] => {
+  const held = new Set(backupsIn(state, id));
+  return backupsWithLog(state).filter((backup) => {
+    const origin = repositoryOf(state, backup);
+    // The backups of a repository without log or schedule never expire, and would keep the log for ever.
+    const hasLog = origin.id === state.archiveId || origin.isRetired === true || origin.isSecond === true;
+    return isSecond ? hasLog && (held.has(backup) || !isRetired) : held.has(backup);
+  });
+};
+
+export interface SecondStatus {
+  readonly restorable: TimeRange[];
+  readonly uncopied: Backup[];
+  /** How much older its newest restorable time is than that of all repositories. Undefined while it has no backup. */
+  readonly lagMs: number | undefined;
+}
+
+export const statusOfSecond = (subject: Omit<BackupSubject, 'cluster'>, { id }: Repository): SecondStatus => {
+  const { backups: state } = subject;
+  const copies = Object.fromEntries(backupsIn(state, id).map((backup) => [backup.id, [id]]));
+  const restorable = restorableRanges(asCopied({ ...subject, backups: { ...state, copies } }));
+  const end = restorable.at(-1)?.to;
+  const lagMs = end === undefined ? undefined : Math.max(0, ...restorableRanges(subject).map(({ to }) => Date.parse(to) - Date.parse(end)));
+  return { restorable, uncopied: uncopiedBackups(state, id), lagMs };
+};
+
+/** The subject as if the copies were all that it has. */
+const asCopied = <S extends Omit<BackupSubject, 'cluster'>>(subject: S): S => {
+  const { backups: state, reading } = subject;
+  const backups = state.backups.flatMap((backup) => copyOf(state, backup) ?? []);
+  const listedAt = reading[`second ${backups.at(-1)?.repositoryId}`]?.listedAt ?? '';
+  return { ...subject, backups: { ...state, backups }, reading: { ...reading, listedAt } };
+};
+
+export interface RestoreChoice {
+  readonly backup: Backup;
+  readonly at?: string;
+  readonly fromSecond?: true;
+  readonly warnings: readonly string[];
+}
+
+/**
+ * As `chooseRestorePoint`, among the copies if that is asked for. While the first repository is away, a copy is used unasked only if it gives
+ * the very data that was asked for.
+ */
+export const chooseRestoreSource = (
+  spec: EngineSpec,
+  subject: BackupSubject,
+  { fromSecond, ...asked }: { readonly backup?: string; readonly at?: string; readonly fromSecond?: true },
+): RestoreChoice | { readonly refusal: Refusal } => {
+  const { cluster, backups: state, reading } = subject;
+  const [first, copied, awayIds] = [chooseRestorePoint(spec, subject, asked), asCopied(subject), reading.awayIds ?? []];
+  const hasCopies = copied.backups.backups.length > 0;
+  const isAway = 'refusal' in first ? awayIds.length > 0 : awayIds.includes(first.backup.repositoryId);
+  if (!fromSecond && !(isAway && hasCopies)) return 'refusal' in first ? first : { ...first, warnings: suspectWarnings(subject, first.backup) };
+  if (!hasCopies) {
+    return refuse('conflict', 'no-copy', `No second repository has a backup of ${cluster.name}. See ./holdfast backups show ${cluster.name}.`);
+  }
+  const point = chooseRestorePoint(spec, copied, asked);
+  const why = fromSecond ? '' : 'The first repository is unreachable, or has lost its backups. ';
+  if ('refusal' in point) return { refusal: { ...point.refusal, detail: `${why}From the second repository: ${point.refusal.detail}` } };
+  const { url } = repositoryOf(state, point.backup).location;
+  const gives = `the data of ${point.at ?? timeOf(point.backup)}`;
+  const isExact = (asked.at ?? asked.backup) !== undefined || point.backup.origin === 'last';
+  if (!fromSecond && !isExact) {
+    return refuse('conflict', 'first-repository-away', `${why}The second has ${gives}, and may lack later writes. To restore that, add --from-second.`);
+  }
+  const warnings = [`${why}The second repository, ${url}, gives ${gives}.`, ...suspectWarnings(copied, point.backup)];
+  return { ...point, fromSecond: true, warnings };
+};
+
+/** The repositories of a recovery file. The second ones are listed apart, since they need another login and an import needs only one of the two. */
+export const placesToRecover = (state: ClusterBackups): { repositories: RecoveryPlace[]; secondRepositories?: RecoveryPlace[] } => {
+  const placeOf = ({ id, location }: Repository): RecoveryPlace => ({ id, location });
+  const [first, second] = [repositoriesToRecover(state).map(placeOf), state.repositories.filter(({ isSecond }) => isSecond).map(placeOf)];
+  return { repositories: first.length > 0 ? first : second, ...(second.length > 0 && { secondRepositories: second }) };
+};
+type RecoveryPlace = Pick<Repository, 'id' | 'location'>;
