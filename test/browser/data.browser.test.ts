@@ -1,6 +1,8 @@
 // Data moves through the dashboard, on the whole stack: a real PostgreSQL server is migrated, and a cluster is restored to a second.
 // A number in brackets is that of a requirement in services/dashboard/README.md.
-import { readFileSync } from 'node:fs';
+import { readFileSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, expect, it, jest } from '@jest/globals';
 import pg from 'pg';
 import type { Page } from 'playwright-core';
@@ -18,6 +20,7 @@ import { button, checkScreen, confirm, DashboardBrowser, LAUNCH_MS } from './bro
 const OPERATION_MS = 240_000;
 jest.setTimeout(3 * OPERATION_MS);
 
+const SECOND = join(tmpdir(), `holdfast-second-${process.pid}`);
 let stack: TestStack;
 let browser: DashboardBrowser;
 let source: ForeignPostgresql;
@@ -45,6 +48,7 @@ beforeAll(async () => {
 }, 2 * LAUNCH_MS);
 afterEach(() => browser.closePages());
 afterAll(() => Promise.all([browser.close(), stack.stop(), source.destroy()]), OPERATION_MS);
+afterAll(() => rmSync(SECOND, { recursive: true, force: true }));
 
 const open = (path: string): Promise<Page> => browser.open(stack.configuration.api.url, path, readFileSync(stack.configuration.tokenFile, 'utf8').trim());
 
@@ -123,4 +127,28 @@ it('[26] a cluster is restored to a second', async () => {
   await confirm(page);
   await page.getByRole('link', { name: 'Open saved-restored' }).waitFor({ timeout: OPERATION_MS });
   expect([await query('saved', 'table orders'), await query('saved-restored', 'table orders')]).toEqual([[1, 2], [1]]);
+});
+
+it('a backup is held, the retention is set, and a second repository gets its copy', async () => {
+  const page = await open('/clusters/saved/backups');
+  const dialog = page.getByRole('dialog');
+  await button(page, 'Change retention').click();
+  await dialog.getByLabel('Yearly backups').fill('10');
+  await dialog.getByText('the end of life of PostgreSQL').waitFor();
+  expect(await checkScreen(page, 'retention')).toEqual([]);
+  await button(dialog, 'Save').click();
+  await page.getByText('kept for 14 days and 10 yearly backups').waitFor();
+
+  await page.getByRole('button', { name: /^Actions of backup/ }).first().click();
+  await page.getByRole('menuitem', { name: 'Put on hold' }).click();
+  await button(page, 'Release hold').click();
+  await button(dialog, 'Release').click();
+  await button(page, 'Release hold').waitFor({ state: 'detached' });
+
+  await button(page, 'Set second repository').click();
+  await dialog.getByLabel('Type').selectOption('local');
+  await dialog.getByLabel('Location').fill(SECOND);
+  await button(dialog, 'Test and save').click();
+  await page.getByText('Folder, copied').first().waitFor({ timeout: OPERATION_MS });
+  expect(await checkScreen(page, 'second-repository')).toEqual([]);
 });

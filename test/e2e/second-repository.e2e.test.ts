@@ -31,7 +31,7 @@ const send = async (method: string, path: string, body: object) => {
 
 beforeAll(async () => {
   [stack, first, second] = await Promise.all([TestStack.start(), startS3(), startS3()]);
-  await stack.deploy('shop', { engine: ENGINE, version: undefined, nodes: 1 });
+  await stack.deploy('shop', { engine: ENGINE, version: undefined, mode: 'single', nodes: 1 });
   await write(1);
   await send('PUT', '/clusters/shop/backup-repository', { ...first.location, login: first.login });
   await send('PUT', '/clusters/shop/second-repository', { ...second.location, login: second.login });
@@ -54,7 +54,7 @@ it(
     await run(stack, `backups recovery-file shop ${join(folder, 'recovery.json')}`);
     await run(stack, 'clusters delete shop --confirm shop --wait');
     const { id } = (await backupsOf(stack, 'shop')).cluster;
-    expect(await run(stack, 'backups list shop')).toMatch(/s3, copied +last[^]*s3, copied +scheduled, full +yearly/);
+    expect(await run(stack, 'backups list shop')).toMatch(/last.*\tyes\n.*scheduled.*\tyearly\tyes\n/);
 
     await first.whileAway(async () => {
       await run(stack, 'clusters undelete shop --from-second --wait');

@@ -40,10 +40,11 @@ describe('a second repository', () => {
     expect(idsOf(domain.uncopiedBackups(damaged, 'far'))).toEqual(['b1.5']);
   });
 
-  it('loses a copy, and those that build on it, when an object is gone', () => {
-    expect(domain.lostCopies(state, 'far', ['base/b0/x', 'base/b1/x'])).toEqual([]);
-    expect(after(state, ...domain.lostCopies(state, 'far', ['base/b0/x'])).copies).toEqual({ b0: ['far'] });
-    expect(after(state, ...copied('other', 'b0'), ...domain.lostCopies(state, 'far', ['base/b1/x'])).copies).toEqual({ b0: ['other'] });
+  it('loses a copy, and those that build on it, when an object is gone, and gains one that the facts lack', () => {
+    const whole = (...ids: string[]): string[] => ids.flatMap((id) => [`base/${id}/x`, `base/${id}/signature/manifest.json`]);
+    const copiesAfter = (listed: string[]): unknown => after(state, ...copied('other', 'b0'), ...domain.inventoryOf(state, 'far', listed)).copies;
+    expect(domain.inventoryOf(state, 'far', [...whole('b0', 'b1', 'b3'), 'base/b2/x'])).toEqual([]);
+    expect([copiesAfter(whole('b0', 'b2')), copiesAfter(whole('b1'))]).toEqual([{ b0: ['far', 'other'], b2: ['far'] }, { b0: ['other'] }]);
   });
 
   it('is purged of an expired backup apart from the first, also of a part of one', () => {
@@ -67,7 +68,7 @@ describe('a second repository', () => {
     expect(domain.decideForget({ backups: unscheduled, reading: {}, now: day(3) }, 's3').accepted).toBe(true);
     const left = after(unscheduled, forget('s3'));
     expect(left.backups).toMatchObject([{ repositoryId: 'far' }, { repositoryId: 'far', proof: { outcome: 'failed', isSuspect: true } }]);
-    expect([domain.lostCopies(left, 'far', []), idsOf(domain.backupsWithLogIn(left, SECOND))]).toEqual([[], ['b0', 'b1']]);
+    expect([domain.inventoryOf(left, 'far', []), idsOf(domain.backupsWithLogIn(left, SECOND))]).toEqual([[], ['b0', 'b1']]);
     const later = {
       ...left,
       policy: { days: 2, daily: 0, weekly: 0, monthly: 0, yearly: 0 },

@@ -13,7 +13,7 @@ import {
   suspectWarnings,
 } from './backups.rules.js';
 import type { BackupSubject, TimeRange } from './backups.rules.js';
-import { backupsIn, chainOf, copyOf, repositoryOf, secondOf, timeOf } from './backups.state.js';
+import { backupsIn, chainOf, copyOf, MANIFEST, repositoryOf, secondOf, timeOf } from './backups.state.js';
 import type { Backup, BackupEvent, ClusterBackups, LoginTraits, Repository } from './backups.state.js';
 import { backupsWithLog } from './retention.js';
 
@@ -48,13 +48,17 @@ export const uncopiedBackups = (state: ClusterBackups, secondId: string): Backup
   return [...new Set(sound.flat())].filter((backup) => !copied.has(backup));
 };
 
-/** The events for the copies of which a listing of `base/` lacks an object, and for those that build on them. */
-export const lostCopies = (state: ClusterBackups, repositoryId: string, listed: readonly string[]): BackupEvent[] => {
-  const names = new Set(listed);
-  const lacks = ({ parts }: Backup): boolean => parts.some(({ objects }) => objects.some(({ name }) => !names.has(name)));
-  // A backup whose original is gone cannot be copied again. Its verification reports it.
-  const lost = backupsIn(state, repositoryId).filter((backup) => backup.repositoryId !== repositoryId && chainOf(state, backup).some(lacks));
-  return lost.map(({ id }) => ({ type: 'BackupCopyLost', data: { backupId: id, repositoryId } }));
+/** Brings the facts in line with a listing of `base/`. Copies may have been removed, or made after the backup from which Holdfast was recovered. */
+export const inventoryOf = (state: ClusterBackups, repositoryId: string, listed: readonly string[]): BackupEvent[] => {
+  const [names, recorded] = [new Set(listed), new Set(backupsIn(state, repositoryId))];
+  const withManifest = new Set(listed.flatMap((name) => (name.endsWith(`/${MANIFEST}`) ? name.split('/')[1] : [])));
+  const isWhole = ({ id, parts }: Backup): boolean => withManifest.has(id) && parts.every(({ objects }) => objects.every(({ name }) => names.has(name)));
+  return state.backups.flatMap((backup): BackupEvent[] => {
+    const isThere = chainOf(state, backup).every(isWhole);
+    // A backup whose original is gone cannot be copied again. Its verification reports it.
+    if (isThere === recorded.has(backup) || backup.repositoryId === repositoryId) return [];
+    return [{ type: isThere ? 'BackupCopied' : 'BackupCopyLost', data: { backupId: backup.id, repositoryId } }];
+  });
 };
 
 /** The backups from which a repository keeps the log. A second one also keeps it for those that it is still to get. */

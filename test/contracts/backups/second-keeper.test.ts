@@ -1,7 +1,24 @@
 import { beforeEach, expect, it } from '@jest/globals';
 import { repositoryLoginReference, statusOfSecond, type Repository } from '@holdfast/domain';
 import { accessOf, BUCKET, SECOND, withSecond } from '../activities/activities.backup-stages.js';
-import { begin, DAY_MS, DUE, HOUR_MS, ids, keeper, live, looks, LOOK_MS, MINUTE_MS, problem, scene, state, tickAfter } from './backup-keeper.scene.js';
+import {
+  begin,
+  DAY_MS,
+  DUE,
+  HOUR_MS,
+  ids,
+  keeper,
+  live,
+  looks,
+  LOOK_MS,
+  MINUTE_MS,
+  problem,
+  recover,
+  restartKeeper,
+  scene,
+  state,
+  tickAfter,
+} from './backup-keeper.scene.js';
 
 /** Without the manifests' signatures. */
 const namesIn = ({ id }: Repository): string[] =>
@@ -79,4 +96,14 @@ it('with the first repository away for a week, the copies stay; when it is forgo
   await live(2 * MINUTE_MS);
   const isThere = (id: string): boolean => namesIn(SECOND).some((name) => name.includes(id));
   expect([before.map(isThere), (await status()).uncopied, await problem()]).toEqual([[true, false], [], undefined]);
+});
+
+it('after a recovery that has lost the fact of a copy, the copy is found without the first repository', async () => {
+  const [backupId = ''] = await ids();
+  await accessOf(scene).record(() => [{ type: 'BackupCopyLost', data: { backupId, repositoryId: SECOND.id } }]);
+  await recover();
+  restartKeeper();
+  scene.backups.awayIds.add(BUCKET.id);
+  await live(MINUTE_MS, { logAdvances: false });
+  expect(await status()).toMatchObject({ uncopied: [], lagMs: 0 });
 });

@@ -47,13 +47,14 @@ const withWait = <Options>(leaf: Leaf<Options>): Leaf<Options> => ({
 const COLUMNS: readonly Column<Backups['items'][number]>[] = [
   { header: 'backup', cell: (row) => row.id },
   { header: 'data as of', cell: (row) => row.at },
-  { header: 'repository', cell: (row) => `${row.repository}${row.isCopied ? ', copied' : ''}` },
+  { header: 'repository', cell: (row) => row.repository },
   { header: 'kind', cell: (row) => `${row.origin}, ${row.parentId === undefined ? 'full' : 'incremental'}` },
-  { header: 'kept as', cell: (row) => row.keptAs },
   { header: 'size', cell: (row) => showBytes(row.dataBytes) },
   { header: 'stored', cell: (row) => showBytes(row.storedBytes) },
   { header: 'took', cell: (row) => showDuration(row.durationMs) },
   { header: 'verification', cell: ({ proof }) => proof && `${proof.outcome} ${proof.at}` },
+  { header: 'kept as', cell: (row) => row.keptAs },
+  { header: 'copied', cell: ({ isCopied }) => (isCopied === undefined ? undefined : isCopied ? 'yes' : 'no') },
 ];
 
 const list: Leaf<object> = {

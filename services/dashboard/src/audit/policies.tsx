@@ -9,7 +9,7 @@ import { Link, Loaded, Problem, Row, Section } from '../parts/page.js';
 type Policy = Schemas['Policy'];
 
 /** The events that change a policy, or whether a cluster meets one. */
-const TYPES = /^(?:Policy|Repository|BackupSchedule|AllowlistChanged|ReplicationChanged|SettingsChanged|ClusterDe)/;
+const TYPES = /^(?:Policy|(?:Second)?Repository|BackupSchedule|BackupRetention|AllowlistChanged|ReplicationChanged|SettingsChanged|ClusterDe)/;
 const follows = ({ type }: Fact): boolean => TYPES.test(type);
 
 export const Policies = (): ReactNode => {

@@ -1,4 +1,4 @@
-import { secondOf, timeOf, userPasswordReference } from '@holdfast/domain';
+import { timeOf, userPasswordReference } from '@holdfast/domain';
 import type { Fields, Scene } from '../../scenes/scene.js';
 import type { Simulation } from '../../simulation.js';
 import { NO_PASSWORD } from '../backups/backups.js';
@@ -80,7 +80,7 @@ export const BACKUP_SCENES: readonly Scene[] = [
   ...scenes('undelete-cluster', ['replicas'], {
     suffix: 'second',
     after: [...WITH_SECOND, run('delete-cluster'), loseFirst],
-    isDone: ({ status }, simulation) => status === 'running' && secondOf(backupsOf(simulation)) !== undefined && backupsOf(simulation).policy?.yearly === 10,
+    isDone: ({ status }, simulation) => status === 'running' && backupsOf(simulation).policy?.yearly === 10,
   }),
   ...scenes('clone-cluster', ALL, { after: [addRepository], fields: COPY, isDone: hasCopy }),
   ...scenes('clone-cluster', ['replicas'], { suffix: 'log', after: ARCHIVED, fields: COPY, isDone: hasCopy }),

@@ -5,7 +5,7 @@ import {
   chainOf,
   DAY_MS,
   HOUR_MS,
-  lostCopies,
+  inventoryOf,
   machineIdsOf,
   repositoryOf,
   statusOfSecond,
@@ -189,14 +189,14 @@ export class SecondKeeper {
     }
   }
 
-  /** Finds copies that somebody has removed, so that they are made again and no plan counts on them. */
+  /** A copy that somebody has removed is then made again, and no plan counts on it. */
   private async takeInventory(): Promise<void> {
     if (performance.now() - this.lastMs.inventory < INVENTORY_INTERVAL_MS) return;
     const { access, repository } = this;
     // Brings back what is only hidden.
     await access.protect(repository);
     const listed = await (await access.open(repository)).list('base/');
-    await access.record((state) => lostCopies(state, repository.id, listed));
+    await access.record((state) => inventoryOf(state, repository.id, listed));
     this.lastMs.inventory = performance.now();
   }
 }
