@@ -209,6 +209,7 @@ describe('every activity', () => {
       JSON.stringify([scene.world.snapshot(), scene.backups.snapshot()])
         .replaceAll(scene.clusterId, 'CLUSTER')
         .replaceAll(/op-[0-9a-f-]{36}/g, 'OPERATION')
+        .replaceAll(/(?<=base\/b-1\/)[0-9a-f]{32}/g, 'SIGNATURE')
         .replaceAll(/(?<=CLUSTER-)[0-9a-f]{8}|(?<=base\/b-|rotated-key\/)[0-9a-f]{12}(\/[0-9a-f]{8,})?/g, 'RANDOM'),
     );
   const activitiesOf = (): AllActivities => {

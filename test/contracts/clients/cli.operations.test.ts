@@ -208,7 +208,7 @@ describe('backups', () => {
       api.on('PUT /v1/clusters/shop/backup-repository', { body: { cluster: { id: 'cl-1', name: 'shop' }, summary: 'none', restorable: [], repositories: [{ kind: 'local', url: '/b', isRetired: false, schedule }] } });
       return (await api.holdfast(['backups', 'configure', 'shop', 'local', '/b'])).out;
     };
-    expect(await configure()).toMatch(/No backup was started.*backups create shop --to local.*clusters support shop 2/s);
+    expect(await configure()).toMatch(/No backup was started.*backups create shop --to local.*backups retention shop --days 7/s);
     expect(await configure({ words: 'every day', keeps: 'the newest 2', next: [] })).not.toContain('No backup');
   });
 });

@@ -105,7 +105,7 @@ const configure: Leaf<RepositoryOptions & { wait?: boolean }> = {
     './holdfast backups configure shop s3 s3://bucket/holdfast --region eu-central-1 --machine-role',
     './holdfast backups configure shop borg ssh://backup@vault.example.org/srv/borg --ssh-key id_backup --host-key "ssh-ed25519 AAAA…"',
     './holdfast backups configure shop borg /mnt/backups',
-    './holdfast backups configure shop local /mnt/backups     # has a schedule if it replaces the default, or from support level 2',
+    './holdfast backups configure shop local /mnt/backups     # has a schedule if it replaces the default, with a retention, or from support level 2',
   ],
   options: [
     new Option('--endpoint <url>', 's3: the URL of an S3-compatible service'),
@@ -265,7 +265,8 @@ const print = (context: CliContext, view: Backups): void => {
       runs && `              ${runs.words}, keeps ${runs.keeps}; next: ${runs.next.map((time) => time.slice(0, 16).replace('T', ' ')).join(', ')}`,
       nodeAccess in NODE_ACCESS_WORDS && `              ${NODE_ACCESS_WORDS[nodeAccess]}`,
     ]),
-    ...view.secondRepositories.flatMap(secondLines),
+    // The API may be of an earlier release.
+    ...((view as Partial<Backups>).secondRepositories ?? []).flatMap(secondLines),
     view.keyRotatedAt && `Key           replaced at ${view.keyRotatedAt}; former keys kept for older backups: ${view.formerKeyCount}`,
     ...inspectionLines(view),
     view.needsRecoveryFile && `To do         ./holdfast backups recovery-file ${cluster.name} ${cluster.name}.recovery.json   (without it the backups are lost with this installation)`,

@@ -385,11 +385,11 @@ const maintainNode: Leaf<Options & { readonly cluster?: string }> = {
 
 const supportLevel: Leaf<{ reason?: string }> = {
   usage: 'support <cluster> <1|2|3>',
-  summary: 'Set the support level, once a month: it limits scheduled backups to 7, 14 or 30 days, and local snapshots to 0, 2 or 4',
+  summary: 'Set the support level, once a month: unless backups retention is set, it keeps backups 7, 14 or 30 days, or 0, 2 or 4 local ones',
   examples: ['./holdfast clusters support shop 2'],
   options: [reasonOption()],
   run: async (context, [cluster = '', level = ''], { reason }) => {
     await change(context, cluster, { supportLevel: Number(level), reason });
-    context.print(`The support level of ${cluster} is ${level}. It applies to backups that are taken from now on.\n`);
+    context.print(`The support level of ${cluster} is ${level}. It applies to backups that are taken from now on, unless it has its own retention.\n`);
   },
 };

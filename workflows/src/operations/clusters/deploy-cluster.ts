@@ -37,7 +37,7 @@ const INPUT = {
   encoding: { type: 'text', description: 'PostgreSQL: the encoding of new databases, such as LATIN1. Default: UTF8.' },
   extensions: { type: 'texts', option: '--extension <name>', description: 'PostgreSQL: an extension to install, such as postgis.' },
   alternativeNames: { type: 'texts', option: '--alternative-name <name>', description: 'An additional hostname or address that clients connect to. It is added to the certificates.', example: 'db.example.com' },
-  supportLevel: { type: 'choice', of: [1, 2, 3], description: 'The support level limits scheduled backups to 7, 14 or 30 days.', option: '--support <level>' },
+  supportLevel: { type: 'choice', of: [1, 2, 3], description: 'The preset for how long backups are kept: 7, 14 or 30 days.', option: '--support <level>' },
   noBackups: NO_BACKUPS_FIELD,
   preview: { type: 'flag', description: 'Accept a mode or replication that was not tested on this version of the engine. The plan lists what is untested.' },
 } as const;
