@@ -42,6 +42,8 @@ export interface ServerContents {
   readonly links: ServerContent | 'none';
   /** Data that the engine itself does not make durable. */
   readonly volatileData: ServerContent | 'none';
+  /** Rows or messages. Only for an engine whose backups have not always held them. */
+  readonly records?: ServerContent;
 }
 
 /** For engines whose backups hold the hashes of passwords. */

@@ -2,7 +2,7 @@ import type { PeerAddress, Peers, PeerWait } from '@holdfast/domain';
 import { NodeNotAnswering, unlessSilent } from '../kit/node-errors.js';
 import { awaitPeers } from '../kit/peer-wait.js';
 import { controllerOf, everyMember, SERVICE } from './layout.js';
-import { quorumOf } from './view.js';
+import { catchUp, quorumOf } from './view.js';
 import { Session } from './wire/session.js';
 
 /** Holdfast's connections to a cluster's members during one call. Broken ones are opened again. */
@@ -48,6 +48,11 @@ export class Cluster {
     const sessions = new Map<number, Session>();
     for (const node of this.peers.members) await this.on(node).then((session) => sessions.set(node.number, session), unlessSilent);
     return sessions;
+  }
+
+  /** Returns when the brokers that answer show every change so far. */
+  async catchUp(): Promise<void> {
+    await catchUp([...(await this.answering()).values()]);
   }
 
   member(id: number): PeerAddress {

@@ -1,4 +1,4 @@
-// What a backup holds: all that defines a cluster, without its messages.
+// What a backup holds besides messages: all that defines a cluster.
 import type { PeerWait, ServerParameters } from '@holdfast/domain';
 import { usersOf } from './accounts.js';
 import type { Cluster } from './cluster.js';
@@ -7,13 +7,21 @@ import { isOwnQuota, notesOf, RATE, undoing } from './move-settings.js';
 import { applyDynamic } from './parameters.js';
 import { aclsOn, alterQuotas, replaceAcls } from './rights.js';
 import { ALL_BROKERS, alterSettings, BROKER, brokerSettings, readSettings, SOURCES, TOPIC } from './settings.js';
-import { byTopic, catchUp, flattened, inWords, keyOf, movesOf, partitionsOf, topicsOf, type Partition, type PartitionName } from './view.js';
+import { byTopic, flattened, inWords, keyOf, movesOf, partitionsOf, topicsOf, type Partition, type PartitionName } from './view.js';
 import * as wire from './wire/requests.js';
 import { REQUEST_MS, type Session } from './wire/session.js';
 
+interface Position extends PartitionName {
+  readonly offset: number;
+  /** What the consumer has committed with it. */
+  readonly note?: string | null;
+}
+
 interface Group {
   readonly name: string;
-  readonly offsets: readonly (PartitionName & { readonly offset: number })[];
+  /** The offsets of a share group are those of its first messages that are not acknowledged. */
+  readonly isShareGroup?: true;
+  readonly offsets: readonly Position[];
 }
 
 interface Configured {
@@ -52,6 +60,12 @@ const configuredOn = async (session: Session): Promise<Configured[]> => {
   return found;
 };
 
+const positionsOf = async (session: Session, { name, isShareGroup }: Omit<Group, 'offsets'>): Promise<Position[]> => {
+  const { groupNotFound } = wire.CODES;
+  if (!isShareGroup) return flattened((await session.ask(wire.FETCH_OFFSETS, { group: name, topics: null, onlyStable: false }, groupNotFound)).topics);
+  return (await session.ask(wire.FETCH_SHARE_OFFSETS, { groups: [{ name, topics: null }] }, groupNotFound)).groups.flatMap(({ topics }) => flattened(topics));
+};
+
 /** Each group is known only to the leader of its partition of the offsets. */
 const groupsOf = async (cluster: Cluster, partitions: readonly Partition[]): Promise<Group[]> => {
   const stores = partitions.filter(({ topic }) => topic === '__consumer_offsets');
@@ -60,10 +74,11 @@ const groupsOf = async (cluster: Cluster, partitions: readonly Partition[]): Pro
   const [saved, groups] = [new Set(partitions.filter(({ isInternal }) => !isInternal).map(keyOf)), [] as Group[]];
   for (const id of new Set(stores.map(({ leader }) => leader))) {
     const session = await cluster.on(cluster.member(id));
-    for (const { name } of (await session.ask(wire.LIST_GROUPS, { states: [] })).groups) {
-      const all = flattened((await session.ask(wire.FETCH_OFFSETS, { group: name, topics: null, onlyStable: false }, wire.CODES.groupNotFound)).topics);
-      const offsets = all.filter((each) => each.offset >= 0 && saved.has(keyOf(each))).map(({ topic, index, offset }) => ({ topic, index, offset }));
-      if (offsets.length > 0) groups.push({ name, offsets });
+    for (const { name, protocol } of (await session.ask(wire.LIST_GROUPS, { states: [] })).groups) {
+      const group = { name, ...(protocol === 'share' && { isShareGroup: true as const }) };
+      const all = (await positionsOf(session, group)).filter((each) => each.offset >= 0 && saved.has(keyOf(each)));
+      const offsets = all.map(({ topic, index, offset, note }) => ({ topic, index, offset, ...(note ? { note } : {}) }));
+      if (offsets.length > 0) groups.push({ ...group, offsets });
     }
   }
   const session = await cluster.any();
@@ -98,15 +113,23 @@ export const readDefinitions = async (cluster: Cluster): Promise<Definitions> =>
   };
 };
 
-/** Restored topics begin at 0. With its former offset, a group would skip that many new messages. */
-const createGroup = async (cluster: Cluster, session: Session, { name, offsets }: Group): Promise<void> => {
-  const topics = byTopic(offsets.map((each) => ({ ...each, offset: 0, epoch: -1, note: '' })));
-  for (const { id } of (await session.ask(wire.FIND_COORDINATORS, { type: 0, keys: [name] })).coordinators)
-    await (await cluster.on(cluster.member(id))).ask(wire.COMMIT_OFFSETS, { group: name, generation: -1, member: '', instance: null, topics });
+const createGroup = async (cluster: Cluster, session: Session, { name, isShareGroup, offsets }: Group): Promise<void> => {
+  const topics = byTopic(offsets.map((each) => ({ ...each, epoch: -1, note: each.note ?? '' })));
+  for (const { id } of (await session.ask(wire.FIND_COORDINATORS, { type: 0, keys: [name] })).coordinators) {
+    const coordinator = await cluster.on(cluster.member(id));
+    if (isShareGroup) await coordinator.ask(wire.SET_SHARE_OFFSETS, { group: name, topics });
+    else await coordinator.ask(wire.COMMIT_OFFSETS, { group: name, generation: -1, member: '', instance: null, topics });
+  }
 };
 
-export const applyDefinitions = async (cluster: Cluster, saved: Definitions, wait: PeerWait): Promise<void> => {
-  const step = (work: (session: Session) => Promise<unknown>): Promise<void> => cluster.until(wait, async (session) => void (await work(session)));
+const stepsOn =
+  (cluster: Cluster, wait: PeerWait) =>
+  (work: (session: Session) => Promise<unknown>): Promise<void> =>
+    cluster.until(wait, async (session) => void (await work(session)));
+
+/** Also sets the parameters, which are the topics' defaults. */
+export const createTopics = async (cluster: Cluster, saved: Definitions, wait: PeerWait): Promise<void> => {
+  const step = stepsOn(cluster, wait);
   await step((session) => alterSettings(session, BROKER, [[ALL_BROKERS, saved.parameters]]));
   await step((session) => applyDynamic(session, cluster.peers.parameters));
   // One by one, since the controller limits the partitions of a request.
@@ -115,10 +138,16 @@ export const applyDefinitions = async (cluster: Cluster, saved: Definitions, wai
     const topics = [{ ...topic, copies: Math.min(topic.copies, cluster.peers.members.length), assignments: [], settings }];
     await step((session) => session.ask(wire.CREATE_TOPICS, { topics, timeoutMs: REQUEST_MS, validateOnly: false }, wire.CODES.topicExists));
   }
+  await step(async () => cluster.catchUp());
+};
+
+/** Applies all but what `createTopics` does. */
+export const applyDefinitions = async (cluster: Cluster, saved: Definitions, wait: PeerWait): Promise<void> => {
+  const step = stepsOn(cluster, wait);
   await step(async (session) => replaceAcls(session, await aclsOn(session), saved.acls));
   await step((session) => alterQuotas(session, saved.quotas, 'set'));
   for (const { type, name, settings } of saved.configured ?? []) await step((session) => alterSettings(session, type, [[name, settings]]));
-  await step(async () => catchUp(await cluster.all()));
+  await step(async () => cluster.catchUp());
   for (const group of saved.groups) await step((session) => createGroup(cluster, session, group));
 };
 
@@ -139,5 +168,5 @@ export const promisesOf = ({ topics, acls, quotas, groups, configured = [] }: De
           .join(', ')}`,
     ),
   ),
-  ...groups.flatMap(({ name, offsets }) => offsets.map((offset) => `group ${name} on ${keyOf(offset)}`)),
+  ...groups.flatMap(({ name, offsets }) => offsets.map((offset) => `group ${name} at offset ${offset.offset} of ${keyOf(offset)}`)),
 ];

@@ -1,7 +1,7 @@
 import type { EngineRegistry, PeersDriver } from '@holdfast/domain';
 import { surveyOf } from '../kit/disk-survey.js';
 import { PASSWORDS } from './accounts.js';
-import { BACKUPS } from './backups.js';
+import { backupsWithin } from './backups/index.js';
 import { INTERNAL_PASSWORDS, PEER_PASSWORDS } from './internal-passwords.js';
 import { LAYOUT } from './layout.js';
 import * as membership from './membership.js';
@@ -30,5 +30,5 @@ const disk = { survey: surveyOf(LAYOUT.data, '__cluster_metadata-0') };
 const passwords = { passwords: PASSWORDS, internalPasswords: INTERNAL_PASSWORDS, peerPasswords: PEER_PASSWORDS };
 
 export const KAFKA_DRIVERS: EngineRegistry = {
-  kafka: [{ topology: 'peers', server, ...passwords, monitor: MONITOR, disk, backups: BACKUPS, tuning: KAFKA_TUNING, terminal }],
+  kafka: [{ topology: 'peers', server, ...passwords, monitor: MONITOR, disk, backups: backupsWithin(), tuning: KAFKA_TUNING, terminal }],
 };

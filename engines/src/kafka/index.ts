@@ -1,4 +1,5 @@
 // With which tests look into a running cluster.
+export { backupsWithin } from './backups/index.js';
 export { withCluster } from './cluster.js';
 export { readDefinitions } from './definitions.js';
 export { alterSettings, readSettings, SOURCES, TOPIC } from './settings.js';

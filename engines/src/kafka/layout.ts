@@ -15,6 +15,9 @@ export const LAYOUT = {
   heap: 'heap-size',
   /** Exists while `data` is being formatted. */
   unfinished: 'format-unfinished',
+  /** With which backups read and write messages. */
+  classes: 'backup-classes',
+  restored: 'restored-backup.json',
 } as const;
 
 export const pathOn = ({ machine }: Pick<EngineNode, 'machine'>, relative: string): string => `${machine.dataDirectory}/${relative}`;

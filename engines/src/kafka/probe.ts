@@ -15,7 +15,7 @@ import { DEFAULT_COPIES, RELEASE, type Settings } from './configuration.js';
 import { verdictOn, warningsOn, type Observed } from './health.js';
 import { controllerOf, copiesFor, SERVICE } from './layout.js';
 import { brokerSettings } from './settings.js';
-import { brokersOf, endOffsetsOf, minimumsOf, movesOf, ownIdOf, partitionsOf, quorumOf, unfenced } from './view.js';
+import { brokersOf, minimumsOf, movesOf, offsetsOf, ownIdOf, partitionsOf, quorumOf, unfenced } from './view.js';
 import { Session, withSession } from './wire/session.js';
 
 /** An election is over sooner. */
@@ -134,9 +134,10 @@ export const MONITOR: EngineMonitor = {
   probe: (node, superuser) => {
     let [writes, before] = [0, new Map<string, number>()];
     return keptProbe(node, superuser, async ({ session, id, settings }): Promise<ServerActivity> => {
-      const ends = await endOffsetsOf(
+      const ends = await offsetsOf(
         session,
         (await partitionsOf(session, [])).filter(({ leader, isInternal }) => leader === id && !isInternal),
+        'next',
       );
       for (const [key, end] of ends) writes += Math.max(0, end - (before.get(key) ?? end));
       before = ends;

@@ -45,7 +45,7 @@ const FORCED_STOP_MS = 20_000;
 
 type Host = Pick<EngineNode, 'machine' | 'engineVersion' | 'memoryBytes'>;
 
-const jarsOf = async ({ machine, engineVersion }: Host): Promise<string> => `${(await machine.ensureSoftware(SERVICE, engineVersion)).binDirectory}/lib`;
+export const jarsOf = async ({ machine, engineVersion }: Host): Promise<string> => `${(await machine.ensureSoftware(SERVICE, engineVersion)).binDirectory}/lib`;
 
 /** Installs what is missing, and returns the command up to the main class. */
 export const javaCommand = async (node: Host, use: 'flags' | 'toolFlags'): Promise<Command['argv']> => {

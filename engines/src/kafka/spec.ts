@@ -10,14 +10,17 @@ const THROTTLED =
   'Each node receives partitions at 50 MiB/s, unless the parameter follower.replication.throttled.rate says otherwise. ' +
   'That limit is lifted for a move that does not gain on its producers.';
 const NO_AUTO_CREATION = 'Unlike Kafka’s default, topics are not created at their first use, unless you set auto.create.topics.enable.';
-const NO_MESSAGES = 'Backups of Kafka hold no messages.';
+const RETENTION_RAISED = {
+  is: 'left',
+  says: 'A topic that would delete restored messages within a day gets the backup’s age added to its retention.ms. The operation names such topics.',
+} as const;
 
 const PEERS: PeersTrait = {
   modes: {
     single: {
       ...WITHOUT_COPIES,
       warnings: {
-        deploy: `${NO_MESSAGES} If the only node is lost, so are they. ${NO_AUTO_CREATION}`,
+        deploy: `If the only node is lost, so are the messages since the last backup. ${NO_AUTO_CREATION}`,
         add: 'Existing topics keep one replica, so losing any node loses messages. With three nodes, restart the cluster so that new topics get three.',
       },
     },
@@ -26,7 +29,7 @@ const PEERS: PeersTrait = {
       hasVoters: true,
       keepsCopies: true,
       warnings: {
-        deploy: `${NO_MESSAGES} Only a topic's replicas protect them. ${NO_AUTO_CREATION}`,
+        deploy: NO_AUTO_CREATION,
         add: THROTTLED,
         remove: THROTTLED,
         drain: THROTTLED,
@@ -39,10 +42,10 @@ const PEERS: PeersTrait = {
   passwordRestarts: 3,
   safeWrites: 'Messages sent with acks=all to a topic with three replicas survive the loss of one node.',
   restoreGives:
-    'A restore gives empty topics with their partitions and settings, ACLs, quotas, and consumer groups at offset 0. It gives no messages. ' +
-    'The former offsets are only recorded in the backup. Users other than the application and the administrator must be created again. ' +
+    'A restore gives the topics with their settings and committed messages, ACLs, quotas and groups. Messages keep their partition, order, key, headers ' +
+    'and time, but get new offsets. The positions of groups are translated; offsets that applications keep elsewhere are no longer valid. ' +
+    'A transaction that ran during the backup may be there in part. Users other than the application and the administrator must be created again. ' +
     'A topic gets at most one replica for each node.',
-  backupsLack: 'All messages: backups of Kafka hold none, so an undeleted cluster has empty topics.',
 };
 
 const TRAITS: EngineTraits = {
@@ -57,9 +60,16 @@ const TRAITS: EngineTraits = {
         says: 'This backup is from an earlier release, and lacks the settings of groups, topics’ throttles, and most settings made in a terminal.',
       },
     },
-    jobs: 'none',
+    jobs: { ...ALWAYS_KEPT, restore: RETENTION_RAISED, undelete: RETENTION_RAISED },
     links: 'none',
     volatileData: 'none',
+    records: {
+      ...ALWAYS_KEPT,
+      savedSince: {
+        detail: 'messages',
+        says: 'This backup is from an earlier release, and holds no messages: its topics are restored empty, with their groups at offset 0.',
+      },
+    },
   },
   shortName: 'kf',
   serverPort: CLIENT_PORT,

@@ -104,6 +104,11 @@ export const partitionsOf = async (session: Session, moves: readonly RunningMove
   );
 };
 
+export const topicIdsOf = async (session: Session): Promise<Map<string, string>> => {
+  const { topics } = await session.ask(wire.METADATA, { topics: null, create: false, withOperations: false }, wire.CODES.unknownTopic);
+  return new Map(topics.map(({ name, id }) => [name, id]));
+};
+
 /** Gives a partition's `min.insync.replicas` as it is set, which may exceed its replicas. */
 export type Minimums = (partition: PartitionName) => number;
 
@@ -113,8 +118,8 @@ export const minimumsOf = async (session: Session, partitions: readonly Partitio
 };
 
 /** Of those partitions that the session's broker leads, by `keyOf`. */
-export const endOffsetsOf = async (session: Session, partitions: readonly PartitionName[]): Promise<Map<string, number>> => {
-  const topics = byTopic(partitions.map(({ topic, index }) => ({ topic, index, epoch: -1, time: -1 })));
+export const offsetsOf = async (session: Session, partitions: readonly PartitionName[], which: 'first' | 'next'): Promise<Map<string, number>> => {
+  const topics = byTopic(partitions.map(({ topic, index }) => ({ topic, index, epoch: -1, time: which === 'first' ? -2 : -1 })));
   const ends = flattened((await session.ask(wire.LIST_OFFSETS, { replica: -1, onlyCommitted: false, topics }, ...wire.TRANSIENT_CODES)).topics);
   return new Map(ends.filter(({ error }) => error === 0).map((end) => [keyOf(end), end.offset]));
 };

@@ -87,6 +87,6 @@ export const SUBJECT: PeersSubject = {
   mode: 'multi-primary',
   connect,
   parameter: { name: 'num.partitions', value: '3' },
-  restoresRecords: false,
+  restoresRecords: true,
   encrypts: true,
 };

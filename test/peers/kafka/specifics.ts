@@ -275,8 +275,10 @@ export const restored = async (copy: PeersScene): Promise<void> => {
     topics: [{ name: 'kept', partitions: 4, copies: 1, settings: { 'retention.ms': '-1' } }],
     parameters: { 'log.retention.ms': '86400000' },
     quotas: [{ entity: [{ name: 'reports' }], limits: [{ value: 5000 }] }],
-    groups: [{ name: 'billing', offsets: Array.from({ length: 4 }, () => ({ offset: 0 })) }],
+    groups: [{ name: 'billing', offsets: expect.objectContaining({ length: 4 }) }],
   });
+  // The group had read all before the backup, and one message was written to the copy.
+  expect(await asClient(copy, (client) => client.read('kept', 'billing'))).toHaveLength(1);
   expect(found.acls).toContainEqual(expect.objectContaining({ principal: 'User:reports', name: 'kept' }));
   await expectRenewalAfterExpiry(copy);
   await expectGrowth(copy);

@@ -223,8 +223,33 @@ export const COMMIT_OFFSETS = change(
   { group: text, generation: int32, member: text, instance: optional, topics: byTopic(position) },
   { throttleMs: int32, topics: byTopic({ error: int16 }) },
 );
+export const FETCH_SHARE_OFFSETS = query(
+  'read a share group’s offsets',
+  [90, 0],
+  { groups: rows({ name: text, topics: selection }) },
+  {
+    throttleMs: int32,
+    groups: rows({
+      name: text,
+      topics: rows({ name: text, id: uuid, partitions: rows({ index: int32, offset: int64, epoch: int32, ...outcome }) }),
+      ...outcome,
+    }),
+  },
+);
+export const SET_SHARE_OFFSETS = change(
+  'set a share group’s offsets',
+  [91, 0],
+  { group: text, topics: byTopic({ offset: int64 }) },
+  { ...head, topics: rows({ name: text, id: uuid, partitions: rows({ index: int32, ...outcome }) }) },
+);
+export const DELETE_RECORDS = change(
+  'delete messages',
+  [21, 2],
+  { topics: byTopic({ offset: int64 }), timeoutMs: int32 },
+  { throttleMs: int32, topics: byTopic({ first: int64, error: int16 }) },
+);
 export const LIST_OFFSETS = query(
-  'read end offsets',
+  'read offsets',
   [2, 6],
   { replica: int32, onlyCommitted: bool, topics: byTopic({ epoch: int32, time: int64 }) },
   { throttleMs: int32, topics: byTopic({ error: int16, time: int64, offset: int64, epoch: int32 }) },

@@ -1,4 +1,4 @@
-import { ABSENT_CLUSTER, makesCluster, type ClusterEvent, type DeployClusterInput } from '@holdfast/domain';
+import { ABSENT_CLUSTER, makesCluster, transferWarnings, type ClusterEvent, type DeployClusterInput } from '@holdfast/domain';
 import { specOf } from '@holdfast/engines/specs';
 import {
   CLUSTER_ID,
@@ -130,8 +130,11 @@ describe('peers', () => {
     expect(planOf('delete-cluster', shape).names).toContain('disconnect-clients take-last-backup');
   });
 
-  it.each([{}, { skipLastBackup: true }])('say first what no backup holds when they are deleted with %j', (input) => {
-    expect(planOf('delete-cluster', peersShape('kafka', 3), input).dataAtRisk).toMatch(/^All messages/);
+  it.each(['restore', 'undelete'] as const)('say in a plan to %s that an earlier release’s backup of Kafka has no messages', (transfer) => {
+    const source = existing(...servingCluster(peersShape('kafka', 3)));
+    const saysSo = (details: Record<string, string>): boolean =>
+      transferWarnings(specOf('kafka'), transfer, source, { parts: [{ details }] }).some((text) => text.includes('holds no messages'));
+    expect([saysSo({ groupSettings: 'saved' }), saysSo({ messages: 'saved' })]).toEqual([true, false]);
   });
 
   it.each(['add-node', 'reboot-cluster'])('name the settings that %s resets', (kind) => {
