@@ -154,7 +154,7 @@ describe(`a cluster of ${subject.engine}`, () => {
     await operate('POST', `${PATH}/clones`, { name: CLONE, nodes: 1, noBackups: true });
     expect((await targetOf(stack, subject, CLONE)).password).not.toBe((await targetOf(stack, subject, NAME)).password);
     await connected(async (client) => {
-      for (const table of [writes, newest]) expect(await table.missing(client)).toEqual(subject.restoresRecords ? [] : table.acknowledged);
+      for (const table of [writes, newest]) expect(await table.missing(client)).toEqual([]);
       await newest.add(client);
     }, CLONE);
     expect(await connected((client) => newest.missing(client))).toEqual(newest.acknowledged.slice(-1));

@@ -167,7 +167,7 @@ describe(`a cluster of ${CHOSEN}`, () => {
     expect(await leftovers(stack, id)).toEqual({ processes: [], directories: [] });
     await operate('POST', `${PATH}/undelete`);
     expect((await targetOf(stack, subject, NAME)).password).toBe(password);
-    expect(await connected((client) => writes.missing(client))).toEqual(subject.restoresRecords ? [] : writes.acknowledged);
+    expect(await connected((client) => writes.missing(client))).toEqual([]);
   });
 
   check('has left no secret in an event, a history, the arguments of a process or a file that others can read', async () => {

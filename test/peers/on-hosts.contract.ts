@@ -89,10 +89,10 @@ export const peersOnHosts = (startHosts: () => Promise<Hosts>, alsoDrained: read
       if (state === 'stuck' || endedAt !== undefined) return expect({ state, problem, stuck }).toEqual({ state: 'succeeded' });
     }
   };
-  const expectWhole = async (nodes = nodesOf(subject), missing: number[] = []): Promise<void> => {
+  const expectWhole = async (nodes = nodesOf(subject)): Promise<void> => {
     await holdsSoon(async () => expect(await health()).toMatchObject({ state: 'healthy' }), NOTICED_MS);
     expect(await addresses()).toHaveLength(nodes);
-    expect(await connected((client) => writes.add(client, 10).then(() => writes.missing(client)))).toEqual(missing);
+    expect(await connected((client) => writes.add(client, 10).then(() => writes.missing(client)))).toEqual([]);
   };
   const unnoticed = async (work: () => Promise<void>): Promise<void> => {
     const { errors, count } = await connected((client) => writes.during(client, work));
@@ -223,7 +223,7 @@ export const peersOnHosts = (startHosts: () => Promise<Hosts>, alsoDrained: read
       await deleteCluster(NAME, {});
       await hosts.supply(stack, seeds.length, prepare, () => operate('POST', `${PATH}/undelete`, { noBackups: true }));
       expect((await targetOf(stack, subject, NAME)).password).toBe(password);
-      await expectWhole(seeds.length, subject.restoresRecords ? [] : [...writes.acknowledged]);
+      await expectWhole(seeds.length);
     });
   }
 

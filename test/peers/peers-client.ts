@@ -33,8 +33,6 @@ export interface PeersSubject {
   connect(target: PeersTarget): Promise<PeersClient>;
   /** A valid parameter that is not the default. */
   readonly parameter: { readonly name: string; readonly value: string };
-  /** False if a restore gives tables or topics without their contents. */
-  readonly restoresRecords: boolean;
   /** False if the build that is tested has no TLS. */
   readonly encrypts: boolean;
   /** For a protocol that begins unencrypted: does what precedes the TLS handshake. */

@@ -92,7 +92,7 @@ export const peersContract = (contract: PeersContract): void =>
       await copy.twice(() => copy.part('backups').restore({ ...job, chain: [backup] }));
       await copy.settled();
       await copy.connected(async (client) => {
-        expect((await client.read(writes.name)).sort((one, other) => one - other)).toEqual(subject.restoresRecords ? ids : []);
+        expect((await client.read(writes.name)).sort((one, other) => one - other)).toEqual(ids);
         await writes.add(client);
       });
       await expect(copy.connected((client) => client.read(writes.name), scene.credentials.application)).rejects.toThrow();

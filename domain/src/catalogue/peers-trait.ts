@@ -41,8 +41,6 @@ export interface PeersTrait {
   readonly safeWrites: string;
   /** Sentences that say exactly what a restore gives, and what it does not. */
   readonly restoreGives: string;
-  /** A sentence that names data which no backup holds, and which a deletion therefore destroys. */
-  readonly backupsLack?: string;
   /** Its backups have `admitClients`, so a deletion's last backup misses no write. */
   readonly shutsClientsOut?: true;
 }

@@ -2,10 +2,9 @@ import { rm } from 'node:fs/promises';
 import { basename } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { expect } from '@jest/globals';
-import { subjectOf } from '../../peers/subjects.js';
 import type { Json } from '../../support/api-client.js';
 import { holdsSoon } from '../../support/holds-soon.js';
-import { archivesLog, capturesChanges, hasEndpoint, hasOnePrimary, isOfPeers, isOnServers, isSql, type Chapter } from '../chapter.js';
+import { archivesLog, capturesChanges, hasEndpoint, hasOnePrimary, isOnServers, isSql, type Chapter } from '../chapter.js';
 import type { NamedChange } from '../differences.js';
 import { writeDirectly } from '../direct-writer.js';
 import type { Inventory } from '../inventory/index.js';
@@ -182,8 +181,6 @@ export const backUp = async ({ operator }: Life): Promise<string> => {
   return (await operator.get('/backups')).items.find(({ origin }) => origin === 'manual')!.id;
 };
 
-export const restoresRows = async (journey: Journey): Promise<boolean> => !isOfPeers(journey) || (await subjectOf(journey.engine)).restoresRecords;
-
 const markRestorePoint = async (life: Life) => ({
   before: await life.application.nextWrite(),
   point: archivesLog(life.journey) ? { at: await timeBetweenWrites() } : { backup: await backUp(life) },
@@ -207,7 +204,7 @@ const copyOf = (journey: Journey): object => ({ name: COPY, ...(hasOnePrimary(jo
 
 const examineCopy = async (life: Life, operation: Json, lastWrite: number, ...changes: NamedChange[]): Promise<Inventory> => {
   const copy = await life.compareCopy(COPY, operation, ...IN_A_COPY, ...changes);
-  if (await restoresRows(life.journey)) expect(await life.application.missing(COPY, lastWrite)).toEqual([]);
+  expect(await life.application.missing(COPY, lastWrite)).toEqual([]);
   for (const { label } of life.logins.filter((login) => ['application', 'administrator'].includes(login.label)))
     if (copy[`login/${label}`] !== 'refused') life.findings.push(`${operation.kind}: the source's ${label} can log in to the copy`);
   const plan = JSON.stringify(operation.plan);

@@ -6,7 +6,7 @@ import { capturesChanges, isOfPeers, type Chapter } from '../chapter.js';
 import type { NamedChange } from '../differences.js';
 import type { Life } from '../life.js';
 import { ACME } from './acme.js';
-import { restoresRows, USERS_NOT_KEPT } from './backups.js';
+import { USERS_NOT_KEPT } from './backups.js';
 import { CAPTURE_ENDS, rotate } from './settings.js';
 
 const SLOTS_ARE_GONE: NamedChange = [/^slot\/|^cluster\/cdc$/, /Create the slots again/];
@@ -26,7 +26,6 @@ export const END: readonly Chapter[] = [
       const password = await capturePassword();
       const deleteAndUndelete = async () => {
         await deleteCluster(life);
-        if (!(await restoresRows(journey))) life.application.acknowledged = [];
         return operator.run('undelete-cluster', journey.provider === 'ssh' ? site.placement : {});
       };
       // The deletion of peers does not disconnect clients before the last backup.

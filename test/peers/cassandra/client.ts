@@ -26,7 +26,6 @@ export const SUBJECT: PeersSubject = {
   version: '5',
   mode: 'multi-primary',
   parameter: { name: 'tombstone_warn_threshold', value: '2000' },
-  restoresRecords: true,
   encrypts: true,
   connect: async (target) => {
     const client = await connectTo(target);

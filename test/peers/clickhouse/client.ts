@@ -23,7 +23,6 @@ export const SUBJECT: PeersSubject = {
   version: '26',
   mode: 'sharded',
   parameter: { name: 'max_execution_time', value: '600' },
-  restoresRecords: true,
   encrypts: true,
   portsOfStandIn: [18123, 19000],
   connect: async (target) => {

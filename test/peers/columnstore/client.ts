@@ -16,7 +16,6 @@ export const SUBJECT: PeersSubject = {
   version: '10.11',
   mode: 'single',
   parameter: { name: 'group_concat_max_len', value: '4096' },
-  restoresRecords: true,
   encrypts: true,
   // In /var/log and /var/lib. The second could hold an owner's data, so nothing removes it.
   leftByPackages: ['mariadb', 'mysql'],

@@ -8,7 +8,6 @@ export const SUBJECT: PeersSubject = {
   version: '1',
   mode: 'single',
   parameter: { name: 'max-select-series', value: '5000' },
-  restoresRecords: true,
   encrypts: true,
 
   async connect({ seeds, user, password, database, authority }) {

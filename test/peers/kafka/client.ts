@@ -87,6 +87,5 @@ export const SUBJECT: PeersSubject = {
   mode: 'multi-primary',
   connect,
   parameter: { name: 'num.partitions', value: '3' },
-  restoresRecords: true,
   encrypts: true,
 };

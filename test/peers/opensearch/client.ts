@@ -46,6 +46,5 @@ export const SUBJECT: PeersSubject = {
   mode: 'multi-primary',
   connect,
   parameter: { name: 'search.max_buckets', value: '20000' },
-  restoresRecords: true,
   encrypts: true,
 };

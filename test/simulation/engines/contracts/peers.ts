@@ -44,7 +44,7 @@ export const simulatedPeers = (): PeersContract => {
 
   const parameter = { name: 'search.max_buckets', value: '20000' };
   return {
-    subject: { engine, version: '2', mode: 'multi-primary', parameter, restoresRecords: true, encrypts: false, connect },
+    subject: { engine, version: '2', mode: 'multi-primary', parameter, encrypts: false, connect },
     simulated: {
       parts: { ...commonParts(world, true), topology: 'peers', server: peersModel(world).driver(engine), backups: backups.driver(undefined) },
       provider: { ...provider, create },

@@ -7,7 +7,7 @@ import { conflict, invalid, namesOf } from '../../lib/plan-operation.js';
 import { CLEAN_UP } from '../backups/back-up-cluster.js';
 import { closeEndpoint, ONLY_READS, stopNodes } from '../shared/common-steps.js';
 import { standbyRescueAdvice } from '../shared/copies/upgrade-switch.js';
-import { lackedByBackups, restoreWarnings, shutsClientsOut } from '../shared/peers-rules.js';
+import { restoreWarnings, shutsClientsOut } from '../shared/peers-rules.js';
 
 const INPUT = {
   noBackup: { type: 'flag', description: 'Take no last backup, and destroy all earlier backups immediately. Nothing can be recovered.' },
@@ -90,7 +90,7 @@ export const deleteCluster = operation<typeof INPUT, Input>({
       nodesTouched: nodes,
       writes: 'none',
       destroys: nodes,
-      dataAtRisk: [...(input.noBackup === true ? [] : lackedByBackups(cluster)), dataAtRisk(cluster, input)].join(' '),
+      dataAtRisk: dataAtRisk(cluster, input),
       warnings: [
         input.noBackup === true ? `All data of ${name} is destroyed, and all its backups.` : fateOfBackups(name, input),
         ...(input.noBackup === true ? [] : restoreWarnings(cluster)),
@@ -213,7 +213,7 @@ const forgetCluster = (given: RunbookGiven<Input>): RunbookSummary => {
     nodesTouched: nodes,
     writes: 'none',
     destroys: nodes,
-    dataAtRisk: [...lackedByBackups(cluster), `All data of ${name} that is not in an earlier backup.`].join(' '),
+    dataAtRisk: `All data of ${name} that is not in an earlier backup.`,
     warnings: [
       `Nothing is stopped: if the host is still running without Holdfast, clients can write to ${name}, and those writes are lost.`,
       `If Holdfast runs on that host again, it stops ${left.join(', ')}, and removes them with their data 72 hours later.`,

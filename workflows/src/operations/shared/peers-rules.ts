@@ -127,9 +127,6 @@ export const restoreWarnings = ({ engine }: EngineAndMode): string[] => [findTra
 
 export const shutsClientsOut = ({ engine }: EngineAndMode): boolean => findTraits(engine)?.peers?.shutsClientsOut === true;
 
-/** What a deletion loses whichever backups there are. Empty for most engines. */
-export const lackedByBackups = ({ engine }: EngineAndMode): string[] => [findTraits(engine)?.peers?.backupsLack ?? []].flat();
-
 /** @param why completes a sentence that begins with the engine's name */
 export const refusalOfEngine = ({ engine }: EngineAndMode, code: string, why: string): Refusal => conflict(code, `${specOf(engine).title} ${why}`);
 
