@@ -2,7 +2,7 @@
 export interface Figure {
   readonly bench: string;
   readonly what: string;
-  readonly unit: 'ms' | 'facts/s' | 'appends/s' | 'MB' | 'rows' | 'facts' | 'probes/s' | 'segments/s' | 'µs' | '%' | 'tps';
+  readonly unit: 'ms' | 'facts/s' | 'appends/s' | 'MB' | 'MB/s' | 'rows' | 'facts' | 'probes/s' | 'segments/s' | 'µs' | '%' | 'tps';
   /** Median over the runs, unless `what` names another rank. */
   readonly ours: number;
   /** The same done by raw commands or a peer in the same run. */

@@ -9,6 +9,7 @@ import { addNode } from './add-node.js';
 import { append } from './append.js';
 import { archiveCheck } from './archive-check.js';
 import { audit } from './audit.js';
+import { backupKafka } from './backup-kafka.js';
 import { backupMemory } from './backup-memory.js';
 import { archivePeers, backupPeers } from './backup-peers.js';
 import { backupLatency, backups } from './backups.js';
@@ -44,7 +45,7 @@ import { watch } from './watch.js';
 
 const BENCHMARKS: readonly Benchmark[] = [
   ...[append, replay, longHistory, stepOverhead, accept, clustersList, audit, dashboard, deploy, addNode, resync, backups, backupLatency, migration, promote],
-  ...[backupMemory, endpoint],
+  ...[backupMemory, backupKafka, endpoint],
   ...[failover, failoverOverSsh, detection, watch, pauses, resharding, docker, leases, installedPackage, backupPeers, archivePeers, archiveCheck, fleet],
   cloudMachines,
   compare,

@@ -176,16 +176,19 @@ export const BACKUPS: readonly Chapter[] = [
 ];
 
 /** Returns the backup's id. */
-export const backUp = async ({ operator }: Life): Promise<string> => {
-  await operator.run('back-up-cluster');
+export const backUp = async ({ operator }: Life, input?: object): Promise<string> => {
+  await operator.run('back-up-cluster', input);
   return (await operator.get('/backups')).items.find(({ origin }) => origin === 'manual')!.id;
 };
 
-const markRestorePoint = async (life: Life) => ({
-  before: await life.application.nextWrite(),
-  point: archivesLog(life.journey) ? { at: await timeBetweenWrites() } : { backup: await backUp(life) },
-  after: await life.application.nextWrite(),
-});
+/** In Kafka, it is an incremental backup. */
+const markRestorePoint = async (life: Life) => {
+  const parentId = life.journey.engine === 'kafka' ? await backUp(life) : undefined;
+  const before = await life.application.nextWrite();
+  const point = archivesLog(life.journey) ? { at: await timeBetweenWrites() } : { backup: await backUp(life, parentId ? { incremental: true } : {}) };
+  if (parentId) expect((await life.operator.get('/backups')).items).toContainEqual(expect.objectContaining({ id: point.backup, parentId }));
+  return { before, point, after: await life.application.nextWrite() };
+};
 
 const restorablePoint = async (life: Life) => {
   const { at } = (life.restorePoint ??= await markRestorePoint(life)).point;

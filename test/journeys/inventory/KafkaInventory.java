@@ -2,16 +2,19 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 
 import java.io.*;
 import java.net.*;
+import java.time.Duration;
 import java.util.*;
 import java.util.concurrent.Executors;
 import org.apache.kafka.clients.admin.*;
 import org.apache.kafka.clients.admin.ConfigEntry.ConfigSource;
-import org.apache.kafka.clients.consumer.OffsetAndMetadata;
+import org.apache.kafka.clients.consumer.*;
+import org.apache.kafka.clients.producer.*;
 import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.acl.*;
 import org.apache.kafka.common.config.ConfigResource;
 import org.apache.kafka.common.quota.*;
 import org.apache.kafka.common.resource.*;
+import org.apache.kafka.common.serialization.*;
 
 /** Reads `REQUEST PROPERTIES VERB ARGUMENTS...`, and prints `REQUEST ok ENTRIES`, encoded like a URL's query, or `REQUEST failed ERROR`. */
 public class KafkaInventory {
@@ -19,11 +22,15 @@ public class KafkaInventory {
       "inv_throttled", Map.of("follower.replication.throttled.replicas", "*"),
       "inv_single", Map.of("min.insync.replicas", "1"));
 
+  static final TopicPartition ORDERS = new TopicPartition("inv_orders", 0);
+
   final StringJoiner entries = new StringJoiner("&");
   final Admin admin;
+  final Properties settings;
 
-  KafkaInventory(Admin admin) {
+  KafkaInventory(Admin admin, Properties settings) {
     this.admin = admin;
+    this.settings = settings;
   }
 
   public static void main(String[] arguments) {
@@ -38,7 +45,7 @@ public class KafkaInventory {
       var settings = new Properties();
       settings.load(new StringReader(words.get(1)));
       try (var admin = Admin.create(settings)) {
-        System.out.println(words.get(0) + " ok " + new KafkaInventory(admin).run(words.get(2), words.subList(3, words.size())));
+        System.out.println(words.get(0) + " ok " + new KafkaInventory(admin, settings).run(words.get(2), words.subList(3, words.size())));
       }
     } catch (Throwable error) {
       System.out.println(words.get(0) + " failed " + error.toString().replace('\n', ' '));
@@ -55,6 +62,7 @@ public class KafkaInventory {
       case "read-cluster" -> {
         readTopics();
         readGroups();
+        readOrders();
         readAccounts();
         readSettings("setting/cluster/", new ConfigResource(ConfigResource.Type.BROKER, ""), ConfigSource.DYNAMIC_DEFAULT_BROKER_CONFIG);
       }
@@ -71,9 +79,27 @@ public class KafkaInventory {
   }
 
   void createGroup() throws Exception {
-    admin.alterConsumerGroupOffsets("inv_reports", Map.of(new TopicPartition("inv_orders", 0), new OffsetAndMetadata(0))).all().get();
+    admin.alterConsumerGroupOffsets("inv_reports", Map.of(ORDERS, new OffsetAndMetadata(writeOrders(), "a note"))).all().get();
     var timeout = new AlterConfigOp(new ConfigEntry("consumer.session.timeout.ms", "50000"), AlterConfigOp.OpType.SET);
     admin.incrementalAlterConfigs(Map.of(new ConfigResource(ConfigResource.Type.GROUP, "inv_reports"), List.of(timeout))).all().get();
+  }
+
+  /** Returns the offset of the last order. After an aborted transaction, a restore gives it another. */
+  long writeOrders() throws Exception {
+    settings.put("transactional.id", "inv_writer");
+    try (var producer = new KafkaProducer<>(settings, new StringSerializer(), new StringSerializer())) {
+      producer.initTransactions();
+      long offset = 0;
+      for (var key : List.of("aborted", "paid", "deleted", "unread")) {
+        var order = new ProducerRecord<>(ORDERS.topic(), ORDERS.partition(), key, key.equals("deleted") ? null : "an order");
+        order.headers().add("shop", key.getBytes(UTF_8));
+        producer.beginTransaction();
+        offset = producer.send(order).get().offset();
+        if (key.equals("aborted")) producer.abortTransaction();
+        else producer.commitTransaction();
+      }
+      return offset;
+    }
   }
 
   void createUser(String user, String password) throws Exception {
@@ -104,6 +130,23 @@ public class KafkaInventory {
     }
     for (var group : admin.listConfigResources(Set.of(ConfigResource.Type.GROUP), new ListConfigResourcesOptions()).all().get()) {
       readSettings("group/" + group.name() + "/setting/", group, ConfigSource.DYNAMIC_GROUP_CONFIG);
+    }
+  }
+
+  void readOrders() throws Exception {
+    if (!admin.listTopics().names().get().contains(ORDERS.topic())) return;
+    var position = admin.listConsumerGroupOffsets("inv_reports").partitionsToOffsetAndMetadata().get().get(ORDERS);
+    settings.putAll(Map.of("isolation.level", "read_committed", "auto.offset.reset", "earliest", "fetch.max.wait.ms", "50"));
+    try (var consumer = new KafkaConsumer<>(settings, new StringDeserializer(), new StringDeserializer())) {
+      consumer.assign(List.of(ORDERS));
+      var orders = new ArrayList<Object>();
+      for (long end = consumer.endOffsets(List.of(ORDERS)).get(ORDERS); consumer.position(ORDERS) < end; ) {
+        for (var order : consumer.poll(Duration.ofMillis(100))) {
+          var state = position == null || order.offset() >= position.offset() ? "unread" : "read, with " + position.metadata();
+          orders.add(Arrays.asList(order.key(), order.value(), order.timestamp(), order.headers().lastHeader("shop"), state));
+        }
+      }
+      put("topic/inv_orders/messages", orders);
     }
   }
 

@@ -45,20 +45,22 @@ export interface Target extends PartitionName, Pick<SavedLog, 'start' | 'pieces'
   readonly translated: readonly number[];
 }
 
-/** @param share for a verification: how much of each partition is sent, and then read back */
+/** @param share for a verification: how much of each partition is sent, and then read back. With 0, messages are only checked, and no broker is asked. */
 export const load = async (job: RestoreJob, brokers: Brokers, saved: Stored, share?: number): Promise<readonly Target[]> => {
   const logs = (saved.logs ?? []).filter(({ pieces }) => pieces.length > 0);
   if (logs.length === 0) return [];
   const objects = objectsFor(job, logs);
   await once('empty', async () => {
-    const emptied = await asking(job, brokers.peers, (cluster, session) => empty(cluster, session, logs));
-    await writeFirstState(job.node, { targets: targetsOf(emptied, saved, share), largest: largestOf(logs), readsBack: share !== undefined });
+    const emptied =
+      share === 0 ? logs.map((log) => ({ ...log, next: 0 })) : await asking(job, brokers.peers, (cluster, session) => empty(cluster, session, logs));
+    await writeFirstState(job.node, { targets: targetsOf(emptied, saved, share), largest: largestOf(logs), readsBack: Boolean(share) });
   });
   for (const [number, object] of objects.entries()) {
     const options = continuing(job, bytesOf(objects.slice(0, number)), bytesOf(objects));
     await runStep(job, brokers, { verb: 'load', number, object: object.name }, (command) => job.repository.get(object, command, options));
   }
   const { targets } = await stateAfter<{ targets: Target[] }>(job.node, objects.length);
+  if (share === 0) return targets;
   await once('count', async () => {
     const found = await asking(job, brokers.peers, (cluster) => withBounds(cluster, targets));
     const wrong = found.filter(({ next }, at) => next !== targets[at]?.next);

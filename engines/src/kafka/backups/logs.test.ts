@@ -11,7 +11,7 @@ const opened = (live: Partial<LiveLog>, saved: Partial<SavedLog> = {}): unknown 
 it.each([
   ['has grown', {}, [EARLY, LATE]],
   ['has lost its oldest messages', { start: 50 }, [LATE]],
-  ['is compacted, and has not changed', { isCompacted: true, goal: 100 }, [EARLY, LATE]],
+  ['has not changed', { goal: 100 }, [EARLY, LATE]],
 ])('continues a log that %s', (_, live, pieces) => expect(opened(live)).toMatchObject({ ...live, end: 100, epoch: 3, pieces, state: 'open' }));
 
 it.each<[string, Partial<LiveLog>, Partial<SavedLog>]>([
@@ -20,10 +20,13 @@ it.each<[string, Partial<LiveLog>, Partial<SavedLog>]>([
   ['has lost all that was saved', { start: 100 }, {}],
   ['has become shorter', { goal: 99 }, {}],
   ['begins earlier than before', { start: 0 }, {}],
-  ['is compacted, and has changed', { isCompacted: true }, {}],
-  ['was compacted, and has changed', {}, { isCompacted: true }],
 ])('saves all of a log that %s', (_, live, saved) =>
   expect(opened(live, saved)).toMatchObject({ end: live.start ?? 10, epoch: -1, pieces: [], state: 'open' }),
 );
+
+it('allows gaps only in a log that neither is nor was compacted', () => {
+  const logs = [opened({}), opened({ isCompacted: true }), opened({}, { isCompacted: true })];
+  expect(logs).toMatchObject([{ fearsGaps: false }, { fearsGaps: true }, { fearsGaps: true }]);
+});
 
 it('does not read an empty log', () => expect(opened({ start: 150 })).toMatchObject({ end: 150, pieces: [], state: 'read' }));

@@ -39,24 +39,23 @@ export interface SavedLog extends Log {
   readonly state: 'open' | 'read' | 'blocked' | 'deleted';
 }
 
-export type OpenLog = LiveLog & SavedLog;
+export interface OpenLog extends LiveLog, SavedLog {
+  /** A gap among the new offsets may be a tombstone that has come and gone, whose key the parent would bring back. The log is then saved whole. */
+  readonly fearsGaps: boolean;
+}
 
-/**
- * A compacted log that has changed is saved again: a tombstone may have come and gone since, and the parent would bring its key back.
- * Whether the log was truncated and has grown again shows only when it is read.
- */
+/** Whether the log was truncated and has grown again shows only when it is read. */
 const continues = (live: LiveLog, saved: SavedLog): boolean =>
-  saved.topicId === live.topicId &&
-  saved.start <= live.start &&
-  live.start < saved.end &&
-  (saved.isCompacted || live.isCompacted ? saved.end === live.goal : saved.end <= live.goal);
+  saved.topicId === live.topicId && saved.start <= live.start && live.start < saved.end && saved.end <= live.goal;
 
 export const openLogs = (logs: readonly LiveLog[], ofParent: readonly SavedLog[]): OpenLog[] => {
   const before = new Map(ofParent.map((log) => [keyOf(log), log]));
   return logs.map((live) => {
     const saved = before.get(keyOf(live));
-    if (saved && continues(live, saved)) return { ...saved, ...live, pieces: saved.pieces.filter(({ end }) => end > live.start), state: 'open' };
-    return { ...live, end: live.start, epoch: -1, largest: 0, pieces: [], state: live.start < live.goal ? 'open' : 'read' };
+    if (saved === undefined || !continues(live, saved))
+      return { ...live, end: live.start, epoch: -1, largest: 0, pieces: [], fearsGaps: false, state: live.start < live.goal ? 'open' : 'read' };
+    const pieces = saved.pieces.filter(({ end }) => end > live.start);
+    return { ...saved, ...live, pieces, fearsGaps: saved.isCompacted || live.isCompacted, state: 'open' };
   });
 };
 

@@ -106,7 +106,7 @@ const describe = async (job: Job, peers: Peers, read: readonly OpenLog[]): Promi
     ids: await topicIdsOf(session),
     ...(await roomOf(await cluster.answering())),
   }));
-  const logs = read.filter(({ topic, topicId }) => ids.get(topic) === topicId).map(({ goal: _, ...log }) => log);
+  const logs = read.filter(({ topic, topicId }) => ids.get(topic) === topicId).map(({ goal: _goal, fearsGaps: _fearsGaps, ...log }) => log);
   const unread = logs.filter(({ state }) => state === 'deleted');
   if (unread.length > 0) throw new MessagesNotCopied(node.name, `the brokers disagree on whether ${inWords(unread)} exist. Try again.`);
   const [saved, kept] = [await downloadJson<Stored>(node, FILE, Infinity), new Set(logs.map(({ topic }) => topic))];

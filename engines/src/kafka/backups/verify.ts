@@ -12,7 +12,7 @@ import { formatCommand, javaCommand } from '../server.js';
 import { SANDBOX_PORT } from '../spec/ports.js';
 import { brokersOf, counted, inWords, unfenced } from '../view.js';
 import { withSession } from '../wire/session.js';
-import type { Target } from './load.js';
+import { load, type Target } from './load.js';
 import { largestOf } from './logs.js';
 import { restoreInto } from './restore.js';
 import type { Brokers } from './steps.js';
@@ -21,6 +21,8 @@ import { fetchStored, newestOf, type Stored } from './stored.js';
 const SANDBOX_START_MS = 180_000;
 /** The sandbox starts empty, so nothing in its log shows a damaged backup. */
 const NO_DAMAGE = /(?!)/;
+/** The memory of Kafka's clients. Where they do not fit beside the sandbox, they check the messages before it starts. */
+const CLIENT_BYTES = 256 * MIB;
 export const SAMPLE_BYTES = 128 * MIB;
 
 export const verify = async (job: RestoreJob, sampleBytes: number): Promise<string> => {
@@ -31,10 +33,14 @@ export const verify = async (job: RestoreJob, sampleBytes: number): Promise<stri
   const heap = 128 + Math.ceil(partitions / 16 + (3 * largestOf(logs)) / MIB);
   // A partition's share ends with a whole message.
   const diskBytes = (32 + partitions / 16) * MIB + logs.reduce((sum, { largest }) => sum + largest, Math.min(bytes, sampleBytes));
-  const memoryBytes = (heap + 128 + (bytes > 0 ? 128 : 0)) * MIB;
-  const { targets } = await withinRoom(job, { diskBytes, memoryBytes }, async (watched) =>
-    restoreInto(watched, await startEmpty(watched, heap), saved, Math.min(1, sampleBytes / bytes)),
-  );
+  const memoryBytes = (heap + 128) * MIB;
+  const hasRoomForBoth = await once('memory', async () => (await job.node.machine.metrics()).memoryAvailableBytes >= memoryBytes + CLIENT_BYTES);
+  const targets = await withinRoom(job, { diskBytes, memoryBytes }, async (watched) => {
+    if (hasRoomForBoth) return (await restoreInto(watched, await startEmpty(watched, heap), saved, Math.min(1, sampleBytes / bytes))).targets;
+    const checked = await load(watched, { peers: clusterOf(job).peers, client: LAYOUT.client }, saved, 0);
+    await restoreInto(watched, await startEmpty(watched, heap), { ...saved, logs: [] });
+    return checked;
+  });
   return inSentences(saved, targets);
 };
 

@@ -1,22 +1,22 @@
 // Kafka's backups while brokers and workers die. The cluster is the source and, once its topics are deleted, the target.
-import { afterAll, beforeAll, describe, expect } from '@jest/globals';
-import { WorkerStopping, type BackupJob, type PeerNode, type ServerBackup } from '@holdfast/domain';
+import { afterAll, beforeAll, describe, expect, jest } from '@jest/globals';
+import { MIB, WorkerStopping, type BackupJob, type PeerNode, type ServerBackup } from '@holdfast/domain';
 import * as kafka from '@holdfast/engines/kafka';
 import { alterQuotas } from '../../../../engines/src/kafka/rights.js';
+import { diskOf } from '../../../../engines/src/kafka/view.js';
+import { DELETE_RECORDS } from '../../../../engines/src/kafka/wire/requests.js';
 import { inOrder, STEP_MS } from '../../../peers/in-order.js';
 import { SUBJECT } from '../../../peers/kafka/client.js';
 import { beforeTransfers, Topics, type Message } from '../../../peers/kafka/messages.js';
 import { PeersScene } from '../../../peers/peers.scene.js';
 import { holdsSoon } from '../../../support/holds-soon.js';
 import { folderRepository, type TestRepository } from '../../../support/repositories.js';
-import { DELETE_RECORDS } from '../../../../engines/src/kafka/wire/requests.js';
-import { diskOf } from '../../../../engines/src/kafka/view.js';
 
 const NAMES = ['lone', 'trimmed', 'wide'];
 const scene = new PeersScene(SUBJECT);
 const topics = new Topics(scene);
 const backups = kafka.backupsWithin();
-const { change } = inOrder(() => scene.logs(15));
+const { check, change } = inOrder(() => scene.logs(15));
 let store: TestRepository;
 let chain: [ServerBackup, ...ServerBackup[]];
 let source: Record<string, Message[]>;
@@ -81,6 +81,13 @@ describe('a backup of kafka', () => {
     chain.push(await withLosses('consumer_byte_rate', (doneBytes) => doneBytes > 0, take));
     source = await topics.contents(NAMES);
     expect(source).toMatchObject({ trimmed: [{ key: 'third' }], wide: { length: 1800 } });
+  });
+
+  check('is verified on a node whose memory does not fit a server and its client', async () => {
+    const { machine } = scene.member();
+    const metrics = jest.spyOn(machine, 'metrics').mockResolvedValue({ ...(await machine.metrics()), memoryAvailableBytes: 300 * MIB });
+    const proof = await backups.verify({ ...(await scene.backupJob(store)), chain }).finally(() => metrics.mockRestore());
+    expect(proof).toMatch(/3 topics, .* 0 messages\. All 1804 messages were read from the repository and checked\.$/);
   });
 
   change('is restored across the loss of a broker and of its worker, without a duplicate or a gap', async () => {

@@ -21,6 +21,7 @@ const SETTINGS = {
   stamped: { 'message.timestamp.type': 'LogAppendTime' },
   payments: {},
   state: COMPACTED,
+  registry: { 'cleanup.policy': 'compact' },
   trimmed: {},
   reborn: {},
   aging: { 'retention.ms': String(3 * DAY_MS) },
@@ -74,6 +75,7 @@ describe('a backup of kafka', () => {
     await topics.send('large', [{ key: 'large', value: randomBytes(2 * MIB).toString('hex') }, 'small']);
     const alike = numbered('p', 300).map((key) => ({ key, value: 'x'.repeat(1000) }));
     await topics.send('packed', alike, { settings: { 'compression.type': 'zstd' } });
+    await topics.send('registry', alike);
     for (const name of ['stamped', 'state', 'trimmed', 'reborn']) await topics.send(name, ['deleted', 'moved', 'kept']);
     await topics.send('aging', [{ key: 'old', time: Date.now() - 2.5 * DAY_MS }]);
     await topics.send('payments', ['aborted'], { name: 'a' });
@@ -92,6 +94,7 @@ describe('a backup of kafka', () => {
     await topics.send('plain', ['second', { partition: 2, key: 'third' }]);
     await topics.send('state', [{ key: 'deleted', value: null }]);
     await compactUntil((messages) => messages.every(({ key }) => key !== 'deleted'));
+    await topics.send('registry', [{ key: 'p1', value: null }]);
     await topics.send('trimmed', ['later']);
     await trim(1);
     await topics.drop('reborn');
@@ -118,7 +121,7 @@ describe('a backup of kafka', () => {
 
   check('is verified in a sample, and says that a transaction stayed open', async () => {
     const proof = await backups.verify({ ...(await scene.backupJob(store)), chain });
-    expect(proof).toMatch(/9 topics, .* 4 consumer groups, \d+ messages\. All 9\d\d messages were read .* stayed open, in 1 partition of payments\.$/);
+    expect(proof).toMatch(/10 topics, .* 4 consumer groups, \d+ messages\. All 12\d\d messages were read .* stayed open, in 1 partition of payments\.$/);
   });
 
   change('is restored after a failed attempt, while clients are refused', async () => {

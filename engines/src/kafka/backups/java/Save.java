@@ -29,7 +29,7 @@ class Save {
   static class Log {
     String topic, topicId, state;
     int index, epoch, largest;
-    boolean isCompacted;
+    boolean isCompacted, fearsGaps;
     long start, end, goal;
     List<Step.Piece> pieces;
     transient Step.Piece piece;
@@ -43,6 +43,8 @@ class Save {
   final OutputStream output = new FileOutputStream("/dev/fd/3");
   final ByteBuffer buffer = ByteBuffer.allocate(Step.MIB);
   final Map<TopicPartition, Log> open = new HashMap<>();
+  /** Those to be read again from their start. */
+  final Set<TopicPartition> broken = new HashSet<>();
   Admin admin;
   long writtenBytes, advancedAt;
   int tracks;
@@ -67,41 +69,42 @@ class Save {
   }
 
   void readOpen() throws Exception {
-    var outOfRange = new HashSet<TopicPartition>();
     boolean isPlaced = false;
     long lookedAt = advancedAt = System.nanoTime();
     while (!open.isEmpty() && writtenBytes < state.objectBytesMax) {
       try {
-        if (!isPlaced) place(outOfRange);
+        isPlaced &= broken.isEmpty();
+        if (!isPlaced) place();
         isPlaced = true;
         closeFinished();
         if (!open.isEmpty()) write(consumer.poll(Duration.ofMillis(100)));
       } catch (org.apache.kafka.clients.consumer.OffsetOutOfRangeException error) {
-        outOfRange.addAll(error.partitions());
-        isPlaced = false;
+        broken.addAll(error.partitions());
       } catch (TimeoutException awaited) {
         // A partition has no leader, or its topic was deleted. The next lines end the wait.
       }
       if (System.nanoTime() - Math.max(lookedAt, advancedAt) < IDLE.toNanos()) continue;
-      closeStuck(isPlaced);
+      closeStuck(isPlaced && broken.isEmpty());
       lookedAt = System.nanoTime();
     }
   }
 
   /** With the leader's epoch, the consumer finds out whether the log was truncated below a position. It asks only a leader that it knows. */
-  void place(Set<TopicPartition> outOfRange) {
+  void place() {
     consumer.assign(open.keySet());
     var starts = consumer.beginningOffsets(open.keySet(), IDLE);
-    outOfRange.retainAll(open.keySet());
-    if (!outOfRange.isEmpty()) consumer.endOffsets(outOfRange, IDLE).forEach((partition, end) -> restart(open.get(partition), starts.get(partition), end));
-    outOfRange.clear();
+    broken.retainAll(open.keySet());
+    if (!broken.isEmpty()) consumer.endOffsets(broken, IDLE).forEach((partition, end) -> restart(open.get(partition), starts.get(partition), end));
+    broken.clear();
     open.forEach((partition, log) -> consumer.seek(partition, new OffsetAndMetadata(log.end, log.epoch < 0 ? Optional.empty() : Optional.of(log.epoch), "")));
   }
 
-  /** What was saved so far has been deleted or truncated. */
+  /** What was saved so far has been deleted or truncated, or may lack a tombstone. */
   static void restart(Log log, long start, long end) {
+    if (end < log.end) log.goal = end;
     // Retention may be faster than this reader, which then stops following the end.
-    if (end < log.goal || log.restarts++ < RESTARTS_MAX) log.goal = end;
+    else if (log.restarts++ < RESTARTS_MAX) log.goal = Math.max(log.goal, end);
+    log.fearsGaps = false;
     log.start = log.end = start;
     log.epoch = -1;
     log.pieces.clear();
@@ -158,17 +161,20 @@ class Save {
   }
 
   void write(ConsumerRecords<byte[], byte[]> records) throws IOException {
-    for (var partition : records.partitions()) {
-      var log = open.get(partition);
-      for (var record : records.records(partition)) write(log, record.offset(), Message.of(record));
-    }
-    // These are also beyond the markers of transactions, and beyond aborted messages.
-    records.nextOffsets().forEach((partition, next) -> {
-      var log = open.get(partition);
+    // A next offset is also beyond the markers of transactions, and beyond aborted messages.
+    for (var entry : records.nextOffsets().entrySet()) {
+      var log = open.get(entry.getKey());
+      var next = entry.getValue();
+      var own = records.records(entry.getKey());
+      if (log.fearsGaps && next.offset() - log.end > own.size()) {
+        broken.add(entry.getKey());
+        continue;
+      }
+      for (var record : own) write(log, record.offset(), Message.of(record));
       if (log.end < log.goal) advancedAt = System.nanoTime();
       log.end = next.offset();
       log.epoch = next.leaderEpoch().orElse(log.epoch);
-    });
+    }
   }
 
   void write(Log log, long offset, Message message) throws IOException {

@@ -5,6 +5,8 @@ use strict;
 use warnings;
 
 my @codecs = (undef, qw(gzip snappy lz4 zstd));
+# A node that has lost its data does not prevent a backup of the other replicas.
+exit if !-e $ARGV[0];
 opendir(my $data, $ARGV[0]) or die "$ARGV[0]: $!\n";
 PARTITION: for my $partition (readdir $data) {
   # Kafka may delete a partition or a segment at any time.
