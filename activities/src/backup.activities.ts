@@ -13,7 +13,6 @@ import {
   RepositoryFailed,
   repositoryLoginReference,
   repositoryOf,
-  servingPrimaryOf,
   shardPrimariesOf,
   successorOf,
   timeOf,
@@ -32,6 +31,7 @@ import {
   type TakenBackup,
 } from '@holdfast/domain';
 import type { BackupActivities, BackupInspectionActivities, BackupKeyActivities, BackupOrder, InheritanceActivities, StepContext } from '@holdfast/workflows/contracts';
+import { flushAny } from './lib/backups/archiving-nodes.js';
 import { afterPromotion, attachEra, type BackupAccess } from './lib/backups/backup-access.js';
 import {
   ATTEMPTS_MAX, CATCH_UP_MS_MAX, chooseNodes, ensureManifestKey, expectSameSlots, findCompleted, givingUp, objectNamesOf,
@@ -85,7 +85,8 @@ export class BackupActivitiesOnRepositories implements Omit<BackupActivities, ke
     const access = accessFor(this.ports, context);
     if ((await access.read()).archiveId === undefined) return {};
     const signal = AbortSignal.any([cancellationSignal(), AbortSignal.timeout(CATCH_UP_MS_MAX)]);
-    return tolerating(async () => access.driver(cluster).log?.flush(await access.node(cluster, servingPrimaryOf(cluster).id), await access.credentials(cluster), signal), 'The rest of the log was not archived.');
+    const flush = async (id: string): Promise<void> => access.driver(cluster).log?.flush(await access.node(cluster, id), await access.credentials(cluster), signal);
+    return tolerating(() => flushAny(cluster, flush, signal), 'The rest of the log was not archived.');
   }
 
   async takeBackup(context: StepContext, order: BackupOrder): Promise<Backup> {

@@ -1,5 +1,7 @@
 import { statusWord, type EngineNode, type MemberHealth, type Told } from '@holdfast/domain';
 import type { GroupActivities, StepContext } from '@holdfast/workflows/contracts';
+import { Context } from '@temporalio/activity';
+import { awaitUnarchivedLog } from './lib/backups/unarchived-log.js';
 import { engineNode, engineNodes, hasServed, isGone, memberOf, nodesInReach, type ClusterAccess } from './lib/cluster/cluster-access.js';
 import { ConditionNotMet } from './lib/calls/failures.js';
 import { updateFormerRules } from './lib/security/firewall.js';
@@ -55,6 +57,9 @@ export class GroupActivitiesOnDriver implements GroupActivities {
   async leaveGroup(context: StepContext, nodeId: string): Promise<void> {
     const { driver, open, credentials } = await groupOf(this.clusters, context);
     if (await isGone(open.provider, nodeId)) return;
+    // No notice: the members that stay nearly always have the same log, and a gap is reported and closed by a new backup.
+    const unarchived = open.cluster.busyWith?.kind === 'remove-node' ? await awaitUnarchivedLog(open, nodeId) : undefined;
+    if (unarchived !== undefined) Context.current().log.warn(`${memberOf(open.cluster, nodeId).name} leaves its group before it has archived all of its log.`);
     await driver.leaveGroup(await engineNode(open, nodeId), credentials, LEAVE_TIMEOUT_MS, cancellationSignal());
   }
 

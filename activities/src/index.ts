@@ -74,6 +74,7 @@ export * from './lib/backups/archive-index.js';
 export * from './lib/backups/archived-log.js';
 export * from './lib/backups/second-copier.js';
 export * from './lib/calls/forwarding.js';
+export * from './lib/backups/archiving-nodes.js';
 export * from './lib/backups/backup-access.js';
 export { LostKeys } from './lib/backups/lost-keys.js';
 export { hasSwitchedUnrecorded } from './lib/copies/lost-switch.js';

@@ -2,6 +2,7 @@ import {
   allTold, allNodesOf, CLIENT_LOGINS, CommandFailed, loginOf, LOGINS, never, NO_CAPTURE_OBJECTS, poolPasswordReference, primaryOf, readBackups,
   SoftwareNotAvailable, type Configured, type EngineCredentials, type EngineNode, type EventStore, type LoginWithOwnPassword, type NodeSettings,
   type ServerParameters, type Told,
+  topologyOf,
 } from '@holdfast/domain';
 import { traitsOf } from '@holdfast/engines/specs';
 import type { BackupActivities, EngineActivities, StepContext } from '@holdfast/workflows/contracts';
@@ -24,6 +25,7 @@ import { isLeftToCloud, isLost, startUnlessPrimaryLost } from './lib/failover/lo
 import { failIfLost, unlessDown } from './lib/nodes/not-back.js';
 import { cancellationSignal, forAll } from './lib/calls/poll.js';
 import { adoptParameters, restartFollower, restartIfNeeded, STOP_TIMEOUT_MS } from './lib/nodes/restarts.js';
+import { flushAny } from './lib/backups/archiving-nodes.js';
 import { awaitUnarchivedLog } from './lib/backups/unarchived-log.js';
 
 /** Pause before a failed flush of the log is tried once more. */
@@ -285,19 +287,21 @@ export class SwapActivities implements Pick<BackupActivities,
     const log = (await readBackups(this.store, cluster.id)).archiveId === undefined ? undefined : partOf(open, 'backups').log;
     // Clients that connect directly must not commit here any more. An upgrade has fenced these servers, and one may still hold the endpoint.
     const notShutOut = cluster.upgrade === undefined ? await problemOf(() => admitOnlyPeers(open)) : undefined;
-    const problems = await forAll(cluster.nodes.filter(hasServed), ({ id, role }) =>
+    const signal = AbortSignal.any([cancellationSignal(), AbortSignal.timeout(CATCH_UP_MS_MAX)]);
+    const flushOn = async (id: string): Promise<void> => log?.flush(await claimedNode(open, id), credentials, signal);
+    const notFlushed = topologyOf(cluster).agreesOnCommits ? await problemOf(() => flushAny(cluster, flushOn, signal)) : undefined;
+    const problems = await forAll(notFlushed === undefined ? cluster.nodes.filter(hasServed) : [], ({ id, role }) =>
       problemOf(async () => {
         const node = await claimedNode(open, id);
         // The endpoint grants its leases to the new primary, and without one this server would not answer.
         await node.machine.leases?.waive();
         // If this fails, the archiver stays and keeps the log, for a reversal.
-        const signal = AbortSignal.any([cancellationSignal(), AbortSignal.timeout(CATCH_UP_MS_MAX)]);
         const flush = async (): Promise<void> => log?.flush(node, credentials, signal);
         if (role === 'primary') await flush().catch(() => Context.current().sleep(FLUSH_AGAIN_MS).then(flush));
         await log?.stop(node, credentials);
       }),
     );
-    const told = [...new Set([notShutOut, ...problems])].filter((problem) => problem !== undefined).join(' ');
+    const told = [...new Set([notShutOut, notFlushed, ...problems])].filter((problem) => problem !== undefined).join(' ');
     if (told !== '' && cluster.upgrade !== undefined) return { notice: `${told} The last moments before the switch may not be restorable.` };
     return told === ''
       ? {}

@@ -25,8 +25,8 @@ export const hasEndpoint = (journey: Journey): boolean => topologyOf(journey).ha
 export const hasReplicas = (journey: Journey): boolean => hasOnePrimary(journey) || hasShards(journey);
 export const isPostgresql = (journey: Journey): boolean => !isOfPeers(journey) && familyOf(journey.engine) === 'postgresql';
 export const isSql = (journey: Journey): boolean => !isOfPeers(journey) && familyOf(journey.engine) !== 'redis';
-export const archivesLog = (journey: Journey): boolean => isSql(journey) && hasOnePrimary(journey);
-export const capturesChanges = archivesLog;
+export const archivesLog = (journey: Journey): boolean => isSql(journey);
+export const capturesChanges = (journey: Journey): boolean => isSql(journey) && hasOnePrimary(journey);
 export const isOnServers = ({ provider }: Journey): boolean => provider !== 'local';
 export const keepsCopies = ({ engine, mode }: Journey): boolean => traitsOf(engine).peers?.modes[mode]?.keepsCopies ?? true;
 

@@ -79,7 +79,7 @@ export const JOURNEYS: readonly Journey[] = [
     engine: 'mariadb',
     versions: ['10.11', '11.8'],
     repository: 's3',
-    kills: [...RESTARTS, ...COPIES, 'deploy', 'grow', 'lose-node', 'upgrade-in-place', 'delete'],
+    kills: [...RESTARTS, ...COPIES, 'deploy', 'grow', 'lose-node', 'lose-archiver', 'upgrade-in-place', 'delete'],
   },
   {
     ...GROUP,
@@ -87,7 +87,7 @@ export const JOURNEYS: readonly Journey[] = [
     engine: 'mysql',
     versions: ['9.7'],
     repository: 'local',
-    kills: ['users', 'credentials', 'ca', 'passwords', 'access', 'resync', 'stop', 'backup'],
+    kills: ['users', 'credentials', 'ca', 'passwords', 'access', 'resync', 'stop', 'backup', 'inspect'],
   },
   { name: 'shards', engine: 'redis', versions: ['7', '8'], mode: 'sharded', provider: 'local', endpoint: 'none', repository: 'local', kills: 'all' },
   {

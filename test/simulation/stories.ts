@@ -5,6 +5,7 @@ import { clusterStream, CONTROL_PLANE_STREAM, primaryOf, type NodeReading } from
 import { ServerDidNotStart } from '../../engines/src/kit/node-errors.js';
 import { BORROWED_SERVERS } from './borrowed-servers.js';
 import { playCase, type Played } from './case.js';
+import { GROUP_ARCHIVES } from './group-archives.js';
 import { LOST_REPLICAS } from './lost-replicas.js';
 import { PRIORITIES } from './priorities.js';
 import { receive } from './replicated/replication.js';
@@ -47,6 +48,7 @@ const STORIES: Readonly<Record<string, readonly [cluster: Fields, story: Story]>
   ],
   ...UNFINISHED_WORK,
   ...WAITS,
+  ...GROUP_ARCHIVES,
   ...BORROWED_SERVERS,
   ...LOST_REPLICAS,
   ...PRIORITIES,

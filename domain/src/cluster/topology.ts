@@ -60,7 +60,7 @@ interface CopyTraits {
 
 const COPIES: Readonly<Record<Design['copies'], CopyTraits>> = {
   log: { offersSync: true, agreesOnCommits: false, startsTogether: false, archivesLog: true, lagUnit: 'seconds' },
-  consensus: { offersSync: false, agreesOnCommits: true, startsTogether: true, archivesLog: false, lagUnit: 'transactions' },
+  consensus: { offersSync: false, agreesOnCommits: true, startsTogether: true, archivesLog: true, lagUnit: 'transactions' },
   'per-object': { offersSync: false, agreesOnCommits: false, startsTogether: false, archivesLog: false, lagUnit: undefined },
 };
 

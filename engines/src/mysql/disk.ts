@@ -23,7 +23,7 @@ interface LogFile {
   readonly bytes: number;
 }
 
-/** Members of a Galera group have no index. A file that expires meanwhile is left out. */
+/** A Galera member of an earlier release has no index until it restarts. A file that expires meanwhile is left out. */
 const LIST_FILES = `cd ${LAYOUT.data} && [ -e binlog.index ] || exit 0
 xargs -r stat -c '%s %n' < binlog.index || [ $? = 123 ]`;
 

@@ -22,6 +22,7 @@ const handOver = (dialect: Dialect, adopt: Adoption): EngineHandOver => ({
   replicationPasswordOf: toolPassword,
   apply: async (node, ours, theirs) => {
     const { superuser } = await acceptedOf(ours, theirs, (login) => withSession(dialect, node, login, (session) => session.query('SELECT 1')), isAccessDenied);
+    await new BinlogArchiving(new Server(dialect)).stop(node);
     await withSession(dialect, node, superuser, async (session) => {
       if (adopt === inGalera) await session.query('SET SESSION wsrep_on = OFF');
       await dialect.editAccounts(session, async () => {
@@ -37,7 +38,6 @@ const handOver = (dialect: Dialect, adopt: Adoption): EngineHandOver => ({
 const inReplication: Adoption = async (session, node, _, theirs) => {
   const { dialect } = session;
   const server = new Server(dialect);
-  await new BinlogArchiving(server).stop(node);
   await server.guardShutdown(node, theirs);
   // On replicas too, so that the owner can promote any of them.
   for (const { name } of node.members ?? []) if (name !== node.name) await reserveReplica(dialect, node, name, theirs);

@@ -154,13 +154,13 @@ async function* pagesOf(ask: Ask, file: string): AsyncGenerator<readonly Row[]> 
 const FIND_MOMENTS = readScript(import.meta.url, 'scripts/find-moments.pl');
 const SEARCH = readScript(import.meta.url, 'scripts/search-log.sh');
 
-export const inspectorOfBackups = (server: Server): BackupInspector =>
+export const inspectorOfBackups = (server: Server, engine: string): BackupInspector =>
   backupInspector({
     data: WORKSPACE_DATA,
     killSignal: 'KILL',
     inSandbox: (job, work) => inResumedWorkspace(job, work, (node) => cleanUp(server, node)),
     plan: async (job) => {
-      const [backup, names] = [backupFor(job, server.dialect.software), await listForReplay(job)];
+      const [backup, names] = [backupFor(job, engine), await listForReplay(job)];
       const { timeline, segments } = timelineAt(backup, names, Date.parse(job.at));
       return { branch: String(timeline), segments, steps: await new Sandbox(server, job).plan(names) };
     },

@@ -61,6 +61,7 @@ export const internalPasswords = (dialect: Dialect, { accounts, use, membersFile
       }),
     use: async (node, credentials, signal) => {
       await saveAccounts(node, credentials);
+      await renewArchiverLogin(dialect, node, credentials);
       await withSession(dialect, node, credentials.superuser, (session) => use(session, node, credentials, signal));
     },
   };
@@ -83,7 +84,6 @@ const keepGroupName = async ({ machine }: EngineNode, file: string, { replicatio
 };
 
 const useInReplication: Kind['use'] = async (session, node, credentials, signal) => {
-  await renewArchiverLogin(session.dialect, node, credentials);
   await new Server(session.dialect).guardShutdown(node, credentials);
   const { upstream } = await readState(session);
   if (upstream === undefined) return;

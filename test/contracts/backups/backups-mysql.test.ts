@@ -7,6 +7,7 @@ import { holdsSoon } from '../../support/holds-soon.js';
 import { mysqlChoice } from '../../support/mysql-versions.js';
 import { BackupScene, dyingAtSandbox, leftovers, NEW_CREDENTIALS } from './backups-engines.scene.js';
 import { columnstoreOnMariadb } from './backups-mysql.columnstore.js';
+import { asEarlierRelease, groupPointInTime } from './backups-mysql.groups.js';
 import { ask, connectTo, inOneSession, MYSQL_CREDENTIALS as CREDENTIALS, mysqlHarness, PORT } from '../engines/mysql/engine-mysql.harness.js';
 import { join, never, readRows, switchOver, Writer, writeRows } from '../engines/engine.harness.js';
 import { eventually } from '../machines/machine.harness.js';
@@ -340,6 +341,7 @@ const pointInTime = (): void => {
 
 const groupBackups = (): void => {
   it('restores the backup of one member to a new group beside the running one, and a joiner gets the data', async () => {
+    for (const node of [first, second]) asEarlierRelease(node);
     await groupEngine.bootstrapGroup(first, [first, second], CREDENTIALS);
     await fill(first);
     await groupEngine.joinGroup(second, [first, second], CREDENTIALS, never());
@@ -362,7 +364,10 @@ const groupBackups = (): void => {
     }
     expect(await groupEngine.memberHealth(members[0], NEW_CREDENTIALS)).toMatchObject({ writable: true, groupSize: 2 });
     expect(await groupEngine.memberHealth(second, CREDENTIALS)).toMatchObject({ writable: true, groupSize: 2 });
+    await scene.remove(...members);
   }, TEST_MS);
+
+  groupPointInTime({ isGalera: software === 'mariadb', scene, engine: groupEngine, harness, earlier: () => ({ members: [first, second], backup }), column, moment });
 };
 
 describe(`backups of ${software} ${version}${group ? ' as a group' : ''}`, () => {

@@ -2,6 +2,8 @@ import { rm } from 'node:fs/promises';
 import { basename } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { expect } from '@jest/globals';
+import type { ClusterNode } from '@holdfast/domain';
+import { localProviderOf } from '../../chaos/crashes.js';
 import type { Json } from '../../support/api-client.js';
 import { holdsSoon } from '../../support/holds-soon.js';
 import { archivesLog, capturesChanges, hasEndpoint, hasOnePrimary, isOnServers, isSql, type Chapter } from '../chapter.js';
@@ -61,6 +63,32 @@ export const BACKUPS: readonly Chapter[] = [
       await operator.send('DELETE', `/backups/${id}/hold`);
       const { losing } = await operator.send('POST', '/backup-retention/plan', { preset: true });
       expect(keptAs(await operator.send('PUT', '/backup-retention', { preset: true, losing }))).toBeUndefined();
+    },
+  },
+  {
+    name: 'lose-archiver',
+    operations: ['inspect-backup', 'restore-backup'],
+    isIn: (journey) => archivesLog(journey) && !hasOnePrimary(journey),
+    run: async (life) => {
+      const { operator, application } = life;
+      // Named, so that no later backup can hide a gap.
+      const backup = await backUp(life);
+      const archiver = await archiverOf(life);
+      const early = await markRestorePoint(life);
+      const boot = await life.site.crash(archiver);
+      const late = await markRestorePoint(life);
+      await untilRestorable(life, late.point.at!);
+      await boot();
+      await operator.run('repair-cluster');
+      await life.settle();
+      await operator.run('inspect-backup', { backup, ...early.point });
+      const { host, port } = (await operator.get('/backups')).inspection;
+      const rows = await life.rowsAt(`${host}:${port}`);
+      expect([rows.includes(early.before), rows.includes(early.after)]).toEqual([true, false]);
+      await operator.run('end-backup-inspection');
+      const restored = await operator.run('restore-backup', { ...copyOf(life.journey), backup, ...late.point });
+      expect(await application.rows(COPY)).not.toContain(late.after);
+      await examineCopy(life, restored, late.before);
     },
   },
   {
@@ -192,8 +220,24 @@ const markRestorePoint = async (life: Life) => {
 
 const restorablePoint = async (life: Life) => {
   const { at } = (life.restorePoint ??= await markRestorePoint(life)).point;
-  if (at !== undefined) await holdsSoon(async () => expect((await life.operator.get('/backups')).restorable.some(({ to }) => to > at)).toBe(true), PATIENCE_MS);
+  if (at !== undefined) await untilRestorable(life, at);
   return life.restorePoint;
+};
+
+const untilRestorable = ({ operator }: Life, at: string): Promise<unknown> =>
+  holdsSoon(async () => expect((await operator.get('/backups')).restorable.some(({ to }) => to > at)).toBe(true), PATIENCE_MS);
+
+/** The member of a group whose turn it is to archive. */
+const archiverOf = async (life: Life): Promise<ClusterNode> => {
+  const archives = async ({ id }: ClusterNode) => (await localProviderOf(life.stack).get(id)).fileExists('binlog-archiver/pending');
+  let found: ClusterNode[] = [];
+  await holdsSoon(async () => {
+    const { nodes } = await life.cluster();
+    const flags = await Promise.all(nodes.map(archives));
+    found = nodes.filter((_, at) => flags[at]);
+    expect(found).toHaveLength(1);
+  }, 2 * PATIENCE_MS);
+  return found[0];
 };
 
 /** Later than all commits so far, and earlier than those that follow. MariaDB dates commits in whole seconds. */

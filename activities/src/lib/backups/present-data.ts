@@ -12,10 +12,10 @@ import {
   operationIdOf,
   overlapsMemberChange,
   repositoryOf,
-  servingPrimaryOf,
   trustedBackups,
   VersionConflict,
   type Backup,
+  type ClusterNode,
   type ExistingCluster,
   type StepProblem,
 } from '@holdfast/domain';
@@ -23,6 +23,7 @@ import type { StepContext } from '@holdfast/workflows/contracts';
 import { planOperation } from '@holdfast/workflows/operations';
 import { Context } from '@temporalio/activity';
 import { ArchiveIndex } from './archive-index.js';
+import { archivingNodesOf, flushAny } from './archiving-nodes.js';
 import type { BackupAccess } from './backup-access.js';
 import { backupIdOf, backupOf } from './backup-jobs.js';
 import { LostKeys } from './lost-keys.js';
@@ -72,12 +73,14 @@ const presentInLog = async (source: BackupAccess, cluster: ExistingCluster, sign
   const chosen = chooseBackup({ cluster, backups: { ...state, backups: usable } });
   if (log === undefined || 'refusal' in chosen) return undefined;
   const { backup } = chosen;
-  const primary = await source.node(cluster, servingPrimaryOf(cluster).id);
-  // Commits are dated by the primary's clock, and by some engines only to the second.
-  const { stdout } = await primary.machine.run({ argv: ['date', '+%s'], timeoutMs: 60_000 });
-  const atMs = Math.max((Number.parseInt(stdout, 10) + 1) * 1000, Date.parse(backup.parts[0].consistentAt));
+  // Commits are dated by the clock of the node that took them, and by some engines only to the second.
+  const nextSecondOn = async ({ id }: ClusterNode): Promise<number> => {
+    const { stdout } = await (await source.node(cluster, id)).machine.run({ argv: ['date', '+%s'], timeoutMs: 60_000 });
+    return (Number.parseInt(stdout, 10) + 1) * 1000;
+  };
+  const atMs = Math.max(...(await Promise.all(archivingNodesOf(cluster).map(nextSecondOn))), Date.parse(backup.parts[0].consistentAt));
   await Context.current().sleep(1_100);
-  await log.flush(primary, await source.credentials(cluster), signal);
+  await flushAny(cluster, async (id) => log.flush(await source.node(cluster, id), await source.credentials(cluster), signal), signal);
   const repository = await source.open(repositoryOf(state, backup));
   const listed = await new ArchiveIndex(log).check({ listPage: repository.listPage.bind(repository), kept: async () => [], inTurn: (work) => work() });
   const lostKeys = new LostKeys(source);

@@ -1,7 +1,7 @@
 // Condenses archived binary logs into runs. A run's summary is the name that one segment with all of its transactions would have.
 import type { LogRun } from '@holdfast/domain';
 import { byKey, RUN_SEGMENTS_MAX } from '../../kit/log-runs.js';
-import { parseArchive, type Segment } from './archive.js';
+import { isOfGroup, parseArchive, type Segment } from './archive.js';
 
 /** Names are sorted by time. After a clock was set back, new ones appear among the newest, which therefore stay in the listing. */
 const NEWEST_KEPT = 100;
@@ -24,7 +24,7 @@ export const condense = (runs: readonly LogRun[], names: readonly string[], segm
     timelines.get(piece.span.timeline)?.push(piece);
   }
   const newest = Math.max(...timelines.keys());
-  return [...timelines].flatMap(([timeline, own]) => condenseTimeline(own, timeline === newest ? NEWEST_KEPT : 0, segmentsMax));
+  return [...timelines].flatMap(([timeline, own]) => condenseTimeline(own, timeline === newest || isOfGroup(timeline) ? NEWEST_KEPT : 0, segmentsMax));
 };
 
 const condenseTimeline = (pieces: readonly Piece[], kept: number, segmentsMax: number): LogRun[] => {

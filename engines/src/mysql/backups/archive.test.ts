@@ -1,6 +1,6 @@
 import { describe, expect, it } from '@jest/globals';
 import type { ServerBackup } from '@holdfast/domain';
-import { countHoles, countTransactions, obsolete, planReplay, restorableUntil } from './archive.js';
+import { countHoles, countTransactions, FIRST_GROUP_TIMELINE, obsolete, planReplay, restorableUntil } from './archive.js';
 
 const backupAt = (timeline: number, timeMs: number, from: number, to = from): ServerBackup => ({
   objects: [],
@@ -49,5 +49,21 @@ describe('the archive of binary logs', () => {
     const names = segments('0-10-0-10', '0-20-10-20', '0-30-20-20', '0-40-20-20', '0-50-22-25');
     expect(obsolete([backupAt(0, 45, 23), backupAt(0, 25, 19)], names)).toEqual(segments('0-10-0-10', '0-30-20-20'));
     expect(obsolete([backupAt(30, 95, 16)], FAILOVER)).toEqual(FAILOVER.slice(0, 3));
+  });
+});
+
+describe('the archive of a group', () => {
+  const [group, former] = [FIRST_GROUP_TIMELINE + 1, FIRST_GROUP_TIMELINE + 2];
+
+  it('replays the segments of two members that have stored as many transactions', () => {
+    const names = segments(`${group}-10-0-3`, `${group}-20-3-8`, `${group}-21-3-8`, `${group}-30-8-9`);
+    expect(planReplay(backupAt(group, 15, 3), names, 25)?.map(({ segment }) => segment.name)).toEqual(names.slice(1));
+  });
+
+  it('gives up a former history once all of it precedes the backups, and all notes but the last', () => {
+    const notes = [`${group}-0000000009-7-a-1`, `${group}-0000000010-5-a-2`, `${former}-0000000001-5-a-1`].map((note) => `log/reached/group-${note}`);
+    const names = [...segments(`${former}-1-0-5`, `${former}-20-5-6`, `${group}-1-0-9`), ...notes];
+    expect(obsolete([backupAt(group, 15, 7)], names)).toEqual([notes[0]]);
+    expect(obsolete([backupAt(group, 25, 7)], names)).toEqual([names[0], notes[0]]);
   });
 });

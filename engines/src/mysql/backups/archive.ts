@@ -3,6 +3,9 @@
 // A position is the number of transactions since the cluster began. All servers log them in the same order, so positions hold across servers.
 // A timeline is the history of one primary, named by the time of its promotion. It shares its parent's transactions up to the position `fork`;
 // what the parent has logged after that was lost in a failover.
+//
+// A group has one timeline for each of its histories, without promotions. Any member adds to it, so its segments may overlap.
+// A segment's time is then only a time before which the log up to `to` has every commit. See "Archiving the log of a group" in ../README.md.
 import type { ServerBackup } from '@holdfast/domain';
 
 /** `log/binlog-TIMELINE-TIME-FROM-TO`: the transactions after `from` up to `to`, which was the last one at `timeMs`. An idle server stores empty segments. */
@@ -26,6 +29,10 @@ export interface ReplayStep {
   readonly segment: Segment;
   readonly until: number;
 }
+
+/** A group's timeline is this plus the first 32 bits of the UUID of its history. No promotion has such a time. */
+export const FIRST_GROUP_TIMELINE = 9e12;
+export const isOfGroup = (timeline: number): boolean => timeline >= FIRST_GROUP_TIMELINE;
 
 /** The position of a MySQL GTID set (`uuid:1-5:7,…`) or of a MariaDB GTID position (`0-1-5`). */
 export const countTransactions = (gtids: string): number =>
@@ -85,7 +92,8 @@ const follow = (archive: Archive, backup: ServerBackup, timeline: number, goalMs
     const limit = limits.get(segment.timeline);
     if (limit === undefined || segment.from > position) continue;
     const until = Math.min(segment.to, limit);
-    if (until > position) steps.push({ segment, until });
+    // Two members of a group may have stored as many transactions, but not the same.
+    if (until > (isOfGroup(timeline) ? Math.max(start.from, segment.from) : position)) steps.push({ segment, until });
     position = Math.max(position, until);
     if (segment.timeline === timeline && segment.to >= first) reachedMs = Math.max(reachedMs, Math.min(segment.timeMs, replacedMs));
     if (reachedMs >= goalMs) return { steps, reachedMs, witness: segment.name };
@@ -125,15 +133,28 @@ const outdatedNotes = (names: readonly string[]): string[] => {
   return notes.filter(([, timeline, position]) => Number(position) !== furthest.get(timeline)).map((parts) => parts.join('-'));
 };
 
+/** Of the notes `log/reached/group-TIMELINE-SERIAL-…`, members read only the last of a timeline. */
+const outdatedGroupNotes = (names: readonly string[]): string[] =>
+  names
+    .filter((name) => /^log\/reached\/group(-\d+){3}-/.test(name))
+    .sort()
+    .filter((name, at, all) => all[at + 1]?.split('-')[1] === name.split('-')[1]);
+
 /** Promotions are kept, and so is the last segment, where an archiver resumes. */
 export const obsolete = (backups: readonly ServerBackup[], names: readonly string[]): string[] => {
   const archive = parseArchive(names);
   const starts = backups.map(placeOf).map((start) => ({ ...start, limits: ancestryOf(archive, start.timeline) }));
+  // The timelines of a group have no order, but the end of each has a time.
+  const ends = new Map<number, number>();
+  for (const { timeline, timeMs } of archive.segments) if (isOfGroup(timeline)) ends.set(timeline, Math.max(ends.get(timeline) ?? 0, timeMs));
   const precedesAll = ({ timeline, timeMs, to }: Segment): boolean =>
-    starts.every((start) => timeMs < start.timeMs && timeline <= start.timeline && Math.min(to, start.limits.get(timeline) ?? to) <= start.from);
+    starts.every((start) =>
+      isOfGroup(timeline) && timeline !== start.timeline
+        ? Number(ends.get(timeline)) < start.timeMs
+        : timeMs < start.timeMs && timeline <= start.timeline && Math.min(to, start.limits.get(timeline) ?? to) <= start.from);
   return archive.segments.filter((segment, at) => {
     const next = archive.segments[at + 1];
     if (next === undefined) return false;
     return precedesAll(segment) || (segment.from === segment.to && next.timeline === segment.timeline && next.from === segment.to);
-  }).map(({ name }) => name).concat(outdatedNotes(names));
+  }).map(({ name }) => name).concat(outdatedNotes(names), outdatedGroupNotes(names));
 };

@@ -8,11 +8,13 @@ import { WrongNodeState } from '../../kit/node-errors.js';
 import { waitFor } from '@holdfast/infra/waiting';
 import { backupLogin } from '../accounts.js';
 import type { Dialect } from '../dialect.js';
+import { editOnMember } from '../group-replication/member-accounts.js';
 import { LAYOUT, pathOn, roleOf } from '../layout.js';
 import type { Server } from '../server.js';
 import { withSession } from '../session.js';
 import { condense } from './archive-runs.js';
-import { obsolete, parseArchive, restorableUntil } from './archive.js';
+import { FIRST_GROUP_TIMELINE, isOfGroup, obsolete, parseArchive, restorableUntil } from './archive.js';
+import { GROUP_LOG, VIEW_TABLES } from './group-log.js';
 
 /** Name of the service, and of its folder in the machine's data directory. */
 const ARCHIVER = 'binlog-archiver';
@@ -23,7 +25,7 @@ const FILES = {
   problem: `${ARCHIVER}/problem`,
   /** The oldest binary log that was not archived after the last successful round. */
   pending: `${ARCHIVER}/pending`,
-  /** Holds the time when this primary began to archive. */
+  /** Holds the time when this primary, or this member's archiver, began to archive. */
   began: `${ARCHIVER}/began`,
   /** A primary's timeline and promotions, until it has stored the end of its log. Outlasts a reboot, but not a new copy, whose log has another history. */
   timeline: `${LAYOUT.data}/holdfast-timeline`,
@@ -57,7 +59,7 @@ export class BinlogArchiving implements LogArchiving {
   readonly obsolete = obsolete;
   readonly condense = condense;
 
-  constructor(private readonly server: Server) {}
+  constructor(protected readonly server: Server) {}
 
   async start(node: EngineNode, credentials: EngineCredentials, repository: AttachedRepository): Promise<void> {
     const { machine } = node;
@@ -71,7 +73,7 @@ export class BinlogArchiving implements LogArchiving {
       await machine.writeFile(FILES.login, options, { mode: 0o600 });
     }
     // With the version in its definition, the service is restarted when the script has changed.
-    const argv = ['sh', pathOn(node, FILES.script), await this.server.program(node, dialect.clientProgram), repository.program, dialect.position, version] as const;
+    const argv = ['sh', pathOn(node, FILES.script), await this.server.program(node, dialect.clientProgram), repository.program, ...this.argumentsFor(node, version)] as const;
     await machine.ensureService({ name: ARCHIVER, argv, stopSignal: 'SIGTERM' });
   }
 
@@ -80,7 +82,7 @@ export class BinlogArchiving implements LogArchiving {
     for (const path of [FILES.timeline, ARCHIVER]) await machine.removePath(path);
   }
 
-  async flush(primary: EngineNode, _credentials: EngineCredentials, signal: AbortSignal): Promise<void> {
+  async flush(primary: EngineNode, _credentials: EngineCredentials | undefined, signal: AbortSignal): Promise<void> {
     const { machine, name } = primary;
     const requireArchiving = async (): Promise<void> => {
       if (!(await isRunning(primary))) throw new WrongNodeState(name, 'its binary log is not being archived.');
@@ -105,20 +107,67 @@ export class BinlogArchiving implements LogArchiving {
     const problem = await lastProblem(primary);
     if (problem !== undefined) return `${name} cannot archive its binary log: ${problem}`;
     const now = await timeOn(primary);
+    return this.findLag(primary, archived, now, Number(await readIfThere(machine, FILES.began)));
+  }
+
+  protected async findLag(primary: EngineNode, archived: readonly string[], now: number, began: number): Promise<string | undefined> {
     const timeline = (await roleOf(primary))?.promotedAt ?? 0;
-    const began = Number(await readIfThere(machine, FILES.began)) || timeline || now;
-    const lagMs = now - (parseArchive(archived).segments.findLast((segment) => segment.timeline === timeline)?.timeMs ?? began);
-    return lagMs > LAG_MS_MAX ? `The archived binary log of ${name} is ${Math.round(lagMs / 1000)} seconds behind.` : undefined;
+    const lagMs = now - (parseArchive(archived).segments.findLast((segment) => segment.timeline === timeline)?.timeMs ?? (began || timeline || now));
+    return lagMs > LAG_MS_MAX ? `The archived binary log of ${primary.name} is ${Math.round(lagMs / 1000)} seconds behind.` : undefined;
+  }
+
+  protected argumentsFor(_node: EngineNode, version: string): string[] {
+    return [this.server.dialect.position, version];
   }
 
   /** A MySQL server started by an earlier Holdfast version lacks the archiver's privileges until it restarts. */
-  private grantRights(node: EngineNode, credentials: EngineCredentials): Promise<void> {
+  protected grantRights(node: EngineNode, credentials: EngineCredentials): Promise<void> {
     const { dialect } = this.server;
     const { user } = backupLogin(credentials);
     return withSession(dialect, node, credentials.superuser, async (session) => {
       if ((await session.query("SELECT 1 FROM mysql.user WHERE User = ? AND Reload_priv = 'Y'", [user])).length > 0) return;
       await dialect.editAccounts(session, async () => void (await session.query(`GRANT ${dialect.copyRights} ON *.* TO ?@'%'`, [user])));
     });
+  }
+}
+
+/** Runs on every member of a group, and the members agree through the repository on whose turn it is. A flush makes it this member's, if its log leaves no gap. */
+export class GroupArchiving extends BinlogArchiving {
+  /** The other members have the same log, unless they were all copied in the last minutes. */
+  async awaitRest(node: EngineNode, timeoutMs: number, signal: AbortSignal): Promise<boolean> {
+    if (!(await isRunning(node)) || !(await node.machine.fileExists(FILES.pending))) return true;
+    const timeout = AbortSignal.timeout(timeoutMs);
+    try {
+      await this.flush(node, undefined, AbortSignal.any([signal, timeout]));
+      return true;
+    } catch (error) {
+      if (error instanceof WrongNodeState || timeout.aborted) return false;
+      throw error;
+    }
+  }
+
+  /** Another member notices within a round that the one which archived is lost. */
+  protected override async findLag(_member: EngineNode, archived: readonly string[], now: number, began: number): Promise<string | undefined> {
+    const newest = parseArchive(archived).segments.reduce((most, { timeline, timeMs }) => (isOfGroup(timeline) ? Math.max(most, timeMs) : most), 0);
+    const lagMs = now - (newest || began || now);
+    return lagMs > LAG_MS_MAX + ROUND_SECONDS * 1000 ? `The archived binary log of the group is ${Math.round(lagMs / 1000)} seconds behind.` : undefined;
+  }
+
+  protected override argumentsFor({ name }: EngineNode, version: string): string[] {
+    const { software } = this.server.dialect;
+    const { catchUp, view } = GROUP_LOG[software];
+    return [catchUp.join('; '), version, software, name, String(FIRST_GROUP_TIMELINE), view.replaceAll(/\s+/g, ' ')];
+  }
+
+  protected override async grantRights(node: EngineNode, credentials: EngineCredentials): Promise<void> {
+    const { dialect } = this.server;
+    if (dialect.software !== 'mysql') return;
+    const grants = [`${dialect.copyRights} ON *.*`, ...VIEW_TABLES.map((table) => `SELECT ON ${table}`)];
+    await withSession(dialect, node, credentials.superuser, (session) =>
+      editOnMember(session, async () => {
+        for (const grant of grants) await session.query(`GRANT ${grant} TO ?@'%'`, [backupLogin(credentials).user]);
+      }),
+    );
   }
 }
 

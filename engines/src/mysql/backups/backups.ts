@@ -2,7 +2,7 @@ import { randomUUID } from 'node:crypto';
 import { type BackupInspector, type BackupJob, type EngineBackups, type EngineNode, type LogArchiving, MIB, type RestoreJob, type ServerBackup } from '@holdfast/domain';
 import { readIfThere } from '@holdfast/infra/machine-files';
 import { escape, escapeId } from 'mysql2';
-import { backupFor, BackupRefused, inResumedWorkspace, restoreOnce, runFor, stopSandbox, timeOn, withinRoom } from '../../kit/backup-workspace.js';
+import { backupFor, inResumedWorkspace, restoreOnce, runFor, stopSandbox, timeOn, withinRoom } from '../../kit/backup-workspace.js';
 import { isOnLoopback } from '../../kit/connection-checks.js';
 import { once, removeReadBack } from '../../kit/resumable.js';
 import { releaseAllReplicas, SERVERS_OWN } from '../accounts.js';
@@ -12,7 +12,7 @@ import { howToResumeJobs, notePausedEvents } from '../events/paused.js';
 import { bufferPoolBytes, loginsOf, type Server } from '../server.js';
 import { LAYOUT, SERVICE } from '../layout.js';
 import { alterEvent, eventName, eventsWhere } from '../primary.js';
-import { BinlogArchiving } from './archiver.js';
+import { BinlogArchiving, GroupArchiving } from './archiver.js';
 import { inspectorOfBackups } from '../inspection.js';
 import { forgetMigrations } from '../migration/accounts.js';
 import { REMOVE_NOTES, Sandbox } from './sandbox.js';
@@ -25,10 +25,10 @@ const GALERA_TABLES = ['wsrep_allowlist', 'wsrep_cluster', 'wsrep_cluster_member
 const EVENTS = 'SELECT EVENT_SCHEMA AS db, EVENT_NAME AS name, DEFINER AS owner FROM information_schema.EVENTS';
 const READ_ONLY_DATABASES = "SELECT SCHEMA_NAME AS db FROM information_schema.SCHEMATA_EXTENSIONS WHERE OPTIONS LIKE '%READ ONLY=1%'";
 
-/** Full physical backups of MariaDB and MySQL. Only a cluster with one primary archives its binary log. */
+/** Full physical backups of MariaDB and MySQL. */
 export class MysqlBackups implements EngineBackups {
-  readonly log?: LogArchiving;
-  readonly inspection?: BackupInspector;
+  readonly log: LogArchiving;
+  readonly inspection: BackupInspector;
   private readonly engine: string;
 
   constructor(
@@ -36,9 +36,8 @@ export class MysqlBackups implements EngineBackups {
     private readonly mode: 'primary-replica' | 'multi-primary',
   ) {
     this.engine = `${mode === 'multi-primary' ? `${mode} ` : ''}${server.dialect.software}`;
-    if (mode !== 'primary-replica') return;
-    this.log = new BinlogArchiving(server);
-    this.inspection = inspectorOfBackups(server);
+    this.log = mode === 'multi-primary' ? new GroupArchiving(server) : new BinlogArchiving(server);
+    this.inspection = inspectorOfBackups(server, this.engine);
   }
 
   take(job: BackupJob & { readonly prefix: string }): Promise<ServerBackup> {
@@ -47,7 +46,7 @@ export class MysqlBackups implements EngineBackups {
 
   async restore(job: RestoreJob): Promise<void> {
     const { node } = job;
-    const backup = this.backupOf(job);
+    const backup = backupFor(job, this.engine);
     await restoreOnce(job, { service: SERVICE, data: LAYOUT.data }, async (resumed) => {
       const sandbox = new Sandbox(this.server, resumed);
       await once('recover', () => sandbox.recover(bufferPoolBytes(node.memoryBytes)));
@@ -68,7 +67,7 @@ export class MysqlBackups implements EngineBackups {
   }
 
   async verify(job: RestoreJob): Promise<string> {
-    const { dataBytes } = this.backupOf(job);
+    const { dataBytes } = backupFor(job, this.engine);
     const work = async (watched: RestoreJob): Promise<string> => {
       const sandbox = new Sandbox(this.server, watched);
       const replayed = await once('recover', () => sandbox.recover(VERIFY_BUFFER_BYTES));
@@ -85,11 +84,6 @@ export class MysqlBackups implements EngineBackups {
     await cleanUp(this.server, node);
     await removeReadBack(node);
   };
-
-  private backupOf(job: RestoreJob): ServerBackup {
-    if (job.at !== undefined && this.log === undefined) throw new BackupRefused(job.node.name, 'a group has no point-in-time recovery. Restore a backup without a time.');
-    return backupFor(job, this.engine);
-  }
 }
 
 const forgetReplication = async (sandbox: Sandbox): Promise<void> => {

@@ -1,6 +1,6 @@
 // Lists only the part of the archive that a replay can need: from a little before its backup to a little after its time.
 import type { ListPage, RestoreJob, ServerBackup } from '@holdfast/domain';
-import { parseArchive } from './archive.js';
+import { isOfGroup, parseArchive, planReplay } from './archive.js';
 
 const PAGE = 5000;
 /** A timeline is listed until this share of a page lies after the time. An inspection searches those segments, too. */
@@ -41,6 +41,8 @@ export const listUpTo = async (listPage: ListPage, backup: ServerBackup, atMs: n
   for (let marginMs = FIRST_MARGIN_MS; ; marginMs *= MARGIN_FACTOR) {
     const sinceMs = Math.max(0, Date.parse(backup.consistentAt) - marginMs);
     const names = [...(await listSince(sinceMs)), ...promotions];
-    if (sinceMs === 0 || parseArchive(names).segments.some((segment) => segment.timeline <= timeline && segment.from <= from)) return names;
+    const hasStart = parseArchive(names).segments.some((segment) => segment.timeline <= timeline && segment.from <= from);
+    // A group names the files of a backlog by the time at which that began.
+    if (sinceMs === 0 || (hasStart && (!isOfGroup(timeline) || planReplay(backup, names, atMs) !== undefined))) return names;
   }
 };

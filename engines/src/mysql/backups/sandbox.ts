@@ -15,7 +15,7 @@ import type { Dialect, Row, Session, Setting } from '../dialect.js';
 import { pathOn } from '../layout.js';
 import { notedPosition } from '../mariadb-copy.js';
 import { rowsIn } from '../session.js';
-import { countHoles, countTransactions, planReplay, type ReplayStep, restorableUntil, witnessesOf } from './archive.js';
+import { countHoles, countTransactions, isOfGroup, planReplay, type ReplayStep, restorableUntil, witnessesOf } from './archive.js';
 import { restoreOtherEngines } from './other-engines.js';
 import { listForReplay } from './replay-listing.js';
 
@@ -25,6 +25,8 @@ const ACCOUNTS = `${WORKSPACE}/accounts.sql`;
 const FILES = `${WORKSPACE}/files`;
 /** Only files: a database may have such a name, too. */
 export const REMOVE_NOTES = `cd ${WORKSPACE_DATA} && for file in xtrabackup_* mariadb_backup_* backup-my.cnf binlog.* relay* *master.info grastate.dat; do [ ! -f "$file" ] || rm "$file" || exit; done`;
+/** Where mariadb-backup notes the position of a member of Galera. The name changed with MariaDB 11.1. */
+const GALERA_NOTES = ['mariadb_backup', 'xtrabackup'].map((tool) => `${WORKSPACE_DATA}/${tool}_galera_info`);
 const DAMAGE = /page corruption|corrupt(?:ed)? (?:database )?page|checksum mismatch in (?:data)?file/i;
 
 const OWN_SETTINGS: Readonly<Record<Dialect['software'], readonly Setting[]>> = {
@@ -69,15 +71,21 @@ export class Sandbox implements Session {
     await once('start', () => this.start(bufferBytes));
     if (steps.length === 0) return 0;
     const first = await once('position', () => this.position());
-    return (await this.rollForward(steps, first)) - first;
+    if (!this.isOfGroup || this.dialect.software !== 'mysql') return (await this.rollForward(steps, first)) - first;
+    const before = await once('count', async () => countTransactions(await this.gtids()));
+    await this.rollForward(steps, first);
+    return countTransactions(await this.gtids()) - before;
   }
 
   /** Replays the log after a position up to the job's time, and returns the position reached. */
   async rollForward(steps: readonly ReplayStep[], first: number): Promise<number> {
     const holes = await once('holes', async () => countHoles(await this.gtids()));
     const position = await this.replay(steps.filter(({ until }) => until > first), first);
-    // A new hole is a transaction that was skipped because the backup has one that is not in the log.
-    if (this.dialect.software === 'mysql' && ((await this.position()) !== position || countHoles(await this.gtids()) > holes)) throw this.mismatch('the archived log');
+    if (this.dialect.software !== 'mysql') return position;
+    const gtids = await this.gtids();
+    // A new hole is a transaction that was skipped because the backup has one that is not in the log. A group numbers in blocks, between which there are holes.
+    const isWhole = this.isOfGroup ? countTransactions(gtids) >= position : countTransactions(gtids) === position && countHoles(gtids) <= holes;
+    if (!isWhole) throw this.mismatch('the archived log');
     return position;
   }
 
@@ -180,8 +188,23 @@ export class Sandbox implements Session {
     return row?.['position'] ?? '';
   }
 
-  /** MariaDB's data holds only what it has replicated; mariadb-backup notes the rest in a file. */
+  private get isOfGroup(): boolean {
+    return this.job.chain[0].details['engine']?.startsWith('multi-primary') === true;
+  }
+
+  /** The last arguments of find-range.pl. */
+  private async groupArguments(): Promise<string[]> {
+    const { node } = this.job;
+    if (!this.isOfGroup) return [];
+    if (this.dialect.software === 'mysql') return ['mysql'];
+    const noted = (await notedPosition(node, WORKSPACE_DATA)).split(',').filter((gtid) => gtid.startsWith('0-'));
+    const [newer = '', older = ''] = GALERA_NOTES;
+    return ['mariadb', String(countTransactions(noted.join())), (await node.machine.fileExists(newer)) ? newer : older];
+  }
+
+  /** MariaDB's data holds only what it has replicated; mariadb-backup notes the rest in a file. A group's replay begins earlier, and skips what the data has. */
   async position(): Promise<number> {
+    if (this.isOfGroup) return Number(this.job.chain[0].details['from']);
     const noted = this.dialect.software === 'mariadb' ? await notedPosition(this.job.node, WORKSPACE_DATA) : '';
     return Math.max(countTransactions(await this.gtids()), countTransactions(noted));
   }
@@ -189,13 +212,15 @@ export class Sandbox implements Session {
   /** Returns the position reached, which is before the last step's end only if the job's time is. */
   private async replay(steps: readonly ReplayStep[], position: number): Promise<number> {
     const { job, job: { node, signal, repository } } = this;
+    if (steps.length === 0) return position;
     const atMs = Date.parse(job.at ?? '');
     // As long as the delimiter, and without ASCII, of which the decoder's own output consists.
     const mask = Buffer.from(randomBytes(6).map((byte) => byte | 0x80)).toString('hex');
     const values = [String(position), repository.program, await this.decoder(), mask, randomBytes(4).toString('hex')];
     const { argv, env } = marked(node, ['bash', '-c', REPLAY, 'bash', ...values, ...(await this.client())]);
-    const stdin = steps.map(({ segment, until }) => `${segment.name} ${segment.from} ${until} ${segment.timeMs > atMs ? atMs : 0}\n`).join('');
-    const command = { argv, stdin, env: { ...env, ...this.clientEnvironment, find_range: FIND_RANGE, unmask: UNMASK, split: SPLIT_STATEMENTS } };
+    const stdin = steps.map(({ segment, until }) => `${segment.name} ${segment.from} ${until} ${segment.timeMs > atMs || isOfGroup(segment.timeline) ? atMs : 0}\n`).join('');
+    const programs = { find_range: FIND_RANGE, unmask: UNMASK, split: SPLIT_STATEMENTS };
+    const command = { argv, stdin, env: { ...env, ...this.clientEnvironment, ...programs, group: (await this.groupArguments()).join(' ') } };
     const { exitCode, stdout, stderr } = await execIn(node.machine, nextJob('replay'), command, { signal });
     const last = stdout.trim().split('\n').at(-1) ?? '';
     if (exitCode === 0) return Number(last);
@@ -212,6 +237,7 @@ export class Sandbox implements Session {
   }
 
   private mismatch(what: string): Error {
-    return new BackupRefused(this.nodeName, `${what} does not continue this backup. Restore another backup, or this one without a time.`);
+    const cause = this.isOfGroup && this.dialect.software === 'mariadb' ? ' See "Members disagree on GTIDs" in docs/reference/engines/mysql.md.' : '';
+    return new BackupRefused(this.nodeName, `${what} does not continue this backup. Restore another backup, or this one without a time.${cause}`);
   }
 }

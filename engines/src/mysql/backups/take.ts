@@ -17,6 +17,7 @@ import { isConnectionProblem, type Session, withSession, withSessionAt } from '.
 import { readState } from '../state.js';
 import { countTransactions } from './archive.js';
 import { renderClientOptions } from './archiver.js';
+import { GROUP_LOG, placeInGroup } from './group-log.js';
 import { cloneWithOtherEngines, requireSameTables } from './other-engines.js';
 
 /** Exists while a clone may be running. */
@@ -56,18 +57,23 @@ export const takeBackup = async (server: Server, job: TakeJob, engine: string): 
     // On a replica all scheduled events look disabled.
     const disabledEvents = JSON.stringify(await ask(server, job, (session) => onPrimary(session, job, (primary) => eventsWhere(primary, "STATUS = 'DISABLED'"))));
     const ofGroup = role === undefined && { enabledEvents: JSON.stringify(await enabledAmong(dialect, node.members ?? [node], credentials.superuser)) };
-    return { disabledEvents, ...ofGroup, bytes: await dataBytes(machine), isReplica: role?.role === 'replica', from: String(countTransactions((await ask(server, job, readState)).position)) };
+    const inGroup = role === undefined ? await ask(server, job, (session) => placeInGroup(session, job)) : undefined;
+    const place = inGroup ?? { from: String(countTransactions((await ask(server, job, readState)).position)) };
+    return { disabledEvents, ...ofGroup, bytes: await dataBytes(machine), isReplica: role?.role === 'replica', ...place };
   });
   const store = await (dialect.software === 'mysql' ? copyMysql(server, job, bytes) : copyMariadb(server, job, bytes, isReplica));
   const [position = '', role = '', nanoseconds = ''] = await Promise.all(['position', 'role', 'time'].map((part) => machine.readFile(`${END}.${part}`)));
   const end = { to: String(countTransactions(position.replaceAll(/\s/g, ''))), timeline: String((JSON.parse(role) as Partial<Role>).promotedAt ?? 0) };
   const consistentAt = new Date(Number(nanoseconds.trim().slice(0, -6))).toISOString();
   if (dialect.software === 'mysql') await once('errant', () => ask(server, job, (session) => refuseErrant(session, job)));
-  return { objects: [await store()], isIncremental: false, consistentAt, dataBytes: bytes, details: { engine: `${engine} ${node.engineVersion}`, ...start, ...end } };
+  return { objects: [await store()], isIncremental: false, consistentAt, dataBytes: bytes, details: { engine: `${engine} ${node.engineVersion}`, ...end, ...start } };
 };
 
-const notingEnd = async (server: Server, node: EngineNode, copy: readonly string[]): Promise<Argv> =>
-  ['sh', '-c', NOTING_END, 'sh', await server.program(node, server.dialect.clientProgram), server.dialect.position, ...copy];
+const notingEnd = async (server: Server, node: EngineNode, copy: readonly string[]): Promise<Argv> => {
+  const { dialect } = server;
+  const { position } = (await roleOf(node)) === undefined ? GROUP_LOG[dialect.software] : dialect;
+  return ['sh', '-c', NOTING_END, 'sh', await server.program(node, dialect.clientProgram), position, ...copy];
+};
 
 /** Brings a finished copy into the repository. */
 type Store = () => Promise<StoredObject>;

@@ -6,7 +6,7 @@ import { WrongNodeState } from '../../kit/node-errors.js';
 import { backupLogin } from '../accounts.js';
 import { LAYOUT } from '../layout.js';
 import { MARIADB } from '../mariadb.dialect.js';
-import { includeParameters, renderServer, type ServerSource } from '../server.js';
+import { includeParameters, LOG_DAYS, renderServer, type ServerSource } from '../server.js';
 import { renderTuning } from '../sizes.js';
 import { errorCode, type Session } from '../session.js';
 
@@ -94,6 +94,15 @@ export const renderMember = (source: MemberSource): string => {
 binlog_format=ROW
 default_storage_engine=InnoDB
 innodb_autoinc_lock_mode=2
+
+# For point-in-time recovery. All members give the group's transactions the same GTIDs, in domain 0; what one writes only for itself is in domain 1.
+log_bin=binlog
+log_slave_updates=1
+sync_binlog=1
+wsrep_gtid_mode=ON
+gtid_domain_id=1
+binlog_expire_logs_seconds=${LOG_DAYS * 24 * 60 * 60}
+loose_slave_connections_needed_for_purge=0
 
 wsrep_on=ON
 wsrep_provider=${library}

@@ -1,5 +1,6 @@
 import { RepositoryFailed, type AttachedRepository, type LogArchiving } from '@holdfast/domain';
 import { WrongNodeState } from '../../../../engines/src/kit/node-errors.js';
+import { Member } from '../group/member.js';
 import type { Change } from '../../world/data.js';
 import type { Server } from '../../world/server.js';
 import type { World } from '../../world/world.js';
@@ -66,6 +67,8 @@ export class Archive {
   private push(server: Server): boolean {
     const archiver = this.archivers.get(server);
     if (archiver === undefined || !server.answers || server.role !== 'primary' || server.data === undefined) return false;
+    // Every member with a majority stores the group's log here, and not only one.
+    if (server instanceof Member && !server.takesWrites) return false;
     const { log } = server.data;
     archiver.lastAt = Date.now();
     archiver.folder.objects.set(`${archiver.logPrefix}${Date.now()}`, { log, length: log.length } satisfies Segment);

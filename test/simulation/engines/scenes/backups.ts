@@ -64,7 +64,7 @@ export const BACKUP_SCENES: readonly Scene[] = [
   ...scenes('rotate-backup-key', ALL, { after: BACKED_UP, isDone: (_, simulation) => backupsOf(simulation).formerKeys?.length === 1 }),
   ...scenes('rotate-backup-key', ['replicas'], { suffix: 'log', after: ARCHIVED, isDone: (_, simulation) => backupsOf(simulation).keyId !== undefined }),
   ...scenes('restore-backup', ALL, { after: BACKED_UP, fields: COPY, isDone: hasCopy }),
-  ...scenes('restore-backup', ['replicas'], {
+  ...scenes('restore-backup', WITH_ENDPOINT, {
     suffix: 'at',
     after: ARCHIVED,
     fields: (simulation) => ({ ...COPY, ...afterBackup(simulation) }),
@@ -83,7 +83,7 @@ export const BACKUP_SCENES: readonly Scene[] = [
     isDone: ({ status }, simulation) => status === 'running' && backupsOf(simulation).policy?.yearly === 10,
   }),
   ...scenes('clone-cluster', ALL, { after: [addRepository], fields: COPY, isDone: hasCopy }),
-  ...scenes('clone-cluster', ['replicas'], { suffix: 'log', after: ARCHIVED, fields: COPY, isDone: hasCopy }),
+  ...scenes('clone-cluster', WITH_ENDPOINT, { suffix: 'log', after: ARCHIVED, fields: COPY, isDone: hasCopy }),
   ...scenes('clone-cluster', ['replicas'], {
     ...STRICTER,
     cluster: { replication: 'async' },
@@ -95,6 +95,7 @@ export const BACKUP_SCENES: readonly Scene[] = [
   ...scenes('undelete-cluster', ALL, { after: [addRepository, run('delete-cluster')], isDone: ({ status }) => status === 'running' }),
   ...scenes('restore-in-place', WITH_ENDPOINT, { after: BACKED_UP, fields: newestBackup, isDone: ({ swaps }) => swaps?.length === 1 }),
   ...scenes('restore-in-place', ['replicas'], { suffix: 'floating', cluster: FLOATING, after: ARCHIVED, fields: afterBackup }),
+  ...scenes('restore-in-place', ['group'], { suffix: 'at', after: ARCHIVED, fields: afterBackup }),
   ...scenes('restore-backup', ['replicas'], { suffix: 'furnished', after: FURNISHED, fields: COPY, isDone: isFurnished(COPY.name) }),
   ...scenes('undelete-cluster', ['replicas'], {
     suffix: 'furnished',
@@ -110,7 +111,7 @@ export const BACKUP_SCENES: readonly Scene[] = [
   }),
   ...scenes('revert-restore', WITH_ENDPOINT, { after: RESTORED, isDone: ({ swaps }) => swaps?.length === 2 }),
   ...scenes('accept-restore', WITH_ENDPOINT, { after: RESTORED, isDone: ({ aside }) => aside === undefined }),
-  ...scenes('inspect-backup', ['replicas'], { after: ARCHIVED, fields: afterBackup, isDone: (_, { engines }) => engines.backups.shown.size > 0 }),
+  ...scenes('inspect-backup', WITH_ENDPOINT, { after: ARCHIVED, fields: afterBackup, isDone: (_, { engines }) => engines.backups.shown.size > 0 }),
   ...scenes('end-backup-inspection', ['replicas'], {
     after: [...ARCHIVED, run('inspect-backup', afterBackup)],
     isDone: (_, simulation) => backupsOf(simulation).inspection === undefined,

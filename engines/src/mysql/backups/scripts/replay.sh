@@ -6,6 +6,9 @@
 position=$1 program=$2 decoder=$3 mask=$4 suffix=$5
 shift 5
 : "${find_range:?}" "${unmask:?}" "${split:?}" # The Perl programs of these names.
+read -ra of_group <<< "${group:-}" # The last arguments of find-range.pl.
+# Other domains hold what a member of Galera has written only for itself.
+[[ ${of_group[0]} != mariadb ]] || domains=(--do-domain-ids=0 --skip-gtid-strict-mode)
 # The decoder turns all rows of a statement into one BINLOG statement, and no server accepts one of over 1 GiB.
 piece_bytes=$((8 * 1024 ** 2))
 segments_ahead=3 # So many are fetched while one is replayed.
@@ -28,13 +31,13 @@ for at in "${!steps[@]}"; do
   file=backup-workspace/segment-$at
   echo "$name"
   wait "${pids[at]}" || { cat "$file.errors" >&2; exit 11; }
-  range=$(perl -e "$find_range" "$file" "$from" "$position" "$until" "$at_ms" "$mask") || exit
+  range=$(perl -e "$find_range" "$file" "$from" "$position" "$until" "$at_ms" "$mask" "${of_group[@]}") || exit
   read -r start stop reached is_late masked <<< "$range"
-  ((from <= position && (is_late || reached == until))) || exit 12
-  if ((reached > position)); then
-    decode=("$decoder" --no-defaults --verify-binlog-checksum)
+  ((from <= position && (is_late || reached >= until))) || exit 12
+  if ((start > 0)); then
+    decode=("$decoder" --no-defaults --verify-binlog-checksum "${domains[@]}")
     # A masked event no longer has its checksum.
-    ((masked == 0)) || decode=(perl -e "$unmask" "$mask" "$suffix" "$decoder" --no-defaults)
+    ((masked == 0)) || decode=(perl -e "$unmask" "$mask" "$suffix" "$decoder" --no-defaults "${domains[@]}")
     if ! (set -o pipefail; statements | "$@" > /dev/null 2> backup-workspace/errors); then
       grep -ao '^ERROR [0-9]* ([0-9A-Z]*)' backup-workspace/errors >&2
       exit 1
@@ -42,7 +45,7 @@ for at in "${!steps[@]}"; do
   fi
   rm -f "$file" "$file.errors"
   position=$reached
-  ((position == until)) || break
+  ((is_late == 0)) || break
 done
 wait
 rm -f backup-workspace/segment-*

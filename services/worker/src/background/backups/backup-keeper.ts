@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { attachEra, BackupAccess, deterministicUuid, LostKeys, toApplicationFailure, type BackupPorts } from '@holdfast/activities';
+import { attachEra, BackupAccess, chooseMissingArchive, deterministicUuid, findArchivingProblem, LostKeys, toApplicationFailure, type BackupPorts } from '@holdfast/activities';
 import {
   acceptanceFacts,
   CLUSTER_FOLD,
@@ -17,7 +17,6 @@ import {
   NO_BACKUPS,
   operationIdOf,
   overlapsMemberChange,
-  primaryOf,
   setUpPendingDefault,
   type ClusterBackups,
   type ExistingCluster,
@@ -135,6 +134,7 @@ export class BackupKeeper {
     await check('Setting up the default repository', async () => void (isSetUp = await this.settleDefault(cluster)));
     // That takes seconds, in which a script may have stopped or deleted the cluster. The next tick sees the cluster as it is then.
     if (isSetUp) return;
+    await chooseMissingArchive(this.access, cluster);
     await this.access.expire();
     const state = await this.access.read();
     const firsts = state.repositories.filter(({ isSecond }) => !isSecond);
@@ -300,10 +300,8 @@ export class BackupKeeper {
 
     if (obsolete.length > 0) await (await this.access.openForRemoval(repository)).remove(obsolete);
 
-    const primary = cluster.standby === undefined ? primaryOf(cluster) : undefined;
-    if (repository.id !== state.archiveId || cluster.status !== 'running' || primary === undefined) return undefined;
-    const [node, credentials] = [await this.access.node(cluster, primary.id), await this.access.credentials(cluster)];
-    const problem = await log.findProblem(node, credentials, eras.namesOf(eraOf(cluster)));
+    if (repository.id !== state.archiveId || cluster.status !== 'running' || cluster.standby !== undefined) return undefined;
+    const problem = await findArchivingProblem(this.access, cluster, eras.namesOf(eraOf(cluster)));
     return problem ?? (repository.location.kind === 'borg' ? this.borgCapacity.findProblem(repository.id, opened) : undefined);
   }
 
