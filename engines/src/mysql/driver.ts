@@ -14,6 +14,7 @@ import { mysqlLag } from './lag.js';
 import { MARIADB } from './mariadb.dialect.js';
 import { MysqlEngine } from './mysql.adapter.js';
 import { MYSQL } from './mysql.dialect.js';
+import { mysqlStandby } from './standby/index.js';
 import { mysqlMonitor } from './state.js';
 import { mysqlPlanner } from './statement-planner.js';
 import { mysqlTerminal } from './terminal.js';
@@ -35,7 +36,7 @@ const driversOf = (dialect: Dialect, group: GaleraEngine | GroupReplicationEngin
   const changeCapture = mysqlChangeCapture(dialect, replicated.passwords);
   const tuning = mysqlTuning(dialect, 'primary-replica');
   const moves = { migrator: replicated.migrator, upgrader: mysqlUpgrader(dialect), handOver: replicatedHandOver(dialect) };
-  const own = { internalPasswords: replicatedPasswords(dialect), jobs: replicaJobs(dialect) };
+  const own = { internalPasswords: replicatedPasswords(dialect), jobs: replicaJobs(dialect), standby: mysqlStandby(dialect) };
   // Members of a Galera group run no events.
   const groupJobs = dialect.software === 'mysql' && { jobs: GROUP_JOBS };
   return [

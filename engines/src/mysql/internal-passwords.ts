@@ -12,7 +12,7 @@ import { GROUP_LAYOUT, membershipOf as galeraMembershipOf } from './galera/confi
 import { MemberServer as GaleraServer, renderMemberAccounts as renderGaleraAccounts } from './galera/member-server.js';
 import { memberAccountsOf, MEMBERS_FILE, RECOVERY_CHANNEL } from './group-replication/configuration.js';
 import { editOnMember } from './group-replication/member-accounts.js';
-import { LAYOUT } from './layout.js';
+import { LAYOUT, roleOf } from './layout.js';
 import { noteApplied } from './relay-log.js';
 import { Server } from './server.js';
 import { isAccessDenied, withSession, type Session } from './session.js';
@@ -86,7 +86,8 @@ const keepGroupName = async ({ machine }: EngineNode, file: string, { replicatio
 const useInReplication: Kind['use'] = async (session, node, credentials, signal) => {
   await new Server(session.dialect).guardShutdown(node, credentials);
   const { upstream } = await readState(session);
-  if (upstream === undefined) return;
+  // A standby's node gets the password from `follow`, which heeds its delay.
+  if (upstream === undefined || (await roleOf(node))?.standby !== undefined) return;
   // Commits would wait in vain for a replica that lags.
   if (session.dialect.software === 'mariadb') await awaitApplied(session, node, upstream.received);
   await node.machine.assertFencingToken();

@@ -1,6 +1,7 @@
 import type { EngineNode, KeptData } from '@holdfast/domain';
 import type { Address } from '../kit/members.js';
 import { MYSQL_TRAITS } from './spec.js';
+import type { StandbyRole } from './standby/delay.js';
 import { CERTIFICATE_FILES } from '../kit/connection-checks.js';
 import { readIfThere } from '@holdfast/infra/machine-files';
 
@@ -69,6 +70,8 @@ export interface Role {
   readonly isClosed?: true;
   /** The read-only primary of one set of nodes, while the other set of an upgrade takes the writes. It confirms none of their commits. */
   readonly isStandby?: true;
+  /** On a replica of another cluster's primary. It confirms no commit. */
+  readonly standby?: StandbyRole | undefined;
   /** The new primary of a live upgrade, until that is finished: the old version must be able to apply its log. */
   readonly hasWayBack?: true | undefined;
   /** On a replica that has not begun to follow yet: the position that its copy is of. */

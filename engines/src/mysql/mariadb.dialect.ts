@@ -115,10 +115,10 @@ export const MARIADB: Dialect = {
     // A replica that stops following first connects to its primary. For a silent one, a failover would wait 5 s at each replica. 0 means no limit.
     ['rpl_semi_sync_slave_kill_conn_timeout', '1'],
   ],
-  roleSettings: ({ role, requiredAcks, isClosed, isStandby }) => [
+  roleSettings: ({ role, requiredAcks, isClosed, isStandby, standby }) => [
     ['rpl_semi_sync_master_enabled', role === 'primary' && requiredAcks > 0 ? '1' : '0'],
     // With this on, crash recovery discards uncommitted transactions that replicas may already have (https://jira.mariadb.org/browse/MDEV-33465).
-    ['rpl_semi_sync_slave_enabled', role === 'primary' ? '0' : '1'],
+    ['rpl_semi_sync_slave_enabled', role === 'primary' || standby ? '0' : '1'],
     ['read_only', role === 'primary' && !isClosed && !isStandby ? '0' : '1'],
     ['event_scheduler', role === 'primary' && !isClosed && !isStandby ? 'ON' : 'OFF'],
   ],
@@ -197,6 +197,12 @@ export const MARIADB: Dialect = {
     return gapBetween(position, { name: upstream.nodeName, position: row?.['position'] ?? '', applied: row?.['applied'] ?? '', first: await firstInLog(node) });
   },
   changeUpstream: 'CHANGE MASTER TO MASTER_HOST = ?, MASTER_PORT = ?, MASTER_USER = ?, MASTER_PASSWORD = ?, MASTER_CONNECT_RETRY = 1, MASTER_HEARTBEAT_PERIOD = 2, MASTER_USE_GTID = slave_pos',
+  upstreamOptions: {
+    change: 'CHANGE MASTER TO',
+    delay: 'MASTER_DELAY = ?',
+    byGtid: 'MASTER_USE_GTID = slave_pos',
+    byFile: 'MASTER_USE_GTID = no, RELAY_LOG_FILE = ?, RELAY_LOG_POS = ?',
+  },
   // Since 11.4 replicas encrypt by default, with the certificate that the upstream made for itself.
   plainUpstream: ', MASTER_SSL = 0',
   checkUpstream: ', MASTER_SSL = 1, MASTER_SSL_CA = ?, MASTER_SSL_VERIFY_SERVER_CERT = 1',

@@ -116,8 +116,8 @@ export const MYSQL: Dialect = {
   adminSettings: (address, port) => [['admin_address', address], ['admin_port', String(port)]],
   settings,
   // read_only and super_read_only change each other: https://dev.mysql.com/doc/refman/9.7/en/server-system-variables.html#sysvar_super_read_only
-  roleSettings: ({ role, requiredAcks, isClosed, isStandby }) => [
-    ['rpl_semi_sync_replica_enabled', role === 'primary' && isStandby ? '0' : '1'],
+  roleSettings: ({ role, requiredAcks, isClosed, isStandby, standby }) => [
+    ['rpl_semi_sync_replica_enabled', (role === 'primary' && isStandby) || standby ? '0' : '1'],
     ['rpl_semi_sync_source_wait_for_replica_count', String(Math.max(requiredAcks, 1))],
     ['rpl_semi_sync_source_enabled', role === 'primary' && requiredAcks > 0 ? '1' : '0'],
     role === 'primary' && !isStandby ? ['read_only', isClosed ? '1' : '0'] : ['super_read_only', '1'],
@@ -188,6 +188,12 @@ export const MYSQL: Dialect = {
   // By default a replica gives up after ten attempts: https://dev.mysql.com/doc/refman/9.7/en/change-replication-source-to.html
   changeUpstream:
     'CHANGE REPLICATION SOURCE TO SOURCE_HOST = ?, SOURCE_PORT = ?, SOURCE_USER = ?, SOURCE_PASSWORD = ?, SOURCE_CONNECT_RETRY = 1, SOURCE_RETRY_COUNT = 0, SOURCE_HEARTBEAT_PERIOD = 2, SOURCE_AUTO_POSITION = 1, GET_SOURCE_PUBLIC_KEY = 1',
+  upstreamOptions: {
+    change: 'CHANGE REPLICATION SOURCE TO',
+    delay: 'SOURCE_DELAY = ?',
+    byGtid: 'SOURCE_AUTO_POSITION = 1',
+    byFile: 'SOURCE_AUTO_POSITION = 0, RELAY_LOG_FILE = ?, RELAY_LOG_POS = ?',
+  },
   checkUpstream: ', SOURCE_SSL = 1, SOURCE_SSL_CA = ?, SOURCE_SSL_VERIFY_SERVER_CERT = 1',
   takesCertificate: async () => true,
   // The server verifies its certificate against the CA.

@@ -16,6 +16,7 @@ import { applyRole, prepareForUsers, type Server } from './server.js';
 import { errorCode, isConnectionProblem, messageOf, withSession, withSessionAt, type Row, type Session } from './session.js';
 import { lacksOnlyRoom, refuseWhileWaitingForRoom } from './full-disk.js';
 import { whyBlocked } from './lag.js';
+import { finishReplay } from './standby/replay.js';
 import { killConnection, listConnections, readState } from './state.js';
 
 /** Promotion first applies the relay log, which can be large after a failover. */
@@ -51,7 +52,8 @@ export const promote = async (server: Server, node: EngineNode, credentials: Eng
   const role = await roleOf(node);
   if (role === undefined || role.seed !== undefined) throw new WrongNodeState(node.name, 'it has never had up-to-date data.');
   return withSession(server.dialect, node, credentials.superuser, async (session) => {
-    await applyReceived(session, node, credentials);
+    if (role.standby !== undefined) await finishReplay({ server, node, session, unblock: () => endClients(session, credentials) }, role.standby);
+    if (role.standby?.stopAt === undefined) await applyReceived(session, node, credentials);
     await session.query('STOP REPLICA');
     await session.query('RESET REPLICA ALL');
     const told = await takeOverEvents(session, node);

@@ -1,4 +1,4 @@
-import { randomInt } from 'node:crypto';
+import { createHash, randomInt } from 'node:crypto';
 import type { Divergence, EngineCredentials, EngineNode, Rejoined as RejoinResult } from '@holdfast/domain';
 import { CERTIFICATE_FILES } from '../kit/connection-checks.js';
 import { peerOf } from '../kit/members.js';
@@ -15,6 +15,8 @@ import { LAYOUT, pathOn, type Rejoined, replicaAccount, type Role, roleOf } from
 import { endClients, endOtherDrivers } from './primary.js';
 import { applyRole, type Server, waitsForReplicas } from './server.js';
 import { type Session, withSession } from './session.js';
+import { syncDelay } from './standby/applier.js';
+import { delayFor } from './standby/delay.js';
 import { hasMore as hasMoreTransactions, readState, type ReplicationState } from './state.js';
 
 /** A replica without any progress for this long is considered stalled. */
@@ -50,6 +52,7 @@ const copyAnew = async (clone: Clone, rejoined?: Rejoined): Promise<void> => {
     role: 'replica',
     requiredAcks: (await roleOf(node))?.requiredAcks ?? 0,
     seed,
+    ...(node.standby && { standby: {} }),
     // GTIDs contain the server ID. A new ID keeps future transactions distinct from those that this node wrote earlier and lost.
     serverId: randomInt(SERVER_IDS.from, SERVER_IDS.below),
     ...(rejoined ? { rejoined: { ...rejoined, ...(kept ? { kept } : {}) } } : {}),
@@ -59,26 +62,35 @@ const copyAnew = async (clone: Clone, rejoined?: Rejoined): Promise<void> => {
 
 /** Points a replica at its upstream, starting it if necessary. Throws for a primary. */
 export const followUpstream = async (server: Server, node: EngineNode, upstream: EngineNode, credentials: EngineCredentials): Promise<void> => {
+  const gap = await tryToFollow(server, node, upstream, credentials);
+  if (gap !== undefined) throw new ReplicaNotReady(node.name, `${gap.problem}. It must be rebuilt from a new copy.`);
+};
+
+/** As `followUpstream`, but returns the reason if the node cannot follow with its data. */
+export const tryToFollow = async (server: Server, node: EngineNode, upstream: EngineNode, credentials: EngineCredentials): Promise<Gap | undefined> => {
   if (await node.machine.fileExists(LAYOUT.unfinished)) throw new WrongNodeState(node.name, 'its copy of the data is incomplete.');
   const role = await roleOf(node);
   if (role?.role !== 'replica') throw new WrongNodeState(node.name, role === undefined ? 'it has no data yet.' : 'it is a primary, and must rejoin to become a replica.');
   await reserveReplica(server.dialect, upstream, node.name, credentials);
   await server.start(node, credentials);
-  await withSession(server.dialect, node, credentials.superuser, async (session) => {
+  const gap = await withSession(server.dialect, node, credentials.superuser, async (session) => {
     await applyRole(session, role);
     // It may have been away when the others got them. If it cannot load them, it follows all the same, and `configure` says so.
     await tryToInstallComponents(session);
     if (role.seed !== undefined) await plant(session, role.seed);
-    const gap = (await gapInClone(session, role.seed)) ?? (await pointTo(server, session, node, upstream, credentials));
-    if (gap !== undefined) throw new ReplicaNotReady(node.name, `${gap.problem}. It must be rebuilt from a new copy.`);
+    return (await gapInClone(session, role.seed)) ?? pointTo(server, session, node, upstream, credentials);
   });
-  await noteFollowing(server, node, upstream, role);
+  if (gap === undefined) await noteFollowing(server, node, upstream, role);
+  return gap;
 };
 
 /** Removes the seed from the role, and records the promotions of this primary. */
-const noteFollowing = async (server: Server, node: EngineNode, upstream: EngineNode, { seed, promotedAt: before, ...rest }: Role): Promise<void> => {
+export const noteFollowing = async (server: Server, node: EngineNode, upstream: EngineNode, { seed, promotedAt: before, ...rest }: Role): Promise<void> => {
   const { promotedAt, promotions = [] } = (await roleOf(upstream)) ?? {};
-  if (seed !== undefined || promotedAt !== before) await server.saveRole(node, { ...rest, ...(promotedAt === undefined ? {} : { promotedAt, promotions }) });
+  if (seed === undefined && promotedAt === before) return;
+  // `pointTo` may have changed that part.
+  const standby = (rest.standby ?? node.standby) && (await roleOf(node))?.standby;
+  await server.saveRole(node, { ...rest, standby, ...(promotedAt === undefined ? {} : { promotedAt, promotions }) });
 };
 
 /** Resets the replication settings and replica accounts copied from the upstream. */
@@ -90,30 +102,52 @@ const plant = async (session: Session, seed: string): Promise<void> => {
 /** If the node cannot follow the upstream, returns the reason and changes nothing. A node that already follows it is only checked. */
 export const pointTo = async (server: Server, session: Session, node: EngineNode, upstream: EngineNode, credentials: EngineCredentials):
   Promise<Gap | undefined> => {
-  const before = await readState(session);
-  const follows = isFollowing(before, upstream) && before.upstream?.isEncrypted === (upstream.authority !== undefined);
+  const [before, role] = await Promise.all([readState(session), roleOf(node)]);
+  const follows = isFollowing(before, upstream) && isAsWanted(before, role, node) && before.upstream?.isEncrypted === (upstream.authority !== undefined);
   if (!follows) await session.query('STOP REPLICA');
   const gap = await gapOf(await readState(session), session.dialect, upstream, credentials);
   if (gap !== undefined || follows) return gap;
-  await setUpstream(session, node, { ...peerOf(upstream), isEncrypted: upstream.authority !== undefined }, credentials);
+  // First, or it would confirm the source's commits after a restart.
+  if (role !== undefined && role.standby === undefined && node.standby !== undefined) await server.saveRole(node, { ...role, standby: {} });
+  // After a crash without GTIDs for its place, MySQL may refuse any other change.
+  if (role?.standby?.isSteered) await session.query('RESET REPLICA ALL');
+  const stopAt = role?.standby?.stopAt === node.standby?.stopAt ? node.standby?.stopAt : undefined;
+  const delaySeconds = delayFor(node.standby, stopAt === undefined ? 0 : before.delaySeconds);
+  await setUpstream(session, node, { ...peerOf(upstream), isEncrypted: upstream.authority !== undefined }, credentials, { delaySeconds });
   // Before it can confirm a commit: `hasMore` would otherwise take its log for that of an older primary.
-  const [role, theirs] = await Promise.all([roleOf(node), roleOf(upstream)]);
-  if (role !== undefined && theirs?.promotedAt !== undefined && role.promotedAt !== theirs.promotedAt) await server.saveRole(node, { ...role, promotedAt: theirs.promotedAt });
+  const promotedAt = (await roleOf(upstream))?.promotedAt ?? role?.promotedAt;
+  const hasStandby = (role?.standby ?? node.standby) !== undefined;
+  if (role !== undefined && (hasStandby || promotedAt !== role.promotedAt)) {
+    const next = { ...role, ...(promotedAt !== undefined && { promotedAt }), standby: node.standby && { stopAt, link: linkOf(upstream, credentials) } };
+    if (hasStandby) await Promise.all([syncDelay(node, session), applyRole(session, next)]);
+    await server.saveRole(node, next);
+  }
   await session.query('START REPLICA');
   return undefined;
 };
 
-/** Replication must be stopped. Discards the relay log. */
+/** Reports whether a node is a standby's if it should be one, and then has its delay. */
+const isAsWanted = ({ delaySeconds }: ReplicationState, role: Role | undefined, { standby }: EngineNode): boolean =>
+  standby === undefined ? role?.standby === undefined : role?.standby !== undefined && delaySeconds === delayFor(standby, delaySeconds);
+
+/** See `StandbyRole`. */
+export const linkOf = (upstream: EngineNode, credentials: EngineCredentials): string =>
+  createHash('sha256').update(JSON.stringify([peerOf(upstream), toolPassword(credentials)])).digest('hex');
+
+/** Replication must be stopped. Discards the relay log, unless it is to be applied from `relayPlace`. */
 export const setUpstream = async (
   session: Session,
   node: EngineNode,
   { host, port, isEncrypted }: Pick<Upstream, 'host' | 'port' | 'isEncrypted'>,
   credentials: EngineCredentials,
+  { delaySeconds = 0, relayPlace }: { readonly delaySeconds?: number; readonly relayPlace?: readonly [file: string, offset: number] } = {},
 ): Promise<void> => {
-  const { changeUpstream, checkUpstream, plainUpstream = '' } = session.dialect;
-  const login = [host, port, replicaAccount(node.name), toolPassword(credentials)];
-  if (isEncrypted) await session.query(changeUpstream + checkUpstream, [...login, pathOn(node, CERTIFICATE_FILES.authority)]);
-  else await session.query(changeUpstream + plainUpstream, login);
+  const { changeUpstream, checkUpstream, plainUpstream = '', upstreamOptions } = session.dialect;
+  const { delay, byGtid, byFile } = upstreamOptions;
+  const change = `${changeUpstream.replace(byGtid, relayPlace === undefined ? byGtid : byFile)}, ${delay}`;
+  const login = [host, port, replicaAccount(node.name), toolPassword(credentials), ...(relayPlace ?? []), delaySeconds];
+  if (isEncrypted) await session.query(change + checkUpstream, [...login, pathOn(node, CERTIFICATE_FILES.authority)]);
+  else await session.query(change + plainUpstream, login);
 };
 
 /** The node's position must be read first: the upstream keeps writing, so the reverse order could show a false gap. */
@@ -155,9 +189,10 @@ export const isVisible = async (session: Session, goal: string): Promise<boolean
   return row?.['seen'] === '1';
 };
 
-/** Waits until the replica streams and its readers see what the upstream had at the time of the call. */
+/** Waits until the replica streams and its readers see what the upstream had at the time of the call. A delayed node need only have received that. */
 export const waitUntilCaughtUp = async (dialect: Dialect, node: EngineNode, upstream: EngineNode, credentials: EngineCredentials, signal: AbortSignal): Promise<void> => {
   const goal = (await withSession(dialect, upstream, credentials.superuser, readState)).position;
+  const isDelayed = delayFor(node.standby) > 0;
   let last = '';
   let movedAt = performance.now();
   await withSession(dialect, node, credentials.superuser, (session) =>
@@ -165,8 +200,10 @@ export const waitUntilCaughtUp = async (dialect: Dialect, node: EngineNode, upst
       async () => {
         const state = await readState(session);
         if (isFollowing(state, upstream) && dialect.hasReached(state.applied, goal) && (await isVisible(session, goal))) return true;
-        if (state.position !== last || (state.upstream?.applying === true && state.upstream.unappliedBytes > 0)) movedAt = performance.now();
-        last = state.position;
+        if (isDelayed && isFollowing(state, upstream) && dialect.hasReached(`${state.applied},${state.upstream?.received}`, goal)) return true;
+        const reached = isDelayed ? `${state.upstream?.received} ${state.receivedUpTo?.offset}` : state.position;
+        if (reached !== last || (!isDelayed && state.upstream?.applying === true && state.upstream.unappliedBytes > 0)) movedAt = performance.now();
+        last = reached;
         if (performance.now() - movedAt > NO_PROGRESS_TIMEOUT_MS) {
           throw new ReplicaNotReady(node.name, `it is receiving nothing from its upstream. ${state.upstream?.problem ?? ''}`.trim());
         }
@@ -192,7 +229,8 @@ export const rejoinAsReplica = async (rejoin: Clone): Promise<RejoinResult> => {
   if (isWhole) {
     const before = role.role === 'replica' && role.seed === undefined ? await server.look(node, credentials) : undefined;
     // Also check for a gap: just after connecting, a replica appears to follow an upstream that was rebuilt at the same address.
-    if (before?.readOnly === true && isFollowing(before, upstream) && (await gapOf(before, server.dialect, upstream, credentials)) === undefined) {
+    const follows = before?.readOnly === true && isFollowing(before, upstream) && isAsWanted(before, role, node);
+    if (follows && (await gapOf(before, server.dialect, upstream, credentials)) === undefined) {
       await noteFollowing(server, node, upstream, role);
       return wayOf(node, upstream);
     }
@@ -213,6 +251,7 @@ export const rejoinAsReplica = async (rejoin: Clone): Promise<RejoinResult> => {
 /** The I/O thread reads the setting when it starts. It is left running, because a failover skips a replica that has stopped following. */
 export const setConfirming = (dialect: Dialect, node: EngineNode, confirms: boolean, credentials: EngineCredentials): Promise<void> =>
   withSession(dialect, node, credentials.superuser, async (session) => {
+    if ((await roleOf(node))?.standby !== undefined) return;
     const setting = `@@global.rpl_semi_sync_${dialect.software === 'mysql' ? 'replica' : 'slave'}_enabled`;
     const [row] = await session.query(`SELECT ${setting} + 0 AS enabled`);
     if ((confirms && row?.['enabled'] === '1') || (await readState(session)).upstream === undefined) return;

@@ -100,6 +100,7 @@ export class Server {
   /** Keeps a stop from breaking the promise of synchronous replication. */
   async prepareStop(node: EngineNode, { superuser }: EngineCredentials): Promise<void> {
     const role = (await this.isRunning(node)) ? await roleOf(node) : undefined;
+    if (role?.standby !== undefined) return;
     if (role?.role !== 'replica' && !this.acknowledgesAtShutdown(role)) return;
     const prepare = role?.role === 'replica' ? applyBeforeStop : dismissWaitingClients;
     try {
@@ -300,7 +301,7 @@ export const renderServer = (dialect: Dialect, { address, port, memoryBytes, pat
   ])}${dialect.software === 'mariadb' ? `!include ${paths.data}/${KEPT_DEFAULTS_FILE}\n` : ''}`;
 
 /** Settings of a server that replicates, which both dialects know. */
-const replication = ({ name, machine, address, announced = address, port, paths, role }: ConfigSource): readonly Setting[] => [
+const replication = ({ software }: Dialect, { name, machine, address, announced = address, port, paths, role }: ConfigSource): readonly Setting[] => [
   ['init_file', paths.accounts],
   ['sync_binlog', '1'],
   ['server_id', String(role.serverId ?? serverIdOf({ name, machine }))],
@@ -310,6 +311,7 @@ const replication = ({ name, machine, address, announced = address, port, paths,
   ['binlog_expire_logs_seconds', String(LOG_DAYS * 24 * 60 * 60)],
   ['relay_log', 'relay'],
   ['relay_log_recovery', '1'],
+  ...(role.standby?.isSteered ? [[software === 'mysql' ? 'skip_replica_start' : 'skip_slave_start', '1'] as const] : []),
   // Otherwise MySQL 9.7 logs the rows that a cascade updates before their parent, and 8.4 stops with error 1452.
   ...(role.hasWayBack ? [['loose_innodb_native_foreign_keys', 'ON'] as const] : []),
   ...(role.isClosed ? [['max_allowed_packet', String(PACKET_BYTES_MAX)] as const] : []),
@@ -319,5 +321,5 @@ const replication = ({ name, machine, address, announced = address, port, paths,
 export const includeParameters = ({ paths }: ServerSource): string => `!include ${paths.parameters}\n`;
 
 const renderConfig = (dialect: Dialect, source: ConfigSource): string =>
-  `${renderServer(dialect, source)}${lines([...replication(source), ...dialect.settings(source.memoryBytes), ...dialect.roleSettings(source.role)])}` +
+  `${renderServer(dialect, source)}${lines([...replication(dialect, source), ...dialect.settings(source.memoryBytes), ...dialect.roleSettings(source.role)])}` +
   `${renderTuning(dialect, source, 'primary-replica')}${includeParameters(source)}`;

@@ -40,6 +40,7 @@ export const MYSQL_TRAITS: EngineTraits = {
   administeredBy: 'holdfast',
   cancelsByNumber: true,
   fencing: 'read-only',
+  standby: 'delayable',
   switchoverPauseMs: 400,
   keepsLogForDays: true,
 };

@@ -18,6 +18,7 @@ export interface ReplicationState {
   readonly upstream?: Upstream;
   /** In the upstream's log. The server id is 0 until the replica has connected. */
   readonly receivedUpTo?: LogPlace;
+  readonly delaySeconds?: number;
   readonly serverVersion: string;
 }
 
@@ -29,7 +30,7 @@ export const readState = async (session: Session): Promise<ReplicationState> => 
     readOnly: own?.['read_only'] === '1',
     position: (own?.['position'] ?? '').replaceAll(/\s/g, ''),
     applied: own?.['applied'] ?? '',
-    ...(row ? { upstream: dialect.upstreamIn(row), receivedUpTo: placeIn(row, 'Source_Host' in row ? 'Source' : 'Master') } : {}),
+    ...(row ? { upstream: dialect.upstreamIn(row), delaySeconds: Number(row['SQL_Delay']), receivedUpTo: placeIn(row, 'Source_Host' in row ? 'Source' : 'Master') } : {}),
     serverVersion: own?.['version'] ?? 'unknown',
   };
 };
@@ -87,7 +88,7 @@ const PROBE = { timeoutMs: 2_000 };
  */
 export const health = async (dialect: Dialect, node: EngineNode, credentials: EngineCredentials, timeoutMs = PROBE.timeoutMs): Promise<NodeHealth> => {
   try {
-    return await withSession(dialect, node, credentials.superuser, lookAt, { timeoutMs });
+    return await withSession(dialect, node, credentials.superuser, (session) => lookAt(session, node), { timeoutMs });
   } catch (error) {
     if (!(error instanceof NodeNotAnswering)) throw error;
     const seen = unreachable(error, REFUSALS);
@@ -109,9 +110,12 @@ export const probe = (dialect: Dialect, node: ServerAddress, superuser: EngineCr
   return { look: () => kept.look(), close: () => [kept, meter].forEach((part) => part.close()) };
 };
 
-const lookAt = async (session: Session): Promise<NodeHealth> => {
+const lookAt = async (session: Session, { members }: EngineNode): Promise<NodeHealth> => {
   const own = await lookAtItself(session);
-  return { ...own, replicas: own.role === 'replica' ? [] : await replicasOf(session) };
+  const replicas = own.role === 'replica' ? [] : await replicasOf(session);
+  // The server does not say which replicas confirm. Those of a standby do not.
+  const isMember = ({ name }: ReplicaView): boolean => members?.some((member) => member.name === name) ?? true;
+  return { ...own, replicas: replicas.map((view) => ({ ...view, synchronous: view.synchronous && isMember(view) })) };
 };
 
 const lookAtItself = async (session: Session, meter?: LogMeter): Promise<Extract<OwnHealth, { reachable: true }>> => {

@@ -1,6 +1,7 @@
 import { mysqlHarness } from './engine-mysql.harness.js';
 import { losses } from './engine-mysql.losses.js';
 import { MYSQL_WORDS, mysqlSpecifics } from './engine-mysql.specifics.js';
+import { standbys } from './engine-mysql.standby.js';
 import { waitingCommits } from './engine-mysql.waiting-commits.js';
 import { replicatedEngineContract } from '../engine.contract.js';
 import { successors } from '../engine.contract-successors.js';
@@ -21,3 +22,4 @@ mysqlSpecifics(`MySQL ${VERSION}`, onLocalMachines, MYSQL_WORDS);
 successors(`MySQL ${VERSION}`, onLocalMachines);
 waitingCommits(`MySQL ${VERSION}`, onLocalMachines);
 losses('mysql', onLocalMachines);
+standbys('mysql', onLocalMachines);
