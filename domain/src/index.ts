@@ -170,6 +170,7 @@ export { DAY_MS, GIB, HOUR_MS, KIB, MIB, MINUTE_MS } from './grammar/quantities.
 export * from './security/exposure.js';
 export * from './security/known-ports.js';
 export * from './ports/standby.js';
+export * from './health/standby-status.js';
 export * from './standby/standby-health.js';
 export * from './standby/standby.decide.js';
 export * from './standby/standby.rules.js';

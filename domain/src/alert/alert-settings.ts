@@ -31,6 +31,8 @@ export const ALERT_RULES = {
   'dns-name': { summary: 'The DNS hook is failing, so a cluster’s DNS name may be out of date.', severity: 'critical', forSeconds: 30 },
   'no-backups': { summary: 'A cluster has no backup schedule, and backups were not declined.', severity: 'warning', forSeconds: 120 },
   migration: { summary: 'The replication of a migration is broken.', severity: 'critical', forSeconds: 120 },
+  'site-unfenced': { summary: 'A former source still accepts writes after a switch of sites.', severity: 'critical', forSeconds: 10 },
+  'standby-behind': { summary: 'A forced switch to a standby would lose too many writes.', severity: 'critical', forSeconds: 30, limit: 60, unit: 's' },
   'upgrade-broken': { summary: 'The replication between the two versions of an upgrade is broken.', severity: 'critical', forSeconds: 120 },
   'upgrade-unfinished': { summary: 'A live upgrade was not finished.', severity: 'warning', forSeconds: 0, limit: 7, unit: 'days' },
   'slot-lost': { summary: 'A replication slot was invalidated, or lost with its primary.', severity: 'critical', forSeconds: 0 },

@@ -25,6 +25,7 @@ import { missingBackupsOf, outdatedBackupsOf } from './no-backups.js';
 import { notStartedOf } from './not-started.js';
 import { peerTroublesOf, withoutPeerTroubles } from './peer-alerts.js';
 import { slotTroublesOf } from './replication-slots.js';
+import { standbyTroublesOf, withoutSiteTroubles } from './standby-alerts.js';
 import { upgradeTroublesOf } from './upgrade-alerts.js';
 
 /** The latest fact of its sort that may deserve an alert. `text` is one line. */
@@ -43,6 +44,8 @@ export interface AlertSubject {
   readonly project: string;
   readonly settings: Pick<AlertSettings, 'rules'>;
   readonly cluster: ExistingCluster;
+  /** Of a standby. */
+  readonly source?: ExistingCluster | undefined;
   readonly spec: EngineSpec;
   readonly readings: ClusterReadings;
   /** Only recent ones. */
@@ -194,7 +197,7 @@ const findAlerts = (subject: AlertSubject, alerts: ClusterAlerts): AlertFinding[
   const failed = failures.flatMap(({ nodeId }) => nodeId ?? []);
   const lagging = isServing ? laggingOf(subject) : [];
   const all = [...failures, ...lagging, ...operationsOf(subject, alerts, failed.length > 0), ...(isServing ? [...backupsOf(subject, failed), ...migrationOf(subject, failed.length > 0), ...valuesOf(subject, failed), ...certificatesOf(subject)] : [])];
-  if (isServing) all.push(...missingBackupsOf(subject), ...slotTroublesOf(subject), ...dnsFailuresOf(subject), ...diskTroublesOf(subject));
+  if (isServing) all.push(...missingBackupsOf(subject), ...slotTroublesOf(subject), ...dnsFailuresOf(subject), ...diskTroublesOf(subject), ...standbyTroublesOf(subject));
   if (isServing) all.push(...addressFailuresOf(subject), ...upgradeTroublesOf(subject), ...outdatedSoftwareOf(subject), ...peerTroublesOf(subject));
   if (isServing) all.push(...publicCertificateTroublesOf(subject.cluster, Number(ruleIn(subject.settings, 'certificate').limit), subject.now));
   all.push(...outdatedBackupsOf(subject), ...notStartedOf(subject), ...(isServing ? authorityTroublesOf(subject) : []));
@@ -216,7 +219,8 @@ export const howToResolve = (kind: string, operationId: string): Pick<AlertFindi
 
 const failuresOf = ({ cluster, spec, readings, signals, now }: AlertSubject): AlertFinding[] => {
   // The warnings about healthy nodes (disk, lag, certificate) have rules of their own.
-  const nodes = ignoringLag(readings.nodes).map((reading) => (reading.condition === 'healthy' ? { ...reading, evidence: '' } : reading));
+  const own = withoutSiteTroubles(cluster, ignoringLag(readings.nodes));
+  const nodes = own.map((reading) => (reading.condition === 'healthy' ? { ...reading, evidence: '' } : reading));
   const health = healthOfCluster(spec, cluster, { ...readings, nodes: nodes.map(withoutPeerTroubles) }, now);
   if (health?.evidence === undefined) return [];
   const described = { cause: FAILURE, evidence: health.evidence, advice: health.advice ?? 'Check the state of the nodes.', command: showCluster(cluster) };
@@ -316,7 +320,7 @@ const valuesOf = ({ cluster, settings, samples }: AlertSubject, failed: readonly
     const { what, of, advice } = VALUES[rule];
     const { limit, unit } = ruleIn(settings, rule) as { limit: number; unit: string };
     return watchedNodes(cluster)
-      .filter(({ role }) => rule !== 'lag' || role.endsWith('replica'))
+      .filter(({ role }) => rule !== 'lag' || (role.endsWith('replica') && cluster.standby === undefined))
       .map((node) => ({ node, value: Math.round(10 * of(samples.find(({ nodeId }) => nodeId === node.id)?.values ?? {})) / 10 }))
       .filter(({ value }) => !(value < limit * CLEARS_AT))
       .sort((one, other) => (other.value || 0) - (one.value || 0))

@@ -9,7 +9,7 @@ interface Subject {
 
 /** Finds a cluster that has no backup schedule, although nobody has declined or ended one. */
 export const missingBackupsOf = ({ cluster, signals, expectsBackups }: Subject): (AlertDescription & { readonly cause: string })[] => {
-  if (expectsBackups !== true || cluster.defaultBackups?.outcome === 'declined') return [];
+  if (expectsBackups !== true || cluster.standby !== undefined || cluster.defaultBackups?.outcome === 'declined') return [];
   // A default repository that cannot be set up is reported as failing backups.
   const isSettingUp = cluster.defaultBackups?.outcome === 'scheduled';
   if (signals.some(({ type }) => type === 'schedule' || (isSettingUp && type === 'backups'))) return [];

@@ -1,6 +1,6 @@
 import {
   DEFAULT_PROJECT, healthWithoutAdvice, clientAddressOf, healthOfNode, statusWord, type ClusterHealth, type ClusterNode, type NodeCondition, type ClusterReadings,
-  type ClusterStatusWord, type ExistingCluster, type Position, type UpdateReport,
+  type ClusterStatusWord, type ExistingCluster, type Position, type UpdateReport, standbyStatusOf, type StandbyStatus,
 } from '@holdfast/domain';
 import type { Pool } from 'pg';
 import { inTransaction } from '../event-store-support/transaction.js';
@@ -38,6 +38,8 @@ export interface ClusterRow {
   provider: string;
   region: string;
   plan: string;
+  standby?: StandbyStatus | undefined;
+  standbys?: { id: string; name: string }[] | undefined;
   terminationProtection: boolean;
   nodeCount: number;
   nodes: (Pick<ClusterNode, 'name' | 'role' | 'address'> & { condition?: NodeCondition | undefined })[];
@@ -196,6 +198,8 @@ const clusterRow = (state: ExistingCluster, readings: ClusterReadings, requested
   region: state.region,
   plan: state.plan,
   terminationProtection: state.terminationProtection,
+  standby: standbyStatusOf(state, readings, new Date()),
+  standbys: state.standby ? undefined : state.standbys?.map(({ id, name }) => ({ id, name })),
   nodeCount: state.nodes.length,
   nodes: state.nodes.map((node) => ({
     ...{ name: node.name, role: node.role, address: clientAddressOf(state, node) || undefined },

@@ -65,6 +65,15 @@ export class ClusterLocator {
     return source?.isUndeletion === true ? source.clusterId : undefined;
   }
 
+  /** The source that a cluster is or follows, then the standbys of that source. */
+  async sitesOf(cluster: ExistingCluster): Promise<ExistingCluster[]> {
+    const caller = { project: projectOfCluster(cluster) };
+    const load = async (id: string): Promise<ExistingCluster | undefined> => (id === cluster.id ? cluster : (await this.load(caller, id))?.cluster);
+    const source = await load(cluster.standby?.sourceId ?? cluster.id);
+    const ids = new Set([...(source ? [source, ...(source.standbys ?? [])] : []), cluster].map(({ id }) => id));
+    return (await Promise.all([...ids].map(load))).flatMap((site) => (site === undefined || (site !== cluster && site.status === 'deleted') ? [] : [site]));
+  }
+
   async withBackups(cluster: ExistingCluster): Promise<BackupSubject> {
     const backups = await readBackups(this.store, cluster.id);
     return { cluster, backups, now: new Date(), reading: backups.repositories.length === 0 ? {} : await this.readings.read(cluster.id) };

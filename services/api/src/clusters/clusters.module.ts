@@ -22,6 +22,7 @@ import { addressToReach, callerAt, ClusterLocator, type ExistingHistory } from '
 import { viewUpgrade } from '../views/upgrade.view.js';
 import { viewBackups } from '../views/backups.view.js';
 import { viewSoftware } from '../views/software.view.js';
+import { viewLinkedStandby } from '../views/standby.view.js';
 import { CostsController } from '../costs/costs.controller.js';
 import { FiguresController } from './figures.controller.js';
 import { NodeHosts } from './node-hosts.js';
@@ -88,7 +89,9 @@ class ClustersService {
     const view = await this.withAdviceIfStuck(viewCluster(history, seen));
     const updates = await this.readModels.updatesOf(history.clusterId);
     const nodes = await Promise.all(view.nodes.map((node) => this.hosts.addTo({ ...node, software: viewSoftware(updates, node.id) }, history.cluster)));
-    return { ...view, nodes, endpointSoftware: viewSoftware(updates, dedicatedEndpointOf(history.cluster)?.id), backups };
+    const linked = view.standbys && (await this.locator.sitesOf(history.cluster)).slice(1);
+    const standbys = linked && (await Promise.all(linked.map(async (site) => viewLinkedStandby(site, await this.readModels.readingsOf(site.id)))));
+    return { ...view, nodes, standbys, endpointSoftware: viewSoftware(updates, dedicatedEndpointOf(history.cluster)?.id), backups };
   }
 
   /** The cluster's own events do not show that its operation is stuck, so its health would advise waiting for it. */

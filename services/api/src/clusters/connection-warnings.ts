@@ -6,10 +6,13 @@ import { hasNamelessIssuer } from '@holdfast/infra/certificates';
 export const authorityWarnings = (cluster: ExistingCluster, authority = ''): string[] =>
   authorityTroublesOf({ cluster, hasNamelessAuthority: hasNamelessIssuer(authority) }).map(({ evidence, advice }) => `${evidence} ${advice}`);
 
+export const standbyWarnings = ({ name, standby }: ExistingCluster): string[] =>
+  standby === undefined ? [] : [`${name} is a standby, so all of its addresses refuse writes. Send them to ${standby.sourceName}.`];
+
 export const readOnlyWarnings = (cluster: ExistingCluster): string[] => {
   const { hasEndpoint, allTakeWrites } = topologyOf(cluster);
   const hasReplica = hasEndpoint && !allTakeWrites && cluster.endpoint?.readOnlyNodeIds?.[0] !== undefined;
   const writes = `The read-only address accepts writes${hasReplica ? ' while no replica keeps up' : ''}. To prevent them, use a user who may only read.`;
   const kills = 'Each server numbers its own sessions, so KILL from another host or address can end the wrong one. Use ./holdfast queries cancel instead.';
-  return traitsOf(cluster.engine).cancelsByNumber && cluster.nodes.length > 1 ? [writes, kills] : [writes];
+  return [...(cluster.standby ? [] : [writes]), ...(traitsOf(cluster.engine).cancelsByNumber && cluster.nodes.length > 1 ? [kills] : [])];
 };

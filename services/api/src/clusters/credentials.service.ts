@@ -10,7 +10,7 @@ import { EVENT_STORE, SECRETS } from '../api-dependencies.js';
 import { factOf, type RequestContext } from '../http/requests.js';
 import { Problem } from '../problems/problem.js';
 import { ClusterLocator, type ExistingHistory } from './cluster-locator.js';
-import { authorityWarnings, readOnlyWarnings } from './connection-warnings.js';
+import { authorityWarnings, readOnlyWarnings, standbyWarnings } from './connection-warnings.js';
 
 const driverView = z.object({
   driver: z.string(),
@@ -47,6 +47,13 @@ export const credentialsView = z
       .string()
       .optional()
       .meta({ description: 'URL of all nodes, bypassing the endpoint: the client finds the writable one. Only if the engine’s clients support that (PostgreSQL) and there are replicas.' }),
+    sites: z
+      .object({
+        hosts: z.array(z.string()).meta({ description: '`host:port` of the read-write address of each site, the source first.' }),
+        url: z.string().optional().meta({ description: 'With it the client finds the site that takes writes (PostgreSQL). Contains the password.' }),
+      })
+      .optional()
+      .meta({ description: 'Only with a standby that is not delayed or stopped. Take a site out of your clients before you detach it: it then takes writes too.' }),
     authority: z.string().optional().meta({ description: 'The CA certificate (PEM) with which clients verify the servers. The URLs require verification but omit its path: save it to a file and add the path. Absent without TLS.' }),
     seeds: z.array(z.string()).optional().meta({
       description:
@@ -95,6 +102,7 @@ export class CredentialsService {
     const isEncrypted = authority !== undefined;
     const { snippet } = traits.client;
     const ofAuthority = authorityWarnings(cluster, authority);
+    const sites = kind !== 'cdc' && (cluster.standby ?? cluster.standbys) ? await this.locator.sitesOf(cluster) : [];
     const at = (to: Address, warnings = ofAuthority): CredentialsView['readWrite'] => ({
       ...(warnings.length > 0 && { warnings }),
       ...{ host: to.host, port: to.port, url: connectionUrl(traits, [to], login, isEncrypted) },
@@ -104,7 +112,8 @@ export class CredentialsService {
     const pooledAt = ({ port, publicCertificate }: ClusterPool): CredentialsView['readWrite'] =>
       publicCertificate ? { ...at({ host: publicCertificate.name, port }, []), hasPublicCertificate: true } : at({ host: addresses.readWrite.host, port });
     return {
-      ...{ engine, version, ...login, readWrite: at(addresses.readWrite), readOnly, ...directOf(cluster, traits, login, isEncrypted) },
+      ...{ engine, version, ...login, readWrite: at(addresses.readWrite, [...ofAuthority, ...standbyWarnings(cluster)]), readOnly },
+      ...{ ...directOf(cluster, traits, login, isEncrypted), ...viewSites(sites, traits, login, isEncrypted) },
       ...(cluster.pool === undefined || kind === 'cdc' ? {} : { pooled: pooledAt(cluster.pool) }),
       ...(kind === 'application' && cluster.parameters?.['default-user'] === 'yes' ? { userOptional: true as const } : {}),
       ...(formerValidUntil === undefined ? {} : { formerValidUntil }),
@@ -172,11 +181,22 @@ const severalHostsOf = ({ client }: EngineTraits, hosts: string[], { user, passw
 
 /** A URL with all nodes, for clients that find the primary by themselves. */
 const directOf = (cluster: ExistingCluster, traits: EngineTraits, login: Login, isEncrypted: boolean): Pick<CredentialsView, 'direct'> => {
-  const { engine, mode, nodes } = cluster;
-  if (traits.client.findsPrimary === undefined || !hasManagedFailover({ engine, mode })) return {};
+  const { nodes } = cluster;
+  if (traits.client.findsPrimary === undefined || !hasManagedFailover(cluster)) return {};
   const places = nodes.flatMap(({ port, ...node }) => (node.address === undefined || port === undefined ? [] : [{ host: clientAddressOf(cluster, node), port }]));
-  return { direct: `${connectionUrl(traits, places, login, isEncrypted)}${isEncrypted ? '&' : '?'}${traits.client.findsPrimary}` };
+  return { direct: findingUrl(traits, places, login, isEncrypted) };
 };
+
+/** A standby that is behind on purpose is left out: it is there to be detached, and would then get clients' writes. */
+const viewSites = (all: readonly ExistingCluster[], traits: EngineTraits, login: Login, isEncrypted: boolean): Pick<CredentialsView, 'sites'> => {
+  const sites = all.flatMap((site) => ((site.standby?.delayMs ?? site.standby?.stopAt) === undefined ? (addressesOf(site) ?? []) : []));
+  if (sites.length < 2) return {};
+  const places = sites.flatMap(({ readWrite: { host, port }, all: hosts = [host] }) => hosts.map((each) => ({ host: each, port })));
+  return { sites: { hosts: places.map(({ host, port }) => `${hostOf(host)}:${port}`), url: findingUrl(traits, places, login, isEncrypted) } };
+};
+
+const findingUrl = (traits: EngineTraits, places: readonly Address[], login: Login, isEncrypted: boolean): string | undefined =>
+  traits.client.findsPrimary && `${connectionUrl(traits, places, login, isEncrypted)}${isEncrypted ? '&' : '?'}${traits.client.findsPrimary}`;
 
 export interface Address {
   readonly host: string;

@@ -124,6 +124,7 @@ const readClusters = async ({ store, readModels, nodes }: ApiDependencies, regis
   const health = ofCluster('holdfast_cluster_health', '1 for the current health of each cluster that should serve: healthy, degraded or unknown.', 'health');
   const newest = ofCluster('holdfast_backup_newest_timestamp_seconds', 'The time of the newest backup’s data; 0 with a repository and no backup.');
   const failing = ofCluster('holdfast_backup_failing', 'Whether backups, their verification or log archiving have a problem.');
+  const loss = ofCluster('holdfast_standby_loss_seconds', 'For how long the source’s writes would be lost in a forced switch; +Inf if unknown.', 'source');
   const ofNodes = Object.entries(NODE_GAUGES).map(
     ([metric, [name, help]]) => [metric as NodeMetric, gauge(registry, `holdfast_node_${name}`, help, 'cluster', 'node', 'project')] as const,
   );
@@ -133,7 +134,7 @@ const readClusters = async ({ store, readModels, nodes }: ApiDependencies, regis
   do {
     const page = await readModels.clusters({ project: undefined, limit: CLUSTERS_PER_PAGE, deleted: false, ...(cursor === undefined ? {} : { cursor }) });
     // One after the other, which leaves the pool's connections to requests.
-    for (const { id, name: cluster, health: word } of page.items) {
+    for (const { id, name: cluster, health: word, standby } of page.items) {
       const found = (await store.readState(clusterStream(id), CLUSTER_FOLD))?.state;
       if (found === undefined || found.status === 'absent') continue;
       const inProject = found.project === undefined ? {} : { project: found.project };
@@ -142,8 +143,10 @@ const readClusters = async ({ store, readModels, nodes }: ApiDependencies, regis
         for (const [metric, ofNode] of ofNodes) if (values[metric] !== undefined) ofNode.set({ cluster, node, ...inProject }, values[metric]);
       }
       if (word !== undefined) health.set({ cluster, health: word, ...inProject }, 1);
+      if (standby !== undefined && found.status !== 'deploying') loss.set({ cluster, source: standby.source.name, ...inProject }, (standby.loss?.ms ?? Infinity) / 1000);
       const state = await readBackups(store, id);
-      if (currentRepository(state) === undefined) continue;
+      // A standby takes no backups, so the age of its newest one means nothing.
+      if (standby !== undefined || currentRepository(state) === undefined) continue;
       newest.set({ cluster, ...inProject }, Math.max(0, ...state.backups.map((backup) => Date.parse(timeOf(backup)) / 1000)));
       failing.set({ cluster, ...inProject }, Number(state.problem !== undefined));
     }

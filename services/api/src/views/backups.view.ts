@@ -98,7 +98,7 @@ export const viewBackups = (subject: BackupSubject): BackupsView => {
   const lasting = lastingBackups(backups, now);
   return {
     cluster: { id: cluster.id, name: cluster.name },
-    summary: summaryOf(subject, now),
+    summary: standbySummaryOf(subject) ?? summaryOf(subject, now),
     ...(backups.problem && { problem: backups.problem }),
     retention: viewRetention(subject),
     versionWarning: versionWarningOf(specOf(cluster.engine), subject, subject.reading.offeredVersions ?? []),
@@ -129,6 +129,14 @@ const viewInspection = (subject: BackupSubject): Pick<BackupsView, 'inspection'>
   const [node, host] = [member?.name ?? '', clientAddressOf(subject.cluster, member ?? {})];
   const moments = open.moments.map((moment) => ({ ...moment, before: justBefore(moment) }));
   return { inspection: { at, until, node, host, port, moments, searched, restoreCommand: restoreCommandFor(subject.cluster, open) } };
+};
+
+const standbySummaryOf = (subject: BackupSubject): string | undefined => {
+  const { standby, status } = subject.cluster;
+  if (standby === undefined || status === 'deleted') return undefined;
+  const range = restorableRanges(subject).at(-1);
+  const later = isScheduled(subject) ? 'its schedule starts when it takes over' : 'it has no schedule for when it takes over';
+  return `none are taken of a standby: see those of ${standby.sourceName}; ${later}${range ? `; earlier ones are restorable until ${range.to}` : ''}`;
 };
 
 const isScheduled = ({ cluster, backups }: BackupSubject): boolean =>

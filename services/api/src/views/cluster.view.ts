@@ -14,6 +14,7 @@ import { upgradeView, viewUpgrade } from './upgrade.view.js';
 import { operationState, stepProblem } from './operation.view.js';
 import { safetyView, viewSafety } from './safety.view.js';
 import { scheduleFields, viewScheduleFields } from './schedule.view.js';
+import { linkedStandbyView, siteView, standbyView, viewSites } from './standby.view.js';
 
 const evidence = z.string().optional().meta({ description: 'What was observed; absent if healthy.' });
 const since = z.iso.datetime().optional();
@@ -98,6 +99,8 @@ export const clusterView = z
       .optional()
       .meta({ description: 'Only for engines whose servers elect leaders and move data by themselves. `replication` does not apply to them.' }),
     safety: safetyView.optional().meta({ description: 'Absent with `at`.' }),
+    standby: standbyView.optional(),
+    standbys: z.array(linkedStandbyView).optional().meta({ description: 'The standbys that follow this cluster. Absent if it has none.' }),
     engine: z.string(),
     version: z.string(),
     mode: z.enum(['single', 'primary-replica', 'multi-primary', 'sharded']),
@@ -123,7 +126,7 @@ export const clusterView = z
     failoversPerHour: z.int().optional(),
     replaceAfterMs: z.int().optional().meta({ description: 'Groups, shards and clouds: after how long a lost node is replaced; 0: never.' }),
     diskLimitBytes: z.int().optional().meta({ description: 'Only on clouds: each node’s disk grows automatically up to this size; 0: never.' }),
-    maxLagMs: z.int().optional().meta({ description: 'How far a replica or member may be behind before it is `lagging`. Absent for a single node and peers.' }),
+    maxLagMs: z.int().optional().meta({ description: 'How far a replica or member may be behind before it is `lagging`. Absent for one node, peers and standbys.' }),
     settingsChanged: z.record(z.string(), changeNote).optional().meta({ description: 'Who last changed each setting, by setting name.' }),
     maintenance,
     ...scheduleFields.shape,
@@ -169,6 +172,8 @@ export const clusterRow = clusterView
     evidence,
     since,
     operationKind: operationKind.optional(),
+    standby: standbyView.optional(),
+    standbys: z.array(siteView).optional(),
     nodes: z.array(nodeView.pick({ name: true, role: true, address: true }).extend({ condition: z.enum(NODE_CONDITIONS).optional() })),
   })
   .meta({ id: 'ClusterRow' });
@@ -179,7 +184,7 @@ export const viewCluster = (history: ExistingHistory, seen?: ClusterReadings, no
   const { cluster } = history;
   const { autoFailover, maxLossBytes, failoversPerHour, settingsChanged } = cluster;
   const replaceAfterMs = replaceAfterMsOf(cluster);
-  const maxLagMs = maxLagMsOf(cluster);
+  const maxLagMs = cluster.standby ? undefined : maxLagMsOf(cluster);
   const health = seen === undefined ? undefined : healthOfCluster(specOf(cluster.engine), cluster, seen, now);
   return {
     id: cluster.id,
@@ -190,6 +195,7 @@ export const viewCluster = (history: ExistingHistory, seen?: ClusterReadings, no
     ...(health === undefined ? {} : { health }),
     ...(seen && { safety: viewSafety(cluster, seen) }),
     ...viewPeers(cluster, seen),
+    ...viewSites(cluster, seen, now),
     ...viewScheduleFields(cluster, now),
     engine: cluster.engine,
     version: cluster.version,

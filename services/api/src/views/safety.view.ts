@@ -2,9 +2,11 @@
 import {
   byTopology,
   healthOfNode,
+  isUnfenced,
   lostEndpoint,
   peerReportInWords,
   peersModeOf,
+  standbyStatusOf,
   topologyOf,
   worstPeerReport,
   writerOf,
@@ -12,6 +14,7 @@ import {
   type ClusterReadings,
   type ExistingCluster,
   type NodeCondition,
+  type Standby,
 } from '@holdfast/domain';
 import { specOf } from '@holdfast/engines/specs';
 import { z } from 'zod';
@@ -24,7 +27,7 @@ export const safetyView = z
       description: 'Whether clients can write, by the last health checks. A running operation can also pause writes: see `writes` of its steps.',
     }),
     failoverLoss: z.object({ state: z.enum(['nothing', 'recent-writes', 'no-copy', 'unknown']), detail }).meta({
-      description: 'Which acknowledged writes would be lost with a primary or member now. `no-copy`: no other node has current data.',
+      description: 'Which acknowledged writes would be lost with a primary or member now, or with a standby’s source. `no-copy`: no other node has current data.',
     }),
   })
   .meta({ id: 'ClusterSafety' });
@@ -51,9 +54,11 @@ const replicasOf = ({ nodes }: ExistingCluster, primary: ClusterNode): ClusterNo
 
 const writesOf = (cluster: ExistingCluster, seen: ClusterReadings): Writes => {
   if (cluster.status !== 'running') return { state: 'no', detail: `The cluster is ${cluster.status === 'deploying' ? 'being deployed' : cluster.status}.` };
+  if (cluster.standby !== undefined) return writesOfStandby(cluster, cluster.standby, seen);
   if (cluster.migration?.isLeftClosed === true) return { state: 'no', detail: 'The migration’s cut-over did not finish opening the cluster.' };
   if (writerOf(cluster) === 'source') return { state: 'no', detail: 'Writes go to the source of the migration until the cut-over.' };
   if (seen.lostAt !== undefined) return { state: 'unknown', detail: UNWATCHED };
+  if (cluster.heldBy !== undefined) return { state: 'unknown', detail: 'A switch of sites is ending the writes here.' };
   const ofNodes = byTopology(cluster, {
     'primary-replica': () => writesOfPrimary(cluster, primariesOf(cluster)[0], seen),
     group: () => writesOfGroup(cluster, seen),
@@ -61,6 +66,14 @@ const writesOf = (cluster: ExistingCluster, seen: ClusterReadings): Writes => {
     peers: () => writesOfPeers(cluster, seen),
   })();
   return ofNodes.state === 'no' ? ofNodes : (endpointObstacle(cluster, seen) ?? ofNodes);
+};
+
+const writesOfStandby = (cluster: ExistingCluster, { sourceName, former }: Standby, seen: ClusterReadings): Writes => {
+  if (seen.lostAt === undefined && isUnfenced(cluster, seen.nodes)) {
+    return { state: 'unknown', detail: `A server still accepts writes, although ${sourceName} has taken them over. Such writes are lost.` };
+  }
+  const unseen = former === undefined ? '' : ' If its former primary runs where Holdfast cannot reach it, clients there may still write.';
+  return { state: 'no', detail: `It is a standby, and serves only reads. Writes go to ${sourceName}.${unseen}` };
 };
 
 const endpointObstacle = (cluster: ExistingCluster, seen: ClusterReadings): Writes | undefined => {
@@ -149,6 +162,8 @@ const UNDECIDED: Loss = { state: 'unknown', detail: 'The cluster is not running.
 
 const lossOf = (cluster: ExistingCluster, seen: ClusterReadings): Loss => {
   if (cluster.status !== 'running') return UNDECIDED;
+  const loss = standbyStatusOf(cluster, seen, new Date())?.loss;
+  if (loss !== undefined) return { state: loss.state === 'unknown' ? 'unknown' : 'recent-writes', detail: `A standby has no failover. ${loss.detail}` };
   return byTopology(cluster, { 'primary-replica': lossOfPrimaries, group: lossOfGroup, slots: lossOfPrimaries, peers: lossOfPeers })(cluster, seen);
 };
 
@@ -177,7 +192,8 @@ const lossOfGroup = ({ nodes }: ExistingCluster, seen: ClusterReadings): Loss =>
 
 const lossOfPrimary = (cluster: ExistingCluster, primary: ClusterNode, seen: ClusterReadings): Loss => {
   const replicas = replicasOf(cluster, primary);
-  if (replicas.length === 0) return { state: 'no-copy', detail: `${primary.name} has no replica. ${BACKUP_ONLY}` };
+  const instead = cluster.standbys === undefined ? BACKUP_ONLY : 'If it is lost, force a switch to a standby, which may lack the latest writes.';
+  if (replicas.length === 0) return { state: 'no-copy', detail: `${primary.name} has no replica. ${instead}` };
   if (seen.lostAt !== undefined) return { state: 'unknown', detail: UNWATCHED };
   if (!isWorking(primary, seen)) return { state: 'unknown', detail: `The replicas cannot be compared with the primary ${primary.name} now.` };
   const sound = replicas.filter(({ differs }) => differs === undefined);

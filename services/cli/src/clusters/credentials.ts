@@ -17,12 +17,16 @@ export interface Whose {
   readonly cdc?: boolean;
   readonly readOnly?: boolean;
   readonly direct?: boolean;
+  readonly allSites?: boolean;
   readonly pooled?: boolean;
   readonly driver?: string;
   readonly snippet?: boolean;
 }
 
 const directOption = (): Option => new Option('--direct', 'list all nodes instead of the endpoint, so that the client finds the primary (PostgreSQL)').conflicts('readOnly');
+const SINGLE_SITE = ['readOnly', 'direct', 'pooled', 'cdc', 'driver', 'snippet'];
+const sitesOption = (): Option =>
+  new Option('--all-sites', 'list the source and its standbys, so that the client finds the one that takes writes (PostgreSQL)').conflicts(SINGLE_SITE);
 const pooledOption = (): Option =>
   new Option('--pooled', 'the pooled read-write address, which enable-pool opens (PostgreSQL)').conflicts(['readOnly', 'direct']);
 const driverOption = (): Option =>
@@ -37,7 +41,8 @@ type Shown = components['schemas']['Credentials'];
 export type Credentials = Shown & Shown['readWrite'] & { readonly authorityFile?: string };
 
 /** The API records each call as a fact. */
-export const readCredentials = async (context: CliContext, cluster: string, { administrator, cdc, readOnly, direct, pooled }: Whose): Promise<Credentials> => {
+export const readCredentials = async (context: CliContext, cluster: string, whose: Whose): Promise<Credentials> => {
+  const { administrator, cdc, readOnly, direct, pooled, allSites } = whose;
   const api = new HoldfastApi(context);
   const query = administrator === true ? { login: 'administrator' as const } : cdc === true ? { login: 'cdc' as const } : {};
   const credentials = await api.GET('/v1/clusters/{cluster}/credentials', { params: { path: { cluster }, query } });
@@ -45,7 +50,7 @@ export const readCredentials = async (context: CliContext, cluster: string, { ad
     const detail = `Clients of ${credentials.engine} cannot find the primary of ${cluster} on their own. Omit --direct.`;
     throw new CliFailure(EXIT.refused, { title: 'No direct address', code: 'no-direct-address', detail });
   }
-  const address = credentials[pooled === true ? 'pooled' : readOnly === true ? 'readOnly' : 'readWrite'];
+  const address = allSites === true ? ofAllSites(cluster, credentials) : credentials[pooled === true ? 'pooled' : readOnly === true ? 'readOnly' : 'readWrite'];
   if (address === undefined) {
     throw new CliFailure(EXIT.refused, { title: 'No pooled address', code: 'no-pool', detail: `Cluster ${cluster} has no pooled address. Open one: ./holdfast clusters enable-pool ${cluster}` });
   }
@@ -53,6 +58,15 @@ export const readCredentials = async (context: CliContext, cluster: string, { ad
   if (address.hasPublicCertificate === true) return { ...credentials, ...address, url: urlWithAuthority(url, SYSTEM_AUTHORITIES) };
   const authorityFile = saveAuthority(context, credentials);
   return { ...credentials, ...address, url: urlWithAuthority(url, authorityFile), ...(authorityFile === undefined ? {} : { authorityFile }) };
+};
+
+/** The warnings about one site's address do not apply. */
+const ofAllSites = (cluster: string, { engine, sites, readWrite: { host, port } }: Shown): Shown['readWrite'] => {
+  if (sites?.url !== undefined) return { host, port, url: sites.url };
+  const detail = sites
+    ? `Clients of ${engine} cannot find the site that takes writes. Use a DNS name, or let yours try each of ${sites.hosts.join(', ')}.`
+    : `Cluster ${cluster} has no other site, except standbys that are delayed or stopped. Omit --all-sites.`;
+  throw new CliFailure(EXIT.refused, { title: 'No URL of all sites', code: 'no-sites-url', detail });
 };
 
 /** Writes the cluster's CA certificate to a file for client programs and returns the path. Returns undefined if the cluster has no CA. */
@@ -119,7 +133,7 @@ export const showCredentials = (usage: string, name: string): Leaf<Whose> => ({
   usage,
   summary: 'Show connection details (only the URL if piped); each use is audited',
   examples: [`DATABASE_URL="$(./holdfast ${name} shop)" npm start`, `./holdfast ${name} shop --read-only`, `./holdfast ${name} shop --direct`, `./holdfast ${name} shop --pooled`, `./holdfast ${name} shop --administrator`, `./holdfast ${name} shop --json`],
-  options: [...whoseOptions(), directOption(), pooledOption(), cdcOption(), driverOption(), snippetOption()],
+  options: [...whoseOptions(), directOption(), sitesOption(), pooledOption(), cdcOption(), driverOption(), snippetOption()],
   run: async (context, [cluster = ''], whose) => {
     const credentials = await readCredentials(context, cluster, whose);
     const forDriver = whose.driver === undefined ? undefined : textForDriver(cluster, credentials, whose.driver);
@@ -135,7 +149,8 @@ export const showCredentials = (usage: string, name: string): Leaf<Whose> => ({
     const { url, user, password, database, readWrite, readOnly, pooled, seeds, authorityFile } = credentials;
     const addresses = seeds === undefined ? { 'read-write': `${readWrite.host}:${readWrite.port}`, 'read-only': `${readOnly.host}:${readOnly.port}` } : { seeds: seeds.join(', ') };
     const more = { ...(pooled && { pooled: `${pooled.host}:${pooled.port}` }), ...(credentials.hosts && { 'all nodes': credentials.hosts.join(', ') }) };
-    const last = { ...driverTextsOf(credentials), authority: authorityFile, 'old password until': credentials.formerValidUntil };
+    const sites = credentials.sites && { 'all sites': credentials.sites.hosts.join(', ') };
+    const last = { ...sites, ...driverTextsOf(credentials), authority: authorityFile, 'old password until': credentials.formerValidUntil };
     const rows = Object.entries({ url, user, password, database, ...addresses, ...more, ...last });
     context.rows(rows, [{ header: 'what', cell: ([what]) => what }, { header: 'value', cell: ([, value]) => value }]);
     if (whose.cdc === true) return;

@@ -9,6 +9,7 @@ import { addWithOperations } from '../operations/add-with-operations.js';
 import { escapeLine, millisecondsOf, renderTable, showBytes, showTime, type Column } from '../output/format.js';
 import { cloudColumnsOf, showCost } from '../output/render-cost.js';
 import { CliFailure, EXIT, malformed } from '../problem.js';
+import { siteText, standbyLines } from '../standbys/standby-lines.js';
 import { addCaptureCommands } from './cdc.js';
 import { showCredentials } from './credentials.js';
 import { endpointLines } from './endpoint-lines.js';
@@ -58,6 +59,7 @@ const listClusters: Leaf<ListOptions & { status?: string; deleted?: boolean }> =
         { header: 'plan', cell: (row) => row.plan },
         { header: 'changed', cell: (row) => showTime(row.changedAt, context.atTerminal) },
         { header: 'health', cell: (row) => row.health, paint: (text, row) => paintHealth(context, row.health ?? '', text) },
+        ...(page.items.some(siteText) ? [{ header: 'sites', cell: siteText }] : []),
       ],
       page,
       options.status === undefined ? 'There are no clusters. To deploy one: ./holdfast clusters deploy --help' : 'No clusters are in this state.',
@@ -240,6 +242,7 @@ const renderCluster = async (cluster: ClusterView, context: CliContext, at: stri
     ...(cluster.encoding === undefined ? [] : [`Encoding      ${cluster.encoding}`]),
     `Machines      ${cluster.provider}/${cluster.region}${cluster.cost === undefined ? `, ${cluster.plan}` : ''}`,
     ...placementLines(cluster),
+    ...standbyLines(cluster),
     ...(cluster.private === true ? ['Network       private: clients connect only in the cloud’s network'] : []),
     ...(cluster.cost === undefined ? [] : [`Cost          ${showCost(cluster.cost)}`]),
     ...(cluster.seeds === undefined ? endpointLines(endpoint) : [`Seeds         ${cluster.seeds.join(', ') || '-'}`]),

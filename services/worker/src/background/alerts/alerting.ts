@@ -1,4 +1,4 @@
-import { factId } from '@holdfast/activities';
+import { factId, findSource } from '@holdfast/activities';
 import {
   ALERTS_FOLD, alertsStream, decideAlerts, evolveAlerts, forecastDisk, messageOf, projectOfCluster, ruleIn, VersionConflict,
   type AlertRuleName, type AlertSubject, type AlertTimers, type Clock,
@@ -124,6 +124,7 @@ export class Alerting {
             project,
             settings: rules.get(project) ?? DEFAULTS,
             cluster,
+            source: cluster.standby && (await findSource(this.storage.store, cluster)),
             spec: specOf(cluster.engine),
             signals,
             disks: disks.filter(({ clusterId }) => clusterId === id),
