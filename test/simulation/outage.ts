@@ -47,6 +47,7 @@ export const canFailOver = (cluster: ExistingCluster | undefined): cluster is Ex
   cluster?.status === 'running' &&
   !['stopping', 'deleting'].includes(statusWord(cluster)) &&
   writerOf(cluster) !== 'source' &&
+  cluster.standby === undefined &&
   primaryOf(cluster) !== undefined &&
   replicasOf(cluster).some(({ status }) => status === 'active');
 

@@ -15,6 +15,7 @@ import {
 } from '@holdfast/domain';
 import { isEnd } from '../../services/worker/src/shared/dispatch-table.js';
 import { Client } from './checks/client.js';
+import { Sites } from './checks/sites.js';
 import { Violation } from './checks/violation.js';
 import { Api } from './control-plane/api.js';
 import { MemoryEventStore } from './control-plane/event-store.js';
@@ -61,6 +62,7 @@ export class Simulation {
   readonly temporal: MemoryTemporal;
   readonly engines: ReturnType<typeof createEngineModels>;
   readonly engineChecks: EngineChecks;
+  readonly sites: Sites;
   readonly topologies: EngineModels['topologies'];
   readonly wiring: ActivityPorts;
   readonly api: Api;
@@ -82,6 +84,7 @@ export class Simulation {
     this.api = new Api(this.wiring, this.temporal, this.world);
     this.store.listeners.add((fact) => this.follow(fact));
     this.engineChecks = new EngineChecks(this);
+    this.sites = new Sites(this);
     setInterval(() => this.tick(), TICK_MS);
     this.addWorker();
   }
@@ -158,6 +161,7 @@ export class Simulation {
       // Not thrown, since an activity would catch it.
       if (names.length > 0) platform.scheduler.fail(new Violation('two-writers', `${names.join(' and ')} take writes`));
     }
+    this.sites.observe();
   }
 
   private follow(fact: RecordedFact): void {

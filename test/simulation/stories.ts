@@ -12,6 +12,7 @@ import { receive } from './replicated/replication.js';
 import { REPLICATED_CLUSTERS } from './scenes/replicated.js';
 import type { Fields } from './scenes/scene.js';
 import { SHOP, type Simulation } from './simulation.js';
+import { SITE_SWITCHES } from './site-switches.js';
 import { UNFINISHED_WORK } from './unfinished-work.js';
 import { WAITS } from './waits.js';
 import type { Server } from './world/server.js';
@@ -52,6 +53,7 @@ const STORIES: Readonly<Record<string, readonly [cluster: Fields, story: Story]>
   ...BORROWED_SERVERS,
   ...LOST_REPLICAS,
   ...PRIORITIES,
+  ...SITE_SWITCHES,
   'larger-replica-takes-over': [
     floating,
     async (simulation, primary, second) => {

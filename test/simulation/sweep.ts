@@ -127,10 +127,10 @@ const strike = (name: string, { scene, step, calls }: Target, fault: Fault, seed
 
 const planOf = ({ store }: Simulation, id: string): OperationPlan => (store.boundsOf(id)[0]!.data as OperationAcceptedData).plan;
 
-const begin = async (simulation: Simulation, { operation, cluster, prepare, isByWatcher }: Scene): Promise<string> => {
+const begin = async (simulation: Simulation, { operation, cluster, on = SHOP, prepare, isByWatcher }: Scene): Promise<string> => {
   if (cluster !== undefined) await simulation.deploy(cluster).then(() => simulation.pass(1_500));
   const fields = (await prepare?.(simulation)) ?? {};
-  if (isByWatcher !== true) return simulation.api.request(operation, fields, SHOP);
+  if (isByWatcher !== true) return simulation.api.request(operation, fields, on);
   return new Promise((resolve, reject) => {
     setTimeout(() => reject(new Violation('wrong-outcome', `The watcher did not request ${operation}.`)), 3_600_000);
     simulation.store.listeners.add(() => simulation.open.forEach(({ kind }, id) => kind === operation && resolve(id)));

@@ -187,9 +187,17 @@ const migratedFor = (kind: string, { mode = 'primary-replica' }: Partial<DeployC
 const onHostsFor = (kind: string, changes: Partial<DeployClusterInput>): Partial<DeployClusterInput> =>
   ['retune-cluster', 'move-endpoint', 'release-cluster', 'rotate-machine-keys'].includes(kind) ? { provider: 'ssh', region: 'own', ...changes } : changes;
 
+export const STANDBY = { sourceId: 'c-source-1', sourceName: 'source' } as const;
+
+/** Only clusters with one primary have standbys. */
+const standbyFor = (kind: string, { mode = 'primary-replica', replication }: Partial<DeployClusterInput>): Partial<DeployClusterInput> =>
+  /-standby$|^switch-site$/.test(kind) && mode === 'primary-replica'
+    ? { replication: 'async', standby: { ...STANDBY, ...(replication === 'sync' && { isSync: true }) } }
+    : {};
+
 /** A serving cluster on which the operation can begin, about its second node where it is about one. */
 export const clusterFor = (kind: string, changes: Partial<DeployClusterInput> = {}): ClusterEvent[] => [
-  ...servingCluster({ ...(kind.includes('upgrade') && { version: '17' }), ...onHostsFor(kind, changes) }),
+  ...servingCluster({ ...(kind.includes('upgrade') && { version: '17' }), ...onHostsFor(kind, changes), ...standbyFor(kind, changes) }),
   ...[...upgradedFor(kind, changes), ...keptFor(kind, changes), ...swappedFor(kind, changes), ...migratedFor(kind, changes)],
   ...certifiedFor(kind, changes),
   ...(kind.endsWith('-acme') ? [NAMED] : []),
@@ -211,6 +219,7 @@ export const newClusterInput = (kind: string, changes: Partial<DeployClusterInpu
     const single = { nodes: 1, mode: 'single', replication: 'async' } as const;
     return deployInput({ ...changes, ...(changes.mode === undefined && single), source: { ...source, rehearsal } });
   }
+  if (kind === 'create-standby') return deployInput({ ...changes, standby: STANDBY, ...standbyFor(kind, changes), inherited: {} });
   if (kind === 'clone-cluster') return deployInput({ ...changes, source: { ...source, isPresent: true } });
   return deployInput(kind === 'deploy-cluster' ? changes : { ...changes, source: kind === 'undelete-cluster' ? { ...source, isUndeletion: true } : source });
 };
@@ -222,6 +231,7 @@ export const requiredOf = (fields: object): object => ({
   ...('version' in fields && !('engine' in fields) && { version: '18' }),
   ...('to' in fields && 'preview' in fields && { to: 'sync' }),
   ...(JSON.stringify(Reflect.get(fields, 'to') ?? '').includes('"never"') && { to: 'never' }),
+  ...('stopAt' in fields && { delayMs: 3_600_000 }),
   ...('slot' in fields && { slot: 'debezium' }),
   // Named like the cluster, whose name the tests give as the confirmation.
   ...('database' in fields && !('slots' in fields) && { database: 'orders' }),

@@ -1,6 +1,6 @@
 import { describe, expect, it } from '@jest/globals';
 import type { AllActivities } from '@holdfast/activities';
-import { PEERS_TIMEOUTS, UPGRADE_TIMEOUTS, MIGRATION_TIMEOUTS, REHEARSAL_TIMEOUTS, RELEASE_TIMEOUTS } from '../../../workflows/src/lib/timeouts.js';
+import { PEERS_TIMEOUTS, UPGRADE_TIMEOUTS, MIGRATION_TIMEOUTS, REHEARSAL_TIMEOUTS, RELEASE_TIMEOUTS, STANDBY_TIMEOUTS } from '../../../workflows/src/lib/timeouts.js';
 import { BACKUP_ACTIVITIES } from './activities.backup-stages.js';
 import { CAPTURE_ACTIVITIES } from './activities.capture-fakes.js';
 import { SQL_ACTIVITIES } from './activities.sql-fakes.js';
@@ -130,7 +130,7 @@ describe('every activity', () => {
     others.push(...Object.keys(RELEASE_TIMEOUTS), 'prepareAuthority', 'discardAuthority', 'stageAuthority', 'certifyAll');
     others.push('preflightPasswords', 'addNextPasswords', 'withdrawNextPasswords', 'useNextPasswords', 'switchPoolPassword');
     others.push('refuseFormerPasswords', 'finishPasswordRotation');
-    others.push('orderCertificate', 'showCertificate');
+    others.push('orderCertificate', 'showCertificate', ...Object.keys(STANDBY_TIMEOUTS));
     // test/clouds/firewall.contract.ts repeats and interrupts this.
     others.push('updateFirewall');
     expect([...new Set(ACTIVITIES.map(([name]) => name)), ...others].sort()).toEqual(Object.keys(activitiesOf()).sort());

@@ -20,7 +20,8 @@ export const findingsAtRest = async (simulation: Simulation): Promise<Finding[]>
     if (cluster.status !== 'deleted') add('events-disagree', disagreements(simulation, cluster), cluster);
     add('left-behind', leftovers(simulation, cluster), cluster);
     for (const [invariant, text] of simulation.engineChecks.findings(cluster)) add(invariant, [text], cluster);
-    const mustServe = cluster.status === 'running' && writerOf(cluster) !== 'source';
+    for (const [invariant, text] of simulation.sites.findings(cluster)) add(invariant, [text], cluster);
+    const mustServe = cluster.status === 'running' && writerOf(cluster) !== 'source' && cluster.standby === undefined;
     if (mustServe && isNodeOwed(cluster)) add('left-behind', ['a borrowed server without a node'], cluster);
     if (mustServe && !simulation.client.write(cluster)) add('not-serving', [`${cluster.name} takes no writes`], cluster);
   }
@@ -32,6 +33,8 @@ export const requireNoLostWrite = ({ clusters, client, world }: Simulation, endi
   for (const cluster of clusters.values()) {
     // A deletion gives the rows up.
     if (!['running', 'stopped'].includes(cluster.status) || cluster.busyWith?.kind === DELETION) continue;
+    // The site that takes the writes owes them.
+    if (cluster.standby !== undefined) continue;
     const elsewhere = new Set(ending === 'stuck' ? world.serversOf(cluster.id).flatMap(({ data }) => data?.rows() ?? []) : []);
     const lost = client.lost(cluster).filter((row) => !elsewhere.has(row));
     if (lost.length > 0) throw new Violation('write-lost', `${cluster.name} lacks ${lost.length} acknowledged rows, the first being ${lost[0]}`);

@@ -13,6 +13,8 @@ interface SoleCopy {
 export class Client {
   /** Ids of the clusters that must stay empty for a migration. The client only asks whether they would take a write. */
   readonly idle = new Set<string>();
+  /** By row. */
+  readonly acknowledgedAt = new Map<number, number>();
   private readonly rows = new Map<string, Map<number, SoleCopy | undefined>>();
   /** By the server that acknowledged them: the asynchronous writes that some replica may still lack, oldest first. */
   private readonly inFlight = new Map<Server, { readonly row: number; readonly position: number }[]>();
@@ -24,8 +26,8 @@ export class Client {
     const { world } = this.simulation;
     if (!topologyOf(cluster).hasEndpoint) return this.writeTo(cluster, world.serversOf(cluster.id));
     let isServed = false;
-    for (const { id, routing, isReachable, passesReplies } of world.hostsOf(cluster.id)) {
-      if (routing?.readWrite === undefined || !isReachable || !passesReplies) continue;
+    for (const { id, routing, hasClients, passesReplies } of world.hostsOf(cluster.id)) {
+      if (routing?.readWrite === undefined || !hasClients || !passesReplies) continue;
       const backends = [routing.readWrite, ...(routing.allTakeWrites ? routing.readOnly : [])];
       const servers = backends.flatMap(({ host }) => world.hostAt(host)?.server ?? []);
       if (this.writeTo(cluster, servers) && id === cluster.endpoint?.machineId) isServed = true;
@@ -53,11 +55,18 @@ export class Client {
     return [...this.of(cluster.id)].filter(([row, sole]) => !found.has(row) && (sole === undefined || sole.on.struckAt < sole.at)).map(([row]) => row);
   }
 
+  /** Without the asynchronous writes that a fault has already cost the cluster. */
+  owed(cluster: ExistingCluster): number[] {
+    const owed = new Set([...this.simulation.modelOf(cluster).read(cluster), ...this.lost(cluster)]);
+    return this.acknowledged(cluster.id).filter((row) => owed.has(row));
+  }
+
   private writeTo(cluster: ExistingCluster, servers: readonly Server[]): boolean {
     if (this.idle.has(cluster.id)) return servers.some(({ takesWrites }) => takesWrites);
     const row = this.simulation.world.nextId();
     const server = this.simulation.modelOf(cluster).write(cluster, row, servers);
     if (server === undefined) return false;
+    this.acknowledgedAt.set(row, Date.now());
     const isPromised = confirmsCommits(cluster) || ['group', 'peers'].includes(topologyOf(cluster).name);
     this.of(cluster.id).set(row, isPromised ? undefined : { on: server.host, at: Date.now() });
     if (!isPromised) this.followReplication(cluster, server, row);

@@ -3,6 +3,7 @@ import type { ModeDriver } from '@holdfast/domain';
 import { ENGINE_DRIVERS } from '@holdfast/engines/drivers';
 import { commonParts } from '../replicated/common.js';
 import { internalPasswords } from '../replicated/internal-passwords.js';
+import { LAG_GAUGE, standbyDriver } from '../replicated/standby.js';
 import type { Simulation } from '../simulation.js';
 import { simulatedEndpoint, simulatedPool } from '../world/endpoint.js';
 import { simulatedProvider } from '../world/provider.js';
@@ -42,13 +43,15 @@ export const wire = (simulation: Simulation): ActivityPorts => {
 };
 
 /** Has no part that the real driver lacks. */
-const modelOf = ({ ports, world, engines, topologies }: Simulation, engine: string, real: ModeDriver): ModeDriver[] => {
+const modelOf = ({ ports, world, engines, topologies, clusters }: Simulation, engine: string, real: ModeDriver): ModeDriver[] => {
   const { topology, passwords } = real;
   const server = topologies[topology]?.driver(engine);
   if (server === undefined) return [];
-  const own = { internalPasswords: internalPasswords(world, real.internalPasswords?.accept !== undefined) };
+  const own = { internalPasswords: internalPasswords(world, real.internalPasswords?.accept !== undefined), standby: standbyDriver(world) };
   const parts = Object.entries({ ...commonParts(world, passwords?.areReplicated ?? false), ...own, ...engines.parts(engine, topology), server })
     .filter(([name, part]) => part !== undefined && Reflect.get(real, name) !== undefined)
     .map(([name, part]) => [name, ports.wrap(name, part)]);
-  return [{ topology, ...Object.fromEntries(parts) } as ModeDriver];
+  // Only a standby's lag is modelled.
+  const lag = (): unknown => ([...clusters.values()].some(({ standby }) => standby !== undefined) ? LAG_GAUGE : undefined);
+  return [Object.defineProperty({ topology, ...Object.fromEntries(parts) } as ModeDriver, 'lag', { get: lag })];
 };

@@ -5,7 +5,7 @@ import type { Server } from '../world/server.js';
 import type { World } from '../world/world.js';
 import { ask, commonDriver, probeOf } from './common.js';
 import { requireAdmitted } from './internal-passwords.js';
-import { followersOf, hasReached, healthOf, isStreaming, lengthOf, ownHealthOf, positionOf, receive, TIMELINE } from './replication.js';
+import { followersOf, hasReached, healthOf, isStreaming, lengthOf, ownHealthOf, positionOf, receive, setReplay, TIMELINE } from './replication.js';
 
 const STALL_MS = 60_000;
 const KEPT_MS = 7 * 24 * 3_600_000;
@@ -35,7 +35,7 @@ export const replicatedDriver = (world: World, engine: string): ReplicatedEngine
     const server = world.manage(node);
     // A clean shutdown waits for replicas whose connections are open and silent.
     const replicas = members.flatMap(({ machine }) => world.hostAt(machine.address)?.server ?? []);
-    const isHeldUp = (): boolean => server.isRunning && replicas.some(({ upstream, isRunning, host }) => upstream === server && isRunning && host.isCutOff);
+    const isHeldUp = (): boolean => server.isRunning && replicas.some(({ upstream, isRunning, host }) => upstream === server && isRunning && (host.isCutOff || host.isApart !== server.host.isApart));
     if (!(await world.until(() => !isHeldUp(), timeoutMs))) throw new StopTimedOut(node.name, 'a replica has not confirmed the last of its log.');
     return stopCleanly(world, node);
   },
@@ -131,6 +131,7 @@ const switching = (world: World): Methods<'prepareSwitchover' | 'waitForPosition
     if (server.role === 'primary') return;
     server.role = 'primary';
     server.upstream = undefined;
+    server.replay = {};
     world.put(server.data!, TIMELINE, world.nextId());
     await world.spend(50);
     // The real drivers end with a command, which a late worker cannot run.
@@ -166,15 +167,17 @@ const copy = async (world: World, node: EngineNode, upstream: EngineNode, signal
   world.connect(upstream).reservations.add(node.name);
   await world.spend(400, signal);
   const [server, source] = [world.manage(node), world.connect(upstream)];
+  if (!server.host.reaches(source.host)) throw new ReplicaNotReady(node.name, `it cannot connect to ${upstream.name}.`);
   server.data ??= source.data!.copy();
   server.version = source.version;
 };
 
-const follow = async (world: World, node: EngineNode, upstream: EngineNode): Promise<void> => {
+export const follow = async (world: World, node: EngineNode, upstream: EngineNode): Promise<void> => {
   const source = world.connect(upstream);
   source.reservations.add(node.name);
   const server = world.manage(node);
   if (server.isRunning && server.role === 'primary') throw new WrongNodeState(node.name, 'it is a running primary.');
+  setReplay(server, node.standby);
   server.role = 'replica';
   server.upstream = source;
   await start(world, node);

@@ -1,4 +1,4 @@
-import { confirmsCommits, primaryOf, type ClusterNode, type ExistingCluster } from '@holdfast/domain';
+import { confirmsCommits, primaryOf, replayOf, type ClusterNode, type ExistingCluster } from '@holdfast/domain';
 import type { TopologyModel } from '../world/engine-model.js';
 import type { Server } from '../world/server.js';
 import type { World } from '../world/world.js';
@@ -18,9 +18,9 @@ export const replicatedModel = (world: World): TopologyModel<'primary-replica'> 
   return {
     driver: (engine) => replicatedDriver(world, engine),
     write: (_, row, [server]) => {
-      if (server?.answers !== true || !server.takesWrites) return undefined;
+      if (server?.takesWrites !== true || !server.host.hasClients || !server.host.passesReplies) return undefined;
       withClients.add(server);
-      server.data!.log.push({ id: row });
+      server.data!.log.push({ id: row, at: Date.now() });
       return confirm(world, server) ? server : undefined;
     },
     read: (cluster) => world.hosts.get(primaryOf(cluster)?.id ?? '')?.server?.data?.rows() ?? [],
@@ -37,11 +37,14 @@ export const replicatedModel = (world: World): TopologyModel<'primary-replica'> 
 };
 
 function* differences(cluster: ExistingCluster, node: ClusterNode, server: Server): Generator<string> {
-  if (server.role !== node.role) yield `is a ${server.role}, and recorded as a ${node.role}`;
+  const role = cluster.standby === undefined ? node.role : 'replica';
+  if (server.role !== role) yield `is a ${server.role}, and recorded as a ${role}`;
   if (cluster.status !== 'running') return;
   if (server.host.files.has(INSPECTION) && node.inspectionPort === undefined) yield 'runs an inspection that is not recorded';
-  if (node.role === 'replica') {
-    if (server.upstream?.host.id !== primaryOf(cluster)?.id || !isStreaming(server)) yield 'does not stream from the primary';
+  if (JSON.stringify(replayOf(server.replay)) !== JSON.stringify(replayOf({ ...cluster.standby }))) yield 'has another delay or stop';
+  if (role === 'replica') {
+    // `Sites` checks whom a standby follows.
+    if (cluster.standby === undefined && (server.upstream?.host.id !== primaryOf(cluster)?.id || !isStreaming(server))) yield 'does not stream from the primary';
     if (server.reservations.size > 0) yield `retains log for ${[...server.reservations].join()}, as a replica`;
     return;
   }
@@ -49,5 +52,6 @@ function* differences(cluster: ExistingCluster, node: ClusterNode, server: Serve
   for (const { name, quorum } of server.sync.required > 0 ? cluster.nodes : []) {
     if (server.sync.among.includes(name) === (quorum === 'excluded')) yield `${quorum === 'excluded' ? 'counts' : 'ignores'} the acknowledgements of ${name}`;
   }
-  for (const name of server.reservations) if (!cluster.nodes.some((other) => other.name === name)) yield `retains log for ${name}, which is no node`;
+  const names = [...cluster.nodes.map(({ name }) => name), ...(cluster.standbys ?? []).flatMap(({ nodeNames }) => nodeNames)];
+  for (const name of server.reservations) if (!names.includes(name)) yield `retains log for ${name}, which is no node`;
 }

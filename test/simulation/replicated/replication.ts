@@ -1,4 +1,4 @@
-import type { LogPosition, NodeHealth, OwnHealth } from '@holdfast/domain';
+import type { LogPosition, NodeHealth, OwnHealth, Replay } from '@holdfast/domain';
 import type { Server } from '../world/server.js';
 import type { World } from '../world/world.js';
 
@@ -19,16 +19,28 @@ export const hasReached = ({ data }: Server, position: LogPosition): boolean => 
 /** A replica streams while it reaches its upstream, has a reservation there, and has no log of its own. */
 export const isStreaming = (server: Server): boolean => {
   const { upstream, data } = server;
-  if (server.role !== 'replica' || !server.isRunning || !server.host.isReachable || upstream?.answers !== true) return false;
+  if (server.role !== 'replica' || !server.isRunning || upstream?.isRunning !== true) return false;
+  if (!server.host.reaches(upstream.host) || !upstream.host.passesReplies) return false;
   return upstream.reservations.has(server.name) && upstream.data !== undefined && data?.isPrefixOf(upstream.data) === true;
 };
 
 export const followersOf = (world: World, server: Server): Server[] =>
-  world.serversOf(server.host.request.clusterId).filter((other) => other.upstream === server && isStreaming(other));
+  [...world.hosts.values()].flatMap(({ server: other }) => (other?.upstream === server && isStreaming(other) ? [other] : []));
 
 export const receive = (replica: Server): void => {
   if (isStreaming(replica)) replica.data!.catchUpWith(replica.upstream!.data!);
 };
+
+/** It has applied the commits that it has from before this time. */
+export const appliedUntil = ({ replay: { delayMs = 0, stopAt }, appliedUntil: earlier }: Server): number =>
+  Math.max(earlier, stopAt === undefined ? Date.now() - delayMs : Date.parse(stopAt));
+
+export const setReplay = (server: Server, replay: Replay = {}): void => {
+  if (server.upstream !== undefined) server.appliedUntil = Math.min(appliedUntil(server), 1 + lastCommitBefore(server, Infinity));
+  server.replay = replay;
+};
+
+export const lastCommitBefore = ({ data }: Server, time: number): number => data?.log.findLast(({ at = Infinity }) => at < time)?.at ?? 0;
 
 /** Returns whether the log so far is acknowledged. No more replicas get it than the policy requires. */
 export const confirm = (world: World, primary: Server): boolean => {

@@ -12,6 +12,8 @@ export interface Scene {
   readonly variant: string;
   /** The deployment of the cluster `shop`, over three PostgreSQL nodes on `docker`. Absent: none is deployed. */
   readonly cluster?: Fields;
+  /** The name of the cluster that the request is about, if that is not `shop`. */
+  readonly on?: string;
   /** Runs without faults, and returns the fields of the request. */
   readonly prepare?: (simulation: Simulation) => Fields | Promise<Fields>;
   /** The watcher requests it, after what `prepare` has done. */

@@ -4,6 +4,8 @@ export interface Change {
   readonly key?: string;
   /** Absent: the key is removed. */
   readonly value?: unknown;
+  /** When a primary with replicas committed the row. */
+  readonly at?: number;
 }
 
 /** While the catalogue has this key, clients cannot write: the fence of a migration or a live upgrade. */

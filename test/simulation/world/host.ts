@@ -8,6 +8,8 @@ export class Host {
   hasPower = true;
   /** It runs, but neither Holdfast nor another machine reaches it. */
   isCutOff = false;
+  /** Its cluster's site has no link to other sites. If it is also cut off, the machines and clients at that site still reach it. */
+  isApart = false;
   isQuarantined = false;
   /** When a fault last struck it. */
   struckAt = -Infinity;
@@ -38,6 +40,15 @@ export class Host {
 
   get isReachable(): boolean {
     return this.hasPower && !this.isCutOff;
+  }
+
+  get hasClients(): boolean {
+    return this.hasPower && (this.isApart || !this.isCutOff);
+  }
+
+  reaches(other: Host): boolean {
+    if (!this.isApart && !other.isApart) return this.isReachable && other.isReachable;
+    return this.hasClients && other.hasClients && this.request.clusterId === other.request.clusterId;
   }
 
   /** Whether its packet filter lets the server's replies through. */

@@ -36,7 +36,7 @@ export const leasesOf = (world: World, host: Host, token: number | undefined): M
       const from = [address, second?.address ?? []].flat();
       if (before?.key !== key || before.from.join() !== from.join()) refuseIfSettled();
       const lease = { key, from, secrets, token, until: 0 };
-      if (!renew(world, lease)) throw new LeaseNotGranted(`Machine ${host.id} gets no leases from its grantor.`);
+      if (!renew(world, host, lease)) throw new LeaseNotGranted(`Machine ${host.id} gets no leases from its grantor.`);
       host.lease = lease;
     },
     waive: async () => {
@@ -48,13 +48,13 @@ export const leasesOf = (world: World, host: Host, token: number | undefined): M
 };
 
 export const renewLeases = (world: World): void => {
-  for (const { lease, isReachable } of world.hosts.values()) if (lease !== undefined && isReachable) renew(world, lease);
+  for (const host of world.hosts.values()) if (host.lease !== undefined) renew(world, host, host.lease);
 };
 
-const renew = (world: World, lease: NonNullable<Host['lease']>): boolean => {
+const renew = (world: World, host: Host, lease: NonNullable<Host['lease']>): boolean => {
   const granting = lease.from.flatMap((address, at) => {
     const from = world.hostAt(address);
-    return from?.isReachable === true && from.grantor?.to === lease.key && from.grantor.secrets.includes(lease.secrets[at]!) ? [from.grantor] : [];
+    return from?.reaches(host) === true && from.grantor?.to === lease.key && from.grantor.secrets.includes(lease.secrets[at]!) ? [from.grantor] : [];
   });
   if (granting.length === 0) return false;
   for (const grantor of granting) grantor.grantedAt = Date.now();

@@ -1,4 +1,4 @@
-import type { AcceptedLogins, EngineNode, ServerParameters, SyncPolicy } from '@holdfast/domain';
+import type { AcceptedLogins, EngineNode, Replay, ServerParameters, SyncPolicy } from '@holdfast/domain';
 import { CLOSED, type Change, type Data } from './data.js';
 import type { Host } from './host.js';
 
@@ -22,6 +22,10 @@ export class Server {
   certificate: string | undefined;
   role: 'primary' | 'replica' = 'replica';
   upstream: Server | undefined;
+  /** Its data is what it has received. This says how much of that it applies. */
+  replay: Replay = {};
+  /** What it applied under an earlier `replay`: the commits before this time. */
+  appliedUntil = 0;
   sync: SyncPolicy = { required: 0, among: [] };
   /** Names of the replicas for which it retains log. */
   readonly reservations = new Set<string>();

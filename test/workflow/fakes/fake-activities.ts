@@ -1,13 +1,14 @@
 import { aboutAside, type ClusterEvent, type OperationEvent } from '@holdfast/domain';
 import type { ChainJournalActivities, SignedAnswer, StepContext } from '@holdfast/workflows/contracts';
+import { node } from '../../../domain/src/cluster/cluster.test-support.js';
 import { chainActivities } from '../../../services/worker/src/main/operations/chained-steps.js';
 import { BACKUP_TIMEOUTS, CLUSTER_TIMEOUTS, ENDPOINT_TIMEOUTS, ENGINE_TIMEOUTS, GROUP_TIMEOUTS, MACHINE_TIMEOUTS, MIGRATION_TIMEOUTS, SHARD_TIMEOUTS } from '../../../workflows/src/lib/timeouts.js';
-import { PEERS_TIMEOUTS, REHEARSAL_TIMEOUTS, UPGRADE_TIMEOUTS } from '../../../workflows/src/lib/timeouts.js';
+import { PEERS_TIMEOUTS, REHEARSAL_TIMEOUTS, STANDBY_TIMEOUTS, UPGRADE_TIMEOUTS } from '../../../workflows/src/lib/timeouts.js';
 import { journalOf, verifyFake, type FakeOperation } from './fake-world.js';
 
 type Activity = (context: StepContext, ...args: never[]) => Promise<unknown>;
 
-const EFFECTS = [PEERS_TIMEOUTS, UPGRADE_TIMEOUTS, REHEARSAL_TIMEOUTS,
+const EFFECTS = [PEERS_TIMEOUTS, UPGRADE_TIMEOUTS, REHEARSAL_TIMEOUTS, STANDBY_TIMEOUTS,
   BACKUP_TIMEOUTS, MIGRATION_TIMEOUTS, MACHINE_TIMEOUTS, ENGINE_TIMEOUTS, GROUP_TIMEOUTS, SHARD_TIMEOUTS, ENDPOINT_TIMEOUTS, CLUSTER_TIMEOUTS].flatMap((timeouts) => Object.keys(timeouts));
 
 /** Where the primary's log ended; the candidate must be asked for just this. */
@@ -22,6 +23,8 @@ const ANSWERS: Readonly<Record<string, (args: readonly unknown[]) => unknown>> =
   fencePrimary: () => ({ logPosition: LOG_POSITION }),
   findSuccessors: ([, replicaIds]) => ({ successorId: (replicaIds as string[])[0] }),
   promoteSuccessor: ([nodeId]) => ({ nodeId }),
+  prepareTakeOver: () => ({ nodeId: node(1).nodeId }),
+  recordTakeOver: () => ({}),
   attachFollowers: () => ({ leftOut: [] }),
   confirmByFollowers: () => ({ confirming: ['pg-1'] }),
   replaceShardPrimary: ([replicaIds]) => ({ nodeId: (replicaIds as string[])[0] }),

@@ -42,7 +42,7 @@ describe('every operation', () => {
   it.each(OPERATIONS.map((operation) => [operation.name, operation] as const))('%s is declared whole', (_, operation) => {
     expect(operation.summary).toMatch(/^[A-Z].*\.$/);
     expect(operation.route).toMatch(/^(?:POST|PUT|DELETE) \/v1\/clusters/);
-    expect(operation.command).toMatch(/^(?:clusters|nodes|access|credentials|backups|migrations|databases|users)(?: [a-z-]+){1,2} <[a-z]+>$/);
+    expect(operation.command).toMatch(/^(?:clusters|nodes|access|credentials|backups|migrations|databases|users|standbys)(?: [a-z-]+){1,2} <[a-z]+>$/);
     expect(operation.examples.length).toBeGreaterThan(0);
     expect(operationNamed(operation.name)).toBe(operation);
   });
@@ -58,12 +58,12 @@ describe('every plan', () => {
     const kinds = (shape: Partial<DeployClusterInput>) => [...new Set(plansFor(shape).map(({ kind }) => kind))].sort();
     expect(kinds({ nodes: 3 })).toEqual(OPERATIONS.map(({ name }) => name).sort());
     expect(kinds({ mode: 'multi-primary', nodes: 4 })).toEqual(OPERATIONS.map(({ name }) => name)
-      .filter((name) => !makesCluster(name) && !/-migration$|-cdc|-acme|-extensions/.test(name) && !['disable-pool', 'enable-pool', 'end-inspection',
+      .filter((name) => !makesCluster(name) && !/-migration$|-cdc|-acme|-extensions|-standby|-site/.test(name) && !['disable-pool', 'enable-pool', 'end-inspection',
         'inspect-node', 'inspect-backup', 'end-backup-inspection', 'fail-over-cluster', 'promote-node',
         'roll-back-upgrade', 'finish-upgrade',
         'set-priority', 'set-replication', 'renew-certificates'].includes(name)).sort());
     expect(kinds({ mode: 'sharded', shards: 4, replicasPerShard: 2, nodes: 12 })).toEqual(OPERATIONS.map(({ name }) => name)
-      .filter((name) => !makesCluster(name) && !/-migration$|-cdc|-acme|-extensions/.test(name) && !['disable-pool', 'enable-pool', 'end-inspection',
+      .filter((name) => !makesCluster(name) && !/-migration$|-cdc|-acme|-extensions|-standby|-site/.test(name) && !['disable-pool', 'enable-pool', 'end-inspection',
         'set-priority', 'inspect-node', 'renew-certificates', 'replace-endpoint', 'move-endpoint',
         'restore-in-place', 'revert-restore', 'accept-restore', 'upgrade-cluster', 'roll-back-upgrade', 'finish-upgrade'].includes(name)).sort());
   });

@@ -38,7 +38,7 @@ export class RestoreChecks {
   private forgetExcused(cluster: ExistingCluster): void {
     if (cluster.status !== 'running') return;
     const { client } = this.simulation;
-    const owed = new Set([...this.simulation.modelOf(cluster).read(cluster), ...client.lost(cluster)]);
+    const owed = new Set(client.owed(cluster));
     client.forget(cluster.id, (row) => !owed.has(row));
   }
 

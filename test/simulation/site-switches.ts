@@ -1,0 +1,169 @@
+// Stories of switches that compete, or that lose a site half-way. The invariants of checks/sites.ts hold throughout.
+import assert from 'node:assert/strict';
+import { primaryOf } from '@holdfast/domain';
+import { requireNoLostWrite } from './checks/at-rest.js';
+import { orRefusal } from './control-plane/api.js';
+import { Faults } from './faults.js';
+import { OUTSIDE } from './kernel/scheduler.js';
+import { Operator } from './operator.js';
+import { REPLICATED_CLUSTERS } from './scenes/replicated.js';
+import type { Fields } from './scenes/scene.js';
+import { addStandby, cut, WEST } from './scenes/standbys.js';
+import { SHOP, type Simulation } from './simulation.js';
+
+type Story = (simulation: Simulation) => Promise<unknown>;
+
+const EAST = 'east';
+const FORCE = { force: true };
+
+/** Returns the name of the site that has the writes once all is at rest. */
+const settle = async (simulation: Simulation): Promise<string | undefined> => {
+  await new Operator(simulation, new Faults(simulation, simulation.random)).settle();
+  requireNoLostWrite(simulation);
+  return [...simulation.clusters.values()].find(({ standby }) => standby === undefined)?.name;
+};
+
+const serves = (simulation: Simulation, name: string): boolean => simulation.client.write(simulation.cluster(name));
+
+/** Requests a switch, and returns its id once it has made this call and `act` has run. */
+const switchUntil = async (simulation: Simulation, call: string, act: () => void, fields: Fields = {}): Promise<string> => {
+  const { ports } = simulation;
+  ports.interceptors.add(({ name }, proceed) => {
+    if (name !== call) return proceed();
+    ports.interceptors.clear();
+    OUTSIDE.run(act);
+    return proceed();
+  });
+  const id = await simulation.api.request('switch-site', fields, WEST);
+  await simulation.until(() => ports.interceptors.size === 0);
+  return id;
+};
+
+const twoTakeOver =
+  (fields: Fields): Story =>
+  async (simulation) => {
+    for (const name of [WEST, EAST]) await addStandby(simulation, { name });
+    if (fields === FORCE) {
+      setTimeout(cut(simulation, SHOP, 'site'), 60_000);
+      await simulation.pass(10_000);
+    }
+    const ids = await Promise.all([WEST, EAST].map((name) => simulation.api.request('switch-site', fields, name)));
+    const writer = await settle(simulation);
+    assert.deepEqual(
+      ids.map((id) => simulation.outcomeOf(id)),
+      [WEST, EAST].map((name) => (name === writer ? 'succeeded' : 'failed')),
+    );
+    assert.notEqual(writer, SHOP);
+  };
+
+const cutAt =
+  (call: string, name: string, what: Parameters<typeof cut>[2], writer: string): Story =>
+  async (simulation) => {
+    await addStandby(simulation);
+    await switchUntil(simulation, call, () => void setTimeout(cut(simulation, name, what), 120_000));
+    // A site that Holdfast reaches must not wait for the other.
+    if (what === 'link' || name !== writer) await simulation.until(() => serves(simulation, writer), 30_000);
+    await simulation.pass(120_000);
+    assert.equal(await settle(simulation), writer);
+  };
+
+const forcedBackAt =
+  (call: string): Story =>
+  async (simulation) => {
+    await addStandby(simulation);
+    await switchUntil(simulation, call, () => void setTimeout(cut(simulation, WEST, 'site'), 120_000));
+    await simulation.pass(20_000);
+    await simulation.until(() => simulation.cluster().busyWith === undefined, 30_000);
+    const acknowledged = simulation.client.acknowledged(simulation.cluster().id);
+    await simulation.run('switch-site', FORCE, SHOP);
+    assert.ok(serves(simulation, SHOP));
+    simulation.client.expect(simulation.cluster().id, acknowledged);
+    await simulation.pass(120_000);
+    assert.equal(await settle(simulation), SHOP);
+  };
+
+const { sync, async } = REPLICATED_CLUSTERS;
+
+export const SITE_SWITCHES: Readonly<Record<string, readonly [cluster: Fields, story: Story]>> = {
+  'site-two-standbys-switch': [sync, twoTakeOver({})],
+  'site-two-standbys-force': [async, twoTakeOver(FORCE)],
+  'site-both-told-to-take-over': [
+    sync,
+    async (simulation) => {
+      await addStandby(simulation);
+      const { api } = simulation;
+      setTimeout(cut(simulation, WEST, 'link'), 60_000);
+      await simulation.pass(10_000);
+      const id = await api.request('switch-site', FORCE, WEST);
+      // The source refuses until it has become a standby, and then takes the writes back at once.
+      while (typeof (await orRefusal(api.request('switch-site', FORCE, SHOP))) !== 'string') await simulation.pass(5);
+      await simulation.pass(60_000);
+      assert.equal(await settle(simulation), SHOP, simulation.explain(id));
+    },
+  ],
+  'site-link-cut-at-fence': [sync, cutAt('server.fence', WEST, 'link', SHOP)],
+  'site-standby-cut-at-fence': [sync, cutAt('server.fence', WEST, 'site', SHOP)],
+  'site-source-cut-at-fence': [sync, cutAt('server.fence', SHOP, 'site', SHOP)],
+  'site-source-cut-after-fence': [async, cutAt('server.waitForPosition', SHOP, 'site', WEST)],
+  'site-link-cut-at-promotion': [sync, cutAt('server.promote', WEST, 'link', WEST)],
+  'site-standby-cut-at-promotion': [async, cutAt('server.promote', WEST, 'site', WEST)],
+  'site-forced-back-before-promotion': [sync, forcedBackAt('server.promote')],
+  'site-forced-back-before-routing': [async, forcedBackAt('endpoint.route')],
+  'site-worker-dies-in-pause': [
+    sync,
+    async (simulation) => {
+      await addStandby(simulation);
+      await switchUntil(simulation, 'server.waitForPosition', () => void (simulation.temporal.pollers[0]!.process.pausedUntil = Infinity));
+      simulation.addWorker();
+      await simulation.until(() => serves(simulation, SHOP) || serves(simulation, WEST), 15_000);
+      await settle(simulation);
+    },
+  ],
+  'site-temporal-stalls-in-pause': [
+    sync,
+    async (simulation) => {
+      await addStandby(simulation);
+      await switchUntil(simulation, 'server.fence', () => void (simulation.temporal.isStalled = true));
+      await simulation.pass(1_000);
+      await simulation.until(() => serves(simulation, SHOP) || serves(simulation, WEST), 20_000);
+      simulation.temporal.isStalled = false;
+      await settle(simulation);
+    },
+  ],
+  'site-is-fenced-on-return': [
+    async,
+    async (simulation) => {
+      await addStandby(simulation);
+      const former = simulation.server(primaryOf(simulation.cluster())!);
+      const bringBack = cut(simulation, SHOP, 'site');
+      await simulation.pass(10_000);
+      await simulation.run('switch-site', FORCE, WEST);
+      await simulation.pass(600_000);
+      assert.ok(serves(simulation, SHOP) && serves(simulation, WEST));
+      bringBack();
+      await simulation.until(() => !former.takesWrites, 10_000);
+      assert.equal(await settle(simulation), WEST);
+      assert.ok(simulation.cluster().nodes.some(({ id, kept }) => id === former.host.id && kept !== undefined), 'Its lost writes were not preserved.');
+    },
+  ],
+  'site-source-lost-after-failover': [
+    async,
+    async (simulation) => {
+      await addStandby(simulation);
+      // The standby has rows that the source's own replicas lack, and then follows a successor without them.
+      for (const { id, role } of simulation.cluster().nodes) simulation.server({ id }).host.isCutOff = role === 'replica';
+      await simulation.pass(1_000);
+      const primary = simulation.server(primaryOf(simulation.cluster())!);
+      primary.hasCrashed = true;
+      for (const host of simulation.world.hostsOf(simulation.cluster().id)) Object.assign(host, { isCutOff: false, struckAt: Date.now() });
+      await simulation.until(() => serves(simulation, SHOP), 60_000);
+      await simulation.pass(2_000);
+      setTimeout(cut(simulation, SHOP, 'power'), 60_000);
+      await simulation.pass(10_000);
+      await simulation.until(() => simulation.cluster(WEST).busyWith === undefined, 30_000);
+      await simulation.run('switch-site', FORCE, WEST);
+      await simulation.pass(60_000);
+      assert.equal(await settle(simulation), WEST);
+    },
+  ],
+};

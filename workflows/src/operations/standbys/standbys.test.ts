@@ -1,0 +1,68 @@
+import { decideOperation, NO_BACKUPS, type ClusterEvent, type ExistingCluster, type NodeReading, type Refusal } from '@holdfast/domain';
+import { CLUSTER_ID, clusterFor, existing, node, requiredOf, servingCluster } from '../../../../domain/src/cluster/cluster.test-support.js';
+import { AT, GIVEN_UP, HELD, LINKED, servingStandby } from '../../../../domain/src/standby/standby.test-support.js';
+import { operationNamed, planOperation } from '../index.js';
+
+const CONTEXT = { clusterId: CLUSTER_ID, generation: 1, offer: { engineVersions: ['18'] } };
+const subjectOf = (cluster: ExistingCluster) => ({ cluster, backups: NO_BACKUPS, reading: {}, now: new Date(AT) });
+
+/** As the API does it: plan, then decide. */
+const refusalOf = (history: ClusterEvent[], kind: string, input: object = requiredOf(operationNamed(kind).input)): Refusal | undefined => {
+  const [cluster, request] = [existing(...history), { kind, input: { confirm: 'orders', ...input } }];
+  const result = planOperation(cluster, request, CONTEXT);
+  if (!result.planned) return result.refusal;
+  const decision = decideOperation(cluster, request, CONTEXT, result.plan, { operationId: 'op-2', requestHash: '', planHash: '' });
+  return decision.accepted ? undefined : decision.refusal;
+};
+
+it.each([
+  [undefined, {}, servingCluster()],
+  ['standby-of-itself', { name: 'orders' }, servingCluster()],
+  ['standby-of-another-version', { version: '17' }, servingCluster()],
+  ['invalid-duration', { delayMs: 8 * 86_400_000 }, servingCluster()],
+  ['delay-not-built', { delayMs: 1_000 }, servingCluster({ engine: 'valkey', version: '9' })],
+  ['standby-not-built', {}, servingCluster({ engine: 'mariadb', version: '10.11', mode: 'multi-primary' })],
+  ['cluster-is-standby', {}, servingStandby()],
+])('a new standby is refused with %s for %j', (code, input, history) => {
+  expect(operationNamed('create-standby').withBackups!({ name: 'west', ...input }, subjectOf(existing(...history))).refusal?.code).toBe(code);
+});
+
+describe('a source', () => {
+  it.each(['upgrade-cluster', 'restore-in-place', 'delete-cluster', 'release-cluster', 'start-migration'])('refuses %s while it has a standby', (kind) => {
+    expect(refusalOf(clusterFor(kind), kind)).toBeUndefined();
+    expect(refusalOf([...clusterFor(kind), LINKED], kind)).toMatchObject({ code: 'has-standby', detail: expect.stringContaining('west') });
+  });
+  it.each(['switch-site', 'detach-standby', 'configure-standby'])('refuses %s, and names its standbys', (kind) => {
+    expect(refusalOf([...servingCluster(), LINKED], kind)).toMatchObject({ code: 'not-a-standby', detail: expect.stringContaining('west') });
+  });
+  it('admits only a failover or a repair while a switch holds it', () => {
+    const codes = ['add-node', 'fail-over-cluster', 'repair-cluster'].map((kind) => refusalOf([...servingCluster(), LINKED, HELD], kind)?.code);
+    expect(codes).toEqual(['cluster-busy', undefined, undefined]);
+  });
+});
+
+describe('a standby', () => {
+  it.each(['fail-over-cluster', 'upgrade-cluster', 'restore-in-place', 'rotate-passwords', 'back-up-cluster'])('leaves %s to its source', (kind) => {
+    expect(refusalOf(servingStandby(), kind)?.code).toBe('cluster-is-standby');
+  });
+  it('gets no node while it is stopped', () => expect(refusalOf(servingStandby({ stopAt: AT }), 'add-node')?.code).toBe('standby-stopped'));
+  it.each([
+    ['standby-delayed', servingStandby({ delayMs: 1_000 })],
+    ['standby-delayed', servingStandby({ stopAt: AT })],
+    ['site-not-rejoined', [...servingCluster(), GIVEN_UP]],
+  ])('takes over only by force: %s', (code, history) => {
+    expect([{}, { force: true }].map((input) => refusalOf(history, 'switch-site', input)?.code)).toEqual([code, undefined]);
+  });
+  it('states the loss of a forced switch, and refuses one that is not needed', () => {
+    const forced = (standby: object) =>
+      operationNamed('switch-site').withReadings!({ force: true }, existing(...servingStandby()), [{ nodeId: node(1).nodeId, standby } as NodeReading]);
+    expect([{ hasAllUntil: AT }, {}].map(forced)).toEqual([AT, ''].map((lostSince) => ({ input: { force: true, lostSince } })));
+    expect(forced({ isCurrent: true }).refusal?.code).toBe('source-serves');
+  });
+  it.each([{}, { stopAt: AT, resume: true }])('is not configured with %j', (input) => {
+    expect(refusalOf(servingStandby(), 'configure-standby', input)?.code).toBe('contradicting-options');
+  });
+  it.each(['yesterday', '2027-01-02T00:00:01Z', '2027-13-01T00:00:00Z'])('does not stop at %s', (stopAt) => {
+    expect(operationNamed('configure-standby').withBackups!({ stopAt }, subjectOf(existing(...servingStandby()))).refusal?.code).toBe('invalid-time');
+  });
+});
