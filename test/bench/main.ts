@@ -37,6 +37,7 @@ import { failoverOverSsh } from './failover-ssh.js';
 import { replay } from './replay.js';
 import { resharding } from './resharding.js';
 import { resync } from './resync.js';
+import { sites } from './sites.js';
 import { stepOverhead } from './step-overhead.js';
 import { pauses } from './pauses.js';
 import { threeServers } from './three-servers.js';
@@ -52,6 +53,7 @@ const BENCHMARKS: readonly Benchmark[] = [
   upgrade,
   peers,
   threeServers,
+  sites,
 ];
 
 interface Outcome {

@@ -23,6 +23,8 @@ export class Application {
   acknowledged: number[] = [];
   /** Why it had to connect again. */
   readonly problems: string[] = [];
+  /** Those that it writes to. After an error it tries the next. */
+  clusters = [NAME];
   private lastId = 0;
   private writing: { readonly over: AbortController; readonly done: Promise<void> } | undefined;
 
@@ -80,7 +82,7 @@ export class Application {
     while (!over.aborted) {
       let client: Client | undefined;
       try {
-        for (client = await answered(this.connect(NAME)); !over.aborted; await delay(PAUSE_MS)) {
+        for (client = await answered(this.connect(this.clusters[this.problems.length % this.clusters.length])); !over.aborted; await delay(PAUSE_MS)) {
           const id = (this.lastId += 1);
           await answered(client.write(this.table, id));
           this.acknowledged.push(id);

@@ -92,8 +92,9 @@ export class Life {
       const { health, operation } = await this.operator.get('', name);
       if (health?.state !== 'healthy' || operation !== undefined) throw new Error(`${name} does not settle: ${JSON.stringify({ health, operation })}`);
     }, PATIENCE_MS);
-    // During a live upgrade the primary also feeds the other set of nodes, which that check does not expect.
-    if (!isOfPeers(this.journey) && (await this.operator.get('', name)).upgrade === undefined) await clusterIsAsFactsSay(this.stack, name);
+    // With a live upgrade or a standby, a primary also feeds another set of nodes, which that check does not expect.
+    const [{ upgrade }, { standby, standbys }] = [await this.operator.get('', name), await this.cluster(name)];
+    if (!isOfPeers(this.journey) && (upgrade ?? standby ?? standbys) === undefined) await clusterIsAsFactsSay(this.stack, name);
   }
 
   /** The cluster has settled, takes writes, and has all that were acknowledged. */

@@ -33,7 +33,7 @@ export const JOURNEYS: readonly Journey[] = [
     versions: ['17', '18'],
     repository: 's3',
     extensions: ['vector', 'auto_explain'],
-    kills: [...RESTARTS, 'switchover', 'extensions', 'pool', 'passwords', 'capture', 'failover', 'stop', 'inspect', 'upgrade-in-place'],
+    kills: [...RESTARTS, 'switchover', 'extensions', 'pool', 'passwords', 'capture', 'failover', 'stop', 'inspect', 'upgrade-in-place', 'standby'],
   },
   {
     ...REPLICATED,

@@ -1,5 +1,5 @@
 // A cluster with a DNS name on three servers over SSH, with the manual's hook and a real DNS server.
-import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { holderOf, type ClusterNode } from '@holdfast/domain';
@@ -12,7 +12,6 @@ import { startSshHosts, type SshHosts } from '../support/ssh-cluster.js';
 import { readCluster } from '../support/truth.js';
 
 const NAME = `shop.${ZONE}`;
-const EXAMPLE = new URL('../../docs/dns-hook.sh', import.meta.url).pathname;
 const LIMIT_MS = 120_000;
 jest.setTimeout(600_000);
 
@@ -23,9 +22,7 @@ let hosts: SshHosts;
 beforeAll(async () => {
   folder = await mkdtemp(join(tmpdir(), 'dns-'));
   dns = await startDnsServer(folder);
-  const variables = Object.entries(dns.env).map(([name, value]) => `${name}='${value}'`);
-  await writeFile(join(folder, 'hook'), `#!/bin/sh\n${variables.join(' ')} exec '${EXAMPLE}' "$@"\n`, { mode: 0o755 });
-  hosts = await startSshHosts({ hosts: 3, env: { HOLDFAST_DNS_HOOK: join(folder, 'hook'), HOLDFAST_DNS_SUFFIXES: ZONE } });
+  hosts = await startSshHosts({ hosts: 3, env: dns.holdfastEnv });
 }, 900_000);
 
 afterAll(async () => {

@@ -9,10 +9,13 @@ import { freePort } from './free-ports.js';
 import { holdsSoon } from './holds-soon.js';
 
 export const ZONE = 'db.test';
+const EXAMPLE = new URL('../../docs/dns-hook.sh', import.meta.url).pathname;
 
 export interface DnsServer {
   /** What docs/dns-hook.sh needs in order to update the zone. */
   readonly env: Readonly<Record<string, string>>;
+  /** Gives Holdfast that hook. */
+  readonly holdfastEnv: Readonly<Record<string, string>>;
   /** Empty for a name that does not exist. */
   addressesOf(name: string): Promise<string[]>;
   stop(): Promise<void>;
@@ -41,7 +44,10 @@ export const startDnsServer = async (folder: string): Promise<DnsServer> => {
   };
   await holdsSoon(async () => void (await addressesOf(`ns.${ZONE}`))).catch(async (error: Error) => stop().then(() => Promise.reject(error)));
   const client = { NSUPDATE: join(root, 'usr/bin/knsupdate'), LD_LIBRARY_PATH };
-  return { env: { ...client, DNS_SERVER: '127.0.0.1', DNS_PORT: String(port), DNS_ZONE: ZONE, DNS_KEY_FILE: join(folder, 'key') }, addressesOf, stop };
+  const env = { ...client, DNS_SERVER: '127.0.0.1', DNS_PORT: String(port), DNS_ZONE: ZONE, DNS_KEY_FILE: join(folder, 'key') };
+  const [hook, variables] = [join(folder, 'dns-hook'), Object.entries(env).map(([name, value]) => `${name}='${value}'`)];
+  await writeFile(hook, `#!/bin/sh\n${variables.join(' ')} exec '${EXAMPLE}' "$@"\n`, { mode: 0o755 });
+  return { env, holdfastEnv: { HOLDFAST_DNS_HOOK: hook, HOLDFAST_DNS_SUFFIXES: ZONE }, addressesOf, stop };
 };
 
 const configurationOf = (folder: string, port: number, secret: string): string => `server:

@@ -24,7 +24,7 @@ export const prepareRecovery = async (former: TestStack) => {
   chmodSync(folder, 0o755);
   mkdirSync(backups);
   const [api = 0, temporal = 0, temporalUi = 0, eventStore = 0] = await freePorts(4);
-  const settings = Object.entries(former.env).filter(([name]) => /^HOLDFAST_(?:CLOUD|MAKER|DEFAULT_BACKUPS)/.test(name));
+  const settings = Object.entries(former.env).filter(([name]) => /^HOLDFAST_(?:CLOUD|DNS|MAKER|DEFAULT_BACKUPS)/.test(name));
   const own = isolatedEnvironment(join(folder, 'home'), { api, temporal, temporalUi, eventStore }, former.env);
   const stack = new Stack({ ...own, ...Object.fromEntries(settings), HOLDFAST_MACHINES: former.configuration.machinesDirectory }, REPOSITORY);
   const keygen = join((await findSoftware('age', 'any', former.configuration.tools)).binDirectory, 'age-keygen');
@@ -33,7 +33,7 @@ export const prepareRecovery = async (former: TestStack) => {
   const cli = (...argv: string[]) => holdfast(stack.places.env, argv);
   const formerCli = (...argv: string[]) => holdfast(former.env, argv);
   return {
-    ...{ backups, target, cli, formerCli },
+    ...{ stack, backups, target, cli, formerCli },
     backUp: async () => (await formerCli('control-plane', 'backup', ...target)).trim(),
     takeOver: async (backup: string): Promise<{ differences: RecoveryDifference[]; takeover: { machines: number } }> => {
       const { confirmation } = JSON.parse(await cli('recover', backup, '--identity', identity, '--json'));

@@ -241,7 +241,7 @@ const archiverOf = async (life: Life): Promise<ClusterNode> => {
 };
 
 /** Later than all commits so far, and earlier than those that follow. MariaDB dates commits in whole seconds. */
-const timeBetweenWrites = async (): Promise<string> => {
+export const timeBetweenWrites = async (): Promise<string> => {
   const at = new Date(Date.now() + 1_000);
   await delay(2_000);
   return at.toISOString();

@@ -9,11 +9,12 @@ import { NODES } from './nodes.js';
 import { PASSWORDS } from './passwords.js';
 import { SECRETS } from './secrets.js';
 import { SETTINGS } from './settings.js';
+import { STANDBY } from './standby.js';
 import { UPGRADES } from './upgrades.js';
 import { UPKEEP } from './upkeep.js';
 
 /** In the order of a cluster's life. */
-export const CHAPTERS: readonly Chapter[] = [BEGINNING, MIGRATION, SETTINGS, PASSWORDS, SECRETS, NODES, LOSSES, UPKEEP, BACKUPS, UPGRADES, END].flat();
+export const CHAPTERS: readonly Chapter[] = [BEGINNING, MIGRATION, SETTINGS, PASSWORDS, SECRETS, NODES, LOSSES, UPKEEP, BACKUPS, UPGRADES, STANDBY, END].flat();
 
 /** The journey's chapters, or only those that are wanted. Throws if it lacks one of these. */
 export const chaptersOf = (journey: Journey, wanted?: readonly string[]): Chapter[] => {
