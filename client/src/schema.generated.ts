@@ -594,8 +594,42 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** Abandons a lost repository and its backups. Nothing in it is deleted. Refused while objects there are locked. */
+        /** Abandons a lost repository, and its backups that have no copy. Nothing in it is deleted. Refused while objects there are locked. */
         post: operations["backups.forget"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/clusters/{cluster}/backup-retention": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        /** Sets how long scheduled backups are kept, also existing ones. Omitted fields stay. Refused if it deletes more than `losing`. */
+        put: operations["retention.change"];
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/clusters/{cluster}/backup-retention/plan": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Names the backups and the log that a change of the retention would delete. Changes nothing. */
+        post: operations["retention.plan"];
         delete?: never;
         options?: never;
         head?: never;
@@ -650,6 +684,24 @@ export interface paths {
         /** Returns the commands that read a backup and those it depends on, using standard tools and the key from the recovery file. S3 URLs are signed for an hour. */
         post: operations["backups.download"];
         delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/clusters/{cluster}/backups/{backup}/hold": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        /** Keeps a backup until its hold is released, whatever the retention says, and also if the cluster is deleted. */
+        put: operations["retention.hold"];
+        post?: never;
+        /** Releases the hold on a backup, which is deleted at once if the retention does not keep it. */
+        delete: operations["retention.release"];
         options?: never;
         head?: never;
         patch?: never;
@@ -1895,6 +1947,24 @@ export interface paths {
         /** Cancels an operation that has not started. Needs the permissions that requesting it needs. */
         post: operations["schedule.cancel"];
         delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/clusters/{cluster}/second-repository": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        /** Tests a repository, and copies all backups and the log there. Copies in a former one stay until their backups expire. */
+        put: operations["secondrepository.configure"];
+        post?: never;
+        /** Ends the copying. The copies stay, and can be restored, until their backups expire. */
+        delete: operations["secondrepository.stop"];
         options?: never;
         head?: never;
         patch?: never;
@@ -3439,7 +3509,7 @@ export interface components {
                 because: string;
             };
             /** @enum {string} */
-            rule: "node-down" | "failover" | "data-unavailable" | "operation-stuck" | "degraded" | "engine-warning" | "operation-failed" | "operation-not-started" | "backups" | "dns-name" | "no-backups" | "migration" | "upgrade-broken" | "upgrade-unfinished" | "slot-lost" | "slot-abandoned" | "slot-unprotected" | "disk-limit" | "log-dropped" | "disk-full" | "disk-filling" | "disk" | "memory" | "cpu" | "connections" | "lag" | "certificate" | "updates" | "end-of-life";
+            rule: "node-down" | "failover" | "data-unavailable" | "operation-stuck" | "degraded" | "engine-warning" | "operation-failed" | "operation-not-started" | "backups" | "dns-name" | "no-backups" | "migration" | "site-unfenced" | "standby-behind" | "upgrade-broken" | "upgrade-unfinished" | "slot-lost" | "slot-abandoned" | "slot-unprotected" | "disk-limit" | "log-dropped" | "disk-full" | "disk-filling" | "disk" | "memory" | "cpu" | "connections" | "lag" | "certificate" | "updates" | "end-of-life";
             /** @enum {string} */
             severity: "critical" | "warning";
             /**
@@ -3521,7 +3591,7 @@ export interface components {
             /** @description Only for rules that have a unit. */
             limit?: number;
             /** @enum {string} */
-            name: "node-down" | "failover" | "data-unavailable" | "operation-stuck" | "degraded" | "engine-warning" | "operation-failed" | "operation-not-started" | "backups" | "dns-name" | "no-backups" | "migration" | "upgrade-broken" | "upgrade-unfinished" | "slot-lost" | "slot-abandoned" | "slot-unprotected" | "disk-limit" | "log-dropped" | "disk-full" | "disk-filling" | "disk" | "memory" | "cpu" | "connections" | "lag" | "certificate" | "updates" | "end-of-life";
+            name: "node-down" | "failover" | "data-unavailable" | "operation-stuck" | "degraded" | "engine-warning" | "operation-failed" | "operation-not-started" | "backups" | "dns-name" | "no-backups" | "migration" | "site-unfenced" | "standby-behind" | "upgrade-broken" | "upgrade-unfinished" | "slot-lost" | "slot-abandoned" | "slot-unprotected" | "disk-limit" | "log-dropped" | "disk-full" | "disk-filling" | "disk" | "memory" | "cpu" | "connections" | "lag" | "certificate" | "updates" | "end-of-life";
             /** @enum {string} */
             severity: "critical" | "warning";
             summary: string;
@@ -3633,7 +3703,16 @@ export interface components {
             at: string;
             dataBytes: number;
             durationMs: number;
+            /** Format: date-time */
+            heldSince?: string;
             id: string;
+            /** @description Whether a second repository has it. Only if the cluster has one. */
+            isCopied?: boolean;
+            /**
+             * @description Why it stays beyond the days of the retention.
+             * @enum {string}
+             */
+            keptAs?: "hold" | "yearly" | "monthly" | "weekly" | "daily";
             /** @enum {string} */
             origin: "manual" | "scheduled" | "last";
             /** @description Only for an incremental backup. */
@@ -3683,6 +3762,11 @@ export interface components {
                 name: string;
             }[];
         };
+        /** @default {} */
+        BackupHoldBody: {
+            /** @description The reason, recorded in the events. */
+            reason?: string;
+        };
         BackupRepositoryBody: {
             /** @description `false` for services that refuse CRC32 headers. */
             checksums?: boolean;
@@ -3721,6 +3805,77 @@ export interface components {
             remotePath?: string;
             /** @description `s3://bucket/prefix`; for `local` and `borg`, `ssh://user@host:port/path` or a folder that the nodes and Holdfast share. */
             url?: string;
+        };
+        BackupRetention: {
+            /** @description Of so many days, the first scheduled backup is kept, without log. */
+            daily: number;
+            /** @description For so many days, every scheduled backup and the log are kept. */
+            days: number;
+            /** @description Whether the support level decides. */
+            isPreset: boolean;
+            /** @description Of so many months, the first scheduled backup is kept, without log. */
+            monthly: number;
+            /** @description Of so many weeks, the first scheduled backup is kept, without log. */
+            weekly: number;
+            words: string;
+            /** @description Of so many years, the first scheduled backup is kept, without log. */
+            yearly: number;
+        };
+        BackupRetentionBody: {
+            /** @description Of so many days, the first scheduled backup is kept, without log. */
+            daily?: number;
+            /** @description For so many days, every scheduled backup and the log are kept. */
+            days?: number;
+            /** @description From the plan. Needs the permission `backup.destroy`. */
+            losing?: string[];
+            /** @description Of so many months, the first scheduled backup is kept, without log. */
+            monthly?: number;
+            /**
+             * @description Lets the support level decide again.
+             * @enum {boolean}
+             */
+            preset?: true;
+            /** @description The reason, recorded in the events. */
+            reason?: string;
+            /** @description Of so many weeks, the first scheduled backup is kept, without log. */
+            weekly?: number;
+            /** @description Of so many years, the first scheduled backup is kept, without log. */
+            yearly?: number;
+        };
+        BackupRetentionPlan: {
+            /** @description The backups that are deleted at once. */
+            deletes: {
+                /** Format: date-time */
+                at: string;
+                id: string;
+            }[];
+            /** @description These stay, but can then be restored only to their own time. */
+            deletesLogAfter: {
+                /** Format: date-time */
+                at: string;
+                id: string;
+            }[];
+            /** @description The ids of both, by which the change agrees to their loss. */
+            losing: string[];
+            retention: components["schemas"]["BackupRetention"];
+            warnings: string[];
+        };
+        BackupRetentionPlanBody: {
+            /** @description Of so many days, the first scheduled backup is kept, without log. */
+            daily?: number;
+            /** @description For so many days, every scheduled backup and the log are kept. */
+            days?: number;
+            /** @description Of so many months, the first scheduled backup is kept, without log. */
+            monthly?: number;
+            /**
+             * @description Lets the support level decide again.
+             * @enum {boolean}
+             */
+            preset?: true;
+            /** @description Of so many weeks, the first scheduled backup is kept, without log. */
+            weekly?: number;
+            /** @description Of so many years, the first scheduled backup is kept, without log. */
+            yearly?: number;
         };
         Backups: {
             /** @description Whether every repository, even a retired one, is `append-only` for the nodes. */
@@ -3765,7 +3920,7 @@ export interface components {
             items: components["schemas"]["Backup"][];
             /**
              * Format: date-time
-             * @description Only for a deleted cluster.
+             * @description Only for a deleted cluster. Backups with `keptAs` stay longer.
              */
             keptUntil?: string;
             /**
@@ -3812,8 +3967,42 @@ export interface components {
             }[];
             /** @description What a restore gives and what it does not, in sentences. Only for some engines. */
             restoreGives?: string;
+            retention: components["schemas"]["BackupRetention"];
+            /** @description They hold copies. At most one is not retired. */
+            secondRepositories: {
+                /** @description Whether a worker has found object lock on the bucket, and locks what is kept there. */
+                hasObjectLock: boolean;
+                isRetired: boolean;
+                /** @enum {string} */
+                kind: "s3" | "borg" | "local";
+                /** @description How much would be lost with the first repository now. Absent while it has no backup. */
+                lagMs?: number;
+                /**
+                 * Format: date-time
+                 * @description When it last answered a worker.
+                 */
+                listedAt?: string;
+                /**
+                 * @description `shared`: nodes have the whole login. `own-cluster`: they reach only this folder. `append-only`: they cannot destroy backups there either.
+                 * @enum {string}
+                 */
+                nodeAccess: "shared" | "own-cluster" | "append-only";
+                /** @description The times that it alone can restore. */
+                restorable: {
+                    /** Format: date-time */
+                    from: string;
+                    /** Format: date-time */
+                    to: string;
+                }[];
+                /** @description How many backups it lacks. */
+                uncopiedCount: number;
+                /** @description The URL of this cluster’s folder. */
+                url: string;
+            }[];
             /** @description What can be restored and when that was verified, as a sentence. */
             summary: string;
+            /** @description Which backups cannot be restored, or may soon not be, for lack of their server’s version. */
+            versionWarning?: string;
         };
         BackupScheduleBody: {
             /** @description Time of day in UTC. Default: 03:00. */
@@ -4241,7 +4430,7 @@ export interface components {
                 /** Format: date-time */
                 until: string;
             };
-            /** @description How far a replica or member may be behind before it is `lagging`. Absent for a single node and peers. */
+            /** @description How far a replica or member may be behind before it is `lagging`. Absent for one node, peers and standbys. */
             maxLagMs?: number;
             maxLossBytes?: number;
             /** @description From its start until it is finished or cancelled. */
@@ -4312,6 +4501,9 @@ export interface components {
                     reason?: string;
                 };
             };
+            standby?: components["schemas"]["Standby"];
+            /** @description The standbys that follow this cluster. Absent if it has none. */
+            standbys?: components["schemas"]["LinkedStandby"][];
             /** @enum {string} */
             status: "deploying" | "running" | "changing" | "failing-over" | "stopping" | "stopped" | "starting" | "deleting" | "deleted";
             supportLevel: number;
@@ -4364,6 +4556,19 @@ export interface components {
             alternativeNames?: string[] | string;
             /** @description Lets a replica take over automatically from a lost primary. */
             autoFailover?: boolean | string;
+            /** @description How long scheduled backups are kept, or `preset` for the support level’s days. Shortening it deletes backups. */
+            backupRetention?: {
+                /** @description Of so many days, the first scheduled backup is kept, without log. */
+                daily?: number;
+                /** @description For so many days, every scheduled backup and the log are kept. */
+                days?: number;
+                /** @description Of so many months, the first scheduled backup is kept, without log. */
+                monthly?: number;
+                /** @description Of so many weeks, the first scheduled backup is kept, without log. */
+                weekly?: number;
+                /** @description Of so many years, the first scheduled backup is kept, without log. */
+                yearly?: number;
+            } | string;
             /** @description Where and when the cluster is backed up. No backup is ever deleted. */
             backups?: {
                 /** @description At most one of each kind. With an empty list, a new cluster gets no backups. */
@@ -4518,12 +4723,49 @@ export interface components {
              * @example async
              */
             replication?: string;
+            /** @description Gets a copy of all backups and the log, or `off`. */
+            secondRepository?: {
+                /** @description `false` for services that refuse CRC32 headers. */
+                checksums?: boolean | string;
+                /** @description The URL of an S3-compatible service. */
+                endpoint?: string;
+                /** @description Over SSH: the server’s public key. */
+                hostKey?: string;
+                /** @example s3 */
+                kind: string;
+                /** @description Sent when the repository is new or differs. A stored login cannot be compared. */
+                login?: {
+                    accessKeyId?: components["schemas"]["SecretSource"];
+                    /** @description Nodes get a login that reaches only their cluster’s backups. Default: as before, or off. */
+                    confineNodes?: boolean | string;
+                    externalId?: string;
+                    /** @description S3, instead of a key: the control plane and each node use their own role. Needs `project.manage`. */
+                    machineRole?: boolean | string;
+                    /** @description With `machineRole`: the URL of the nodes’ instance metadata service, if it is not the usual one. */
+                    metadataEndpoint?: string;
+                    nodeAccessKeyId?: components["schemas"]["SecretSource"];
+                    nodeSecretAccessKey?: components["schemas"]["SecretSource"];
+                    /** @description S3: a role to assume with the key or the machine’s role. Its credentials are renewed. */
+                    roleArn?: string;
+                    secretAccessKey?: components["schemas"]["SecretSource"];
+                    sshPrivateKey?: components["schemas"]["SecretSource"];
+                    /** @description Default: Amazon’s for Amazon’s buckets, and otherwise the repository’s endpoint. */
+                    stsEndpoint?: string;
+                };
+                /** @description S3: the bucket is named in the path, and not in the host name. */
+                pathStyle?: boolean | string;
+                region?: string;
+                /** @description Borg over SSH: the name or path of the program on the server. Default: `borg`. */
+                remotePath?: string;
+                /** @description `s3://bucket/prefix`; for `local` and `borg`, `ssh://user@host:port/path` or a folder that the nodes and Holdfast share. */
+                url?: string;
+            } | (false | string);
             /** @description Mode `sharded`: number of shards. */
             shards?: number;
             /** @description Clouds: the machine type. Default: the cheapest that fits the plan, or that of the existing nodes. */
             size?: string;
             /**
-             * @description Scheduled backups are kept for 7, 14 or 30 days. It can be changed once a month.
+             * @description Without `backupRetention`: keeps backups for 7, 14 or 30 days. Changed once a month at most.
              * @enum {number}
              */
             supportLevel?: 1 | 2 | 3;
@@ -5197,6 +5439,11 @@ export interface components {
                 borrowServers?: true;
                 /** @description Clouds: the disk size, such as 200GB or 1TB. Where the disk comes with the machine type, it is a minimum. */
                 disk?: string;
+                /**
+                 * @description Read from the second repository, which may lack the newest data.
+                 * @enum {boolean}
+                 */
+                fromSecond?: true;
                 /** @description Provider ssh: a label that the hosts must have. Default: the cluster’s labels. */
                 hostLabels?: {
                     [key: string]: string;
@@ -5591,6 +5838,11 @@ export interface components {
                  * @enum {string}
                  */
                 endpoint?: "nodes" | "machine";
+                /**
+                 * @description Read from the second repository, which may lack the newest data.
+                 * @enum {boolean}
+                 */
+                fromSecond?: true;
                 /** @description Provider ssh: a label that the hosts must have, including those of nodes added later. */
                 hostLabels?: {
                     [key: string]: string;
@@ -5688,6 +5940,11 @@ export interface components {
                  * @enum {string}
                  */
                 endpoint?: "nodes" | "machine";
+                /**
+                 * @description Read from the second repository, which may lack the newest data.
+                 * @enum {boolean}
+                 */
+                fromSecond?: true;
                 /** @description Provider ssh: a label that the hosts must have, including those of nodes added later. */
                 hostLabels?: {
                     [key: string]: string;
@@ -5990,13 +6247,18 @@ export interface components {
             requestedAt: string;
             /** Format: date-time */
             since?: string;
+            standby?: components["schemas"]["Standby"];
+            standbys?: {
+                id: string;
+                name: string;
+            }[];
             /** @enum {string} */
             status: "deploying" | "running" | "changing" | "failing-over" | "stopping" | "stopped" | "starting" | "deleting" | "deleted";
             terminationProtection: boolean;
             version: string;
         };
         ClusterSafety: {
-            /** @description Which acknowledged writes would be lost with a primary or member now. `no-copy`: no other node has current data. */
+            /** @description Which acknowledged writes would be lost with a primary or member now, or with a standby’s source. `no-copy`: no other node has current data. */
             failoverLoss: {
                 /** @description Why, in sentences. Their wording may change. */
                 detail: string;
@@ -6444,6 +6706,13 @@ export interface components {
             };
             /** @description Only without an endpoint: `host:port` of each node in service. Both addresses are then the first of them. */
             seeds?: string[];
+            /** @description Only with a standby that is not delayed or stopped. Take a site out of your clients before you detach it: it then takes writes too. */
+            sites?: {
+                /** @description `host:port` of the read-write address of each site, the source first. */
+                hosts: string[];
+                /** @description With it the client finds the site that takes writes (PostgreSQL). Contains the password. */
+                url?: string;
+            };
             /** @description Code or settings for the usual client, where a URL is not enough. Contains the password, and reads `authority` from the file `ca.pem`. */
             snippet?: {
                 text: string;
@@ -6705,7 +6974,7 @@ export interface components {
             /** @description Clouds: the machine type. Default: the cheapest that fits the plan, or that of the existing nodes. */
             size?: string;
             /**
-             * @description The support level limits scheduled backups to 7, 14 or 30 days.
+             * @description The preset for how long backups are kept: 7, 14 or 30 days.
              * @enum {number}
              */
             supportLevel?: 1 | 2 | 3;
@@ -6836,7 +7105,7 @@ export interface components {
                 /** @description Clouds: the machine type. Default: the cheapest that fits the plan, or that of the existing nodes. */
                 size?: string;
                 /**
-                 * @description The support level limits scheduled backups to 7, 14 or 30 days.
+                 * @description The preset for how long backups are kept: 7, 14 or 30 days.
                  * @enum {number}
                  */
                 supportLevel?: 1 | 2 | 3;
@@ -7526,6 +7795,47 @@ export interface components {
                     stsEndpoint?: string;
                 };
             }[];
+            /** @description An import ignores them. To use their copies, give them as `repositories`. */
+            secondRepositories?: {
+                id: string;
+                location: {
+                    /** @description `false` for services that refuse CRC32 headers. */
+                    checksums?: boolean;
+                    /** @description The URL of an S3-compatible service. */
+                    endpoint?: string;
+                    /** @description Over SSH: the server’s public key. */
+                    hostKey?: string;
+                    /** @enum {string} */
+                    kind: "s3" | "borg" | "local";
+                    pathStyle?: boolean;
+                    region?: string;
+                    /** @description Borg over SSH: the name or path of the program on the server. Default: `borg`. */
+                    remotePath?: string;
+                    /** @description `s3://bucket/prefix`; for `local` and `borg`, `ssh://user@host:port/path` or a folder that the nodes and Holdfast share. */
+                    url: string;
+                };
+                login?: {
+                    accessKeyId?: string;
+                    /** @description Nodes get a login that reaches only their cluster’s backups. Default: as before, or false. */
+                    confineNodes?: boolean;
+                    externalId?: string;
+                    /** @description S3, instead of a key: the control plane and each node use their own role. Needs `project.manage`. */
+                    machineRole?: boolean;
+                    /** @description With `machineRole`: the URL of the nodes’ instance metadata service, if it is not the usual one. */
+                    metadataEndpoint?: string;
+                    /** @description S3: the key of confined nodes, where Holdfast cannot make one. It is tested. */
+                    nodeAccessKeyId?: string;
+                    nodeSecretAccessKey?: string;
+                    /** @description S3: a role to assume with the key or the machine’s role. Its credentials are renewed. */
+                    roleArn?: string;
+                    secretAccessKey?: string;
+                    /** @description Always refused, since it would expire. */
+                    sessionToken?: string;
+                    sshPrivateKey?: string;
+                    /** @description Default: Amazon’s for Amazon’s buckets, and otherwise the repository’s endpoint. */
+                    stsEndpoint?: string;
+                };
+            }[];
         };
         InspectBackupBody: {
             /**
@@ -7572,6 +7882,18 @@ export interface components {
             keptUntil: string;
             path: string;
             upstreamPosition?: string;
+        };
+        /** @description With `at`, it has only its id and name. */
+        LinkedStandby: {
+            /** @enum {string} */
+            health?: "healthy" | "degraded" | "unknown";
+            id: string;
+            name: string;
+            provider?: string;
+            region?: string;
+            standby?: components["schemas"]["Standby"];
+            /** @enum {string} */
+            status?: "deploying" | "running" | "changing" | "failing-over" | "stopping" | "stopped" | "starting" | "deleting" | "deleted";
         };
         ListedSession: {
             actor: string;
@@ -8509,7 +8831,7 @@ export interface components {
                 /** @description Clouds: the machine type. Default: the cheapest that fits the plan, or that of the existing nodes. */
                 size?: string;
                 /**
-                 * @description The support level limits scheduled backups to 7, 14 or 30 days.
+                 * @description The preset for how long backups are kept: 7, 14 or 30 days.
                  * @enum {number}
                  */
                 supportLevel?: 1 | 2 | 3;
@@ -9457,6 +9779,11 @@ export interface components {
                 borrowServers?: true;
                 /** @description Clouds: the disk size, such as 200GB or 1TB. Where the disk comes with the machine type, it is a minimum. */
                 disk?: string;
+                /**
+                 * @description Read from the second repository, which may lack the newest data.
+                 * @enum {boolean}
+                 */
+                fromSecond?: true;
                 /** @description Provider ssh: a label that the hosts must have. Default: the cluster’s labels. */
                 hostLabels?: {
                     [key: string]: string;
@@ -10111,6 +10438,11 @@ export interface components {
                  * @enum {string}
                  */
                 endpoint?: "nodes" | "machine";
+                /**
+                 * @description Read from the second repository, which may lack the newest data.
+                 * @enum {boolean}
+                 */
+                fromSecond?: true;
                 /** @description Provider ssh: a label that the hosts must have, including those of nodes added later. */
                 hostLabels?: {
                     [key: string]: string;
@@ -10228,6 +10560,11 @@ export interface components {
                  * @enum {string}
                  */
                 endpoint?: "nodes" | "machine";
+                /**
+                 * @description Read from the second repository, which may lack the newest data.
+                 * @enum {boolean}
+                 */
+                fromSecond?: true;
                 /** @description Provider ssh: a label that the hosts must have, including those of nodes added later. */
                 hostLabels?: {
                     [key: string]: string;
@@ -10782,6 +11119,47 @@ export interface components {
                     stsEndpoint?: string;
                 };
             }[];
+            /** @description An import ignores them. To use their copies, give them as `repositories`. */
+            secondRepositories?: {
+                id: string;
+                location: {
+                    /** @description `false` for services that refuse CRC32 headers. */
+                    checksums?: boolean;
+                    /** @description The URL of an S3-compatible service. */
+                    endpoint?: string;
+                    /** @description Over SSH: the server’s public key. */
+                    hostKey?: string;
+                    /** @enum {string} */
+                    kind: "s3" | "borg" | "local";
+                    pathStyle?: boolean;
+                    region?: string;
+                    /** @description Borg over SSH: the name or path of the program on the server. Default: `borg`. */
+                    remotePath?: string;
+                    /** @description `s3://bucket/prefix`; for `local` and `borg`, `ssh://user@host:port/path` or a folder that the nodes and Holdfast share. */
+                    url: string;
+                };
+                login?: {
+                    accessKeyId?: string;
+                    /** @description Nodes get a login that reaches only their cluster’s backups. Default: as before, or false. */
+                    confineNodes?: boolean;
+                    externalId?: string;
+                    /** @description S3, instead of a key: the control plane and each node use their own role. Needs `project.manage`. */
+                    machineRole?: boolean;
+                    /** @description With `machineRole`: the URL of the nodes’ instance metadata service, if it is not the usual one. */
+                    metadataEndpoint?: string;
+                    /** @description S3: the key of confined nodes, where Holdfast cannot make one. It is tested. */
+                    nodeAccessKeyId?: string;
+                    nodeSecretAccessKey?: string;
+                    /** @description S3: a role to assume with the key or the machine’s role. Its credentials are renewed. */
+                    roleArn?: string;
+                    secretAccessKey?: string;
+                    /** @description Always refused, since it would expire. */
+                    sessionToken?: string;
+                    sshPrivateKey?: string;
+                    /** @description Default: Amazon’s for Amazon’s buckets, and otherwise the repository’s endpoint. */
+                    stsEndpoint?: string;
+                };
+            }[];
         };
         RegisterHostBody: {
             /** @description Host name or IP address, also used by clients and the other nodes; or `user@host:port`. */
@@ -11044,6 +11422,11 @@ export interface components {
              * @enum {string}
              */
             endpoint?: "nodes" | "machine";
+            /**
+             * @description Read from the second repository, which may lack the newest data.
+             * @enum {boolean}
+             */
+            fromSecond?: true;
             /** @description Provider ssh: a label that the hosts must have, including those of nodes added later. */
             hostLabels?: {
                 [key: string]: string;
@@ -11116,6 +11499,11 @@ export interface components {
             confirm: string;
             /** @description Clouds: the disk size, such as 200GB or 1TB. Where the disk comes with the machine type, it is a minimum. */
             disk?: string;
+            /**
+             * @description Read from the second repository, which may lack the newest data.
+             * @enum {boolean}
+             */
+            fromSecond?: true;
             /** @description Provider ssh: a label that the hosts must have. Default: the cluster’s labels. */
             hostLabels?: {
                 [key: string]: string;
@@ -11463,6 +11851,45 @@ export interface components {
             /** @enum {string} */
             state: "waiting" | "started" | "cancelled" | "refused";
         };
+        SecondRepositoryBody: {
+            /** @description `false` for services that refuse CRC32 headers. */
+            checksums?: boolean;
+            /** @description The URL of an S3-compatible service. */
+            endpoint?: string;
+            /** @description Over SSH: the server’s public key. */
+            hostKey?: string;
+            /** @enum {string} */
+            kind: "s3" | "borg" | "local";
+            login?: {
+                accessKeyId?: string;
+                /** @description Nodes get a login that reaches only their cluster’s backups. Default: as before, or false. */
+                confineNodes?: boolean;
+                externalId?: string;
+                /** @description S3, instead of a key: the control plane and each node use their own role. Needs `project.manage`. */
+                machineRole?: boolean;
+                /** @description With `machineRole`: the URL of the nodes’ instance metadata service, if it is not the usual one. */
+                metadataEndpoint?: string;
+                /** @description S3: the key of confined nodes, where Holdfast cannot make one. It is tested. */
+                nodeAccessKeyId?: string;
+                nodeSecretAccessKey?: string;
+                /** @description S3: a role to assume with the key or the machine’s role. Its credentials are renewed. */
+                roleArn?: string;
+                secretAccessKey?: string;
+                /** @description Always refused, since it would expire. */
+                sessionToken?: string;
+                sshPrivateKey?: string;
+                /** @description Default: Amazon’s for Amazon’s buckets, and otherwise the repository’s endpoint. */
+                stsEndpoint?: string;
+            };
+            pathStyle?: boolean;
+            /** @description The reason, recorded in the events. */
+            reason?: string;
+            region?: string;
+            /** @description Borg over SSH: the name or path of the program on the server. Default: `borg`. */
+            remotePath?: string;
+            /** @description `s3://bucket/prefix`; for `local` and `borg`, `ssh://user@host:port/path` or a folder that the nodes and Holdfast share. */
+            url: string;
+        };
         /** @description Where the client reads a secret. A comparison never gets its value. */
         SecretSource: {
             /** @description An environment variable of the client. */
@@ -11573,6 +12000,44 @@ export interface components {
                 name: string;
             };
         };
+        /** @description Only of a standby. It serves reads, takes no writes and no backups, and has no failover. */
+        Standby: {
+            /** @description It receives each commit at once, and applies it only after this time. */
+            delayMs?: number;
+            /**
+             * @description It was the source until a switch, and its former primary does not follow yet.
+             * @enum {boolean}
+             */
+            isRejoining?: true;
+            /** @description Whether a node has reached `stopAt`. Absent with `at`. */
+            isStopped?: boolean;
+            /** @description What a forced switch would lose now. A delay adds nothing to it. Absent with `at`. */
+            loss?: {
+                detail: string;
+                /** @description How long ago that is, or 0. Absent if the loss is unknown. */
+                ms?: number;
+                /**
+                 * Format: date-time
+                 * @description It has every write until this time.
+                 */
+                since?: string;
+                /**
+                 * @description `nothing`: it has all that the source wrote until a few seconds ago.
+                 * @enum {string}
+                 */
+                state: "nothing" | "since" | "unknown";
+            };
+            /** @description The cluster that it follows. */
+            source: {
+                id: string;
+                name: string;
+            };
+            /**
+             * Format: date-time
+             * @description It was told to apply every commit before this time, and no later one.
+             */
+            stopAt?: string;
+        };
         /**
          * @description `works`: tests have passed on a real server of this version. `preview`: built, but tested only in part. `not-built`: the engine supports it, Holdfast does not yet. `not-in-engine`: the engine lacks it.
          * @enum {string}
@@ -11645,6 +12110,11 @@ export interface components {
             inWindow?: boolean;
             /** @description The hash of the confirmed plan: 412 if the plan has changed. */
             planHash?: string;
+            /** @description The reason, recorded in the events. */
+            reason?: string;
+        };
+        /** @default {} */
+        StopSecondRepositoryBody: {
             /** @description The reason, recorded in the events. */
             reason?: string;
         };
@@ -11775,6 +12245,11 @@ export interface components {
              * @enum {string}
              */
             endpoint?: "nodes" | "machine";
+            /**
+             * @description Read from the second repository, which may lack the newest data.
+             * @enum {boolean}
+             */
+            fromSecond?: true;
             /** @description Provider ssh: a label that the hosts must have, including those of nodes added later. */
             hostLabels?: {
                 [key: string]: string;
@@ -13421,13 +13896,86 @@ export interface operations {
             };
         };
         responses: {
-            /** @description Abandons a lost repository and its backups. Nothing in it is deleted. Refused while objects there are locked. */
+            /** @description Abandons a lost repository, and its backups that have no copy. Nothing in it is deleted. Refused while objects there are locked. */
             200: {
                 headers: {
                     [name: string]: unknown;
                 };
                 content: {
                     "application/json": components["schemas"]["Backups"];
+                };
+            };
+            /** @description A problem. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    "retention.change": {
+        parameters: {
+            query?: never;
+            header?: {
+                /** @description From a comparison: 412 if somebody has changed the cluster since. */
+                "If-Match"?: string;
+            };
+            path: {
+                cluster: string;
+            };
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["BackupRetentionBody"];
+            };
+        };
+        responses: {
+            /** @description Sets how long scheduled backups are kept, also existing ones. Omitted fields stay. Refused if it deletes more than `losing`. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Backups"];
+                };
+            };
+            /** @description A problem. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    "retention.plan": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                cluster: string;
+            };
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["BackupRetentionPlanBody"];
+            };
+        };
+        responses: {
+            /** @description Names the backups and the log that a change of the retention would delete. Changes nothing. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["BackupRetentionPlan"];
                 };
             };
             /** @description A problem. */
@@ -13619,6 +14167,78 @@ export interface operations {
                 };
                 content: {
                     "application/json": components["schemas"]["BackupDownload"];
+                };
+            };
+            /** @description A problem. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    "retention.hold": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                backup: string;
+                cluster: string;
+            };
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["BackupHoldBody"];
+            };
+        };
+        responses: {
+            /** @description Keeps a backup until its hold is released, whatever the retention says, and also if the cluster is deleted. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Backups"];
+                };
+            };
+            /** @description A problem. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    "retention.release": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                backup: string;
+                cluster: string;
+            };
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["BackupHoldBody"];
+            };
+        };
+        responses: {
+            /** @description Releases the hold on a backup, which is deleted at once if the retention does not keep it. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Backups"];
                 };
             };
             /** @description A problem. */
@@ -16655,6 +17275,82 @@ export interface operations {
                 };
                 content: {
                     "application/json": components["schemas"]["Schedule"];
+                };
+            };
+            /** @description A problem. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    "secondrepository.configure": {
+        parameters: {
+            query?: never;
+            header?: {
+                /** @description From a comparison: 412 if somebody has changed the cluster since. */
+                "If-Match"?: string;
+            };
+            path: {
+                cluster: string;
+            };
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["SecondRepositoryBody"];
+            };
+        };
+        responses: {
+            /** @description Tests a repository, and copies all backups and the log there. Copies in a former one stay until their backups expire. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Backups"];
+                };
+            };
+            /** @description A problem. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    "secondrepository.stop": {
+        parameters: {
+            query?: never;
+            header?: {
+                /** @description From a comparison: 412 if somebody has changed the cluster since. */
+                "If-Match"?: string;
+            };
+            path: {
+                cluster: string;
+            };
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["StopSecondRepositoryBody"];
+            };
+        };
+        responses: {
+            /** @description Ends the copying. The copies stay, and can be restored, until their backups expire. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Backups"];
                 };
             };
             /** @description A problem. */

@@ -4,7 +4,7 @@ import { accept, refuse, type Decision, type Refusal } from '../kernel/decision.
 import { outlivedVersionOf } from './backup-versions.js';
 import { chooseBackup, type BackupSubject } from './backups.rules.js';
 import { evolveBackups, type Backup, type BackupEvent, type ClusterBackups, type RetentionPolicy } from './backups.state.js';
-import { backupsInWords, backupsWithLog, excessRefusal, expiredBackups, isHeld, policyOf, retentionStep, TIERS } from './retention.js';
+import { backupsInWords, backupsWithLog, excessRefusal, expiredBackups, isBackupHeld, policyOf, retentionStep, TIERS } from './retention.js';
 
 type Subject = Omit<BackupSubject, 'reading'>;
 
@@ -51,13 +51,13 @@ export const decideRetention = (plan: RetentionPlan, agreedIds: readonly string[
     : refuse('conflict', 'deletes-backups', `Nothing was changed. ${plan.loss} To agree, send the list \`losing\` of the request's plan.`);
 
 /** A held backup neither expires nor can be deleted, not even with its cluster. */
-export const decideHold = (subject: Subject, backupId: string, isWanted: boolean): Decision<BackupEvent> => {
+export const decideBackupHold = (subject: Subject, backupId: string, isWanted: boolean): Decision<BackupEvent> => {
   const chosen = chooseBackup(subject, backupId);
   if ('refusal' in chosen) return { accepted: false, refusal: chosen.refusal };
   const event: BackupEvent = { type: isWanted ? 'BackupHeld' : 'BackupHoldReleased', data: { backupId } };
   const refusal = closedRefusal(subject, lossesOf(subject, event).deleted);
   if (refusal !== undefined) return { accepted: false, refusal };
-  return isHeld(subject.backups, backupId) === isWanted ? accept() : accept(event);
+  return isBackupHeld(subject.backups, backupId) === isWanted ? accept() : accept(event);
 };
 
 const lossesOf = ({ backups: before, now }: Subject, event: BackupEvent): Pick<RetentionPlan, 'deleted' | 'withoutLog'> => {

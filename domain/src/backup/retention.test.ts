@@ -185,7 +185,7 @@ describe('a change of the retention', () => {
     const state = having(...daily(0, 10));
     const held = after(state, hold('b1'), hold('b0'));
     const release: BackupEvent = { type: 'BackupHoldReleased', data: { backupId: 'b0' } };
-    const decide = (backups: ClusterBackups, id: string, isWanted: boolean): unknown => domain.decideHold(subjectOf(backups), id, isWanted);
+    const decide = (backups: ClusterBackups, id: string, isWanted: boolean): unknown => domain.decideBackupHold(subjectOf(backups), id, isWanted);
     expect([decide(state, 'b0', true), decide(held, 'b0', true), decide(held, 'b0', false)]).toMatchObject([
       { events: [hold('b0')] },
       { events: [] },

@@ -60,7 +60,7 @@ export const excessRefusal = (policy: RetentionPolicy | undefined, repositories:
   return refuse('invalid', 'too-many-backups', `${problem} Back up less often, or keep at most ${daysMax} days, and daily backups beyond them.`).refusal;
 };
 
-export const isHeld = ({ holds }: ClusterBackups, backupId: string): boolean => Object.hasOwn({ ...holds }, backupId);
+export const isBackupHeld = ({ holds }: ClusterBackups, backupId: string): boolean => Object.hasOwn({ ...holds }, backupId);
 
 const NAMED_MAX = 20;
 
@@ -72,7 +72,7 @@ export const backupsInWords = (backups: readonly Backup[]): string => {
 
 /** Refuses to destroy these backups if one of them is held. */
 export const heldRefusal = (state: ClusterBackups, isDestroyed: (backup: Backup) => boolean): Refusal | undefined => {
-  const held = state.backups.filter((backup) => isHeld(state, backup.id) && isDestroyed(backup));
+  const held = state.backups.filter((backup) => isBackupHeld(state, backup.id) && isDestroyed(backup));
   const detail = `That would destroy backups that are on hold: ${backupsInWords(held)}. Run ./holdfast backups release-hold first.`;
   return held.length === 0 ? undefined : refuse('conflict', 'backup-held', detail).refusal;
 };

@@ -1,6 +1,6 @@
 import { Body, Controller, Delete, Inject, Param, Post, Put } from '@nestjs/common';
 import { ApiTags } from '@nestjs/swagger';
-import { decideHold, decideRetention, planRetention, type BackupSubject, type RetentionPlan } from '@holdfast/domain';
+import { decideBackupHold, decideRetention, planRetention, type BackupSubject, type RetentionPlan } from '@holdfast/domain';
 import { specOf } from '@holdfast/engines/specs';
 import { z } from 'zod';
 import { requirePermission } from '../access/permissions.js';
@@ -104,7 +104,7 @@ export class RetentionController {
     const subject = await this.locator.findBackups(context, name);
     const { cluster } = subject;
     const backups = await record(this.ports, context, cluster.id, why, async (state) => {
-      const events = eventsOf(decideHold({ ...subject, backups: state }, backupId, isWanted));
+      const events = eventsOf(decideBackupHold({ ...subject, backups: state }, backupId, isWanted));
       const request = { kind: 'release-backup-hold', cluster, input: { backupId }, permissions: ['backup.destroy'], reason: why } as const;
       if (!isWanted && events.length > 0) await requireSecondPerson(this.ports, context, request);
       return events;
