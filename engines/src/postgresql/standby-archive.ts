@@ -29,9 +29,10 @@ export const replayArchive = async (job: Job): Promise<void> => {
   const { node, repository, signal } = job;
   const log = await readSourceLog(job);
   const folder = `log/${log.system}/`;
-  for (let next = await awaitReplay(job, 0); next < log.retained;) {
+  let next = await awaitReplay(job, 0);
+  while (next < log.retained) {
     const batch = await listBatch(job, log, next);
-    if (batch.length === 0) return;
+    if (batch.length === 0) break;
     const [neededBytes, { diskFreeBytes }] = [3 * BATCH_SEGMENTS * SEGMENT_BYTES, await node.machine.metrics()];
     if (diskFreeBytes < neededBytes) throw new NotEnoughDisk(node.name, 'the archived WAL', neededBytes, diskFreeBytes);
     const pairs = batch.flatMap(({ name, file }) => [name.slice(folder.length), `${FOLDER}/${file}`]);
@@ -40,6 +41,8 @@ export const replayArchive = async (job: Job): Promise<void> => {
     await awaitReplay(job, next);
     next += batch.length;
   }
+  // Until then it may still ask the source for an earlier segment, and be refused.
+  await awaitReplay(job, next - 1);
 };
 
 /** The source's history says which of the archive's timelines count. */
