@@ -128,6 +128,7 @@ const CHOICES = {
     usual: ['postgresql'],
     further: ['mariadb', 'mysql', 'valkey', 'valkey-sharded', 'mariadb-group', 'mysql-group'],
   },
+  'e2e/standby': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['postgresql'], further: ['valkey', 'mariadb', 'mysql'] },
   'e2e/rotate-credentials': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['postgresql'], further: ['valkey-sharded', 'mariadb-group'] },
   'e2e/upgrade': { setting: 'HOLDFAST_TEST_UPGRADE_FROM', usual: ['0c016c71', 'b7a1cc57', '738a419b'] },
   'e2e/unknown-machines': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['postgresql'], further: ['mariadb', 'mysql', 'valkey'] },

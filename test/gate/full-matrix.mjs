@@ -13,7 +13,7 @@ export const FULL_MATRIX_ONLY = [
   ...of('contract', 'major-upgrade-timescaledb', 'migration-mysql-contents', 'migration-postgresql-differences'),
   ...of('contract', 'migration-postgresql-fast', 'node-samples', 'object-lock', 'peers-columnstore', 'pg-upgrade-column-versions'),
   ...of('contract', 'pg-upgrade', 'pinned-software', 'postgresql-any-data', 'postgresql-defaults', 'power-cut', 'private-network', 'redis-applications'),
-  ...of('contract', 'backups-locked-users', 'pg-upgrade-functions', 'postgresql-capture-impostor', 'redis-relay-allowlist'),
+  ...of('contract', 'backups-kafka-faults', 'backups-locked-users', 'pg-upgrade-functions', 'postgresql-capture-impostor', 'redis-relay-allowlist'),
   ...of('e2e', 'check-and-locked-users'),
   ...of('e2e', 'backup-keys', 'ca-of-peers'),
   ...of('contract', 'redis-migrated-writes', 'replica-lag', 'repositories-batches', 'repositories-keys', 'repositories-hosted-borg'),

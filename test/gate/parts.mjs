@@ -64,7 +64,7 @@ export const GATE = {
       'passwords',
     ),
   ],
-  kafka: ['journey/kafka', 'contract/peers-kafka'],
+  kafka: ['journey/kafka', 'contract/peers-kafka', 'contract/backups-kafka'],
   valkey: [
     'journey/valkey',
     ...of('contract', 'engine-redis valkey-9', 'backups-redis valkey-9', 'migration-redis redis-7 valkey-9'),
@@ -79,6 +79,11 @@ export const GATE = {
   ],
   machines: of('machines', 'preparation', 'left-containers', 'machine.ssh', 'provider.ssh', 'firewall.ssh', 'machine.docker', 'provider.docker'),
   'three-servers': of('machines', 'shared-servers.ssh', 'three-servers-faults.ssh'),
+  sites: [
+    ...of('e2e', 'standby postgresql', 'standby valkey', 'standby mariadb', 'standby mysql', 'second-repository'),
+    ...of('contract', 'postgresql-standby-archive', 'second-keeper', 'repositories-copies'),
+    'machines/standby.ssh',
+  ],
   cassandra: ['journey/cassandra', 'contract/peers-cassandra'],
   'other-peers': [
     ...of('journey', 'clickhouse', 'influxdb'),
