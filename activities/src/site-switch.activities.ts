@@ -31,7 +31,7 @@ import { pointName } from './lib/endpoints/dns-name.js';
 import { isLost } from './lib/failover/lost-node.js';
 import { answeringOf } from './lib/nodes/answering.js';
 import { problemsOn } from './lib/security/password-changes.js';
-import { openOther, standbyOf } from './lib/standby/source.js';
+import { openOther, shutOutFormerStandby, standbyOf } from './lib/standby/source.js';
 
 /** Longer than the step that fences, with its undo. */
 const HOLD_MS = 90_000;
@@ -118,7 +118,12 @@ export class SiteSwitchActivities implements SwitchCalls {
     }
     const [first, dnsName] = [servingPrimaryOf(cluster), source.endpointOnNodes?.dnsName];
     const standbys = [...(source.standbys ?? []).filter(({ id }) => id !== clusterId), linkOf(source)];
-    const taken = takeOver.how === 'detached' ? { standbys: [] } : { standbys, ...(dnsName !== undefined && cluster.endpointOnNodes && { dnsName }) };
+    const moved = {
+      ...(dnsName !== undefined && cluster.endpointOnNodes && { dnsName }),
+      ...(source.terminationProtection === true && { terminationProtection: true as const }),
+    };
+    const taken = takeOver.how === 'detached' ? { standbys: [] } : { standbys, ...moved };
+    if (takeOver.how === 'detached') await shutOutFormerStandby(this.clusters, context, source);
     const events: (ClusterEvent | false)[] = [
       memberOf(cluster, nodeId).status === 'fenced' && { type: 'NodeUnfenced', data: { clusterId, nodeId } },
       first.id !== nodeId && { type: 'NodePromoted', data: { clusterId, nodeId, demotedId: first.id } },

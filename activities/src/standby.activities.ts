@@ -31,7 +31,7 @@ import {
   finishFollowingPasswords,
   followAuthority,
 } from './lib/standby/followed-secrets.js';
-import { findSource, linkToSource, openOther, openSource, primaryOfSource, sourceVersionOf, standbyOf } from './lib/standby/source.js';
+import { findSource, linkToSource, openOther, openSource, primaryOfSource, shutOutFormerStandby, sourceVersionOf, standbyOf } from './lib/standby/source.js';
 
 type FollowingCalls = Pick<StandbyActivities, 'joinSource' | 'releaseSource' | 'leaveSource' | 'fenceSite' | 'followSource' | 'setReplay'>;
 
@@ -68,7 +68,7 @@ export class FollowingActivities implements FollowingCalls {
     const source = await findSource(ledger.store, await ledger.held(context));
     if (source === undefined) return;
     await ledger.recordOn(context, source.id, (now) => decideUnlink(now, context.clusterId));
-    if (source.allowlist !== undefined) await ledger.requestRepair({ ...context, clusterId: source.id }, 'it still admits the nodes of a former standby');
+    await shutOutFormerStandby(this.clusters, context, source);
   }
 
   async fenceSite(context: StepContext): Promise<Told> {

@@ -8,7 +8,7 @@ import type { Cluster, ExistingCluster } from '../cluster/cluster.state.js';
 import { sharesBucketKey } from '../cluster/data-bucket.js';
 import type { DeployClusterInput } from '../cluster/deployment.rules.js';
 import { isWideOpen } from '../cluster/needed-allowlist.js';
-import { makesCluster, REHEARSAL, type OperationRequest } from '../cluster/operation.decide.js';
+import { makesCluster, REHEARSAL, SITE_SWITCH, type OperationRequest } from '../cluster/operation.decide.js';
 import { isSingleNode, topologyOf } from '../cluster/topology.js';
 import { refuse, type Refusal } from '../kernel/decision.js';
 
@@ -62,6 +62,7 @@ export const violationsOfCluster = (state: ClusterWithBackups): Violation[] => {
 export const violationsOfOperation = (cluster: Cluster, { kind, input }: OperationRequest, setting?: Setting): Violation[] => {
   if (makesCluster(kind)) return violationsOfNew(input as DeployClusterInput, kind === REHEARSAL);
   if (cluster.status === 'absent') return [];
+  if (kind === SITE_SWITCH) return (input as { readonly force?: true }).force ? [] : violationsOfSite(cluster);
   const { name, allowlist = [] } = cluster;
   if (setting === 'allowlist') {
     const { allow } = input as { readonly allow: readonly string[] };
@@ -97,6 +98,15 @@ export const violationsOfBucketKey = (findEngine: (id: string) => CatalogueEngin
   const copy = input as DeployClusterInput;
   const detail = `${copy.name} would get its source's key to the data bucket. Give it another with --bucket, --bucket-key-id and --bucket-secret-file.`;
   return when(makesCluster(kind) && kind !== REHEARSAL && sharesBucketKey(findEngine(copy.engine), copy), 'require-confined-nodes', 'bucketKeyId', detail);
+};
+
+/** Of a standby that is to take the writes. */
+const violationsOfSite = (cluster: ExistingCluster): Violation[] => {
+  const { name, allowlist, standby } = cluster;
+  return [
+    ...when(isWideOpen(allowlist), 'require-allowlist', 'cluster', `${name} admits ${whom(allowlist)}. First run ./holdfast access allow ${name} ADDRESS.`),
+    ...when(standby?.isSync === true && isSingleNode(cluster), 'require-sync', 'cluster', `${name} has no replica. First run ./holdfast nodes add ${name}.`),
+  ];
 };
 
 const inUse = ({ repositories }: ClusterBackups): Repository[] => repositories.filter(({ isRetired }) => isRetired !== true);

@@ -46,6 +46,7 @@ export const UPGRADE_OPERATIONS: readonly string[] = ['upgrade-cluster', 'roll-b
 /** These shut clients out of the serving nodes, and then swap those for the nodes aside. */
 export const RESTORE_SWAPS: readonly string[] = ['restore-in-place', 'revert-restore'];
 export const STANDBY_CREATION = 'create-standby';
+export const SITE_SWITCH = 'switch-site';
 /** These replace or end the log that a standby follows. */
 export const NOT_WITH_STANDBYS: readonly string[] = [DELETION, RELEASE, ...UPGRADE_OPERATIONS, ...RESTORE_SWAPS, 'start-migration'];
 

@@ -31,12 +31,13 @@ export const linkOf = (standby: ClusterShape): LinkedStandby => ({
   addresses: [...new Set(standby.nodes.flatMap((node) => (node.address === undefined ? [] : [node.address, clientAddressOf(standby, node)])))],
 });
 
+export const knowsLink = ({ standbys = [] }: ClusterShape, { id, nodeNames, addresses }: LinkedStandby): boolean =>
+  standbys.some((known) => known.id === id && known.nodeNames.join() === nodeNames.join() && known.addresses.join() === addresses.join());
+
 export const decideLink = (source: ExistingCluster, standby: LinkedStandby): Decision<SourceEvent> => {
-  const known = source.standbys?.find(({ id }) => id === standby.id);
-  const refusal = known === undefined ? whyNoSource(source) : undefined;
+  const refusal = source.standbys?.some(({ id }) => id === standby.id) === true ? undefined : whyNoSource(source);
   if (refusal !== undefined) return { accepted: false, refusal };
-  const isSame = known?.nodeNames.join() === standby.nodeNames.join() && known.addresses.join() === standby.addresses.join();
-  return isSame ? accept() : accept({ type: 'StandbyLinked', data: { clusterId: source.id, standby } });
+  return knowsLink(source, standby) ? accept() : accept({ type: 'StandbyLinked', data: { clusterId: source.id, standby } });
 };
 
 export const decideUnlink = ({ id: clusterId, standbys = [] }: ExistingCluster, standbyId: string): Decision<SourceEvent> =>

@@ -36,8 +36,8 @@ export type StandbyEvent =
   /** Every node that answers has the source's settings, and was pointed at its primary. */
   | { type: 'SourceFollowed'; data: Of<{ followed: string }> }
   | { type: 'StandbyReplayChanged'; data: Of<Replay & Pick<Standby, 'stoppedIds'>> }
-  /** It is no longer a standby. After a switch of sites, it has these standbys and its source's DNS name. */
-  | { type: 'StandbyPromoted'; data: Of<{ standbys: readonly LinkedStandby[]; dnsName?: string }> };
+  /** It is no longer a standby. After a switch of sites, it has these standbys, and its source's DNS name and protection. */
+  | { type: 'StandbyPromoted'; data: Of<{ standbys: readonly LinkedStandby[]; dnsName?: string; terminationProtection?: true }> };
 
 /** The part of a cluster's state that these events change. */
 type Site = ClusterShape & { readonly heldBy?: SiteHold; readonly maintenance?: object };
@@ -85,10 +85,11 @@ const evolveOwn = (cluster: Site, standby: Standby, event: Exclude<StandbyEvent,
       return { ...cluster, standby: { ...kept, ...replay } };
     }
     case 'StandbyPromoted': {
-      const [{ standby: _, ...own }, { standbys, dnsName }] = [cluster, event.data];
+      const [{ standby: _, ...own }, { standbys, dnsName, terminationProtection }] = [cluster, event.data];
       const isSync = standby.isSync === true && cluster.nodes.length > 1;
       return {
         ...withStandbys(own, standbys),
+        ...(terminationProtection && { terminationProtection }),
         ...(isSync && { replication: 'sync', hasSoleCopy: true }),
         ...(dnsName !== undefined && { endpointOnNodes: { ...cluster.endpointOnNodes, dnsName } }),
       };

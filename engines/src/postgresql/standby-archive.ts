@@ -13,7 +13,7 @@ const PAGE_NAMES = 1_000;
 const BATCH_TIMEOUT_MS = 60 * 60_000;
 const STALL_MS = 5 * 60_000;
 const FOLDER = 'standby-wal';
-const PULL = `rm -rf ${FOLDER} && mkdir -m 700 ${FOLDER} && "$@" > /dev/null && sync ${FOLDER}/* && mv ${FOLDER}/* ${LAYOUT.data}/pg_wal/ && rmdir ${FOLDER}`;
+const PULL = `rm -rf ${FOLDER} && mkdir -m 700 ${FOLDER} && "$@" > /dev/null && sync -d ${FOLDER}/* && mv ${FOLDER}/* ${LAYOUT.data}/pg_wal/ && rmdir ${FOLDER}`;
 
 type Job = Parameters<NonNullable<StandbyDriver['replayArchive']>>[0];
 

@@ -300,6 +300,19 @@ describe('no member gets a shell beside the login of the installation’s defaul
     await expect(shell(cluster.id, 'admin')).rejects.toThrow('needs an installation token');
   });
 
+  it('on its standby, or by creating one after it', async () => {
+    await deploy('followed', { noBackups: true }, red);
+    expect((await api.post('/clusters/followed/backup-repository/default', {}, red)).status).toBe(200);
+    const { cluster } = (await api.post('/clusters/followed/standbys', { name: 'follower', noBackups: true }, red)).body.operation;
+    await expect(shell(cluster.id, 'admin')).rejects.toThrow('needs an installation token');
+
+    const id = await deploy('visited', { noBackups: true }, red);
+    const meta = { actor: 'person:red/rose', correlationId: 'test' };
+    await api.store.append(credentialsStream(id), 'any', [{ id: randomUUID(), type: 'TerminalOpened', schemaVersion: 1, data: { clusterId: id }, meta }]);
+    expectProblem(await api.post('/clusters/visited/standbys', { name: 'visitor' }, red), 403, 'forbidden');
+    expect((await api.post('/clusters/visited/standbys', { name: 'visitor', noBackups: true }, red)).status).toBe(202);
+  });
+
   it('by opening it first', async () => {
     const id = await deploy('entered', { noBackups: true }, red);
     await shell(id, 'admin');

@@ -55,6 +55,8 @@ export interface Operation<F extends Fields = Fields, I extends object = object>
   readonly takesOver?: true;
   /** Whether it is a way back that loses nothing, and so needs no second person in a project with four eyes although it asks for a name. */
   readonly isWayBack?: true;
+  /** Whether this input needs a second person in a project with four eyes, although no name must be typed. */
+  readonly mayLoseData?: (input: InputOf<F>) => boolean;
   /** The setting that it changes, which the project's policies may restrict. */
   readonly sets?: Setting;
   /** Whether it may run on a cluster whose deployment has not finished. */
@@ -85,7 +87,7 @@ export interface Allowlist {
   readonly canonical: (networks: readonly string[]) => readonly string[];
 }
 
-/** A permission that only the state of the backups makes necessary. `why` is a sentence. */
+/** A permission that only the state of the cluster or its backups makes necessary. `why` is a sentence. */
 export interface NeededPermission {
   readonly permission: string;
   readonly why: string;

@@ -18,7 +18,7 @@ import type { Duration, ForwardStep, Given, Operation, RunbookSummary, StepResul
 import { rotationRefusal } from './during-rotation.js';
 import { upgradeRefusal } from './during-upgrade.js';
 import { cloudFieldFault, withCosts } from './plan-costs.js';
-import { standbyRefusal } from './with-standbys.js';
+import { standbyRefusal, standbyWarnings } from './with-standbys.js';
 import { planHosts } from './plan-hosts.js';
 
 /** What an operation would do, or why it cannot be done now. */
@@ -42,7 +42,8 @@ export const makePlan = (operation: Operation, cluster: Cluster, request: Operat
   if (!('addTo' in hosts)) return { planned: false, refusal: 'faults' in hosts ? invalid(...hosts.faults) : withAlternative(hosts.refusal, summary) };
   const missing = machines === undefined ? undefined : supplyRefusal({ nodes: makes.length - borrows.length, endpoint: makesEndpoint }, machines);
   if (missing !== undefined) return { planned: false, refusal: withAlternative(missing, summary) };
-  return { planned: true, plan: withCosts(hosts.addTo(planOf(operation, steps.map((step) => step.planned), summary)), given.cluster, request.input, summary) };
+  const warnings = [...(summary.warnings ?? []), ...standbyWarnings(operation.name, given.cluster)];
+  return { planned: true, plan: withCosts(hosts.addTo(planOf(operation, steps.map((step) => step.planned), { ...summary, warnings })), given.cluster, request.input, summary) };
 };
 
 const withAlternative = (refusal: Refusal, { ifTooFewMachines }: RunbookSummary): Refusal =>

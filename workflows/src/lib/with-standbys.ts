@@ -22,3 +22,11 @@ export const standbyRefusal = (kind: string, { name, standby, standbys }: Cluste
   const instead = kind === 'fail-over-cluster' ? `To let it take the writes: ./holdfast standbys switch ${name}` : `Run it on ${standby.sourceName}.`;
   return conflict('cluster-is-standby', `${kind} cannot run on ${name}, which is a standby of ${standby.sourceName}. ${instead}`);
 };
+
+const REVOKING: readonly string[] = ['rotate-credentials', 'retire-credentials', 'rotate-passwords', 'reset-user-password', 'drop-user', 'retire-ca'];
+
+export const standbyWarnings = (kind: string, { standbys = [] }: ClusterShape): string[] => {
+  const names = standbys.map(({ name }) => name).join(', ');
+  const sentence = `A standby accepts what this revokes for as long as it is delayed, stopped or cut off. Check ${names}.`;
+  return standbys.length > 0 && REVOKING.includes(kind) ? [sentence] : [];
+};

@@ -92,3 +92,7 @@ export const linkToSource = async (clusters: ClusterAccess, context: StepContext
   await clusters.ledger.requestRepair({ ...context, clusterId: id }, `its standby ${standby.name} must pass its allowlist`);
   return source;
 };
+
+export const shutOutFormerStandby = async ({ ledger }: ClusterAccess, context: StepContext, { id, allowlist }: ExistingCluster): Promise<void> => {
+  if (allowlist !== undefined) await ledger.requestRepair({ ...context, clusterId: id }, 'it still admits the nodes of a former standby');
+};

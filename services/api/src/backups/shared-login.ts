@@ -1,6 +1,7 @@
 // All projects in the installation's default repository share its login, with which backups can be deleted. So do all that use the machines' own role.
-// No member gets a shell on a node that holds such a login.
+// No member gets a shell on a node that holds such a login, or on one of its other sites: those share the superuser's password.
 import {
+  CLUSTER_FOLD,
   clusterStream,
   credentialsStream,
   isDefaultPending,
@@ -30,6 +31,10 @@ const PAGE = 1_000;
 /** Throws if a member asks for a shell on nodes that hold a shared login, have held it, or may be about to get it. */
 export const refuseShellWithSharedLogin = async (ports: Ports, { token }: RequestContext, cluster: ExistingCluster): Promise<void> => {
   if (token.role === undefined) return;
+  for (const site of await sitesOf(ports.store, cluster)) await refuseShellOn(ports, site);
+};
+
+const refuseShellOn = async (ports: Ports, cluster: ExistingCluster): Promise<void> => {
   const { defaultBackups, name } = cluster;
   // Read first: the default may be set up between the two checks.
   const isPending = isDefaultPending(cluster, await readBackups(ports.store, cluster.id));
@@ -72,26 +77,56 @@ const isMachineRole = async ({ secrets }: Ports, reference: string): Promise<boo
   }
 };
 
-/** A restore gives the new nodes the login of its source's repository. The operation that makes a cluster is its second event. */
+/** The operation that makes a cluster is its second event. */
+const creationOf = async (store: Store, id: string): Promise<DeployClusterInput | undefined> => {
+  const [, accepted] = await store.readStream(clusterStream(id), { limit: 2 });
+  return (accepted?.data as { readonly input?: DeployClusterInput } | undefined)?.input;
+};
+
+/** A restore gives the new nodes the login of its source's repository. */
 const wasRestoredWithSharedLogin = async (ports: Ports, { id }: ExistingCluster): Promise<boolean> => {
-  const [, accepted] = await ports.store.readStream(clusterStream(id), { limit: 2 });
-  const { input } = (accepted?.data ?? {}) as { readonly input?: DeployClusterInput };
-  return input?.source !== undefined && hasHadSharedLogin(ports, input.source.clusterId);
+  const { source } = { ...(await creationOf(ports.store, id)) };
+  return source !== undefined && hasHadSharedLogin(ports, source.clusterId);
+};
+
+/** The cluster, its source and their standbys. A standby that was detached still counts its first source. */
+const sitesOf = async (store: Store, { id }: { readonly id: string }): Promise<ExistingCluster[]> => {
+  const [ids, sites] = [new Set([id]), [] as ExistingCluster[]];
+  for (const each of ids) {
+    const site = (await store.readState(clusterStream(each), CLUSTER_FOLD))?.state;
+    if (site === undefined || site.status === 'absent') continue;
+    sites.push(site);
+    const sources = [site.standby, (await creationOf(store, each))?.standby].flatMap((standby) => standby?.sourceId ?? []);
+    for (const linked of [...sources, ...(site.standbys ?? []).map((standby) => standby.id)]) ids.add(linked);
+  }
+  return sites;
 };
 
 /** Throws if a member would bring a shared login to nodes on which there has been a shell. That may have left a program behind. */
-export const refuseSharedLoginAfterShell = async (store: Store, { token }: RequestContext, { id, name }: ExistingCluster): Promise<void> => {
+export const refuseSharedLoginAfterShell = async (store: Store, { token }: RequestContext, cluster: { readonly id: string }): Promise<void> => {
   if (token.role === undefined) return;
+  for (const { id, name } of await sitesOf(store, cluster)) {
+    if (!(await hasHadShell(store, id))) continue;
+    throw new Problem(
+      403,
+      'forbidden',
+      `A terminal has been opened on ${name}, and other projects use the login of its default repository too, ` +
+        'so this needs an installation token. Or give the project a default with a login of its own: ./holdfast backups set-default.',
+    );
+  }
+};
+
+/** The same for a new standby that would be backed up to the installation's default. */
+export const refuseStandbyAfterShell = async (store: Store, context: RequestContext, input: object): Promise<void> => {
+  const { standby, defaultBackups } = input as Partial<DeployClusterInput>;
+  if (standby === undefined || defaultBackups?.outcome !== 'scheduled' || defaultBackups.scope !== 'installation') return;
+  await refuseSharedLoginAfterShell(store, context, { id: standby.sourceId });
+};
+
+const hasHadShell = async (store: Store, clusterId: string): Promise<boolean> => {
   for (let fromVersion = 0; ; fromVersion += PAGE) {
-    const events = await store.readStream(credentialsStream(id), { fromVersion, limit: PAGE });
-    if (events.some(({ type }) => type === 'TerminalOpened')) {
-      throw new Problem(
-        403,
-        'forbidden',
-        `A terminal has been opened on ${name}, and other projects use the login of its default repository too, ` +
-          'so this needs an installation token. Or give the project a default with a login of its own: ./holdfast backups set-default.',
-      );
-    }
-    if (events.length < PAGE) return;
+    const events = await store.readStream(credentialsStream(clusterId), { fromVersion, limit: PAGE });
+    if (events.some(({ type }) => type === 'TerminalOpened')) return true;
+    if (events.length < PAGE) return false;
   }
 };

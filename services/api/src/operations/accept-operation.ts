@@ -14,6 +14,7 @@ import { z } from 'zod';
 import { allows } from '../access/permissions.js';
 import { READ_MODELS, TEMPORAL_GATEWAY, type ReadModels } from '../api-dependencies.js';
 import type { ScheduledWork } from '../backups/give-way.js';
+import { refuseStandbyAfterShell } from '../backups/shared-login.js';
 import type { Offers } from '../catalogue/offers.js';
 import { addressToReach, callerAt, clusterIdFor, type ClusterLocator, type ExistingHistory } from '../clusters/cluster-locator.js';
 import { requireUnchanged } from '../clusters/precondition.js';
@@ -69,9 +70,9 @@ export interface OperationOrder {
   };
 }
 
-/** Reports whether a project with four eyes needs a second person for this request: it asks for a typed name or removes a node, and is neither a failover nor a way back. */
-export const needsFourEyes = ({ confirm, takesOver, isWayBack, furtherPermission }: Operation, fields: unknown): boolean =>
-  takesOver !== true && isWayBack !== true && (confirm || furtherPermission?.(fields as never) === 'node.remove');
+/** Reports whether a project with four eyes needs a second person for this request: it asks for a typed name, may lose data or removes a node, and is neither a failover nor a way back. */
+export const needsFourEyes = ({ confirm, takesOver, isWayBack, furtherPermission, mayLoseData }: Operation, fields: unknown): boolean =>
+  takesOver !== true && isWayBack !== true && (confirm || mayLoseData?.(fields as never) === true || furtherPermission?.(fields as never) === 'node.remove');
 
 export interface PlannedOperation {
   readonly cluster: Cluster;
@@ -128,7 +129,8 @@ export class OperationPlanner {
       const { nodes, lostAt } = await this.readingsOf(named.clusterId);
       const seen = withReadings(input, named.cluster, lostAt === undefined ? nodes : []);
       if (seen.refusal !== undefined) throw refused(seen.refusal);
-      return { request: { kind, input: (seen as { input: object }).input }, history: named };
+      const { input: completed, needs } = seen as { input: object; needs?: NeededPermission };
+      return { request: { kind, input: completed }, needs, history: named };
     }
     if (withBackups === undefined) return { request: { kind, input }, history: named };
     const subject = await this.locator.findBackups(caller, target);
@@ -237,6 +239,7 @@ export class OperationAcceptance {
   private async append(order: OperationOrder, identity: OperationIdentity, unique: string, planned: PlannedOperation): Promise<AcceptedOperation> {
     const { cluster, clusterName, expected, request, context, plan, planHash } = planned;
     requireNeeds(order, planned);
+    await refuseStandbyAfterShell(this.store, order.context, request.input);
     await order.scheduled?.check(planned);
     if ((order.planHash ?? planHash) === planHash && (await this.scheduledWork.giveWay(order.context, planned))) return this.attempt(order, unique);
     const window = order.scheduled?.windowEndsAt === undefined ? {} : { windowEndsAt: order.scheduled.windowEndsAt };

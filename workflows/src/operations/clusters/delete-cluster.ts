@@ -2,7 +2,7 @@ import {
   byTopology, allNodesOf, asideServedUntil, chooseBackup, DELETED_DAYS, heldRefusal, holderOf, lastingBackups, repositoryRefusal,
   secondOf, topologyOf, type ClusterShape,
 } from '@holdfast/domain';
-import { operation, type InputOf, type RunbookGiven, type RunbookSummary } from '../../lib/operation.js';
+import { operation, type InputOf, type NeededPermission, type RunbookGiven, type RunbookSummary } from '../../lib/operation.js';
 import { conflict, invalid, namesOf } from '../../lib/plan-operation.js';
 import { CLEAN_UP } from '../backups/back-up-cluster.js';
 import { closeEndpoint, ONLY_READS, stopNodes } from '../shared/common-steps.js';
@@ -35,7 +35,7 @@ export const deleteCluster = operation<typeof INPUT, Input>({
   withBackups: (input, subject) => {
     const refusal = takesLastBackup(subject.cluster, input) && !subject.cluster.terminationProtection ? repositoryRefusal(subject) : undefined;
     const isFinal = hasData(subject.cluster) && !takesLastBackup(subject.cluster, input) && 'refusal' in chooseBackup(subject);
-    const needs = isFinal ? { permission: 'backup.destroy', why: `Cluster ${subject.cluster.name} has no backup that can be restored, so without a last backup it cannot be recovered.` } : undefined;
+    const needs = isFinal ? { permission: 'backup.destroy', why: `Cluster ${subject.cluster.name} has no backup that can be restored, so without a last backup it cannot be recovered.` } : needsOfStandby(subject.cluster);
     if (input.noBackup === true) return { input, needs, refusal: heldRefusal(subject.backups, () => true) };
     const lasting = lastingBackups(subject.backups).size > 0 && { hasLastingBackups: true as const };
     const completed = { ...input, ...lasting, ...(secondOf(subject.backups) && { hasSecondRepository: true as const }) };
@@ -113,6 +113,11 @@ const fateOfBackups = (name: string, { hasLastingBackups }: Input): string =>
 
 /** A standby's data is its source's. */
 const hasData = ({ status, standby }: ClusterShape): boolean => (status === 'running' || status === 'stopped') && standby === undefined;
+
+const needsOfStandby = ({ name, standby, nodes }: ClusterShape): NeededPermission | undefined =>
+  standby?.switchId !== undefined && (standby.former !== undefined || nodes.some(({ kept }) => kept !== undefined))
+    ? { permission: 'backup.delete', why: `${name} may have writes that a switch of sites has left there, and no backup of them is taken.` }
+    : undefined;
 
 const takesLastBackup = (cluster: ClusterShape, { noBackup, skipLastBackup, hostIsGone }: Input): boolean => hasData(cluster) && (noBackup ?? skipLastBackup ?? hostIsGone) === undefined;
 

@@ -39,7 +39,10 @@ export const switchSite = operation<typeof INPUT, Input>({
   withReadings: (input, cluster, readings) => {
     if (input.force !== true || cluster.standby === undefined) return { input };
     const loss = lossOf(cluster, readings);
-    if (loss.is !== 'nothing') return { input: { ...input, lostSince: loss.is === 'since' ? loss.since : '' } };
+    const isGoingBack = cluster.standby.stopAt !== undefined || readings.some(({ standby }) => standby?.sourceVersion !== undefined);
+    const why = `${cluster.name} is stopped, or ${cluster.standby.sourceName} still serves. Later writes would be given up, as in a restore in place.`;
+    const needs = isGoingBack && { needs: { permission: 'restore.replace', why } };
+    if (loss.is !== 'nothing') return { input: { ...input, lostSince: loss.is === 'since' ? loss.since : '' }, ...needs };
     return {
       refusal: conflict('source-serves', `${cluster.standby.sourceName} serves, and ${cluster.name} has caught up. Leave out --force, and nothing is lost.`),
     };
@@ -78,7 +81,7 @@ export const switchSite = operation<typeof INPUT, Input>({
       },
     });
     attachOthers(given, chosen);
-    const { localTables, switchoverPauseMs } = traitsOf(engine);
+    const { localTables, switchoverPauseMs, changeCapture } = traitsOf(engine);
     const isForced = takeOver.how === 'forced';
     return {
       nodesTouched: nodes,
@@ -92,7 +95,9 @@ export const switchSite = operation<typeof INPUT, Input>({
           ? `${sourceName} is stopped as soon as it can be reached. Until then clients at its site may write to it, and those writes are lost too.`
           : `Connections to ${sourceName} are closed. Clients must know both sites, or use the DNS name.`,
         ...(delayMs !== undefined && stopAt === undefined ? [`It applies all that it has delayed. To leave a mistake out, first stop it with --stop-at.`] : []),
-        `${sourceName} becomes a standby of ${name}. Backups continue in the repositories of ${name}, and consumers of changes need a new snapshot.`,
+        `${sourceName} becomes a standby. From then on the repositories, retention and allowlist of ${name} apply to the writes.`,
+        ...(cluster.restricted === true ? [] : [`${name} has no allowlist.`]),
+        ...(changeCapture === undefined ? [] : ['Change data capture is turned off, and its consumers need a new snapshot.']),
         ...(isSync === true && nodes.length === 1 ? [`${name} has one node, so commits are no longer synchronous.`] : []),
       ],
       undo: `Once ${sourceName} follows: ./holdfast standbys switch ${sourceName}`,
@@ -166,6 +171,13 @@ export const attachOthers = ({ cluster, forwardStep }: Given, chosen: Chosen): v
       return leftOut.length === 0 ? told : { notice: `${leftOut.join(', ')} is unreachable, and is not replicating. A repair will retry.` };
     },
     // A repair does the same.
+    skippable: true,
+  });
+  if (traitsOf(cluster.engine).changeCapture === undefined) return;
+  forwardStep('end-capture', {
+    title: 'Remove the login for change data capture, if the source had one.',
+    deadline: '2m',
+    do: ({ engine }) => engine.disableCapture(),
     skippable: true,
   });
 };

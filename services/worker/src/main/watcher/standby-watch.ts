@@ -1,6 +1,8 @@
 import { findDriver, findSource, sourceVersionOf } from '@holdfast/activities';
 import {
   judgeStandbyNode,
+  knowsLink,
+  linkOf,
   primaryOf,
   trustVersionOf,
   type ClusterNode,
@@ -91,7 +93,9 @@ export class StandbyWatch {
     const mark = seen?.link === 'streaming' ? this.marks.findLast(({ position }) => hasReached?.(seen.received, position)) : undefined;
     // The nodes of a former source have commits of their own until they follow.
     const isOwn = status === 'fenced' || (cluster.standby?.former !== undefined && seen?.link === 'broken');
-    const untilMs = Math.max(known, mark?.atMs ?? 0, isOwn ? 0 : Date.parse(seen?.hasAllUntil ?? '') || 0);
+    const claimedMs = Date.parse(seen?.hasAllUntil ?? '');
+    // A wrong clock must not hide the lag for good.
+    const untilMs = Math.max(known, mark?.atMs ?? 0, !isOwn && claimedMs <= this.parts.clock.now().getTime() ? claimedMs : 0);
     this.hasAllUntilMs.set(id, untilMs);
     return untilMs;
   }
@@ -103,7 +107,9 @@ export class StandbyWatch {
       const source = await findSource(this.parts.store, cluster);
       const primary = source?.status === 'running' ? primaryOf(source) : undefined;
       const seen = source && primary && (await (await this.probeOfSource(source, primary)).look(primary));
-      this.sourceVersion = source && seen?.condition === 'healthy' ? sourceVersionOf(source) : undefined;
+      // A source that still admits a removed node counts as changed, so that a repair tells it.
+      const suffix = source && knowsLink(source, linkOf(cluster)) ? '' : ' unlinked';
+      this.sourceVersion = source && seen?.condition === 'healthy' ? sourceVersionOf(source) + suffix : undefined;
       if (this.sourceVersion === undefined || seen?.position === undefined) return;
       const kept = this.marks.length < MARKS_MAX ? this.marks : this.marks.filter((_, at) => at % 2 === 1);
       this.marks = [...kept.filter(({ position }) => position !== seen.position), { atMs, position: seen.position }];
