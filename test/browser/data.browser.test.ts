@@ -129,7 +129,7 @@ it('[26] a cluster is restored to a second', async () => {
   expect([await query('saved', 'table orders'), await query('saved-restored', 'table orders')]).toEqual([[1, 2], [1]]);
 });
 
-it('a backup is held, the retention is set, and a second repository gets its copy', async () => {
+it('a backup is held, the retention is set, and a second repository gets a copy that can be restored', async () => {
   const page = await open('/clusters/saved/backups');
   const dialog = page.getByRole('dialog');
   await button(page, 'Change retention').click();
@@ -141,9 +141,7 @@ it('a backup is held, the retention is set, and a second repository gets its cop
 
   await page.getByRole('button', { name: /^Actions of backup/ }).first().click();
   await page.getByRole('menuitem', { name: 'Put on hold' }).click();
-  await button(page, 'Release hold').click();
-  await button(dialog, 'Release').click();
-  await button(page, 'Release hold').waitFor({ state: 'detached' });
+  await button(page, 'Release hold').waitFor();
 
   await button(page, 'Set second repository').click();
   await dialog.getByLabel('Type').selectOption('local');
@@ -151,4 +149,15 @@ it('a backup is held, the retention is set, and a second repository gets its cop
   await button(dialog, 'Test and save').click();
   await page.getByText('Folder, copied').first().waitFor({ timeout: OPERATION_MS });
   expect(await checkScreen(page, 'second-repository')).toEqual([]);
+  await button(page, 'Release hold').click();
+  await button(dialog, 'Release').click();
+  await button(page, 'Release hold').waitFor({ state: 'detached' });
+
+  await button(page, 'Restore as a new cluster').click();
+  await dialog.getByLabel('Name of the new cluster').fill('drill');
+  await dialog.getByText('More options').click();
+  await dialog.getByLabel('Read from the second repository').check();
+  await dialog.getByText(`The second repository, ${SECOND}, gives`).waitFor();
+  expect(await checkScreen(page, 'restore-from-second')).toEqual([]);
+  await button(dialog, 'Cancel').click();
 });

@@ -39,9 +39,9 @@ export const AutoFailoverRow = (): ReactNode =>
   );
 
 export const SUPPORT_LEVELS: Readonly<Record<string, string>> = {
-  1: 'If backups are scheduled, they are kept for 7 days, with no local snapshots.',
-  2: 'If backups are scheduled, they are kept for 14 days, with 2 local snapshots.',
-  3: 'If backups are scheduled, they are kept for 30 days, with 4 local snapshots.',
+  1: 'Unless you set a retention, scheduled backups are kept for 7 days, with no local snapshots.',
+  2: 'Unless you set a retention, scheduled backups are kept for 14 days, with 2 local snapshots.',
+  3: 'Unless you set a retention, scheduled backups are kept for 30 days, with 4 local snapshots.',
 };
 
 export const SupportRow = (): ReactNode => {

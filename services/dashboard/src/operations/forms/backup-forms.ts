@@ -14,6 +14,12 @@ const TIME: FieldDesign = {
 
 const BACKUP: FieldDesign = { label: 'Backup', pick: 'backup', fallback: 'Automatic', refusals: ['unknown-backup'] };
 
+const FROM_SECOND: FieldDesign = {
+  label: 'Read from the second repository',
+  hint: 'It may lack the newest data.',
+  refusals: ['no-copy', 'first-repository-away'],
+};
+
 const NAME: FieldDesign = { label: 'Name of the new cluster', hint: '3 to 63 lower-case letters, digits and hyphens.', refusals: ['name-in-use'] };
 
 const STRICTER: Readonly<Record<string, FieldDesign>> = {
@@ -62,7 +68,7 @@ export const BACKUP_FORMS: Readonly<Record<string, Form>> = {
   'backups rotate-key': { intro: 'Encrypts new backups with a new key. Existing ones can still be restored. Save the recovery file again afterwards.' },
   'backups restore': {
     intro: 'Creates a new cluster from the backups. This cluster is not changed.',
-    fields: { name: NAME, at: TIME, backup: BACKUP, ...NEW_CLUSTER },
+    fields: { name: NAME, at: TIME, backup: BACKUP, fromSecond: FROM_SECOND, ...NEW_CLUSTER },
   },
   'clusters clone': {
     intro: ({ mode }) => `Creates a new cluster ${mode.peers ? 'from a new backup' : 'with a copy of the data'}. This cluster keeps serving.`,
@@ -78,6 +84,7 @@ export const BACKUP_FORMS: Readonly<Record<string, Form>> = {
     fields: {
       at: TIME,
       backup: BACKUP,
+      fromSecond: FROM_SECOND,
       borrowServers: BORROW_SERVERS,
       allowSingleCopy: { ...SINGLE_COPY, when: ({ input }) => input['borrowServers'] === true },
       ...HOSTS,
@@ -104,6 +111,7 @@ export const BACKUP_FORMS: Readonly<Record<string, Form>> = {
     intro: 'Restores the cluster with its name, topology, passwords and backup schedules.',
     fields: {
       ...{ account: ACCOUNT, private: PRIVATE, ...CLOUD_SIZE, ...PLACEMENT, ...BUCKET, ...STRICTER },
+      fromSecond: FROM_SECOND,
       noBackups: { label: 'Do not resume backups', hint: 'Its backup schedules are not restored.' },
     },
   },
