@@ -28,6 +28,7 @@ import {
   type RestoreJob,
   type RestoreSource,
   type ServerBackup,
+  type RetentionPolicy,
   type TakenBackup,
 } from '@holdfast/domain';
 import type { BackupActivities, BackupInspectionActivities, BackupKeyActivities, BackupOrder, InheritanceActivities, StepContext } from '@holdfast/workflows/contracts';
@@ -238,6 +239,11 @@ export class BackupActivitiesOnRepositories implements Omit<BackupActivities, ke
     return allTold(told, withoutJobs && (await source.driver(open.cluster).howToResumeJobs?.(node)));
   }
 
+  async inheritRetention(context: StepContext, policy: RetentionPolicy): Promise<void> {
+    await this.clusters.ledger.held(context);
+    await accessFor(this.ports, context).record((state) => (state.policy === undefined ? [{ type: 'BackupRetentionChanged', data: { policy } }] : []));
+  }
+
   /** Failures become notices: the cluster already serves clients, and an unreachable repository must not keep it locked. */
   async inheritRepositories(context: StepContext, { clusterId }: RestoreSource): Promise<{ notice?: string }> {
     const cluster = await this.clusters.ledger.held(context);
@@ -245,7 +251,7 @@ export class BackupActivitiesOnRepositories implements Omit<BackupActivities, ke
     const notices: string[] = [];
     const { repositories, policy } = await accessFor(this.ports, context, clusterId).read();
     // First, since it may be what allows a folder its schedule.
-    await access.record((state) => (policy && state.policy === undefined ? [{ type: 'BackupRetentionChanged', data: { policy } }] : []));
+    if (policy) await this.inheritRetention(context, policy);
     // A default comes last, since configuring another repository would retire it.
     for (const { id, isRetired, schedule, ...place } of repositories.toSorted((one, other) => Number('defaultOf' in one) - Number('defaultOf' in other))) {
       if (isRetired === true) continue;

@@ -1,4 +1,4 @@
-// Each way to restore, from a second bucket alone.
+// Each way to restore, from a second bucket alone; and retention and copies across a switch of sites.
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -14,6 +14,8 @@ import { TestStack } from '../support/test-stack.js';
 
 const ENGINE = process.env['HOLDFAST_TEST_ENGINES'] ?? 'postgresql';
 const LIMIT_MS = 600_000;
+/** A new standby is busy until it has been measured. */
+const SWITCH_MS = 60_000;
 const folder = mkdtempSync(join(tmpdir(), 'holdfast-second-'));
 let stack: TestStack, first: S3Server, second: S3Server, at: string;
 
@@ -21,7 +23,7 @@ const connected = async <R>(name: string, work: (rows: RowConnection) => Promise
   const rows = await askerOf(ENGINE).connect(clientUrl((await stack.api.get(`/clusters/${name}/credentials`)).body), 'kept');
   return work(rows).finally(() => rows.close());
 };
-const write = (id: number): Promise<unknown> => connected('shop', (rows) => rows.prepare().then(() => rows.write(id)));
+const write = (id: number, name = 'shop'): Promise<unknown> => connected(name, (rows) => rows.prepare().then(() => rows.write(id)));
 const rowsOf = async (name: string): Promise<number[]> => [...(await connected(name, (rows) => rows.idsFrom(1)))].map(Number).sort();
 const send = async (method: string, path: string, body: object) => {
   const answer = await stack.api.request(method, path, body);
@@ -73,6 +75,43 @@ it(
       await run(stack, `backups restore ${imported} --name imported --at ${at} --no-backups --wait`);
       expect(await rowsOf('imported')).toEqual([1, 2]);
     });
+  },
+  LIMIT_MS,
+);
+
+it(
+  'a standby gets its source’s retention, and uses its own repositories once it takes over; the former source keeps and verifies its backups',
+  async () => {
+    const configure = async (name: string, own: S3Server, other: S3Server): Promise<void> => {
+      await send('PUT', `/clusters/${name}/backup-repository`, { ...own.location, login: own.login });
+      await send('PUT', `/clusters/${name}/second-repository`, { ...other.location, login: other.login });
+    };
+    const isCopied = (name: string): Promise<unknown> =>
+      holdsSoon(async () => expect((await backupsOf(stack, name)).items).toMatchObject([{ keptAs: 'yearly', isCopied: true }]), LIMIT_MS);
+    await stack.deploy('east', { engine: ENGINE, version: undefined, mode: 'single', nodes: 1 });
+    await write(1, 'east');
+    await configure('east', first, second);
+    await run(stack, 'backups retention east --yearly 5');
+    await provenBackups(stack, 'east', 1);
+
+    await run(stack, 'standbys create east --name west --wait');
+    await configure('west', second, first);
+    expect(await run(stack, 'backups retention west --monthly 3')).toContain('Set it for east too.');
+    await isCopied('east');
+    expect(await backupsOf(stack, 'west')).toMatchObject({ retention: { monthly: 3, yearly: 5 }, items: [] });
+
+    await write(2, 'east');
+    await holdsSoon(() => run(stack, 'standbys switch west --confirm west --wait'), SWITCH_MS);
+    await isCopied('west');
+    await provenBackups(stack, 'west', 1);
+    await run(stack, 'backups verify east --wait');
+    for (const name of ['east', 'west']) {
+      const { items, problem } = await backupsOf(stack, name);
+      expect([items, problem]).toMatchObject([[{ proof: { outcome: 'proven' } }], undefined]);
+      await run(stack, `backups restore ${name} --name of-${name} --backup ${items[0]?.id} --from-second --no-backups --wait`);
+    }
+    expect([await rowsOf('of-east'), await rowsOf('of-west')]).toEqual([[1], [1, 2]]);
+    await write(3, 'of-east');
   },
   LIMIT_MS,
 );

@@ -37,8 +37,14 @@ export const planRetention = (spec: EngineSpec, subject: Subject, change: Retent
     withoutLog.length > 0 && `It deletes the log after these, which can then be restored only to their own time: ${backupsInWords(withoutLog)}.`,
   ];
   const isSame = (['days', ...TIERS] as const).every((field) => policy?.[field] === before.policy?.[field]);
-  const warnings = policy === undefined ? [] : outlivedVersionOf(spec, cluster.version, policy, now);
+  const warnings = [...(policy === undefined ? [] : outlivedVersionOf(spec, cluster.version, policy, now)), ...otherSitesOf(subject)];
   return { policy, events: isSame ? [] : [event], deleted, withoutLog, loss: sentences.filter(Boolean).join(' ') || undefined, warnings };
+};
+
+/** After a switch of sites, backups are taken and kept by the other cluster. */
+const otherSitesOf = ({ cluster: { standby, standbys = [], status } }: Subject): string[] => {
+  const names = [...(standby === undefined ? [] : [standby.sourceName]), ...standbys.map(({ name }) => name)].join(', ');
+  return names === '' || status === 'deleted' ? [] : [`Each site keeps the backups that it takes by its own retention. Set it for ${names} too.`];
 };
 
 /** The ids to which a caller must agree. */

@@ -1,7 +1,9 @@
 import { specOf } from '@holdfast/engines/specs';
 import { outdatedBackupsOf } from '../alert/no-backups.js';
+import { existing, servingCluster } from '../cluster/cluster.test-support.js';
 import * as domain from '../index.js';
 import type { Backup, BackupEvent, ClusterBackups, Repository, RetentionChange, RetentionPlan, RetentionPolicy } from '../index.js';
+import { LINKED, servingStandby } from '../standby/standby.test-support.js';
 import { after, backup, cluster, daily, day, having, idsOf, LOCAL, proof, S3, time } from './backups.test-support.js';
 
 const spec = specOf('postgresql');
@@ -179,6 +181,15 @@ describe('a change of the retention', () => {
   it('warns of backups that outlive their version', () => {
     expect(plan(long, { yearly: 10 }).warnings).toEqual([expect.stringContaining('the end of life of PostgreSQL 18')]);
     expect(domain.outlivedVersionOf({ ...spec, endOfLife: {} }, '18', policyOf({ yearly: 10 }), day(0))).toEqual([]);
+  });
+  it('names the other sites, which it does not change', () => {
+    const [source, standby] = [existing(...servingCluster(), LINKED), existing(...servingStandby())];
+    const warningsOf = (site: typeof source) => (domain.planRetention(spec, { ...subjectOf(long), cluster: site }, 'preset') as RetentionPlan).warnings;
+    expect([source, standby, { ...standby, status: 'deleted' as const }].map(warningsOf)).toEqual([
+      [expect.stringContaining('for west too')],
+      [expect.stringContaining(`for ${standby.standby?.sourceName} too`)],
+      [],
+    ]);
   });
 
   it('by a hold keeps one backup, until it is released', () => {

@@ -88,5 +88,6 @@ export const BACKUP_ACTIVITIES: readonly (readonly [keyof AllActivities, (scene:
   ['captureSource', archived, capture, []],
   ['claimBackup', restoring, (a, c) => a.claimBackup(c, sourceOf(c)), ['RestoreStarted']],
   ['restoreNode', restoring, (a, c, id) => a.restoreNode(c, id(1), sourceOf(c)), []],
+  ['inheritRetention', serving, (a, c) => a.inheritRetention(c, { days: 7, daily: 0, weekly: 0, monthly: 0, yearly: 10 }), ['BackupRetentionChanged']],
   ['inheritRepositories', restoring, (a, c) => a.inheritRepositories(c, sourceOf(c)), ['RepositoryConfigured', 'LogArchiveChosen']],
 ];

@@ -1,4 +1,5 @@
-import type { Backup, CaptureObjects, ClusterPool, InspectionOrder, Proof, RepositoryKind, RestoreSource, TakenBackup, Told } from '@holdfast/domain';
+import type { Backup, CaptureObjects, ClusterPool, InspectionOrder, Proof, RepositoryKind } from '@holdfast/domain';
+import type { RestoreSource, RetentionPolicy, TakenBackup, Told } from '@holdfast/domain';
 import type { StepContext } from './activity-context.js';
 
 export interface BackupOrder {
@@ -89,6 +90,8 @@ export interface BackupActivities extends BackupInspectionActivities, BackupKeyA
   areNodesUp(context: StepContext, nodeIds: readonly string[]): Promise<boolean>;
   /** Fails if the running endpoint routes to a node that the facts list as set aside. */
   expectUnrouted(context: StepContext): Promise<void>;
+  /** Does nothing if the cluster has a retention of its own. */
+  inheritRetention(context: StepContext, policy: RetentionPolicy): Promise<void>;
   /** Configures the repositories and schedules of the source for this cluster, each with a folder of its own. */
   inheritRepositories(context: StepContext, source: RestoreSource): Promise<{ notice?: string }>;
 }

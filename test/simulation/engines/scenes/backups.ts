@@ -70,7 +70,7 @@ export const BACKUP_SCENES: readonly Scene[] = [
     fields: (simulation) => ({ ...COPY, ...afterBackup(simulation) }),
     isDone: hasCopy,
   }),
-  ...scenes('restore-backup', ['replicas'], {
+  ...scenes('restore-backup', WITH_ENDPOINT, {
     suffix: 'second',
     after: [...WITH_SECOND, run('stop-cluster'), loseFirst],
     fields: (simulation) => ({ ...COPY, ...afterBackup(simulation) }),
@@ -81,6 +81,12 @@ export const BACKUP_SCENES: readonly Scene[] = [
     suffix: 'second',
     after: [...WITH_SECOND, run('delete-cluster'), loseFirst],
     isDone: ({ status }, simulation) => status === 'running' && backupsOf(simulation).policy?.yearly === 10,
+  }),
+  ...scenes('create-standby', ['replicas'], {
+    suffix: 'retention',
+    after: WITH_SECOND,
+    fields: { name: 'west', nodes: 1 },
+    isDone: (_, simulation) => backupsOf(simulation, simulation.cluster('west').id).policy?.yearly === 10,
   }),
   ...scenes('clone-cluster', ALL, { after: [addRepository], fields: COPY, isDone: hasCopy }),
   ...scenes('clone-cluster', WITH_ENDPOINT, { suffix: 'log', after: ARCHIVED, fields: COPY, isDone: hasCopy }),

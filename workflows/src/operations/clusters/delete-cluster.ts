@@ -135,7 +135,8 @@ const leaveSource = ({ cluster, input, forwardStep }: RunbookGiven<Input>): void
 };
 
 const dataAtRisk = (cluster: ClusterShape, input: Input): string => {
-  if (cluster.standby !== undefined) return `Only what ${cluster.standby.sourceName} lacks: a delayed state, and writes that a forced switch has left here.`;
+  if (cluster.standby !== undefined)
+    return `What ${cluster.standby.sourceName} lacks: a delayed state, writes that a forced switch has left here, and backups from before a switch.`;
   if (!takesLastBackup(cluster, input))
     return input.noBackup === true ? `All data of ${cluster.name}.` : `All data of ${cluster.name} that is not in an earlier backup.`;
   if (shutsClientsOut(cluster)) return 'What a restore does not give: see the warnings.';

@@ -2,16 +2,19 @@ import {
   deploymentFaults,
   fullNodeCountOf,
   inheritanceOf,
+  policyInWords,
+  secondOf,
   STANDBY_CREATION,
   standbyFaults,
   whyNoSource,
   type DeployClusterInput,
   type Fault,
   type Inheritance,
+  type RetentionPolicy,
   type Standby,
 } from '@holdfast/domain';
 import { ENGINES, specOf } from '@holdfast/engines/specs';
-import { operation } from '../../lib/operation.js';
+import { operation, type RunbookGiven } from '../../lib/operation.js';
 import { invalid, namesOf } from '../../lib/plan-operation.js';
 import { deploymentOf, RESTORE_INPUT } from '../backups/restore-backup.js';
 import { GOES_WITH_THE_MACHINE, makeNodes, newNodes, openEndpoint } from '../shared/common-steps.js';
@@ -37,7 +40,13 @@ const INPUT = {
   ...PLACEMENT_FIELDS,
 } as const;
 
-type Input = DeployClusterInput & { readonly standby: Standby; readonly inherited: Inheritance };
+type Input = DeployClusterInput & {
+  readonly standby: Standby;
+  readonly inherited: Inheritance;
+  /** The source's, unless it has the preset. */
+  readonly retention?: RetentionPolicy;
+  readonly sourceHasSecond?: true;
+};
 
 /** A deployment whose nodes are copied from the source's primary and follow it. The source is not locked. What fails leaves nothing behind at either site. */
 export const createStandby = operation<typeof INPUT, Input>({
@@ -63,7 +72,8 @@ export const createStandby = operation<typeof INPUT, Input>({
       ...(cluster.replication === 'sync' && { isSync: true as const }),
     };
     const onNodes = cluster.endpointOnNodes?.dnsName !== undefined && asked.endpoint === undefined && { endpoint: 'nodes' as const };
-    const input: Input = { ...like, ...onNodes, replication: 'async', standby, inherited: { settings, window, pool } };
+    const ofBackups = { ...(backups.policy && { retention: backups.policy }), ...(secondOf(backups) && { sourceHasSecond: true as const }) };
+    const input: Input = { ...like, ...onNodes, ...ofBackups, replication: 'async', standby, inherited: { settings, window, pool } };
     const [fault, ...others] = standbyFaults(specOf(cluster.engine), cluster, input);
     const refusal = fault === undefined ? (whyNoSource(cluster) ?? refuseWiderCopy(cluster, asked)) : invalid(fault, ...others);
     return refusal === undefined ? { input } : { refusal };
@@ -113,11 +123,13 @@ export const createStandby = operation<typeof INPUT, Input>({
     openEndpoint(given);
     inheritSettings(given, input.inherited);
     forwardStep('publish', { title: 'Mark the standby as running.', deadline: '1m', do: ({ record }) => record({ type: 'ClusterDeployed' }) });
+    inheritRetention(given);
     return {
       ...{ writes: 'none', dataAtRisk: `Nothing: ${sourceName} is only read.`, undo: `Delete ${cluster.name}.` },
       ...{ nodesTouched: made, makes: made, ...endpointDemand(cluster) },
       warnings: [
         `It has the users, passwords and CA of ${sourceName}, and takes no backups until it takes over.`,
+        ...(input.sourceHasSecond ? [`It does not get the second repository of ${sourceName}: run ./holdfast backups configure-second ${cluster.name}.`] : []),
         `Each of its nodes receives the whole log from ${sourceName}, so its traffic between the sites grows with their number.`,
         `While it exists, ${sourceName} cannot be upgraded to another major version, restored in place, released or deleted.`,
         ...(isSync === true && made.length === 1 ? [`With one node, it would not be synchronous after a switch, as ${sourceName} is.`] : []),
@@ -125,3 +137,13 @@ export const createStandby = operation<typeof INPUT, Input>({
     };
   },
 });
+
+/** After the point of no return, so that a standby that is undone leaves no facts of backups to be looked after. */
+const inheritRetention = ({ input: { retention, standby }, forwardStep }: RunbookGiven<Input>): void => {
+  if (retention === undefined) return;
+  forwardStep('inherit-retention', {
+    title: `Set the retention of ${standby.sourceName}: ${policyInWords(retention)}.`,
+    deadline: '1m',
+    do: ({ backups }) => backups.inheritRetention(retention),
+  });
+};
