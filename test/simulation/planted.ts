@@ -6,6 +6,8 @@ import { plantedInEngines } from './engines/planted.js';
 import { Faults } from './faults.js';
 import { Operator } from './operator.js';
 import { loginsOn } from './replicated/common.js';
+import { positionOf } from './replicated/replication.js';
+import { addStandby, cut, WEST } from './scenes/standbys.js';
 import { SHOP, type Simulation } from './simulation.js';
 import { TRUNCATED } from './world/data.js';
 import type { Server } from './world/server.js';
@@ -71,6 +73,34 @@ const PLANTS: Readonly<Record<string, (simulation: Simulation) => unknown>> = {
     server.logins.set(user, [{ user, password: 'revoked' }, loginsOn(server, user)![0]]);
   },
   'primary-read-only': (simulation) => primary(simulation).closedBy.add('a test'),
+  'standby-promoted': async (simulation) => {
+    await addStandby(simulation);
+    simulation.server(primaryOf(simulation.cluster(WEST))!).role = 'primary';
+  },
+  'site-not-fenced': async (simulation) => {
+    await addStandby(simulation);
+    simulation.ports.interceptors.add(({ name }, proceed) => (name === 'server.fence' ? Promise.resolve(positionOf(primary(simulation))) : proceed()));
+    await simulation.run('switch-site', {}, WEST);
+  },
+  'standby-not-caught-up': async (simulation) => {
+    await addStandby(simulation);
+    skip(simulation, 'server.waitForPosition');
+    simulation.store.listeners.add(({ type }) => {
+      if (type !== 'SiteHeld') return;
+      cut(simulation, WEST, 'link');
+      simulation.client.write(simulation.cluster());
+    });
+    await simulation.run('switch-site', {}, WEST);
+    requireNoLostWrite(simulation);
+  },
+  'loss-understated': async (simulation) => {
+    await addStandby(simulation);
+    cut(simulation, SHOP, 'site');
+    await simulation.pass(10_000);
+    for (const { data } of simulation.world.serversOf(simulation.cluster(WEST).id)) data!.log.splice(-20);
+    await simulation.run('switch-site', { force: true }, WEST);
+    requireNoLostWrite(simulation);
+  },
 };
 
 export async function* planted(): AsyncGenerator<Played> {

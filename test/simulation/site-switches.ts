@@ -3,12 +3,12 @@ import assert from 'node:assert/strict';
 import { primaryOf } from '@holdfast/domain';
 import { requireNoLostWrite } from './checks/at-rest.js';
 import { orRefusal } from './control-plane/api.js';
+import { addRepository, backupProven } from './engines/scenes/building.js';
 import { Faults } from './faults.js';
 import { OUTSIDE } from './kernel/scheduler.js';
 import { Operator } from './operator.js';
-import { REPLICATED_CLUSTERS } from './scenes/replicated.js';
 import type { Fields } from './scenes/scene.js';
-import { addStandby, cut, WEST } from './scenes/standbys.js';
+import { addStandby, cut, SOURCES, WEST } from './scenes/standbys.js';
 import { SHOP, type Simulation } from './simulation.js';
 
 type Story = (simulation: Simulation) => Promise<unknown>;
@@ -82,9 +82,76 @@ const forcedBackAt =
     assert.equal(await settle(simulation), SHOP);
   };
 
-const { sync, async } = REPLICATED_CLUSTERS;
+/** The seed chooses the call. Whichever site has the writes in the end, the outcome says so. */
+const cutIn =
+  (step: string, name: string, what: Parameters<typeof cut>[2]): Story =>
+  async (simulation) => {
+    await addStandby(simulation);
+    const { ports, random } = simulation;
+    let hasBegun = false;
+    ports.interceptors.add((call, proceed) => {
+      hasBegun ||= call.step.step === step;
+      if (!hasBegun || (call.step.step === step && !random.chance(0.15))) return proceed();
+      ports.interceptors.clear();
+      OUTSIDE.run(() => setTimeout(cut(simulation, name, what), 120_000));
+      return proceed();
+    });
+    const id = await simulation.api.request('switch-site', {}, WEST);
+    await simulation.until(() => ports.interceptors.size === 0);
+    if (what === 'link') await simulation.until(() => serves(simulation, SHOP) || serves(simulation, WEST), 30_000);
+    await simulation.pass(120_000);
+    assert.equal(await settle(simulation), simulation.outcomeOf(id) === 'succeeded' ? WEST : SHOP, simulation.explain(id));
+  };
+
+const refusals: Story = async (simulation) => {
+  const codeOf = async (kind: string, fields: Fields, name = SHOP): Promise<string> => {
+    const answer = await orRefusal(simulation.api.request(kind, fields, name));
+    return typeof answer === 'string' ? 'accepted' : answer.code;
+  };
+  await addRepository(simulation, true);
+  await backupProven(simulation);
+  assert.equal(await codeOf('create-standby', { name: SHOP }), 'standby-of-itself');
+  assert.equal(await codeOf('create-standby', { name: WEST, version: '18' }), 'standby-of-another-version');
+  await addStandby(simulation);
+  assert.equal(await codeOf('create-standby', { name: EAST }, WEST), 'cluster-is-standby');
+  assert.equal(await codeOf('switch-site', FORCE, WEST), 'source-serves');
+  assert.equal(await codeOf('switch-site', FORCE), 'not-a-standby');
+  for (const [kind, fields] of Object.entries({ 'upgrade-cluster': { version: '18' }, 'restore-in-place': {}, 'delete-cluster': {} })) {
+    assert.equal(await codeOf(kind, fields), 'has-standby', kind);
+  }
+  assert.equal(await settle(simulation), SHOP);
+  await simulation.run('switch-site', {}, WEST);
+  assert.equal(await codeOf('delete-cluster', {}, WEST), 'has-standby');
+  assert.equal(await settle(simulation), WEST);
+  await simulation.run('delete-cluster', { noBackup: true });
+  await simulation.run('upgrade-cluster', { version: '18' }, WEST);
+};
+
+const { sync, async } = SOURCES;
+
+const STEPS = ['preflight', 'fence-source', 'take-over', 'promote', 'move-name', 'publish', 'end-capture'];
+const CUTS = { link: [WEST, 'link'], standby: [WEST, 'site'], source: [SHOP, 'site'] } as const;
+const CUTS_IN_STEPS = STEPS.flatMap((step, at) =>
+  Object.entries(CUTS).map(([title, [name, what]]) => [`site-${title}-cut-in-${step}`, [at % 2 === 0 ? sync : async, cutIn(step, name, what)]] as const),
+);
 
 export const SITE_SWITCHES: Readonly<Record<string, readonly [cluster: Fields, story: Story]>> = {
+  ...Object.fromEntries(CUTS_IN_STEPS),
+  'site-refusals': [{ ...sync, version: '17' }, refusals],
+  'site-follows-failover': [
+    sync,
+    async (simulation) => {
+      await addStandby(simulation);
+      const former = simulation.server(primaryOf(simulation.cluster())!);
+      Object.assign(former.host, { hasPower: false, struckAt: Date.now() });
+      const upstreams = (): unknown[] => simulation.cluster(WEST).nodes.map((node) => simulation.server(node).upstream);
+      await simulation.until(() => !upstreams().includes(former), 60_000);
+      await simulation.until(() => simulation.open.size === 0, 120_000);
+      await simulation.run('switch-site', {}, WEST);
+      former.host.boot();
+      assert.equal(await settle(simulation), WEST);
+    },
+  ],
   'site-two-standbys-switch': [sync, twoTakeOver({})],
   'site-two-standbys-force': [async, twoTakeOver(FORCE)],
   'site-both-told-to-take-over': [
@@ -143,7 +210,10 @@ export const SITE_SWITCHES: Readonly<Record<string, readonly [cluster: Fields, s
       bringBack();
       await simulation.until(() => !former.takesWrites, 10_000);
       assert.equal(await settle(simulation), WEST);
-      assert.ok(simulation.cluster().nodes.some(({ id, kept }) => id === former.host.id && kept !== undefined), 'Its lost writes were not preserved.');
+      assert.ok(
+        simulation.cluster().nodes.some(({ id, kept }) => id === former.host.id && kept !== undefined),
+        'Its lost writes were not preserved.',
+      );
     },
   ],
   'site-source-lost-after-failover': [

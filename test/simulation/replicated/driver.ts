@@ -35,7 +35,9 @@ export const replicatedDriver = (world: World, engine: string): ReplicatedEngine
     const server = world.manage(node);
     // A clean shutdown waits for replicas whose connections are open and silent.
     const replicas = members.flatMap(({ machine }) => world.hostAt(machine.address)?.server ?? []);
-    const isHeldUp = (): boolean => server.isRunning && replicas.some(({ upstream, isRunning, host }) => upstream === server && isRunning && (host.isCutOff || host.isApart !== server.host.isApart));
+    const isHeldUp = (): boolean =>
+      server.isRunning &&
+      replicas.some(({ upstream, isRunning, host }) => upstream === server && isRunning && (host.isCutOff || host.isApart !== server.host.isApart));
     if (!(await world.until(() => !isHeldUp(), timeoutMs))) throw new StopTimedOut(node.name, 'a replica has not confirmed the last of its log.');
     return stopCleanly(world, node);
   },

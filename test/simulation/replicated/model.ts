@@ -44,7 +44,8 @@ function* differences(cluster: ExistingCluster, node: ClusterNode, server: Serve
   if (JSON.stringify(replayOf(server.replay)) !== JSON.stringify(replayOf({ ...cluster.standby }))) yield 'has another delay or stop';
   if (role === 'replica') {
     // `Sites` checks whom a standby follows.
-    if (cluster.standby === undefined && (server.upstream?.host.id !== primaryOf(cluster)?.id || !isStreaming(server))) yield 'does not stream from the primary';
+    if (cluster.standby === undefined && (server.upstream?.host.id !== primaryOf(cluster)?.id || !isStreaming(server)))
+      yield 'does not stream from the primary';
     if (server.reservations.size > 0) yield `retains log for ${[...server.reservations].join()}, as a replica`;
     return;
   }

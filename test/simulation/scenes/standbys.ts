@@ -8,8 +8,12 @@ import type { Fields, Scene } from './scene.js';
 export const WEST = 'west';
 const DELAYED = { delayMs: 60_000 };
 
+const { servers, listed, named } = REPLICATED_CLUSTERS;
+/** On servers, since the containers of one cluster do not reach those of another. */
+export const SOURCES = { sync: servers, async: { ...servers, ...REPLICATED_CLUSTERS.async }, listed, named } as const;
+
 type Prepare = NonNullable<Scene['prepare']>;
-type Cluster = keyof typeof REPLICATED_CLUSTERS;
+type Cluster = keyof typeof SOURCES;
 
 /** Returns once the watcher has measured the standby. */
 export const addStandby = async (simulation: Simulation, fields: Fields = {}): Promise<void> => {
@@ -37,7 +41,7 @@ const scene = (
   operation,
   variant,
   on,
-  cluster: REPLICATED_CLUSTERS[variant.split('-')[0] as Cluster],
+  cluster: SOURCES[variant.split('-')[0] as Cluster],
   prepare: (simulation) => addStandby(simulation, standby).then(() => then(simulation)),
   check: (simulation, outcome) => assert.ok(outcome !== 'succeeded' || (isDone?.(simulation) ?? true), 'It succeeded without effect.'),
 });
@@ -45,7 +49,7 @@ const scene = (
 const creation = (variant: Cluster, fields: Fields): Scene => ({
   operation: 'create-standby',
   variant,
-  cluster: REPLICATED_CLUSTERS[variant],
+  cluster: SOURCES[variant],
   prepare: () => ({ name: WEST, nodes: 2, ...fields }),
   check: (simulation, outcome) => assert.equal(simulation.cluster().standbys?.length, outcome === 'succeeded' ? 1 : undefined),
 });
@@ -80,7 +84,9 @@ const hasStoppedInTime = (simulation: Simulation): boolean => {
 };
 
 const first = (simulation: Simulation): Fields => ({ node: primaryOf(simulation.cluster(WEST))!.name });
-const second = (name: string): Prepare => (simulation) => ({ node: replicasOf(simulation.cluster(name))[0]!.name });
+const second =
+  (name: string): Prepare =>
+  (simulation) => ({ node: replicasOf(simulation.cluster(name))[0]!.name });
 
 const crashed =
   (name: string): Prepare =>
@@ -99,6 +105,7 @@ export const STANDBY_SCENES: readonly Scene[] = [
   scene('switch-site', 'sync', { isDone }),
   scene('switch-site', 'async', { isDone }),
   scene('switch-site', 'listed', { isDone }),
+  scene('switch-site', 'named', { isDone: (simulation) => isDone(simulation) && simulation.cluster(WEST).endpointOnNodes?.dnsName === named.dnsName }),
   scene('switch-site', 'sync-back', { on: SHOP, then: switchedBefore, isDone: (simulation) => simulation.cluster(WEST).standby !== undefined }),
   scene('switch-site', 'sync-forced', { then: sourceLoses('site'), isDone }),
   scene('switch-site', 'async-forced', { then: sourceLoses('power'), isDone }),
