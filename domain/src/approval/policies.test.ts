@@ -51,6 +51,11 @@ describe('a new cluster', () => {
     for (const engine of ['mysql', 'cassandra']) expect(ofNew({ engine, mode: 'multi-primary', replication: 'async' })).toEqual([]);
   });
 
+  it('is synchronous enough as a standby that will be so after a switch', () => {
+    const count = (changes: object): number => ofNew({ replication: 'async', ...changes }, 'create-standby').length;
+    expect([{ standby: { isSync: true } }, { standby: {} }, { standby: { isSync: true }, mode: 'single' }].map(count)).toEqual([0, 1, 1]);
+  });
+
   it('needs only an allowlist in a rehearsal', () => {
     const violations = ofNew({ allowlist: undefined, replication: 'async', defaultBackups: { outcome: 'declined' } }, 'rehearse-upgrade');
     expect(violations).toMatchObject([{ policy: 'require-allowlist' }]);

@@ -1,9 +1,10 @@
 import { existing, node, servingCluster, STANDBY } from '../cluster/cluster.test-support.js';
 import type { NodeCondition, NodeReading } from '../health/node-reading.js';
 import type { SourceLink } from '../ports/standby.js';
+import { healthOfCluster, needsRepair } from '../rules-with-specs.test-support.js';
 import { judgeStandbyNode, lossOf, needsStandbyRepair } from './standby-health.js';
 import type { Standby } from './standby.shape.js';
-import { AT, event, servingStandby } from './standby.test-support.js';
+import { AT, event, HELD, servingStandby } from './standby.test-support.js';
 
 const ago = (seconds: number): string => new Date(Date.parse(AT) - seconds * 1_000).toISOString();
 const reading = (ordinal: number, condition: NodeCondition, seconds: number, more: Partial<NodeReading> = {}): NodeReading =>
@@ -11,7 +12,12 @@ const reading = (ordinal: number, condition: NodeCondition, seconds: number, mor
 
 describe('a node of a standby', () => {
   const judge = (condition: NodeCondition, link?: SourceLink['link'], problem?: string) =>
-    judgeStandbyNode(existing(...servingStandby()).nodes[0]!, STANDBY, { condition, evidence: 'As found.' }, link && { reachable: true, link, received: '', ...(problem && { problem }) });
+    judgeStandbyNode(
+      existing(...servingStandby()).nodes[0]!,
+      STANDBY,
+      { condition, evidence: 'As found.' },
+      link && { reachable: true, link, received: '', ...(problem && { problem }) },
+    );
 
   it.each(['streaming', 'waiting', 'stopped'] as const)('is healthy while its link is %s', (link) => {
     expect(judge('replication-broken', link)).toEqual({ condition: 'healthy', evidence: '' });
@@ -27,7 +33,8 @@ describe('a node of a standby', () => {
 });
 
 describe('the loss of a forced switch', () => {
-  const has = (ordinal: number, seconds: number, condition: NodeCondition = 'healthy') => reading(ordinal, condition, 0, { standby: { hasAllUntil: ago(seconds) } });
+  const has = (ordinal: number, seconds: number, condition: NodeCondition = 'healthy') =>
+    reading(ordinal, condition, 0, { standby: { hasAllUntil: ago(seconds) } });
   const current = reading(1, 'healthy', 0, { standby: { isCurrent: true } });
   const since = (seconds: number) => ({ is: 'since', since: ago(seconds) });
 
@@ -68,5 +75,21 @@ describe('a standby', () => {
   });
   it('is the only kind of cluster that gets this repair', () => {
     expect(needsStandbyRepair(existing(...servingCluster()), [reading(2, 'wrong-role', 0)], new Date(AT))).toBe(false);
+  });
+});
+
+describe('the usual rules of health', () => {
+  const broken = [reading(1, 'unreachable', 999, { isDown: true }), reading(2, 'replication-broken', 999, { evidence: 'No link.' })];
+
+  it('do not blame a standby’s first node for the links of the others, and advise a switch', () => {
+    expect(healthOfCluster(existing(...servingStandby()), { nodes: broken })).toMatchObject({
+      state: 'degraded',
+      evidence: 'No link.',
+      advice: expect.stringContaining('standbys switch orders --force'),
+    });
+  });
+  it('repair no standby, but a source that a switch has left held', () => {
+    expect(needsRepair(existing(...servingStandby()), broken, new Date(AT))).toBe(false);
+    expect(needsRepair(existing(...servingCluster(), HELD), [], new Date(AT))).toBe(true);
   });
 });

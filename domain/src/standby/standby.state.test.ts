@@ -85,8 +85,12 @@ describe('a standby', () => {
   });
   it('records its promotion once', () => {
     const before = [...servingStandby(), acceptedOperation('op-2', 'switch-site')];
-    given(...before).when((cluster) => decideRecord(cluster, 'op-2', promoted())).thenAccepted(promoted());
-    given(...before, promoted()).when((cluster) => decideRecord(cluster, 'op-2', promoted())).thenAccepted();
+    given(...before)
+      .when((cluster) => decideRecord(cluster, 'op-2', promoted()))
+      .thenAccepted(promoted());
+    given(...before, promoted())
+      .when((cluster) => decideRecord(cluster, 'op-2', promoted()))
+      .thenAccepted();
   });
   it('copies each internal password to a secret of its own', () => {
     const references = (['superuser', 'replication', 'pool', 'check'] as const).map((login) => storedPasswordReference(CLUSTER_ID, login));

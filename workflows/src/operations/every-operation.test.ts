@@ -59,7 +59,7 @@ describe('every plan', () => {
     expect(kinds({ nodes: 3 })).toEqual(OPERATIONS.map(({ name }) => name).sort());
     expect(kinds({ mode: 'multi-primary', nodes: 4 })).toEqual(OPERATIONS.map(({ name }) => name)
       .filter((name) => !makesCluster(name) && !/-migration$|-cdc|-acme|-extensions|-standby|-site/.test(name) && !['disable-pool', 'enable-pool', 'end-inspection',
-        'inspect-node', 'inspect-backup', 'end-backup-inspection', 'fail-over-cluster', 'promote-node',
+        'inspect-node', 'fail-over-cluster', 'promote-node',
         'roll-back-upgrade', 'finish-upgrade',
         'set-priority', 'set-replication', 'renew-certificates'].includes(name)).sort());
     expect(kinds({ mode: 'sharded', shards: 4, replicasPerShard: 2, nodes: 12 })).toEqual(OPERATIONS.map(({ name }) => name)

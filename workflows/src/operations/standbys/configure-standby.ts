@@ -23,7 +23,7 @@ export const configureStandby = operation({
   name: 'configure-standby',
   summary: 'Changes the delay of a standby, stops it just before a mistake, or lets it go on.',
   route: 'POST /v1/clusters/{cluster}/standby/replay',
-  permission: 'cluster.configure',
+  permission: 'standby.configure',
   command: 'standbys configure <cluster>',
   examples: ['shop-late --delay 4h', 'shop-late --stop-at 2026-11-21T12:00:01Z --wait', 'shop-late --resume'],
   confirm: false,
@@ -57,7 +57,7 @@ export const configureStandby = operation({
       writes: 'none',
       dataAtRisk: isShorter ? `The state that ${cluster.name} shows now: it applies the commits that it has held back.` : 'Nothing.',
       warnings: stopAt === undefined ? [] : stopped,
-      undo: stopAt === undefined ? 'Set the former delay. What was applied stays.' : `./holdfast standbys configure ${cluster.name} --resume`,
+      undo: stopAt === undefined ? 'Set the former delay. What was applied stays.' : `Run ./holdfast standbys configure ${cluster.name} --resume to go on.`,
     };
   },
 });

@@ -53,7 +53,7 @@ export const createStandby = operation<typeof INPUT, Input>({
   name: STANDBY_CREATION,
   summary: 'Creates a standby: a read-only cluster at another site that follows this one, and can take its place.',
   route: 'POST /v1/clusters/{cluster}/standbys',
-  permission: 'cluster.clone',
+  permission: 'standby.create',
   furtherPermission: () => 'cluster.create',
   command: 'standbys create <cluster>',
   examples: ['shop --name shop-west --label site=west', 'shop --name shop-west --region hel1 --nodes 1', 'shop --name shop-late --delay 4h'],

@@ -10,7 +10,7 @@ export const detachStandby = operation({
   name: 'detach-standby',
   summary: 'Turns a standby into a cluster of its own, for example to take rows from it. Its source goes on.',
   route: 'POST /v1/clusters/{cluster}/standby/detach',
-  permission: 'cluster.delete',
+  permission: 'standby.detach',
   command: 'standbys detach <cluster>',
   examples: ['shop-late --confirm shop-late --wait'],
   confirm: true,

@@ -31,7 +31,7 @@ export const switchSite = operation<typeof INPUT, Input>({
   name: 'switch-site',
   summary: 'Lets a standby take the writes, and makes its source a standby. Without --force, no acknowledged write is lost.',
   route: 'POST /v1/clusters/{cluster}/standby/switch',
-  permission: 'cluster.fail-over',
+  permission: 'standby.switch',
   command: 'standbys switch <cluster>',
   examples: ['shop-west --plan-only', 'shop-west --confirm shop-west --wait', 'shop-west --force'],
   confirm: true,
@@ -100,7 +100,7 @@ export const switchSite = operation<typeof INPUT, Input>({
         ...(changeCapture === undefined ? [] : ['Change data capture is turned off, and its consumers need a new snapshot.']),
         ...(isSync === true && nodes.length === 1 ? [`${name} has one node, so commits are no longer synchronous.`] : []),
       ],
-      undo: `Once ${sourceName} follows: ./holdfast standbys switch ${sourceName}`,
+      undo: `Run ./holdfast standbys switch ${sourceName} once that follows.`,
     };
   },
 });
