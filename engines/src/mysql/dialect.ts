@@ -138,8 +138,11 @@ export interface Dialect {
   gapTo(upstream: Session, position: string, upstreamNode: EngineNode): Promise<Gap | undefined>;
   /** With `?` for host, port, account and its password. */
   readonly changeUpstream: string;
-  /** The beginning of `changeUpstream`, and options of that statement. `byFile` has `?` for a file and an offset in the relay log, and replaces `byGtid`. */
-  readonly upstreamOptions: Readonly<Record<'change' | 'delay' | 'byGtid' | 'byFile', string>>;
+  /**
+   * The beginning of `changeUpstream`, and options of that statement. `byFile` has `?` for a file and an offset in the relay log, and replaces `byGtid`.
+   * `archiveFile` is what a replica shows as its upstream's file while its relay log is from the archive.
+   */
+  readonly upstreamOptions: Readonly<Record<'change' | 'delay' | 'byGtid' | 'byFile' | 'archiveFile', string>>;
   /** Suffix of `changeUpstream`, with `?` for the CA file that verifies the upstream. */
   readonly checkUpstream: string;
   /** Suffix of `changeUpstream` for an upstream without a certificate of the cluster. */

@@ -202,6 +202,8 @@ export const MARIADB: Dialect = {
     delay: 'MASTER_DELAY = ?',
     byGtid: 'MASTER_USE_GTID = slave_pos',
     byFile: 'MASTER_USE_GTID = no, RELAY_LOG_FILE = ?, RELAY_LOG_POS = ?',
+    // Without a name, the parallel applier crashes the server when it starts in the middle of a file (`compare_log_name`).
+    archiveFile: 'archive.000001',
   },
   // Since 11.4 replicas encrypt by default, with the certificate that the upstream made for itself.
   plainUpstream: ', MASTER_SSL = 0',

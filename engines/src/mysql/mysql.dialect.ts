@@ -193,6 +193,7 @@ export const MYSQL: Dialect = {
     delay: 'SOURCE_DELAY = ?',
     byGtid: 'SOURCE_AUTO_POSITION = 1',
     byFile: 'SOURCE_AUTO_POSITION = 0, RELAY_LOG_FILE = ?, RELAY_LOG_POS = ?',
+    archiveFile: '',
   },
   checkUpstream: ', SOURCE_SSL = 1, SOURCE_SSL_CA = ?, SOURCE_SSL_VERIFY_SERVER_CERT = 1',
   takesCertificate: async () => true,

@@ -143,8 +143,9 @@ export const setUpstream = async (
   { delaySeconds = 0, relayPlace }: { readonly delaySeconds?: number; readonly relayPlace?: readonly [file: string, offset: number] } = {},
 ): Promise<void> => {
   const { changeUpstream, checkUpstream, plainUpstream = '', upstreamOptions } = session.dialect;
-  const { delay, byGtid, byFile } = upstreamOptions;
-  const change = `${changeUpstream.replace(byGtid, relayPlace === undefined ? byGtid : byFile)}, ${delay}`;
+  const { delay, byGtid, byFile, archiveFile } = upstreamOptions;
+  const fromArchive = archiveFile === '' ? byFile : `${byFile}, MASTER_LOG_FILE = '${archiveFile}', MASTER_LOG_POS = 4`;
+  const change = `${changeUpstream.replace(byGtid, relayPlace === undefined ? byGtid : fromArchive)}, ${delay}`;
   const login = [host, port, replicaAccount(node.name), toolPassword(credentials), ...(relayPlace ?? []), delaySeconds];
   if (isEncrypted) await session.query(change + checkUpstream, [...login, pathOn(node, CERTIFICATE_FILES.authority)]);
   else await session.query(change + plainUpstream, login);

@@ -58,7 +58,7 @@ export const readApplier = async (session: Session): Promise<Applier | undefined
     hasBacklog: !dialect.hasReached(applied, upstream.received),
     isConnecting: (row['Replica_IO_Running'] ?? row['Slave_IO_Running']) !== 'No',
     isByFile,
-    isFromArchive: isByFile && (row['Source_Log_File'] ?? row['Master_Log_File']) === '',
+    isFromArchive: isByFile && (row['Source_Log_File'] ?? row['Master_Log_File']) === dialect.upstreamOptions.archiveFile,
     hasStop: ['SQL_BEFORE_GTIDS', 'Relay'].includes(row['Until_Condition'] ?? ''),
     file: row['Relay_Log_File'] ?? '',
     offset: Number(row['Relay_Log_Pos']),
@@ -123,7 +123,7 @@ export const runApplier = async (steering: Steering, delaySeconds: number, keeps
 /** MariaDB keeps its delay in a file that it does not sync. */
 export const syncDelay = async ({ machine }: EngineNode, { dialect }: Session): Promise<void> => {
   const files = ['relay-log.info', 'master.info'].map((name) => `${LAYOUT.data}/${name}`);
-  if (dialect.software === 'mariadb') await machine.run({ argv: ['sync', ...files], timeoutMs: SESSION_LIMITS.timeoutMs });
+  if (dialect.software === 'mariadb') await machine.run({ argv: ['sync', '-d', ...files], timeoutMs: SESSION_LIMITS.timeoutMs });
 };
 
 /** Returns the words that read-log.pl prints. */

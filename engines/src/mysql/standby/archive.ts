@@ -47,7 +47,9 @@ const replayIn = async (job: Job): Promise<void> => {
   for (;;) {
     // The source goes on dropping its log meanwhile.
     const dropped = await withSession(session.dialect, source, credentials.superuser, (theirs) => countDropped(job, theirs));
-    const wanted = steps.map((step) => ({ ...step, until: Math.min(step.until, dropped) })).filter(({ segment, until }) => until > Math.max(position, segment.from));
+    const wanted = steps
+      .map((step) => ({ ...step, until: Math.min(step.until, dropped) }))
+      .filter(({ segment, until }) => until > Math.max(position, segment.from));
     if (wanted.length === 0) return;
     const isDue = wanted.slice(0, BATCH_SEGMENTS).every(({ segment }) => segment.timeMs < Date.now() - seconds * 1000);
     const fetched = await fetchSegments(job, isDue ? wanted.slice(0, BATCH_SEGMENTS) : wanted);

@@ -72,7 +72,7 @@ sub copy {
   }
 }
 
-# A source begins each file with an event 4, which names it. MariaDB's parallel applier crashes without one, and MySQL's needs names that rise.
+# A source begins each file with an event 4, which names it. MySQL's parallel applier needs names that rise.
 sub rotation {
   my ($server_id, $name) = @_;
   my $event = pack('V C V V V v Q< a*', 0, 4, $server_id, 31 + length $name, 0, 0x20, 4, $name);

@@ -82,7 +82,8 @@ export const awaitApplier = async (job: Replaying, isDone: (now: Applier) => boo
   const { node, session, signal, unblock } = job;
   const begun = performance.now();
   let lockCheckAt = begun + LOCK_CHECK_INTERVAL_MS;
-  const failure = (why: string): Error => new ReplicaNotReady(node.name, `it cannot apply the transactions that it has received: ${why}. See the server's log.`);
+  const failure = (why: string): Error =>
+    new ReplicaNotReady(node.name, `it cannot apply the transactions that it has received: ${why}. See the server's log.`);
   const look = async (): Promise<{ isDone: boolean } | undefined> => {
     const now = await requireApplier(session);
     if (now.applyError !== 0) throw failure(`error ${now.applyError}`);

@@ -112,7 +112,7 @@ const catchesUp = async (software: string) => {
   await log.flush(source, credentials, never());
   await log.stop(source, credentials);
   await holdsSoon(async () => {
-    const newest = (await ask(source, 'SHOW BINARY LOGS')).at(-1)?.['Log_name'];
+    const newest = String((await ask(source, 'SHOW BINARY LOGS')).at(-1)?.['Log_name']);
     expect(await inOneSession(source, [`PURGE BINARY LOGS TO '${newest}'`, 'SHOW BINARY LOGS'])).toHaveLength(1);
   });
   await writeRows(harness, source, [11]);
@@ -188,15 +188,14 @@ export const standbys = (software: 'mysql' | 'mariadb', make: MakeEngineHarness)
       const cluster = await deploy(harness, 'site', 1);
       [source, member, node] = [cluster.primary, cluster.replicas[0]!, await harness.createNode('far-1')];
       await join(harness, node, source);
-    }, 70000);
-    afterEach(async () => { (await import('node:fs')).appendFileSync('/tmp/hh/mysql-srv-' + software + '.log', '=====\n' + (await node.machine.serviceLog('mysql', 130)).join('\n')); });
-    afterAll(() => harness.destroy().finally(() => store.destroy()), 70000);
+    }, TEST_TIMEOUT_MS);
+    afterAll(() => harness.destroy().finally(() => store.destroy()), TEST_TIMEOUT_MS);
 
-    it('confirms no commit, although it once did', neverConfirms, 70000);
-    it('keeps its delay through a switchover of the source, a new password and a restart', () => keepsDelay(software), 70000);
-    it('stops at its time after a replay that outlasts the call', stopsSlowly, 70000);
-    it('catches up from the archive, as far as its delay or its stop allows', () => catchesUp(software), 70000);
-    it('keeps what it has received when its delay changes without a source, and does not claim it after a restart', lowersReceived, 70000);
-    it('takes over with its events and a stopped sibling, and the lost writes are kept', takesOver, 70000);
+    it('confirms no commit, although it once did', neverConfirms, TEST_TIMEOUT_MS);
+    it('keeps its delay through a switchover of the source, a new password and a restart', () => keepsDelay(software), TEST_TIMEOUT_MS);
+    it('stops at its time after a replay that outlasts the call', stopsSlowly, TEST_TIMEOUT_MS);
+    it('catches up from the archive, as far as its delay or its stop allows', () => catchesUp(software), TEST_TIMEOUT_MS);
+    it('keeps what it has received when its delay changes without a source, and does not claim it after a restart', lowersReceived, TEST_TIMEOUT_MS);
+    it('takes over with its events and a stopped sibling, and the lost writes are kept', takesOver, TEST_TIMEOUT_MS);
   });
 };
