@@ -54,11 +54,11 @@ export class GroupActivitiesOnDriver implements GroupActivities {
   }
 
   /** Also aborts an unfinished join. */
-  async leaveGroup(context: StepContext, nodeId: string): Promise<void> {
+  async leaveGroup(context: StepContext, nodeId: string, how?: 'for-good'): Promise<void> {
     const { driver, open, credentials } = await groupOf(this.clusters, context);
     if (await isGone(open.provider, nodeId)) return;
     // No notice: the members that stay nearly always have the same log, and a gap is reported and closed by a new backup.
-    const unarchived = open.cluster.busyWith?.kind === 'remove-node' ? await awaitUnarchivedLog(open, nodeId) : undefined;
+    const unarchived = how === 'for-good' ? await awaitUnarchivedLog(open, nodeId) : undefined;
     if (unarchived !== undefined) Context.current().log.warn(`${memberOf(open.cluster, nodeId).name} leaves its group before it has archived all of its log.`);
     await driver.leaveGroup(await engineNode(open, nodeId), credentials, LEAVE_TIMEOUT_MS, cancellationSignal());
   }

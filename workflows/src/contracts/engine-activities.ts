@@ -231,8 +231,8 @@ export interface GroupActivities {
   joinGroup(context: StepContext, nodeId: string, memberIds: readonly string[], how?: 'unless-group-is-down'): Promise<{ notice?: string } | undefined>;
   /** Updates the member list on each running node of `nodeIds`, without a restart. */
   rememberMembers(context: StepContext, nodeIds: readonly string[], memberIds: readonly string[]): Promise<void>;
-  /** The node leaves the group cleanly and stops. Does nothing if its machine is gone. */
-  leaveGroup(context: StepContext, nodeId: string): Promise<void>;
+  /** The node leaves the group cleanly and stops. Does nothing if its machine is gone. With `for-good`, it first archives its log. */
+  leaveGroup(context: StepContext, nodeId: string, how?: 'for-good'): Promise<void>;
   /** Throws `verification-failed` unless every member is writable, has a quorum, and sees exactly these members. */
   verifyGroup(context: StepContext, memberIds: readonly string[]): Promise<void>;
   /** Throws `quorum-at-risk` unless the remaining members are writable and form a majority of the current group. */

@@ -19,7 +19,8 @@ export const flushAny = async (cluster: ExistingCluster, flush: (nodeId: string)
       failures.push(error);
     }
   }
-  throw failures[0] ?? new ConditionNotMet('member-not-serving', `No node of ${cluster.name} can archive its log.`, undefined, false);
+  if (failures.length > 0) throw failures[0];
+  throw new ConditionNotMet('member-not-serving', `No node of ${cluster.name} can archive its log.`, undefined, false);
 };
 
 /** Why archiving fails or lags. A member that cannot be asked is left to the others, which take its turn. */

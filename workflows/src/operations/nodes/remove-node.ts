@@ -214,7 +214,7 @@ export const detachMember = (given: Leaving): void => {
     title: `Take ${node.name} out of the group, and stop it.`,
     nodes: [node],
     deadline: '5m',
-    do: ({ group }) => group.leaveGroup(node.id),
+    do: ({ group }) => group.leaveGroup(node.id, 'for-good'),
     undo: {
       title: `Rejoin ${node.name} to the group.`,
       do: ({ group }) => group.joinGroup(node.id, cluster.nodes.map(({ id }) => id), 'unless-group-is-down'),
