@@ -33,7 +33,10 @@ beforeEach(async () => {
     esac`,
   );
   // A round's first second is all of it.
-  folder.standIn('sleep', '[ -e role.json ] && rm role.json || echo 1 > role.json; echo $(($(cat clock) + 45)) > clock; [ "$(cat clock)" -lt "$(cat end)" ] || kill $PPID');
+  folder.standIn(
+    'sleep',
+    '[ -e role.json ] && rm role.json || echo 1 > role.json; echo $(($(cat clock) + 45)) > clock; [ "$(cat clock)" -lt "$(cat end)" ] || kill $PPID',
+  );
   folder.standIn('date', '[ "$1" = +%s ] && cat clock || echo "$(cat clock)000000000"');
   const files = { clock: '1000', view: VIEW, position: '0-1-9', 'data/binlog.1': '0-1-3,1-1-70', 'data/binlog.index': './binlog.1\n' };
   for (const [name, text] of Object.entries({ ...files, 'log/reached/other': '', 'binlog-archiver/client.cnf': '' })) folder.write(name, text);
@@ -41,7 +44,7 @@ beforeEach(async () => {
 });
 
 /** Another member has stored the log up to this position, with all commits before the time 5000. */
-const noteOfOther = (position: number, view = VIEW): void =>
+const noteOfOther = (position: number | string, view = VIEW): void =>
   folder.write(`log/reached/group-${TIMELINE}-0000000004-${folder.run(['cksum'], view).stdout.split(' ')[0]}-orders-2`, `5000 0-0-${position}\n`);
 
 /** Returns the stored segments as TIME-FROM-TO. */
@@ -64,6 +67,12 @@ it('takes over at once when the group has changed, and leaves out its own transa
 
 it('lets the others try first if its log would leave a gap', () => {
   noteOfOther(2, '0000000a-1\t6\n');
+  expect(afterRounds(3)).toEqual([]);
+  expect(afterRounds(4)).toEqual(['1270000-3-9']);
+});
+
+it('uses nothing of a note that holds more than GTIDs', () => {
+  noteOfOther("5'", '0000000a-1\t6\n');
   expect(afterRounds(3)).toEqual([]);
   expect(afterRounds(4)).toEqual(['1270000-3-9']);
 });

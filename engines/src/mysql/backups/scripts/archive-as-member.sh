@@ -35,7 +35,7 @@ note_as_member() {
   last=$name noted_at=$(date +%s) noted_view=$view
   last_at=$noted_at
 }
-note_if_due() { [ "$noted_view" = "$view" ] && [ $(($(date +%s) - noted_at)) -lt "$note_seconds" ] || note_as_member; }
+note_if_due() { if [ "$noted_view" != "$view" ] || [ $(($(date +%s) - noted_at)) -ge "$note_seconds" ]; then note_as_member; fi; }
 
 # advance_to FILE POSITION: the archive has all that precedes the file.
 advance_to() {
@@ -43,14 +43,19 @@ advance_to() {
   stored=$gtids archived=$2
 }
 
+# Any node may have written the note, and its text gets into statements.
+read_note() {
+  rm -f binlog-archiver/note
+  "$repository" pull "$last" "$PWD/binlog-archiver/note" && read -r complete stored < binlog-archiver/note || return
+  case $complete in '' | 0* | *[!0-9]*) return 1 ;; esac
+  case $stored in *[!0-9A-Za-z_:,-]*) return 1 ;; esac
+}
+
 find_oldest() { read -r oldest < data/binlog.index && oldest=${oldest##*/} && from=$(position_before "$oldest"); }
 
 take_over() {
-  complete=$first_time stored='' is_read=1
-  if [ -n "$last" ]; then
-    rm -f binlog-archiver/note
-    "$repository" pull "$last" "$PWD/binlog-archiver/note" && read -r complete stored < binlog-archiver/note || is_read=''
-  fi
+  is_read=1
+  if [ -z "$last" ] || ! read_note; then complete=$first_time stored='' is_read=''; fi
   find_oldest || return
   if [ -n "$last" ] && { [ -z "$is_read" ] || [ "$from" -gt "$(echo "$stored" | count)" ]; }; then
     is_flushing || passed=$((passed + 1))

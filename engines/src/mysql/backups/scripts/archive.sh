@@ -11,7 +11,7 @@ batch_files=32
 # Of a group's files about whose time nothing is known.
 first_time=1000
 stored='' covered=0
-ask() { timeout 60 "$client" --defaults-file=binlog-archiver/client.cnf --batch --raw --skip-column-names --execute="$1"; }
+ask() { timeout 60 "$client" --defaults-file=binlog-archiver/client.cnf --batch --raw --skip-column-names --execute="$1" --binary-mode; }
 count() { tr -d '][ \n' | tr , '\n' | awk -F: "$count_gtids"; }
 # Adds what the archive of a group has, and leaves out what a member of Galera has written only for itself.
 with_stored() {
