@@ -34,7 +34,7 @@ export const GATE = {
     ...of('contract', 'cdc-mysql mariadb', 'parameters-mysql mariadb', 'live-upgrade-mysql mariadb-10.11-11.8', 'major-upgrade-in-place mariadb-10.11-11.8'),
   ],
   opensearch: ['journey/opensearch', 'contract/peers-opensearch'],
-  galera: ['journey/galera', 'contract/engine-groups mariadb'],
+  galera: ['journey/galera', 'contract/engine-groups mariadb', 'contract/backups-mysql mariadb-group'],
   'group-replication': ['journey/group-replication', 'contract/engine-groups mysql', 'contract/backups-mysql mysql-group'],
   'mysql-upgrades': of('contract', 'upgrade-trial-mysql', 'migration-mysql-versions', 'live-upgrade-mysql mysql-8.4-9.7'),
   ssh: [

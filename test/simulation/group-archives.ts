@@ -21,7 +21,9 @@ export const GROUP_ARCHIVES = {
       const { id: clusterId } = simulation.cluster();
       const { archiveId } = backupsOf(simulation);
       const meta = { actor: 'token:admin', correlationId: 'earlier' };
-      await simulation.store.append(backupsStream(clusterId), 'any', [{ id: randomUUID(), type: 'LogArchiveChosen', schemaVersion: 1, meta, data: { clusterId } }]);
+      await simulation.store.append(backupsStream(clusterId), 'any', [
+        { id: randomUUID(), type: 'LogArchiveChosen', schemaVersion: 1, meta, data: { clusterId } },
+      ]);
       assert.equal(backupsOf(simulation).archiveId, undefined);
       await simulation.until(() => backupsOf(simulation).archiveId === archiveId, 60_000);
     },

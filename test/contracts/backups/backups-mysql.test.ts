@@ -1,6 +1,6 @@
 import { renameSync, rmSync, writeFileSync } from 'node:fs';
 import { jest } from '@jest/globals';
-import { type EngineNode, type LogArchiving, type ServerBackup } from '@holdfast/domain';
+import { type EngineNode, type ServerBackup } from '@holdfast/domain';
 import { findEngine } from '@holdfast/engines/specs';
 import { GaleraEngine, GroupReplicationEngine, MARIADB, MYSQL, MysqlEngine } from '@holdfast/engines/mysql';
 import { holdsSoon } from '../../support/holds-soon.js';
@@ -23,7 +23,7 @@ const engine = new MysqlEngine(software === 'mariadb' ? MARIADB : MYSQL);
 const groupEngine = software === 'mariadb' ? new GaleraEngine() : new GroupReplicationEngine();
 const scene = new BackupScene(group ? groupEngine : engine, version, [PORT, ...(findEngine(software)?.traits?.peerPorts?.['multi-primary'] ?? [])], CREDENTIALS);
 const harness = mysqlHarness(software, version, async (name) => (await scene.installed(name)).machine, () => scene.close());
-const log = engine.backups.log as LogArchiving;
+const log = engine.backups.log;
 let first: EngineNode, second: EngineNode, backup: ServerBackup;
 
 /** The first column of an answer, by default of a restored cluster. */

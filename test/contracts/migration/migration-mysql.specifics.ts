@@ -305,14 +305,14 @@ const afterwards = (): void => {
     const { backups } = engine();
     const store = await folderRepository();
     const on = async (node: EngineNode) => ({ node, credentials: CREDENTIALS, repository: await store.repository.attach(node.machine), signal: never() });
-    await backups.log!.start(job.target, CREDENTIALS, (await on(job.target)).repository);
+    await backups.log.start(job.target, CREDENTIALS, (await on(job.target)).repository);
     const backup = await backups.take({ ...(await on(job.target)), prefix: 'backups/one/' });
     await asUser(job.target, ADMIN, "CALL holdfast.create_user('newcomer', 'secret')");
     await order(900_001);
     const at = Math.floor(Date.now() / 1000) * 1000 + 1000;
     await soon(async () => expect(Date.now()).toBeGreaterThan(at));
     await order(900_002);
-    await backups.log!.flush(job.target, CREDENTIALS, never());
+    await backups.log.flush(job.target, CREDENTIALS, never());
     await soon(async () => expect(values(await sql(LATE))).toEqual([900_001, 900_002]));
     expect(await sql("SELECT 1 FROM mysql.user WHERE User = 'newcomer'")).toEqual([]);
     if (isMariadb) expect(Number(values(await ask(job.target, 'SELECT NEXTVAL(shop.tickets)')))).toBeGreaterThan(1);
@@ -324,7 +324,7 @@ const afterwards = (): void => {
     const remains = "SELECT User FROM mysql.user WHERE User LIKE 'holdfast_apply%' UNION ALL SELECT SCHEMA_NAME FROM information_schema.SCHEMATA WHERE SCHEMA_NAME LIKE 'holdfast_m%'";
     expect(await asUser(node, NEW_CREDENTIALS.superuser, remains)).toEqual([]);
     await harness.nodes.engine.halt(node);
-    await backups.log!.stop(job.target, CREDENTIALS);
+    await backups.log.stop(job.target, CREDENTIALS);
     store.destroy();
   }, TEST_MS);
 
