@@ -89,7 +89,8 @@ it('the support matrix says works only for what the gate runs, and keeps preview
 it.each([
   ['ssh', 'pointInTimeRecovery', true],
   ['shards', 'sharding', true],
-  ['galera', 'pointInTimeRecovery', false],
+  ['galera', 'pointInTimeRecovery', true],
+  ['galera', 'changeCapture', false],
   ['valkey', 'pool', false],
   ['clickhouse', 'encryption:sharded', false],
 ] as const)('the support matrix credits the journey %s with %s: %s', (name, feature, isCredited) => {

@@ -69,7 +69,7 @@ const nameOf = ({ engine, version }) => `${engine.title} ${version}`;
 const IN_CHAPTERS = {
   single: [],
   'primary-replica': ['async', 'sync', 'onlineAdd', 'pointInTimeRecovery', 'pool', 'extensions', 'changeCapture'],
-  'multi-primary': ['onlineAdd'],
+  'multi-primary': ['onlineAdd', 'pointInTimeRecovery'],
   sharded: ['async', 'sync', 'onlineAdd', 'sharding'],
 };
 

@@ -12,12 +12,13 @@ const titlesOf = (features: readonly Feature[]): string => features.map((feature
 
 /** The untested features that a cluster of this shape has, or can be given. */
 const untestedIn = (engine: CatalogueEngine, choice: Choice): Feature[] => {
-  const { hasShardPrimaries, hasOnePrimary, agreesOnCommits } = topologyOf(choice);
+  const { hasShardPrimaries, hasOnePrimary, agreesOnCommits, archivesLog } = topologyOf(choice);
   const absent: Feature[] = [
     ...CLUSTER_MODES.filter((mode) => mode !== choice.mode).flatMap((mode) => [mode, `encryption:${mode}` as const]),
     ...(['async', 'sync'] as const).filter((kind) => agreesOnCommits || kind !== choice.replication),
     ...(hasShardPrimaries ? [] : (['sharding'] as const)),
-    ...(hasOnePrimary ? [] : (['pointInTimeRecovery', 'pool'] as const)),
+    ...(archivesLog ? [] : (['pointInTimeRecovery'] as const)),
+    ...(hasOnePrimary ? [] : (['pool'] as const)),
     // The operations that add these warn of them.
     ...(choice.extensions === undefined ? (['extensions'] as const) : []),
     'changeCapture',
