@@ -143,7 +143,7 @@ export const BELONGINGS = {
     ...ALWAYS_KEPT,
     isIn: ({ standby }) => standby !== undefined,
     ...inNewClusters(left('It is no standby. It takes writes, and has only what its backups had.')),
-    export: left('That it is a standby is left out.'),
+    export: kept('What it takes from its source is left out, such as parameters and users. So is a stop at a time.'),
   },
   standbys: {
     ...ALWAYS_KEPT,

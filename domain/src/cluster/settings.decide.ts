@@ -41,6 +41,7 @@ export const decideSettings = (cluster: Cluster, settings: SettingsChange, now?:
   const changes = Object.fromEntries(Object.entries(settings).filter(([name, value]) => value !== undefined && JSON.stringify(cluster[name as keyof ClusterSettings] ?? []) !== JSON.stringify(value))) as Partial<ClusterSettings>;
   const { autoFailover, maxLossBytes, failoversPerHour } = settings;
   if ((autoFailover ?? maxLossBytes ?? failoversPerHour) !== undefined && !hasManagedFailover(cluster)) {
+    if (cluster.standby !== undefined) return refuse('conflict', 'no-failover-here', `Cluster ${cluster.name} is a standby, and has no failover.`);
     return refuse('conflict', 'no-failover-here', `Cluster ${cluster.name} is ${cluster.mode}: ${isSingleNode(cluster) ? 'it has no replica that could take over' : 'its servers handle failover themselves'}.`);
   }
   if (settings.replaceAfterMs !== undefined && replaceAfterMsOf(cluster) === undefined) {

@@ -82,7 +82,12 @@ func (r clusterResource) refresh(ctx context.Context, state values) (digest stri
 
 // matches asks whether the cluster has what one attribute says. Asked together, a refusal of one would hide the others.
 func (r clusterResource) matches(ctx context.Context, cluster values, name string) (bool, error) {
-	comparison, err := r.api.Compare(ctx, documentOf(values{"name": cluster["name"], name: cluster[name]}), nil)
+	asked := values{"name": cluster["name"], name: cluster[name]}
+	// The delay of a standby that has taken over is no difference.
+	if name == "delay" && cluster.has("standby_of") {
+		asked["standby_of"] = cluster["standby_of"]
+	}
+	comparison, err := r.api.Compare(ctx, documentOf(asked), nil)
 	if faultsOf(err) != nil {
 		return false, nil
 	}

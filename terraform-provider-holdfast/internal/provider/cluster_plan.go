@@ -17,9 +17,9 @@ import (
 	"terraform-provider-holdfast/internal/api"
 )
 
-// Refusals that a host or a cloud account of the same apply may lift.
+// Refusals that a host, a cloud account or a standby's source of the same apply may lift.
 var liftedByOtherResources = []string{
-	"unknown-host", "not-enough-machines", "not-enough-zones", "host-too-small", "no-cloud-account", "unknown-cloud-account",
+	"unknown-host", "not-enough-machines", "not-enough-zones", "host-too-small", "no-cloud-account", "unknown-cloud-account", "unknown-source",
 }
 
 var refusalsOfNames = []string{"invalid-name", "name-in-use", "name-taken"}

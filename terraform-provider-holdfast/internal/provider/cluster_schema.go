@@ -47,7 +47,9 @@ func (p presence) objects(description string, fields attributes) schema.Attribut
 
 // documentAttributes are the fields of a cluster's document, except its name, databases, users and secrets.
 var documentAttributes = attributes{
-	"engine":             kept.text("Needed to create the cluster. It cannot change."),
+	"standby_of":         kept.text("Creates the cluster as a standby of the one with this name. No apply switches sites or detaches it."),
+	"delay":              kept.text("How late a standby applies commits, such as `4h`, or `0`. Shortening it needs `data-loss`."),
+	"engine":             kept.text("Needed to create a cluster that is no standby. It cannot change."),
 	"version":            kept.text("The major version. A higher one starts an upgrade."),
 	"mode":               kept.text("`single`, `primary-replica`, `multi-primary` or `sharded`."),
 	"nodes":              kept.number("The number of nodes."),

@@ -50,6 +50,7 @@ const configurationOf = (cluster: ExistingCluster): object => {
     pool: pool && (pool.mode ?? 'transaction'),
     acme: pool?.publicCertificate && true,
     settings: Object.fromEntries(Object.keys(SETTINGS).map((name) => [name, cluster[name as keyof ClusterSettings]])),
+    ...(cluster.standby && { source: cluster.standby.sourceId }),
     window: scheduleOf(cluster).window,
     // Stands for what only the servers know, such as users and databases, and for a change that has just begun.
     lastOperation: Object.values(cluster.operations).findLast(({ kind }) => !ROUTINE_OPERATIONS.has(kind)),

@@ -5,6 +5,7 @@ import {
   CLUSTER_MODES,
   CLUSTER_NAME_PATTERN,
   CLUSTER_NAME_RULE,
+  DELAY_MS_MAX,
   FAILOVERS_PER_HOUR_MAX,
   MAX_LAG_RANGE_MS,
   NODES_MAX,
@@ -188,6 +189,8 @@ const pairs = (value: z.ZodType, entriesMax: number): z.ZodType =>
 export const clusterDocument = fieldsOf(
   { name: clusterName.meta({ description: 'Identifies the cluster. Another name is another cluster.' }) },
   {
+    standbyOf: clusterName.meta({ description: 'Creates the cluster as a standby of this one. It never switches sites or detaches a standby.' }),
+    delay: duration(between(0, DELAY_MS_MAX, 'A delay is at most 7 days.')).meta({ description: 'How late a standby applies commits, such as `4h`, or 0.' }),
     ...ofDeployment('engine'),
     version: z.union([text, z.number()], { error: 'Expected a version such as "18".' }).meta({ description: 'Major version. A newer one is an upgrade.' }),
     mode: wordOf(CLUSTER_MODES).meta({ description: 'The topology. Default: chosen by the number of nodes.' }),

@@ -75,11 +75,13 @@ export interface Compared extends ClusterComparison {
   readonly id: string | undefined;
   readonly busyWith: string | undefined;
   readonly precondition: Readonly<Record<string, string>>;
+  /** It is a new standby, and earlier documents change its source first. */
+  readonly awaitsSource?: boolean;
 }
 
 export const viewComparison = (compared: Compared): Comparison => {
   const { name, id, result, refusals, notes, busyWith, precondition } = compared;
-  const changes = compared.changes.map((each, at) => viewChange(each, compared, at === 0 && busyWith === undefined));
+  const changes = compared.changes.map((each, at) => viewChange(each, compared, at === 0 && busyWith === undefined && compared.awaitsSource !== true));
   const agreed = compared.changes.map(({ key, secrets = [], planned }, at) => [
     key,
     changes[at]?.request,
@@ -91,9 +93,12 @@ export const viewComparison = (compared: Compared): Comparison => {
 
 const viewChange = (planned: PlannedChange, { name, id, precondition }: Compared, isReady: boolean): Change => {
   const { key, field, summary, destroys, call, secrets = [], warnings = [] } = planned;
+  const other = 'on' in call ? call.on?.cluster.id : undefined;
+  // A standby's source need not be as it was: the plan's hash covers what matters of it, and a name that is no longer free is refused.
+  const [target, headers] = other === undefined ? [id ?? name, precondition] : [other, {}];
   const requestTo = (route: string, body: object, nodeId = ''): Change['request'] => {
     const [method, path = ''] = route.split(' ');
-    return { method: method as 'POST', path: path.replace('{cluster}', id ?? name).replace('{node}', nodeId), headers: precondition, body: { ...body } };
+    return { method: method as 'POST', path: path.replace('{cluster}', target).replace('{node}', nodeId), headers, body: { ...body } };
   };
   const common = { key, field, summary, destroys, ...(!isReady && { isEstimate: true as const }), ...(secrets.length > 0 && { secrets: [...secrets] }) };
   if ('route' in call) return { ...common, expectedWritePauseMs: 0, warnings: [...warnings], request: requestTo(call.route, call.body) };
@@ -102,7 +107,7 @@ const viewChange = (planned: PlannedChange, { name, id, precondition }: Compared
   const { plan, planHash, input: completed } = planned.planned as NonNullable<PlannedChange['planned']>;
   const agreement = isReady ? { planHash } : {};
   const { confirm } = completed as { readonly confirm?: string };
-  const cluster = operation.route.includes('{cluster}') ? { cluster: id ?? name } : {};
+  const cluster = operation.route.includes('{cluster}') ? { cluster: target } : {};
   const atRisk = destroys !== undefined || plan.dataAtRisk.startsWith('Nothing') ? [] : [`At risk: ${plan.dataAtRisk}`];
   return {
     ...common,

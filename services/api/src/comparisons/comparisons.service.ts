@@ -5,9 +5,11 @@ import {
   NO_BACKUPS,
   readBackups,
   clusterToPlan,
+  type Cluster,
   type DefaultRepository,
   type ExistingCluster,
   type NamePage,
+  type OperationRequest,
   type Policy,
 } from '@holdfast/domain';
 import { traitsOf } from '@holdfast/engines/specs';
@@ -26,7 +28,7 @@ import { Problem, toProblem } from '../problems/problem.js';
 import { readPolicies } from '../proposals/policy-checks.js';
 import { SqlNodes } from '../sql/sql-nodes.js';
 import type { ComparisonBody } from './cluster-file.js';
-import { viewComparison, type ClusterExport, type Comparison } from './comparison.view.js';
+import { viewComparison, type ClusterExport, type Compared, type Comparison } from './comparison.view.js';
 import type { PlanBudget } from './plan-budget.js';
 
 /** Clusters that one request compares at a time. It bounds the reads of the event store, and the questions to servers. */
@@ -47,6 +49,8 @@ interface Terms {
   readonly allow: readonly Consent[];
   readonly budget: PlanBudget;
   readonly policies: readonly Policy[];
+  /** By name, the documents whose comparison has begun. Each gives the state after its changes, if it has any. */
+  readonly projected: Map<string, Promise<ClusterState | undefined>>;
 }
 
 /** Gathers what the pure comparison needs. It changes nothing, and reads no secret of a cluster. */
@@ -62,12 +66,19 @@ export class ComparisonsService {
 
   async compare(context: RequestContext, { clusters, allow = [] }: ComparisonBody, budget: PlanBudget): Promise<Comparison[]> {
     requirePermission(context.token, 'cluster.read');
-    const terms = { allow, budget, policies: await readPolicies(this.ports.store, context.project) };
+    const terms: Terms = { allow, budget, policies: await readPolicies(this.ports.store, context.project), projected: new Map() };
+    const sources = new Set(clusters.map(({ standbyOf }) => standbyOf));
     const items: Comparison[] = [];
     const waiting = [...clusters.entries()].reverse();
     const work = async (): Promise<void> => {
       try {
-        for (let next = waiting.pop(); next !== undefined; next = waiting.pop()) items[next[0]] = await this.compareOne(context, next[1], terms);
+        for (let next = waiting.pop(); next !== undefined; next = waiting.pop()) {
+          const [at, wanted] = next;
+          const comparing = this.compareOne(context, wanted, terms);
+          // A failure ends the request where it is awaited below.
+          if (sources.has(wanted.name)) terms.projected.set(wanted.name, comparing.then(({ after }) => after).catch(() => undefined));
+          items[at] = viewComparison(await comparing);
+        }
       } finally {
         // After a failure the others stop, too.
         waiting.length = 0;
@@ -101,23 +112,42 @@ export class ComparisonsService {
     };
   }
 
-  private async compareOne(context: RequestContext, wanted: ClusterDocument, terms: Terms): Promise<Comparison> {
+  private async compareOne(context: RequestContext, wanted: ClusterDocument, terms: Terms): Promise<Compared> {
     terms.budget.requireClient();
+    // Read before the first wait, so that only an earlier document is found, and two never wait for each other.
+    const projection = terms.projected.get(wanted.standbyOf ?? '');
     const history = await this.locator.findByName(context, wanted.name);
     const cluster = history?.cluster.status === 'deleted' ? undefined : history?.cluster;
     const present = cluster && { cluster, backups: await readBackups(this.ports.store, cluster.id) };
-    const refusals = cluster === undefined ? releaseRefusals(history) : unreadableFields(context, wanted);
+    const projected = cluster === undefined ? await projection : undefined;
+    const source = cluster === undefined ? (projected ?? (await this.sourceOf(context, wanted))) : undefined;
+    const refusals = cluster ? unreadableFields(context, wanted) : [...releaseRefusals(history), ...(await this.formerSourceRefusals(context, wanted, history))];
     const compared: ClusterComparison =
-      refusals.length > 0 ? { result: 'refused', changes: [], refusals, notes: [] } : await this.compareWith(context, wanted, terms, history, present);
+      refusals.length > 0 ? { result: 'refused', changes: [], refusals, notes: [] } : await this.compareWith(context, wanted, { ...terms, source }, history, present);
     const notes = [...(await this.undeletionNotes(context, history)), ...compared.notes, ...permissionNotes(context, compared.changes)];
-    const busyWith = cluster?.busyWith?.operationId;
-    return viewComparison({ ...compared, notes, name: wanted.name, id: cluster?.id, busyWith, precondition: preconditionOf(present) });
+    // A source that is still being deployed can have a standby afterwards.
+    const busyWith = (cluster ?? (compared.result === 'refused' ? source?.cluster : undefined))?.busyWith?.operationId;
+    return { ...compared, notes, name: wanted.name, id: cluster?.id, busyWith, precondition: preconditionOf(present), awaitsSource: projected !== undefined };
+  }
+
+  private async sourceOf(context: RequestContext, { standbyOf }: ClusterDocument): Promise<ClusterState | undefined> {
+    const cluster = standbyOf === undefined ? undefined : (await this.locator.find(context, standbyOf))?.cluster;
+    return cluster === undefined || cluster.status === 'deleted' ? undefined : { cluster, backups: await readBackups(this.ports.store, cluster.id) };
+  }
+
+  /** The file of a site that was lost and deleted must not create an empty cluster beside the one that has its data. */
+  private async formerSourceRefusals(context: RequestContext, { name, standbyOf }: ClusterDocument, history?: ExistingHistory): Promise<DocumentRefusal[]> {
+    const { switchId, sourceId = '' } = history?.cluster.standby ?? {};
+    const heir = switchId === undefined || standbyOf !== undefined ? undefined : (await this.locator.load(context, sourceId))?.cluster;
+    if (heir === undefined || heir.status === 'deleted') return [];
+    const detail = `Cluster ${name} was deleted after ${heir.name} had taken its writes over, and would be empty. Give it standbyOf: ${heir.name}, or remove it.`;
+    return [{ field: 'name', code: 'sites-switched', detail }];
   }
 
   private async compareWith(
     context: RequestContext,
     wanted: ClusterDocument,
-    { allow, budget, policies }: Terms,
+    { allow, budget, policies, source }: Terms & { readonly source: ClusterState | undefined },
     history: ExistingHistory | undefined,
     present: ClusterState | undefined,
   ): Promise<ClusterComparison> {
@@ -127,7 +157,9 @@ export class ComparisonsService {
       policies,
       now: new Date(),
       defaultFolder: this.ports.backups.defaultFolder,
-      defaultRepository: await this.defaultRepositoryFor(context, wanted, present),
+      source,
+      sites: cluster && (cluster.standby ?? cluster.standbys) && (await this.locator.sitesOf(cluster)),
+      defaultRepository: await this.defaultRepositoryFor(context, { provider: source?.cluster.provider, ...wanted }, present),
       accountName: wanted.account === undefined ? undefined : cluster && (await this.accountNameOf(cluster)),
       unhealthyIds: cluster && mayLoseNodes(wanted, cluster) ? await this.unhealthyIdsOf(cluster) : [],
       zones: cluster && mayLoseNodes(wanted, cluster) ? await this.hosts.zonesOf(cluster) : {},
@@ -139,11 +171,14 @@ export class ComparisonsService {
 
   /** Plans as the operations' own routes do, so that those accept the first change with its hash. */
   private plannerFor(context: RequestContext, history: ExistingHistory | undefined, budget: PlanBudget): Planner {
-    return async ({ operation, input, nodeId }, cluster) => {
+    return async ({ operation, input, nodeId, on }, own) => {
       await budget.takeOne();
+      const cluster = on?.cluster ?? own;
       const named = cluster && { version: 0, position: '', requestedAt: '', changedAt: '', clusterId: cluster.id, cluster };
       try {
-        const planned = await this.planner.plan((state) => requestOf(operation, state, input, { node: nodeId }), named ?? history, context, cluster?.id ?? '');
+        const ask = (state: Cluster): OperationRequest => requestOf(operation, state, input, { node: nodeId });
+        const target = on === undefined ? (cluster?.id ?? '') : { ...on, now: new Date(), reading: {} };
+        const planned = await this.planner.plan(ask, named ?? history, context, target);
         const { request, plan, planHash } = planned;
         return { shape: clusterToPlan(planned.cluster, request, planned.context), input: request.input, plan, planHash, offer: planned.context.offer };
       } catch (error) {

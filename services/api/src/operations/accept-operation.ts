@@ -2,7 +2,7 @@ import {
   acceptanceFacts, clusterStream, clusterToPlan, decideOperation, DEFAULT_PROJECT, DuplicateFact, inputReference, makesCluster, modeWithNodes,
   operationIdOf, portsOfNode, PROPOSALS_FOLD, proposalsStream, scopeOfAddition, scopeOfBorrowing, VersionConflict, withoutPriceDate, type Cluster,
   type ClusterEvent, type DeployClusterInput, type EventStore, type ExpectedVersion, type OperationContext, type OperationPlan, type OperationRequest,
-  needsSecondPerson, type ClusterReadings, type OperatorVerb, type RecordedFact, type Secrets, type SupplyScope,
+  needsSecondPerson, type ClusterReadings, type OperatorVerb, type RecordedFact, type Secrets, type SupplyScope, type BackupSubject,
 } from '@holdfast/domain';
 import { specOf } from '@holdfast/engines/specs';
 import { digestOf } from '@holdfast/infra/digest';
@@ -85,6 +85,9 @@ export interface PlannedOperation {
   readonly needs: NeededPermission | undefined;
 }
 
+/** The id or name of the cluster in a request's route, or a state that it is projected to have. */
+type Target = string | BackupSubject;
+
 interface Resolved extends Pick<OperationContext, 'nodesBefore'> {
   readonly request: OperationRequest;
   readonly history: ExistingHistory | undefined;
@@ -104,7 +107,7 @@ export class OperationPlanner {
   ) {}
 
   /** Throws the refusal as a problem. @param named the cluster that `target` names, if any */
-  async plan(makeRequest: (cluster: Cluster) => OperationRequest, named: ExistingHistory | undefined, { address, project }: Pick<RequestContext, 'address' | 'project'>, target: string): Promise<PlannedOperation> {
+  async plan(makeRequest: (cluster: Cluster) => OperationRequest, named: ExistingHistory | undefined, { address, project }: Pick<RequestContext, 'address' | 'project'>, target: Target): Promise<PlannedOperation> {
     const { request: resolved, history, needs, scope, nodesBefore } =
       await this.resolve({ project }, makeRequest(named?.cluster ?? { status: 'absent' }), named, target);
     const cluster = history?.cluster ?? { status: 'absent' };
@@ -122,7 +125,7 @@ export class OperationPlanner {
   }
 
   /** Completes a request from the backups of the cluster that it names. A restore then acts on another cluster: the one that it makes. */
-  private async resolve(caller: InProject, { kind, input }: OperationRequest, named: ExistingHistory | undefined, target: string):
+  private async resolve(caller: InProject, { kind, input }: OperationRequest, named: ExistingHistory | undefined, target: Target):
     Promise<Resolved> {
     const { withBackups, withReadings } = operationNamed(kind);
     if (withReadings !== undefined && named !== undefined) {
@@ -133,7 +136,7 @@ export class OperationPlanner {
       return { request: { kind, input: completed }, needs, history: named };
     }
     if (withBackups === undefined) return { request: { kind, input }, history: named };
-    const subject = await this.locator.findBackups(caller, target);
+    const subject = typeof target === 'string' ? await this.locator.findBackups(caller, target) : target;
     const resolved = withBackups(input, subject);
     if (resolved.refusal !== undefined) throw refused(resolved.refusal);
     const { input: completed, needs } = resolved as { input: object; needs?: NeededPermission };

@@ -62,6 +62,8 @@ const isOfEarlierRun = async (api: HoldfastApi, wanted: WantedCluster, operation
 /** The fields of a document that can start an operation, by its route below the cluster. */
 const CAUSES: Readonly<Record<string, readonly string[]>> = {
   'POST /v1/clusters': ['name'],
+  'POST standbys': ['standbyOf'],
+  'POST standby/replay': ['delay'],
   'PUT allowlist': ['allowlist'],
   'POST nodes': ['nodes', 'shards', 'replicasPerShard'],
   'DELETE nodes/{node}': ['nodes', 'shards', 'replicasPerShard'],

@@ -33,7 +33,9 @@ export const carryOut = async (given: Run, { wanted, comparison: shown }: Compar
   for (let [change] = comparison.changes; change !== undefined; [change] = comparison.changes) {
     stopIfInterrupted(run);
     const entry = plannedAs(report, change) as ChangeReport;
-    const lost = await attempt(run, wanted, report.name, change, entry);
+    // A standby was planned for its source as the earlier changes would leave it. Only a new comparison has a request that may be sent.
+    const isProjected = comparison === shown && change.isEstimate === true;
+    const lost = isProjected ? undefined : await attempt(run, wanted, report.name, change, entry);
     const [code, isFirst] = [lost?.problem.code, comparison === shown];
     if (isPinned && (code === 'cluster-changed' || (code === 'plan-changed' && isFirst))) throw changedByOthers(report.name, '');
     if (lost !== undefined && ++lostRaces > LOST_RACES_MAX + report.changes.length) throw new CliFailure(lost.exitCode, lost.problem, REPEAT);
@@ -45,7 +47,7 @@ export const carryOut = async (given: Run, { wanted, comparison: shown }: Compar
     for (const each of gone) each.status = 'done-elsewhere';
     // Another run of the same file would have made a planned change. Going on could overwrite what the plan did not show.
     if (isFirst && code === 'cluster-changed' && gone.length === 0) throw changedByOthers(report.name, '');
-    if (isPinned && report.changes.every(isPending) && comparison.hash !== shown.hash) throw changedByOthers(report.name, '');
+    if (isPinned && !isProjected && report.changes.every(isPending) && comparison.hash !== shown.hash) throw changedByOthers(report.name, '');
   }
 };
 

@@ -17,6 +17,7 @@ import { priorities } from './priorities.js';
 import { retention } from './retention.js';
 import { size } from './size.js';
 import { createdObjects, droppedObjects, protectionOffForDrops } from './sql-objects.js';
+import { asOfSite, delay, sites, standbyCreationOf, standbyRefusals, takeOverRefusals } from './standby.js';
 import { version } from './version.js';
 
 /**
@@ -25,7 +26,7 @@ import { version } from './version.js';
  * An upgrade follows all other operations, since most are refused until a person has finished it.
  */
 const ASPECTS: readonly Aspect[] = [
-  ...[protectionOn, allowlist, supportLevel, retention, backups, secondRepository, window],
+  ...[protectionOn, allowlist, supportLevel, retention, backups, secondRepository, window, sites, delay],
   ...[addedNodes, priorities, removedSpareReplicas, size, extensions, parameters, replication, pool, acme, addressOn, settings],
   ...[createdObjects, capture, protectionOffForDrops, droppedObjects, removedNodes],
   ...[version, alternativeNames, protectionOff, mode],
@@ -57,6 +58,8 @@ export interface ClusterComparison {
   readonly changes: readonly PlannedChange[];
   readonly refusals: readonly DocumentRefusal[];
   readonly notes: readonly string[];
+  /** The projected state, if there are changes. */
+  readonly after?: ClusterState | undefined;
 }
 
 /**
@@ -65,7 +68,7 @@ export interface ClusterComparison {
  * @param present undefined if the name is free
  */
 export const compareCluster = async (
-  wanted: ClusterDocument,
+  given: ClusterDocument,
   present: ClusterState | undefined,
   surroundings: Surroundings,
   planner: Planner,
@@ -73,7 +76,8 @@ export const compareCluster = async (
   const { name, status, busyWith } = present?.cluster ?? {};
   const waiting = (result: 'create' | 'change', note: string): ClusterComparison => ({ result, changes: [], refusals: [], notes: [note] });
   if (busyWith?.kind === DELETION) return waiting('create', `Cluster ${name} is being deleted. Afterwards the document would create a new, empty one.`);
-  const fixed = present === undefined ? [] : fixedFieldRefusals(wanted, present.cluster, surroundings);
+  const wanted = present === undefined ? given : asOfSite(given, present.cluster, surroundings);
+  const fixed = [...standbyRefusals(given, present?.cluster, surroundings), ...(present ? fixedFieldRefusals(wanted, present.cluster, surroundings) : [])];
   if (fixed.length > 0) return { result: 'refused', changes: [], refusals: fixed, notes: [] };
   if (status === 'deploying') return waiting('change', `Cluster ${name} is being deployed, and can be compared when that has ended.`);
 
@@ -83,7 +87,8 @@ export const compareCluster = async (
   const refused = [...left, ...walk.missingConsents].flatMap((finding) => ('refusal' in finding ? [finding] : []));
   // The state is in flux while an operation runs, so what it forbids now may be possible afterwards.
   const postponed = busyWith === undefined ? [] : refused.filter(({ isFinal }) => !isFinal);
-  const refusals = refused.filter((finding) => !postponed.includes(finding)).map(({ refusal }) => refusal);
+  const switched = present === undefined ? [] : takeOverRefusals(wanted, present.cluster, walk.changes);
+  const refusals = switched.length > 0 ? switched : refused.filter((finding) => !postponed.includes(finding)).map(({ refusal }) => refusal);
   const notes = [
     ...(status === 'stopped' ? [`Cluster ${name} is stopped, and stays so.`] : []),
     ...postponed.map(({ refusal }) => `${refusal.field} is compared again after ${busyWith?.kind}. ${refusal.detail}`),
@@ -91,7 +96,7 @@ export const compareCluster = async (
   ];
   if (refusals.length > 0) return { result: 'refused', changes: [], refusals, notes };
   const result = present === undefined ? 'create' : walk.changes.length + postponed.length > 0 ? 'change' : 'unchanged';
-  return { result, changes: walk.changes, refusals, notes };
+  return { result, changes: walk.changes, refusals, notes, after: walk.after };
 };
 
 interface Asked {
@@ -111,7 +116,7 @@ const ASKED_CONSENTS: Readonly<Record<string, Asked>> = {
 };
 
 /** The operations' names of fields that the document calls otherwise. */
-const DOCUMENT_FIELDS: Readonly<Record<string, string>> = { allow: 'allowlist', preview: 'version', noBackups: 'backups' };
+const DOCUMENT_FIELDS: Readonly<Record<string, string>> = { allow: 'allowlist', preview: 'version', noBackups: 'backups', delayMs: 'delay' };
 
 const faultsIn = ({ code, detail, extra }: Refusal): readonly Partial<Fault>[] => (extra?.['errors'] as Fault[] | undefined) ?? [{ code, detail }];
 
@@ -120,6 +125,7 @@ type Attempt = { readonly state: ClusterState } | { readonly findings: readonly 
 class Walk {
   readonly changes: PlannedChange[] = [];
   readonly missingConsents: Finding[] = [];
+  after: ClusterState | undefined;
   /** By key. Planning may ask machines, so a refused step is tried again only when the cluster has changed. */
   private readonly refusedOn = new Map<string, { readonly cluster: ExistingCluster; readonly attempt: Attempt }>();
   private machinesTaken = 0;
@@ -133,12 +139,15 @@ class Walk {
   /** Collects the changes, and returns the refusals and notes that are left after the last. */
   async from(present: ClusterState | undefined): Promise<readonly Finding[]> {
     let attempt: Attempt = present === undefined ? await this.deploy() : { state: present };
-    while ('state' in attempt) attempt = await this.next(attempt.state);
+    while ('state' in attempt) {
+      if (this.changes.length > 0) this.after = attempt.state;
+      attempt = await this.next(attempt.state);
+    }
     return attempt.findings;
   }
 
   private async deploy(): Promise<Attempt> {
-    const finding = deploymentOf(this.wanted);
+    const finding = this.wanted.standbyOf === undefined ? deploymentOf(this.wanted) : standbyCreationOf(this.wanted, this.surroundings);
     return 'step' in finding ? this.attempt(finding.step, undefined) : { findings: [finding] };
   }
 
@@ -191,14 +200,15 @@ class Walk {
       return { findings: explained === undefined ? findingsOf(planned.refusal, state && step.field) : [explained] };
     }
     const { summary } = readRunbook(call.operation, givenOf(call.operation, planned.shape, planned.input));
-    const reviewed = review?.(summary);
+    const outcome = { ...summary, shape: planned.shape, input: planned.input };
+    const reviewed = review?.(outcome);
     if (reviewed !== undefined && !('dataLoss' in reviewed)) return { findings: [reviewed] };
     const lacking = this.takeMachines(summary, planned.offer);
     if (lacking !== undefined) return { findings: [refusedAt(step.field, lacking)] };
     for (const [consent, why, field] of reasons) this.require(consent, why, field);
     this.requireOwnConsents({ ...step, ...reviewed });
     this.changes.push({ ...change, call, planned });
-    const next = after(state as ClusterState, { ...summary, shape: planned.shape });
+    const next = after(state as ClusterState, outcome);
     return { state: step.maySwitchOver === true ? withPlannedSwitchovers(next, planned.plan) : next };
   }
 

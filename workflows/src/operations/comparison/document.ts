@@ -13,6 +13,10 @@ import type {
 /** A field that is absent is left alone. */
 export interface ClusterDocument extends SettingsChange {
   readonly name: string;
+  /** The source's name. */
+  readonly standbyOf?: string;
+  /** Milliseconds. */
+  readonly delay?: number;
   readonly engine?: string;
   /** A number if the file had no quotes: `8.0` arrives as 8. */
   readonly version?: string | number;

@@ -27,6 +27,7 @@ import { SQL_OBJECTS_MAX } from './document.js';
 import { defined, type ClusterState, type Surroundings } from './findings.js';
 import { poolOf } from './settings.js';
 import { GIB } from './size.js';
+import { SOURCE_FIELDS } from './standby.js';
 
 /** Fields as a file has them. Undefined ones are dropped. */
 type Fields = Readonly<Record<string, unknown>>;
@@ -39,7 +40,7 @@ export const exportCluster = (
   const notes: string[] = [];
   const note: Note = (sentence) => void notes.push(sentence);
   const { cluster } = state;
-  const { name, engine, version, provider, region, locale, encoding, extensions, hostLabels, zones, endpointOnNodes } = cluster;
+  const { name, engine, version, provider, region, locale, encoding, extensions, hostLabels, zones, endpointOnNodes, standby } = cluster;
   const { window } = scheduleOf(cluster);
   const repositories = repositoriesOf(state, surroundings);
   const second = secondOf(state.backups);
@@ -48,6 +49,7 @@ export const exportCluster = (
   const ranked = cluster.nodes.filter(({ priority }) => priority !== undefined);
   const belongings: Record<Exclude<KeptBy<'export'>, keyof ClusterSettings>, Fields> = {
     endpointOnNodes: placeOf(cluster, note),
+    standby: { standbyOf: standby?.sourceName, delay: durationOf(standby?.delayMs) },
     hostLabels: { hostLabels },
     zones: { zones },
     priorities: ranked.length === 0 ? {} : { priorities: Object.fromEntries(ranked.map((node) => [node.name, node.priority])) },
@@ -79,6 +81,7 @@ export const exportCluster = (
     ...sizeOf(cluster, note),
     ...Object.fromEntries(Object.values(belongings).flatMap((fields) => Object.entries(fields))),
     ...settingsOf(cluster),
+    ...(standby && Object.fromEntries(SOURCE_FIELDS.map((field) => [field, undefined]))),
   });
   return { document, notes: [...notes, ...transferWarnings(specOf(engine), 'export', cluster)] };
 };

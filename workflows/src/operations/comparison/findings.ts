@@ -44,6 +44,10 @@ export interface Surroundings {
   readonly pendingRestart?: readonly string[] | undefined;
   /** The name of the cluster's cloud account. */
   readonly accountName?: string | undefined;
+  /** For a free name with `standbyOf`: that cluster, as it will be when the standby is created. */
+  readonly source?: ClusterState | undefined;
+  /** The source that the cluster is or follows, and all standbys of that. */
+  readonly sites?: readonly ExistingCluster[] | undefined;
   readonly defaultRepository?: DefaultRepository | undefined;
   /** Where provider `local` keeps backups. */
   readonly defaultFolder: string;
@@ -53,6 +57,8 @@ export interface OperationCall {
   readonly operation: Operation;
   readonly input: Readonly<Record<string, unknown>>;
   readonly nodeId?: string;
+  /** The cluster in the operation's route, if that is not the document's. */
+  readonly on?: ClusterState;
 }
 
 /** A change that needs no operation. */
@@ -87,7 +93,7 @@ export interface Step {
 }
 
 /** What an operation's plan says about nodes. Empty for a route. */
-export type Outcome = Pick<RunbookSummary, 'makes' | 'destroys' | 'resized'> & { readonly shape?: ClusterShape };
+export type Outcome = Pick<RunbookSummary, 'makes' | 'destroys' | 'resized'> & { readonly shape?: ClusterShape; readonly input?: object };
 
 /** `field` is relative to the document. */
 export interface DocumentRefusal extends Fault {

@@ -22,8 +22,11 @@ export const supportLevel: Aspect = ({ supportLevel: level }, { cluster, backups
   return changeSetting('supportLevel', level, cluster, now, warnings);
 };
 
-/** The watcher then renews the certificates, which keeps the cluster busy. */
-export const alternativeNames: Aspect = (wanted, { cluster }, { now }) => changeSetting('alternativeNames', wanted.alternativeNames, cluster, now);
+/** The watcher then renews the certificates, which keeps the cluster busy. A standby also has the names of its source, so there names are only added. */
+export const alternativeNames: Aspect = ({ alternativeNames: names, standbyOf }, { cluster }, { now }) => {
+  const kept = (standbyOf ?? cluster.standby) === undefined ? [] : (cluster.alternativeNames ?? []);
+  return changeSetting('alternativeNames', names && [...new Set([...kept, ...names])], cluster, now);
+};
 
 const OTHER_SETTINGS = ['autoFailover', 'maxLossBytes', 'failoversPerHour', 'replaceAfterMs', 'maxLagMs', 'diskLimitBytes'] as const;
 
