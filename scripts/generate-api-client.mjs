@@ -27,16 +27,18 @@ const sorted = (value) => {
 const document = sorted(JSON.parse(JSON.stringify(await describeApi())));
 const types = astToString(await openapiTS(document, { alphabetize: true }));
 // The dashboard finds an operation by its command, such as `nodes promote`.
-const { OPERATIONS } = await import(pathToFileURL(join(root, 'workflows/dist/operations/index.js')).href);
+const { OPERATIONS, standbyRefusal } = await import(pathToFileURL(join(root, 'workflows/dist/operations/index.js')).href);
+const refusedOn = (name, site) => standbyRefusal(name, site) && true;
+const sitesOf = (name) => ({ notOnStandby: refusedOn(name, { standby: {} }), notOnSource: refusedOn(name, { standbys: [] }) });
 const declarations = OPERATIONS.map(({ name, summary, route, permission, command, flag, confirm, confirmWith, input }) => [
   command.replace(/ <.*/, flag === undefined ? '' : ` ${flag}`),
-  { name, summary, route, permission, command, flag, confirm, confirmWith, input },
+  { name, summary, route, permission, command, flag, confirm, confirmWith, ...sitesOf(name), input },
 ]);
 const roles = Object.fromEntries(Object.entries(LOWEST_ROLES).flatMap(([role, permissions]) => permissions.map((permission) => [permission, role])));
 const { ENGINES } = await import(pathToFileURL(join(root, 'engines/dist/specs.js')).href);
 const engines = ENGINES.filter(({ traits }) => traits !== undefined).map(({ id, title, traits }) => {
-  const { syncCommitSurvivesFailover, countsLogBytes, hasLocales, hasDefaultUser, peers } = traits;
-  return [id, { title, syncCommitSurvivesFailover, countsLogBytes, hasLocales, hasDefaultUser, protocol: traits.migration.protocol, peers }];
+  const { syncCommitSurvivesFailover, countsLogBytes, hasLocales, hasDefaultUser, standby, peers } = traits;
+  return [id, { title, syncCommitSurvivesFailover, countsLogBytes, hasLocales, hasDefaultUser, standby, protocol: traits.migration.protocol, peers }];
 });
 const { FACT_TYPES } = await import(pathToFileURL(join(root, 'domain/dist/fact-types.js')).href);
 const { JOURNEYS } = await tsImport('../test/journeys/table.ts', import.meta.url);

@@ -4653,6 +4653,8 @@ export interface components {
                 /** @description The user who gets all privileges on it. Default: `app`. It cannot be changed later. */
                 owner?: string;
             }[];
+            /** @description How late a standby applies commits, such as `4h`, or 0. */
+            delay?: number | string | false;
             /** @description Clouds: the least size of each disk, such as `200GB`. */
             disk?: string | number;
             /** @description Clouds: each disk grows automatically up to this size; 0: never. */
@@ -4764,6 +4766,8 @@ export interface components {
             shards?: number;
             /** @description Clouds: the machine type. Default: the cheapest that fits the plan, or that of the existing nodes. */
             size?: string;
+            /** @description Creates the cluster as a standby of this one. It never switches sites or detaches a standby. */
+            standbyOf?: string;
             /**
              * @description Without `backupRetention`: keeps backups for 7, 14 or 30 days. Changed once a month at most.
              * @enum {number}

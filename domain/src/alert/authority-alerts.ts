@@ -12,14 +12,15 @@ export interface AuthorityFindings {
 export const AUTHORITY_WARNING_DAYS = 60;
 
 interface Subject extends AuthorityFindings {
-  readonly cluster: Pick<ClusterShape, 'name'>;
+  readonly cluster: Pick<ClusterShape, 'name' | 'standby'>;
 }
 
 type Trouble = AlertDescription & { readonly cause: string };
 
 /** Told beforehand, since Holdfast does not see the handshake that fails. Each has a cause of its own, so that acknowledging it hides no other. */
-export const authorityTroublesOf = ({ cluster: { name }, hasNamelessAuthority, authorityExpiresAt }: Subject): Trouble[] => {
-  const rotate = `./holdfast clusters rotate-ca ${name}`;
+export const authorityTroublesOf = ({ cluster: { name, standby }, hasNamelessAuthority, authorityExpiresAt }: Subject): Trouble[] => {
+  // A standby has the CA of its source.
+  const rotate = `./holdfast clusters rotate-ca ${standby?.sourceName ?? name}`;
   const common = { rule: 'certificate', command: `${rotate} --plan-only` } as const;
   const troubles: Trouble[] = [];
   if (hasNamelessAuthority === true) {

@@ -118,8 +118,8 @@ export class PostgresReadModels {
   async healthDigests(project: string): Promise<ReadonlyMap<string, string>> {
     const { rows } = await this.pool.query<{ cluster_id: string; digest: string }>(
       `select cluster_id, md5(string_agg(reading, '' order by reading)) as digest from (
-         select cluster_id, concat(node_id, condition, evidence, since, peer) as reading from node_health.readings
-         where condition <> 'healthy' or evidence <> '' or peer is not null or since > now() - interval '1 minute'
+         select cluster_id, concat(node_id, condition, evidence, since, peer, troubles -> 'standby') as reading from node_health.readings
+         where condition <> 'healthy' or evidence <> '' or peer is not null or troubles ? 'standby' or since > now() - interval '1 minute'
          union all select cluster_id, 'unwatched' from node_health.leases where until <= now()) as notable
        where (select ${PROJECT_OF_CLUSTER} from ${LIVE_SCHEMA}.clusters where id = cluster_id) = $1 group by cluster_id`,
       [project],

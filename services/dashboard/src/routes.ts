@@ -20,6 +20,7 @@ export interface ClusterTab extends Screen {
   /** Hides the tab of a deleted cluster. */
   readonly needsServers?: true;
   readonly notForPeers?: true;
+  readonly notForStandbys?: true;
 }
 
 /** In the order of the side bar. */
@@ -68,7 +69,10 @@ export const CLUSTER_TABS: readonly ClusterTab[] = [
   },
   { path: '/backups', label: 'Backups', load: async () => (await import('./backups/backups.tab.js')).BackupsTab },
 
-  { path: '/migration', label: 'Migration', notForPeers: true, load: async () => (await import('./migration/migration.tab.js')).MigrationTab },
+  {
+    ...{ path: '/migration', label: 'Migration', notForPeers: true, notForStandbys: true },
+    load: async () => (await import('./migration/migration.tab.js')).MigrationTab,
+  },
 
   { path: '/maintenance', label: 'Maintenance', needsServers: true, load: async () => (await import('./maintenance/maintenance.tab.js')).MaintenanceTab },
   { path: '/security', label: 'Security', showsPast: true, needsServers: true, load: async () => (await import('./clusters/security.tab.js')).SecurityTab },

@@ -6,6 +6,7 @@ export const INTERNAL_TYPES = [
   ...['StepStarted', 'StepCompleted', 'UndoStarted', 'StepUndone', 'PointOfNoReturnPassed', 'FencingTokenRaised', 'RunnerChanged'],
   ...['NodeReserved', 'NodeReleased', 'NodeProvisioned', 'NodeConfigured', 'NodeCertified', 'NodeTuned', 'NodeReturning', 'ControlPlaneBackedUp'],
   ...['EndpointChosen', 'EndpointProvisioned', 'EndpointRouted', 'HostReserved', 'HostReservationEnded', 'BackupStarted', 'RetentionDayCounted'],
+  'SourceFollowed',
 ];
 
 export const TYPE_OPTIONS = FACT_TYPES.map((value) => ({ value, label: inWords(value).replace(/^Dns/, 'DNS') }));

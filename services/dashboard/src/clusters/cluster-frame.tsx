@@ -14,6 +14,7 @@ import { ClusterContext, ClusterState, engineTitle, useClusterQuery } from './cl
 import { EngineIcon } from './engine-icon.js';
 import { ExportItem } from './export-item.js';
 import { SafetySummary } from './safety.js';
+import { siteRoleOf } from './standby.js';
 import { offersOf, type Offer } from './wishes.js';
 import { modeOf } from './modes.js';
 
@@ -70,12 +71,14 @@ export const ClusterFrame = ({ tabs }: { tabs: readonly ClusterTab[] }): ReactNo
   );
 };
 
-const tabsOf = ({ peers }: Cluster, tabs: readonly ClusterTab[]): ClusterTab[] => tabs.filter(({ notForPeers }) => !(notForPeers && peers));
+const tabsOf = ({ peers, standby }: Cluster, tabs: readonly ClusterTab[]): ClusterTab[] =>
+  tabs.filter(({ notForPeers, notForStandbys }) => !(notForPeers && peers) && !(notForStandbys && standby));
 
 const describe = (cluster: Cluster): string =>
   [
     engineTitle(cluster),
-    modeOf(cluster).title,
+    cluster.standby ? undefined : modeOf(cluster).title,
+    siteRoleOf(cluster),
     cluster.nodes.length > 1 && plural(cluster.nodes.length, 'node'),
     [...new Set([cluster.provider, cluster.region])].join(', '),
   ]
@@ -86,7 +89,7 @@ const Actions = ({ cluster }: { cluster: Cluster }): ReactNode => {
   const { addNode, backUp, delete: deletion, ...others } = offersOf(cluster);
   return (
     <>
-      <OperationButton {...backUp} />
+      {cluster.standby === undefined && <OperationButton {...backUp} />}
       <OperationButton {...addNode} variant="filled" leftSection={<IconPlus size={16} />} />
       <MoreMenu label="More actions" size={36}>
         {Object.values(others).filter(({ isAbsent }: Offer) => !isAbsent).map((offer) => <OperationItem key={offer.wish.command} {...offer} />)}

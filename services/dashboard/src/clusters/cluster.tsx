@@ -9,13 +9,16 @@ import { showBytes, State, type Look } from '../parts/format.js';
 export const useClusterQuery = (name: string, at?: string): UseQueryResult<Cluster> => {
   const key = ['cluster', name, at];
   const idOf = (): string | undefined => queryClient.getQueryData<Cluster>(key)?.id;
+  // A source shows the state of its standbys.
+  const shownIds = (): string[] => [idOf() ?? '', ...(queryClient.getQueryData<Cluster>(key)?.standbys ?? []).map(({ id }) => id)];
+  const isShown = (fact: Parameters<ReturnType<typeof aboutCluster>>[0]): boolean => shownIds().some((id) => aboutCluster(id)(fact));
   return useLive({
     key,
     load: () => answer(api.GET('/v1/clusters/{cluster}', { params: { path: { cluster: name }, query: { at } } })),
     keepPrevious: at !== undefined,
     // Until the cluster is known, any fact may be about it. A new cluster may take the name of a deleted one.
-    follows: (fact) => at === undefined && (idOf() === undefined || fact.data['name'] === name || (!fact.stream.startsWith('operation-') && aboutCluster(idOf() ?? '')(fact))),
-    followsEvent: ({ name: event, data }) => at === undefined && event === 'health' && (data as { clusterIds: string[] }).clusterIds.includes(idOf() ?? ''),
+    follows: (fact) => at === undefined && (idOf() === undefined || fact.data['name'] === name || (!fact.stream.startsWith('operation-') && isShown(fact))),
+    followsEvent: ({ name: event, data }) => at === undefined && event === 'health' && (data as { clusterIds: string[] }).clusterIds.some((id) => shownIds().includes(id)),
   });
 };
 

@@ -28,7 +28,7 @@ export const Connect = ({ cluster }: { cluster: Cluster }): ReactNode => {
     <Section title="Connect" description={whyNot}>
       <Facts>
         {{
-          'Read-write': at(endpoint?.readWritePort, 'read-write'),
+          [cluster.standby ? 'Read-write after a switch' : 'Read-write']: at(endpoint?.readWritePort, 'read-write'),
           'Read-only': at(endpoint?.readOnlyPort, 'read-only'),
           Pooled: at(endpoint?.pooledPort, 'pooled'),
           Network: cluster.private && 'Only the cloud’s private network',
@@ -73,6 +73,7 @@ export const Revealed = ({ name, credentials }: { name: string; credentials: Cre
           Password: <Copyable text={password} shown={masked(password)} what="the password" />,
           'Without a user': credentials.userOptional && 'Clients may also send the password alone.',
           Database: database && <Copyable text={database} what="the database" />,
+          'All sites': credentials.sites && <Copyable text={credentials.sites.hosts.join()} what="the addresses of all sites" />,
           'Old password': formerValidUntil && <>Valid until <Time at={formerValidUntil} exact /></>,
         }}
       </Facts>

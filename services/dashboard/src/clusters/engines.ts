@@ -13,6 +13,8 @@ interface EngineDescription {
   readonly countsLogBytes: boolean;
   readonly hasLocales: boolean;
   readonly hasDefaultUser: boolean;
+  /** Absent if the engine has no standbys. */
+  readonly standby?: string;
   /** Absent if no database can be migrated into the engine. */
   readonly protocol?: string;
   readonly peers?: {

@@ -16,6 +16,7 @@ import { DataTable, Empty, Facts, Link, Loaded, Row, Section, useUrlState } from
 import { useAllowlist, useCluster } from './cluster.js';
 import { Connect } from './connect.js';
 import { AutoFailoverRow, ProtectionRow, SupportRow } from './settings-rows.js';
+import { Sites } from './sites.js';
 import { Topology } from './topology.js';
 import { isReplica, offersOf } from './wishes.js';
 import { modeOf } from './modes.js';
@@ -31,6 +32,7 @@ export const OverviewTab = (): ReactNode => {
   if (cluster.status === 'deleted') return <Deleted cluster={cluster} />;
   return (
     <>
+      <Sites cluster={cluster} />
       <Section title="Topology" description={describeNodes(cluster)}>
         {cluster.nodes.length > 0 && <Topology cluster={cluster} lagOf={lag.of} />}
       </Section>
@@ -70,7 +72,8 @@ const cloudFactsOf = ({ nodes, region }: Cluster): Record<string, ReactNode> => 
   };
 };
 
-const describeNodes = ({ nodes, replication, engine, mode, peers }: Cluster): string => {
+const describeNodes = ({ nodes, replication, engine, mode, peers, standby }: Cluster): string => {
+  if (standby !== undefined) return `Each node replicates ${standby.source.name}, and serves only reads.`;
   const count = (role: string): number => nodes.filter((node) => node.role === role).length;
   const roles = [...new Set(nodes.map(({ role }) => role))].sort().map((role) => plural(count(role), role.replace('-', ' ')).replace('primarys', 'primaries'));
   const hasReplicas = nodes.some(isReplica) && !modeOf({ engine, mode }).agreesOnCommits;
@@ -80,6 +83,7 @@ const describeNodes = ({ nodes, replication, engine, mode, peers }: Cluster): st
 
 const Controls = ({ cluster, at }: { cluster: Cluster; at: string | undefined }): ReactNode => {
   const allow = useAllowlist(cluster, at).data?.allow;
+  const { createStandby } = offersOf(cluster);
   const goTo = (tab: string, label: string): ReactNode => <Button variant="default" renderRoot={(props) => <RouterLink to={`/clusters/${cluster.name}/${tab}`} search={{ at }} {...props} />}>{label}</Button>;
   return (
     <Section title="Controls">
@@ -90,7 +94,10 @@ const Controls = ({ cluster, at }: { cluster: Cluster; at: string | undefined })
           {goTo('security', 'Edit allowlist')}
         </Row>
         <SupportRow />
-        {cluster.peers === undefined && (
+        {!createStandby.isAbsent && cluster.standbys === undefined && (
+          <Row title="Standby" description="A read-only copy at another site, which can take over."><OperationButton {...createStandby} /></Row>
+        )}
+        {cluster.peers === undefined && cluster.standby === undefined && (
           <>
             <Row title="Migration" description="Import a database from another server.">{goTo('migration', 'Migrate database')}</Row>
             <Row title="Resync" description="Find replicas that differ, and rebuild them."><OperationButton {...offersOf(cluster).resync} /></Row>

@@ -7,6 +7,7 @@ import { currentStepOf, type Operation } from '../operations/operation.js';
 import { useRefusal } from '../parts/controls.js';
 import { LOOKS, Time, type Look } from '../parts/format.js';
 import { Link } from '../parts/page.js';
+import { Loss, LOSS_LOOKS, replayOf, type Standby } from './standby.js';
 
 type Safety = Schemas['ClusterSafety'];
 
@@ -32,17 +33,37 @@ const LOSSES: Readonly<Record<Safety['failoverLoss']['state'], readonly [Look, s
 
 /** @param operation the one that holds the cluster, if it is loaded */
 export const SafetySummary = ({ cluster, operation }: { cluster: Cluster; operation: Operation | undefined }): ReactNode => {
-  const { safety, status } = cluster;
+  const { safety, status, standby } = cluster;
   const refusal = useRefusal('backup.read');
   if (safety === undefined || status === 'deleted') return null;
   return (
     <Paper component="section" aria-label="Data safety" withBorder px="md" py="sm">
       <SimpleGrid component="dl" cols={{ base: 1, sm: 3 }} spacing="lg" verticalSpacing="xs" m={0}>
-        <Item question="Clients can write" {...writesOf(cluster, safety.writes, operation)} />
-        <Item question={cluster.peers ? 'A lost node could cost' : 'A failover could lose'} {...lossOf(cluster, safety.failoverLoss, operation)} />
-        {refusal === undefined ? <LastBackup cluster={cluster} /> : <Item question="Last backup" look="unknown" word="Not shown" detail={refusal} />}
+        {standby === undefined ? (
+          <>
+            <Item question="Clients can write" {...writesOf(cluster, safety.writes, operation)} />
+            <Item question={cluster.peers ? 'A lost node could cost' : 'A failover could lose'} {...lossOf(cluster, safety.failoverLoss, operation)} />
+            {refusal === undefined ? <LastBackup cluster={cluster} /> : <Item question="Last backup" look="unknown" word="Not shown" detail={refusal} />}
+          </>
+        ) : (
+          <OfStandby standby={standby} writes={safety.writes} />
+        )}
       </SimpleGrid>
     </Paper>
+  );
+};
+
+/** That a standby refuses writes is as it should be. One that may accept them has not been fenced. */
+const OfStandby = ({ standby, writes }: { standby: Standby; writes: Safety['writes'] }): ReactNode => {
+  const { loss, stopAt, isRejoining } = standby;
+  const isClosed = writes.state === 'no';
+  const replay = stopAt === undefined ? 'A delay adds nothing to the loss: each commit is received at once.' : 'It no longer protects the later writes.';
+  return (
+    <>
+      <Item question="Clients can write" look={isClosed ? 'stopped' : 'bad'} word={isClosed ? 'No, only read' : 'Yes, wrongly'} detail={writes.detail} />
+      <Item question="A forced switch would lose" look={LOSS_LOOKS[loss?.state ?? 'unknown']} word={<Loss standby={standby} />} detail={loss?.detail} />
+      <Item question="Replay" look={stopAt === undefined && !isRejoining ? 'good' : 'warning'} word={replayOf(standby)} detail={replay} />
+    </>
   );
 };
 

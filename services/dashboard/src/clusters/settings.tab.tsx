@@ -5,6 +5,7 @@ import { answer, api, type Cluster, type Schemas } from '../api/client.js';
 import { useChange } from '../api/live.js';
 import { isCloud, providerHas } from '../clouds/providers.js';
 import { isBuilt } from '../fleet/engine-support.js';
+import { whyNotAtSite } from '../operations/declarations.js';
 import { OperationButton } from '../operations/operation-controls.js';
 import { FormButton } from '../parts/form-button.js';
 import { plural, showDuration, Time } from '../parts/format.js';
@@ -26,6 +27,7 @@ export const SettingsTab = (): ReactNode => {
   const cluster = useCluster();
   const offers = offersOf(cluster);
   const [{ at }] = useUrlState();
+  const afterDeletion = cluster.standby ? 'Its source goes on without it.' : [FINAL_BACKUP, cluster.peers?.restoreGives].join(' ').trim();
   return (
     <>
       <Section title="Availability">
@@ -62,7 +64,7 @@ export const SettingsTab = (): ReactNode => {
           {providerHas(cluster.provider, 'hasHosts') && cluster.peers === undefined && (
             <Row title="Release the cluster" description="It keeps serving on your servers, without Holdfast."><OperationButton {...offers.release} /></Row>
           )}
-          <Row title="Delete the cluster" description={offers.delete.whyNot ?? [FINAL_BACKUP, cluster.peers?.restoreGives].join(' ').trim()}>
+          <Row title="Delete the cluster" description={whyNotAtSite(offers.delete.wish) ?? offers.delete.whyNot ?? afterDeletion}>
             <OperationButton {...offers.delete} variant="filled" color="red">Delete cluster</OperationButton>
           </Row>
         </div>

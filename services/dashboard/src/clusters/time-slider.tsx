@@ -13,6 +13,7 @@ const TYPES = [
   ...['ClusterRequested', 'ClusterDeployed', 'ClusterStopped', 'ClusterStarted', 'ClusterDeleted', 'SettingsChanged', 'ParametersChanged', 'AllowlistChanged', 'MaintenanceBegan', 'MaintenanceEnded'],
   ...['PrimaryStarted', 'ReplicaJoined', 'MemberJoined', 'ShardNodeJoined', 'NodeRemoved', 'NodeFenced', 'NodeUnfenced', 'NodePromoted', 'NodeRejoined', 'NodeDrained', 'NodeUndrained', 'NodesSwapped'],
   ...['EndpointRouted', 'EndpointMoved', 'EndpointReleased', 'PoolOpened', 'PoolClosed', 'ExtensionsChanged'],
+  ...['StandbyLinked', 'StandbyUnlinked', 'StandbyReplayChanged', 'StandbyPromoted', 'SiteGivenUp'],
 ];
 /** Earlier times are reached through the time field. */
 const FACTS_MAX = 500;

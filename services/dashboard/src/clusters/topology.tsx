@@ -68,16 +68,18 @@ export const Topology = ({ cluster, lagOf }: { cluster: Cluster; lagOf: (node: C
   const edges = [
     ...edge(readWrite, places.get(endpoint?.readWriteNode ?? ''), { kind: 'clients' }),
     ...readers.flatMap((name) => edge(places.get(name), readOnly, { kind: 'clients' })),
-    ...nodes.filter(isReplica).flatMap((node) => edge(places.get(primaryOf(node)), places.get(node.name), replicationOf(cluster, node, lagOf(node)))),
+    // Each node of a standby replicates the source.
+    ...(cluster.standby ? [] : nodes.filter(isReplica)).flatMap((node) => edge(places.get(primaryOf(node)), places.get(node.name), replicationOf(cluster, node, lagOf(node)))),
   ];
   const size = { width: (endpoint === undefined ? right : readOnly.x) + WIDTH, height: Math.max(0, (rows - 1) * ROW + HEIGHT) };
+  const writes = cluster.standby ? 'Read-write after a switch' : 'Read-write';
   const { ref, width } = useElementSize();
   const zoom = width === 0 ? 1 : Math.min(1, (width - PADDING) / size.width);
   return (
     <div className="topology" ref={ref} data-stacked={zoom < ZOOM_MIN || undefined}>
       <div style={zoom < ZOOM_MIN ? {} : { ...size, zoom }}>
         <svg {...size} aria-hidden>{edges.map((each, index) => <Line key={index} {...each} />)}</svg>
-        {endpoint && <Address at={readWrite} title="Read-write" address={`${endpoint.host}:${endpoint.readWritePort}`} />}
+        {endpoint && <Address at={readWrite} title={writes} address={`${endpoint.host}:${endpoint.readWritePort}`} />}
         {nodes.map((node) => (
           <Card key={node.id} at={places.get(node.name) ?? readWrite} kind={isReplica(node) ? 'replica' : 'primary'}>
             <Link to={`/clusters/${cluster.name}/nodes/${node.name}`} fw={600} c="inherit" truncate="start">{node.name}</Link>

@@ -1,6 +1,8 @@
 import type { Cluster, ClusterNode } from '../api/client.js';
 import type { OperationWish, WishCluster } from '../operations/declarations.js';
+import { describeEngine } from './engines.js';
 import { modeOf } from './modes.js';
+import type { Standby } from './standby.js';
 
 /** An operation as a control offers it, and why the control is disabled, if it is. The plan gives every other refusal. */
 export interface Offer {
@@ -19,7 +21,8 @@ const whyNotServing = ({ status }: Subject): string | undefined => (status === '
 export const offersOf = (cluster: Subject) => {
   const { name, status } = cluster;
   const offer = (wish: Omit<OperationWish, 'cluster'>, whyNot = whyNotServing(cluster)): Offer => ({ wish: { ...wish, cluster }, whyNot });
-  const { isSingleNode, peers } = modeOf(cluster);
+  const { isSingleNode, hasOnePrimary, peers } = modeOf(cluster);
+  const canHaveStandby = hasOnePrimary && describeEngine(cluster.engine)?.standby !== undefined && cluster.standby === undefined;
   const ofPeers = peers && ({ isAbsent: true, whyNot: 'The servers do this by themselves.' } as const);
   const whyAlone = whyNotServing(cluster) ?? (isSingleNode ? 'The cluster has no replica.' : undefined);
   const whyProtected = cluster.terminationProtection ? 'Termination protection is on. Turn it off under Settings first.' : undefined;
@@ -30,9 +33,31 @@ export const offersOf = (cluster: Subject) => {
     repair: offer({ command: 'clusters repair', verb: 'Repair' }),
     failOver: { ...offer({ command: 'clusters fail-over', verb: 'Fail over' }, whyAlone), ...ofPeers },
     rotate: offer({ command: 'credentials rotate', verb: 'Rotate password', title: `Rotate a password of ${name}`, ask: ['login', 'graceMs'], typeName: true }),
+    createStandby: {
+      ...offer({ command: 'standbys create', verb: 'Create standby', title: `Create a standby of ${name}` }),
+      ...(!canHaveStandby && ({ isAbsent: true, whyNot: 'This cluster can have no standby.' } as const)),
+    },
     stopOrStart: status === 'stopped' ? { wish: { command: 'clusters start', verb: 'Start', cluster } } : offer({ command: 'clusters stop', verb: 'Stop' }),
     release: offer({ command: 'clusters release', verb: 'Release' }, whyNotServing(cluster) ?? whyProtected),
     delete: { wish: { command: 'clusters delete', verb: 'Delete', cluster, ask: ['noBackup'], destroys: true }, whyNot: status === 'deleted' ? whyNotServing(cluster) : whyProtected },
+  } satisfies Record<string, Offer>;
+};
+
+/** The operations that only a standby has. */
+export const standbyOffersOf = (cluster: Subject, { delayMs, stopAt, isRejoining }: Standby) => {
+  const { name } = cluster;
+  const offer = (wish: Omit<OperationWish, 'cluster'>, whyNot?: string): Offer => ({ wish: { ...wish, cluster }, whyNot: whyNotServing(cluster) ?? whyNot });
+  const whyBehind = (delayMs ?? stopAt) === undefined ? undefined : 'It is behind on purpose. First end its delay, and resume it if it is stopped.';
+  const [switching, configuring] = [{ command: 'standbys switch' }, { command: 'standbys configure' }] as const;
+  return {
+    switchSites: offer({ ...switching, verb: 'Switch sites', title: `Switch to ${name}` }, isRejoining ? 'It does not follow its source yet.' : whyBehind),
+    forceSwitch: offer({ ...switching, verb: 'Force switch', title: `Force a switch to ${name}`, input: { force: true }, destroys: true }),
+    delay: offer({ ...configuring, verb: 'Change delay', title: `Change the delay of ${name}`, omit: ['stopAt'] }),
+    stopOrResume:
+      stopAt === undefined
+        ? offer({ ...configuring, verb: 'Stop at a time', title: `Stop the replay of ${name}`, omit: ['delayMs'] })
+        : offer({ ...configuring, verb: 'Resume', input: { resume: true }, omit: ['delayMs', 'stopAt'], typeName: true }),
+    detach: offer({ command: 'standbys detach', verb: 'Detach' }),
   } satisfies Record<string, Offer>;
 };
 

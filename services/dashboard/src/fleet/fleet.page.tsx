@@ -10,6 +10,7 @@ import { monthly } from '../clouds/cost.js';
 import { isCloud } from '../clouds/providers.js';
 import { ClusterState, engineTitle, stateOf } from '../clusters/cluster.js';
 import { EngineIcon } from '../clusters/engine-icon.js';
+import { Loss, siteRoleOf, type Standby } from '../clusters/standby.js';
 import { isReplica, offersOf } from '../clusters/wishes.js';
 import { titleOfKind } from '../operations/declarations.js';
 import { OperationItem } from '../operations/operation-controls.js';
@@ -147,21 +148,31 @@ const Row = memo(({ row, index, isStuck, figures, loadedAt }: { row: ClusterRow;
     </div>
     <div role="cell">
       <Text truncate><EngineIcon engine={row.engine} size={18} /> {engineTitle(row)}</Text>
-      <Text size="xs" c="dimmed" truncate>
-        {modeOf(row).title}
-        {row.replication === 'sync' && ', sync'}
+      <Text size="xs" c="dimmed" truncate title={siteRoleOf(row)}>
+        {siteRoleOf(row) ?? `${modeOf(row).title}${row.replication === 'sync' ? ', sync' : ''}`}
       </Text>
     </div>
     <div role="cell">
-      <Dots nodes={row.nodes} />
+      <Dots nodes={row.nodes} standby={row.standby} />
       <Text size="xs" c="dimmed" truncate>{isCloud(row.provider) ? plural(row.nodeCount, 'node') : `${row.nodeCount} × ${row.plan}`}</Text>
     </div>
-    <div role="cell">{figures && (figures.lag === undefined ? <Text c="dimmed">–</Text> : <Lag lag={figures.lag} loadedAt={loadedAt} />)}</div>
-    <div role="cell">{figures && (figures.backups === undefined ? <Text c="dimmed">–</Text> : <LastBackup backups={figures.backups} />)}</div>
+    <div role="cell">
+      {row.standby ? <AtRisk standby={row.standby} /> : figures && (figures.lag === undefined ? NONE : <Lag lag={figures.lag} loadedAt={loadedAt} />)}
+    </div>
+    <div role="cell">{figures && (figures.backups === undefined || row.standby ? NONE : <LastBackup backups={figures.backups} />)}</div>
     <div role="cell">{figures && <Text truncate>{monthlyCostOf(figures)}</Text>}</div>
     <div role="cell">{row.status !== 'deleted' && <MoreMenu label={`Actions of ${row.name}`}><RowActions row={row} /></MoreMenu>}</div>
   </div>
 ));
+
+const NONE = <Text c="dimmed">–</Text>;
+
+const AtRisk = ({ standby }: { standby: Standby }): ReactNode => (
+  <div title={standby.loss?.detail}>
+    <Text truncate><Loss standby={standby} /></Text>
+    <Text size="xs" c="dimmed" truncate>at risk{standby.stopAt === undefined ? standby.delayMs && `, ${showDuration(standby.delayMs)} delay` : ', stopped'}</Text>
+  </div>
+);
 
 const monthlyCostOf = ({ cost, perMonthMicroUsd }: Figures): string => {
   if (cost === undefined) return showUsd(perMonthMicroUsd);
@@ -208,8 +219,8 @@ const RowActions = ({ row }: { row: ClusterRow }): ReactNode => {
 };
 
 /** A square for each node that takes writes, a circle for each replica; hollow where the node is at fault. */
-const Dots = ({ nodes }: Pick<ClusterRow, 'nodes'>): ReactNode => {
+const Dots = ({ nodes, standby }: Pick<ClusterRow, 'nodes' | 'standby'>): ReactNode => {
   const label = nodes.map(({ name, role, condition }) => [name, role, condition].filter(Boolean).join(' ')).join(', ') || 'No nodes';
   const lookOf = (condition = 'unknown'): Look => (condition === 'healthy' ? 'good' : condition === 'unknown' ? 'unknown' : 'bad');
-  return <Text role="img" aria-label={label} title={label} truncate>{nodes.map((node) => <span key={node.name} className="fleet-dot" data-writes={!isReplica(node)} data-look={lookOf(node.condition)} />)}</Text>;
+  return <Text role="img" aria-label={label} title={label} truncate>{nodes.map((node) => <span key={node.name} className="fleet-dot" data-writes={!isReplica(node) && !standby} data-look={lookOf(node.condition)} />)}</Text>;
 };

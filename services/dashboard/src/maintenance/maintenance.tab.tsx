@@ -30,7 +30,7 @@ export const MaintenanceTab = (): ReactNode => {
           <DiskLimit cluster={cluster} />
           <Replication cluster={cluster} />
           <Row title="Clone" description={cluster.peers?.restoreGives ?? 'A new cluster with this one’s data, as it is now or was at a time.'}>
-            <OperationButton wish={{ command: 'clusters clone', verb: 'Clone', cluster }} />
+            <OperationButton wish={{ command: 'clusters clone', verb: 'Clone', cluster }} whyNot={cluster.standby && `Clone ${cluster.standby.source.name}.`} />
           </Row>
           <Expiry cluster={cluster} />
         </div>

@@ -30,18 +30,23 @@ export interface Declaration {
   readonly confirm: boolean;
   /** The field whose value is typed to confirm, instead of the name of the cluster or node. */
   readonly confirmWith?: string;
+  readonly notOnStandby?: boolean;
+  /** It would end the log that standbys follow. */
+  readonly notOnSource?: boolean;
   readonly input: Readonly<Record<string, Field>>;
 }
 
 export const declarationOf = (command: Command): Declaration => DECLARATIONS[command] as Declaration;
 
 /** The kinds of operation that make a cluster. */
-export const MAKE_CLUSTERS = (['clusters deploy', 'backups restore', 'clusters undelete', 'clusters clone'] as const).map((each) => declarationOf(each).name);
+export const MAKE_CLUSTERS = (['clusters deploy', 'backups restore', 'clusters undelete', 'clusters clone', 'standbys create'] as const).map(
+  (each) => declarationOf(each).name,
+);
 
 export type Input = Readonly<Record<string, unknown>>;
 
 /** What both a cluster and its row in the fleet have. */
-export type WishCluster = Pick<Schemas['ClusterRow'], 'id' | 'name' | 'engine' | 'mode' | 'provider' | 'plan'> & {
+export type WishCluster = Pick<Schemas['ClusterRow'], 'id' | 'name' | 'engine' | 'mode' | 'provider' | 'plan' | 'standby' | 'standbys'> & {
   readonly nodes: readonly Pick<Schemas['Node'], 'name' | 'role'>[];
 };
 
@@ -75,6 +80,13 @@ export interface OperationWish {
   readonly warning?: string | undefined;
   readonly onAccepted?: () => void;
 }
+
+/** Why a standby, or a cluster that has standbys, refuses the operation whatever its input. */
+export const whyNotAtSite = ({ command, cluster }: OperationWish): string | undefined => {
+  const [{ notOnStandby, notOnSource }, { standby, standbys }] = [declarationOf(command), { ...cluster }];
+  if (standby !== undefined) return notOnStandby === true ? `This is a standby. Do that on ${standby.source.name}.` : undefined;
+  return standbys !== undefined && notOnSource === true ? `First delete or detach ${standbys.map(({ name }) => name).join(', ')}.` : undefined;
+};
 
 /** The name of what the operation is about. */
 export const subjectOf = ({ command, node, cluster, input }: OperationWish): string =>

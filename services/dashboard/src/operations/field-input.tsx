@@ -7,7 +7,7 @@ import { useBackups } from '../backups/backups.js';
 import { RestoreTime } from '../backups/restore-time.js';
 import { isPrimary } from '../clusters/wishes.js';
 import { inWords, Sentence, showBytes, showTime } from '../parts/format.js';
-import { readDuration } from '../parts/grammar.js';
+import { readDuration, readLocalTime } from '../parts/grammar.js';
 import { ReadInput } from '../parts/read-input.js';
 import type { WishCluster } from './declarations.js';
 import { errorAt, type ShownField } from './fields.js';
@@ -40,6 +40,10 @@ export const FieldInput = (props: FieldProps): ReactNode => {
   const common = { label, description, error: describe(errorAt(refusal, field)), required: declared.required };
   if (cluster !== undefined && pick === 'time')
     return <RestoreTime {...common} {...{ refusal, change }} clusterId={cluster.id} value={value as string | undefined} />;
+  if (pick === 'past-time') {
+    const inZone = `${label} (${Intl.DateTimeFormat().resolvedOptions().timeZone})`;
+    return <ReadInput {...common} label={inZone} placeholder="2026-11-21 12:00:01, or 10 minutes ago" read={readLocalTime} change={change} />;
+  }
   if (cluster !== undefined && pick === 'backup') return <BackupChoice {...props} clusterId={cluster.id} />;
   if (pick === 'size') return <SizeChoice {...props} />;
   if (cluster !== undefined && pick !== undefined) {

@@ -3,7 +3,7 @@ import { useMediaQuery } from '@mantine/hooks';
 import { useLocation } from '@tanstack/react-router';
 import { createContext, lazy, Suspense, use, useCallback, useEffect, useMemo, useState, type ReactNode } from 'react';
 import { ActionButton, ActionItem, type ActionButtonProps } from '../parts/controls.js';
-import { declarationOf, titleOf, type OperationWish } from './declarations.js';
+import { declarationOf, titleOf, whyNotAtSite, type OperationWish } from './declarations.js';
 
 const PlanDialog = lazy(async () => ({ default: (await import('./plan-dialog.js')).PlanDialog }));
 
@@ -49,13 +49,16 @@ const focusedControl = (): HTMLElement | null => {
 type OperationControl = { readonly wish: OperationWish; readonly whyNot?: string | undefined };
 
 /** A button that opens the plan dialog. Its label is the wish's verb, unless it has children. */
-export const OperationButton = ({ wish, children = wish.verb, ...props }: OperationControl & Omit<ActionButtonProps, 'permission'>): ReactNode => {
+export const OperationButton = ({ wish, whyNot, children = wish.verb, ...props }: OperationControl & Omit<ActionButtonProps, 'permission'>): ReactNode => {
   const open = useOperationDialog();
-  return <ActionButton variant="default" {...props} permission={declarationOf(wish.command).permission} onClick={() => open(wish)}>{children}</ActionButton>;
+  const guard = { permission: declarationOf(wish.command).permission, whyNot: whyNotAtSite(wish) ?? whyNot };
+  return <ActionButton variant="default" {...props} {...guard} onClick={() => open(wish)}>{children}</ActionButton>;
 };
 
-/** As OperationButton, in a MoreMenu. */
+/** As OperationButton, in a MoreMenu. A standby's menus leave out what only its source can do. */
 export const OperationItem = ({ wish, whyNot }: OperationControl): ReactNode => {
   const open = useOperationDialog();
-  return <ActionItem permission={declarationOf(wish.command).permission} whyNot={whyNot} color={wish.destroys && 'red'} onClick={() => open(wish)}>{wish.verb}</ActionItem>;
+  const [{ permission }, ofSite] = [declarationOf(wish.command), whyNotAtSite(wish)];
+  if (ofSite !== undefined && wish.cluster?.standby !== undefined) return null;
+  return <ActionItem permission={permission} whyNot={ofSite ?? whyNot} color={wish.destroys && 'red'} onClick={() => open(wish)}>{wish.verb}</ActionItem>;
 };

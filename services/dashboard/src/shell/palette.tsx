@@ -5,9 +5,9 @@ import { useId, useState, type KeyboardEvent, type ReactNode } from 'react';
 import type { Cluster } from '../api/client.js';
 import { queryClient } from '../api/live.js';
 import { engineTitle } from '../clusters/cluster.js';
-import { nodeOffersOf, offersOf, type Offer } from '../clusters/wishes.js';
+import { nodeOffersOf, offersOf, standbyOffersOf, type Offer } from '../clusters/wishes.js';
 import { pathOf, useFleet } from '../fleet/fleet.js';
-import { declarationOf, titleOf, titleOfKind } from '../operations/declarations.js';
+import { declarationOf, titleOf, titleOfKind, whyNotAtSite } from '../operations/declarations.js';
 import { useOperationDialog } from '../operations/operation-controls.js';
 import { useOperations } from '../operations/operation.js';
 import { useSession } from '../parts/controls.js';
@@ -25,6 +25,7 @@ const RECENT_OPERATIONS = 50;
 
 const offersIn = (cluster: Cluster): Offer[] => [
   ...Object.values(offersOf(cluster)),
+  ...(cluster.standby ? Object.values(standbyOffersOf(cluster, cluster.standby)) : []),
   ...cluster.nodes.map((node) => nodeOffersOf(cluster, node)).flatMap(({ promote, others }) => (promote === undefined ? others : [promote, ...others])),
 ];
 
@@ -39,7 +40,7 @@ export const Palette = ({ pages, close, showShortcuts }: { pages: readonly PageR
   const fleet = useFleet();
   const operations = useOperations({ limit: RECENT_OPERATIONS }, { enabled: permissions.includes('operation.read') }).data?.items ?? [];
   const open = queryClient.getQueryData<Cluster>(['cluster', useParameter('cluster'), undefined]);
-  const offers = useUrlState()[0]['at'] === undefined && open !== undefined ? offersIn(open) : [];
+  const offers = useUrlState()[0]['at'] === undefined && open !== undefined ? offersIn(open).filter(({ wish }) => whyNotAtSite(wish) === undefined) : [];
   const words = text.toLowerCase().split(/\s+/);
   const isFound = (label: string): boolean => words.every((word) => label.toLowerCase().includes(word));
   const place = (label: string, kind: string, to: string): Entry => ({ label, kind, run: () => void navigate({ to }) });

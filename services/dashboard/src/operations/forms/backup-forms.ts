@@ -20,14 +20,14 @@ const FROM_SECOND: FieldDesign = {
   refusals: ['no-copy', 'first-repository-away'],
 };
 
-const NAME: FieldDesign = { label: 'Name of the new cluster', hint: '3 to 63 lower-case letters, digits and hyphens.', refusals: ['name-in-use'] };
+export const NAME: FieldDesign = { label: 'Name of the new cluster', hint: '3 to 63 lower-case letters, digits and hyphens.', refusals: ['name-in-use'] };
 
-const STRICTER: Readonly<Record<string, FieldDesign>> = {
+const STRICTER = {
   allow: { label: 'Allowlist', hint: 'One address or range per line. Only if the source is open to all; by default, as the source.' },
   replication: { label: 'Replication', choices: { sync: 'Synchronous' }, fallback: 'as the source' },
-};
+} satisfies Record<string, FieldDesign>;
 
-const NEW_CLUSTER: Readonly<Record<string, FieldDesign>> = {
+export const NEW_CLUSTER = {
   nodes: { label: 'Nodes', fallback: 'as many as the source had' },
   plan: SIZE,
   provider: {
@@ -49,7 +49,7 @@ const NEW_CLUSTER: Readonly<Record<string, FieldDesign>> = {
   lockUsers: { label: 'Lock my own database users', hint: 'Otherwise their passwords open both clusters.' },
   noBackups: { label: 'Do not back up the new cluster', hint: 'Otherwise it is backed up to the default repository immediately, then daily.' },
   ...STRICTER,
-};
+} satisfies Record<string, FieldDesign>;
 
 export const BACKUP_FORMS: Readonly<Record<string, Form>> = {
   'backups create': {

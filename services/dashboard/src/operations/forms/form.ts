@@ -4,7 +4,9 @@ import type { ModeTraits } from '../../clusters/modes.js';
 
 /** What decides which fields apply, and what their defaults are. */
 export interface Situation {
-  readonly cluster: Pick<Cluster, 'engine' | 'provider' | 'plan' | 'nextCa'> & { readonly nodes: readonly Pick<Cluster['nodes'][number], 'name' | 'role'>[] };
+  readonly cluster: Pick<Cluster, 'engine' | 'provider' | 'plan' | 'nextCa' | 'standby'> & {
+    readonly nodes: readonly Pick<Cluster['nodes'][number], 'name' | 'role'>[];
+  };
   readonly mode: ModeTraits;
   readonly engine: EngineFeatures;
   /** What has been entered so far. */
@@ -40,7 +42,7 @@ export interface FieldDesign {
   /** Labels by value. A value without one is not offered. */
   readonly choices?: Depending<Readonly<Record<string, string | false>>>;
   /** Offers a list instead of a text field. */
-  readonly pick?: 'node' | 'replica' | 'backup' | 'size' | 'time';
+  readonly pick?: 'node' | 'replica' | 'backup' | 'size' | 'time' | 'past-time';
   /** Offers what the cloud has. A near region shares the cluster's private network. */
   readonly fromCloud?: 'account' | 'region' | 'near-region' | 'size' | 'disk';
   /** The fields that are emptied when this one changes. */

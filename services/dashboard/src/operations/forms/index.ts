@@ -5,6 +5,7 @@ import { OWN_FORM, type Form } from './form.js';
 import { MAINTENANCE_FORMS } from './maintenance-forms.js';
 import { MIGRATION_FORMS } from './migration-forms.js';
 import { NODE_FORMS } from './node-forms.js';
+import { STANDBY_FORMS } from './standby-forms.js';
 
 /** By command. test/dashboard-forms.test.ts fails when an operation or a field is missing; its dialog then shows the texts of the API. */
 export const FORMS: Readonly<Record<string, Form | typeof OWN_FORM>> = {
@@ -15,4 +16,5 @@ export const FORMS: Readonly<Record<string, Form | typeof OWN_FORM>> = {
   ...BACKUP_FORMS,
   ...MIGRATION_FORMS,
   ...DATABASE_FORMS,
+  ...STANDBY_FORMS,
 };
