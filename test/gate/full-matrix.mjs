@@ -15,7 +15,7 @@ export const FULL_MATRIX_ONLY = [
   ...of('contract', 'pg-upgrade', 'pinned-software', 'postgresql-any-data', 'postgresql-defaults', 'power-cut', 'private-network', 'redis-applications'),
   ...of('contract', 'backups-kafka-faults', 'backups-locked-users', 'pg-upgrade-functions', 'postgresql-capture-impostor', 'redis-relay-allowlist'),
   ...of('e2e', 'check-and-locked-users'),
-  ...of('e2e', 'backup-keys', 'ca-of-peers'),
+  ...of('e2e', 'standby-files', 'backup-keys', 'ca-of-peers'),
   ...of('contract', 'redis-migrated-writes', 'replica-lag', 'repositories-batches', 'repositories-keys', 'repositories-hosted-borg'),
   ...of(
     'contract',
@@ -53,7 +53,7 @@ export const FULL_MATRIX_ONLY = [
   ...of('e2e', 'rotate-passwords', 'without-temporal', 'payload-key'),
 
   ...of('browser', 'alerts', 'audit', 'cloud-accounts', 'clouds', 'data', 'default-backups', 'hosts', 'maintenance', 'new-cluster', 'node', 'peers'),
-  ...of('browser', 'preview'),
+  ...of('browser', 'preview', 'standbys'),
 
   ...of('chaos', 'failover-faults', 'kill-matrix', 'leaked-machine', 'resharding', 'step-failures'),
 ];

@@ -45,7 +45,8 @@ const behindOf = ({ cluster, source, readings, settings, now }: Subject, standby
       ...{ cause: 'standby-behind', rule: 'standby-behind', title: `it is behind ${standby.sourceName}` },
       evidence: broken === undefined ? detail : `${detail} ${broken.evidence}`,
       ...(value !== undefined && { measure: { value, limit, unit: 's' } }),
-      advice: broken === undefined ? 'Check the network between the sites, the standby’s disks, and for a burst of writes.' : adviceForStandby(cluster, standby),
+      advice:
+        broken === undefined ? 'Check the network between the sites, the standby’s disks, and for a burst of writes.' : adviceForStandby(cluster, standby),
       command: `./holdfast standbys list ${standby.sourceName}`,
       // A stopped source gets no writes. Nodes that are down or unwatched raise their own alert.
       onlyHolds: isSourceAtRest || readings.lostAt !== undefined || own.length === 0,

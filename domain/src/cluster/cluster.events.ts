@@ -259,8 +259,8 @@ export interface OperationAcceptedData {
  */
 export interface CredentialsRevealed {
   type: 'CredentialsRevealed';
-  /** `login` is absent before version 0.2, and then means the application. */
-  data: { clusterId: string; login?: ShownLogin };
+  /** `login` is absent before version 0.2, and then means the application. `sourceName`: of a standby, whose password opens its source too. */
+  data: { clusterId: string; login?: ShownLogin; sourceName?: string };
 }
 
 export const credentialsStream = (clusterId: string): string => `credentials-${clusterId}`;

@@ -1,6 +1,7 @@
 import type { ClusterEvent } from './cluster.events.js';
 import { evolveCluster, type Cluster, type ExistingCluster } from './cluster.state.js';
 import { acceptedOperation, CLUSTER_ID, existing, given, node, servingCluster } from './cluster.test-support.js';
+import { servingStandby } from '../standby/standby.test-support.js';
 import { decideMaintenance, decideSettings, maintenanceOf, type MaintenanceOrder } from './settings.decide.js';
 
 const protect = (on: boolean) => (cluster: Cluster) => decideSettings(cluster, { terminationProtection: on });
@@ -39,6 +40,7 @@ describe('the limits of automatic failover', () => {
     given(...servingCluster(), changedTo).when(set).thenAccepted();
     expect(given(...servingCluster()).when(set).thenState()).toMatchObject({ autoFailover: true, maxLossBytes: 0, failoversPerHour: 5, settingsChanged: { maxLossBytes: { by: '' } } });
     given(...servingCluster({ mode: 'sharded', nodes: 6 })).when(set).thenRefused('conflict', 'no-failover-here');
+    expect(given(...servingStandby()).when(set).thenRefused('conflict', 'no-failover-here').detail).toContain('is a standby');
   });
 });
 

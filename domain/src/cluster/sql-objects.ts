@@ -46,5 +46,5 @@ export const presentQuery = (text: string): string => {
 
 /** Stored in `credentials-{id}`, and recorded before the password is returned or the server is asked. */
 export type SqlAccessEvent =
-  | { type: 'UserPasswordRevealed'; data: { clusterId: string; user: string } }
+  | { type: 'UserPasswordRevealed'; data: { clusterId: string; user: string; sourceName?: string } }
   | { type: 'QueryCancelRequested'; data: { clusterId: string; nodeId: string; queryId: string } };

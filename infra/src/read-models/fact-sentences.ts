@@ -41,6 +41,7 @@ export const sentenceOf = ({ type, data }: DomainEvent, names: Names): string =>
 const ended = (text: string): string => (/[.!?]$/.test(text) ? text : `${text}.`);
 const words = (name: string): string => name.replaceAll(/(?<!^)[A-Z]/g, (letter) => ` ${letter.toLowerCase()}`);
 const list = (items: readonly string[], none = 'none'): string => items.join(', ') || none;
+const withSource = (cluster: string, source: string | undefined): string => (source === undefined ? cluster : `${cluster} and its source ${source}`);
 const count = (number: number, noun: string): string => `${number} ${noun}${number === 1 ? '' : 's'}`;
 const seconds = (ms: number): string => `${(ms / 1000).toFixed(1)} s`;
 /** An operation's id begins with its kind. */
@@ -98,7 +99,7 @@ const OF_CLUSTERS: Sentences = {
   StandbyPromoted: (_, { cluster }) => `${cluster} is no longer a standby, and takes writes`,
   UserPasswordsChecked: (_, { cluster }) => `The stored passwords of the users of ${cluster} were checked against the restored data`,
   CaptureSlotDropped: ({ slot }, { cluster }) => `The replication slot ${slot} of ${cluster} was dropped`,
-  CredentialsRevealed: ({ login = 'application' }, { cluster }) => `The ${login} password of ${cluster} was shown`,
+  CredentialsRevealed: ({ login = 'application', sourceName }, { cluster }) => `The ${login} password of ${withSource(cluster, sourceName)} was shown`,
   ReplicationChanged: ({ replication }, { cluster }) => `The replication of ${cluster} is now ${replication === 'sync' ? 'synchronous' : 'asynchronous'}`,
   SyncPolicyChanged: ({ required }, { cluster }) => `Each commit of ${cluster} is now acknowledged by ${count(required, 'replica')}`,
   AllowlistChanged: ({ allowlist }, { cluster }) => `Access to ${cluster} was allowed from ${list(allowlist, 'any address')}`,
@@ -325,7 +326,7 @@ const OF_SQL: Sentences = {
     if (verb === 'reset') return `The password of the user ${name} of ${cluster} was reset`;
     return `The ${kind} ${name} of ${cluster} was ${verb === 'create' ? 'created' : 'dropped'}`;
   },
-  UserPasswordRevealed: ({ user }, { cluster }) => `The password of the user ${user} of ${cluster} was shown`,
+  UserPasswordRevealed: ({ user, sourceName }, { cluster }) => `The password of the user ${user} of ${withSource(cluster, sourceName)} was shown`,
   QueryCancelRequested: ({ queryId }, { node }) => `Cancelling the query ${queryId} on ${node} was requested`,
 };
 

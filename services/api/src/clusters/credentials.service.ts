@@ -81,7 +81,8 @@ export class CredentialsService {
       throw new Problem(403, 'forbidden', `The token does not have the permission ${SEE_ADMINISTRATOR}.`);
     const history = await this.locator.findOr404(context, cluster);
     const view = await this.viewOf(history, login);
-    const revealed: CredentialsRevealed = { type: 'CredentialsRevealed', data: { clusterId: history.clusterId, login } };
+    const sourceName = history.cluster.standby?.sourceName;
+    const revealed: CredentialsRevealed = { type: 'CredentialsRevealed', data: { clusterId: history.clusterId, login, ...(sourceName && { sourceName }) } };
     await this.store.append(credentialsStream(history.clusterId), 'any', [factOf(revealed, context)]);
     return view;
   }

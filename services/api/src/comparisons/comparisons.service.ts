@@ -76,7 +76,11 @@ export class ComparisonsService {
           const [at, wanted] = next;
           const comparing = this.compareOne(context, wanted, terms);
           // A failure ends the request where it is awaited below.
-          if (sources.has(wanted.name)) terms.projected.set(wanted.name, comparing.then(({ after }) => after).catch(() => undefined));
+          if (sources.has(wanted.name))
+            terms.projected.set(
+              wanted.name,
+              comparing.then(({ after }) => after).catch(() => undefined),
+            );
           items[at] = viewComparison(await comparing);
         }
       } finally {
@@ -121,9 +125,13 @@ export class ComparisonsService {
     const present = cluster && { cluster, backups: await readBackups(this.ports.store, cluster.id) };
     const projected = cluster === undefined ? await projection : undefined;
     const source = cluster === undefined ? (projected ?? (await this.sourceOf(context, wanted))) : undefined;
-    const refusals = cluster ? unreadableFields(context, wanted) : [...releaseRefusals(history), ...(await this.formerSourceRefusals(context, wanted, history))];
+    const refusals = cluster
+      ? unreadableFields(context, wanted)
+      : [...releaseRefusals(history), ...(await this.formerSourceRefusals(context, wanted, history))];
     const compared: ClusterComparison =
-      refusals.length > 0 ? { result: 'refused', changes: [], refusals, notes: [] } : await this.compareWith(context, wanted, { ...terms, source }, history, present);
+      refusals.length > 0
+        ? { result: 'refused', changes: [], refusals, notes: [] }
+        : await this.compareWith(context, wanted, { ...terms, source }, history, present);
     const notes = [...(await this.undeletionNotes(context, history)), ...compared.notes, ...permissionNotes(context, compared.changes)];
     // A source that is still being deployed can have a standby afterwards.
     const busyWith = (cluster ?? (compared.result === 'refused' ? source?.cluster : undefined))?.busyWith?.operationId;

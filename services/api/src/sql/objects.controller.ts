@@ -80,7 +80,8 @@ export class SqlObjectsController {
       if (!(error instanceof SecretNotFound)) throw error;
       throw notFound('password-unknown', `Holdfast has no password for a user ${user} of ${cluster.name}. For a new one, run ./holdfast users reset-password.`);
     });
-    const revealed: SqlAccessEvent = { type: 'UserPasswordRevealed', data: { clusterId: cluster.id, user } };
+    const sourceName = cluster.standby?.sourceName;
+    const revealed: SqlAccessEvent = { type: 'UserPasswordRevealed', data: { clusterId: cluster.id, user, ...(sourceName && { sourceName }) } };
     await this.store.append(credentialsStream(cluster.id), 'any', [factOf(revealed, context)]);
     return { user, password };
   }

@@ -27,7 +27,8 @@ export const safetyView = z
       description: 'Whether clients can write, by the last health checks. A running operation can also pause writes: see `writes` of its steps.',
     }),
     failoverLoss: z.object({ state: z.enum(['nothing', 'recent-writes', 'no-copy', 'unknown']), detail }).meta({
-      description: 'Which acknowledged writes would be lost with a primary or member now, or with a standby’s source. `no-copy`: no other node has current data.',
+      description:
+        'Which acknowledged writes would be lost with a primary or member now, or with a standby’s source. `no-copy`: no other node has current data.',
     }),
   })
   .meta({ id: 'ClusterSafety' });

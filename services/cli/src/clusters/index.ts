@@ -259,7 +259,7 @@ const renderCluster = async (cluster: ClusterView, context: CliContext, at: stri
     ...scheduleLines(cluster, context),
     ...(cluster.upgrade === undefined ? asideLines(cluster) : upgradeLines(cluster)),
     ...cluster.nodes.flatMap(({ name, address, inspectionPort }) => (inspectionPort === undefined ? [] : [`Inspection    ${address}:${inspectionPort}, until ./holdfast nodes end-inspection ${name}`])),
-    ...(cluster.hasFormerPasswords === true ? ['Passwords     being replaced; once every node is back or removed, run clusters rotate-passwords --finish'] : []),
+    ...(cluster.hasFormerPasswords === true && !cluster.standby ? ['Passwords     being replaced; once every node is back or removed, run clusters rotate-passwords --finish'] : []),
     ...(cluster.nextCa === undefined ? [] : [`Next CA       ${cluster.nextCa.subject}; once clients trust it, run: clusters retire-ca ${cluster.name}`]),
     ...(cluster.alternativeNames.length === 0 ? [] : [`Names         ${cluster.alternativeNames.join(', ')}`]),
     ...(parameters.length === 0 ? [] : [`Parameters    ${parameters.map(([name, value]) => `${name}=${value}`).join(', ')}`]),

@@ -87,7 +87,7 @@ const inDatabase = async (store: EventStore, { stored }: SecretAges): Promise<Li
     const role = owner.roles?.get(reference) ?? reference;
     const former = owner.formerAuthority?.reference === reference ? owner.formerAuthority : undefined;
     const since = former === undefined ? storedAt : (former.since ?? createdAt);
-    const replacement = owner.isGone === true ? {} : replacementOf(former === undefined ? role : FORMER_AUTHORITY, owner.name, owner.project);
+    const replacement = owner.isGone === true ? {} : replacementOf(former === undefined ? role : FORMER_AUTHORITY, owner);
     listed.push({ name: reference, owner: owner.label, keptIn: 'database', since: since?.toISOString() ?? null, opens: purposeOf(role), ...replacement });
   }
   return listed.sort((one, other) => Number(other.owner === INSTALLATION) - Number(one.owner === INSTALLATION) || one.owner.localeCompare(other.owner));

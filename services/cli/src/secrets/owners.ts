@@ -18,6 +18,8 @@ export interface Owner {
   readonly name?: string;
   readonly project?: string | undefined;
   readonly isGone?: boolean;
+  /** Of a standby: the name of its source. */
+  readonly source?: string | undefined;
   /** For the present password of each rotated login, the reference that its first one had. */
   readonly roles?: ReadonlyMap<string, string>;
   /** A CA that is being replaced. Its secret is rewritten meanwhile, which says nothing about its age. `since` is absent for a cluster's first CA. */
@@ -49,7 +51,8 @@ const clusterOf = async (store: EventStore, id: string): Promise<Owner> => {
   const cluster = (await store.readState(clusterStream(id), CLUSTER_FOLD))?.state;
   if (cluster === undefined || cluster.status === 'absent') return { label: `cluster ${id}`, isGone: true };
   const roles = new Map(SHOWN_LOGINS.map((login) => [cluster.logins?.[login]?.reference ?? '', secretReference(id, login)]));
-  const owner = { label: `cluster ${cluster.name}`, name: cluster.name, project: cluster.project, isGone: cluster.status === 'deleted', roles };
+  const { name, project, status, standby } = cluster;
+  const owner = { label: `cluster ${name}`, name, project, isGone: status === 'deleted', source: standby?.sourceName, roles };
   if (cluster.nextAuthority === undefined) return owner;
   const replaced = (await store.readStream(clusterStream(id))).findLast(({ type }) => type === 'AuthorityReplaced');
   return { ...owner, formerAuthority: { reference: authorityReference(id), since: replaced && new Date(replaced.at) } };

@@ -14,13 +14,21 @@ export const Sites = ({ cluster }: { cluster: Cluster }): ReactNode => {
 };
 
 const Standbys = ({ cluster, standbys }: { cluster: Cluster; standbys: readonly Schemas['LinkedStandby'][] }): ReactNode => (
-  <Section title="Standbys" description="To switch sites, open the one that is to take the writes." actions={<OperationButton {...offersOf(cluster).createStandby} />}>
+  <Section
+    title="Standbys"
+    description="To switch sites, open the one that is to take the writes."
+    actions={<OperationButton {...offersOf(cluster).createStandby} />}
+  >
     <DataTable
       label="Standbys"
       rows={standbys}
       keyOf={({ id }) => id}
       columns={{
-        Name: ({ name }) => <Link to={`/clusters/${name}`} fw={600}>{name}</Link>,
+        Name: ({ name }) => (
+          <Link to={`/clusters/${name}`} fw={600}>
+            {name}
+          </Link>
+        ),
         State: ({ status, health }) => (status === undefined ? '–' : <ClusterState status={status} health={health} />),
         Place: ({ provider = '–', region = provider }) => [...new Set([provider, region])].join(', '),
         Replay: ({ standby }) => (standby ? replayOf(standby) : '–'),
@@ -33,7 +41,11 @@ const Standbys = ({ cluster, standbys }: { cluster: Cluster; standbys: readonly 
 const StandbyControls = ({ cluster, standby }: { cluster: Cluster; standby: Standby }): ReactNode => {
   const { switchSites, forceSwitch, delay, stopOrResume, detach } = standbyOffersOf(cluster, standby);
   const { name } = standby.source;
-  const source = <Link to={`/clusters/${name}`} underline="always" inherit>{name}</Link>;
+  const source = (
+    <Link to={`/clusters/${name}`} underline="always" inherit>
+      {name}
+    </Link>
+  );
   return (
     <Section title="Standby" description={<>Its data, users, passwords and parameters follow {source}. Change them there.</>}>
       <div className="rows">

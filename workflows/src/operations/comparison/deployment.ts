@@ -65,7 +65,11 @@ const labelsInWords = (labels: Readonly<Record<string, string>> = {}): string =>
     .join(', ') || 'none';
 
 /** Refuses each field that differs and that no change of a document can reach. */
-export const fixedFieldRefusals = (wanted: ClusterDocument, cluster: ExistingCluster, { accountName }: Pick<Surroundings, 'accountName'>): DocumentRefusal[] => {
+export const fixedFieldRefusals = (
+  wanted: ClusterDocument,
+  cluster: ExistingCluster,
+  { accountName }: Pick<Surroundings, 'accountName'>,
+): DocumentRefusal[] => {
   const { name, endpointOnNodes, cloudAccountId } = cluster;
   const { hasLocales } = traitsOf(cluster.engine);
   const { encoding = hasLocales ? 'UTF8' : undefined, locale = hasLocales ? (encoding === 'UTF8' ? 'C.UTF-8' : 'C') : undefined } = cluster;
