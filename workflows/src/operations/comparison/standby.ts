@@ -1,5 +1,5 @@
 // Standbys. A document creates one and sets its delay. It never switches sites, detaches a standby or lets a stopped one go on.
-import { canonicalEndpointChoice, inheritanceOf, settingsToFollow, type ClusterShape, type DeployClusterInput, type ExistingCluster } from '@holdfast/domain';
+import { canonicalEndpointChoice, inheritanceOf, NO_BACKUPS, settingsToFollow, type ClusterShape, type DeployClusterInput, type ExistingCluster } from '@holdfast/domain';
 import { writeDuration } from '@holdfast/domain/grammar';
 import { configureStandby } from '../standbys/configure-standby.js';
 import { createStandby } from '../standbys/create-standby.js';
@@ -52,7 +52,7 @@ export const standbyCreationOf = (wanted: ClusterDocument, { source, now }: Surr
       const [unlike] = fixedFieldRefusals({ ...wanted, account: undefined }, shape as ExistingCluster, {});
       return unlike && wrong(unlike.field, unlike.code, `A standby of ${standbyOf} cannot have this ${unlike.field}. Leave the field out.`);
     },
-    after: (_, planned) => created(source.cluster, planned, now),
+    after: (_, planned) => created(source, planned, now),
   };
   return { step };
 };
@@ -63,8 +63,8 @@ const withCertifiedNodes = (state: ClusterState): ClusterState => {
   return withCluster(state, { nodes: state.cluster.nodes.map((node) => (node.address === undefined ? { ...node, certificate } : node)) });
 };
 
-const created = (source: ExistingCluster, planned: Outcome, now: Date): ClusterState => {
-  const state = deployed((planned.input as DeployClusterInput).allowlist ?? [], planned);
+const created = ({ cluster: source, backups: { policy } }: ClusterState, planned: Outcome, now: Date): ClusterState => {
+  const state = { ...deployed((planned.input as DeployClusterInput).allowlist ?? [], planned), backups: { ...NO_BACKUPS, ...(policy && { policy }) } };
   const { settings: { alternativeNames: _, ...settings } = {}, window, pool } = inheritanceOf('clone', source, now);
   const clusterId = state.cluster.id;
   return withEvents(withCluster(state, { ...settings, ...(pool && { pool: { port: 0, ...pool } }) }), [
