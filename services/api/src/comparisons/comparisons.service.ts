@@ -148,7 +148,7 @@ export class ComparisonsService {
     const { switchId, sourceId = '' } = history?.cluster.standby ?? {};
     const heir = switchId === undefined || standbyOf !== undefined ? undefined : (await this.locator.load(context, sourceId))?.cluster;
     if (heir === undefined || heir.status === 'deleted') return [];
-    const detail = `Cluster ${name} was deleted after ${heir.name} had taken its writes over, and would be empty. Give it standbyOf: ${heir.name}, or remove it.`;
+    const detail = `${name} was deleted after ${heir.name} took its writes over, and would be empty. Give it standbyOf: ${heir.name}, or remove it.`;
     return [{ field: 'name', code: 'sites-switched', detail }];
   }
 

@@ -1,5 +1,13 @@
 // Standbys. A document creates one and sets its delay. It never switches sites, detaches a standby or lets a stopped one go on.
-import { canonicalEndpointChoice, inheritanceOf, NO_BACKUPS, settingsToFollow, type ClusterShape, type DeployClusterInput, type ExistingCluster } from '@holdfast/domain';
+import {
+  canonicalEndpointChoice,
+  inheritanceOf,
+  NO_BACKUPS,
+  settingsToFollow,
+  type ClusterShape,
+  type DeployClusterInput,
+  type ExistingCluster,
+} from '@holdfast/domain';
 import { writeDuration } from '@holdfast/domain/grammar';
 import { configureStandby } from '../standbys/configure-standby.js';
 import { createStandby } from '../standbys/create-standby.js';
