@@ -5,13 +5,14 @@ import { join } from 'node:path';
 import { holderOf, primaryOf } from '@holdfast/domain';
 import { afterAll, beforeAll, expect, it, jest } from '@jest/globals';
 import { Client } from 'pg';
+import { connectToPostgresql } from '../../services/cli/src/demo/write-gap.js';
 import { PART_NAMES } from '../../services/cli/src/stack/part.js';
 import { startDnsServer, ZONE, type DnsServer } from '../support/dns-server.js';
 import { holdsSoon } from '../support/holds-soon.js';
 import { prepareRecovery, type RecoveredPlane } from '../support/recovered-plane.js';
 import type { SiteName } from '../support/site-link.js';
 import { TestStack } from '../support/test-stack.js';
-import { readCluster, stepStarted } from '../support/truth.js';
+import { onNode, readCluster, stepStarted } from '../support/truth.js';
 import { clientOn, idsAt, lostSinceIn, SETTLE_MS, settled, startTwoSites, urlAt, whenFree, writeToEither, type TwoSites } from '../support/two-sites.js';
 
 const NAME = `shop.${ZONE}`;
@@ -35,7 +36,24 @@ const writeAt = async (site: SiteName, id: number): Promise<string[]> => {
   const said = await Promise.all(sites.hosts[site].map((hostname) => clientOn(sites, hostname, Object.assign(url, { hostname }).href, script)));
   return sites.hosts[site].filter((_, at) => said[at] === 'written');
 };
+const expectShutOut = async (site: SiteName, name: string): Promise<void> => {
+  const url = Object.assign(new URL(await urlAt(stack, name)), { port: '5432' });
+  await expect(clientOn(sites, sites.hosts[site][0], url.href, `psql -c ''`)).rejects.toThrow(/Connection refused/);
+};
 const ordersAt = async (site: SiteName) => idsAt(await urlAt(stack, CLUSTERS[site]), 'orders');
+
+/** Every node of the other site streams from this site's primary with TLS, and checks its certificate. */
+const expectEncryptedFrom = async (site: SiteName): Promise<void> => {
+  const [source, standby] = [await readCluster(stack, CLUSTERS[site]), await readCluster(stack, CLUSTERS[site === 'east' ? 'west' : 'east'])];
+  const senders = await onNode(stack, source, primaryOf(source)!, (client) =>
+    client.query('select host(client_addr) as address, ssl from pg_stat_replication join pg_stat_ssl using (pid)'),
+  );
+  for (const node of standby.nodes) {
+    expect(senders.rows).toContainEqual({ address: node.address, ssl: true });
+    const { rows } = await onNode(stack, standby, node, (client) => client.query('select conninfo from pg_stat_wal_receiver'));
+    expect(rows).toEqual([{ conninfo: expect.stringContaining('sslmode=verify-full') }]);
+  }
+};
 
 /** The name leads to that site, whose certificate bears it, and a write there succeeds. */
 const writesByName = (site: SiteName, id: number) =>
@@ -62,13 +80,13 @@ afterAll(async () => {
   await rm(folder, { recursive: true });
 });
 
-it('creates a standby at the other site, which passes the allowlist of its source and serves only reads', async () => {
+it('creates a standby at the other site, which has and passes the allowlist of its source, and serves only reads', async () => {
   const shape = '--engine postgresql --version 15 --nodes 2 --provider ssh --no-backups';
   await holdfast(`clusters deploy shop ${shape} --label site=east --dns-name ${NAME} --wait`);
-  await holdfast('access allow shop 203.0.113.0/24 --allow-lockout --wait');
-  const url = await urlAt(stack, 'shop');
-  await clientOn(sites, sites.hosts.east[0], url, `psql -c 'create table orders (id int primary key)'`);
-  await expect(clientOn(sites, sites.hosts.west[0], url, `PGCONNECT_TIMEOUT=2 psql -c ''`)).rejects.toThrow(/timeout expired|refused/);
+  await holdfast(`access allow shop ${sites.link.ownAddresses.east} --allow-lockout --wait`);
+  await expectShutOut('west', 'shop');
+  const rows = await connectToPostgresql(await urlAt(stack, 'shop'), 'orders');
+  await rows.prepare().finally(() => rows.close());
 
   await holdfast('standbys create shop --name shop-west --label site=west --wait');
   expect((await readCluster(stack, 'shop-west')).nodes.map(({ address }) => address).sort()).toEqual(sites.hosts.west);
@@ -76,6 +94,8 @@ it('creates a standby at the other site, which passes the allowlist of its sourc
   await holdsSoon(async () => expect(await ordersAt('west')).toEqual([1]));
   expect(await writeAt('west', 99)).toEqual([]);
   await settled(stack, ...BOTH);
+  await expectEncryptedFrom('east');
+  await expectShutOut('east', 'shop-west');
 });
 
 it('a planned switch loses nothing, moves the name and reverses the direction', async () => {
@@ -86,6 +106,7 @@ it('a planned switch loses nothing, moves the name and reverses the direction', 
   await writesByName('west', 2);
   await settled(stack, ...BOTH);
   await holdsSoon(async () => expect(await ordersAt('east')).toContain(2));
+  await expectEncryptedFrom('west');
   expect(await writeAt('east', 99)).toEqual([]);
 });
 
@@ -112,6 +133,7 @@ it('leaves the writes to exactly one site when the link is cut during a switch',
 });
 
 it('recovers Holdfast at the other site when it is lost with the source, and a forced switch states its loss', async () => {
+  await holdfast(`access add shop-west ${sites.link.ownAddresses.west} --allow-lockout --wait`);
   recovery = await prepareRecovery(stack);
   const backup = await recovery.backUp();
   await writesByName('east', 7);
@@ -139,6 +161,7 @@ it('fences the old site when it returns, rewinds it, and shows the writes that o
   await settled(stack, ...BOTH);
   expect(await writeAt('east', 99)).toEqual([]);
   await writesByName('west', 10);
+  await holdfast(`access add shop ${sites.link.ownAddresses.west} --allow-lockout --wait`);
   await holdsSoon(async () => expect((await ordersAt('east')).filter((id) => id >= 7).sort((one, other) => one - other)).toEqual([7, 9, 10]));
   const { rows } = await stack.store.pool.query(`select data from event_store.events where type = 'NodeRejoined' and data->>'nodeId' = $1 order by at`, [former.id]);
   expect(rows.at(-1)).toMatchObject({ data: { way: 'rewind' } });

@@ -15,9 +15,11 @@ export type SiteName = (typeof SITES)[number];
 
 /** Each site is a bridge of its own. They share a subnet, so that a server keeps its address. */
 export interface SiteLink {
+  /** This computer's address at each site. */
+  readonly ownAddresses: Readonly<Record<SiteName, string>>;
   /** Moves a server to a site for good. It can no longer be killed, rebooted or cut off alone. */
   place(address: string, site: SiteName): Promise<void>;
-  /** Moves this computer, with Holdfast and the clients on it. It starts in the east, and has another address in the west. */
+  /** Moves this computer, with Holdfast and the clients on it. It starts in the east. */
   moveTo(site: SiteName): Promise<void>;
   /** Silently drops every frame between the sites. */
   cut(): Promise<void>;
@@ -85,6 +87,7 @@ export const startSiteLink = async (containers: SshContainers): Promise<SiteLink
 
   const members: Member[] = [{ pid: here, link: (await linksOf(here, `link show ${bridge}`))[0], addresses: Object.values(own) }];
   return {
+    ownAddresses: own,
     place: async (address, site) => {
       const pid = await containers.initOf(address);
       const [link] = (await linksOf(pid, 'link show type veth')) as [Link];
