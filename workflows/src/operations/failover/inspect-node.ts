@@ -22,8 +22,9 @@ export const inspectNode = operation({
     if (kept === undefined) return conflict('nothing-kept', `No data was preserved on ${name}.`);
     if (kept.contents === 'log') return conflict('only-log-kept', `Only the log of ${name} was preserved, and a server cannot start from that. The files are in ${kept.path} on its machine.`);
     if (traitsOf(cluster.engine).inspectionPort === undefined) return conflict('not-supported', `Holdfast cannot start a server on preserved data of ${cluster.engine}. The files are in ${kept.path} on the machine of ${name}.`);
-    // A failover waits for an operation that works on the primary alone, and a copy may take hours.
-    return role === 'primary' ? conflict('node-is-primary', `${name} is the primary again, and a second server would compete with it. Promote another node first.`) : undefined;
+    // A failover waits for an operation that works on the primary alone, and a copy may take hours. A standby has no failovers.
+    const takesWrites = role === 'primary' && cluster.standby === undefined;
+    return takesWrites ? conflict('node-is-primary', `${name} is the primary again, and a second server would compete with it. Promote another node first.`) : undefined;
   },
   runbook: ({ cluster, node, step, forwardStep }) => {
     const port = Number(traitsOf(cluster.engine).inspectionPort);
