@@ -8,6 +8,7 @@ import {
   linkOf,
   primaryOf,
   settingsToFollow,
+  standbyAddressesOf,
   type EngineNode,
   type EventStore,
   type ExistingCluster,
@@ -80,16 +81,18 @@ export const primaryOfSource = async (source: OpenCluster): Promise<EngineNode> 
 
 /**
  * Tells the source which nodes the standby has, and lets them through its allowlist. Its primary gets the rules at once.
- * The repair that follows gives them to its other nodes, and corrects them if its allowlist was being changed meanwhile.
+ * After a change, a repair gives them to its other nodes, and corrects them if its allowlist was being changed meanwhile.
  */
 export const linkToSource = async (clusters: ClusterAccess, context: StepContext, standby: ExistingCluster): Promise<OpenCluster> => {
-  const { id } = (await openSource(clusters, standby)).cluster;
+  const { id, ...before } = (await openSource(clusters, standby)).cluster;
   const source = await openOther(clusters, await clusters.ledger.recordOn(context, id, (now) => decideLink(now, linkOf(standby))));
   const primary = primaryOf(source.cluster);
   if (source.cluster.allowlist === undefined || primary === undefined || standby.nodes.every(({ address }) => address === undefined)) return source;
   await admitClientsTo(source, [primary.id]);
   await source.provider.updateFirewall?.(id);
-  await clusters.ledger.requestRepair({ ...context, clusterId: id }, `its standby ${standby.name} must pass its allowlist`);
+  if (standbyAddressesOf(source.cluster).join() !== standbyAddressesOf(before).join()) {
+    await clusters.ledger.requestRepair({ ...context, clusterId: id }, `its standby ${standby.name} must pass its allowlist`);
+  }
   return source;
 };
 
