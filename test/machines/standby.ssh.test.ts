@@ -156,15 +156,15 @@ it('recovers Holdfast at the other site when it is lost with the source, and a f
 });
 
 it('fences the old site when it returns, rewinds it, and shows the writes that only it had', async () => {
-  const former = primaryOf(await readCluster(stack, 'shop'))!;
+  const [former, mendedAt] = [primaryOf(await readCluster(stack, 'shop'))!, new Date()];
   await sites.link.mend();
   await settled(stack, ...BOTH);
   expect(await writeAt('east', 99)).toEqual([]);
   await writesByName('west', 10);
   await holdfast(`access add shop ${sites.link.ownAddresses.west} --allow-lockout --wait`);
   await holdsSoon(async () => expect((await ordersAt('east')).filter((id) => id >= 7).sort((one, other) => one - other)).toEqual([7, 9, 10]));
-  const { rows } = await stack.store.pool.query(`select data from event_store.events where type = 'NodeRejoined' and data->>'nodeId' = $1 order by at`, [former.id]);
-  expect(rows.at(-1)).toMatchObject({ data: { way: 'rewind' } });
+  const rejoins = await stack.store.pool.query(`select data->>'way' as way from event_store.events where type = 'NodeRejoined' and at > $1`, [mendedAt]);
+  expect(rejoins.rows).toEqual([{ way: 'rewind' }, { way: 'rewind' }]);
 
   await holdfast(`nodes inspect ${former.name} --wait`);
   const read = await stack.cli('psql', 'shop', '--inspection', former.name, '--', '-Atc', 'select id from orders where id >= 7 order by id');

@@ -165,7 +165,7 @@ const attempt = async (rejoin: Rejoin, way: Rejoined['way'], relation: LogRelati
     if (error instanceof ServerDidNotStart && way !== 'clone') return false;
     throw error;
   }
-  await waitForStreaming(server, node, credentials, signal);
+  await waitForStreaming(server, node, upstream, credentials, signal);
   return (await findRefusal(node)) === undefined;
 };
 

@@ -11,6 +11,7 @@ import { reloadAndWait } from './settings.js';
 import { oneRow, withSession, type Session } from './sql.js';
 import { replayArchive } from './standby-archive.js';
 import { followUpstream } from './start.js';
+import { isFollowing } from './streaming.js';
 
 const CONNECT_MS = 20_000;
 const STOP_TIMEOUT_MS = 120_000;
@@ -40,14 +41,18 @@ interface Recovery extends Record<string, unknown> {
   readonly lastCommitMs: number | null;
 }
 
+/** A receiver that has diverged, or whose WAL is gone, also reports that it streams. Until its first message both times are those of its start. */
+const IS_STREAMING = `exists (select from pg_stat_wal_receiver where status = 'streaming' and
+  case when last_msg_send_time <> last_msg_receipt_time then latest_end_lsn >= replayed else last_msg_receipt_time < now() - interval '2 s' end)`;
+
 const RECOVERY = `
   select replica as "isReplica", case when replica then pg_get_wal_replay_pause_state() = 'paused' else false end as "isPaused",
-         exists (select from pg_stat_wal_receiver where status = 'streaming') as "isStreaming",
+         ${IS_STREAMING} as "isStreaming",
          exists (select from pg_stat_activity where backend_type = 'startup' and wait_event = 'RecoveryApplyDelay') as "isDelaying",
          current_setting('recovery_target_time') as target,
-         coalesce(pg_last_wal_replay_lsn(), '0/0')::text as replayed, coalesce(pg_last_wal_receive_lsn(), '0/0')::text as received,
+         replayed::text, coalesce(pg_last_wal_receive_lsn(), '0/0')::text as received,
          floor(extract(epoch from pg_last_xact_replay_timestamp()) * 1000)::float8 as "lastCommitMs"
-  from (select pg_is_in_recovery() as replica) as self`;
+  from (select pg_is_in_recovery() as replica, coalesce(pg_last_wal_replay_lsn(), '0/0') as replayed) as self`;
 
 const readRecovery = (session: Session): Promise<Recovery> => oneRow<Recovery>(session, RECOVERY);
 
@@ -86,7 +91,7 @@ const follow = async (server: Server, { node, source, credentials, signal }: Fol
     const look = async (): Promise<Awaited<ReturnType<StandbyDriver['follow']>> | undefined> => {
       const now = await readRecovery(session);
       if (now.replayed !== before.replayed) [before, movedAt] = [now, performance.now()];
-      if (now.isDelaying || linkOf(now) === 'stopped' || (now.isStreaming && (await isFrom(session, source)))) return 'follows';
+      if (now.isDelaying || linkOf(now) === 'stopped' || (await isFollowing(node, source, credentials))) return 'follows';
       if (now.isPaused) await session.query('select pg_wal_replay_resume()');
       const refusal = refusalIn((await readLog()).filter((line) => !earlier.has(line)));
       if (refusal !== undefined) return /already been removed|replication slot/.test(refusal) ? 'lacks-log' : 'diverged';
@@ -95,15 +100,6 @@ const follow = async (server: Server, { node, source, credentials, signal }: Fol
     };
     return waitFor(look, { timeoutMs: Infinity, intervalMs: 100, signal, onTimeout });
   });
-};
-
-/** A receiver reports that it streams before the source has found that it lacks the first segment. */
-const isFrom = async (session: Session, { machine, port }: EngineNode): Promise<boolean> => {
-  const found = await session.query('select from pg_stat_wal_receiver where sender_host = $1 and sender_port = $2 and latest_end_lsn is not null', [
-    machine.addresses.peers,
-    port,
-  ]);
-  return found.length > 0;
 };
 
 /** Replay is paused meanwhile, so that it cannot pass the time between the check and the restart that a target needs. */

@@ -19,32 +19,17 @@ import { readWeakAccounts } from './weak-accounts.js';
 /** A replica that can stream does so within a second; one that first replays much is waited for elsewhere. */
 const STREAMING_TIMEOUT_MS = 10_000;
 
-const IS_STREAMING = `exists (select from pg_stat_wal_receiver where status = 'streaming')`;
-
 /** Waits until the replica streams or logs that it cannot. A timeout means that it is busy, and is not a refusal. */
-export const waitForStreaming = async (server: Server, node: EngineNode, credentials: EngineCredentials, signal: AbortSignal): Promise<void> => {
+export const waitForStreaming = async (server: Server, node: EngineNode, upstream: EngineNode, credentials: EngineCredentials, signal: AbortSignal): Promise<void> => {
   const deadline = performance.now() + STREAMING_TIMEOUT_MS;
   await waitFor(
     async () => {
       if (performance.now() > deadline || (await findRefusal(node)) !== undefined) return true;
       if (!(await server.isRunning(node))) return undefined;
-      return (await isStreaming(node, credentials)) ? true : undefined;
+      return (await isFed(node, upstream, credentials, 'true')) ? true : undefined;
     },
     { timeoutMs: 2 * STREAMING_TIMEOUT_MS, intervalMs: 20, signal, onTimeout: () => new Error(`Could not check whether ${node.name} is streaming.`) },
   );
-};
-
-const isStreaming = async (node: EngineNode, credentials: EngineCredentials): Promise<boolean> => {
-  try {
-    return await withSession(
-      node,
-      credentials.superuser,
-      async (session) => (await oneRow<{ streaming: boolean }>(session, `select ${IS_STREAMING} as streaming`)).streaming,
-    );
-  } catch (error) {
-    if (isConnectionProblem(error)) return false;
-    throw error;
-  }
 };
 
 /**
@@ -52,15 +37,22 @@ const isStreaming = async (node: EngineNode, credentials: EngineCredentials): Pr
  */
 const REPLAY_IS_PAUSED = `(case when pg_is_in_recovery() then pg_get_wal_replay_pause_state() = 'paused' else false end)`;
 
-/** Whether the node is a replica that streams from this upstream at the moment. */
-export const isFollowing = async (node: EngineNode, upstream: EngineNode, credentials: EngineCredentials): Promise<boolean> => {
+/** Whether the node is a replica that streams from this upstream at the moment, and replays. */
+export const isFollowing = (node: EngineNode, upstream: EngineNode, credentials: EngineCredentials): Promise<boolean> =>
+  isFed(node, upstream, credentials, `not ${REPLAY_IS_PAUSED}`);
+
+/**
+ * A receiver reports that it streams as soon as it is connected, also if it has diverged or its WAL is gone. Over a slow link that is most of the time.
+ * So the upstream is asked: it never sends such a replica anything beyond its position.
+ */
+const isFed = async (node: EngineNode, upstream: EngineNode, { superuser }: EngineCredentials, condition: string): Promise<boolean> => {
+  const receiving = `select pg_last_wal_replay_lsn()::text as replayed from pg_stat_wal_receiver
+    where status = 'streaming' and sender_host = $1 and sender_port = $2 and pg_is_in_recovery() and ${condition}`;
+  const sending = `select from pg_stat_replication where application_name = $1 and (sent_lsn > $2 or (sent_lsn = $2 and state = 'streaming'))`;
   try {
-    return await withSession(node, credentials.superuser, async (session) => {
-      const [receiver] = await session.query<{ host: string; port: number }>(
-        `select sender_host as host, sender_port as port from pg_stat_wal_receiver where status = 'streaming' and pg_is_in_recovery() and not ${REPLAY_IS_PAUSED}`,
-      );
-      return receiver?.host === upstream.machine.addresses.peers && receiver.port === upstream.port;
-    });
+    const from = [upstream.machine.addresses.peers, upstream.port];
+    const [receiver] = await withKeptSession(node, superuser, (session) => session.query<{ replayed: string }>(receiving, from));
+    return receiver !== undefined && (await withKeptSession(upstream, superuser, (session) => session.query(sending, [node.name, receiver.replayed]))).length > 0;
   } catch (error) {
     if (isConnectionProblem(error)) return false;
     throw error;
