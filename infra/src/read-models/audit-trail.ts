@@ -89,9 +89,13 @@ export class AuditTrail {
   async differences(facts: readonly RecordedFact[], after: Position, upTo: Position, names: AuditNames): Promise<{ position: Position; fact?: RecordedFact }[]> {
     for (const [id, named] of facts.flatMap(namedIn)) names.set(id, named);
     const text = `select position, at, type, project, cluster_id, actor, fact from ${LIVE_SCHEMA}.audit where position > $1 and position <= $2 order by position limit $3`;
-    const found = await this.pool.query<{ position: string; at: Date }>(text, [after, upTo, facts.length + RECENT_ROWS]);
+    const found = await this.pool.query<{ position: string; at: Date; project: string }>(text, [after, upTo, facts.length + RECENT_ROWS]);
     const rows = new Map(found.rows.map((row) => [row.position, { ...row, at: row.at.toISOString() }]));
-    const wrong = facts.filter((fact) => !isDeepStrictEqual(rows.get(fact.position), columnsOf(fact, names)));
+    const wrong = facts.filter((fact) => {
+      const row = rows.get(fact.position);
+      // It may come before its cluster, whose project it then has only if both were read at once.
+      return !isDeepStrictEqual(row, { ...columnsOf(fact, names), ...(fact.type === 'DnsNameReserved' && { project: row?.project }) });
+    });
     for (const { position } of facts) rows.delete(position);
     return [...wrong.map((fact) => ({ position: fact.position, fact })), ...[...rows.keys()].map((position) => ({ position }))];
   }

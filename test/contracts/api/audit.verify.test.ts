@@ -203,6 +203,17 @@ describe('no tampering is found', () => {
     expect(await installation.verify()).toMatchObject({ verdict: 'intact', sealedFacts: 12, unsealedFacts: 3, checkpoints: 4, keptCheckpoints: 4 });
   });
 
+  it('in the reservation of a DNS name that was listed before its cluster existed', async () => {
+    const installation = await Installation.after(3);
+    const { pool, store } = installation.storage;
+    for (const [stream, type] of [['name-shop.test', 'DnsNameReserved'], ['cluster-cl-1', 'ClusterRequested']]) {
+      await store.append(stream, 'any', [fact(type, { clusterId: 'cl-1', name: 'shop' })]);
+      await installation.round();
+      await advance(pool, store, PROJECTIONS.find(({ name }) => name === 'audit')!);
+    }
+    expect(await installation.findings()).toEqual([]);
+  });
+
   it('in many facts of an earlier version, which several workers seal at once', async () => {
     const installation = await Installation.after(3);
     await installation.tamper(`insert into event_store.events (stream, version, event_id, type, schema_version, data, meta, at)
