@@ -21,6 +21,7 @@ import {
   type Told,
 } from '@holdfast/domain';
 import type { StandbyActivities, StepContext, TakeOver } from '@holdfast/workflows/contracts';
+import { Context } from '@temporalio/activity';
 import { ConditionNotMet, problemOf, Refused, toApplicationFailure } from './lib/calls/failures.js';
 import { cancellationSignal, forAll, untilContent } from './lib/calls/poll.js';
 import { claimedNode, engineNode, memberOf, nodesInReach, type ClusterAccess, type OpenCluster } from './lib/cluster/cluster-access.js';
@@ -31,7 +32,7 @@ import { pointName } from './lib/endpoints/dns-name.js';
 import { isLost } from './lib/failover/lost-node.js';
 import { answeringOf } from './lib/nodes/answering.js';
 import { problemsOn } from './lib/security/password-changes.js';
-import { openOther, shutOutFormerStandby, standbyOf } from './lib/standby/source.js';
+import { openOther, routeWritesOf, shutOutFormerStandby, standbyOf } from './lib/standby/source.js';
 
 /** Longer than the step that fences, with its undo. */
 const HOLD_MS = 90_000;
@@ -39,6 +40,7 @@ const FENCE_MS = 15_000;
 const CATCH_UP_MS = 10_000;
 /** A site that answers is stopped within this time. Clients wait meanwhile. */
 const STOP_FORMER_MS = 3_000;
+const WARM_UP_MS = 1_000;
 const PREFLIGHT = { timeoutMs: 3_000, intervalMs: 200 };
 
 type SwitchCalls = Omit<StandbyActivities, 'joinSource' | 'releaseSource' | 'leaveSource' | 'fenceSite' | 'followSource' | 'setReplay'>;
@@ -76,8 +78,12 @@ export class SiteSwitchActivities implements SwitchCalls {
     const held = await ledger.recordOn(context, standbyOf(open.cluster).sourceId, (now) => decideHold(now, hold));
     const source = await openOther(this.clusters, held, open.fencing);
     const [engine, credentials] = [replicated(source), await this.clusters.credentials(context)];
-    const [primary, node] = await Promise.all([claimedNode(source, servingPrimaryOf(held).id), engineNode(open, nodeId)]);
+    const node = await engineNode(open, nodeId);
+    // Opens the connections that the pause needs. The node that is to take over must answer.
+    const warmUp = problemsOn(open, open.cluster.nodes.filter(hasServed), async (each) => engine.connectAhead?.(each, credentials));
+    const [primary] = await Promise.all([claimedNode(source, servingPrimaryOf(held).id), Promise.race([warmUp, delay(WARM_UP_MS, undefined, { ref: false })])]);
     await engine.connectAhead?.(node, credentials);
+    this.#turnWritersAway(source);
     const replicas = held.nodes.filter(({ role, status }) => role === 'replica' && status === 'active');
     try {
       const position = await engine.fence(primary, await this.clusters.credentialsOf(held), FENCE_MS, [node, ...recordedServers(replicas, primary)]);
@@ -97,6 +103,9 @@ export class SiteSwitchActivities implements SwitchCalls {
     const [source, primaryId] = [await openOther(this.clusters, held, open.fencing), servingPrimaryOf(held).id];
     const problem = await problemOf(async () => replicated(source).unfence(await claimedNode(source, primaryId), await this.clusters.credentialsOf(held)));
     if (problem !== undefined && !(await isLost(source, primaryId))) throw new ConditionNotMet('source-not-serving', problem, undefined, false);
+    if (problem === undefined && (await problemOf(() => routeWritesOf(this.clusters, source, primaryId))) !== undefined) {
+      await ledger.requestRepair({ ...context, clusterId: held.id }, 'its read-write address may lead to a replica');
+    }
     await ledger.recordOn(context, held.id, (now) => decideRelease(now, context.operationId, problem !== undefined));
     return allTold(problem && `The primary of ${held.name} may be stopped. It is replaced or repaired as soon as its site can be reached. ${problem}`);
   }
@@ -179,6 +188,13 @@ export class SiteSwitchActivities implements SwitchCalls {
       events: endpointOnNodes?.dnsName === dnsName ? [{ type: 'SiteNameGivenUp', data: { clusterId } }] : [],
     }));
     return allTold(await pointName(drivers, { cluster }));
+  }
+
+  /** The proxy would keep clients waiting for the stopped primary. A replica's refusal sends them to the other site at once. The switch does not wait for this. */
+  #turnWritersAway(source: OpenCluster): void {
+    const [{ log }, [replicaId]] = [Context.current(), source.cluster.endpoint?.readOnlyNodeIds ?? []];
+    if (replicaId === undefined) return;
+    routeWritesOf(this.clusters, source, replicaId).catch((err: unknown) => void log.warn('Clients of the source wait for its stopped primary.', { err }));
   }
 
   #other(context: StepContext, clusterId: string): Promise<ExistingCluster> {

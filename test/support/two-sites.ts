@@ -81,7 +81,15 @@ export const idsAt = async (url: string, table: string): Promise<number[]> => {
 /** Runs a shell script on a host, as a client at its site. `psql` there connects to the URL. */
 export const clientOn = ({ containers }: TwoSites, host: string, url: string, script: string): Promise<string> => {
   const { hostname, port, username, password, pathname } = new URL(url);
-  const login = { HOST: hostname, PORT: port, USER: username, PASSWORD: decodeURIComponent(password), DATABASE: pathname.slice(1), SSLMODE: 'require', CONNECT_TIMEOUT: '10' };
+  const login = {
+    HOST: hostname,
+    PORT: port,
+    USER: username,
+    PASSWORD: decodeURIComponent(password),
+    DATABASE: pathname.slice(1),
+    SSLMODE: 'require',
+    CONNECT_TIMEOUT: '10',
+  };
   return containers.inside(host, 'env', ...Object.entries(login).map(([name, value]) => `PG${name}=${value}`), 'sh', '-ec', script);
 };
 

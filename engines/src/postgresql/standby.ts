@@ -4,6 +4,7 @@ import { waitFor } from '@holdfast/infra/waiting';
 import { KeptProbe, PROBE_CONNECT_MS } from '../kit/kept-probe.js';
 import { ReplicaNotReady } from '../kit/node-errors.js';
 import { renderReplay } from './configuration.js';
+import { withKeptSession } from './kept-session.js';
 import { LAYOUT, SERVICE } from './layout.js';
 import { compareLsn } from './log-position.js';
 import { refusalIn, type Server } from './server.js';
@@ -136,7 +137,7 @@ const pauseReplay = async (node: EngineNode, session: Session): Promise<void> =>
 
 /** A promotion ignores the delay. It fails before the target is reached, so a target without any later commit is removed. */
 const finishReplay = async (server: Server, node: EngineNode, credentials: EngineCredentials, signal: AbortSignal): Promise<void> => {
-  const isUnreached = await withSession(node, credentials.superuser, async (session) => {
+  const isUnreached = await withKeptSession(node, credentials.superuser, async (session) => {
     let [replayed, movedAt] = ['', performance.now()];
     const look = async (): Promise<'ready' | 'unreached' | undefined> => {
       const now = await readRecovery(session);

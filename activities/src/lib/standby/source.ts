@@ -17,8 +17,9 @@ import {
 } from '@holdfast/domain';
 import type { StepContext } from '@holdfast/workflows/contracts';
 import { ConditionNotMet, Refused } from '../calls/failures.js';
-import { engineNode, findAuthority, providerFor, type ClusterAccess, type OpenCluster } from '../cluster/cluster-access.js';
+import { endpointMachine, engineNode, findAuthority, providerFor, type ClusterAccess, type OpenCluster } from '../cluster/cluster-access.js';
 import { driverFor } from '../cluster/engine-drivers.js';
+import { recordedOrder, routingOf } from '../endpoints/routing.js';
 import { admitClientsTo } from '../security/firewall.js';
 
 /** The cluster that takes the writes now, after any number of switches. Undefined in the middle of one, and if that cluster is gone. */
@@ -94,6 +95,12 @@ export const linkToSource = async (clusters: ClusterAccess, context: StepContext
     await clusters.ledger.requestRepair({ ...context, clusterId: id }, `its standby ${standby.name} must pass its allowlist`);
   }
   return source;
+};
+
+/** Points a held source's read-write address at one of its nodes, and records nothing. The caller or a repair must end that. */
+export const routeWritesOf = async (clusters: ClusterAccess, source: OpenCluster, readWriteNodeId: string): Promise<void> => {
+  const routing = await routingOf(clusters, source, { ...recordedOrder(source), readWriteNodeId });
+  await clusters.drivers.endpoint.route(await endpointMachine(source), routing);
 };
 
 export const shutOutFormerStandby = async ({ ledger }: ClusterAccess, context: StepContext, { id, allowlist }: ExistingCluster): Promise<void> => {
