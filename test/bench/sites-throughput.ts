@@ -1,7 +1,7 @@
 // The throughput of the cluster `east` while a standby follows it from the west, and while a plain PostgreSQL replica does.
 import { LOGINS, secretReference, servingPrimaryOf } from '@holdfast/domain';
 import { holdsSoon } from '../support/holds-soon.js';
-import { readCluster } from '../support/truth.js';
+import { readCluster } from '../support/read-cluster.js';
 import { clientOn, SETTLE_MS, settled, urlAt, whenFree, type TwoSites } from '../support/two-sites.js';
 import { paired, type Figure } from './figures.js';
 

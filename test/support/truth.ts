@@ -1,38 +1,24 @@
 import { expect } from '@jest/globals';
 import type { Client } from 'pg';
 import {
-  clusterStream,
-  foldCluster,
   LOGINS,
   operationStream,
   primaryOf,
   replicasOf,
   secretReference,
-  type ClusterEvent,
   type ClusterNode,
   type ExistingCluster,
 } from '@holdfast/domain';
 import { clientUrl } from './client-url.js';
 import { eventually } from './api-client.js';
+import { readCluster } from './read-cluster.js';
 import { askerOf, type ServerSays, type ServerTarget } from './servers/index.js';
 import { onServer } from './servers/postgresql-asker.js';
 import type { TestStack } from './test-stack.js';
 
 export { leftovers } from './leftovers.js';
+export { readCluster, readClusterById } from './read-cluster.js';
 export { stopWriters, writeThroughEndpoint } from './write-through-endpoint.js';
-
-/** The cluster as its facts say, read from the store itself. */
-export const readCluster = async (stack: TestStack, nameOrId: string): Promise<ExistingCluster> => {
-  const { body } = await stack.api.get(`/clusters/${nameOrId}`);
-  return readClusterById(stack, String(body['id']));
-};
-
-export const readClusterById = async (stack: TestStack, clusterId: string): Promise<ExistingCluster> => {
-  const facts = await stack.store.readStream(clusterStream(clusterId));
-  const cluster = foldCluster(facts as unknown as ClusterEvent[]);
-  if (cluster.status === 'absent') throw new Error(`There is no cluster ${clusterId}.`);
-  return cluster;
-};
 
 /** Resolves as soon as the journal says that the step has begun. */
 export const stepStarted = async (stack: TestStack, operationId: string, step: string, limitMs: number): Promise<void> => {

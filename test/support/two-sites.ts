@@ -3,10 +3,10 @@ import { replicasOf } from '@holdfast/domain';
 import { connectToPostgresql, startWriter, type Writer } from '../../services/cli/src/demo/write-gap.js';
 import { clientUrl } from './client-url.js';
 import { holdsSoon } from './holds-soon.js';
+import { readCluster } from './read-cluster.js';
 import { SITES, startSiteLink, type SiteLink, type SiteName } from './site-link.js';
 import { startSshHosts, type SshHosts } from './ssh-cluster.js';
 import type { TestStack } from './test-stack.js';
-import { readCluster } from './truth.js';
 
 export const SETTLE_MS = 180_000;
 
