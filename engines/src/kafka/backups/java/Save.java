@@ -92,9 +92,11 @@ class Save {
   /** With the leader's epoch, the consumer finds out whether the log was truncated below a position. It asks only a leader that it knows. */
   void place() {
     consumer.assign(open.keySet());
-    var starts = consumer.beginningOffsets(open.keySet(), IDLE);
     broken.retainAll(open.keySet());
-    if (!broken.isEmpty()) consumer.endOffsets(broken, IDLE).forEach((partition, end) -> restart(open.get(partition), starts.get(partition), end));
+    var starts = consumer.beginningOffsets(broken, IDLE);
+    // The ends come last: the consumer counts its lag from whichever offset it has asked for, until the partition changes.
+    var ends = consumer.endOffsets(open.keySet(), IDLE);
+    for (var partition : broken) restart(open.get(partition), starts.get(partition), ends.get(partition));
     broken.clear();
     open.forEach((partition, log) -> consumer.seek(partition, new OffsetAndMetadata(log.end, log.epoch < 0 ? Optional.empty() : Optional.of(log.epoch), "")));
   }
