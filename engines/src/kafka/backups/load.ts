@@ -50,16 +50,16 @@ export const load = async (job: RestoreJob, brokers: Brokers, saved: Stored, sha
   const logs = (saved.logs ?? []).filter(({ pieces }) => pieces.length > 0);
   if (logs.length === 0) return [];
   const objects = objectsFor(job, logs);
-  await once('empty', async () => {
+  const stateBytesMax = await once('empty', async () => {
     const emptied =
       share === 0 ? logs.map((log) => ({ ...log, next: 0 })) : await asking(job, brokers.peers, (cluster, session) => empty(cluster, session, logs));
-    await writeFirstState(job.node, { targets: targetsOf(emptied, saved, share), largest: largestOf(logs), readsBack: Boolean(share) });
+    return writeFirstState(job.node, { targets: targetsOf(emptied, saved, share), largest: largestOf(logs), readsBack: Boolean(share) });
   });
   for (const [number, object] of objects.entries()) {
     const options = continuing(job, bytesOf(objects.slice(0, number)), bytesOf(objects));
     await runStep(job, brokers, { verb: 'load', number, object: object.name }, (command) => job.repository.get(object, command, options));
   }
-  const { targets } = await stateAfter<{ targets: Target[] }>(job.node, objects.length);
+  const { targets } = await stateAfter<{ targets: Target[] }>(job.node, objects.length, stateBytesMax);
   if (share === 0) return targets;
   await once('count', async () => {
     const found = await asking(job, brokers.peers, (cluster) => withBounds(cluster, targets));

@@ -2,7 +2,7 @@
 import { GIB, RepositoryFailed, type BackupJob, type EngineBackups, type Peers, type ServerBackup, type StoredObject } from '@holdfast/domain';
 import { readScript } from '@holdfast/infra/scripts';
 import { clusterOf } from '../../kit/backup-cluster.js';
-import { bytesOf, marked, runFor, timeOn, WORKSPACE } from '../../kit/backup-workspace.js';
+import { BackupRefused, bytesOf, marked, runFor, timeOn, WORKSPACE } from '../../kit/backup-workspace.js';
 import { downloadJson } from '../../kit/node-output.js';
 import { once } from '../../kit/resumable.js';
 import type { Cluster } from '../cluster.js';
@@ -19,31 +19,42 @@ import { continuing, MessagesNotCopied, runStep, stateAfter, writeFirstState } f
 import { fetchStored, OBJECT, type Stored } from './stored.js';
 
 const FILE = `${WORKSPACE}/${OBJECT}`;
+const SURVEY = `${WORKSPACE}/survey.json`;
 const COMPRESSION = readScript(import.meta.url, 'scripts/compression.pl');
 
 export interface SaveLimits {
   readonly objectBytesMax: number;
+  readonly objectsMax: number;
   readonly transactionWaitMs: number;
 }
 
 /** Such an object fits the 10,000 parts of an upload to S3. Kafka aborts a transaction with the default time-out after at most 70 s. */
-export const SAVE_LIMITS: SaveLimits = { objectBytesMax: 64 * GIB, transactionWaitMs: 75_000 };
+export const SAVE_LIMITS: SaveLimits = { objectBytesMax: 64 * GIB, objectsMax: 256, transactionWaitMs: 75_000 };
 
+/** Limits for what is read back from the node. */
+interface Sizes {
+  readonly surveyBytes: number;
+  readonly stateBytesMax: number;
+}
+
+type Described = Pick<ServerBackup, 'isIncremental' | 'consistentAt' | 'dataBytes'>;
 type Job = Parameters<EngineBackups['take']>[0];
 
 export const save = async (job: Job, limits: SaveLimits): Promise<ServerBackup> => {
   const { node, repository, prefix, signal } = job;
   const { peers } = clusterOf(job);
-  await once('begin', () => begin(job, peers, limits));
+  const { surveyBytes, stateBytesMax } = await once('begin', () => begin(job, peers, limits));
   const objects: StoredObject[] = [];
-  const logsNow = async (): Promise<OpenLog[]> => (await stateAfter<{ logs: OpenLog[] }>(node, objects.length)).logs;
+  const logsNow = async (): Promise<OpenLog[]> => (await stateAfter<{ logs: OpenLog[] }>(node, objects.length, stateBytesMax)).logs;
   let logs = await logsNow();
   for (; logs.some(({ state }) => state === 'open'); logs = await logsNow()) {
+    if (objects.length === limits.objectsMax)
+      throw new BackupRefused(node.name, `the messages do not fit a backup of ${(objects.length * limits.objectBytesMax) / GIB} GiB. Shorten their retention.`);
     const step = { verb: 'save', number: objects.length, object: `${prefix}messages-${objects.length + 1}` } as const;
     const options = continuing(job, bytesOf(objects));
     objects.push(await runStep(job, { peers, client: LAYOUT.client }, step, (command) => repository.put(step.object, command, options)));
   }
-  const described = await once('describe', () => describe(job, peers, logs));
+  const described = await once('describe', () => describe(job, peers, logs, surveyBytes));
   const last = await repository.put(`${prefix}${OBJECT}`, marked(node, ['cat', FILE]), { signal });
   return {
     ...described,
@@ -53,12 +64,14 @@ export const save = async (job: Job, limits: SaveLimits): Promise<ServerBackup> 
   };
 };
 
-const begin = async (job: Job, peers: Peers, { objectBytesMax, transactionWaitMs }: SaveLimits): Promise<void> => {
+const begin = async (job: Job, peers: Peers, { objectBytesMax, transactionWaitMs }: SaveLimits): Promise<Sizes> => {
   const ofParent = await logsOfParent(job);
   const { definitions, logs, messageBytesMax } = await asking(job, peers, survey);
-  await job.node.machine.writeFile(FILE, JSON.stringify({ ...definitions, compression: await compressionOf(job, peers) } satisfies Stored), PRIVATE);
+  const text = JSON.stringify({ ...definitions, compression: await compressionOf(job, peers) } satisfies Stored);
+  await job.node.machine.writeFile(SURVEY, text, PRIVATE);
   const waitsUntil = (await timeOn(job.node)) + transactionWaitMs;
-  await writeFirstState(job.node, { logs: openLogs(logs, ofParent), objectBytesMax, messageBytesMax, waitsUntil });
+  const stateBytesMax = await writeFirstState(job.node, { logs: openLogs(logs, ofParent), objectBytesMax, messageBytesMax, waitsUntil });
+  return { surveyBytes: Buffer.byteLength(text), stateBytesMax };
 };
 
 /** Empty if the backup must be full. */
@@ -99,7 +112,7 @@ const compressionOf = async (job: BackupJob, { members }: Peers): Promise<[strin
 };
 
 /** Leaves out topics that were deleted meanwhile: the consumer may have read on in a new one of their name. */
-const describe = async (job: Job, peers: Peers, read: readonly OpenLog[]): Promise<Pick<ServerBackup, 'isIncremental' | 'consistentAt' | 'dataBytes'>> => {
+const describe = async (job: Job, peers: Peers, read: readonly OpenLog[], surveyBytes: number): Promise<Described> => {
   const { node, prefix } = job;
   const consistentAt = new Date(await timeOn(node)).toISOString();
   const { ids, sizes } = await asking(job, peers, async (cluster, session) => ({
@@ -109,7 +122,7 @@ const describe = async (job: Job, peers: Peers, read: readonly OpenLog[]): Promi
   const logs = read.filter(({ topic, topicId }) => ids.get(topic) === topicId).map(({ goal: _goal, fearsGaps: _fearsGaps, ...log }) => log);
   const unread = logs.filter(({ state }) => state === 'deleted');
   if (unread.length > 0) throw new MessagesNotCopied(node.name, `the brokers disagree on whether ${inWords(unread)} exist. Try again.`);
-  const [saved, kept] = [await downloadJson<Stored>(node, FILE, Infinity), new Set(logs.map(({ topic }) => topic))];
+  const [saved, kept] = [await downloadJson<Stored>(node, SURVEY, surveyBytes), new Set(logs.map(({ topic }) => topic))];
   const groups = saved.groups
     .map((group) => ({ ...group, offsets: group.offsets.filter(({ topic }) => kept.has(topic)) }))
     .filter(({ offsets }) => offsets.length > 0);

@@ -1,5 +1,5 @@
 // Runs the classes in java/ on a node, once for each object. They stream between the brokers and the repository.
-import { CommandFailed, peerAddressOf, type BackupJob, type EngineNode, type Peers, type PipedCommand, type TransferOptions } from '@holdfast/domain';
+import { CommandFailed, MIB, peerAddressOf, type BackupJob, type EngineNode, type Peers, type PipedCommand, type TransferOptions } from '@holdfast/domain';
 import { digestOf } from '@holdfast/infra/digest';
 import { readScript } from '@holdfast/infra/scripts';
 import { BackupDamaged, BackupRefused, marked, runFor, WORKSPACE } from '../../kit/backup-workspace.js';
@@ -33,9 +33,14 @@ export interface Brokers {
 
 const stateFile = (step: number): string => `${WORKSPACE}/state-${step}.json`;
 
-export const writeFirstState = ({ machine }: EngineNode, state: object): Promise<void> => machine.writeFile(stateFile(0), JSON.stringify(state), PRIVATE);
+/** Returns the most bytes that a later state can have: it gains a piece for each partition, and 64 more for each object. */
+export const writeFirstState = async ({ machine }: EngineNode, state: object): Promise<number> => {
+  const text = JSON.stringify(state);
+  await machine.writeFile(stateFile(0), text, PRIVATE);
+  return 4 * Buffer.byteLength(text) + 8 * MIB;
+};
 
-export const stateAfter = <State>(node: EngineNode, steps: number): Promise<State> => downloadJson<State>(node, stateFile(steps), Infinity);
+export const stateAfter = <State>(node: EngineNode, steps: number, bytesMax: number): Promise<State> => downloadJson<State>(node, stateFile(steps), bytesMax);
 
 interface Step {
   readonly verb: 'save' | 'load';
