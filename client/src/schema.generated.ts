@@ -3739,7 +3739,7 @@ export interface components {
         };
         BackUpClusterBody: {
             /**
-             * @description Store only what has changed since the latest backup in that repository (PostgreSQL 17 and later). A full backup is taken if that is not possible.
+             * @description Store only what has changed since the latest backup in that repository (Kafka, PostgreSQL 17 and later). A full backup is taken if that is not possible.
              * @enum {boolean}
              */
             incremental?: true;
@@ -5775,7 +5775,7 @@ export interface components {
         } | {
             input?: {
                 /**
-                 * @description Store only what has changed since the latest backup in that repository (PostgreSQL 17 and later). A full backup is taken if that is not possible.
+                 * @description Store only what has changed since the latest backup in that repository (Kafka, PostgreSQL 17 and later). A full backup is taken if that is not possible.
                  * @enum {boolean}
                  */
                 incremental?: true;
@@ -10355,7 +10355,7 @@ export interface components {
             cluster?: string;
             input?: {
                 /**
-                 * @description Store only what has changed since the latest backup in that repository (PostgreSQL 17 and later). A full backup is taken if that is not possible.
+                 * @description Store only what has changed since the latest backup in that repository (Kafka, PostgreSQL 17 and later). A full backup is taken if that is not possible.
                  * @enum {boolean}
                  */
                 incremental?: true;

@@ -4,7 +4,7 @@ import { describeEngine } from '../clusters/engines.js';
 import { modeOf } from '../clusters/modes.js';
 import { inWords } from '../parts/format.js';
 import { declarationOf, type Field, type Input, type OperationWish } from './declarations.js';
-import { ENGINE_FEATURES, FEATURES_OF_PEERS } from './forms/engine-features.js';
+import { ENGINE_FEATURES, featuresOfPeers } from './forms/engine-features.js';
 import { OWN_FORM, resolve, type FieldDesign, type Situation } from './forms/form.js';
 import { FORMS } from './forms/index.js';
 
@@ -27,7 +27,7 @@ interface ShownForm {
 }
 
 const situationOf = ({ cluster }: OperationWish, input: Input): Situation | undefined => {
-  const engine = cluster && (modeOf(cluster).peers ? FEATURES_OF_PEERS : ENGINE_FEATURES[describeEngine(cluster.engine)?.protocol ?? '']);
+  const engine = cluster && (modeOf(cluster).peers ? featuresOfPeers(cluster.engine) : ENGINE_FEATURES[describeEngine(cluster.engine)?.protocol ?? '']);
   return cluster && engine && { cluster, mode: modeOf(cluster), engine, input };
 };
 

@@ -4,7 +4,7 @@ import { restoreWarnings } from '../shared/peers-rules.js';
 
 const INPUT = {
   to: { type: 'choice', of: REPOSITORY_KINDS, description: 'The repository to use. Default: the first of s3, borg and local that is configured.' },
-  incremental: { type: 'flag', description: 'Store only what has changed since the latest backup in that repository (PostgreSQL 17 and later). A full backup is taken if that is not possible.' },
+  incremental: { type: 'flag', description: 'Store only what has changed since the latest backup in that repository (Kafka, PostgreSQL 17 and later). A full backup is taken if that is not possible.' },
 } as const;
 
 /**

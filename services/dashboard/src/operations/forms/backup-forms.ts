@@ -58,7 +58,7 @@ export const BACKUP_FORMS: Readonly<Record<string, Form>> = {
       to: { label: 'Repository', choices: { s3: 'S3', borg: 'Borg', local: 'Folder' }, fallback: 'The first of these that is configured' },
       incremental: {
         label: 'Incremental',
-        hint: 'Stores only the changes since the last backup. Needs PostgreSQL 17 or later; otherwise a full backup is taken.',
+        hint: 'Stores only the changes since the last backup. Where that is not possible, as before PostgreSQL 17, a full backup is taken.',
         when: ({ engine }) => engine.hasIncrementalBackups,
       },
     },

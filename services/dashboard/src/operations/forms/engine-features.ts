@@ -3,10 +3,11 @@ import type { EngineFeatures } from './form.js';
 const PLAIN = { hasTables: true, hasUnloggedTables: false, hasSlots: false, hasIncrementalBackups: false, hasRestartParameters: false, copiesFiles: false };
 
 /** They take no migration, so its fields stay empty. */
-export const FEATURES_OF_PEERS: EngineFeatures = {
+export const featuresOfPeers = (engine: string): EngineFeatures => ({
   ...PLAIN,
+  hasIncrementalBackups: engine === 'kafka',
   ...{ hasTables: false, port: '', urlStart: '', tableExample: '', parameterExample: 'name=value', migrationPage: '' },
-};
+});
 
 /** By the protocol that an engine speaks. */
 export const ENGINE_FEATURES: Readonly<Record<string, EngineFeatures>> = {
