@@ -1,6 +1,7 @@
 // What a backup holds besides messages: all that defines a cluster.
 import type { PeerWait, ServerParameters } from '@holdfast/domain';
 import { usersOf } from './accounts.js';
+import { withoutClosing } from './closing.js';
 import type { Cluster } from './cluster.js';
 import type { Settings } from './configuration.js';
 import { isOwnQuota, notesOf, RATE, undoing } from './move-settings.js';
@@ -105,7 +106,7 @@ export const readDefinitions = async (cluster: Cluster): Promise<Definitions> =>
       settings: settings.get(name) ?? {},
     })),
     parameters: only(await brokerSettings(session, ALL_BROKERS), (name, value) => !SIZED.test(name) && !(name === RATE.name && value === RATE.byDefault)),
-    acls: await aclsOn(session),
+    acls: withoutClosing(await aclsOn(session)),
     quotas: quotas.filter((quota) => !isOwnQuota(quota)),
     configured: await configuredOn(session),
     groups: await groupsOf(cluster, all),

@@ -1,6 +1,7 @@
 import type { PeerAddress, PeerNode, Peers, PeerStart, PeerWait } from '@holdfast/domain';
 import { unlessSilent } from '../kit/node-errors.js';
 import { ensureAccounts, restoreRetiredUsers } from './accounts.js';
+import { reopen } from './closing.js';
 import { withCluster, type Cluster } from './cluster.js';
 import { membershipSettings, updateServerFile } from './configuration.js';
 import { openBrokers, setCordon, takesPartitions } from './cordon.js';
@@ -78,6 +79,7 @@ export const resume = (peers: Peers, wait: PeerWait): Promise<void> =>
     const undo = async (session: Session): Promise<void> => {
       for (const node of peers.members) if (!node.isDrained && (await isRegistered(session, node))) await setCordon(cluster, node.number, false);
       await abandonMoves(session, peers.parameters);
+      await reopen(session);
     };
     const states = await Promise.all(peers.members.map(({ machine }) => machine.serviceStatus(SERVICE)));
     const running = peers.members.filter((_, at) => states[at]?.state === 'running');

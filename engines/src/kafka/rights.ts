@@ -10,11 +10,15 @@ export const aclsOn = async (session: Session, principal: string | null = null):
   return resources.flatMap(({ grants, ...pattern }) => grants.map((grant) => ({ ...pattern, ...grant })));
 };
 
+export const exceptAcls = (acls: readonly Acl[], others: readonly Acl[]): Acl[] => {
+  const unwanted = new Set(others.map((acl) => JSON.stringify(acl)));
+  return acls.filter((acl) => !unwanted.has(JSON.stringify(acl)));
+};
+
 /** Deletes those of `present` that are not wanted, and creates the others. */
 export const replaceAcls = async (session: Session, present: readonly Acl[], wanted: readonly Acl[]): Promise<void> => {
-  const kept = new Set(wanted.map((acl) => JSON.stringify(acl)));
   for (const acls of batchesOf(wanted)) await session.ask(CREATE_ACLS, { acls });
-  for (const acls of batchesOf(present.filter((acl) => !kept.has(JSON.stringify(acl))))) await session.ask(DELETE_ACLS, { acls });
+  for (const acls of batchesOf(exceptAcls(present, wanted))) await session.ask(DELETE_ACLS, { acls });
 };
 
 export const alterQuotas = async (session: Session, all: readonly Quota[], verb: 'set' | 'remove'): Promise<void> => {

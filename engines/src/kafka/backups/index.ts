@@ -2,6 +2,7 @@ import type { EngineBackups, EngineNode } from '@holdfast/domain';
 import { readIfThere } from '@holdfast/infra/machine-files';
 import { clusterOf } from '../../kit/backup-cluster.js';
 import { clearWorkspace, inResumedWorkspace } from '../../kit/backup-workspace.js';
+import { admitClients } from '../closing.js';
 import { LAYOUT } from '../layout.js';
 import { restoreInto } from './restore.js';
 import { save, SAVE_LIMITS } from './save.js';
@@ -28,5 +29,6 @@ export const backupsWithin = ({ sampleBytes = SAMPLE_BYTES, ...limits }: Partial
     }),
   verify: (job) => inResumedWorkspace(job, (resumed) => verify(resumed, sampleBytes)),
   cleanUp: clearWorkspace,
+  admitClients,
   howToResumeJobs: async (node) => (await noteOn(node)).notice,
 });

@@ -4,23 +4,18 @@ import { accountsOf } from '../../kit/accounts.js';
 import { BackupRefused, timeOn } from '../../kit/backup-workspace.js';
 import { once } from '../../kit/resumable.js';
 import { inheritRights } from '../accounts.js';
+import { CLOSED } from '../closing.js';
 import { withCluster } from '../cluster.js';
 import { applyDefinitions, createTopics, promisesOf, readDefinitions, type Definitions } from '../definitions.js';
+import { exceptAcls } from '../rights.js';
 import { ALL_BROKERS, alterSettings, brokerSettings, TOPIC } from '../settings.js';
 import { counted, topicsOf } from '../view.js';
-import { CREATE_ACLS, DELETE_ACLS, type Acl } from '../wire/requests.js';
+import { CREATE_ACLS, DELETE_ACLS } from '../wire/requests.js';
 import { asking, waitOf } from './asking.js';
 import { load, translatedGroups, WHILE_LOADING, type Target } from './load.js';
 import { withLongerRetention } from './retention.js';
 import type { Brokers } from './steps.js';
 import { newestOf, type Stored } from './stored.js';
-
-const [TOPICS, GROUPS, LITERAL, ALL, DENY] = [2, 3, 3, 2, 2];
-/** Superusers are exempt. */
-const CLOSED: Acl[] = [TOPICS, GROUPS].map((type) => ({
-  ...{ type, name: '*', patternType: LITERAL },
-  ...{ principal: 'User:*', host: '*', operation: ALL, permission: DENY },
-}));
 
 interface Restored {
   readonly targets: readonly Target[];
@@ -43,10 +38,9 @@ export const restoreInto = async (job: RestoreJob, brokers: Brokers, saved: Stor
     await define(job, brokers, { ...saved, topics, acls: [...saved.acls, ...CLOSED], groups: translatedGroups(saved, targets) }, topicsOf(targets));
     return raised;
   });
-  const own = new Set(saved.acls.map((acl) => JSON.stringify(acl)));
   await asking(job, peers, async (cluster, session) => {
     for (const { name, logins } of accountsOf(peers.credentials)) await inheritRights(session, name, logins, saved.users);
-    await session.ask(DELETE_ACLS, { acls: CLOSED.filter((acl) => !own.has(JSON.stringify(acl))) });
+    await session.ask(DELETE_ACLS, { acls: exceptAcls(CLOSED, saved.acls) });
     await cluster.catchUp();
   });
   return { targets, notice };

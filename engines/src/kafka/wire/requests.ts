@@ -27,6 +27,7 @@ export const CODES = {
   unknownTopic: 3,
   topicExists: 36,
   invalidAssignment: 39,
+  transactionEnding: 51,
   loginFailed: 58,
   groupNotFound: 69,
   preferredLeaderAway: 80,
@@ -167,6 +168,21 @@ export const DELETE_ACLS = change(
   { throttleMs: int32, results: rows({ ...outcome, deleted: rows({ ...outcome, ...pattern, ...grant }) }) },
 );
 export const CREATE_ACLS = change('create an ACL', [30, 3], { acls: rows({ ...pattern, ...grant }) }, { throttleMs: int32, results: rows(outcome) });
+
+/** Those that this broker coordinates. */
+export const LIST_TRANSACTIONS = query(
+  'list transactions',
+  [66, 0],
+  { states: list(text), producers: list(int64) },
+  { throttleMs: int32, error: int16, unknownStates: list(text), transactions: rows({ name: text, producer: int64, state: text }) },
+);
+/** Takes over a transactional id, which aborts its open transaction. */
+export const FENCE_PRODUCER = change(
+  'abort a transaction',
+  [22, 2],
+  { name: text, timeoutMs: int32 },
+  { throttleMs: int32, error: int16, producer: int64, epoch: int16 },
+);
 
 const user = { name: text, mechanism: int8 };
 export const DESCRIBE_USERS = query(

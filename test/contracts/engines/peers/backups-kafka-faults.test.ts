@@ -8,6 +8,7 @@ import { DELETE_RECORDS } from '../../../../engines/src/kafka/wire/requests.js';
 import { inOrder, STEP_MS } from '../../../peers/in-order.js';
 import { SUBJECT } from '../../../peers/kafka/client.js';
 import { beforeTransfers, Topics, type Message } from '../../../peers/kafka/messages.js';
+import { expectClientsShutOut } from '../../../peers/last-backup.js';
 import { PeersScene } from '../../../peers/peers.scene.js';
 import { holdsSoon } from '../../../support/holds-soon.js';
 import { folderRepository, type TestRepository } from '../../../support/repositories.js';
@@ -100,5 +101,10 @@ describe('a backup of kafka', () => {
       (job) => backups.restore({ ...job, chain }),
     );
     expect(await topics.contents(NAMES)).toEqual(source);
+  });
+
+  check('before a deletion is taken while no broker takes a write', async () => {
+    await scene.connected((client) => client.create('closing', 3));
+    await expectClientsShutOut(scene, 'closing');
   });
 });

@@ -1,14 +1,18 @@
 // The messages in Kafka's backups. One server is the source and, once its topics are deleted, the target.
-import { randomBytes } from 'node:crypto';
+import { randomBytes, randomUUID } from 'node:crypto';
+import { rmSync } from 'node:fs';
 import { afterAll, beforeAll, describe, expect } from '@jest/globals';
 import { DAY_MS, HOUR_MS, MIB, type ServerBackup } from '@holdfast/domain';
 import * as kafka from '@holdfast/engines/kafka';
+import { CLOSED } from '../../../../engines/src/kafka/closing.js';
+import { aclsOn } from '../../../../engines/src/kafka/rights.js';
 import { ALL_BROKERS, BROKER } from '../../../../engines/src/kafka/settings.js';
 import { diskOf } from '../../../../engines/src/kafka/view.js';
-import { COMMIT_OFFSETS, DELETE_RECORDS, SET_SHARE_OFFSETS } from '../../../../engines/src/kafka/wire/requests.js';
+import { COMMIT_OFFSETS, CREATE_ACLS, DELETE_RECORDS, SET_SHARE_OFFSETS } from '../../../../engines/src/kafka/wire/requests.js';
 import { inOrder, STEP_MS } from '../../../peers/in-order.js';
 import { SUBJECT } from '../../../peers/kafka/client.js';
 import { beforeTransfers, Topics, type Message } from '../../../peers/kafka/messages.js';
+import { admitClients } from '../../../peers/last-backup.js';
 import { PeersScene } from '../../../peers/peers.scene.js';
 import { holdsSoon } from '../../../support/holds-soon.js';
 import { folderRepository, type TestRepository } from '../../../support/repositories.js';
@@ -84,6 +88,11 @@ describe('a backup of kafka', () => {
     await topics.send('payments', ['behind']);
     chain = [await backups.take({ ...(await scene.backupJob(store)), prefix: 'base/a/' })];
     expect(chain[0]).toMatchObject({ isIncremental: false, objects: { length: 3 }, details: { messages: 'saved' } });
+  });
+
+  check('has a limited number of objects', async () => {
+    const small = kafka.backupsWithin({ objectBytesMax: 1, objectsMax: 1 });
+    await expect(small.take({ ...(await scene.backupJob(store)), prefix: 'base/z/' })).rejects.toThrow('do not fit a backup');
   });
 
   change('stores only what has changed, also while it runs', async () => {
@@ -180,5 +189,40 @@ describe('a backup of kafka', () => {
     await backups.restore({ ...job, chain: [early] });
     expect([await topics.keys('early'), await topics.ask('position', { topic: 'early', name: 'readers' })]).toEqual([[], [0, '']]);
     expect(await backups.take({ ...job, prefix: 'base/d/', parent: early })).toMatchObject({ isIncremental: false });
+  });
+
+  check('before a deletion shuts clients out, and has what an open transaction has hidden', async () => {
+    await topics.send('early', ['open'], { name: 'd' });
+    await topics.send('early', ['behind']);
+    await topics.asHoldfast((session) => session.ask(CREATE_ACLS, { acls: CLOSED.slice(1, 2) }));
+    const { acls } = await topics.definitions();
+    await scene.twice(() => admitClients(scene, false));
+    await expect(topics.send('early', ['late'])).rejects.toThrow(/TopicAuthorization/);
+    await expect(topics.ask('commit', { name: 'd' })).rejects.toThrow(/TransactionalIdAuthorization/);
+    const job = await scene.backupJob(store);
+    const last = await kafka.backupsWithin().take({ ...job, prefix: 'base/e/' });
+    // As a repair does.
+    await scene.start(...scene.members);
+    expect(new Set(await topics.asHoldfast(aclsOn))).toEqual(new Set(acls));
+    await topics.drop('early');
+    await backups.restore({ ...job, chain: [last] });
+    expect([await topics.keys('early'), new Set((await topics.definitions()).acls)]).toEqual([['behind'], new Set(acls)]);
+  });
+
+  check('of an idle cluster builds on all its parents, also in a second repository', async () => {
+    const job = await scene.backupJob(store);
+    const full = await backups.take({ ...job, prefix: 'base/f/' });
+    const idle = await backups.take({ ...job, prefix: 'base/g/', parent: full });
+    await topics.send('early', ['newest']);
+    const links = [full, idle, await backups.take({ ...job, prefix: 'base/h/', parent: idle })] as const;
+    expect(links).toMatchObject([{ isIncremental: false }, { isIncremental: true, objects: [{ bytes: 0 }, {}] }, { isIncremental: true }]);
+    const second = store.repositories.open({ ...store.access, clusterId: randomUUID() });
+    await second.check();
+    const [from, to] = [await store.repository.attach(job.node.machine), await second.attach(job.node.machine)];
+    for (const object of links.flatMap(({ objects }) => objects)) await to.copyFrom(from, object, job);
+    rmSync(store.folder, { recursive: true });
+    await topics.drop('early');
+    await backups.restore({ ...(await scene.backupJob({ repository: second })), chain: links });
+    expect(await topics.keys('early')).toEqual(['behind', 'newest']);
   });
 });
