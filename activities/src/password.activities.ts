@@ -28,6 +28,7 @@ import { whileEndpointLives } from './lib/failover/lost-node.js';
 import type { Certifier } from './lib/security/certifier.js';
 import { endInspections, problemsOn } from './lib/security/password-changes.js';
 import { replaceSecret } from './lib/security/replace-secret.js';
+import { requireDelayedUpToDate } from './lib/standby/followed-secrets.js';
 
 const APPLIED = { timeoutMs: 30_000, intervalMs: 100 };
 const UNFINISHED = 'Once every node is back or removed, Holdfast finishes the rotation. If servers must restart for that, use --finish.';
@@ -46,6 +47,7 @@ export class PasswordRotationActivities implements PasswordActivities {
   async preflightPasswords(context: StepContext): Promise<void> {
     const open = await this.clusters.open(context);
     const credentials = await this.clusters.credentials(context);
+    await requireDelayedUpToDate(this.clusters, open.cluster);
     const outcome = 'Nothing was changed. Repair or remove the node, and try again.';
     await requireOn(open, open.cluster.nodes, outcome, async (node) => {
       if (!(await partOf(open, 'internalPasswords').admits(node, credentials.superuser))) throw notAsExpected(node, 'refuses Holdfast’s password');

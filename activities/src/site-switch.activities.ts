@@ -7,8 +7,6 @@ import {
   decideUnlink,
   hasServed,
   linkOf,
-  lossOf,
-  primaryOf,
   PROMOTION_LAG_BYTES_MAX,
   servingPrimaryOf,
   syncPolicyOf,
@@ -20,19 +18,19 @@ import {
   type Replay,
   type Told,
 } from '@holdfast/domain';
-import type { StandbyActivities, StepContext, TakeOver } from '@holdfast/workflows/contracts';
+import type { MayFail, StandbyActivities, StepContext, TakeOver } from '@holdfast/workflows/contracts';
 import { Context } from '@temporalio/activity';
 import { ConditionNotMet, problemOf, Refused, toApplicationFailure } from './lib/calls/failures.js';
 import { cancellationSignal, forAll, untilContent } from './lib/calls/poll.js';
-import { claimedNode, engineNode, memberOf, nodesInReach, type ClusterAccess, type OpenCluster } from './lib/cluster/cluster-access.js';
+import { claimedNode, engineNode, memberOf, type ClusterAccess, type OpenCluster } from './lib/cluster/cluster-access.js';
 import { partOf, replicated } from './lib/cluster/engine-drivers.js';
 import { recordedServers } from './lib/cluster/recorded-servers.js';
 import type { WatchRecord } from './lib/cluster/watch-record.js';
 import { pointName } from './lib/endpoints/dns-name.js';
-import { isLost } from './lib/failover/lost-node.js';
-import { answeringOf } from './lib/nodes/answering.js';
+import { isLost, unlessLost } from './lib/failover/lost-node.js';
 import { problemsOn } from './lib/security/password-changes.js';
-import { openOther, routeWritesOf, shutOutFormerStandby, standbyOf } from './lib/standby/source.js';
+import { chooseSuccessor } from './lib/standby/site-successor.js';
+import { findSource, openOther, routeWritesOf, shutOutFormerStandby, standbyOf } from './lib/standby/source.js';
 
 /** Longer than the step that fences, with its undo. */
 const HOLD_MS = 90_000;
@@ -56,16 +54,11 @@ export class SiteSwitchActivities implements SwitchCalls {
     const standby = await this.clusters.open(context);
     const open = { ...standby, engine: (await openOther(this.clusters, standby.cluster)).engine };
     const credentials = await this.clusters.credentials(context);
-    const node = await (takeOver.how === 'planned' ? this.#preparePlanned(context, open, credentials) : mostAdvanced(open, credentials));
+    if (takeOver.how === 'planned') return { nodeId: (await this.#preparePlanned(context, open, credentials)).machine.id };
+    const { node, loss } = await chooseSuccessor(open, credentials, await this.watches.kept(open.cluster.id));
     const nodeId = node.machine.id;
     if (takeOver.how !== 'forced' || takeOver.lostSince === '') return { nodeId };
-    // The plan's time is that of the best node, which may be lost by now. One that has no less than that node is as good.
-    const readings = await this.watches.kept(open.cluster.id);
-    const inReach = (await answeringOf(open, candidatesOf(open.cluster), credentials)).map(({ node: { machine } }) => machine.id);
-    const loss = lossOf(
-      open.cluster,
-      readings.filter((reading) => inReach.includes(reading.nodeId)),
-    );
+    // The plan's time is that of the best node, which may be lost by now.
     if (loss.is === 'nothing' || (loss.is === 'since' && loss.since >= takeOver.lostSince)) return { nodeId };
     throw new ConditionNotMet('data-at-risk', `No reachable node is known to have all writes until ${takeOver.lostSince}. Review a new plan.`, node.name, true);
   }
@@ -98,7 +91,9 @@ export class SiteSwitchActivities implements SwitchCalls {
   async unfenceSource(context: StepContext): Promise<Told> {
     const { ledger } = this.clusters;
     const open = await this.clusters.open(context);
-    const held = await this.#other(context, standbyOf(open.cluster).sourceId);
+    // The switch was decided, and the machine of its successor is gone.
+    if (open.cluster.standby === undefined) return undefined;
+    const held = await this.#other(context, open.cluster.standby.sourceId);
     if (held.heldBy?.operationId !== context.operationId) return undefined;
     const [source, primaryId] = [await openOther(this.clusters, held, open.fencing), servingPrimaryOf(held).id];
     const problem = await problemOf(async () => replicated(source).unfence(await claimedNode(source, primaryId), await this.clusters.credentialsOf(held)));
@@ -110,19 +105,21 @@ export class SiteSwitchActivities implements SwitchCalls {
     return allTold(problem && `The primary of ${held.name} may be stopped. It is replaced or repaired as soon as its site can be reached. ${problem}`);
   }
 
-  async recordTakeOver(context: StepContext, nodeId: string, takeOver: TakeOver): Promise<{ readonly refusal?: { code: string; message: string } }> {
+  async recordTakeOver(context: StepContext, nodeId: string, takeOver: TakeOver): Promise<MayFail> {
     const [{ ledger }, { clusterId, operationId }] = [this.clusters, context];
     const cluster = await ledger.held(context);
     if (cluster.standby === undefined) return {};
+    // Its link has moved if two other sites have switched.
+    const sourceId = (takeOver.how === 'detached' ? (await findSource(ledger.store, cluster))?.id : undefined) ?? cluster.standby.sourceId;
     let source: ExistingCluster;
     try {
-      source = await ledger.recordOn(context, cluster.standby.sourceId, (now) =>
+      source = await ledger.recordOn(context, sourceId, (now) =>
         takeOver.how === 'detached'
           ? decideUnlink(now, clusterId)
           : decideGivingUp(now, cluster, operationId, takeOver.how === 'forced' ? takeOver.lostSince : undefined),
       );
     } catch (error) {
-      if (error instanceof Refused && error.code !== 'lock-not-held') return { refusal: { code: error.code, message: error.message } };
+      if (error instanceof Refused && error.code !== 'lock-not-held') return { failsWith: { code: error.code, message: error.message } };
       throw error;
     }
     const [first, dnsName] = [servingPrimaryOf(cluster), source.endpointOnNodes?.dnsName];
@@ -160,28 +157,42 @@ export class SiteSwitchActivities implements SwitchCalls {
     );
   }
 
-  async finishReplay(context: StepContext, nodeId: string, replay: Replay): Promise<void> {
+  async finishReplay(context: StepContext, nodeId: string, replay: Replay): Promise<MayFail> {
     const open = await this.clusters.open(context);
     const [{ cluster }, credentials] = [open, await this.clusters.credentials(context)];
-    if (cluster.standby !== undefined) throw new Refused({ code: 'site-taken-over', detail: `${cluster.standby.sourceName} has taken the writes back.` });
-    const node = { ...(await claimedNode(open, nodeId)), standby: replay };
-    if (!(await replicated(open).health(node, credentials)).reachable) await replicated(open).start(node, credentials);
-    await partOf(open, 'standby').finishReplay?.(node, credentials, cancellationSignal());
-    if (cluster.replication !== 'sync') return;
+    if (cluster.standby !== undefined) return { failsWith: { code: 'site-taken-over', message: `${cluster.standby.sourceName} has taken the writes back.` } };
+    const others = cluster.nodes.filter(({ id, status }) => id !== nodeId && status === 'active');
+    try {
+      await unlessLost(open, nodeId, undefined, replayOn(open, nodeId, replay, credentials));
+    } catch (error) {
+      if (others.length === 0 || !(await isLost(open, nodeId))) throw error;
+      const { name } = memberOf(cluster, nodeId);
+      // Its promotion may have succeeded, so only a person may pass it over.
+      if ((await open.isFailoverWaiting?.()) !== true) {
+        const advice = `Bring it back, or switch it off and run ./holdfast clusters fail-over ${cluster.name} --primary-is-off --allow-data-loss`;
+        throw new ConditionNotMet('machine-unreachable', `${name} was lost during its promotion. ${advice}`, name, false);
+      }
+      const problems = await problemsOn(open, others, ({ machine }) => replayOn(open, machine.id, replay, credentials));
+      return { failsWith: { code: 'primary-lost', message: [`${name} was lost during its promotion, so a failover takes over.`, ...problems].join(' ') } };
+    }
+    if (cluster.replication !== 'sync') return {};
     // No commit may be acknowledged before a replica has it. A replica that is passed over gets the policy from a repair.
     const policy = syncPolicyOf(
       cluster,
       cluster.nodes.map(({ name }) => name),
     );
-    const others = cluster.nodes.filter(({ id, status }) => id !== nodeId && status === 'active');
     const setPolicy = (server: EngineNode): Promise<void> => replicated(open).setSyncPolicy(server, policy, credentials);
     await forAll([() => engineNode(open, nodeId).then(setPolicy), () => problemsOn(open, others, setPolicy)], (part): Promise<unknown> => part());
+    return {};
   }
 
   async moveSiteName(context: StepContext, sourceId: string): Promise<Told> {
     const { ledger, drivers } = this.clusters;
     const cluster = await ledger.held(context);
     const { dnsName } = { ...cluster.endpointOnNodes };
+    for (const { id } of (cluster.standbys ?? []).filter(({ id: other }) => other !== sourceId)) {
+      await ledger.requestRepair({ ...context, clusterId: id }, `${cluster.name} has become its source`);
+    }
     if (dnsName === undefined || cluster.standby !== undefined) return undefined;
     await ledger.recordOn(context, sourceId, ({ id: clusterId, endpointOnNodes }) => ({
       accepted: true,
@@ -232,24 +243,12 @@ export class SiteSwitchActivities implements SwitchCalls {
   }
 }
 
-/** A stopped standby's other nodes have the mistake. */
-const candidatesOf = ({ nodes, standby }: ExistingCluster): string[] =>
-  nodes.filter((node) => hasServed(node) && (standby?.stoppedIds?.includes(node.id) ?? true)).map(({ id }) => id);
-
-/** A former primary that has not rejoined has all that its site had. Among equals, the read-write address keeps its node. */
-const mostAdvanced = async (open: OpenCluster, credentials: EngineCredentials): Promise<EngineNode> => {
-  const { cluster } = open;
-  const [former] = await nodesInReach(
-    open,
-    candidatesOf(cluster).filter((id) => id === cluster.standby?.former?.primaryId),
-  );
-  if (former !== undefined && (await replicated(open).hasCompleteData(former))) return former;
-  const active = candidatesOf(cluster).filter((id) => memberOf(cluster, id).status === 'active');
-  const isFirst = ({ name }: EngineNode): number => Number(name === primaryOf(cluster)?.name);
-  const answering = (await answeringOf(open, active, credentials)).map(({ node }) => node).sort((one, other) => isFirst(other) - isFirst(one));
-  let [best] = answering;
-  if (best === undefined) throw new ConditionNotMet('no-replica-answers', `No server of ${cluster.name} answers. Repair it first.`, undefined, true);
-  if (cluster.standby?.stopAt !== undefined) return best;
-  for (const other of answering.slice(1)) if (await replicated(open).hasMore(other, best, credentials)) best = other;
-  return best;
+const replayOn = async (open: OpenCluster, nodeId: string, replay: Replay, credentials: EngineCredentials): Promise<void> => {
+  const node = { ...(await claimedNode(open, nodeId)), standby: replay };
+  if (!(await replicated(open).health(node, credentials)).reachable) {
+    // A former primary may still require a lease that nobody grants.
+    await node.machine.leases?.waive();
+    await replicated(open).start(node, credentials);
+  }
+  await partOf(open, 'standby').finishReplay?.(node, credentials, cancellationSignal());
 };

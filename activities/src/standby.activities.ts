@@ -5,8 +5,6 @@ import {
   primaryOf,
   settingsToFollow,
   type ClusterNode,
-  type EngineCredentials,
-  type EngineNode,
   type ExistingCluster,
   type Replay,
   type Told,
@@ -31,6 +29,7 @@ import {
   finishFollowingPasswords,
   followAuthority,
 } from './lib/standby/followed-secrets.js';
+import { haltIfWriting, whileFencing } from './lib/standby/site-fence.js';
 import { findSource, linkToSource, openOther, openSource, primaryOfSource, shutOutFormerStandby, sourceVersionOf, standbyOf } from './lib/standby/source.js';
 
 type FollowingCalls = Pick<StandbyActivities, 'joinSource' | 'releaseSource' | 'leaveSource' | 'fenceSite' | 'followSource' | 'setReplay'>;
@@ -75,6 +74,7 @@ export class FollowingActivities implements FollowingCalls {
     const { clusterId } = context;
     const open = await this.#ownDriver(context);
     const [{ cluster }, credentials] = [open, await this.clusters.credentials(context)];
+    await this.#adoptSource(context, cluster);
     const writers: string[] = [];
     const problems = await problemsOn(open, cluster.nodes.filter(hasServed), async (node) => {
       if (await haltIfWriting(open, node, credentials)) writers.push(node.machine.id);
@@ -113,9 +113,11 @@ export class FollowingActivities implements FollowingCalls {
         before,
         before.cluster.nodes.filter(hasServed).map(({ id }) => id),
       );
-      // One at a time, so that the others can take over during a copy.
+      // One at a time, so that the others can take over if a copy is cut short.
       for (const { machine } of inReach) {
-        const failed = await problemOf(async () => void told.push(await this.#follow(context, machine.id)));
+        const [open, credentials] = [await this.#ownDriver(context), await clusters.credentials(context)];
+        const fenced = open.cluster.nodes.filter(({ id, status }) => status === 'fenced' && id !== machine.id);
+        const failed = await problemOf(async () => void told.push(await whileFencing(open, fenced, credentials, this.#follow(context, machine.id))));
         if (failed !== undefined) problems.push(failed);
       }
       told.push(...problems, ...(await finishFollowingPasswords(certifier, context)));
@@ -154,6 +156,14 @@ export class FollowingActivities implements FollowingCalls {
   async #ownDriver(context: StepContext): Promise<OpenCluster> {
     const open = await this.clusters.open(context);
     return { ...open, engine: (await openOther(this.clusters, open.cluster)).engine };
+  }
+
+  /** After a switch between two other sites. A stopped standby adopts nothing else, and could otherwise not take over. */
+  async #adoptSource(context: StepContext, cluster: ExistingCluster): Promise<void> {
+    const { ledger } = this.clusters;
+    const now = await findSource(ledger.store, cluster);
+    if (now === undefined || now.id === standbyOf(cluster).sourceId) return;
+    await ledger.record(context, [{ type: 'SourceSettingsAdopted', data: { clusterId: cluster.id, source: settingsToFollow(now, cluster).source } }]);
   }
 
   async #adoptSettings(context: StepContext, source: ExistingCluster): Promise<void> {
@@ -201,14 +211,6 @@ export class FollowingActivities implements FollowingCalls {
     return rejoined && sentenceFor(node, rejoined);
   }
 }
-
-/** Also stops a fenced server that does not answer. One that is read-only goes on, since it may then rejoin without a copy. Needs the engine's own driver. */
-const haltIfWriting = async (open: OpenCluster, node: EngineNode, credentials: EngineCredentials): Promise<boolean> => {
-  const health = await replicated(open).health(node, credentials);
-  const mayWrite = health.reachable ? health.role === 'primary' : memberOf(open.cluster, node.name).status === 'fenced';
-  if (mayWrite) await replicated(open).halt(node);
-  return mayWrite;
-};
 
 const requireNone = (problems: readonly string[]): void => {
   if (problems.length > 0) throw new ConditionNotMet('passwords-not-rotated', problems.join(' '), undefined, false);

@@ -148,9 +148,9 @@ it('recovers Holdfast at the other site when it is lost with the source, and a f
   stack = TestStack.attach(recovery.stack);
   expect(differences.filter(({ kind }) => kind === 'machine-unreachable').map(({ cluster }) => cluster)).toEqual(['shop', 'shop']);
   expect(differences.map(({ kind }) => kind)).not.toContain('wrong-role');
-  await holdfast('clusters maintenance shop-west off');
   await holdsSoon(async () => expect(lostSinceIn(await holdfast('standbys switch shop-west --force --plan-only'))).toBeLessThan(cutAt), SETTLE_MS);
   await holdfast('standbys switch shop-west --force --confirm shop-west --wait');
+  await holdfast('clusters maintenance shop-west off');
   await writesByName('west', 9);
   expect((await ordersAt('west')).filter((id) => id >= 7).sort()).toEqual([7, 9]);
 });

@@ -11,22 +11,22 @@ import type { Fields } from './scenes/scene.js';
 import { addStandby, cut, SOURCES, WEST } from './scenes/standbys.js';
 import { SHOP, type Simulation } from './simulation.js';
 
-type Story = (simulation: Simulation) => Promise<unknown>;
+export type Story = (simulation: Simulation) => Promise<unknown>;
 
 const EAST = 'east';
-const FORCE = { force: true };
+export const FORCE = { force: true };
 
 /** Returns the name of the site that has the writes once all is at rest. */
-const settle = async (simulation: Simulation): Promise<string | undefined> => {
+export const settle = async (simulation: Simulation): Promise<string | undefined> => {
   await new Operator(simulation, new Faults(simulation, simulation.random)).settle();
   requireNoLostWrite(simulation);
   return [...simulation.clusters.values()].find(({ standby }) => standby === undefined)?.name;
 };
 
-const serves = (simulation: Simulation, name: string): boolean => simulation.client.write(simulation.cluster(name));
+export const serves = (simulation: Simulation, name: string): boolean => simulation.client.write(simulation.cluster(name));
 
 /** Requests a switch, and returns its id once it has made this call and `act` has run. */
-const switchUntil = async (simulation: Simulation, call: string, act: () => void, fields: Fields = {}): Promise<string> => {
+export const switchUntil = async (simulation: Simulation, call: string, act: () => void, fields: Fields = {}): Promise<string> => {
   const { ports } = simulation;
   ports.interceptors.add(({ name }, proceed) => {
     if (name !== call) return proceed();
@@ -129,7 +129,7 @@ const refusals: Story = async (simulation) => {
 
 const { sync, async } = SOURCES;
 
-const STEPS = ['preflight', 'fence-source', 'take-over', 'promote', 'move-name', 'publish', 'end-capture'];
+const STEPS = ['preflight', 'fence-source', 'take-over', 'promote', 'move-name', 'publish', 'adopt-logins'];
 const CUTS = { link: [WEST, 'link'], standby: [WEST, 'site'], source: [SHOP, 'site'] } as const;
 const CUTS_IN_STEPS = STEPS.flatMap((step, at) =>
   Object.entries(CUTS).map(([title, [name, what]]) => [`site-${title}-cut-in-${step}`, [at % 2 === 0 ? sync : async, cutIn(step, name, what)]] as const),

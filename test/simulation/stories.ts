@@ -12,6 +12,7 @@ import { receive } from './replicated/replication.js';
 import { REPLICATED_CLUSTERS } from './scenes/replicated.js';
 import type { Fields } from './scenes/scene.js';
 import { SHOP, type Simulation } from './simulation.js';
+import { SITE_LOSSES } from './site-losses.js';
 import { SITE_SWITCHES } from './site-switches.js';
 import { UNFINISHED_WORK } from './unfinished-work.js';
 import { WAITS } from './waits.js';
@@ -54,6 +55,7 @@ const STORIES: Readonly<Record<string, readonly [cluster: Fields, story: Story]>
   ...LOST_REPLICAS,
   ...PRIORITIES,
   ...SITE_SWITCHES,
+  ...SITE_LOSSES,
   'larger-replica-takes-over': [
     floating,
     async (simulation, primary, second) => {

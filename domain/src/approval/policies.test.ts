@@ -118,3 +118,13 @@ it('a refusal names every policy in force that is broken, and no other', () => {
     extra: { errors: [{ field: 'allow' }, { field: 'replication' }] },
   });
 });
+
+it.each<[object, object, string[]]>([
+  [{}, {}, []],
+  [{ allowlist: undefined, mode: 'single' }, {}, ['require-allowlist', 'require-sync']],
+  [{ mode: 'single', standby: {} }, {}, []],
+  [{ allowlist: undefined, mode: 'single' }, { force: true }, []],
+])('a switch of sites to %j with %j breaks %j', (changes, input, policies) => {
+  const standby = clusterOf({ replication: 'async', standby: { isSync: true }, ...changes });
+  expect(violationsOfOperation(standby, { kind: 'switch-site', input }).map(({ policy }) => policy)).toEqual(policies);
+});

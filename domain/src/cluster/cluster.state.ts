@@ -3,7 +3,7 @@ import type { RecordedFact } from '../kernel/fact.js';
 import { afterPromotion, evolveMigration, replacesFiles, type MigrationEvent } from '../migration/migration.state.js';
 import type { StateFold } from '../ports/event-store.js';
 import { evolveSchedule, isScheduleEvent, withExpiry, withNothingWaiting, withStarted, type ClusterSchedule } from '../schedule/schedule.state.js';
-import { evolveStandby, isStandbyEvent, withoutHold, type SiteHold } from '../standby/standby.state.js';
+import { evolveStandby, isStandbyEvent, withoutHold, withoutFormerPrimary, type SiteHold } from '../standby/standby.state.js';
 import { evolveUpgrade, isUpgradeEvent, upgradeAfterPromotion } from '../upgrade/upgrade.state.js';
 import { evolveVersion, isVersionEvent } from '../upgrade/version.state.js';
 import { evolveResize, isResizeEvent } from '../resize/resize.state.js';
@@ -254,8 +254,10 @@ const evolveNode = (cluster: ExistingCluster, event: ClusterNodeEvent): Existing
       return withMode({ ...grown, nodesEverReserved: Math.max(cluster.nodesEverReserved, node.ordinal) }, 'reserved');
     }
     case 'NodeReleased':
-    case 'NodeRemoved':
-      return withoutFormerHolder(withMode({ ...cluster, nodes: cluster.nodes.filter((node) => node.id !== event.data.nodeId) }), event.data.nodeId);
+    case 'NodeRemoved': {
+      const { nodeId } = event.data;
+      return withoutFormerHolder(withMode({ ...withoutFormerPrimary(cluster, nodeId), nodes: cluster.nodes.filter(({ id }) => id !== nodeId) }), nodeId);
+    }
     case 'NodeProvisioned': {
       const { clusterId: _, nodeId, workerHost, ...machine } = event.data;
       const priority = priorityOnServer(cluster, nodeId, machine.address);

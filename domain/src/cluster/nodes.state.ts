@@ -1,5 +1,5 @@
 // How events change a cluster's nodes.
-import { withFormerRejoined } from '../standby/standby.state.js';
+import { withoutFormerPrimary } from '../standby/standby.state.js';
 import type { ClusterNodeEvent } from './cluster.events.js';
 import type { ClusterNode, ClusterShape } from './cluster.shape.js';
 import { topologyOf } from './topology.js';
@@ -18,7 +18,7 @@ export const patchNode = <C extends ClusterShape>(cluster: C, nodeId: string, pa
 export const rejoined = <C extends ClusterShape>(cluster: C, { nodeId, way, kept }: Extract<ClusterNodeEvent, { type: 'NodeRejoined' }>['data']): C => {
   const stillDiffers = way !== 'clone' && cluster.nodes.find(({ id }) => id === nodeId)?.differs === 'data';
   return patchNode(
-    withFormerRejoined(cluster, nodeId),
+    withoutFormerPrimary(cluster, nodeId),
     nodeId,
     { ...(cluster.standby === undefined && { role: 'replica' }), status: 'active', ...(kept && { kept }), ...(stillDiffers && { differs: 'data' }) },
     'returning',

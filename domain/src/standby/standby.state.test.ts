@@ -62,6 +62,9 @@ describe('a site that has given up the writes', () => {
 describe('a standby', () => {
   const promoted = (more: object = {}) => event('StandbyPromoted', { standbys: [], ...more });
 
+  it('takes its source’s protection with the writes', () => {
+    expect(existing(...servingStandby(), promoted({ terminationProtection: true })).terminationProtection).toBe(true);
+  });
   it('remembers what it has followed', () => {
     expect(existing(...servingStandby(), event('SourceFollowed', { followed: 'a' })).standby).toEqual({ ...STANDBY, followed: 'a' });
   });

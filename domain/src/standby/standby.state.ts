@@ -123,8 +123,8 @@ export const withoutHold = <C extends Site>({ heldBy: _, ...cluster }: C): C => 
 /** Whether a switch of sites may have stopped the primary on purpose. */
 export const isHeld = ({ heldBy }: Pick<Site, 'heldBy'>, now: Date): boolean => heldBy !== undefined && now.getTime() < Date.parse(heldBy.until);
 
-/** A former primary that has rejoined may be started again. */
-export const withFormerRejoined = <C extends ClusterShape>(cluster: C, nodeId: string): C => {
+/** For when it has rejoined, or is removed. */
+export const withoutFormerPrimary = <C extends ClusterShape>(cluster: C, nodeId: string): C => {
   if (cluster.standby?.former?.primaryId !== nodeId) return cluster;
   const { former: _, ...standby } = cluster.standby;
   return { ...cluster, standby };

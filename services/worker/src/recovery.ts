@@ -130,7 +130,7 @@ class Recovery {
       // Like the watcher, probe an unreachable server twice.
       const { condition, evidence } = await server.look(node).then((first) => (first.condition === 'unreachable' ? server.look(node) : first)).finally(() => server.close());
       if (condition === 'healthy') this.healthyIds.push(node.id);
-      else this.note(about, condition, evidence);
+      else this.note(about, condition, condition === 'wrong-role' && cluster.standby ? hasTakenOver(cluster) : evidence);
     } catch (error) {
       this.note(about, 'not-compared', messageOf(error));
     }
@@ -186,6 +186,10 @@ const switchOf = (cluster: ExistingCluster): ClusterEvent[] => {
     { type: 'EndpointRouted', data: { clusterId, readWriteNodeId: servingPrimaryOf(serving).id, readOnlyNodeIds } },
   ];
 };
+
+const hasTakenOver = ({ name }: ExistingCluster): string =>
+  `It has taken over since the backup. Before you end the maintenance of ${name}, which would stop it, repeat that with ` +
+  `./holdfast standbys switch ${name} --force, or ./holdfast standbys detach ${name}.`;
 
 const openOperations = ({ busyWith, backupWork }: ExistingCluster): { operationId: string; kind: string }[] => [busyWith, backupWork].filter((operation) => operation !== undefined);
 

@@ -4,6 +4,11 @@ import type { StepContext } from './activity-context.js';
 /** How a standby comes to take writes. `lostSince` is the loss that the plan of a forced switch has stated, and empty if that is unknown. */
 export type TakeOver = { readonly how: 'planned' | 'detached' } | { readonly how: 'forced'; readonly lostSince: string };
 
+/** Ends the operation as failed although it has passed its point of no return. */
+export interface MayFail {
+  readonly failsWith?: { readonly code: string; readonly message: string };
+}
+
 /** The context's cluster is the standby. These calls also act on its source, whose lock they do not hold. */
 export interface StandbyActivities {
   /** Makes itself known to the source, and copies the source's CA, passwords and settings. */
@@ -25,12 +30,12 @@ export interface StandbyActivities {
   fenceSourceSite(context: StepContext, nodeId: string): Promise<void>;
   /** Undoes `fenceSourceSite`, unless a failover or a repair has taken the source over. */
   unfenceSource(context: StepContext): Promise<Told>;
-  /** Records that the standby has the writes. Returns a refusal if another has been first. */
-  recordTakeOver(context: StepContext, nodeId: string, takeOver: TakeOver): Promise<{ readonly refusal?: { code: string; message: string } }>;
+  /** Records that the standby has the writes. Fails if another has been first. */
+  recordTakeOver(context: StepContext, nodeId: string, takeOver: TakeOver): Promise<MayFail>;
   /** Stops the former source if it can be reached at once. Otherwise its watcher does so later. */
   stopFormerSource(context: StepContext, sourceId: string): Promise<Told>;
-  /** Gets the nodes ready for `promoteSuccessor`. @param replay as it was before the takeover */
-  finishReplay(context: StepContext, nodeId: string, replay: Replay): Promise<void>;
-  /** Takes the DNS name from the former source, and points it at this cluster. */
+  /** Gets the nodes ready for `promoteSuccessor`. Fails if the writes were taken back, or a failover waits to replace the node. @param replay as it was */
+  finishReplay(context: StepContext, nodeId: string, replay: Replay): Promise<MayFail>;
+  /** Takes the DNS name from the former source, and points it at this cluster. Tells the other standbys of their new source. */
   moveSiteName(context: StepContext, sourceId: string): Promise<Told>;
 }

@@ -53,6 +53,8 @@ export interface Operation<F extends Fields = Fields, I extends object = object>
   readonly measuresMachines?: true;
   /** Whether it cancels the operation that holds the lock if the primary is lost. */
   readonly takesOver?: true;
+  /** Whether this input is so urgent that it cancels a repair which the watcher has begun. */
+  readonly endsRepair?: (input: InputOf<F>) => boolean;
   /** Whether it is a way back that loses nothing, and so needs no second person in a project with four eyes although it asks for a name. */
   readonly isWayBack?: true;
   /** Whether this input needs a second person in a project with four eyes, although no name must be typed. */

@@ -10,6 +10,7 @@ import {
   dueDnsWork,
   messageOf,
   VersionConflict,
+  type Cluster,
   type DnsEvent,
   type DnsHook,
   type DnsWork,
@@ -82,7 +83,11 @@ export class DnsNames {
     const found = await this.store.readState(dnsStream(name), DNS_FOLD);
     const latest = found?.state.latest;
     const ids = [...new Set([latest?.data.clusterId, clusterId])].filter((id) => id !== undefined);
-    const clusters = await Promise.all(ids.map(async (id) => (await this.store.readState(clusterStream(id), CLUSTER_FOLD))?.state ?? CLUSTER_FOLD.initial));
+    const load = async (id: string): Promise<Cluster> => (await this.store.readState(clusterStream(id), CLUSTER_FOLD))?.state ?? CLUSTER_FOLD.initial;
+    const clusters = await Promise.all(ids.map(load));
+    // A name that has moved to another site must not be removed before that site has pointed it.
+    const sourceIds = clusters.flatMap((cluster) => (cluster.status === 'absent' ? [] : (cluster.standby?.sourceId ?? [])));
+    clusters.push(...(await Promise.all(sourceIds.map(load))));
     return { latest, version: found?.last.version ?? 'no-stream', work: dueDnsWork(name, latest, clusters) };
   }
 

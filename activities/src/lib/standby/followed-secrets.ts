@@ -4,6 +4,8 @@ import {
   authorityReference,
   checkPasswordReference,
   CLIENT_LOGINS,
+  CLUSTER_FOLD,
+  clusterStream,
   hasServed,
   identityIn,
   INTERNAL_LOGINS,
@@ -19,7 +21,7 @@ import {
   type Secrets,
 } from '@holdfast/domain';
 import type { StepContext } from '@holdfast/workflows/contracts';
-import { problemOf } from '../calls/failures.js';
+import { ConditionNotMet, problemOf } from '../calls/failures.js';
 import { acceptedLogins, endpointMachine, findSecret, unknownPassword, type ClusterAccess } from '../cluster/cluster-access.js';
 import { partOf } from '../cluster/engine-drivers.js';
 import { startPool } from '../endpoints/pool.js';
@@ -57,6 +59,18 @@ export const copyClientSecrets = async (clusters: ClusterAccess, context: StepCo
   }
   for (const { user } of source.userPasswords ?? [])
     await copy(clusters, context, userPasswordReference(source.id, user), userPasswordReference(standby.id, user));
+};
+
+/** Holdfast tries only two passwords on a server. A delayed standby would apply a third one in between, and could not be stopped meanwhile. */
+export const requireDelayedUpToDate = async ({ ledger, secrets }: ClusterAccess, source: ExistingCluster): Promise<void> => {
+  const passwordOf = (id: string): Promise<string | undefined> => findSecret(secrets, storedPasswordReference(id, 'superuser'));
+  for (const { id, name } of unfinishedRotationId(source) === undefined ? (source.standbys ?? []) : []) {
+    const cluster = (await ledger.store.readState(clusterStream(id), CLUSTER_FOLD))?.state;
+    const { delayMs, stopAt } = { ...(cluster?.status === 'absent' ? undefined : cluster?.standby) };
+    if (delayMs === undefined || stopAt !== undefined || (await passwordOf(id)) === (await passwordOf(source.id))) continue;
+    const sentence = `The delayed standby ${name} has not applied the last rotation yet. Wait for its delay, shorten it, or delete the standby.`;
+    throw new ConditionNotMet('standby-behind', sentence, undefined, true);
+  }
 };
 
 /** Begins a rotation to the source's passwords if they differ. Until it is finished, Holdfast tries both: a delayed server gets the new ones late. */

@@ -1,5 +1,6 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import { BACKUP, isBackupWork, KEEPER, mustGiveWay, type Cluster, type OperationJournal, type OperationRequest } from '@holdfast/domain';
+import { BACKUP, isBackupWork, KEEPER, mustGiveWay, REPAIR, type Cluster, type OperationJournal, type OperationRequest } from '@holdfast/domain';
+import { operationNamed } from '@holdfast/workflows/operations';
 import { allows } from '../access/permissions.js';
 import type { RequestContext } from '../http/requests.js';
 import type { OperationReader } from '../operations/view-operation.js';
@@ -16,10 +17,16 @@ interface Answer {
   readonly step?: string;
 }
 
+interface Preemption {
+  readonly actor: string;
+  readonly kind: string;
+  readonly need: keyof typeof WAIT_MS;
+}
+
 /** Throws a Problem if the answer is not taken. */
 type Give = (context: RequestContext, operationId: string, answer: Answer & { readonly actor: string; readonly reason: string }) => Promise<unknown>;
 
-/** Cancels a scheduled backup or proof that stands in the way of a request. The keeper begins it again afterwards. */
+/** Cancels a scheduled backup or proof, or a standby's repair, that stands in the way of a request. It is begun again afterwards. */
 export class ScheduledWork {
   constructor(
     private readonly reader: OperationReader,
@@ -28,7 +35,13 @@ export class ScheduledWork {
 
   /** Returns true if such work has ended, so that the request must be decided again. */
   async giveWay(context: RequestContext, { cluster, request }: { readonly cluster: Cluster; readonly request: OperationRequest }): Promise<boolean> {
-    if (cluster.status === 'absent' || cluster.backupWork === undefined) return false;
+    if (cluster.status === 'absent') return false;
+    if (cluster.busyWith?.kind === REPAIR && operationNamed(request.kind).endsRepair?.(request.input as never) === true) {
+      const { operationId } = cluster.busyWith;
+      const { actor } = (await this.reader.read(context, operationId)).accepted.meta;
+      return actor.startsWith('system:') && this.end(context, operationId, { actor: context.actor, kind: request.kind, need: 'required' });
+    }
+    if (cluster.backupWork === undefined) return false;
     const { operationId } = cluster.backupWork;
     const { meta, data } = (await this.reader.read(context, operationId)).accepted;
     const need = mustGiveWay(cluster, { actor: meta.actor, isFirst: 'isFirst' in data.input }, request.kind);
@@ -36,14 +49,18 @@ export class ScheduledWork {
     // Otherwise a token that may only verify or inspect backups could keep every scheduled backup from finishing.
     const mayEndBackup = ['backup.create', 'operation.answer'].some((permission) => allows(context.token, permission));
     if (data.kind === BACKUP && isBackupWork(request.kind) && !mayEndBackup) return false;
-    const reason = `Preempted by ${request.kind}, requested by ${context.actor}.`;
+    return this.end(context, operationId, { actor: KEEPER, kind: request.kind, need });
+  }
+
+  private async end(context: RequestContext, operationId: string, { actor, kind, need }: Preemption): Promise<boolean> {
+    const reason = `Preempted by ${kind}, requested by ${context.actor}.`;
     const deadline = performance.now() + WAIT_MS[need];
     for (let unanswered = 0; unanswered < UNANSWERED_MAX && performance.now() < deadline; await delay(INTERVAL_MS)) {
       const { end, journal } = await this.reader.read(context, operationId);
       if (end !== undefined) return true;
       const answer = answerThatEnds(journal);
       if (answer === undefined) continue;
-      if (!(await this.send(context, operationId, { ...answer, actor: KEEPER, reason }))) unanswered += need === 'required' ? 1 : UNANSWERED_MAX;
+      if (!(await this.send(context, operationId, { ...answer, actor, reason }))) unanswered += need === 'required' ? 1 : UNANSWERED_MAX;
     }
     return false;
   }

@@ -28,6 +28,7 @@ export const configureStandby = operation({
   examples: ['shop-late --delay 4h', 'shop-late --stop-at 2026-11-21T12:00:01Z --wait', 'shop-late --resume'],
   confirm: false,
   input: INPUT,
+  endsRepair: ({ stopAt }) => stopAt !== undefined,
   mayLoseData: ({ delayMs, resume }) => (delayMs ?? resume) !== undefined,
   withBackups: (input, { now }) => ({ input, refusal: refuseTime(input, now) }),
   refuse: ({ cluster, input: { delayMs, stopAt, resume } }) => {

@@ -15,6 +15,7 @@ export const detachStandby = operation({
   examples: ['shop-late --confirm shop-late --wait'],
   confirm: true,
   input: {},
+  endsRepair: () => true,
   refuse: ({ cluster }) => refuseUnlessStandby(cluster),
   runbook: (given) => {
     const { cluster, step } = given;

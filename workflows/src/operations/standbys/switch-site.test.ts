@@ -35,6 +35,10 @@ describe('a source', () => {
   it.each(['switch-site', 'detach-standby', 'configure-standby'])('refuses %s, and names its standbys', (kind) => {
     expect(refusalOf([...servingCluster(), LINKED], kind)).toMatchObject({ code: 'not-a-standby', detail: expect.stringContaining('west') });
   });
+  it('warns that its standbys may keep a revoked password', () => {
+    const plan = planOperation(existing(...servingCluster(), LINKED), { kind: 'rotate-passwords', input: {} }, CONTEXT);
+    expect(plan).toMatchObject({ plan: { warnings: expect.arrayContaining([expect.stringContaining('Check west')]) } });
+  });
   it('admits only a failover or a repair while a switch holds it', () => {
     const codes = ['add-node', 'fail-over-cluster', 'repair-cluster'].map((kind) => refusalOf([...servingCluster(), LINKED, HELD], kind)?.code);
     expect(codes).toEqual(['cluster-busy', undefined, undefined]);
@@ -58,6 +62,21 @@ describe('a standby', () => {
       operationNamed('switch-site').withReadings!({ force: true }, existing(...servingStandby()), [{ nodeId: node(1).nodeId, standby } as NodeReading]);
     expect([{ hasAllUntil: AT }, {}].map(forced)).toEqual([AT, ''].map((lostSince) => ({ input: { force: true, lostSince } })));
     expect(forced({ isCurrent: true }).refusal?.code).toBe('source-serves');
+    expect(forced({ sourceVersion: 'a' })).toMatchObject({ needs: { permission: 'restore.replace' } });
+  });
+  it('goes back to its stop only with the permission for a restore in place', () => {
+    const stopped = existing(...servingStandby({ stopAt: AT }));
+    expect(operationNamed('switch-site').withReadings!({ force: true }, stopped, [])).toMatchObject({ needs: { permission: 'restore.replace' } });
+  });
+  it('is deleted with a former source’s writes only by who may delete backups', () => {
+    const deletion = (history: ClusterEvent[]) => operationNamed('delete-cluster').withBackups!({}, subjectOf(existing(...history)));
+    expect([deletion([...servingCluster(), GIVEN_UP]), deletion(servingStandby())]).toMatchObject([
+      { needs: { permission: 'backup.delete' } },
+      { needs: undefined },
+    ]);
+  });
+  it('needs a second person for all but a stop', () => {
+    expect([{ stopAt: AT }, { resume: true }, { delayMs: 0 }].map(operationNamed('configure-standby').mayLoseData!)).toEqual([false, true, true]);
   });
   it.each([{}, { stopAt: AT, resume: true }])('is not configured with %j', (input) => {
     expect(refusalOf(servingStandby(), 'configure-standby', input)?.code).toBe('contradicting-options');

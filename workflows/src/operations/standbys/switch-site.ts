@@ -36,6 +36,7 @@ export const switchSite = operation<typeof INPUT, Input>({
   examples: ['shop-west --plan-only', 'shop-west --confirm shop-west --wait', 'shop-west --force'],
   confirm: true,
   input: INPUT,
+  endsRepair: ({ force }) => force === true,
   withReadings: (input, cluster, readings) => {
     if (input.force !== true || cluster.standby === undefined) return { input };
     const loss = lossOf(cluster, readings);
@@ -52,7 +53,7 @@ export const switchSite = operation<typeof INPUT, Input>({
     if (standby === undefined || input.force === true) return refuseUnlessStandby(cluster);
     if (standby.former !== undefined) return conflict('site-not-rejoined', `${name} does not follow ${standby.sourceName} yet. Switch when it is healthy.`);
     if ((standby.delayMs ?? standby.stopAt) === undefined) return undefined;
-    return conflict('standby-delayed', `${name} is behind on purpose. First run ./holdfast standbys configure ${name} --delay 0 --resume, or add --force.`);
+    return conflict('standby-delayed', `${name} is behind on purpose. First run ./holdfast standbys configure ${name} --delay 0 --resume.`);
   },
   runbook: (given) => {
     const { cluster, input, step, forwardStep } = given;
@@ -96,6 +97,7 @@ export const switchSite = operation<typeof INPUT, Input>({
           : `Connections to ${sourceName} are closed. Clients must know both sites, or use the DNS name.`,
         ...(delayMs !== undefined && stopAt === undefined ? [`It applies all that it has delayed. To leave a mistake out, first stop it with --stop-at.`] : []),
         `${sourceName} becomes a standby. From then on the repositories, retention and allowlist of ${name} apply to the writes.`,
+        'Back up Holdfast afterwards: its earlier backups name the wrong site.',
         ...(cluster.restricted === true ? [] : [`${name} has no allowlist.`]),
         ...(changeCapture === undefined ? [] : ['Change data capture is turned off, and its consumers need a new snapshot.']),
         ...(isSync === true && nodes.length === 1 ? [`${name} has one node, so commits are no longer synchronous.`] : []),
@@ -132,10 +134,7 @@ export const promoteStandby = ({ cluster, forwardStep }: Given, chosen: Chosen, 
     title: `Record that ${cluster.name} ${takeOver.how === 'detached' ? 'is a cluster of its own' : `has taken over from ${standby.sourceName}`}.`,
     ...pause,
     isChained: true,
-    do: async ({ standby: { recordTakeOver } }) => {
-      const { refusal } = await recordTakeOver(chosen.result.nodeId, takeOver);
-      return refusal && { failsWith: refusal };
-    },
+    do: ({ standby: { recordTakeOver } }) => recordTakeOver(chosen.result.nodeId, takeOver),
   });
   if (takeOver.how === 'forced') {
     const title = `Stop ${standby.sourceName}, if it can be reached.`;
@@ -147,9 +146,11 @@ export const promoteStandby = ({ cluster, forwardStep }: Given, chosen: Chosen, 
     ...pause,
     deadline: takeOver.how === 'planned' ? '5m' : '1h',
     isChained: true,
-    do: async ({ standby: { finishReplay }, engine, endpoint }) => {
+    do: async ({ standby: { finishReplay, moveSiteName }, engine, endpoint }) => {
       const { nodeId } = chosen.result;
-      await finishReplay(nodeId, replayOf(standby));
+      const replayed = await finishReplay(nodeId, replayOf(standby));
+      // A failover then finishes the switch, except for the name.
+      if (replayed.failsWith !== undefined) return moveSiteName(standby.sourceId).then(() => replayed);
       const told = await engine.promoteSuccessor(nodeId, othersThan(cluster, nodeId));
       await endpoint.routeEndpoint({ writesTo: nodeId });
       return told;
@@ -173,11 +174,12 @@ export const attachOthers = ({ cluster, forwardStep }: Given, chosen: Chosen): v
     // A repair does the same.
     skippable: true,
   });
+  const isStopped = cluster.standby?.stopAt !== undefined;
   if (traitsOf(cluster.engine).changeCapture === undefined) return;
-  forwardStep('end-capture', {
-    title: 'Remove the login for change data capture, if the source had one.',
-    deadline: '2m',
-    do: ({ engine }) => engine.disableCapture(),
+  forwardStep('adopt-logins', {
+    title: `${isStopped ? 'Set the present passwords of app and admin, and remove' : 'Remove'} the login for change data capture, if there is one.`,
+    deadline: '10m',
+    do: ({ engine, backups }) => (isStopped ? backups.adoptSettings() : engine.disableCapture()),
     skippable: true,
   });
 };

@@ -240,7 +240,8 @@ export class ClusterWatch {
     if (finding === undefined) return this.readings.get(node.id);
     // No operation explains the loss of a machine on which the others depend.
     const isNeeded = finding.isSilent === true && cluster.nodes.length > 1 && [holderOf(cluster)?.id, ...grantorIdsOf(cluster)].includes(node.id);
-    const explained = isNeeded && statusWord(cluster) !== 'deleting' ? undefined : operation;
+    const isUnfenced = cluster.standby !== undefined && node.status === 'fenced' && finding.condition === 'wrong-role';
+    const explained = isUnfenced || (isNeeded && statusWord(cluster) !== 'deleting') ? undefined : operation;
     const isExplained = (lastedMs: number): boolean =>
       isHeld(cluster, this.parts.clock.now()) || mayBeSuccessor(cluster, node, finding, lastedMs) || (explained !== undefined && isExpected(cluster, node, explained, lastedMs));
     const reading = this.certain(node.id, finding, isExplained);

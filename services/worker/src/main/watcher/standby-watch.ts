@@ -38,6 +38,12 @@ interface Mark {
   readonly position: LogPosition;
 }
 
+/** A node has all writes until this time, for as long as it has reached the mark. */
+interface Progress {
+  readonly untilMs: number;
+  readonly mark?: Mark | undefined;
+}
+
 interface Kept<Probe> {
   readonly key: string;
   readonly probe: Probe;
@@ -50,7 +56,7 @@ export class StandbyWatch {
   private sourceVersion: string | undefined;
   private asking: Promise<void> | undefined;
   private readonly links = new Map<string, Kept<NodeProbe<SourceLink | { readonly reachable: false }>>>();
-  private readonly hasAllUntilMs = new Map<string, number>();
+  private readonly progress = new Map<string, Progress>();
 
   /** @param storedOf the node's latest reading, which may be that of a previous watcher */
   constructor(
@@ -83,20 +89,25 @@ export class StandbyWatch {
     for (const id of this.links.keys()) this.forget(id);
     this.source?.probe.close();
     [this.source, this.sourceVersion, this.marks] = [undefined, undefined, []];
-    this.hasAllUntilMs.clear();
+    this.progress.clear();
   }
 
-  /** The positions of a broken link prove nothing: the node may have diverged. */
+  /** The positions of a broken link prove nothing: the node may have diverged. A node that restarts may drop what it has received. */
   private advance(cluster: ExistingCluster, { id, status }: ClusterNode, seen: SourceLink | undefined): number {
     const hasReached = findDriver(this.parts.engines, cluster)?.lag?.hasReached;
-    const known = this.hasAllUntilMs.get(id) ?? (Date.parse(this.storedOf(id)?.standby?.hasAllUntil ?? '') || 0);
-    const mark = seen?.link === 'streaming' ? this.marks.findLast(({ position }) => hasReached?.(seen.received, position)) : undefined;
-    // The nodes of a former source have commits of their own until they follow.
-    const isOwn = status === 'fenced' || (cluster.standby?.former !== undefined && seen?.link === 'broken');
-    const claimedMs = Date.parse(seen?.hasAllUntil ?? '');
-    // A wrong clock must not hide the lag for good.
-    const untilMs = Math.max(known, mark?.atMs ?? 0, !isOwn && claimedMs <= this.parts.clock.now().getTime() ? claimedMs : 0);
-    this.hasAllUntilMs.set(id, untilMs);
+    const storedMs = Date.parse(this.storedOf(id)?.standby?.hasAllUntil ?? '') || 0;
+    const known = this.progress.get(id);
+    if (seen === undefined) return known?.untilMs ?? storedMs;
+    const isReached = ({ position }: Mark): boolean => hasReached?.(seen.received, position) === true;
+    // The nodes of a former source have commits of their own until they follow. A wrong clock must not hide the lag for good.
+    const isOwn = status === 'fenced' || (cluster.standby?.former !== undefined && seen.link === 'broken');
+    const claimedMs = Date.parse(seen.hasAllUntil ?? '');
+    const ownMs = !isOwn && claimedMs <= this.parts.clock.now().getTime() ? claimedMs : 0;
+    const before = known ?? { untilMs: ownMs || storedMs };
+    const kept: Progress = before.mark === undefined || isReached(before.mark) ? before : { untilMs: 0 };
+    const mark = (seen.link === 'streaming' ? this.marks.findLast(isReached) : undefined) ?? kept.mark;
+    const untilMs = Math.max(kept.untilMs, mark?.atMs ?? 0, ownMs);
+    this.progress.set(id, { untilMs, mark });
     return untilMs;
   }
 
@@ -150,6 +161,6 @@ export class StandbyWatch {
   private forget(nodeId: string): void {
     this.links.get(nodeId)?.probe.close();
     this.links.delete(nodeId);
-    this.hasAllUntilMs.delete(nodeId);
+    this.progress.delete(nodeId);
   }
 }

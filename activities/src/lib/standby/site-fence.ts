@@ -1,0 +1,29 @@
+// Keeps the servers of a standby from taking writes. Needs the engine's own driver.
+import { setTimeout as delay } from 'node:timers/promises';
+import type { ClusterNode, EngineCredentials, EngineNode } from '@holdfast/domain';
+import { memberOf, type OpenCluster } from '../cluster/cluster-access.js';
+import { replicated } from '../cluster/engine-drivers.js';
+import { problemsOn } from '../security/password-changes.js';
+
+const LOOK_INTERVAL_MS = 3_000;
+
+/** Also stops a fenced server that does not answer. One that is read-only goes on, since it may then rejoin without a copy. */
+export const haltIfWriting = async (open: OpenCluster, node: EngineNode, credentials: EngineCredentials): Promise<boolean> => {
+  const health = await replicated(open).health(node, credentials);
+  const mayWrite = health.reachable ? health.role === 'primary' : memberOf(open.cluster, node.name).status === 'fenced';
+  if (mayWrite) await replicated(open).halt(node);
+  return mayWrite;
+};
+
+/** A former primary may return while another node is copied for hours, and no other repair can begin. One that is away is tried again. */
+export const whileFencing = async <R>(open: OpenCluster, nodes: readonly ClusterNode[], credentials: EngineCredentials, working: Promise<R>): Promise<R> => {
+  const ended = Promise.allSettled([working]).then(() => 'ended');
+  try {
+    while (nodes.length > 0 && (await Promise.race([ended, delay(LOOK_INTERVAL_MS, undefined, { ref: false })])) !== 'ended') {
+      await problemsOn(open, nodes, async (node) => void (await haltIfWriting(open, node, credentials)));
+    }
+  } finally {
+    await ended;
+  }
+  return working;
+};

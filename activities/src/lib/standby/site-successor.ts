@@ -1,0 +1,50 @@
+// Which node of a standby takes the writes when its source cannot hand them over.
+import {
+  hasServed,
+  lossOf,
+  primaryOf,
+  type EngineCredentials,
+  type EngineNode,
+  type ExistingCluster,
+  type NodeReading,
+  type StandbyLoss,
+} from '@holdfast/domain';
+import { ConditionNotMet } from '../calls/failures.js';
+import { memberOf, nodesInReach, type OpenCluster } from '../cluster/cluster-access.js';
+import { replicated } from '../cluster/engine-drivers.js';
+import { answeringOf } from '../nodes/answering.js';
+
+export interface Successor {
+  readonly node: EngineNode;
+  readonly loss: StandbyLoss;
+}
+
+/** A stopped standby's other nodes have the mistake. */
+const candidatesOf = ({ nodes, standby }: ExistingCluster): string[] =>
+  nodes.filter((node) => hasServed(node) && (standby?.stoppedIds?.includes(node.id) ?? true)).map(({ id }) => id);
+
+/** Among equals, the read-write address keeps its node. Needs the engine's own driver. */
+export const chooseSuccessor = async (open: OpenCluster, credentials: EngineCredentials, readings: readonly NodeReading[]): Promise<Successor> => {
+  const { cluster } = open;
+  const { former, stopAt } = { ...cluster.standby };
+  const active = candidatesOf(cluster).filter((id) => memberOf(cluster, id).status === 'active');
+  const answering = await answeringOf(open, active, credentials);
+  // It has taken over before, in events that a recovery of Holdfast has lost.
+  const writer = answering.find(({ health }) => health.role === 'primary');
+  if (writer !== undefined) return { node: writer.node, loss: { is: 'nothing' } };
+  const loss = lossOf(
+    cluster,
+    readings.filter(({ nodeId }) => answering.some(({ node }) => node.machine.id === nodeId)),
+  );
+  // The former primary has the most only until another node has followed the new source.
+  if (former !== undefined && loss.is === 'since' && loss.since <= former.until && candidatesOf(cluster).includes(former.primaryId)) {
+    const [node] = await nodesInReach(open, [former.primaryId]);
+    if (node !== undefined && (await replicated(open).hasCompleteData(node))) return { node, loss: { is: 'since', since: former.until } };
+  }
+  const isFirst = ({ name }: EngineNode): number => Number(name === primaryOf(cluster)?.name);
+  const [first, ...others] = answering.map(({ node }) => node).sort((one, other) => isFirst(other) - isFirst(one));
+  if (first === undefined) throw new ConditionNotMet('no-replica-answers', `No server of ${cluster.name} answers. Repair it first.`, undefined, true);
+  let node = first;
+  for (const other of stopAt === undefined ? others : []) if (await replicated(open).hasMore(other, node, credentials)) node = other;
+  return { node, loss };
+};
