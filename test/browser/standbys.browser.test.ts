@@ -40,6 +40,7 @@ it('creates a delayed standby, stops it at a time, and lets it go on', async () 
   await page.getByLabel('Name of the standby').fill('late');
   await page.getByLabel('Delay').fill('4h');
   await page.getByText(/standbys create shop .*--delay 4h/).waitFor({ state: 'attached' });
+  await page.getByRole('list', { name: 'Steps' }).waitFor();
   const faults = await checkScreen(page, 'standby-create');
   await confirm(page);
   await finish('late');
@@ -66,10 +67,10 @@ it('creates a delayed standby, stops it at a time, and lets it go on', async () 
 it('shows in the list and at the source what a healthy standby would lose, without a reload', async () => {
   const [list, source] = [await open('/'), await open('/clusters/shop')];
   const rows = [list, source].map((page) => page.getByRole('row').filter({ has: page.getByRole('link', { name: 'west', exact: true }) }));
-  for (const row of rows) await row.getByText('Seconds at most').waitFor();
+  for (const row of rows) await row.getByText(/^Seconds/).waitFor();
   await rows[0]?.getByText('Standby of shop').waitFor();
   await scene.see('west', { hasAllUntil: minutesAgo(20) });
-  for (const row of rows) await row.getByText(/The last 2\d min/).waitFor();
+  for (const row of rows) await row.getByText(/2\d min/).waitFor();
   expect([...(await checkScreen(list, 'standby-list')), ...(await checkScreen(source, 'standby-source'))]).toEqual([]);
   await source.goto('/clusters/shop/settings');
   expect(await refusalOf(source, 'Delete cluster')).toMatch(/First delete or detach .*west/);
@@ -81,7 +82,8 @@ it('offers a standby nothing that only its source can do', async () => {
   const faults = await checkScreen(page, 'standby');
   await button(page, 'More actions').click();
   await page.getByRole('menuitem', { name: 'Repair' }).waitFor();
-  expect(await page.locator('body').innerText()).not.toMatch(/Fail over|Resync|Migration|Back up now|Rotate password|Create standby|Automatic failover/);
+  expect(await page.locator('body').innerText()).not.toMatch(/Fail over|Resync|Migration|Back up now|Automatic failover|Internal error|Not live/);
+  expect(await page.getByRole('menuitem').allInnerTexts()).toEqual(['Repair', 'Stop', 'Export', 'Delete']);
   await page.goto('/clusters/west/security');
   expect([await refusalOf(page, 'Rotate CA'), await refusalOf(page, 'Renew now'), faults]).toEqual([expect.stringContaining('on shop'), null, []]);
 });

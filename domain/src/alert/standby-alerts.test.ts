@@ -1,6 +1,6 @@
 import { expect, it } from '@jest/globals';
 import { specOf } from '@holdfast/engines/specs';
-import { existing, servingCluster } from '../cluster/cluster.test-support.js';
+import { existing, servingCluster, STANDBY } from '../cluster/cluster.test-support.js';
 import type { NodeReading } from '../health/node-reading.js';
 import { servingStandby } from '../standby/standby.test-support.js';
 import { decideAlerts, type AlertSubject } from './alerts.decide.js';
@@ -12,7 +12,8 @@ const at = (seconds: number): string => new Date(START_MS + seconds * 1000).toIS
 const CURRENT = { standby: { isCurrent: true } } as const;
 const BEHIND = { standby: { hasAllUntil: at(-100) } } as const;
 const BROKEN = { ...BEHIND, condition: 'replication-broken', evidence: 'No link.' } as const;
-const cluster = existing(...servingStandby({}, 2));
+const serving = existing(...servingStandby({}, 2));
+const cluster = { ...serving, nodes: serving.nodes.map((node) => ({ ...node, status: 'active' as const, address: 'a', port: 1 })) };
 
 /** The alerts that are open after five minutes with these readings of its two nodes. */
 const alertsOf = (seen: readonly Partial<NodeReading>[], more: Partial<AlertSubject> = {}, lostAt?: string): Alert[] => {
@@ -38,11 +39,11 @@ it('raises one alert with the loss when no node receives, and advises by the cau
 });
 
 it('blames a node for its broken link while another one works', () => {
-  expect(rulesOf([CURRENT, BROKEN])).toEqual(['replication-broken']);
+  expect(rulesOf([CURRENT, BROKEN])).toEqual(['degraded']);
 });
 
 it('is not behind while it is stopped on purpose, its source is stopped, or nothing is known of its nodes', () => {
-  expect(rulesOf([BEHIND, BEHIND], { cluster: existing(...servingStandby({ stopAt: at(-100) }, 2)) })).toEqual([]);
+  expect(rulesOf([BEHIND, BEHIND], { cluster: { ...cluster, standby: { ...STANDBY, stopAt: at(-100) } } })).toEqual([]);
   expect(rulesOf([BROKEN, BROKEN], { source: { ...existing(...servingCluster()), status: 'stopped' } })).toEqual([]);
   expect(rulesOf([BEHIND, BEHIND], {}, at(0))).not.toContain('standby-behind');
   expect(rulesOf([{ ...BEHIND, condition: 'unreachable' }, { condition: 'unreachable' }])).not.toContain('standby-behind');

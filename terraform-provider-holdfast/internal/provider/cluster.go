@@ -5,6 +5,7 @@ import (
 	"maps"
 	"net/http"
 	"net/url"
+	"slices"
 
 	"github.com/hashicorp/terraform-plugin-framework/diag"
 	"github.com/hashicorp/terraform-plugin-framework/resource"
@@ -83,8 +84,8 @@ func (r clusterResource) refresh(ctx context.Context, state values) (digest stri
 // matches asks whether the cluster has what one attribute says. Asked together, a refusal of one would hide the others.
 func (r clusterResource) matches(ctx context.Context, cluster values, name string) (bool, error) {
 	asked := values{"name": cluster["name"], name: cluster[name]}
-	// The delay of a standby that has taken over is no difference.
-	if name == "delay" && cluster.has("standby_of") {
+	// A standby that has taken over differs in these, which is no drift.
+	if slices.Contains([]string{"delay", "termination_protection", "alternative_names"}, name) && cluster.has("standby_of") {
 		asked["standby_of"] = cluster["standby_of"]
 	}
 	comparison, err := r.api.Compare(ctx, documentOf(asked), nil)

@@ -2,6 +2,7 @@ import { randomBytes, randomUUID } from 'node:crypto';
 import { expect } from '@jest/globals';
 import { hostStream, type NamePage, type Secrets } from '@holdfast/domain';
 import { specOf } from '@holdfast/engines/specs';
+import { NodeSamples } from '@holdfast/infra/read-models';
 import { CallFailed } from '@holdfast/infra/relay';
 import { PostgresSecrets } from '@holdfast/infra/secrets';
 import type { SqlObjects } from '@holdfast/workflows/operations';
@@ -29,6 +30,7 @@ export class ComparisonScene {
 
   async open(): Promise<void> {
     let secrets: Secrets | undefined = undefined;
+    let samples: NodeSamples | undefined = undefined;
     const dated = { fetchedAt: this.offer.fetchedAt };
     const clouds = {
       accounts: { list: async () => [{ id: 'acc-1', name: 'main', project: this.project, provider: 'hetzner' }] },
@@ -42,12 +44,15 @@ export class ComparisonScene {
       versionSources: { local: async (engine) => specOf(engine).versions, ssh: async (engine) => specOf(engine).versions },
       supplies: { ssh: async () => ({ free: HOSTS.length, inUse: 0, unusable: [], remedy: 'Add a host.', hosts: { free: HOSTS, inUse: [] } }) },
       nodes: {
-        samples: { latest: async () => [] } as never,
+        get samples() {
+          return samples!;
+        },
         workers: { call: this.answer as never, close: async () => undefined },
         terminals: { providers: [], forOperators: false },
       },
     });
     secrets = new PostgresSecrets(this.api.store.pool, randomBytes(32));
+    samples = new NodeSamples(this.api.store.pool);
     for (const { id } of HOSTS) {
       await this.record(hostStream(id), 'HostRegistered', { hostId: id, address: id.replace('-22', ''), port: 22, user: 'root', keyReference: 'none' });
     }

@@ -28,6 +28,8 @@ export class StandbyScene extends ComparisonScene {
     if (kind !== 'create-standby' && kind !== 'deploy-cluster') return;
     const address = standby ? '127.77.1.100' : '127.77.0.100';
     await this.tell(name, 'EndpointProvisioned', { machineId: `${name}-endpoint`, address, readWritePort: 5000, readOnlyPort: 5001 });
+    const [first, ...others] = (await this.stateOf(name)).nodes.map(({ id }) => id);
+    await this.tell(name, 'EndpointRouted', { readWriteNodeId: first, readOnlyNodeIds: others });
     if (standby === undefined) return;
     await this.tell(name, 'ClusterDeployed');
     await this.tell(name, 'SettingsChanged', { ...inherited.settings });
@@ -45,7 +47,8 @@ export class StandbyScene extends ComparisonScene {
     const [heir, former] = [await this.stateOf(name), await this.stateOf(from)];
     const { dnsName } = { ...former.endpointOnNodes };
     await this.tell(from, 'SiteGivenUp', { sourceId: heir.id, sourceName: name, switchId: 'op-switch' });
-    await this.tell(name, 'StandbyPromoted', { standbys: [...(former.standbys ?? []).filter(({ id }) => id !== heir.id), linkOf(former)], dnsName });
+    const standbys = [...(former.standbys ?? []).filter(({ id }) => id !== heir.id), linkOf(former)];
+    await this.tell(name, 'StandbyPromoted', { standbys, dnsName, terminationProtection: former.terminationProtection || undefined });
     if (dnsName !== undefined) await this.tell(from, 'SiteNameGivenUp');
     await this.tell(from, 'NodeRejoined', { nodeId: former.nodes[0]?.id, upstreamId: former.nodes[0]?.id });
     await this.follow(from, name);

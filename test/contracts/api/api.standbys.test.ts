@@ -156,6 +156,17 @@ describe('the documents after a switch of sites', () => {
     ]);
   });
 
+  it('are unchanged as they were exported before, and leave the protection that came with the writes', async () => {
+    await both();
+    await scene.apply({ name: 'shop', terminationProtection: true });
+    const clusters = [
+      (await bodyOf('/clusters/shop/document')).document,
+      { ...(await bodyOf('/clusters/west/document')).document, terminationProtection: false },
+    ];
+    await scene.switchTo('west', 'shop');
+    expect((await scene.post({ clusters })).body.items).toMatchObject([{ result: 'unchanged' }, { result: 'unchanged' }]);
+  });
+
   it('change neither the site that takes the writes by a standby’s document, nor its data by the former source’s', async () => {
     await both();
     const [stale] = (await scene.compare({ ...SHOP, terminationProtection: true })).changes;

@@ -60,7 +60,7 @@ const OfStandby = ({ standby, writes }: { standby: Standby; writes: Safety['writ
   const replay = stopAt === undefined ? 'A delay adds nothing to the loss: each commit is received at once.' : 'It no longer protects the later writes.';
   return (
     <>
-      <Item question="Clients can write" look={isClosed ? 'stopped' : 'bad'} word={isClosed ? 'No, only read' : 'Yes, wrongly'} detail={writes.detail} />
+      <Item question="Clients can write" look={isClosed ? 'good' : 'bad'} word={isClosed ? 'No, only read' : 'Yes, wrongly'} detail={writes.detail} />
       <Item question="A forced switch would lose" look={LOSS_LOOKS[loss?.state ?? 'unknown']} word={<Loss standby={standby} />} detail={loss?.detail} />
       <Item question="Replay" look={stopAt === undefined && !isRejoining ? 'good' : 'warning'} word={replayOf(standby)} detail={replay} />
     </>

@@ -19,11 +19,12 @@ export const replayOf = ({ delayMs, stopAt, isStopped, isRejoining }: Standby): 
 export const LOSS_LOOKS: Readonly<Record<NonNullable<Standby['loss']>['state'], Look>> = { nothing: 'good', since: 'warning', unknown: 'unknown' };
 
 /** What a forced switch would lose. It counts on, since a standby that receives nothing has no new reading. */
-export const Loss = ({ standby: { loss } }: { standby: Standby }): ReactNode => {
-  if (loss?.since === undefined) return loss?.state === 'nothing' ? 'Seconds at most' : 'Unknown';
+export const Loss = ({ standby: { loss }, isShort = false }: { standby: Standby; isShort?: boolean }): ReactNode => {
+  if (loss?.since === undefined) return loss?.state === 'nothing' ? `Seconds${isShort ? '' : ' at most'}` : 'Unknown';
   return (
     <>
-      The last <Elapsed since={loss.since} />
+      {isShort ? '' : 'The last '}
+      <Elapsed since={loss.since} />
     </>
   );
 };

@@ -169,9 +169,9 @@ const NONE = <Text c="dimmed">–</Text>;
 
 const AtRisk = ({ standby }: { standby: Standby }): ReactNode => (
   <div title={standby.loss?.detail}>
-    <Text truncate><Loss standby={standby} /></Text>
+    <Text truncate><Loss standby={standby} isShort /></Text>
     <Text size="xs" c="dimmed" truncate>
-      at risk{standby.stopAt === undefined ? standby.delayMs && `, ${showDuration(standby.delayMs)} delay` : ', stopped'}
+      at risk{standby.stopAt === undefined ? standby.delayMs && ', delayed' : ', stopped'}
     </Text>
   </div>
 );

@@ -14,6 +14,7 @@ const costOf = ({ cost }: Plan): string => (cost === undefined || cost.items.len
 const pauseOf = ({ kind, expectedWritePauseMs, steps }: Plan): string => {
   if (kind === declarationOf('clusters upgrade --rehearse').name) return 'None: it runs on a copy';
   if (MAKE_CLUSTERS.includes(kind)) return 'None: the cluster has no clients yet';
+  if ([declarationOf('standbys configure').name, declarationOf('standbys detach').name].includes(kind)) return 'None: the source is not paused';
   if (expectedWritePauseMs > 0) return `About ${showDuration(expectedWritePauseMs)}`;
   return steps.some(({ writes }) => writes !== 'possible') ? 'Clients cannot write while it runs' : 'None';
 };

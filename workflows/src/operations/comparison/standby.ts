@@ -81,9 +81,9 @@ const created = ({ cluster: source, backups: { policy } }: ClusterState, planned
   ]);
 };
 
-/** Leaves out the fields that differ only because the cluster is a standby now. */
+/** Leaves out the fields that differ only because of the cluster's present role. A switch takes termination protection along. */
 export const asOfSite = (wanted: ClusterDocument, { standby }: ExistingCluster, { sites = [] }: Surroundings): ClusterDocument => {
-  if (standby === undefined) return wanted;
+  if (standby === undefined) return wanted.standbyOf === undefined ? wanted : { ...wanted, terminationProtection: wanted.terminationProtection || undefined };
   const [{ dnsName }, { replication }] = [canonicalEndpointChoice(wanted), wanted];
   const hasMoved = sites.some(({ endpointOnNodes }) => endpointOnNodes?.dnsName === dnsName);
   return { ...wanted, ...(hasMoved && { dnsName: undefined }), ...(replication === 'sync' && standby.isSync === true && { replication: undefined }) };
