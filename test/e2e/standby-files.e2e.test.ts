@@ -72,7 +72,7 @@ it('shows the standby in the CLI, with the addresses of both sites, and has its 
   expect(await run(stack, 'standbys list west')).toMatch(/west\s+east\s+running.*no delay/);
   expect(await run(stack, 'clusters list')).toMatch(/source of west[^]*standby of east/);
   expect(await run(stack, 'clusters show west')).toMatch(/Standby of +east[^]*forced switch would now lose/);
-  expect(await run(stack, 'credentials show east')).toMatch(/all sites\s+\S+, \S+/);
+  expect(await run(stack, 'clusters connect west --all-sites')).toMatch(/@[\d.:]+,[\d.:]+\/app\?.*target_session_attrs=read-write.*connect_timeout=/);
   const { items } = JSON.parse(await run(stack, 'secrets list --json')) as { items: { owner: string; replaceWith?: string }[] };
   const commands = items.flatMap(({ owner, replaceWith }) => (owner === 'cluster west' ? (replaceWith ?? []) : []));
   expect(commands).toEqual(expect.arrayContaining(['./holdfast clusters rotate-passwords east', './holdfast credentials rotate east']));
