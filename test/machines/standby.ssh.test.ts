@@ -144,7 +144,7 @@ it('recovers Holdfast at the other site when it is lost with the source, and a f
   for (const part of PARTS) await stack.kill(part);
   await sites.link.moveTo('west');
 
-  const { differences } = await recovery.takeOver(backup);
+  const { differences } = await recovery.takeOver(backup, '--signed-by', join(stack.configuration.home, 'keys', 'answer-signing.pub'));
   stack = TestStack.attach(recovery.stack);
   expect(differences.filter(({ kind }) => kind === 'machine-unreachable').map(({ cluster }) => cluster)).toEqual(['shop', 'shop']);
   expect(differences.map(({ kind }) => kind)).not.toContain('wrong-role');

@@ -35,8 +35,8 @@ export const prepareRecovery = async (former: TestStack) => {
   return {
     ...{ stack, backups, target, cli, formerCli },
     backUp: async () => (await formerCli('control-plane', 'backup', ...target)).trim(),
-    takeOver: async (backup: string): Promise<{ differences: RecoveryDifference[]; takeover: { machines: number } }> => {
-      const { confirmation } = JSON.parse(await cli('recover', backup, '--identity', identity, '--json'));
+    takeOver: async (backup: string, ...options: string[]): Promise<{ differences: RecoveryDifference[]; takeover: { machines: number } }> => {
+      const { confirmation } = JSON.parse(await cli('recover', backup, '--identity', identity, ...options, '--json'));
       const report = JSON.parse(await cli('recover', '--confirm', confirmation, '--json'));
       await cli('up');
       return report;
