@@ -2,7 +2,7 @@ import { syncPolicyOf, type NodeHealth, type Told } from '@holdfast/domain';
 import type { EngineActivities, StepContext } from '@holdfast/workflows/contracts';
 import { replicated } from './lib/cluster/engine-drivers.js';
 import { cancellationSignal, forAll, onEach, showProgress, untilContent } from './lib/calls/poll.js';
-import { expectMachineSilent, isLost, whileEndpointLives, whilePrimaryLives } from './lib/failover/lost-node.js';
+import { expectMachineSilent, isLost, unlessLost, whileEndpointLives, whilePrimaryLives } from './lib/failover/lost-node.js';
 import { ConditionNotMet, problemOf } from './lib/calls/failures.js';
 import { updateFormerRules } from './lib/security/firewall.js';
 import { claimedNode, engineNode, engineNodes, memberOf, nodesInReach, type ClusterAccess, type OpenCluster } from './lib/cluster/cluster-access.js';
@@ -93,7 +93,7 @@ export class ReplicationActivities implements Replication {
         return problem === undefined ? undefined : new ConditionNotMet('verification-failed', problem.sentence, problem.node, before !== undefined);
       }, before === undefined ? VERIFY_LIMITS : CHECK_LIMITS);
     };
-    await (before === undefined ? whilePrimaryLives(open, primaryId, credentials, verify) : verify());
+    await (before === undefined ? whilePrimaryLives(open, primaryId, credentials, () => unlessLost(open, primaryId, credentials, verify())) : verify());
   }
 
   async expectReplicaSilent(context: StepContext, nodeId: string, primaryId: string, then?: 'power-off'): Promise<Told> {

@@ -30,7 +30,7 @@ import { pointName } from './lib/endpoints/dns-name.js';
 import { isLost, unlessLost } from './lib/failover/lost-node.js';
 import { problemsOn } from './lib/security/password-changes.js';
 import { chooseSuccessor } from './lib/standby/site-successor.js';
-import { findSource, openOther, routeWritesOf, shutOutFormerStandby, standbyOf } from './lib/standby/source.js';
+import { findSource, openOther, releaseOnSource, routeWritesOf, shutOutFormerStandby, standbyOf } from './lib/standby/source.js';
 
 /** Longer than the step that fences, with its undo. */
 const HOLD_MS = 90_000;
@@ -72,6 +72,9 @@ export class SiteSwitchActivities implements SwitchCalls {
     const source = await openOther(this.clusters, held, open.fencing);
     const [engine, credentials] = [replicated(source), await this.clusters.credentials(context)];
     const node = await engineNode(open, nodeId);
+    // The pause must not wait for another site. Only the switch that holds the source may disconnect one, or two switches would end each other.
+    const others = (held.standbys ?? []).filter(({ id }) => id !== open.cluster.id).flatMap(({ nodeNames }) => nodeNames);
+    await releaseOnSource(this.clusters, source, others);
     // Opens the connections that the pause needs. The node that is to take over must answer.
     const warmUp = problemsOn(open, open.cluster.nodes.filter(hasServed), async (each) => engine.connectAhead?.(each, credentials));
     const [primary] = await Promise.all([claimedNode(source, servingPrimaryOf(held).id), Promise.race([warmUp, delay(WARM_UP_MS, undefined, { ref: false })])]);
@@ -130,7 +133,10 @@ export class SiteSwitchActivities implements SwitchCalls {
     };
     const taken = takeOver.how === 'detached' ? { standbys: [] } : { standbys, ...moved };
     if (takeOver.how === 'detached') await shutOutFormerStandby(this.clusters, context, source);
+    // A node that has missed the stop has the mistake, and no failover may choose it.
+    const unstopped = cluster.nodes.filter(({ id, status }) => id !== nodeId && status === 'active' && cluster.standby?.stoppedIds?.includes(id) === false);
     const events: (ClusterEvent | false)[] = [
+      ...unstopped.map(({ id }) => ({ type: 'NodeFenced' as const, data: { clusterId, nodeId: id } })),
       memberOf(cluster, nodeId).status === 'fenced' && { type: 'NodeUnfenced', data: { clusterId, nodeId } },
       first.id !== nodeId && { type: 'NodePromoted', data: { clusterId, nodeId, demotedId: first.id } },
       { type: 'StandbyPromoted', data: { clusterId, ...taken } },
@@ -236,8 +242,6 @@ export class SiteSwitchActivities implements SwitchCalls {
         true,
       );
     }
-    const others = (held.standbys ?? []).filter(({ id }) => id !== open.cluster.id).flatMap(({ nodeNames }) => nodeNames);
-    for (const name of others) await engine.releaseReplica(primary, name, theirs);
     await engine.prepareSwitchover(primary, node, credentials);
     return node;
   }

@@ -1,14 +1,4 @@
-import {
-  allTold,
-  decideUnlink,
-  hasServed,
-  primaryOf,
-  settingsToFollow,
-  type ClusterNode,
-  type ExistingCluster,
-  type Replay,
-  type Told,
-} from '@holdfast/domain';
+import { allTold, decideUnlink, hasServed, primaryOf, replayOf, settingsToFollow, type ExistingCluster, type Replay, type Told } from '@holdfast/domain';
 import type { StandbyActivities, StepContext } from '@holdfast/workflows/contracts';
 import type { Ports } from './lib/backups/backup-jobs.js';
 import { ConditionNotMet, problemOf } from './lib/calls/failures.js';
@@ -30,7 +20,18 @@ import {
   followAuthority,
 } from './lib/standby/followed-secrets.js';
 import { haltIfWriting, whileFencing } from './lib/standby/site-fence.js';
-import { findSource, linkToSource, openOther, openSource, primaryOfSource, shutOutFormerStandby, sourceVersionOf, standbyOf } from './lib/standby/source.js';
+import {
+  findSource,
+  linkedNames,
+  linkToSource,
+  releaseOnSource,
+  openOther,
+  openSource,
+  primaryOfSource,
+  shutOutFormerStandby,
+  sourceVersionOf,
+  standbyOf,
+} from './lib/standby/source.js';
 
 type FollowingCalls = Pick<StandbyActivities, 'joinSource' | 'releaseSource' | 'leaveSource' | 'fenceSite' | 'followSource' | 'setReplay'>;
 
@@ -56,18 +57,18 @@ export class FollowingActivities implements FollowingCalls {
     const cluster = await this.clusters.ledger.held(context);
     const problem = await problemOf(async () => {
       const source = await openSource(this.clusters, cluster);
-      const [primary, credentials] = [await primaryOfSource(source), await this.clusters.credentialsOf(source.cluster)];
-      for (const name of nodeNames) await replicated(source).releaseReplica(primary, name, credentials);
+      await releaseOnSource(this.clusters, source, [...new Set([...nodeNames, ...linkedNames(source.cluster, cluster.id)])]);
     });
-    return allTold(problem && `The source may retain log for ${cluster.name} until that reaches its limit. ${problem}`);
+    return allTold(problem && `The source retains log for ${cluster.name} until it can be repaired. ${problem}`);
   }
 
-  async leaveSource(context: StepContext): Promise<void> {
+  async leaveSource(context: StepContext, sourceId: string, isLogRetained: boolean): Promise<void> {
     const { ledger } = this.clusters;
-    const source = await findSource(ledger.store, await ledger.held(context));
+    const source = await findSource(ledger.store, { standby: { sourceId } });
     if (source === undefined) return;
     await ledger.recordOn(context, source.id, (now) => decideUnlink(now, context.clusterId));
     await shutOutFormerStandby(this.clusters, context, source);
+    if (isLogRetained) await ledger.requestRepair({ ...context, clusterId: source.id }, 'it retains log for a former standby');
   }
 
   async fenceSite(context: StepContext): Promise<Told> {
@@ -103,7 +104,7 @@ export class FollowingActivities implements FollowingCalls {
     const problem = await problemOf(async () => {
       const before = await clusters.open(context);
       // The source's passwords may be ahead of a stopped standby's for good.
-      if (standbyOf(before.cluster).stopAt !== undefined) return void told.push(...(await this.#startAll(context, before)));
+      if (standbyOf(before.cluster).stopAt !== undefined) return void told.push(...(await this.#keepStopped(context, before)));
       const { cluster: source } = await openSource(clusters, before.cluster);
       await beginFollowingPasswords(clusters, context, source);
       const problems = await followAuthority(certifier, context, source);
@@ -140,7 +141,7 @@ export class FollowingActivities implements FollowingCalls {
     const [nodes, doneIds] = [cluster.nodes.filter(({ status }) => status === 'active'), [] as string[]];
     const problems = await problemsOn(open, nodes, async (node) => {
       if ((await partOf(open, 'standby').setReplay?.({ ...node, standby: replay }, credentials)) !== 'too-late') return void doneIds.push(node.machine.id);
-      throw new ConditionNotMet('already-applied', `${node.name} has already applied later commits.`, node.name, true);
+      throw alreadyApplied(node.name);
     });
     if (doneIds.length === 0) {
       const sentence = `Nothing was changed. ${problems.join(' ')} For an earlier time, restore a backup of ${standbyOf(cluster).sourceName}.`;
@@ -180,10 +181,23 @@ export class FollowingActivities implements FollowingCalls {
     return problemsOn(open, open.cluster.nodes.filter(hasServed), (node) => partOf(open, 'extensions').install(node, added, credentials));
   }
 
-  async #startAll(context: StepContext, open: OpenCluster): Promise<string[]> {
-    const credentials = await this.clusters.credentials(context);
-    const isActive = ({ status }: ClusterNode): boolean => status === 'active';
-    return problemsOn(open, open.cluster.nodes.filter(isActive), (node) => replicated(open).start(node, credentials));
+  /** Starts the servers, and stops the replay of those that have missed the stop. One that is past it cannot take over. */
+  async #keepStopped(context: StepContext, open: OpenCluster): Promise<string[]> {
+    const [{ cluster }, { ledger }, credentials] = [open, this.clusters, await this.clusters.credentials(context)];
+    const [replay, { stoppedIds = [] }] = [replayOf(standbyOf(cluster)), standbyOf(cluster)];
+    const active = cluster.nodes.filter(({ status }) => status === 'active');
+    const outcomes = new Map<string, string | undefined>();
+    const problems = await problemsOn(open, active, async (node) => {
+      if (stoppedIds.includes(node.machine.id)) return replicated(open).start(node, credentials);
+      outcomes.set(node.machine.id, await partOf(open, 'standby').setReplay?.({ ...node, standby: replay }, credentials));
+      if (outcomes.get(node.machine.id) === 'too-late') throw alreadyApplied(node.name);
+    });
+    const ids = [...stoppedIds, ...[...outcomes].flatMap(([id, outcome]) => (outcome === 'too-late' ? [] : [id]))].sort();
+    if (ids.length > stoppedIds.length)
+      await ledger.record(context, [{ type: 'StandbyReplayChanged', data: { clusterId: cluster.id, ...replay, stoppedIds: ids } }]);
+    const missed = active.filter(({ id }) => !stoppedIds.includes(id) && !outcomes.has(id)).map(({ id }) => id);
+    if (missed.length > 0) await ledger.requestRepair(context, 'a node has missed the stop', missed);
+    return problems;
   }
 
   async #follow(context: StepContext, nodeId: string): Promise<string | undefined> {
@@ -211,6 +225,8 @@ export class FollowingActivities implements FollowingCalls {
     return rejoined && sentenceFor(node, rejoined);
   }
 }
+
+const alreadyApplied = (name: string): Error => new ConditionNotMet('already-applied', `${name} has already applied later commits.`, name, true);
 
 const requireNone = (problems: readonly string[]): void => {
   if (problems.length > 0) throw new ConditionNotMet('passwords-not-rotated', problems.join(' '), undefined, false);

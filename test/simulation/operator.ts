@@ -115,7 +115,7 @@ export class Operator {
   }
 
   /** Each time, another one is tried first. */
-  private remediesFor({ id: clusterId, nodes, status, endpoint, operations, replication }: ExistingCluster): (readonly [string, Fields])[] {
+  private remediesFor({ id: clusterId, nodes, status, endpoint, operations, replication, standby }: ExistingCluster): (readonly [string, Fields])[] {
     const { hosts } = this.simulation.world;
     const gone = nodes.find(({ id }) => !hosts.has(id));
     const repair = ['repair-cluster', {}] as const;
@@ -125,6 +125,7 @@ export class Operator {
         ['start-cluster', {}],
         ['replace-endpoint', {}],
       ];
+    if (gone?.role === 'primary' && standby !== undefined) return [nodes.some(({ id }) => hosts.has(id)) ? repair : ['delete-cluster', {}]];
     if (gone?.role === 'primary') return [['fail-over-cluster', { primaryIsOff: true, ...this.consentToLoss(clusterId) }]];
     // A change to asynchronous replication is not undone when it fails, but repeated.
     const last = Object.values(operations).findLast(({ kind }) => kind === 'set-replication');

@@ -7,7 +7,7 @@ import { Faults } from './faults.js';
 import { Operator } from './operator.js';
 import { loginsOn } from './replicated/common.js';
 import { positionOf } from './replicated/replication.js';
-import { addStandby, cut, WEST } from './scenes/standbys.js';
+import { addStandby, cut, SOURCES, WEST } from './scenes/standbys.js';
 import { SHOP, type Simulation } from './simulation.js';
 import { TRUNCATED } from './world/data.js';
 import type { Server } from './world/server.js';
@@ -73,6 +73,9 @@ const PLANTS: Readonly<Record<string, (simulation: Simulation) => unknown>> = {
     server.logins.set(user, [{ user, password: 'revoked' }, loginsOn(server, user)![0]]);
   },
   'primary-read-only': (simulation) => primary(simulation).closedBy.add('a test'),
+};
+
+const OF_SITES: typeof PLANTS = {
   'standby-promoted': async (simulation) => {
     await addStandby(simulation);
     simulation.server(primaryOf(simulation.cluster(WEST))!).role = 'primary';
@@ -104,9 +107,9 @@ const PLANTS: Readonly<Record<string, (simulation: Simulation) => unknown>> = {
 };
 
 export async function* planted(): AsyncGenerator<Played> {
-  for (const [name, plant] of Object.entries(PLANTS)) {
+  for (const [name, plant] of Object.entries({ ...PLANTS, ...OF_SITES })) {
     yield await playCase(name, name, async (simulation) => {
-      await simulation.deploy({ replication: 'sync' });
+      await simulation.deploy(name in OF_SITES ? SOURCES.sync : { replication: 'sync' });
       await simulation.pass(3_000);
       await plant(simulation);
       const ending = await new Operator(simulation, new Faults(simulation, simulation.random)).settle();

@@ -121,7 +121,7 @@ const refusals: Story = async (simulation) => {
   }
   assert.equal(await settle(simulation), SHOP);
   await simulation.run('switch-site', {}, WEST);
-  assert.equal(await codeOf('delete-cluster', {}, WEST), 'has-standby');
+  assert.equal(await codeOf('delete-cluster', { noBackup: true }, WEST), 'has-standby');
   assert.equal(await settle(simulation), WEST);
   await simulation.run('delete-cluster', { noBackup: true });
   await simulation.run('upgrade-cluster', { version: '18' }, WEST);
@@ -198,7 +198,8 @@ export const SITE_SWITCHES: Readonly<Record<string, readonly [cluster: Fields, s
     },
   ],
   'site-is-fenced-on-return': [
-    async,
+    // The model destroys an endpoint's machine that is replaced, even out of reach.
+    { ...async, endpoint: 'nodes' },
     async (simulation) => {
       await addStandby(simulation);
       const former = simulation.server(primaryOf(simulation.cluster())!);

@@ -82,7 +82,9 @@ describe('the usual rules of health', () => {
   const broken = [reading(1, 'unreachable', 999, { isDown: true }), reading(2, 'replication-broken', 999, { evidence: 'No link.' })];
 
   it('do not blame a standby’s first node for the links of the others, and advise a switch', () => {
-    expect(healthOfCluster(existing(...servingStandby()), { nodes: broken })).toMatchObject({
+    const standby = existing(...servingStandby());
+    const cluster = { ...standby, nodes: standby.nodes.map((each) => ({ ...each, address: '10.1.0.1', port: 5432 })) };
+    expect(healthOfCluster(cluster, { nodes: broken })).toMatchObject({
       state: 'degraded',
       evidence: 'No link.',
       advice: expect.stringContaining('standbys switch orders --force'),

@@ -112,6 +112,7 @@ export const STANDBY_SCENES: readonly Scene[] = [
   scene('switch-site', 'async-forced-link', { then: sourceLoses('link'), isDone }),
   scene('detach-standby', 'sync', { isDone: isDetached }),
   scene('detach-standby', 'async-stopped', { standby: DELAYED, then: stopped, isDone: (simulation) => isDetached(simulation) && hasStoppedInTime(simulation) }),
+  scene('detach-standby', 'sync-stopped', { standby: DELAYED, then: stopped, isDone: (simulation) => isDetached(simulation) && hasStoppedInTime(simulation) }),
   scene('repair-cluster', 'sync-standby', { then: crashed(WEST) }),
   { ...scene('repair-cluster', 'sync-former-source', { then: (simulation) => simulation.run('switch-site', {}, WEST).then(() => ({})) }), isByWatcher: true },
   scene('add-node', 'sync-standby', {}),

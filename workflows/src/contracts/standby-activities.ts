@@ -15,8 +15,8 @@ export interface StandbyActivities {
   joinSource(context: StepContext): Promise<void>;
   /** Lets the source drop the log that it retains for these nodes. If it cannot be reached, that is a notice. */
   releaseSource(context: StepContext, nodeNames: readonly string[]): Promise<Told>;
-  /** Needs no machine. */
-  leaveSource(context: StepContext): Promise<void>;
+  /** Needs no machine. @param isLogRetained a repair of the source then releases it */
+  leaveSource(context: StepContext, sourceId: string, isLogRetained: boolean): Promise<void>;
   /** Stops every server that takes writes, and gives the read-write address another node if its own is lost. Needs no source. */
   fenceSite(context: StepContext): Promise<Told>;
   /** Takes over what has changed at the source, and makes every node follow its primary. What fails is a notice: a takeover may be waiting for the lock. */

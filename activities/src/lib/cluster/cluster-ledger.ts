@@ -73,10 +73,11 @@ export class ClusterLedger {
     await this.requestRepair(context, `the last one did not reach ${missedNames.join(', ')}`, ids);
   }
 
-  /** Of every node that the cluster has ever had. Reads its whole stream. */
+  /** Of every node that the cluster or one of its standbys has ever had. Reads its whole stream. */
   async nodeNames(clusterId: string): Promise<string[]> {
     const events = (await this.store.readStream(clusterStream(clusterId))) as unknown as ClusterEvent[];
-    return events.flatMap(({ type, data }) => (type === 'NodeReserved' ? data.name : []));
+    const links = events.flatMap(({ type, data }) => (type === 'StandbyLinked' ? [data.standby] : type === 'StandbyPromoted' ? data.standbys : []));
+    return [...events.flatMap(({ type, data }) => (type === 'NodeReserved' ? data.name : [])), ...links.flatMap(({ nodeNames }) => nodeNames)];
   }
 
   /** The operation's request and plan. */

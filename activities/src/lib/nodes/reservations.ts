@@ -22,10 +22,12 @@ export const releaseUnused = async (
   const active = cluster.nodes.filter(({ id, status }) => status === 'active' && nodeIds.includes(id));
   await forAll(active, async ({ id, role }) => {
     const others = role === 'replica' ? cluster.nodes.filter((other) => other.id !== id) : [];
-    const names = [...formerNames(cluster), ...others.map(({ name }) => name)];
     const problem = await problemOf(async () => {
       const [found] = await answeringOf(open, [id], credentials);
       if (found?.health.role !== role) return;
+      // The state does not name former standbys. One that could not release its log has requested this repair.
+      const known = cluster.requestedRepairId === cluster.busyWith?.operationId ? await (recorded ??= ledger.nodeNames(cluster.id)) : [];
+      const names = [...formerNames(cluster), ...known.filter((name) => !presentNames(cluster).includes(name)), ...others.map(({ name }) => name)];
       await engine.releaseIdle?.(found.node, names, credentials, async (name) => {
         cancellationSignal().throwIfAborted();
         // A user's own slot may have a name that a node could have had.
@@ -47,6 +49,11 @@ export const repairIfUnused = async ({ ledger }: ClusterAccess, context: StepCon
   if (!isLeftOnReplica && replicaIds.every((id) => roleOf(id) !== undefined)) return;
   await ledger.requestRepair(context, 'a late worker reserved log that no replica needs');
 };
+
+const presentNames = (cluster: ExistingCluster): string[] => [
+  ...allNodesOf(cluster).map(({ name }) => name),
+  ...(cluster.standbys ?? []).flatMap(({ nodeNames }) => nodeNames),
+];
 
 /** In both forms, since the state does not tell which one a removed node had. A digest may collide with that of a present node. */
 const formerNames = (cluster: ExistingCluster): string[] =>

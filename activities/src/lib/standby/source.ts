@@ -18,12 +18,15 @@ import {
 import type { StepContext } from '@holdfast/workflows/contracts';
 import { ConditionNotMet, Refused } from '../calls/failures.js';
 import { endpointMachine, engineNode, findAuthority, providerFor, type ClusterAccess, type OpenCluster } from '../cluster/cluster-access.js';
-import { driverFor } from '../cluster/engine-drivers.js';
+import { driverFor, replicated } from '../cluster/engine-drivers.js';
 import { recordedOrder, routingOf } from '../endpoints/routing.js';
 import { admitClientsTo } from '../security/firewall.js';
 
 /** The cluster that takes the writes now, after any number of switches. Undefined in the middle of one, and if that cluster is gone. */
-export const findSource = async (store: Pick<EventStore, 'readState'>, { standby }: Pick<ExistingCluster, 'standby'>): Promise<ExistingCluster | undefined> => {
+export const findSource = async (
+  store: Pick<EventStore, 'readState'>,
+  { standby }: { readonly standby?: Pick<Standby, 'sourceId'> },
+): Promise<ExistingCluster | undefined> => {
   const seen = new Set<string>();
   for (let id = standby?.sourceId; id !== undefined && !seen.has(id);) {
     seen.add(id);
@@ -85,7 +88,10 @@ export const primaryOfSource = async (source: OpenCluster): Promise<EngineNode> 
  * After a change, a repair gives them to its other nodes, and corrects them if its allowlist was being changed meanwhile.
  */
 export const linkToSource = async (clusters: ClusterAccess, context: StepContext, standby: ExistingCluster): Promise<OpenCluster> => {
-  const { id, ...before } = (await openSource(clusters, standby)).cluster;
+  const found = await openSource(clusters, standby);
+  const { id, ...before } = found.cluster;
+  const removed = linkedNames(found.cluster, standby.id).filter((name) => standby.nodes.every((node) => node.name !== name));
+  await releaseOnSource(clusters, found, removed);
   const source = await openOther(clusters, await clusters.ledger.recordOn(context, id, (now) => decideLink(now, linkOf(standby))));
   const primary = primaryOf(source.cluster);
   if (source.cluster.allowlist === undefined || primary === undefined || standby.nodes.every(({ address }) => address === undefined)) return source;
@@ -95,6 +101,16 @@ export const linkToSource = async (clusters: ClusterAccess, context: StepContext
     await clusters.ledger.requestRepair({ ...context, clusterId: id }, `its standby ${standby.name} must pass its allowlist`);
   }
   return source;
+};
+
+export const linkedNames = ({ standbys = [] }: ExistingCluster, standbyId: string): readonly string[] =>
+  standbys.find(({ id }) => id === standbyId)?.nodeNames ?? [];
+
+/** Disconnects these nodes of standbys, and lets the source drop the log that it retains for them. */
+export const releaseOnSource = async (clusters: ClusterAccess, source: OpenCluster, names: readonly string[]): Promise<void> => {
+  if (names.length === 0) return;
+  const [primary, credentials] = [await primaryOfSource(source), await clusters.credentialsOf(source.cluster)];
+  for (const name of names) await replicated(source).releaseReplica(primary, name, credentials);
 };
 
 /** Points a held source's read-write address at one of its nodes, and records nothing. The caller or a repair must end that. */

@@ -4,7 +4,7 @@ import type { Simulation } from '../../simulation.js';
 import { NO_PASSWORD } from '../backups/backups.js';
 import { backupsOf } from '../backups/state.js';
 import { USER } from '../sql.js';
-import { addRepository, addSecondRepository, ALL, BACKED_UP, backupProven, FLOATING, newestBackup, run, scenes, SECOND_URL } from './building.js';
+import { addRepository, addSecondRepository, ALL, BACKED_UP, backupProven, FLOATING, newestBackup, ON_SERVERS, run, scenes, SECOND_URL } from './building.js';
 import type { Kind, Preparation } from './building.js';
 
 const WITH_ENDPOINT: readonly Kind[] = ['replicas', 'group'];
@@ -84,6 +84,7 @@ export const BACKUP_SCENES: readonly Scene[] = [
   }),
   ...scenes('create-standby', ['replicas'], {
     suffix: 'retention',
+    cluster: ON_SERVERS,
     after: WITH_SECOND,
     fields: { name: 'west', nodes: 1 },
     isDone: (_, simulation) => backupsOf(simulation, simulation.cluster('west').id).policy?.yearly === 10,

@@ -123,12 +123,13 @@ const takesLastBackup = (cluster: ClusterShape, { noBackup, skipLastBackup, host
 
 const leaveSource = ({ cluster, input, forwardStep }: RunbookGiven<Input>): void => {
   if (cluster.standby === undefined) return;
+  const { sourceId, sourceName } = cluster.standby;
   forwardStep('leave-source', {
-    title: `Let ${cluster.standby.sourceName} forget the standby.`,
+    title: `Let ${sourceName} forget the standby.`,
     deadline: '5m',
     do: async ({ standby }) => {
       const told = input.hostIsGone === true ? undefined : await standby.releaseSource(namesOf(cluster.nodes));
-      await standby.leaveSource();
+      await standby.leaveSource(sourceId, input.hostIsGone === true || told?.notice !== undefined);
       return told;
     },
   });

@@ -14,7 +14,7 @@ export const repairStandby = (given: RunbookGiven, { sourceName }: Standby): Run
     nodes,
     deadline: '12h',
     do: ({ standby }) => standby.followSource(),
-    noUndo,
+    undo: { title: 'Request another repair.', do: ({ record }) => record({ type: 'RepairRequested', cause: 'the last one ended before it routed clients' }) },
     skippable: true,
   });
   forwardStep('open-endpoint', {

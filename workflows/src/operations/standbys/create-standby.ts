@@ -84,7 +84,7 @@ export const createStandby = operation<typeof INPUT, Input>({
   },
   runbook: (given) => {
     const { cluster, input, step, forwardStep } = given;
-    const { sourceName, isSync } = input.standby;
+    const { sourceId, sourceName, isSync } = input.standby;
     const made = newNodes(
       cluster,
       Array.from({ length: input.nodes }, (_, at) => ({ role: at === 0 ? ('primary' as const) : ('replica' as const) })),
@@ -99,7 +99,7 @@ export const createStandby = operation<typeof INPUT, Input>({
           title: `Let ${sourceName} forget the standby, and destroy the copied passwords.`,
           do: async ({ standby, destroySecrets }) => {
             const told = await standby.releaseSource(namesOf(made));
-            await standby.leaveSource();
+            await standby.leaveSource(sourceId, told?.notice !== undefined);
             await destroySecrets();
             return told;
           },

@@ -18,10 +18,10 @@ export const detachStandby = operation({
   endsRepair: () => true,
   refuse: ({ cluster }) => refuseUnlessStandby(cluster),
   runbook: (given) => {
-    const { cluster, step } = given;
-    const { sourceName, stopAt } = cluster.standby as Standby;
+    const { cluster, step, forwardStep } = given;
+    const { sourceId, sourceName, stopAt } = cluster.standby as Standby;
     const chosen = chooseNode(given, DETACHED);
-    step('release-source', {
+    const released = step('release-source', {
       title: `Let ${sourceName} drop the log that it retains for ${cluster.name}.`,
       deadline: '5m',
       do: ({ standby }) => standby.releaseSource(namesOf(cluster.nodes)),
@@ -29,6 +29,11 @@ export const detachStandby = operation({
     });
     promoteStandby(given, chosen, DETACHED);
     attachOthers(given, chosen);
+    forwardStep('leave-source', {
+      title: `Have ${sourceName} repaired if it still retains that log.`,
+      deadline: '1m',
+      do: ({ standby }) => standby.leaveSource(sourceId, released.result?.notice !== undefined),
+    });
     return {
       nodesTouched: cluster.nodes,
       writes: 'none',

@@ -126,6 +126,9 @@ export const chooseNode = ({ cluster, step }: Given, takeOver: TakeOver): Chosen
 const othersThan = ({ nodes }: ClusterShape, nodeId: string): string[] =>
   nodes.filter(({ id, status }) => id !== nodeId && status === 'active').map(({ id }) => id);
 
+/** The other nodes of a stopped standby have received the later commits, and would apply them. They must rejoin like a former primary. */
+const followersOf = (cluster: ClusterShape, nodeId: string): string[] => (cluster.standby?.stopAt === undefined ? othersThan(cluster, nodeId) : []);
+
 /** Its first step is the point of no return. */
 export const promoteStandby = ({ cluster, forwardStep }: Given, chosen: Chosen, takeOver: TakeOver): void => {
   const standby = cluster.standby as Standby;
@@ -146,12 +149,13 @@ export const promoteStandby = ({ cluster, forwardStep }: Given, chosen: Chosen, 
     ...pause,
     deadline: takeOver.how === 'planned' ? '5m' : '1h',
     isChained: true,
-    do: async ({ standby: { finishReplay, moveSiteName }, engine, endpoint }) => {
+    do: async ({ standby: { finishReplay, moveSiteName }, engine, endpoint, record }) => {
       const { nodeId } = chosen.result;
       const replayed = await finishReplay(nodeId, replayOf(standby));
       // A failover then finishes the switch, except for the name.
       if (replayed.failsWith !== undefined) return moveSiteName(standby.sourceId).then(() => replayed);
-      const told = await engine.promoteSuccessor(nodeId, othersThan(cluster, nodeId));
+      const told = await engine.promoteSuccessor(nodeId, followersOf(cluster, nodeId));
+      if (standby.stopAt !== undefined) await record(...othersThan(cluster, nodeId).map((id) => ({ type: 'NodeFenced' as const, nodeId: id })));
       await endpoint.routeEndpoint({ writesTo: nodeId });
       return told;
     },
@@ -164,9 +168,12 @@ export const attachOthers = ({ cluster, forwardStep }: Given, chosen: Chosen): v
     title: 'Point the other nodes at the new primary, and route reads to them.',
     nodes: cluster.nodes,
     deadline: '5m',
-    do: async ({ engine, endpoint }) => {
+    do: async ({ engine, endpoint, record }) => {
       const { nodeId } = chosen.result;
-      const { leftOut } = await engine.attachFollowers(nodeId, othersThan(cluster, nodeId));
+      const followers = followersOf(cluster, nodeId);
+      const { leftOut } = await engine.attachFollowers(nodeId, followers);
+      if (followers.length - leftOut.length < cluster.nodes.length - 1)
+        await record({ type: 'RepairRequested', cause: 'a node does not follow the new primary' });
       if (cluster.standby?.isSync === true && cluster.nodes.length > 1) await engine.confirmByFollowers(nodeId);
       const told = await endpoint.routeEndpoint();
       return leftOut.length === 0 ? told : { notice: `${leftOut.join(', ')} is unreachable, and is not replicating. A repair will retry.` };

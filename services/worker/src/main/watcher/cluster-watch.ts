@@ -2,7 +2,7 @@ import { factId, findDriver, type ProviderRegistry } from '@holdfast/activities'
 import {
   allowForMigration, certificateWarning, grantorIdsOf, healthStream, HEALTHY, holderOf, ignoringLag, isExpected, isHeld, messageOf, standbyHolderOf, statusWord, traitsOfProvider,
   watchedNodes, type ClusterEvent, type ClusterNode, type EngineRegistry, type ExistingCluster, type HealthEvent, type NodeCondition, type NodeFinding,
-  confirmsCommits, mayBeSuccessor, primaryOf, replicasOf, trustVersionOf, type ReaderGate, type RecordedFact, type RunningOperation, type Secrets,
+  mayBeSuccessor, replicasOf, trustVersionOf, type ReaderGate, type RecordedFact, type RunningOperation, type Secrets,
 } from '@holdfast/domain';
 import { presentEpoch } from '@holdfast/infra/providers';
 import type { KeptReading, NodeReadings } from '@holdfast/infra/read-models';
@@ -17,6 +17,7 @@ import { asEvidence, probeNode, serverAndLogin, type Positioned, type Watched } 
 import { Remedies, type RemedyParts } from '../remedies/remedies.js';
 import { RenewalWatch } from './renewal-watch.js';
 import { Sleeper } from './sleeper.js';
+import { PromotionWatch } from './promotion-watch.js';
 import { StandbyWatch } from './standby-watch.js';
 import { JobWatch } from './job-watch.js';
 import { SlotWatch } from './slot-watch.js';
@@ -71,7 +72,7 @@ export class ClusterWatch {
   private operation: { readonly id: string; readonly running: RunningOperation } | undefined;
   private failure = '';
   /** The last primary of which the facts said that a replica acknowledges its commits. */
-  private followedId: string | undefined;
+  private readonly promotions = new PromotionWatch();
   private sleeper: Sleeper | undefined;
   private hurriedAt = -Infinity;
   private readonly remedies: Remedies;
@@ -221,18 +222,13 @@ export class ClusterWatch {
     return readings.map((reading) => reading && this.disks.attach(reading, this.readings.get(reading.nodeId)));
   }
 
-  /**
-   * A successor may be lost before any check has seen its replicas recover. They would seem to have stopped before it, with the former primary.
-   * Only the facts of a synchronous cluster prove that one has caught up since, and its failover compares them all.
-   */
   private redateAfterPromotion(cluster: ExistingCluster): void {
-    if (!confirmsCommits(cluster) || cluster.hasSoleCopy === true) return;
-    const formerId = this.followedId;
-    this.followedId = primaryOf(cluster)?.id;
-    if (formerId === undefined || formerId === this.followedId) return;
     const [condition, at] = ['replication-broken' as const, this.parts.clock.now()];
-    for (const [id, first] of this.firsts) if (first.condition === condition) this.firsts.set(id, { condition, at });
-    for (const [id, reading] of this.readings) if (reading.condition === condition) this.readings.set(id, { ...reading, since: at.toISOString() });
+    for (const id of this.promotions.caughtUpIds(cluster, this.readings)) {
+      const reading = this.readings.get(id);
+      if (this.firsts.get(id)?.condition === condition) this.firsts.set(id, { condition, at });
+      if (reading?.condition === condition) this.readings.set(id, { ...reading, since: at.toISOString() });
+    }
   }
 
   /** The reading stays as it was until another finding is certain, and not explained by the operation. */
@@ -333,7 +329,7 @@ export class ClusterWatch {
       this.servers.get(node.id)?.close();
       // The next check reads the password again.
       this.servers.delete(node.id);
-      return { condition: 'unknown', evidence: `${node.name}: it cannot be probed: ${messageOf(error)}` };
+      return { condition: 'unknown', evidence: `${node.name}: it cannot be probed: ${messageOf(error)}`, ...this.standby.unprobed() };
     }
   }
 

@@ -85,6 +85,11 @@ export class StandbyWatch {
     return { ...judgeStandbyNode(node, standby, found, seen), standby: reading };
   }
 
+  /** For a node that refuses the probe, as it does once it has received a new password. Only a repair fetches that from the source. */
+  unprobed(): Pick<NodeFinding, 'standby'> {
+    return this.sourceVersion === undefined ? {} : { standby: { sourceVersion: this.sourceVersion } };
+  }
+
   close(): void {
     for (const id of this.links.keys()) this.forget(id);
     this.source?.probe.close();
