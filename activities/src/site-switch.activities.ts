@@ -29,7 +29,7 @@ import type { WatchRecord } from './lib/cluster/watch-record.js';
 import { pointName } from './lib/endpoints/dns-name.js';
 import { isLost, unlessLost } from './lib/failover/lost-node.js';
 import { problemsOn } from './lib/security/password-changes.js';
-import { chooseSuccessor } from './lib/standby/site-successor.js';
+import { chooseSuccessor, isPassedOver } from './lib/standby/site-successor.js';
 import { findSource, openOther, releaseOnSource, routeWritesOf, shutOutFormerStandby, standbyOf } from './lib/standby/source.js';
 
 /** Longer than the step that fences, with its undo. */
@@ -171,13 +171,8 @@ export class SiteSwitchActivities implements SwitchCalls {
     try {
       await unlessLost(open, nodeId, undefined, replayOn(open, nodeId, replay, credentials));
     } catch (error) {
-      if (others.length === 0 || !(await isLost(open, nodeId))) throw error;
+      if (others.length === 0 || !(await isPassedOver(this.clusters, context, nodeId))) throw error;
       const { name } = memberOf(cluster, nodeId);
-      // Its promotion may have succeeded, so only a person may pass it over.
-      if ((await open.isFailoverWaiting?.()) !== true) {
-        const advice = `Bring it back, or switch it off and run ./holdfast clusters fail-over ${cluster.name} --primary-is-off --allow-data-loss`;
-        throw new ConditionNotMet('machine-unreachable', `${name} was lost during its promotion. ${advice}`, name, false);
-      }
       const problems = await problemsOn(open, others, ({ machine }) => replayOn(open, machine.id, replay, credentials));
       return { failsWith: { code: 'primary-lost', message: [`${name} was lost during its promotion, so a failover takes over.`, ...problems].join(' ') } };
     }

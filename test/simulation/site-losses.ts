@@ -1,6 +1,7 @@
 // Stories of nodes that are lost, or return late, around a switch of sites.
 import assert from 'node:assert/strict';
 import { primaryOf } from '@holdfast/domain';
+import { Context } from '@temporalio/activity';
 import type { Fields } from './scenes/scene.js';
 import { addStandby, cut, SOURCES, WEST } from './scenes/standbys.js';
 import { SHOP, type Simulation } from './simulation.js';
@@ -36,10 +37,10 @@ const loseFormerPrimary = async (simulation: Simulation, what: 'power' | 'site')
 /** Returns once a repair has begun a copy that takes ten minutes. */
 const slowCopy = async (simulation: Simulation): Promise<void> => {
   const { interceptors } = simulation.ports;
-  interceptors.add(async ({ name, args }, proceed) => {
+  interceptors.add(async ({ name }, proceed) => {
     if (name !== 'server.rejoinAsReplica') return proceed();
     interceptors.clear();
-    await simulation.world.until(() => false, 600_000, args[3] as AbortSignal);
+    await simulation.world.spend(600_000, Context.current().cancellationSignal);
     return proceed();
   });
   await simulation.until(() => interceptors.size === 0, 120_000);

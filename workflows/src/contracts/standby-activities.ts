@@ -34,7 +34,7 @@ export interface StandbyActivities {
   recordTakeOver(context: StepContext, nodeId: string, takeOver: TakeOver): Promise<MayFail>;
   /** Stops the former source if it can be reached at once. Otherwise its watcher does so later. */
   stopFormerSource(context: StepContext, sourceId: string): Promise<Told>;
-  /** Gets the nodes ready for `promoteSuccessor`. Fails if the writes were taken back, or a failover waits to replace the node. @param replay as it was */
+  /** Gets the nodes ready for `promoteSuccessor`. Fails if the writes were taken back, or a person fails over from the node. @param replay as it was */
   finishReplay(context: StepContext, nodeId: string, replay: Replay): Promise<MayFail>;
   /** Takes the DNS name from the former source, and points it at this cluster. Tells the other standbys of their new source. */
   moveSiteName(context: StepContext, sourceId: string): Promise<Told>;

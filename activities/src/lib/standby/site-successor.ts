@@ -2,6 +2,7 @@
 import {
   hasServed,
   lossOf,
+  operationStream,
   primaryOf,
   type EngineCredentials,
   type EngineNode,
@@ -9,10 +10,15 @@ import {
   type NodeReading,
   type StandbyLoss,
 } from '@holdfast/domain';
+import type { StepContext } from '@holdfast/workflows/contracts';
+import { Context } from '@temporalio/activity';
 import { ConditionNotMet } from '../calls/failures.js';
-import { memberOf, nodesInReach, type OpenCluster } from '../cluster/cluster-access.js';
+import { memberOf, nodesInReach, type ClusterAccess, type OpenCluster } from '../cluster/cluster-access.js';
 import { replicated } from '../cluster/engine-drivers.js';
+import { isLost } from '../failover/lost-node.js';
 import { answeringOf } from '../nodes/answering.js';
+
+const LOOK_INTERVAL_MS = 1_000;
 
 export interface Successor {
   readonly node: EngineNode;
@@ -47,4 +53,21 @@ export const chooseSuccessor = async (open: OpenCluster, credentials: EngineCred
   let node = first;
   for (const other of stopAt === undefined ? others : []) if (await replicated(open).hasMore(other, node, credentials)) node = other;
   return { node, loss };
+};
+
+/**
+ * Waits while the chosen node is lost, until a person asks for a failover. Nothing else may pass it over: its promotion may have succeeded.
+ * The step fails once, so that the operation shows what it waits for.
+ */
+export const isPassedOver = async (clusters: ClusterAccess, context: StepContext, nodeId: string): Promise<boolean> => {
+  for (; ; await Context.current().sleep(LOOK_INTERVAL_MS)) {
+    const open = await clusters.open(context);
+    if (open.cluster.standby !== undefined || !(await isLost(open, nodeId))) return false;
+    const events = await clusters.ledger.store.readStream(operationStream(context.operationId));
+    if (events.some(({ type }) => type === 'FailoverRequested')) return true;
+    if (events.some(({ type }) => type === 'StepFailed')) continue;
+    const { name } = memberOf(open.cluster, nodeId);
+    const advice = `Bring it back, or switch it off and run ./holdfast clusters fail-over ${open.cluster.name} --primary-is-off --allow-data-loss`;
+    throw new ConditionNotMet('machine-unreachable', `${name} was lost during its promotion. ${advice}`, name, true);
+  }
 };
