@@ -139,6 +139,14 @@ it('a backup is held, the retention is set, and a second repository gets a copy 
   await button(dialog, 'Save').click();
   await page.getByText('kept for 14 days and 10 yearly backups').waitFor();
 
+  await button(page, 'Change retention').click();
+  await dialog.getByLabel('Yearly backups').fill('3');
+  await dialog.getByText('expire sooner').waitFor();
+  expect([await button(dialog, 'Save').isDisabled(), await checkScreen(page, 'retention-shorter')]).toEqual([true, []]);
+  await dialog.getByLabel('Delete them for good').check();
+  await button(dialog, 'Save').click();
+  await page.getByText('kept for 14 days and 3 yearly backups').waitFor();
+
   await page.getByRole('button', { name: /^Actions of backup/ }).first().click();
   await page.getByRole('menuitem', { name: 'Put on hold' }).click();
   await button(page, 'Release hold').waitFor();

@@ -158,6 +158,21 @@ describe('a change of the retention', () => {
     expect(kept(after(long, ...(domain.decideRetention(shorter, domain.lostIdsOf(shorter)) as { events: readonly BackupEvent[] }).events))[0]).toBe('b31');
     expect(plan(keeping({ days: 40 }, ...daily(0, 40)), 'preset').loss).toMatch(/b19 \(2027-01-20\) and 13 more\.$/);
   });
+  it('names the backups that expire sooner, also where more days hide that for a while', () => {
+    const years = keeping({ days: 14, yearly: 10 }, backup(0), backup(365), backup(731), ...daily(790, 804));
+    const shortened = (state: ClusterBackups, change: RetentionChange): string[] => idsOf(plan(state, change, 804).shortened);
+    const swap = plan(years, { days: 45, yearly: 0 }, 804);
+    expect([swap.deleted, swap.loss]).toEqual([[], expect.stringMatching(/sooner: b0 .*b365 .*b731 \(2029-01-01\)\.$/)]);
+    expect(domain.decideRetention(swap, [])).toMatchObject({ refusal: { code: 'deletes-backups' } });
+    expect(shortened(after(years, hold('b0')), { yearly: 3 })).toEqual(['b365', 'b731']);
+    expect(shortened(after(years, ...swap.events), { days: 30 })).toEqual(['b0', 'b365', 'b731']);
+    expect(shortened({ ...years, policy: policyOf({ days: 14, monthly: 2, yearly: 10 }) }, { monthly: 0 })).toEqual(['b790']);
+    expect(plan(after(years, deletion(804)), { days: 45, yearly: 0 }, 804)).toMatchObject({ refusal: { code: 'backup-retained' } });
+  });
+  it('loses nothing by fewer days that all backups are within', () => {
+    const young = keeping({ days: 30 }, backup(-99, { origin: 'manual' }), ...daily(38, 40), backup(40.5, { repositoryId: 'local' }));
+    expect([{ days: 7 }, 'preset' as const].map((change) => plan(young, change).loss)).toEqual([undefined, undefined]);
+  });
   it('gives a folder its schedule at support level 1, and its days', () => {
     const folder = { ...LOCAL, schedule: domain.DEFAULT_SCHEDULE };
     expect([having(), keeping({})].map((state) => domain.decideRepository(spec, cluster, state, folder).accepted)).toEqual([false, true]);

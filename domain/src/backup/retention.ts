@@ -153,6 +153,22 @@ export const lastingBackups = (state: ClusterBackups, now?: Date): ReadonlyMap<s
   return reasons;
 };
 
+/** For about how many days each scheduled backup is to be kept, by its id, whatever holds it. Of a deleted cluster, only tiers keep any. */
+export const lifetimesOf = (state: ClusterBackups, now: Date): ReadonlyMap<string, { readonly days: number; readonly isByTier: boolean }> => {
+  const tiers = TIERS.map((tier) => {
+    const policy = { days: 0, daily: 0, weekly: 0, monthly: 0, yearly: 0, [tier]: state.policy?.[tier] ?? 0 };
+    return { days: policy[tier] * PERIODS[tier].daysMax, kept: lastingBackups({ ...state, holds: {}, policy }, now) };
+  });
+  const recentDaysOf = ({ shape, schedule = DEFAULT_SCHEDULE, ...place }: Backup): number =>
+    keepsSnapshots(state, repositoryOf(state, place)) ? (RETENTION[shape.supportLevel].snapshots * schedule.everyMs) / DAY_MS : daysOf(state, shape);
+  const lifetimeOf = (backup: Backup): { days: number; isByTier: boolean } => {
+    const byTiers = Math.max(...tiers.map(({ days, kept }) => (kept.has(backup.id) ? days : 0)));
+    const recent = state.retention === undefined ? recentDaysOf(backup) : 0;
+    return { days: Math.max(byTiers, recent), isByTier: byTiers > recent };
+  };
+  return new Map(state.backups.filter(({ origin }) => origin === 'scheduled').map((backup) => [backup.id, lifetimeOf(backup)]));
+};
+
 /** The scheduled backups of each kind of repository. */
 const linesOf = (state: ClusterBackups): Backup[][] => {
   const scheduled = state.backups.filter(({ origin }) => origin === 'scheduled');

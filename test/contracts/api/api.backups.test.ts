@@ -205,12 +205,13 @@ describe('retention', () => {
   });
 
   it('is shortened only by a caller who names what is lost, and may destroy backups', async () => {
-    const { deletes, losing } = (await api.post(`${path}/plan`, { yearly: 2 })).body;
-    expect(deletes).toMatchObject([{ id: 'b-2024-01-01' }]);
+    const { deletes, deletesSooner, losing } = (await api.post(`${path}/plan`, { yearly: 2 })).body;
+    expect([deletes, deletesSooner]).toMatchObject([[{ id: 'b-2024-01-01' }], [{ id: 'b-2025-01-01' }, { id: 'b-2026-01-01' }]]);
     expect(expectProblem(await api.request('PUT', path, { yearly: 2 }), 409, 'deletes-backups').detail).toContain('b-2024-01-01');
     const admin = await tokenWith('backup.configure', 'backup.delete');
     expect(expectProblem(await api.request('PUT', path, { yearly: 2, losing }, admin), 403, 'forbidden').detail).toContain('backup.destroy');
-    expect((await api.request('PUT', path, { yearly: 3 }, admin)).body.retention).toMatchObject({ days: 2, yearly: 3, isPreset: false });
+    expectProblem(await api.request('PUT', path, { days: 300, yearly: 0, losing }, admin), 403, 'forbidden');
+    expect((await api.request('PUT', path, { yearly: 11 }, admin)).body.retention).toMatchObject({ days: 2, yearly: 11, isPreset: false });
     expect(await cli('retention', 'kept', '--yearly', '2')).toMatchObject({ code: 2, out: expect.stringContaining('Deletes       b-2024-01-01') });
     expect(await cli('retention', 'kept', '--yearly', '2', '--yes')).toMatchObject({ code: 0, out: expect.stringContaining('2 days and 2 yearly backups') });
   });
@@ -222,8 +223,8 @@ describe('retention', () => {
     expect([backupRetention.yearly, (await compare(backupRetention)).result]).toEqual([2, 'unchanged']);
     expect((await compare({ yearly: 1 })).refusals).toMatchObject([{ consent: 'data-loss', detail: expect.stringContaining('b-2025-01-01') }]);
     const [{ destroys, request }] = (await compare({ yearly: 1 }, ['data-loss'])).changes;
-    expect([destroys, request.body.losing]).toEqual([expect.stringContaining('b-2025-01-01'), ['b-2025-01-01']]);
-    expect((await compare('Preset')).changes).toMatchObject([{ request: { body: { preset: true } } }]);
+    expect([destroys, request.body.losing]).toEqual([expect.stringContaining('b-2025-01-01'), ['b-2025-01-01', 'b-2026-01-01']]);
+    expect((await compare('Preset', ['data-loss'])).changes).toMatchObject([{ request: { body: { preset: true } } }]);
   });
 
   it('a hold keeps a backup from being deleted, also with its cluster', async () => {

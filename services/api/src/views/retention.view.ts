@@ -31,8 +31,9 @@ export const retentionPlanView = z
   .object({
     retention: retentionView,
     deletes: named.meta({ description: 'The backups that are deleted at once.' }),
+    deletesSooner: named.meta({ description: 'These stay for now, but expire sooner than they would have.' }),
     deletesLogAfter: named.meta({ description: 'These stay, but can then be restored only to their own time.' }),
-    losing: z.array(z.string()).meta({ description: 'The ids of both, by which the change agrees to their loss.' }),
+    losing: z.array(z.string()).meta({ description: 'The ids of all these, by which the change agrees to their loss.' }),
     warnings: z.array(z.string()),
   })
   .meta({ id: 'BackupRetentionPlan' });
@@ -42,6 +43,7 @@ export const viewRetentionPlan = ({ cluster, backups }: BackupSubject, plan: Ret
   return {
     retention: viewRetention({ cluster, backups: { ...backups, policy: plan.policy } }),
     deletes: plan.deleted.map(name),
+    deletesSooner: plan.shortened.map(name),
     deletesLogAfter: plan.withoutLog.map(name),
     losing: lostIdsOf(plan),
     warnings: [...plan.warnings],

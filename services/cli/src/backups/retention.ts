@@ -39,6 +39,7 @@ export const retention: Leaf<Counts & { preset?: true; planOnly?: true; reason?:
     const plan = await api.send<Schemas['BackupRetentionPlan']>('POST', `${path}/backup-retention/plan`, wish);
     const lines = [
       ...plan.deletes.map(({ id, at }) => `Deletes       ${id} of ${at}`),
+      ...plan.deletesSooner.map(({ id, at }) => `Deletes       ${id} of ${at}, not at once, but sooner than before`),
       ...plan.deletesLogAfter.map(({ id, at }) => `Deletes       the log after ${id} of ${at}`),
       ...plan.warnings.map((warning) => `Warning       ${warning}`),
     ];
