@@ -120,15 +120,16 @@ export class BackupActivitiesOnRepositories implements Omit<BackupActivities, ke
     await tolerating(() => access.purge());
   }
 
-  async verifyBackup(context: StepContext, backupId: string): Promise<Proof> {
+  async verifyBackup(context: StepContext, backupId: string, fromSecond?: true): Promise<Proof> {
     const { cluster } = await this.clusters.openProvider(context);
     const access = accessFor(this.ports, context);
     const state = await access.read();
-    const backup = backupOf(state, backupId);
+    const from = { backupId, ...(fromSecond && { fromSecond }) };
+    const backup = sourceOf(state, from);
     let began = performance.now();
     const proofOf = (outcome: Proof['outcome'], detail: string): Proof => ({ outcome, detail, at: this.ports.clock.now().toISOString(), durationMs: Math.round(performance.now() - began) });
     // The log is proven too, up to the next backup.
-    const [until, next] = [logEndOf(state, await this.ports.backups.readings.read(cluster.id), backup), successorOf(state, backup)];
+    const [until, next] = [logEndOf(state, await this.ports.backups.readings.read(cluster.id), backup), successorOf(state, backupOf(state, backupId))];
     const untilMs = Math.min(Date.parse(until ?? timeOf(backup)), next ? Date.parse(timeOf(next)) : Infinity);
     const latest = untilMs > Date.parse(timeOf(backup)) ? { at: new Date(untilMs).toISOString() } : {};
     await access.beginAttempt(context);
@@ -147,7 +148,7 @@ export class BackupActivitiesOnRepositories implements Omit<BackupActivities, ke
         for (const part of backup.parts.keys()) {
           sentences.push(await work.once(`proof ${part}`, async () => {
             const node = await access.node(cluster, (nodes[part % nodes.length] as ClusterNode).id);
-            const restore = await restoreJob(access, context, node, { backupId }, part, work.elapsedMs, await access.peers(cluster));
+            const restore = await restoreJob(access, context, node, from, part, work.elapsedMs, await access.peers(cluster));
             const job = { ...restore, credentials: await access.credentials(cluster), key, ...at };
             return work.onNode(() => verifyWithOwnVersion(access.driver(cluster), cluster, backup, job));
           }));
@@ -156,13 +157,16 @@ export class BackupActivitiesOnRepositories implements Omit<BackupActivities, ke
       },
       // A successor removes this attempt's sandbox, which looks like damage from here.
       (failure) =>
-        access.expectNewestAttempt().then(() => this.publishProof(context, backupId, { ...proofOf('failed', failure.message), ...verdictOn(failure) })),
+        access.expectNewestAttempt().then(() => this.publishProof(context, backupId, { ...proofOf('failed', failure.message), ...verdictOn(failure) }, fromSecond)),
     );
   }
 
-  async publishProof(context: StepContext, backupId: string, proof: Proof): Promise<{ notice: string }> {
+  async publishProof(context: StepContext, backupId: string, proof: Proof, fromSecond?: true): Promise<{ notice: string }> {
     await this.clusters.ledger.held(context);
-    await accessFor(this.ports, context).record((state) => (findBackup(state, backupId)?.proof?.at === proof.at ? [] : [{ type: 'BackupVerified', data: { backupId, proof } }]));
+    await accessFor(this.ports, context).record((state) => {
+      const last = fromSecond ? state.copyProofs?.[backupId] : findBackup(state, backupId)?.proof;
+      return last?.at === proof.at ? [] : [{ type: fromSecond ? 'BackupCopyVerified' : 'BackupVerified', data: { backupId, proof } }];
+    });
     return { notice: proof.detail };
   }
 

@@ -3701,6 +3701,20 @@ export interface components {
              * @description The time of its newest data.
              */
             at: string;
+            /** @description That of its copy in the second repository. */
+            copyProof?: {
+                /** Format: date-time */
+                at: string;
+                detail: string;
+                durationMs: number;
+                /**
+                 * @description It failed for a reason that may lie in the backup.
+                 * @enum {boolean}
+                 */
+                isSuspect?: true;
+                /** @enum {string} */
+                outcome: "proven" | "failed" | "damaged";
+            };
             dataBytes: number;
             durationMs: number;
             /** Format: date-time */
@@ -3855,7 +3869,13 @@ export interface components {
                 at: string;
                 id: string;
             }[];
-            /** @description The ids of both, by which the change agrees to their loss. */
+            /** @description These stay for now, but expire sooner than they would have. */
+            deletesSooner: {
+                /** Format: date-time */
+                at: string;
+                id: string;
+            }[];
+            /** @description The ids of all these, by which the change agrees to their loss. */
             losing: string[];
             retention: components["schemas"]["BackupRetention"];
             warnings: string[];
@@ -5791,6 +5811,11 @@ export interface components {
             input?: {
                 /** @description The backup’s id. Default: the latest backup. */
                 backup?: string;
+                /**
+                 * @description Verify its copy in the second repository.
+                 * @enum {boolean}
+                 */
+                fromSecond?: true;
             };
             /** @enum {string} */
             operation: "verify-backup";
@@ -10381,6 +10406,11 @@ export interface components {
             input?: {
                 /** @description The backup’s id. Default: the latest backup. */
                 backup?: string;
+                /**
+                 * @description Verify its copy in the second repository.
+                 * @enum {boolean}
+                 */
+                fromSecond?: true;
             };
             /** @description Start it in the cluster’s next maintenance window. */
             inWindow?: boolean;
@@ -12420,6 +12450,11 @@ export interface components {
         VerifyBackupBody: {
             /** @description The backup’s id. Default: the latest backup. */
             backup?: string;
+            /**
+             * @description Verify its copy in the second repository.
+             * @enum {boolean}
+             */
+            fromSecond?: true;
             /** @description Start it in the cluster’s next maintenance window. */
             inWindow?: boolean;
             /** @description The hash of the confirmed plan: 412 if the plan has changed. */

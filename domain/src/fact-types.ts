@@ -70,7 +70,7 @@ const TYPES: Readonly<Record<FactType | CloudAccountEvent['type'] | DnsEvent['ty
   ...{ BackupStarted: true, BackupTaken: true, BackupVerified: true, BackupDeleted: true, BackupPurged: true, BackupDownloaded: true, RestoreStarted: true },
   ...{ BackupScheduleChanged: true, RepositoryLoginChanged: true, RepositoryForgotten: true, BackupsRetained: true, RetentionDayCounted: true, BackupKeysDestroyed: true },
   ...{ BackupRetentionChanged: true, BackupHeld: true, BackupHoldReleased: true, BackupVersionsChecked: true },
-  ...{ SecondRepositoryChanged: true, BackupCopied: true, BackupCopyLost: true },
+  ...{ SecondRepositoryChanged: true, BackupCopied: true, BackupCopyLost: true, BackupCopyVerified: true },
   ...{ BackupKeyRotated: true, BackupKeyDelivered: true, FormerBackupKeyDestroyed: true },
   ...{ BackupInspected: true, BackupInspectionEnded: true, DefaultRepositorySet: true, DefaultRepositoryRemoved: true },
   ...{ CloudAccountAdded: true, CloudAccountRotated: true, CloudAccountRemoved: true, CloudResourceReleased: true },

@@ -105,9 +105,12 @@ it(
     await isCopied('west');
     await provenBackups(stack, 'west', 1);
     await run(stack, 'backups verify east --wait');
+    await first.whileAway(() => run(stack, 'backups verify east --from-second --wait'));
+    expect((await backupsOf(stack, 'east')).items).toMatchObject([{ copyProof: { outcome: 'proven' } }]);
     for (const name of ['east', 'west']) {
-      const { items, problem } = await backupsOf(stack, name);
-      expect([items, problem]).toMatchObject([[{ proof: { outcome: 'proven' } }], undefined]);
+      await holdsSoon(async () => expect((await backupsOf(stack, name)).problem).toBeUndefined(), LIMIT_MS);
+      const { items } = await backupsOf(stack, name);
+      expect(items).toMatchObject([{ proof: { outcome: 'proven' } }]);
       await run(stack, `backups restore ${name} --name of-${name} --backup ${items[0]?.id} --from-second --no-backups --wait`);
     }
     expect([await rowsOf('of-east'), await rowsOf('of-west')]).toEqual([[1], [1, 2]]);

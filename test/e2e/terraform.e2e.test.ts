@@ -1,5 +1,5 @@
 // The life of a cluster, its databases and its users under real OpenTofu, beginning with the example.
-import { readFileSync } from 'node:fs';
+import { readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, jest } from '@jest/globals';
 import { eventually, type Json } from '../support/api-client.js';
@@ -34,6 +34,7 @@ beforeAll(async () => {
 }, GO_MS);
 afterAll(async () => {
   await stack?.stop();
+  if (stack) rmSync(`${stack.configuration.home}-second`, { recursive: true, force: true });
   tofu?.remove();
 });
 
@@ -82,6 +83,20 @@ describe('a cluster under OpenTofu', () => {
     shop.edit('"preferred"', '"preferred", shop-2 = "normal"');
     await shop.converge();
     expect((await get())['nodes']?.[1]).not.toHaveProperty('priority');
+  });
+
+  it('sets the retention and a second repository, and shortens the retention only with consent', async () => {
+    const second = `second_repository = { kind = "local", url = "${stack.configuration.home}-second" }`;
+    shop.edit('nodes   = 2', `nodes   = 2\n  backup_retention = { yearly = 10 }\n  ${second}`);
+    await shop.converge();
+    await eventually('the first backup is copied', 120_000, async () => ((await get('/backups'))['items'][0]?.isCopied ? true : undefined));
+    expect((await get('/backups'))['retention']).toMatchObject({ yearly: 10 });
+    shop.edit('yearly = 10', 'yearly = 3');
+    expect(await shop.fails('plan')).toContain('expire sooner');
+    shop.edit('yearly = 3', 'yearly = 10');
+    shop.edit(second, 'second_repository = {}');
+    await shop.converge();
+    expect((await get('/backups'))['secondRepositories']).toMatchObject([{ isRetired: true }]);
   });
 
   it('changes in place, and keeps its address known', async () => {

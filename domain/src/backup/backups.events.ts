@@ -126,6 +126,7 @@ export type BackupEvent =
   | { type: 'BackupCopied'; data: BackupPlace }
   /** A listing has shown that this is no longer so. */
   | { type: 'BackupCopyLost'; data: BackupPlace }
+  | { type: 'BackupCopyVerified'; data: { backupId: string; proof: Proof } }
   /** Without a policy, the support level's preset applies again. */
   | { type: 'BackupRetentionChanged'; data: { policy?: RetentionPolicy } }
   | { type: 'BackupHeld'; data: { backupId: string } }

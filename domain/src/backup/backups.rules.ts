@@ -153,7 +153,7 @@ export const decideForget = ({ backups: state, reading, now }: Omit<BackupSubjec
   if (isScheduled || state.started?.repositoryId === repositoryId) return refuse('conflict', 'repository-in-use', 'Backups are still written there. Configure another repository of its kind, or turn off its schedule.');
   const event: BackupEvent = { type: 'RepositoryForgotten', data: { repositoryId } };
   const after = evolveBackups(state, event, '');
-  const held = heldRefusal(state, ({ id }) => findBackup(after, id) === undefined);
+  const held = heldRefusal(state, ({ id, repositoryId: own }) => own === repositoryId && !trustedBackups(after).some((left) => left.id === id));
   if (held !== undefined) return { accepted: false, refusal: held };
   const lockedUntil = reading.lockedUntil?.[repositoryId] ?? '';
   if (lockedUntil > now.toISOString()) return refuse('conflict', 'backup-retained', `Objects there are locked until ${lockedUntil}, and need their key. If the bucket is lost, forget it after that time.`);

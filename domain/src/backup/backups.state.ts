@@ -24,6 +24,8 @@ export interface ClusterBackups extends KeyState {
   readonly archiveId?: string | undefined;
   /** The second repositories that hold each backup with its chain, by the backup's id. The newest last. */
   readonly copies?: Readonly<Record<string, readonly string[]>>;
+  /** The last verification of each backup's newest copy, by the backup's id. */
+  readonly copyProofs?: Readonly<Record<string, Proof>>;
   readonly started?: BackupPlace | undefined;
   readonly toPurge: readonly BackupPlace[];
   /** Repositories whose newest attempt did not finish. */
@@ -163,7 +165,9 @@ const evolveKeeping = (state: ClusterBackups, { type, data }: BackupEvent, at: s
       if (data.repository !== undefined) return evolveBackups(state, { type: 'RepositoryConfigured', data: { repository: data.repository } }, at);
       return { ...state, repositories: state.repositories.map((each) => (each.isSecond ? { ...each, isRetired: true } : each)) };
     case 'BackupCopied':
-      return { ...state, copies: { ...state.copies, [data.backupId]: [...(state.copies?.[data.backupId] ?? []), data.repositoryId] } };
+      return withCopies({ ...state, copies: { [data.backupId]: [], ...state.copies } }, (id, held) => (id === data.backupId ? [...held, data.repositoryId] : held));
+    case 'BackupCopyVerified':
+      return { ...state, copyProofs: { ...state.copyProofs, [data.backupId]: data.proof } };
     case 'BackupCopyLost':
       return withCopies(state, (id, held) => held.filter((each) => id !== data.backupId || each !== data.repositoryId));
     case 'BackupRetentionChanged':
@@ -184,8 +188,12 @@ const evolveKeeping = (state: ClusterBackups, { type, data }: BackupEvent, at: s
 };
 
 const withCopies = (state: ClusterBackups, change: (backupId: string, held: readonly string[]) => readonly string[]): ClusterBackups => {
-  const changed = Object.entries({ ...state.copies }).map(([id, held]) => [id, change(id, held)] as const);
-  return state.copies === undefined ? state : { ...state, copies: Object.fromEntries(changed.filter(([, held]) => held.length > 0)) };
+  const { copies: before, copyProofs } = state;
+  if (before === undefined) return state;
+  const changed = Object.entries(before).map(([id, held]) => [id, change(id, held)] as const);
+  const copies = Object.fromEntries(changed.filter(([, held]) => held.length > 0));
+  const stays = ([id]: [string, Proof]): boolean => id in copies && copies[id]?.at(-1) === before[id]?.at(-1);
+  return { ...state, copies, ...(copyProofs && { copyProofs: Object.fromEntries(Object.entries(copyProofs).filter(stays)) }) };
 };
 
 /** Of its backups, the copies stay. */
@@ -200,10 +208,14 @@ const withoutRepository = (before: ClusterBackups, goneId: string): ClusterBacku
 };
 
 /** The backup as its newest copy has it. Damage that was found in the original may not be in the copy, and only makes that suspect. */
-export const copyOf = ({ copies }: ClusterBackups, backup: Backup): Backup | undefined => {
-  const [repositoryId, { proof }] = [copies?.[backup.id]?.at(-1), backup];
+export const copyOf = ({ copies, copyProofs }: ClusterBackups, backup: Backup): Backup | undefined => {
+  const [repositoryId, own, { proof }] = [copies?.[backup.id]?.at(-1), copyProofs?.[backup.id], backup];
+  if (repositoryId === undefined) return undefined;
+  // It has taken the place of its original.
+  if (repositoryId === backup.repositoryId) return backup;
+  if (own !== undefined && own.outcome !== 'failed') return withProof({ ...backup, repositoryId }, own);
   const doubt = proof?.outcome === 'damaged' && { proof: { ...proof, outcome: 'failed', isSuspect: true } as const };
-  return repositoryId === undefined ? undefined : { ...backup, repositoryId, ...doubt };
+  return { ...backup, repositoryId, ...doubt };
 };
 
 /** The repository that gets copies now. */

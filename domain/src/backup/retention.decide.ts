@@ -53,7 +53,9 @@ const otherSitesOf = ({ cluster: { standby, standbys = [], status } }: Subject):
 };
 
 /** The ids to which a caller must agree. */
-export const lostIdsOf = ({ deleted, shortened, withoutLog }: RetentionPlan): string[] => [...new Set([...deleted, ...shortened, ...withoutLog].map(({ id }) => id))];
+export const lostIdsOf = ({ deleted, shortened, withoutLog }: RetentionPlan): string[] => [
+  ...new Set([...deleted, ...shortened, ...withoutLog].map(({ id }) => id)),
+];
 
 /** Refuses a plan that loses more than the caller has agreed to. */
 export const decideRetention = (plan: RetentionPlan, agreedIds: readonly string[]): Decision<BackupEvent> =>

@@ -77,6 +77,31 @@ describe('a second repository', () => {
     expect(idsOf(domain.expiredBackups(later))).toEqual(['b1']);
   });
 
+  const verified = (backupId: string, number: number, changes: Partial<domain.Proof> = {}): BackupEvent => ({
+    type: 'BackupCopyVerified',
+    data: { backupId, proof: { outcome: 'proven', at: time(number), durationMs: 1, detail: 'Why.', ...changes } },
+  });
+
+  it('has one copy verified a day: one that has failed, else a new one, and each again after a month', () => {
+    const due = (number: number, ...events: BackupEvent[]): string | undefined => domain.copyToVerify(after(state, ...events), day(number))?.id;
+    const both = [verified('b0', 3), verified('b1', 2)];
+    expect([due(0.9), due(1.5), due(2.5, verified('b0', 2)), due(3, verified('b0', 2)), due(9, set())]).toEqual([undefined, 'b0', undefined, 'b1', undefined]);
+    expect([due(31, ...both), due(40, ...both), due(40, ...both, verified('b0', 38, { outcome: 'failed' }))]).toEqual([undefined, 'b1', 'b0']);
+  });
+
+  it('reports a damaged copy, and counts on it neither for a restore nor for a hold, until it is made again', () => {
+    const retired = { ...state, repositories: [LOCAL, { ...S3, isRetired: true as const }, SECOND] };
+    const bad = after(retired, { type: 'BackupHeld', data: { backupId: 'b1' } }, verified('b0', 2, { outcome: 'damaged' }));
+    const subject = { backups: bad, reading: {}, now: day(3) };
+    expect([domain.copyProblemOf(bad), domain.statusOfSecond(subject, SECOND).restorable]).toEqual([expect.stringMatching(/b0.*Why/), []]);
+    expect([domain.decideForget(subject, 's3'), bad.backups]).toMatchObject([{ refusal: { code: 'backup-held' } }, BACKUPS]);
+    const lost: BackupEvent = { type: 'BackupCopyLost', data: { backupId: 'b0', repositoryId: 'far' } };
+    const mended = [[lost, ...copied('far', 'b0')], [verified('b0', 3, { outcome: 'failed' })], copied('far', 'b2')];
+    expect(mended.map((events) => domain.copyProblemOf(after(bad, ...events)) === undefined)).toEqual([true, true, false]);
+    const left = after(bad, forget('s3'), { type: 'BackupVerified', data: { backupId: 'b0', ...proof('proven') } } as BackupEvent);
+    expect([domain.copyProblemOf(left), domain.copyOf(left, left.backups[0])?.proof?.outcome]).toEqual([undefined, 'proven']);
+  });
+
   it('is named apart in the recovery file', () => {
     const ids = (each: ClusterBackups): unknown => Object.values(domain.placesToRecover(each)).map((places) => places.map(({ id }) => id));
     expect([having(), state, after(state, forget('s3'), forget('local'))].map(ids)).toEqual([

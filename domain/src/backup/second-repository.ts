@@ -1,6 +1,7 @@
 // The repository that gets a copy of backups and log. See "The second repository" in docs/explanation/backups.md.
 import type { EngineSpec } from '../catalogue/engine-traits.js';
 import type { ClusterShape } from '../cluster/cluster.shape.js';
+import { DAY_MS } from '../grammar/quantities.js';
 import { accept, refuse, type Decision, type Refusal } from '../kernel/decision.js';
 import type { RepositoryLocation } from '../ports/backups.js';
 import {
@@ -8,13 +9,14 @@ import {
   chooseRestorePoint,
   isSamePlace,
   nestingRefusal,
+  OLD_PROOF_AGE_MS_MAX,
   repositoriesToRecover,
   restorableRanges,
   suspectWarnings,
 } from './backups.rules.js';
 import type { BackupSubject, TimeRange } from './backups.rules.js';
 import { backupsIn, chainOf, copyOf, MANIFEST, repositoryOf, secondOf, timeOf } from './backups.state.js';
-import type { Backup, BackupEvent, ClusterBackups, LoginTraits, Repository } from './backups.state.js';
+import type { Backup, BackupEvent, ClusterBackups, LoginTraits, Proof, Repository } from './backups.state.js';
 import { backupsWithLog } from './retention.js';
 
 /** The second repository at this place that is in use, or still has copies. Configuring it again keeps its folder. */
@@ -59,6 +61,32 @@ export const inventoryOf = (state: ClusterBackups, repositoryId: string, listed:
     if (isThere === recorded.has(backup) || backup.repositoryId === repositoryId) return [];
     return [{ type: isThere ? 'BackupCopied' : 'BackupCopyLost', data: { backupId: backup.id, repositoryId } }];
   });
+};
+
+/** The copies in the present second repository whose originals are elsewhere, each with its own last verification. */
+const presentCopies = (state: ClusterBackups): { readonly backup: Backup; readonly proof: Proof | undefined }[] => {
+  const id = secondOf(state)?.id ?? '';
+  const copied = state.backups.filter((backup) => backup.repositoryId !== id && state.copies?.[backup.id]?.at(-1) === id);
+  return copied.map((backup) => ({ backup, proof: state.copyProofs?.[backup.id] }));
+};
+
+/**
+ * The backup whose copy is to be restored in a sandbox: a listing shows only names, and the node that copies could store anything under them.
+ * One a day, since reading from another site costs money. One that has not passed comes first, then the one that has waited longest.
+ */
+export const copyToVerify = (state: ClusterBackups, now: Date): Backup | undefined => {
+  const ageMs = (time: string): number => Math.abs(now.getTime() - Date.parse(time));
+  const copies = presentCopies(state);
+  if (copies.some(({ proof }) => proof !== undefined && ageMs(proof.at) < DAY_MS)) return undefined;
+  const waiting = copies.map(({ backup, proof }) => ({ backup, proof, ms: ageMs(proof?.at ?? backup.startedAt) })).sort((one, other) => other.ms - one.ms);
+  const failed = waiting.find(({ proof }) => proof !== undefined && proof.outcome !== 'proven');
+  return (failed ?? waiting.find(({ proof, ms }) => ms > (proof === undefined ? DAY_MS : OLD_PROOF_AGE_MS_MAX)))?.backup;
+};
+
+/** Names a copy that has failed its verification, unless the cause lay outside it. */
+export const copyProblemOf = (state: ClusterBackups): string | undefined => {
+  const bad = presentCopies(state).find(({ proof }) => proof?.outcome === 'damaged' || proof?.isSuspect === true);
+  return bad?.proof && `The copy of backup ${bad.backup.id} in the second repository could not be restored: ${bad.proof.detail}`;
 };
 
 /** The backups from which a repository keeps the log. A second one also keeps it for those that it is still to get. */

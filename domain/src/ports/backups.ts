@@ -184,7 +184,7 @@ export interface AttachedRepository {
 export interface CopyingRepository extends AttachedRepository {
   /**
    * Streams an object from another repository on the same machine, without using its disk. The object keeps its name and checksum, and gets this
-   * repository's present key. Does nothing if the name exists here. The codes `object-missing` and `object-damaged` are the source's.
+   * repository's present key. If the name exists here, it only compares, and a difference is `object-damaged`.
    * @param object what `put` has returned, or the name of what `push` has stored
    */
   copyFrom(source: CopyingRepository, object: StoredObject | string, options: TransferOptions): Promise<void>;

@@ -219,6 +219,7 @@ const OF_BACKUPS: Sentences = {
   BackupVersionsChecked: ({ warning }, { cluster }) => `The versions of the backups of ${cluster} were checked: ${warning ?? 'all can be installed'}`,
   SecondRepositoryChanged: ({ repository }, { cluster }) => `The backups of ${cluster} are ${repository ? `copied to ${repository.location.url}` : 'no longer copied'}`,
   BackupCopied: ({ backupId }, { cluster }) => `Backup ${backupId} of ${cluster} was copied to its second repository`,
+  BackupCopyVerified: ({ backupId, proof }, { cluster }) => `The copy of backup ${backupId} of ${cluster} was verified (${proof.outcome}): ${proof.detail}`,
   BackupCopyLost: ({ backupId }, { cluster }) => `The second repository of ${cluster} has lost its copy of backup ${backupId}`,
   BackupDownloaded: ({ backupId }, { cluster }) => `Backup ${backupId} of ${cluster} was downloaded`,
   RestoreStarted: ({ backupId, targetId }, { cluster, of }) => `A restore of backup ${backupId} of ${cluster} into ${of(targetId)} started`,

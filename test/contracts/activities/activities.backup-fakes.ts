@@ -34,6 +34,8 @@ export class FakeBackups {
     defaultFolder: '/backups',
   };
 
+  /** Which machines have a repository's login, as `REPOSITORY/MACHINE`. */
+  readonly attachments = new Set<string>();
   readonly driver: EngineBackups = {
     take: ({ node, repository, prefix, signal }) =>
       this.inWorkFolder(node, 'take', async () => ({ objects: [await repository.put(`${prefix}data`, { argv: ['true'] }, { signal })], isIncremental: false, consistentAt: this.now().toISOString(), dataBytes: 1, details: { node: node.name } })),
@@ -98,8 +100,8 @@ export class FakeBackups {
       removeUnfinished: async () => undefined,
       releaseRemoved: async () => undefined,
       downloadCommand: async () => '',
-      attach: async () => attached,
-      detach: async () => undefined,
+      attach: async ({ id }) => this.attachments.add(root + id) && attached,
+      detach: async ({ id }) => void this.attachments.delete(root + id),
     };
   }
 }

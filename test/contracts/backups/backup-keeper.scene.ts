@@ -69,9 +69,9 @@ const runAccepted = async (): Promise<string[]> => {
   if (backupWork === undefined) return [];
   scene.operationId = backupWork.operationId;
   const accepted = (await scene.facts()).findLast(({ type }) => type === 'OperationAccepted');
-  const { backup, to } = (accepted?.data as { input: { backup?: string; to: RepositoryKind } }).input;
+  const { backup, to, fromSecond } = (accepted?.data as { input: { backup?: string; fromSecond?: true; to: RepositoryKind } }).input;
   await scene.run(async (a, c) => {
-    if (backup !== undefined) return a.publishProof(c, backup, await a.verifyBackup(c, backup));
+    if (backup !== undefined) return a.publishProof(c, backup, await a.verifyBackup(c, backup, fromSecond), fromSecond);
     if (!scene.backups.isAway) return a.publishBackup(c, await a.takeBackup(c, { origin: 'scheduled', to }));
     await expect(a.takeBackup(c, { origin: 'scheduled' })).rejects.toThrow('It is away.');
     return a.cleanUpBackup(c);

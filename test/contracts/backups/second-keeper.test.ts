@@ -1,5 +1,5 @@
 import { beforeEach, expect, it } from '@jest/globals';
-import { repositoryLoginReference, statusOfSecond, type Repository } from '@holdfast/domain';
+import { repositoryLoginReference, statusOfSecond, type Proof, type Repository } from '@holdfast/domain';
 import { accessOf, BUCKET, SECOND, withSecond } from '../activities/activities.backup-stages.js';
 import {
   begin,
@@ -106,4 +106,24 @@ it('after a recovery that has lost the fact of a copy, the copy is found without
   scene.backups.awayIds.add(BUCKET.id);
   await live(MINUTE_MS, { logAdvances: false });
   expect(await status()).toMatchObject({ uncopied: [], lagMs: 0 });
+});
+
+it('copies are verified in turn, and a damaged one is reported until it passes', async () => {
+  const [backupId = ''] = await ids();
+  await live(2 * DAY_MS, { stepMs: 4 * HOUR_MS });
+  const proof = (await state()).copyProofs?.[backupId] as Proof;
+  expect(proof).toMatchObject({ outcome: 'proven' });
+  await accessOf(scene).record(() => [{ type: 'BackupCopyVerified', data: { backupId, proof: { ...proof, outcome: 'damaged' } } }]);
+  await live(2 * MINUTE_MS, { operationsRun: false });
+  expect(await problem()).toContain(`The copy of backup ${backupId}`);
+  await live(2 * DAY_MS, { stepMs: 4 * HOUR_MS });
+  await expectCaughtUp();
+});
+
+it('when the copying is ended, the nodes lose the login, and the copies stay', async () => {
+  const [holders, names] = [(): string[] => [...scene.backups.attachments].filter((each) => each.startsWith(`${SECOND.id}/`)), namesIn(SECOND)];
+  expect(holders()).not.toEqual([]);
+  await accessOf(scene).record(() => [{ type: 'SecondRepositoryChanged', data: {} }]);
+  await live(MINUTE_MS);
+  expect([holders(), namesIn(SECOND)]).toEqual([[], names]);
 });

@@ -46,11 +46,19 @@ it.each([
   const { first, second, source, target, object } = await prepare(from, to);
   await target.copyFrom(source, object, asJob);
   await target.copyFrom(source, 'log/small', options);
-  await first.purge('');
   await target.copyFrom(source, object, asJob);
+  await first.purge('');
   expect(await second.list('')).toEqual(['base/large', 'log/small']);
   await target.get(object, { argv: ['cmp', '-', 'large'] }, options);
   await machine.run({ argv: ['sh', '-c', '"$0" pull log/small pulled && cmp small pulled', target.program], timeoutMs });
+});
+
+it.each(['s3', 'borg'])('in %s, other content under an object’s name does not count as its copy', async (to) => {
+  const { source, target, object } = await prepare('local', to);
+  await target.put(object.name, { argv: ['cat', 'small'] }, options);
+  await machine.run({ argv: [target.program, 'push', 'log/small', 'large'], timeoutMs });
+  const refusal = { code: 'object-damaged', message: expect.stringContaining(storages[to].address.location.url) };
+  for (const each of [object, 'log/small']) await expect(target.copyFrom(source, each, asJob)).rejects.toMatchObject(refusal);
 });
 
 it('stores nothing of an object that is missing or damaged, and names the repository at fault', async () => {

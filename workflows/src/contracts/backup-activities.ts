@@ -60,8 +60,8 @@ export interface BackupActivities extends BackupInspectionActivities, BackupKeyA
   /** Removes the leftovers of an unfinished backup or a sandbox. An unreachable node or repository is skipped and cleaned up later. */
   cleanUpBackup(context: StepContext): Promise<void>;
   /** Restores the backup in a sandbox. When that fails, records why and throws. */
-  verifyBackup(context: StepContext, backupId: string): Promise<Proof>;
-  publishProof(context: StepContext, backupId: string, proof: Proof): Promise<{ notice: string }>;
+  verifyBackup(context: StepContext, backupId: string, fromSecond?: true): Promise<Proof>;
+  publishProof(context: StepContext, backupId: string, proof: Proof, fromSecond?: true): Promise<{ notice: string }>;
   /** Throws when the backup is needed by another one or by a restore. */
   expectUnneeded(context: StepContext, backupId: string): Promise<void>;
   deleteBackup(context: StepContext, backupId: string): Promise<{ notice?: string }>;

@@ -1,5 +1,5 @@
 // Copies backups and log to a second repository. The data passes through a node, and needs none of its disk.
-import { backupsIn, backupsWithLogIn, chainOf, findBackup, isObjectName, MANIFEST, objectPrefix, RepositoryFailed, repositoryOf } from '@holdfast/domain';
+import { backupsIn, backupsWithLogIn, chainOf, findBackup, isObjectName, objectPrefix, RepositoryFailed, repositoryOf } from '@holdfast/domain';
 import type { Backup, BackupRepository, ClusterNode, CopyingRepository, ExistingCluster, NameRange, Repository } from '@holdfast/domain';
 import pLimit from 'p-limit';
 import { ConditionNotMet } from '../calls/failures.js';
@@ -7,7 +7,7 @@ import { forAll } from '../calls/poll.js';
 import { hasServed } from '../cluster/cluster-access.js';
 import { ArchivedLog } from './archived-log.js';
 import type { BackupAccess } from './backup-access.js';
-import { writeManifest } from './backup-checks.js';
+import { findCompleted, writeManifest } from './backup-checks.js';
 
 const COPY_JOB = 'backup-copy';
 const PAGE_NAMES = 50_000;
@@ -31,6 +31,8 @@ export class SecondCopier {
   private turn = 0;
   /** Log that cannot be read, such as small files of a destroyed key. If a restore needs it, the copy lags, and that is reported. */
   private readonly unreadable = new Set<string>();
+  /** Of backups whose copy was interrupted. A node compares an object that it finds, which reads it twice. */
+  private readonly copiedNames = new Set<string>();
 
   constructor(
     private readonly access: BackupAccess,
@@ -40,17 +42,20 @@ export class SecondCopier {
   /** The backups that it builds on must have been copied. After WorkerStopping the node goes on, and the next call waits for it. */
   async copyBackup(cluster: ExistingCluster, { proof: _, wasProven: __, ...backup }: Backup, signal: AbortSignal): Promise<void> {
     const { access, secondId } = this;
+    const objects = backup.parts.flatMap((part) => part.objects);
     await this.onNode(cluster, backup.repositoryId, signal, async (source, target) => {
-      for (const object of backup.parts.flatMap(({ objects }) => objects)) {
+      for (const object of objects.filter(({ name }) => !this.copiedNames.has(name))) {
         await target.copyFrom(source, object, { signal, place: { name: COPY_JOB, key: `${secondId} ${object.name}` } });
+        this.copiedNames.add(object.name);
       }
     });
+    for (const { name } of objects) this.copiedNames.delete(name);
     const second = await this.open(secondId);
     const listed = await second.list(objectPrefix(backup.id));
-    if (!backup.parts.every(({ objects }) => objects.every(({ name }) => listed.includes(name)))) {
+    if (!objects.every(({ name }) => listed.includes(name))) {
       throw new RepositoryFailed('repository-missing', 'Holdfast cannot see what the node has copied. Both must reach the same folder.');
     }
-    if (!listed.some((name) => name.endsWith(MANIFEST))) await writeManifest(access, second, cluster, backup);
+    if ((await findCompleted(access, second, await access.read(), backup.id)) === undefined) await writeManifest(access, second, cluster, backup);
     await access.record((state) => {
       const [kept, held] = [findBackup(state, backup.id), backupsIn(state, secondId)];
       const isDue = kept !== undefined && chainOf(state, kept).every((link) => held.includes(link) !== (link === kept));

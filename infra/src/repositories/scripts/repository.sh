@@ -140,8 +140,13 @@ case $action in
     store_write "stream-$unique" produce "${@:3}" || explain
     echo "stored $(tail -n 1 "$tmp/stored") $unique" ;;
   get) store_read "stream-$3" | stage count count | stage command consume "${@:4}" || explain_read ;;
-  # take NAME VERSION PROGRAM: copies an object from the repository of another such program.
-  take) exists || store_write "$3" produce "$4" give "$name" "$3" || explain ;;
+  # take NAME VERSION PROGRAM: copies an object from the repository of another such program. One that is here already must be the same.
+  take)
+    if exists; then
+      produce "$4" give "$name" "$3" | sha256sum > "$tmp/wanted" || explain
+      store_read "$3" | stage count count | sha256sum > "$tmp/present" || explain
+      cmp -s "$tmp/wanted" "$tmp/present" || fail object-damaged "It holds $name with other content than the original."
+    else store_write "$3" produce "$4" give "$name" "$3" || explain; fi ;;
   give) store_read "$3" || explain_read ;;
   push)
     [[ -f ${3:-} && -r $3 ]] || { echo "The file ${3:-} cannot be read." >&2; exit 1; }

@@ -10,6 +10,10 @@ import { retentionView, viewRetention } from './retention.view.js';
 
 export const repositoryKind = z.enum(REPOSITORY_KINDS);
 
+const proofView = z
+  .object({ outcome: z.enum(['proven', 'failed', 'damaged']), at: z.iso.datetime(), durationMs: z.int(), detail: z.string() })
+  .extend({ isSuspect: z.literal(true).optional().meta({ description: 'It failed for a reason that may lie in the backup.' }) });
+
 const backupView = z
   .object({
     id: z.string(),
@@ -24,11 +28,8 @@ const backupView = z
     dataBytes: z.int(),
     storedBytes: z.int(),
     durationMs: z.int(),
-    proof: z
-      .object({ outcome: z.enum(['proven', 'failed', 'damaged']), at: z.iso.datetime(), durationMs: z.int(), detail: z.string() })
-      .extend({ isSuspect: z.literal(true).optional().meta({ description: 'It failed for a reason that may lie in the backup.' }) })
-      .optional()
-      .meta({ description: 'Its last verification: a test restore in a sandbox.' }),
+    proof: proofView.optional().meta({ description: 'Its last verification: a test restore in a sandbox.' }),
+    copyProof: proofView.optional().meta({ description: 'That of its copy in the second repository.' }),
   })
   .meta({ id: 'Backup' });
 
@@ -199,6 +200,7 @@ const viewBackup = ({ backups }: BackupSubject, backup: Backup): z.infer<typeof 
     ...{ id, at: timeOf(backup), repository: repositoryOf(backups, backup).location.kind, origin, parentId, durationMs, proof },
     serverVersion: parts[0].serverVersion,
     heldSince: backups.holds?.[id],
+    copyProof: backups.copyProofs?.[id],
     ...(backups.repositories.some(({ isSecond }) => isSecond) && { isCopied: backups.copies?.[id] !== undefined }),
     dataBytes: parts.reduce((sum, { dataBytes }) => sum + dataBytes, 0),
     storedBytes: parts.flatMap(({ objects }) => objects).reduce((sum, { storedBytes }) => sum + storedBytes, 0),

@@ -76,6 +76,12 @@ export const BACKUP_SCENES: readonly Scene[] = [
     fields: (simulation) => ({ ...COPY, ...afterBackup(simulation) }),
     isDone: hasCopy,
   }),
+  ...scenes('verify-backup', ['replicas'], {
+    suffix: 'second',
+    after: WITH_SECOND,
+    fields: { fromSecond: true },
+    isDone: (_, simulation) => Object.values({ ...backupsOf(simulation).copyProofs }).some(({ outcome }) => outcome === 'proven'),
+  }),
   ...scenes('delete-cluster', ['replicas'], { suffix: 'second', after: WITH_SECOND, isDone: ({ status }) => status === 'deleted' }),
   ...scenes('undelete-cluster', ['replicas'], {
     suffix: 'second',

@@ -63,7 +63,10 @@ export const BACKUP_FORMS: Readonly<Record<string, Form>> = {
       },
     },
   },
-  'backups verify': { intro: 'Restores the backup in a sandbox, starts it and checks it.', fields: { backup: { ...BACKUP, fallback: 'The latest' } } },
+  'backups verify': {
+    intro: 'Restores the backup in a sandbox, starts it and checks it.',
+    fields: { backup: { ...BACKUP, fallback: 'The latest' }, fromSecond: { label: 'Verify its copy in the second repository', refusals: ['no-copy'] } },
+  },
   'backups delete': { intro: 'Permanently deletes this backup.', fields: { backup: { ...BACKUP, fallback: 'Choose a backup' } } },
   'backups rotate-key': { intro: 'Encrypts new backups with a new key. Existing ones can still be restored. Save the recovery file again afterwards.' },
   'backups restore': {

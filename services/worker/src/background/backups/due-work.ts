@@ -1,5 +1,5 @@
 // The backups, verifications and ends of inspections that a keeper begins by itself.
-import { backupToVerify, currentRepository, eraOf, isBackupDue, keepsSnapshots, lastRunOf, opensLongPeriod } from '@holdfast/domain';
+import { backupToVerify, copyToVerify, currentRepository, eraOf, isBackupDue, keepsSnapshots, lastRunOf, opensLongPeriod } from '@holdfast/domain';
 import type { ClusterBackups, ExistingCluster, OperationRequest, Repository } from '@holdfast/domain';
 import { backUpCluster, endBackupInspection, verifyBackup } from '@holdfast/workflows/operations';
 
@@ -56,7 +56,14 @@ export const dueWorkOf = (cluster: ExistingCluster, state: ClusterBackups, now: 
       ? [{ key: until, request: { kind: endBackupInspection.name, input: {} }, reason: 'The inspection has expired.' }]
       : [];
   // Backups that take longer than their interval must not keep the newest from being proven.
-  return unproven === state.backups.at(-1) ? [...ends, ...proofs, ...backups] : [...ends, ...backups, ...proofs];
+  const own = unproven === state.backups.at(-1) ? [...proofs, ...backups] : [...backups, ...proofs];
+  return [...ends, ...own, ...proofOfCopy(state, now)];
+};
+
+const proofOfCopy = (state: ClusterBackups, now: Date): DueWork[] => {
+  const backup = copyToVerify(state, now)?.id;
+  const request = { kind: verifyBackup.name, input: { backup, fromSecond: true } };
+  return backup === undefined ? [] : [{ key: `copy ${backup}`, request, reason: 'The copies in the second repository are verified in turn.' }];
 };
 
 /** Whether a migration was cut over, and the repository's backups are all of the empty cluster. None is taken between the last validation and the cut-over. */

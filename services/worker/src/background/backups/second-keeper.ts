@@ -40,6 +40,8 @@ export class SecondKeeper {
   /** As of the last call of `tend`. */
   private cluster!: ExistingCluster;
   private copying: { readonly backup: Backup; readonly ending: AbortController } | undefined;
+  /** For each node that has given up the login: the cluster's operations at that time, since a later one may attach the repository again. */
+  private readonly detachedAfter = new Map<string, string>();
   private listingSinceMs: number | undefined;
   private behind = { with: '', sinceMs: 0 };
   private lastMs = { inventory: -Infinity, wholeLog: -Infinity, check: -Infinity };
@@ -66,7 +68,7 @@ export class SecondKeeper {
     [this.cluster, this.repository] = [cluster, repository];
     if (this.copying && !this.mayCopy(state, this.copying.backup)) this.copying.ending.abort();
     this.begin('log', () => this.keepLog(state));
-    this.begin('backups', () => this.keepBackups());
+    this.begin('backups', () => this.detachIfRetired().then((problem) => this.keepBackups().then((own) => own ?? problem)));
   }
 
   stop(): void {
@@ -152,6 +154,24 @@ export class SecondKeeper {
     const isLate = behindWith !== '' && performance.now() - this.behind.sinceMs > (lacksNewest ? COPY_MS_MAX + 4 * newest.durationMs : LOG_LAG_MS_MAX);
     const end = restorable.at(-1)?.to;
     this.problems.set('lag', isLate ? `It is behind, and ${end === undefined ? 'has no backup yet' : `can be restored only up to ${end}`}.` : undefined);
+  }
+
+  /** Takes the login from the nodes, unless an operation may be reading. Comes before the purge, after which the repository is no longer known. */
+  private async detachIfRetired(): Promise<string | undefined> {
+    const { access, cluster, repository, detachedAfter } = this;
+    if (repository.isRetired !== true) return void detachedAfter.clear();
+    if (cluster.status !== 'running' || (cluster.busyWith ?? cluster.backupWork) !== undefined) return undefined;
+    const last = Object.keys(cluster.operations).join();
+    let problem: string | undefined;
+    for (const { id, name } of cluster.nodes.filter((node) => node.status === 'active' && detachedAfter.get(node.id) !== last)) {
+      try {
+        await (await access.open(repository)).detach((await access.node(cluster, id)).machine);
+        detachedAfter.set(id, last);
+      } catch (error) {
+        problem ??= `${name} still has its login: ${toApplicationFailure(error).message}`;
+      }
+    }
+    return problem;
   }
 
   /** The newest backup is copied before any expired copy is removed, so that the repository is not empty after a long break. */
