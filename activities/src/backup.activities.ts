@@ -157,7 +157,9 @@ export class BackupActivitiesOnRepositories implements Omit<BackupActivities, ke
       },
       // A successor removes this attempt's sandbox, which looks like damage from here.
       (failure) =>
-        access.expectNewestAttempt().then(() => this.publishProof(context, backupId, { ...proofOf('failed', failure.message), ...verdictOn(failure) }, fromSecond)),
+        access
+          .expectNewestAttempt()
+          .then(() => this.publishProof(context, backupId, { ...proofOf('failed', failure.message), ...verdictOn(failure) }, fromSecond)),
     );
   }
 

@@ -164,8 +164,10 @@ const evolveKeeping = (state: ClusterBackups, { type, data }: BackupEvent, at: s
     case 'SecondRepositoryChanged':
       if (data.repository !== undefined) return evolveBackups(state, { type: 'RepositoryConfigured', data: { repository: data.repository } }, at);
       return { ...state, repositories: state.repositories.map((each) => (each.isSecond ? { ...each, isRetired: true } : each)) };
-    case 'BackupCopied':
-      return withCopies({ ...state, copies: { [data.backupId]: [], ...state.copies } }, (id, held) => (id === data.backupId ? [...held, data.repositoryId] : held));
+    case 'BackupCopied': {
+      const copies = { [data.backupId]: [], ...state.copies };
+      return withCopies({ ...state, copies }, (id, held) => (id === data.backupId ? [...held, data.repositoryId] : held));
+    }
     case 'BackupCopyVerified':
       return { ...state, copyProofs: { ...state.copyProofs, [data.backupId]: data.proof } };
     case 'BackupCopyLost':

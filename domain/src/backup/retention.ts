@@ -3,7 +3,8 @@ import type { ClusterShape } from '../cluster/cluster.shape.js';
 import { DAY_MS, HOUR_MS } from '../grammar/quantities.js';
 import { refuse, type Refusal } from '../kernel/decision.js';
 import { DEFAULT_SCHEDULE, lastRunOf } from './backup-schedule.js';
-import { backupsIn, chainOf, repositoryOf, trustedBackups, type Backup, type ClusterBackups, type Repository, type RetentionPolicy } from './backups.state.js';
+import { backupsIn, chainOf, repositoryOf, secondOf, trustedBackups } from './backups.state.js';
+import type { Backup, ClusterBackups, Repository, RetentionPolicy } from './backups.state.js';
 
 /** The presets, by support level: days for remote backups, a count for local ones (snapshots). */
 export const RETENTION = { 1: { days: 7, snapshots: 0 }, 2: { days: 14, snapshots: 2 }, 3: { days: 30, snapshots: 4 } } as const;
@@ -80,9 +81,19 @@ export const heldRefusal = (state: ClusterBackups, isDestroyed: (backup: Backup)
 /** The backups that nothing keeps. Whatever a kept backup builds on stays too. @param now needed for a deleted cluster */
 export const expiredBackups = (state: ClusterBackups, now?: Date): readonly Backup[] => {
   const lasting = lastingBackups(state, now);
-  const kept = [...recentBackups(state, now), ...state.backups.filter(({ id }) => lasting.has(id))];
+  const kept = [...recentBackups(state, now), ...state.backups.filter(({ id }) => lasting.has(id)), ...newestCopied(state, now)];
   const needed = new Set(kept.flatMap((backup) => chainOf(state, backup)));
   return state.backups.filter((backup) => !needed.has(backup));
+};
+
+/** The newest scheduled backup that the second repository can restore. It stays until a newer one has arrived there, or a failing copy would empty it. */
+const newestCopied = (state: ClusterBackups, now: Date | undefined): Backup[] => {
+  const second = secondOf(state);
+  if (second === undefined || isPastDeletedDays(state, now)) return [];
+  const isSound = (backup: Backup): boolean => chainOf(state, backup).every(({ id }) => state.copyProofs?.[id]?.outcome !== 'damaged');
+  return backupsIn(state, second.id)
+    .filter((backup) => backup.origin === 'scheduled' && isSound(backup))
+    .slice(-1);
 };
 
 /** The backups from which the log is kept. All others can be restored only to their own time. */

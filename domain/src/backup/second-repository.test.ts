@@ -102,6 +102,17 @@ describe('a second repository', () => {
     expect([domain.copyProblemOf(left), domain.copyOf(left, left.backups[0])?.proof?.outcome]).toEqual([undefined, 'proven']);
   });
 
+  it('keeps its newest sound copy until a newer one arrives, the copying is ended, or a deleted cluster’s days are over', () => {
+    const stale = { ...state, backups: [...BACKUPS, ...daily(4, 20)] };
+    const oldest = (...events: BackupEvent[]): string[] => {
+      const later = after(stale, ...events);
+      return idsOf(later.backups.filter((each) => !domain.expiredBackups(later, day(20)).includes(each)).slice(0, 1));
+    };
+    const [newer, deletion] = [copied('far', 'b20'), { type: 'BackupsRetained', data: { until: time(20), days: 0 } } as const];
+    const damaged = verified('b20', 20, { outcome: 'damaged' });
+    expect([oldest(), oldest(...newer, damaged), oldest(...newer), oldest(set()), oldest(deletion)]).toEqual([['b0'], ['b0'], ['b13'], ['b13'], []]);
+  });
+
   it('is named apart in the recovery file', () => {
     const ids = (each: ClusterBackups): unknown => Object.values(domain.placesToRecover(each)).map((places) => places.map(({ id }) => id));
     expect([having(), state, after(state, forget('s3'), forget('local'))].map(ids)).toEqual([

@@ -253,7 +253,8 @@ describe('a rotation of the keys', () => {
 
 it('gives every node its confined login once, also for a repository that gets no log', async () => {
   await withBucket(scene);
-  await accessOf(scene).record(() => [{ type: 'LogArchiveChosen', data: {} }]);
+  const { schedule: _, ...repository } = BUCKET;
+  await accessOf(scene).record(() => [{ type: 'BackupScheduleChanged', data: { repository } }, { type: 'LogArchiveChosen', data: {} }]);
   const [{ repositories }, attached] = [scene.backups.ports, [] as string[]];
   const { open } = repositories;
   repositories.open = (access) => ({ ...open(access), attach: (machine) => open(access).attach(machine).finally(() => attached.push(machine.id)) });

@@ -1,4 +1,5 @@
-import { beforeEach, expect, it } from '@jest/globals';
+import { beforeEach, expect, it, jest } from '@jest/globals';
+import { BackupAccess } from '@holdfast/activities';
 import { repositoryLoginReference, statusOfSecond, type Proof, type Repository } from '@holdfast/domain';
 import { accessOf, BUCKET, SECOND, withSecond } from '../activities/activities.backup-stages.js';
 import {
@@ -126,4 +127,15 @@ it('when the copying is ended, the nodes lose the login, and the copies stay', a
   await accessOf(scene).record(() => [{ type: 'SecondRepositoryChanged', data: {} }]);
   await live(MINUTE_MS);
   expect([holders(), namesIn(SECOND)]).toEqual([[], names]);
+});
+
+it('for a week after a recovery, which may have lost a hold, no backup and no log expires in either repository', async () => {
+  jest.spyOn(BackupAccess.prototype, 'recoveredAt').mockResolvedValue(scene.ports.clock.now().toISOString());
+  await live(DAY_MS, { stepMs: 8 * HOUR_MS });
+  await expectCaughtUp();
+  const names = namesIn(BUCKET);
+  await live(5 * DAY_MS, { stepMs: 8 * HOUR_MS });
+  expect([namesIn(BUCKET), namesIn(SECOND), (await ids()).length]).toEqual([expect.arrayContaining(names), expect.arrayContaining(names), 7]);
+  await live(2 * DAY_MS, { stepMs: 8 * HOUR_MS });
+  expect(await ids()).toHaveLength(4);
 });

@@ -8,6 +8,7 @@ import {
   CLUSTER_FOLD,
   clusterStream,
   CONTROL_PLANE_STREAM,
+  DAY_MS,
   isDayToCount,
   isLogSpent,
   EventStoreUnavailable,
@@ -57,6 +58,8 @@ import { peersOf } from '../peers/peers-access.js';
 import { forAll } from '../calls/poll.js';
 import { folderOf, inEra } from './archived-log.js';
 
+const EXPIRY_PAUSE_MS = 7 * DAY_MS;
+
 export interface BackupPorts {
   readonly store: EventStore;
   readonly secrets: Secrets;
@@ -97,6 +100,12 @@ export class BackupAccess {
   /** When Holdfast was last recovered from a backup of its own, if ever. */
   async recoveredAt(): Promise<string | undefined> {
     return (await this.ports.store.readStream(CONTROL_PLANE_STREAM)).at(-1)?.at;
+  }
+
+  /** After a recovery, the facts may lack a hold or a longer retention. Users get time to set them again. */
+  async isExpiryPaused(): Promise<boolean> {
+    const at = await this.recoveredAt();
+    return at !== undefined && Math.abs(this.ports.clock.now().getTime() - Date.parse(at)) < EXPIRY_PAUSE_MS;
   }
 
   /** After a recovery, the facts may lack the cluster's release. */
@@ -260,7 +269,8 @@ export class BackupAccess {
       for (const place of state.toPurge.filter((each) => repositoryOf(state, each) === repository)) {
         await purge(repository, objectPrefix(place.backupId), { type: 'BackupPurged', data: place });
       }
-      if (isLogSpent(state, repository, this.ports.clock.now()) && (await this.claimed(state)).length === 0) await this.purgeLog(repository);
+      if (!isLogSpent(state, repository, this.ports.clock.now()) || (await this.isExpiryPaused())) return;
+      if ((await this.claimed(state)).length === 0) await this.purgeLog(repository);
     });
     if (!isOver || lockEnds.length > 0) return lockEnds.sort().at(-1);
     await this.ports.secrets.destroy(backupSecretPrefix(this.clusterId));

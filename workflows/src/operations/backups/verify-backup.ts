@@ -30,8 +30,9 @@ export const verifyBackup = operation<typeof INPUT, { readonly backup: string; r
     return { input: { backup: id, ...(copy && copy !== chosen.backup && { fromSecond: true as const }) } };
   },
   runbook: ({ input, step, forwardStep }) => {
+    const restored = input.fromSecond ? `${input.backup} from the second repository` : input.backup;
     const proof = step('restore-in-sandbox', {
-      title: `Restore ${input.backup}${input.fromSecond ? ' from the second repository' : ''} on a replica's machine if there is one, check it, and remove the copy.`,
+      title: `Restore ${restored} on a replica's machine if there is one, check it, and remove the copy.`,
       deadline: '12h',
       do: ({ backups }) => backups.verifyBackup(input.backup, input.fromSecond),
       undo: CLEAN_UP,

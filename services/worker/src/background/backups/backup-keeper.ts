@@ -135,7 +135,7 @@ export class BackupKeeper {
     // That takes seconds, in which a script may have stopped or deleted the cluster. The next tick sees the cluster as it is then.
     if (isSetUp) return;
     await chooseMissingArchive(this.access, cluster);
-    await this.access.expire();
+    if (!(await this.access.isExpiryPaused())) await this.access.expire();
     const state = await this.access.read();
     const firsts = state.repositories.filter(({ isSecond }) => !isSecond);
     this.tendSeconds(cluster, state);

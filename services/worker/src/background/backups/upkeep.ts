@@ -10,7 +10,7 @@ export const SILENCE_MS_MAX = 45_000;
 export const needingLog = async (access: BackupAccess, cluster: ExistingCluster, repository: Repository): Promise<Backup[]> => {
   const state = await access.read();
   const [scheduled, held] = [backupsWithLogIn(state, repository), backupsIn(state, repository.id)];
-  if (scheduled.length === 0 || cluster.status === 'deleted') return [];
+  if (scheduled.length === 0 || cluster.status === 'deleted' || (await access.isExpiryPaused())) return [];
   return [...scheduled, ...(await access.claimed(state)).filter((backup) => held.includes(backup))];
 };
 
