@@ -74,7 +74,7 @@ describe('a second repository', () => {
       policy: { days: 2, daily: 0, weekly: 0, monthly: 0, yearly: 0 },
       backups: [...left.backups, ...daily(4, 6, { repositoryId: 'local' })],
     };
-    expect(idsOf(domain.expiredBackups(later))).toEqual(['b1']);
+    expect(idsOf(domain.expiredBackups(after(later, ...copied('far', 'b6'))))).toEqual(['b1']);
   });
 
   const verified = (backupId: string, number: number, changes: Partial<domain.Proof> = {}): BackupEvent => ({

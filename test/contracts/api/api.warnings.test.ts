@@ -155,6 +155,16 @@ it('a revoked token makes a scheduled backup due, since a recovery would revive 
   await holdsSoon(async () => expect(await lacksChanges(places)).toBe(true), 10_000);
 });
 
+it('a longer retention makes a scheduled backup due, since a recovery would let backups expire', async () => {
+  const places = stackPlaces(env, REPOSITORY_ROOT);
+  await scene.deploy('keeping');
+  await scene.projected();
+  notePosition(places, await api.store.head());
+  expect(await lacksChanges(places)).toBe(false);
+  await api.request('PUT', '/clusters/keeping/backup-retention', { yearly: 10 });
+  await holdsSoon(async () => expect(await lacksChanges(places)).toBe(true), 10_000);
+});
+
 it('machines that no backup of the control plane has are an alert until the next', async () => {
   const keygen = join((await findSoftware('age', 'any', toolsDirectory())).binDirectory, 'age-keygen');
   const [recipient] = /age1\w+/.exec(execFileSync(keygen, { encoding: 'utf8', stdio: 'pipe' }));

@@ -1,6 +1,7 @@
 // The keeper and the activities of backups on the real event store, with fake servers and clocks that the tests move.
 import { generateKeyPairSync, randomUUID } from 'node:crypto';
 import { afterAll, afterEach, beforeAll, beforeEach, expect, jest } from '@jest/globals';
+import { BackupAccess } from '@holdfast/activities';
 import { backupsStream, CONTROL_PLANE_STREAM, type ClusterBackups, type RepositoryKind } from '@holdfast/domain';
 import { PostgresEventStore } from '@holdfast/infra/event-store-postgres';
 import { AnswerSigner } from '@holdfast/infra/temporal';
@@ -36,6 +37,8 @@ beforeEach(() => {
   scene.aheadMs = Date.UTC(2027, 0, 1, 4) - Date.now();
   restartKeeper();
   jest.spyOn(performance, 'now').mockImplementation(() => realNow() + passedMs);
+  // The tests share a store, and one's recovery is not the next one's.
+  jest.spyOn(BackupAccess.prototype, 'recoveredAt').mockResolvedValue(undefined);
 });
 afterEach(() => {
   jest.restoreAllMocks();
@@ -105,6 +108,7 @@ export const hold = (name: string): Promise<(failure?: Error) => void> =>
   });
 
 export const recover = async (): Promise<void> => {
+  jest.spyOn(BackupAccess.prototype, 'recoveredAt').mockRestore();
   const recovered = { type: 'ControlPlaneRecovered', data: { epoch: 1, backupAt: new Date().toISOString(), differences: [] } };
   await store.append(CONTROL_PLANE_STREAM, 'any', [{ ...recovered, id: randomUUID(), schemaVersion: 1, meta: accessOf(scene).meta }]);
 };

@@ -137,5 +137,6 @@ it('for a week after a recovery, which may have lost a hold, no backup and no lo
   await live(5 * DAY_MS, { stepMs: 8 * HOUR_MS });
   expect([namesIn(BUCKET), namesIn(SECOND), (await ids()).length]).toEqual([expect.arrayContaining(names), expect.arrayContaining(names), 7]);
   await live(2 * DAY_MS, { stepMs: 8 * HOUR_MS });
+  await live(MINUTE_MS);
   expect(await ids()).toHaveLength(4);
 });

@@ -1,5 +1,5 @@
 // A recovery cannot operate machines that its backup lacks, so the schedule does not wait for its interval once a cluster has changed.
-// Nor does it once access was withdrawn or a key was replaced, which a recovery would undo.
+// Nor does it once access was withdrawn, a key was replaced or backups were put under protection, which a recovery would undo.
 import { randomUUID } from 'node:crypto';
 import { existsSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -17,6 +17,8 @@ const WITHDRAWALS = {
   limit: 1,
 };
 
+const PROTECTIONS = { types: ['BackupHeld', 'BackupRetentionChanged', 'SecondRepositoryChanged'], limit: 1 };
+
 const positionFile = ({ home }: StackPlaces): string => join(home, 'run', 'backup-position');
 
 /** Notes up to where the last scheduled backup has the events. */
@@ -30,7 +32,7 @@ export const recordBackup = async (places: StackPlaces, backupAt: Date): Promise
 };
 
 const hasChangedSince = async (store: EventStore, after: Position): Promise<boolean> => {
-  if ((await store.readAll({ ...WITHDRAWALS, after })).facts.length > 0) return true;
+  for (const urgent of [WITHDRAWALS, PROTECTIONS]) if ((await store.readAll({ ...urgent, after })).facts.length > 0) return true;
   const { facts } = await store.readAll({ ...CHANGES, after });
   const kinds = facts.map(({ data }) => (data as { kind?: string }).kind ?? '');
   return facts.length === CHANGES.limit || kinds.some((kind) => kind === KEY_ROTATION || !isBackupWork(kind));
