@@ -53,10 +53,10 @@ export class FollowingActivities implements FollowingCalls {
     await this.clusters.ledger.record(context, [{ type: 'SourceFollowed', data: { clusterId: context.clusterId, followed: sourceVersionOf(source) } }]);
   }
 
-  async releaseSource(context: StepContext, nodeNames: readonly string[]): Promise<Told> {
+  async releaseSource(context: StepContext, sourceId: string, nodeNames: readonly string[]): Promise<Told> {
     const cluster = await this.clusters.ledger.held(context);
     const problem = await problemOf(async () => {
-      const source = await openSource(this.clusters, cluster);
+      const source = await openSource(this.clusters, { name: cluster.name, standby: { sourceId } });
       await releaseOnSource(this.clusters, source, [...new Set([...nodeNames, ...linkedNames(source.cluster, cluster.id)])]);
     });
     return allTold(problem && `The source retains log for ${cluster.name} until it can be repaired. ${problem}`);

@@ -90,7 +90,7 @@ const OF_SITES: typeof PLANTS = {
     skip(simulation, 'server.waitForPosition');
     simulation.store.listeners.add(({ type }) => {
       if (type !== 'SiteHeld') return;
-      cut(simulation, WEST, 'link');
+      for (const { data } of simulation.world.serversOf(simulation.cluster(WEST).id)) data!.catchUpWith = () => undefined;
       simulation.client.write(simulation.cluster());
     });
     await simulation.run('switch-site', {}, WEST);

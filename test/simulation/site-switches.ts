@@ -25,11 +25,11 @@ export const settle = async (simulation: Simulation): Promise<string | undefined
 
 export const serves = (simulation: Simulation, name: string): boolean => simulation.client.write(simulation.cluster(name));
 
-/** Requests a switch, and returns its id once it has made this call and `act` has run. */
+/** Requests a switch, and returns its id once it has made this call and `act` has run. @param call a name, or `step/name` */
 export const switchUntil = async (simulation: Simulation, call: string, act: () => void, fields: Fields = {}): Promise<string> => {
   const { ports } = simulation;
-  ports.interceptors.add(({ name }, proceed) => {
-    if (name !== call) return proceed();
+  ports.interceptors.add(({ name, step }, proceed) => {
+    if (![name, `${step.step}/${name}`].includes(call)) return proceed();
     ports.interceptors.clear();
     OUTSIDE.run(act);
     return proceed();
@@ -175,7 +175,7 @@ export const SITE_SWITCHES: Readonly<Record<string, readonly [cluster: Fields, s
   'site-link-cut-at-promotion': [sync, cutAt('server.promote', WEST, 'link', WEST)],
   'site-standby-cut-at-promotion': [async, cutAt('server.promote', WEST, 'site', WEST)],
   'site-forced-back-before-promotion': [sync, forcedBackAt('server.promote')],
-  'site-forced-back-before-routing': [async, forcedBackAt('endpoint.route')],
+  'site-forced-back-before-routing': [async, forcedBackAt('promote/endpoint.route')],
   'site-worker-dies-in-pause': [
     sync,
     async (simulation) => {

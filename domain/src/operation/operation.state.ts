@@ -80,7 +80,7 @@ export type OperationEvent =
   /** A watcher takes over the operation while Temporal is unreachable, or returns it to Temporal. The previous runner is refused from now on. */
   | { type: 'RunnerChanged'; data: { operationId: string; clusterId: string; runner: Runner; cause: string } }
   /** A user's failover waits for the lock, so the watcher cuts the operation short as it would for its own. */
-  | { type: 'FailoverRequested'; data: { operationId: string; clusterId: string } }
+  | { type: 'FailoverRequested'; data: { operationId: string; clusterId: string; primaryIsOff?: true } }
   /** The first fact of a run that continues an interrupted operation. */
   | { type: 'OperationResumed'; data: { operationId: string; clusterId: string; direction: 'forward' | 'undo'; cause: string } };
 

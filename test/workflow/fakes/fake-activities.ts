@@ -25,6 +25,7 @@ const ANSWERS: Readonly<Record<string, (args: readonly unknown[]) => unknown>> =
   promoteSuccessor: ([nodeId]) => ({ nodeId }),
   prepareTakeOver: () => ({ nodeId: node(1).nodeId }),
   recordTakeOver: () => ({}),
+  finishReplay: () => ({}),
   attachFollowers: () => ({ leftOut: [] }),
   confirmByFollowers: () => ({ confirming: ['pg-1'] }),
   replaceShardPrimary: ([replicaIds]) => ({ nodeId: (replicaIds as string[])[0] }),

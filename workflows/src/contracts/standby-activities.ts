@@ -14,7 +14,7 @@ export interface StandbyActivities {
   /** Makes itself known to the source, and copies the source's CA, passwords and settings. */
   joinSource(context: StepContext): Promise<void>;
   /** Lets the source drop the log that it retains for these nodes. If it cannot be reached, that is a notice. */
-  releaseSource(context: StepContext, nodeNames: readonly string[]): Promise<Told>;
+  releaseSource(context: StepContext, sourceId: string, nodeNames: readonly string[]): Promise<Told>;
   /** Needs no machine. @param isLogRetained a repair of the source then releases it */
   leaveSource(context: StepContext, sourceId: string, isLogRetained: boolean): Promise<void>;
   /** Stops every server that takes writes, and gives the read-write address another node if its own is lost. Needs no source. */

@@ -56,7 +56,8 @@ export const chooseSuccessor = async (open: OpenCluster, credentials: EngineCred
 };
 
 /**
- * Waits while the chosen node is lost, until a person asks for a failover. Nothing else may pass it over: its promotion may have succeeded.
+ * Waits while the chosen node is lost, until a person asks for a failover and confirms that it is off: its promotion may have succeeded.
+ * Any other failover would be refused, and the node would return without having been promoted.
  * The step fails once, so that the operation shows what it waits for.
  */
 export const isPassedOver = async (clusters: ClusterAccess, context: StepContext, nodeId: string): Promise<boolean> => {
@@ -64,7 +65,7 @@ export const isPassedOver = async (clusters: ClusterAccess, context: StepContext
     const open = await clusters.open(context);
     if (open.cluster.standby !== undefined || !(await isLost(open, nodeId))) return false;
     const events = await clusters.ledger.store.readStream(operationStream(context.operationId));
-    if (events.some(({ type }) => type === 'FailoverRequested')) return true;
+    if (events.some(({ type, data }) => type === 'FailoverRequested' && 'primaryIsOff' in (data as object))) return true;
     if (events.some(({ type }) => type === 'StepFailed')) continue;
     const { name } = memberOf(open.cluster, nodeId);
     const advice = `Bring it back, or switch it off and run ./holdfast clusters fail-over ${open.cluster.name} --primary-is-off --allow-data-loss`;

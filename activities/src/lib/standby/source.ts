@@ -22,11 +22,12 @@ import { driverFor, replicated } from '../cluster/engine-drivers.js';
 import { recordedOrder, routingOf } from '../endpoints/routing.js';
 import { admitClientsTo } from '../security/firewall.js';
 
+interface Follower {
+  readonly standby?: Pick<Standby, 'sourceId'>;
+}
+
 /** The cluster that takes the writes now, after any number of switches. Undefined in the middle of one, and if that cluster is gone. */
-export const findSource = async (
-  store: Pick<EventStore, 'readState'>,
-  { standby }: { readonly standby?: Pick<Standby, 'sourceId'> },
-): Promise<ExistingCluster | undefined> => {
+export const findSource = async (store: Pick<EventStore, 'readState'>, { standby }: Follower): Promise<ExistingCluster | undefined> => {
   const seen = new Set<string>();
   for (let id = standby?.sourceId; id !== undefined && !seen.has(id);) {
     seen.add(id);
@@ -67,10 +68,10 @@ export const openOther = async ({ drivers, secrets }: ClusterAccess, cluster: Ex
   silentIds: () => Promise.resolve([]),
 });
 
-export const openSource = async (clusters: ClusterAccess, standby: ExistingCluster): Promise<OpenCluster> => {
+export const openSource = async (clusters: ClusterAccess, standby: Follower & { readonly name: string }): Promise<OpenCluster> => {
   const source = await findSource(clusters.ledger.store, standby);
   if (source?.status === 'running') return openOther(clusters, source);
-  throw new ConditionNotMet('source-not-serving', `The source of ${standby.name}, ${standbyOf(standby).sourceName}, is not running.`, undefined, false);
+  throw new ConditionNotMet('source-not-serving', `The source of ${standby.name}${source ? `, ${source.name},` : ''} is not running.`, undefined, false);
 };
 
 /** The source's primary as another site reaches it: at the address of its clients, and not in its private network. */

@@ -254,7 +254,8 @@ export class OperationAcceptance {
     await reserveDnsName(this.store, order.context, request.input, context.clusterId, identity.operationId);
     await order.recordApproval?.(identity.operationId);
     if (!decision.accepted) {
-      if (!(await this.answers.makeWay(this.store, order.context, cluster, { actor: order.context.actor, reason: order.reason }))) throw refused(decision.refusal);
+      const by = { actor: order.context.actor, reason: order.reason };
+      if (!(await this.answers.makeWay(this.store, order.context, cluster, by, request.input))) throw refused(decision.refusal);
       return this.attempt(order, unique);
     }
     const reason = order.reason === undefined ? {} : { reason: order.reason };
@@ -372,10 +373,11 @@ export class OperationAnswers {
   }
 
   /** See `clearWayForFailover`. */
-  async makeWay(store: EventStore, caller: InProject, cluster: Cluster, by: Pick<GivenAnswer, 'actor' | 'reason'>): Promise<boolean> {
+  async makeWay(store: EventStore, caller: InProject, cluster: Cluster, by: Pick<GivenAnswer, 'actor' | 'reason'>, input: { primaryIsOff?: true }): Promise<boolean> {
     if (cluster.status === 'absent') return false;
     return clearWayForFailover(store, cluster, await this.readModels.readingsOf(cluster.id), {
       ...by,
+      primaryIsOff: input.primaryIsOff,
       read: (operationId) => this.reader.read(caller, operationId),
       cancel: (operationId) => this.give(caller, operationId, { ...by, verb: 'cancel' }),
     });

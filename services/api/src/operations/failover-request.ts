@@ -21,6 +21,8 @@ const INTERVAL_MS = 200;
 interface Requester {
   readonly actor: string;
   readonly reason?: string | undefined;
+  /** The requester has confirmed that. */
+  readonly primaryIsOff?: true | undefined;
   readonly read: (operationId: string) => Promise<OperationHistory>;
   /** Throws a Problem if the operation does not take the answer. */
   readonly cancel: (operationId: string) => Promise<unknown>;
@@ -34,7 +36,7 @@ export const clearWayForFailover = async (
   store: EventStore,
   cluster: ExistingCluster,
   { nodes, lostAt }: ClusterReadings,
-  { actor, reason, read, cancel }: Requester,
+  { actor, reason, primaryIsOff, read, cancel }: Requester,
 ): Promise<boolean> => {
   const primary = primaryOf(cluster);
   if (cluster.busyWith === undefined || primary === undefined) return false;
@@ -45,7 +47,7 @@ export const clearWayForFailover = async (
   const isCutShort = !isNeeded && condition === 'unreachable' && statusWord(cluster) !== 'stopping';
   if (isCutShort) {
     const meta = { actor, ...(reason !== undefined && { reason }), correlationId: operationId };
-    const data = { operationId, clusterId: cluster.id };
+    const data = { operationId, clusterId: cluster.id, ...(primaryIsOff && { primaryIsOff }) };
     await store.append(operationStream(operationId), 'any', [{ id: randomUUID(), type: 'FailoverRequested', schemaVersion: 1, data, meta }]);
   }
   const busy = (why: string): Problem => new Problem(409, 'cluster-busy', `${kind} ${why}. Run this again when it has ended.`, { operationId });

@@ -128,7 +128,7 @@ const leaveSource = ({ cluster, input, forwardStep }: RunbookGiven<Input>): void
     title: `Let ${sourceName} forget the standby.`,
     deadline: '5m',
     do: async ({ standby }) => {
-      const told = input.hostIsGone === true ? undefined : await standby.releaseSource(namesOf(cluster.nodes));
+      const told = input.hostIsGone === true ? undefined : await standby.releaseSource(sourceId, namesOf(cluster.nodes));
       await standby.leaveSource(sourceId, input.hostIsGone === true || told?.notice !== undefined);
       return told;
     },

@@ -98,7 +98,7 @@ export const createStandby = operation<typeof INPUT, Input>({
         undo: {
           title: `Let ${sourceName} forget the standby, and destroy the copied passwords.`,
           do: async ({ standby, destroySecrets }) => {
-            const told = await standby.releaseSource(namesOf(made));
+            const told = await standby.releaseSource(sourceId, namesOf(made));
             await standby.leaveSource(sourceId, told?.notice !== undefined);
             await destroySecrets();
             return told;

@@ -24,15 +24,20 @@ export const detachStandby = operation({
     const released = step('release-source', {
       title: `Let ${sourceName} drop the log that it retains for ${cluster.name}.`,
       deadline: '5m',
-      do: ({ standby }) => standby.releaseSource(namesOf(cluster.nodes)),
+      do: ({ standby }) => standby.releaseSource(sourceId, namesOf(cluster.nodes)),
       noUndo: 'A repair reserves the log again.',
     });
     promoteStandby(given, chosen, DETACHED);
     attachOthers(given, chosen);
     forwardStep('leave-source', {
-      title: `Have ${sourceName} repaired if it still retains that log.`,
-      deadline: '1m',
-      do: ({ standby }) => standby.leaveSource(sourceId, released.result?.notice !== undefined),
+      title: `If ${sourceName} still retains that log, try again, or have it repaired.`,
+      deadline: '5m',
+      do: async ({ standby }) => {
+        if (released.result?.notice === undefined) return undefined;
+        const told = await standby.releaseSource(sourceId, namesOf(cluster.nodes));
+        await standby.leaveSource(sourceId, told?.notice !== undefined);
+        return told;
+      },
     });
     return {
       nodesTouched: cluster.nodes,
