@@ -81,7 +81,9 @@ describe('the plan', () => {
     expect(warnings({ version: '3' })).toEqual([]);
     expect(warnings({ version: '3', extensions: ['vector'] })).toEqual([`${start} 3: extensions.`]);
     expect(warnings({ version: '3', mode: 'sharded' })).toEqual([`${start} 3: mode sharded, TLS with shards, adding and removing shards.`]);
-    expect(warnings({ version: '1', mode: 'multi-primary' })).toEqual([`${start} 1: mode multi-primary, TLS in a group, adding a node under load.`]);
+    expect(warnings({ version: '1', mode: 'multi-primary' })).toEqual([
+      `${start} 1: mode multi-primary, TLS in a group, point-in-time recovery, adding a node under load.`,
+    ]);
     expect(warnings({ version: '2' })).toEqual([`${start} 2: TLS with replicas, point-in-time recovery, adding a node under load, the connection pool.`]);
   });
 
