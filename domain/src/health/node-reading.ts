@@ -83,7 +83,7 @@ export interface NodeFinding {
   readonly logBytes?: number;
   /** The unreachable primary has stopped renewing its lease, so the endpoint's machine has lost contact with it too. */
   readonly isQuiet?: boolean;
-  /** Unreachable nodes of a cluster whose endpoint is on nodes: the machine answers nothing at all. */
+  /** Unreachable nodes of a cluster whose endpoint is on nodes, and a standby's fenced ones: the machine answers nothing at all. */
   readonly isSilent?: boolean;
   /** Of the holder: sentences, if the floating address does not answer. */
   readonly addressProblem?: string;

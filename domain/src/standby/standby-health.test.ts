@@ -73,6 +73,10 @@ describe('a standby', () => {
       expect(needs([reading(2, 'healthy', 0, seen)], {}, later)).toBe(true);
     }
   });
+  it('needs one for a fenced node that is only gated, but none for a silent one', () => {
+    const fenced = event('NodeFenced', { nodeId: node(2).nodeId });
+    expect([false, true].map((isSilent) => needs([reading(2, 'unreachable', 0, { ...seen, isSilent })], {}, fenced))).toEqual([true, false]);
+  });
   it('is the only kind of cluster that gets this repair', () => {
     expect(needsStandbyRepair(existing(...servingCluster()), [reading(2, 'wrong-role', 0)], new Date(AT))).toBe(false);
   });

@@ -44,7 +44,10 @@ export const needsStandbyRepair = (cluster: ClusterShape, readings: readonly Nod
   if (standby === undefined) return false;
   const seen = nodes.flatMap((node) => readings.filter(({ nodeId }) => nodeId === node.id).map((reading) => ({ ...reading, node })));
   const lasted = ({ since }: NodeReading): number => now.getTime() - Date.parse(since);
-  const inReach = seen.filter(({ condition, isDown }) => condition !== 'unreachable' || isDown === true);
+  // A former primary without its lease refuses no connection, although its machine answers.
+  const inReach = seen.filter(
+    ({ condition, isDown, isSilent, node }) => condition !== 'unreachable' || isDown === true || (node.status === 'fenced' && isSilent === false),
+  );
   const isFirstLost = seen.some((each) => each.node.role === 'primary' && !inReach.includes(each) && lasted(each) >= BROKEN_MS);
   if (isUnfenced(cluster, seen) || (isFirstLost && inReach.some(({ condition, node }) => condition !== 'unreachable' && node.status === 'active'))) return true;
   return inReach.some((each) => {

@@ -309,7 +309,8 @@ export class ClusterWatch {
     try {
       const server = await this.serverOf(cluster, node);
       const isQuiet = (): Promise<boolean> => this.renewals.isQuiet(cluster, node.id);
-      const isSilent = async (): Promise<boolean> => cluster.endpointOnNodes !== undefined && this.machines.isSilent(cluster.provider, node, isQuiet);
+      const asksMachine = cluster.endpointOnNodes !== undefined || (cluster.standby !== undefined && node.status === 'fenced');
+      const isSilent = async (): Promise<boolean> => asksMachine && this.machines.isSilent(cluster.provider, node, isQuiet);
       const wasSilent = isSilent();
       const look = async (): Promise<Positioned> =>
         cluster.standby === undefined ? allowForMigration(cluster, node, await server.look(node, cluster.nodes)) : this.standby.check(cluster, node, server);
@@ -321,7 +322,7 @@ export class ClusterWatch {
       // If its machine or its lease renewals have fallen silent too, the node is lost. Otherwise retry, since only one connection may have broken.
       const again = isLost || (await isQuiet()) ? finding : await look();
       if (again.condition !== 'unreachable') return again;
-      const seen = { isQuiet: await isQuiet(), ...(cluster.endpointOnNodes && { isSilent: isLost || (again.isDown !== true && (await isSilent())) }) };
+      const seen = { isQuiet: await isQuiet(), ...(asksMachine && { isSilent: isLost || (again.isDown !== true && (await isSilent())) }) };
       const hasCrashed = node.role === 'primary' && again.isDown === true && (await this.machines.hasCrashed(cluster.provider, node));
       // A worker that is starting stalls in every round, but what the grantors have answered holds all the same.
       return !seen.isQuiet && this.parts.stoodStillSince(begun) ? undefined : { ...again, ...seen, ...(hasCrashed && { hasCrashed }) };
