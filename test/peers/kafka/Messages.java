@@ -12,7 +12,7 @@ import org.apache.kafka.clients.producer.*;
 import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.serialization.*;
 
-/** Writes and reads whole messages with Kafka's official client. Reads `REQUEST PROPERTIES VERB JSON`, and prints `REQUEST ok JSON` or `REQUEST failed ERROR`. */
+/** Writes and reads whole messages with Kafka's client. Reads `REQUEST PROPERTIES VERB JSON`, and prints `REQUEST ok JSON` or `REQUEST failed ERROR`. */
 public class Messages {
   static final ObjectMapper JSON = new ObjectMapper();
   static final Map<String, Producer<String, String>> TRANSACTIONS = new HashMap<>();

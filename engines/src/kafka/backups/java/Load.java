@@ -109,7 +109,7 @@ class Load {
     unread.forEach((partition, target) -> consumer.seek(partition, target.first));
     while (!unread.isEmpty()) {
       var records = consumer.poll(Step.PATIENCE);
-      if (records.nextOffsets().isEmpty()) Step.stop(Step.FAILED, "The server does not return the messages of %s.".formatted(unread.keySet().iterator().next()));
+      if (records.nextOffsets().isEmpty()) Step.stop(Step.FAILED, "The server returns no messages of %s.".formatted(unread.keySet().iterator().next()));
       for (var partition : records.partitions()) {
         var target = unread.get(partition);
         for (var record : records.records(partition)) target.readChecksum = Message.of(record).checksum(target.readChecksum);
