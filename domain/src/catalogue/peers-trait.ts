@@ -43,4 +43,5 @@ export interface PeersTrait {
   readonly restoreGives: string;
   /** Its backups have `admitClients`, so a deletion's last backup misses no write. */
   readonly shutsClientsOut?: true;
+  readonly hasIncrementalBackups?: true;
 }

@@ -39,6 +39,7 @@ const PEERS: PeersTrait = {
   },
   authorityRestarts: true,
   shutsClientsOut: true,
+  hasIncrementalBackups: true,
   memoryBytesMin: 1024 ** 3,
   passwordRestarts: 3,
   safeWrites: 'Messages sent with acks=all to a topic with three replicas survive the loss of one node.',

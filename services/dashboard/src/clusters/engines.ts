@@ -21,6 +21,7 @@ interface EngineDescription {
     readonly modes: Readonly<Record<string, PeersMode | undefined>>;
     readonly memoryBytesMin: number;
     readonly needsBucket?: boolean;
+    readonly hasIncrementalBackups?: boolean;
     readonly renewalRestarts?: boolean;
     readonly passwordRestarts?: number;
     readonly safeWrites: string;

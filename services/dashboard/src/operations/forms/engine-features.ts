@@ -1,3 +1,4 @@
+import { describeEngine } from '../../clusters/engines.js';
 import type { EngineFeatures } from './form.js';
 
 const PLAIN = { hasTables: true, hasUnloggedTables: false, hasSlots: false, hasIncrementalBackups: false, hasRestartParameters: false, copiesFiles: false };
@@ -5,7 +6,7 @@ const PLAIN = { hasTables: true, hasUnloggedTables: false, hasSlots: false, hasI
 /** They take no migration, so its fields stay empty. */
 export const featuresOfPeers = (engine: string): EngineFeatures => ({
   ...PLAIN,
-  hasIncrementalBackups: engine === 'kafka',
+  hasIncrementalBackups: describeEngine(engine)?.peers?.hasIncrementalBackups === true,
   ...{ hasTables: false, port: '', urlStart: '', tableExample: '', parameterExample: 'name=value', migrationPage: '' },
 });
 
