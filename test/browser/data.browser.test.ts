@@ -143,7 +143,7 @@ it('a backup is held, the retention is set, and a second repository gets a copy 
   await dialog.getByLabel('Yearly backups').fill('3');
   await dialog.getByText('expire sooner').waitFor();
   expect([await button(dialog, 'Save').isDisabled(), await checkScreen(page, 'retention-shorter')]).toEqual([true, []]);
-  await dialog.getByLabel('Delete them for good').check();
+  await dialog.getByLabel('Accept this loss').check();
   await button(dialog, 'Save').click();
   await page.getByText('kept for 14 days and 3 yearly backups').waitFor();
 

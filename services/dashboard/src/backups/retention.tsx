@@ -97,7 +97,7 @@ const RetentionFields = ({ cluster, retention, onReady }: FieldsProps): ReactNod
       {plan && plan.deletes.length > 0 && <Text c="var(--bad)">This deletes the backups of {named(plan.deletes)}.</Text>}
       {plan && plan.deletesSooner.length > 0 && <Text c="var(--bad)">This lets the backups of {named(plan.deletesSooner)} expire sooner.</Text>}
       {plan && plan.deletesLogAfter.length > 0 && <Text c="var(--bad)">This deletes the log after the backups of {named(plan.deletesLogAfter)}.</Text>}
-      {losing !== '' && <Checkbox label="Delete them for good" checked={isAgreed} onChange={(event) => setAgreed(event.target.checked ? losing : '')} />}
+      {losing !== '' && <Checkbox label="Accept this loss" checked={isAgreed} onChange={(event) => setAgreed(event.target.checked ? losing : '')} />}
     </Stack>
   );
 };
