@@ -27,7 +27,8 @@ const sorted = (value) => {
 const document = sorted(JSON.parse(JSON.stringify(await describeApi())));
 const types = astToString(await openapiTS(document, { alphabetize: true }));
 // The dashboard finds an operation by its command, such as `nodes promote`.
-const { OPERATIONS, standbyRefusal } = await import(pathToFileURL(join(root, 'workflows/dist/operations/index.js')).href);
+const { OPERATIONS } = await import(pathToFileURL(join(root, 'workflows/dist/operations/index.js')).href);
+const { standbyRefusal } = await import(pathToFileURL(join(root, 'workflows/dist/lib/with-standbys.js')).href);
 const refusedOn = (name, site) => standbyRefusal(name, site) && true;
 const sitesOf = (name) => ({ notOnStandby: refusedOn(name, { standby: {} }), notOnSource: refusedOn(name, { standbys: [] }) });
 const declarations = OPERATIONS.map(({ name, summary, route, permission, command, flag, confirm, confirmWith, input }) => [

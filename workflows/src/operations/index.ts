@@ -79,7 +79,6 @@ import { makePlan, type PlanResult } from '../lib/plan-operation.js';
 export { SEARCH_ATTRIBUTES, workflowIdOf } from '../contracts/operation-workflow.js';
 export { givenOf, isAboutNode, nameToConfirm, readRunbook, type ListedStep, type PlanResult } from '../lib/plan-operation.js';
 export { endOf, fencingTokenOf, givenUp, RAISES_MAX, reportedFailure, TokenRaises } from '../lib/run-rules.js';
-export { standbyRefusal } from '../lib/with-standbys.js';
 export { Runbook } from '../lib/runbook.js';
 export * from '../lib/step-entries.js';
 export * from '../lib/step-rules.js';
