@@ -74,6 +74,13 @@ const FIXED: readonly (readonly [fault: string, example: string])[] = [
   ['A member forgot a lender whose removal was undone without a quorum', 'restore-in-place/group-borrowed/forget-node-3/server-lost@1'],
   ['One lost answer made a healthy cluster refuse a change', 'restore-in-place/group-borrowed/borrow-servers/answer-lost@1'],
   ['A revert swapped a healthy cluster for a destroyed node', 'revert-restore/group-borrowed/restrict-access/server-destroyed@1'],
+  ['A verification waited for a lost primary', 'configure-cluster/sync-source/start-node-1/manual-failover/server.health@1'],
+  ['A source retained log for a removed node of its standby', 'remove-node/sync-standby/release-replica/fails-for-good/server.releaseReplica@1'],
+  ['A source retained log for a deleted standby', 'delete-cluster/sync-standby/leave-source/fails-once/server.releaseReplica@1'],
+  ['A node of a standby missed a stop for good', 'configure-standby/sync-stop/set-replay/answer-lost/machine.assertFencingToken@1'],
+  ['The second node of a stopped standby applied the later commits', 'detach-standby/async-stopped/adopt-logins/primary-lost@1'],
+  ['A node returned unpromoted after a failover was refused', 'switch-site/async/promote/manual-failover/server.promote@1'],
+  ['A switch back took a former source’s own commits for those of the other site', 'story/site-former-primary-takes-back@2'],
 ];
 
 let results: Map<string, CaseResult>;

@@ -35,6 +35,8 @@ const failOverByHand = async (simulation: Simulation, clusterId: string, lost: H
   for (; !isOver(); await delay(1_000)) {
     if (!(await readings.kept(clusterId)).some(({ nodeId, condition }) => nodeId === lost.id && condition === 'unreachable')) continue;
     await delay(3_000);
+    // One failover is refused while another runs.
+    if (simulation.clusters.get(clusterId)?.busyWith?.kind === FAILOVER) continue;
     if (!isOver()) return trace.note(`OPERATOR requests a failover: ${String(await orRefusal(api.request(FAILOVER, {}, clusterId)))}`);
   }
 };

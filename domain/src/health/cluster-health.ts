@@ -243,7 +243,7 @@ export const RESTART_BY_SYSTEMD_MS = 3_000;
 /** An unresponsive server may only be paused or have a slow disk, and can resume without data loss. */
 export const HANGING_MS = 10_000;
 /** Replicas and the watcher notice a dead primary within this time of each other. */
-const TOGETHER_MS = 3_000;
+export const TOGETHER_MS = 3_000;
 /** Reports whether replication broke before the primary was lost. If so, the replica lacks the later writes. */
 const stoppedBefore = (replica: NodeReading, primary: NodeReading): boolean => Date.parse(replica.since) < Date.parse(primary.since) - TOGETHER_MS;
 /** A sharded cluster marks a node as failed after 5 s, and elects a successor if a majority of primaries remains. */

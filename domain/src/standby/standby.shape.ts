@@ -18,6 +18,8 @@ export interface Standby extends Replay {
   readonly followed?: string;
   /** From a switch of sites until the former primary is a replica. That node must not be started as it is. */
   readonly former?: { readonly primaryId: string; readonly until: string };
+  /** The nodes that have not followed since that switch. They may have, or still receive, commits of the former primary. */
+  readonly unfollowedIds?: readonly string[];
   /** With `stopAt`: the nodes that were stopped in time. */
   readonly stoppedIds?: readonly string[];
   /** The switch that made it a standby. */

@@ -45,12 +45,16 @@ describe('a site that has given up the writes', () => {
   });
   it('has no former primary if it had none', () => {
     const { standby } = existing(...servingCluster(), event('NodeReleased', { nodeId: node(1).nodeId }), GIVEN_UP);
-    expect(standby).toEqual({ sourceId: WEST.id, sourceName: 'west', switchId: 'op-switch' });
+    expect(standby).toEqual({ sourceId: WEST.id, sourceName: 'west', switchId: 'op-switch', unfollowedIds: [node(2).nodeId, node(3).nodeId] });
   });
   it('forgets its former primary only when that has rejoined, in its role', () => {
     expect(source(GIVEN_UP, rejoined(2)).standby).toHaveProperty('former');
     expect(source(GIVEN_UP, rejoined(1)).standby).not.toHaveProperty('former');
     expect(source(GIVEN_UP, rejoined(1)).nodes[0]).toMatchObject({ role: 'primary', status: 'active' });
+  });
+  it('knows which nodes have not followed yet', () => {
+    expect(source(GIVEN_UP, rejoined(1), rejoined(3)).standby?.unfollowedIds).toEqual([node(2).nodeId]);
+    expect(source(GIVEN_UP, ...[1, 2, 3, 3].map(rejoined)).standby).not.toHaveProperty('unfollowedIds');
   });
   it('drops its links when it takes the settings of its source', () => {
     const adopted = source(LINKED, GIVEN_UP, event('SourceSettingsAdopted', { source: STANDBY, parameters: { jit: 'off' } }));

@@ -107,7 +107,14 @@ const givenUp = (cluster: Site, data: Extract<SourceEvent, { type: 'SiteGivenUp'
     replication: 'async',
     nodes: cluster.nodes.map(({ quorum: _quorum, returning: _returning, ...node }) => fencedIfPrimary(node)),
     swaps: [...(cluster.swaps ?? []), { at, replacedIds: [] }],
-    standby: { sourceId, sourceName, switchId, ...(former && { former }), ...(cluster.replication === 'sync' && { isSync: true }) },
+    standby: {
+      sourceId,
+      sourceName,
+      switchId,
+      unfollowedIds: cluster.nodes.map(({ id }) => id),
+      ...(former && { former }),
+      ...(cluster.replication === 'sync' && { isSync: true }),
+    },
   };
 };
 
@@ -123,11 +130,12 @@ export const withoutHold = <C extends Site>({ heldBy: _, ...cluster }: C): C => 
 /** Whether a switch of sites may have stopped the primary on purpose. */
 export const isHeld = ({ heldBy }: Pick<Site, 'heldBy'>, now: Date): boolean => heldBy !== undefined && now.getTime() < Date.parse(heldBy.until);
 
-/** For when it has rejoined, or is removed. */
+/** For when a node of a former source has rejoined, or is removed. */
 export const withoutFormerPrimary = <C extends ClusterShape>(cluster: C, nodeId: string): C => {
-  if (cluster.standby?.former?.primaryId !== nodeId) return cluster;
-  const { former: _, ...standby } = cluster.standby;
-  return { ...cluster, standby };
+  if (cluster.standby === undefined) return cluster;
+  const { former, unfollowedIds = [], ...standby } = cluster.standby;
+  const left = unfollowedIds.filter((id) => id !== nodeId);
+  return { ...cluster, standby: { ...standby, ...(former && former.primaryId !== nodeId && { former }), ...(left.length > 0 && { unfollowedIds: left }) } };
 };
 
 export const standbyAddressesOf = ({ standbys = [] }: Pick<ClusterShape, 'standbys'>): string[] => standbys.flatMap(({ addresses }) => addresses);

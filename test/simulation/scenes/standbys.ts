@@ -51,7 +51,9 @@ const creation = (variant: Cluster, fields: Fields): Scene => ({
   variant,
   cluster: SOURCES[variant],
   prepare: () => ({ name: WEST, nodes: 2, ...fields }),
-  check: (simulation, outcome) => assert.equal(simulation.cluster().standbys?.length, outcome === 'succeeded' ? 1 : undefined),
+  // The operator deletes a standby whose only machine is destroyed.
+  check: (simulation, outcome) =>
+    assert.equal(simulation.cluster().standbys?.length, outcome === 'succeeded' && simulation.cluster(WEST).status !== 'deleted' ? 1 : undefined),
 });
 
 const isDone = (simulation: Simulation): boolean => simulation.cluster(WEST).standby === undefined && simulation.cluster().standby?.sourceName === WEST;
@@ -114,7 +116,10 @@ export const STANDBY_SCENES: readonly Scene[] = [
   scene('detach-standby', 'async-stopped', { standby: DELAYED, then: stopped, isDone: (simulation) => isDetached(simulation) && hasStoppedInTime(simulation) }),
   scene('detach-standby', 'sync-stopped', { standby: DELAYED, then: stopped, isDone: (simulation) => isDetached(simulation) && hasStoppedInTime(simulation) }),
   scene('repair-cluster', 'sync-standby', { then: crashed(WEST) }),
-  { ...scene('repair-cluster', 'sync-former-source', { then: (simulation) => simulation.run('switch-site', {}, WEST).then(() => ({})) }), isByWatcher: true },
+  {
+    ...scene('repair-cluster', 'sync-former-source', { then: (simulation) => simulation.api.request('switch-site', {}, WEST).then(() => ({})) }),
+    isByWatcher: true,
+  },
   scene('add-node', 'sync-standby', {}),
   scene('remove-node', 'sync-standby', { standby: { nodes: 3 }, then: second(WEST) }),
   scene('reboot-node', 'sync-standby', { then: first }),

@@ -73,7 +73,7 @@ export class FakeOperation {
 
   async call(context: StepContext, name: string, args: readonly unknown[]): Promise<unknown> {
     const nth = this.calls.filter((call) => call.step === context.step).length + 1;
-    const call: Call = { step: context.step, text: `${context.aside ? 'aside.' : ''}${name}(${args.map((arg) => argumentText(arg)).join(', ')})`, nth, undoes: this.isUndoing, fencingToken: context.fencingToken, beside: [...this.running] };
+    const call: Call = { step: context.step, text: `${context.aside ? 'aside.' : ''}${name}(${args.filter((arg) => arg !== undefined).map(argumentText).join(', ')})`, nth, undoes: this.isUndoing, fencingToken: context.fencingToken, beside: [...this.running] };
     this.calls.push(call);
     this.running.add(call);
     try {

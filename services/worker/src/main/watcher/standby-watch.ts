@@ -102,10 +102,11 @@ export class StandbyWatch {
     const hasReached = findDriver(this.parts.engines, cluster)?.lag?.hasReached;
     const storedMs = Date.parse(this.storedOf(id)?.standby?.hasAllUntil ?? '') || 0;
     const known = this.progress.get(id);
+    if (cluster.standby?.unfollowedIds?.includes(id) === true) return 0;
     if (seen === undefined) return known?.untilMs ?? storedMs;
     const isReached = ({ position }: Mark): boolean => hasReached?.(seen.received, position) === true;
-    // The nodes of a former source have commits of their own until they follow. A wrong clock must not hide the lag for good.
-    const isOwn = status === 'fenced' || (cluster.standby?.former !== undefined && seen.link === 'broken');
+    // A fenced node has commits of its own. A wrong clock must not hide the lag for good.
+    const isOwn = status === 'fenced';
     const claimedMs = Date.parse(seen.hasAllUntil ?? '');
     const ownMs = !isOwn && claimedMs <= this.parts.clock.now().getTime() ? claimedMs : 0;
     const before = known ?? { untilMs: ownMs || storedMs };
