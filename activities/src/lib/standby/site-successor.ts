@@ -65,7 +65,7 @@ export const isPassedOver = async (clusters: ClusterAccess, context: StepContext
     const open = await clusters.open(context);
     if (open.cluster.standby !== undefined || !(await isLost(open, nodeId))) return false;
     const events = await clusters.ledger.store.readStream(operationStream(context.operationId));
-    if (events.some(({ type, data }) => type === 'FailoverRequested' && 'primaryIsOff' in (data as object))) return true;
+    if (events.some(({ type, data }) => type === 'FailoverRequested' && 'primaryIsOff' in data)) return true;
     if (events.some(({ type }) => type === 'StepFailed')) continue;
     const { name } = memberOf(open.cluster, nodeId);
     const advice = `Bring it back, or switch it off and run ./holdfast clusters fail-over ${open.cluster.name} --primary-is-off --allow-data-loss`;
