@@ -9,6 +9,8 @@ export interface SourceLink {
    * `broken`: it receives or applies nothing for any other reason, also as a primary.
    */
   readonly link: 'streaming' | 'waiting' | 'stopped' | 'broken';
+  /** The host from which it replicates, or tries to. */
+  readonly upstreamHost: string | undefined;
   /** What it would have if it took over now, applied or not. `LagGauge.hasReached` compares it with the source's position. */
   readonly received: LogPosition;
   /** By the server's own account, it has every commit until this time. Absent if it cannot tell. RFC 3339 UTC. */

@@ -37,6 +37,7 @@ interface Recovery extends Record<string, unknown> {
   readonly isStreaming: boolean;
   readonly isDelaying: boolean;
   readonly target: string;
+  readonly upstreamHost: string | null;
   readonly replayed: string;
   readonly received: string;
   readonly lastCommitMs: number | null;
@@ -51,6 +52,7 @@ const RECOVERY = `
          ${IS_STREAMING} as "isStreaming",
          exists (select from pg_stat_activity where backend_type = 'startup' and wait_event = 'RecoveryApplyDelay') as "isDelaying",
          current_setting('recovery_target_time') as target,
+         coalesce((select sender_host from pg_stat_wal_receiver), substring(current_setting('primary_conninfo') from $$^host='?([^ ']+)$$)) as "upstreamHost",
          replayed::text, coalesce(pg_last_wal_receive_lsn(), '0/0')::text as received,
          floor(extract(epoch from pg_last_xact_replay_timestamp()) * 1000)::float8 as "lastCommitMs"
   from (select pg_is_in_recovery() as replica, coalesce(pg_last_wal_replay_lsn(), '0/0') as replayed) as self`;
@@ -74,6 +76,7 @@ const linkReader = (): ((session: Session) => Promise<SourceLink>) => {
     return {
       reachable: true,
       link,
+      upstreamHost: now.upstreamHost ?? undefined,
       received: link !== 'stopped' && compareLsn(now.received, now.replayed) > 0 ? now.received : now.replayed,
       ...(now.isReplica && now.lastCommitMs !== null && { hasAllUntil: new Date(now.lastCommitMs).toISOString() }),
       ...(link === 'broken' && now.isPaused && { problem: 'replay is paused' }),

@@ -45,7 +45,7 @@ const ROUNDING_SECONDS = 2;
  * and afterwards it overlooks what was still queued at the source.
  */
 const linkIn = (info: Info): SourceLink => {
-  const { role, linkUp, hasLinked, linkDownSeconds, time, syncing, loading } = stateIn(info);
+  const { role, linkUp, hasLinked, linkDownSeconds, time, syncing, loading, upstream } = stateIn(info);
   const silentSeconds = linkUp ? Number(info.get('master_last_io_seconds_ago')) : linkDownSeconds + SILENCE_SECONDS_MAX;
   const canTell = role === 'replica' && hasLinked && !loading && silentSeconds >= ROUNDING_SECONDS;
   const isStreaming = linkUp && !loading;
@@ -53,6 +53,7 @@ const linkIn = (info: Info): SourceLink => {
   return {
     reachable: true,
     link: isStreaming ? 'streaming' : 'broken',
+    upstreamHost: upstream?.host,
     received: historiesIn(info).join(','),
     ...(canTell && { hasAllUntil: new Date((time - silentSeconds - ROUNDING_SECONDS) * 1000).toISOString() }),
     ...(!isStreaming && { problem }),

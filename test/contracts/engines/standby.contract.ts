@@ -48,7 +48,7 @@ export const standbyContract = (makeHarness: () => Promise<StandbyHarness>, { ca
     expect(await follow()).toBe('follows');
     await writeRows(harness, source, [4]);
     await hasReceivedAll();
-    expect((await look()).link).toBe('streaming');
+    expect(await look()).toMatchObject({ link: 'streaming', upstreamHost: source.machine.addresses.peers });
     await holdsSoon(async () => expect(await rowsOn(node)).toEqual([1, 2, 3, 4]));
     await expect(writeRows(harness, node, [99])).rejects.toThrow();
   });
@@ -57,7 +57,7 @@ export const standbyContract = (makeHarness: () => Promise<StandbyHarness>, { ca
     const { engine, credentials } = harness;
     await switchOver(replica, []);
     await engine.halt(source);
-    await holdsSoon(async () => expect((await look()).link).toBe('broken'), PATIENCE_MS);
+    await holdsSoon(async () => expect(await look()).toMatchObject({ link: 'broken', upstreamHost: source.machine.addresses.peers }), PATIENCE_MS);
     [source, replica] = [replica, source];
     await engine.rejoinAsReplica(replica, source, credentials, never());
     await writeRows(harness, source, [5]);

@@ -54,6 +54,7 @@ const linkOf = (server: Server): SourceLink => {
   const lastAt = server.role === 'replica' ? lastCommitBefore(server, appliedUntil(server)) : 0;
   return {
     reachable: true,
+    upstreamHost: server.upstream?.host.address,
     ...(stop === -1 ? { link: isStreaming(server) ? 'streaming' : 'broken', received: positionOf(server) } : { link: 'stopped', received: `${stop}/0` }),
     ...(lastAt > 0 && { hasAllUntil: new Date(lastAt).toISOString() }),
   };

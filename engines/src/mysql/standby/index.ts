@@ -33,8 +33,9 @@ const QUEUED = `SELECT GTID_SUBTRACT(CONCAT(@@global.gtid_executed, ',', RECEIVE
 
 const readLink = async (session: Session): Promise<SourceLink> => {
   const now = await readApplier(session);
-  if (now === undefined) return { reachable: true, link: 'broken', received: (await readState(session)).position, problem: 'it has no upstream' };
-  const seen = { reachable: true, ...judge(now) } as const;
+  if (now === undefined)
+    return { reachable: true, link: 'broken', upstreamHost: undefined, received: (await readState(session)).position, problem: 'it has no upstream' };
+  const seen = { reachable: true, upstreamHost: now.host, ...judge(now) } as const;
   if (now.delaySeconds >= PAUSED_SECONDS || now.hasStop || now.applyError !== 0) return { ...seen, received: now.position };
   if (session.dialect.software === 'mariadb') return { ...seen, received: now.hasBacklog ? now.received : now.position };
   const [queued] = await session.query(QUEUED);

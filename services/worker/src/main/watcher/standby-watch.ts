@@ -1,5 +1,6 @@
 import { findDriver, findSource, sourceVersionOf } from '@holdfast/activities';
 import {
+  clientAddressOf,
   judgeStandbyNode,
   knowsLink,
   linkOf,
@@ -54,6 +55,8 @@ export class StandbyWatch {
   private marks: Mark[] = [];
   private source: Kept<Omit<Watched, 'address'>> | undefined;
   private sourceVersion: string | undefined;
+  private sourceNodes: readonly { readonly host: string; readonly isPrimary: boolean }[] = [];
+  private primaryId: string | undefined;
   private asking: Promise<void> | undefined;
   private readonly links = new Map<string, Kept<NodeProbe<SourceLink | { readonly reachable: false }>>>();
   private readonly progress = new Map<string, Progress>();
@@ -105,13 +108,15 @@ export class StandbyWatch {
     if (cluster.standby?.unfollowedIds?.includes(id) === true) return 0;
     if (seen === undefined) return known?.untilMs ?? storedMs;
     const isReached = ({ position }: Mark): boolean => hasReached?.(seen.received, position) === true;
-    // A fenced node has commits of its own. A wrong clock must not hide the lag for good.
-    const isOwn = status === 'fenced';
+    // A fenced node has commits of its own, and one that still follows a former source may get that site's.
+    const upstream = this.sourceNodes.find(({ host }) => host === seen.upstreamHost);
+    const isOwn = status === 'fenced' || upstream === undefined;
+    // A wrong clock must not hide the lag for good.
     const claimedMs = Date.parse(seen.hasAllUntil ?? '');
     const ownMs = !isOwn && claimedMs <= this.parts.clock.now().getTime() ? claimedMs : 0;
     const before = known ?? { untilMs: ownMs || storedMs };
     const kept: Progress = before.mark === undefined || isReached(before.mark) ? before : { untilMs: 0 };
-    const mark = (seen.link === 'streaming' ? this.marks.findLast(isReached) : undefined) ?? kept.mark;
+    const mark = (seen.link === 'streaming' && upstream?.isPrimary === true ? this.marks.findLast(isReached) : undefined) ?? kept.mark;
     const untilMs = Math.max(kept.untilMs, mark?.atMs ?? 0, ownMs);
     this.progress.set(id, { untilMs, mark });
     return untilMs;
@@ -123,6 +128,10 @@ export class StandbyWatch {
     try {
       const source = await findSource(this.parts.store, cluster);
       const primary = source?.status === 'running' ? primaryOf(source) : undefined;
+      const served = source?.nodes.filter(({ address }) => address !== undefined) ?? [];
+      // What a former primary wrote last may never arrive.
+      if (primary?.id !== this.primaryId) [this.primaryId, this.marks] = [primary?.id, []];
+      this.sourceNodes = served.map((node) => ({ host: clientAddressOf(source as ExistingCluster, node), isPrimary: node === primary }));
       const seen = source && primary && (await (await this.probeOfSource(source, primary)).look(primary));
       // A source that still admits a removed node counts as changed, so that a repair tells it.
       const suffix = source && knowsLink(source, linkOf(cluster)) ? '' : ' unlinked';
@@ -140,8 +149,6 @@ export class StandbyWatch {
     const key = `${trustVersionOf(source)} ${primary.address}:${primary.port}`;
     if (this.source?.key === key) return this.source.probe;
     this.source?.probe.close();
-    // What a former primary wrote last may never arrive.
-    this.marks = [];
     this.source = { key, probe: await probeNode(this.parts, source, primary, () => undefined) };
     return this.source.probe;
   }
