@@ -8,6 +8,7 @@ export const PUBLISHED_RUNS: Readonly<Record<string, number>> = {
   upgrade: 10,
   'backup-peers': 1,
   'archive-peers': 1,
+  'backup-kafka': 1,
   'backup-memory': 1,
   'archive-check': 1,
   failover: 1,
