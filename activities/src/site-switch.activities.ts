@@ -202,7 +202,7 @@ export class SiteSwitchActivities implements SwitchCalls {
     return allTold(await pointName(drivers, { cluster }));
   }
 
-  /** The proxy would keep clients waiting for the stopped primary. A replica's refusal sends them to the other site at once. The switch does not wait for this. */
+  /** The proxy would keep clients waiting for the stopped primary. A replica's refusal sends them to the other site at once. Not awaited. */
   #turnWritersAway(source: OpenCluster): void {
     const [{ log }, [replicaId]] = [Context.current(), source.cluster.endpoint?.readOnlyNodeIds ?? []];
     if (replicaId === undefined) return;
