@@ -164,11 +164,11 @@ export class Life {
     };
   }
 
-  /** The users in it come through the worker, which may have just been killed. */
+  /** The users in it come through the worker, which may have just been killed. A standby's has none. */
   private async readDocument(name: string): Promise<Json> {
     for (const deadline = performance.now() + WORKER_START_MS; ; await delay(1_000)) {
       const { document } = await this.operator.get('/document', name);
-      if (!isSql(this.journey) || document.users !== undefined || performance.now() > deadline) return document;
+      if (!isSql(this.journey) || (document.users ?? document.standbyOf) !== undefined || performance.now() > deadline) return document;
     }
   }
 
