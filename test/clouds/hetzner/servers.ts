@@ -44,7 +44,9 @@ export const createServer = (project: Project, order: Order): object => {
 
   const entity = project.admit('server', order, faults.serverQuota);
   const { id } = entity;
-  const machine = project.meets('failedCreates') ? undefined : machines.create({ name: order.name, userData, privateRange: network?.ip_range });
+  const machine = project.meets('failedCreates')
+    ? undefined
+    : machines.create({ name: order.name, userData, privateRange: network?.ip_range, networkId: network?.id });
   if (machine) project.machines.set(id, machine);
   const server = project.add('server', {
     ...entity,

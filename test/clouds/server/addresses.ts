@@ -4,6 +4,7 @@ export interface MachineAddresses extends Pick<TestMachine, 'publicAddress' | 'p
   /** Counts the machines from 0. */
   readonly index: number;
   readonly privateRange: string;
+  readonly networkId: MachineOrder['networkId'];
 }
 
 export interface AddressBook {
@@ -30,12 +31,13 @@ export const addressBook = (cloud: CloudName, publicRange: string): AddressBook 
   const nextPublic = (): string => addressIn(publicRange, FIRST + publicCount++);
   return {
     nextPublic,
-    forMachine: ({ privateRange = PRIVATE_RANGE }) => {
+    forMachine: ({ privateRange = PRIVATE_RANGE, networkId }) => {
       const index = machineCount++;
       const offset = FIRST + 2 * index;
       return {
         index,
         privateRange,
+        networkId,
         publicAddress: nextPublic(),
         privateAddress: addressIn(privateRange, offset),
         privateMac: [0x86, 0, ...bytesOf(offset)].map((byte) => byte.toString(16).padStart(2, '0')).join(':'),

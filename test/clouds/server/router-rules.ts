@@ -42,9 +42,10 @@ const arriving = ({ cloud, machines }: Topology, machine: Attachment): string[] 
   ];
 };
 
-const forwarded = ({ gateway, publicRange }: Topology, machine: Attachment): string[] => {
+const forwarded = ({ gateway, publicRange, machines }: Topology, machine: Attachment): string[] => {
   const [from, to] = [`iifname ${linksOf(machine)}`, `oifname ${linksOf(machine)}`];
   if (machine.isCutOff || !machine.isOn) return [`${from} drop`, `${to} drop`];
+  const peers = machines.filter(({ networkId }) => networkId === machine.networkId);
   const own = setOf([machine.publicAddress, ...machine.floating]);
   const closed = (protocol: string, ports: readonly number[]) => `ct state new ip daddr ${own} ${protocol} dport != ${setOf([0, ...ports])} drop`;
   return [
@@ -54,9 +55,9 @@ const forwarded = ({ gateway, publicRange }: Topology, machine: Attachment): str
     // The route of a floating address stays when it is unassigned.
     `${to} ip daddr ${publicRange} ip daddr != ${own} drop`,
     // Stricter than a real cloud, so that a node that uses a peer's public address fails.
-    `iifname != ${UPLINK} ct state new ip daddr ${machine.publicAddress} drop`,
+    ...peers.map((peer) => `iifname ${linksOf(peer)} ct state new ip daddr ${machine.publicAddress} drop`),
     ...(machine.firewall?.tcpFrom ?? []).flatMap(({ ports, sources }) =>
-      sources.map((source) => `iifname ${UPLINK} ip saddr ${source} ip daddr ${own} tcp dport ${setOf(ports)} accept`),
+      sources.map((source) => `ip saddr ${source} ip daddr ${own} tcp dport ${setOf(ports)} accept`),
     ),
     ...(machine.firewall ? [closed('tcp', machine.firewall.tcp), closed('udp', machine.firewall.udp)] : []),
   ];

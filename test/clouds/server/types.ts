@@ -31,6 +31,8 @@ export interface MachineOrder {
   readonly userData: string;
   /** The private address is taken from it, and its first address is the gateway. Such as `10.0.0.0/16`. */
   readonly privateRange?: string;
+  /** Only machines of different private networks reach each other's public addresses. */
+  readonly networkId?: number;
 }
 
 /** What stands behind a front, wired as that cloud wires it: containers, or mere records for tests of the API alone. */
