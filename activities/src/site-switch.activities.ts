@@ -5,6 +5,7 @@ import {
   decideHold,
   decideRelease,
   decideUnlink,
+  hasReachedStop,
   hasServed,
   linkOf,
   PROMOTION_LAG_BYTES_MAX,
@@ -39,6 +40,7 @@ const CATCH_UP_MS = 10_000;
 /** A site that answers is stopped within this time. Clients wait meanwhile. */
 const STOP_FORMER_MS = 3_000;
 const WARM_UP_MS = 1_000;
+const REACHING_STOP = { timeoutMs: 30_000, intervalMs: 500 };
 const PREFLIGHT = { timeoutMs: 3_000, intervalMs: 200 };
 
 type SwitchCalls = Omit<StandbyActivities, 'joinSource' | 'releaseSource' | 'leaveSource' | 'fenceSite' | 'followSource' | 'setReplay'>;
@@ -55,6 +57,7 @@ export class SiteSwitchActivities implements SwitchCalls {
     const open = { ...standby, engine: (await openOther(this.clusters, standby.cluster)).engine };
     const credentials = await this.clusters.credentials(context);
     if (takeOver.how === 'planned') return { nodeId: (await this.#preparePlanned(context, open, credentials)).machine.id };
+    if (takeOver.how === 'detached') await this.#requireStopReached(open.cluster);
     const { node, loss } = await chooseSuccessor(open, credentials, await this.watches.kept(open.cluster.id));
     const nodeId = node.machine.id;
     if (takeOver.how !== 'forced' || takeOver.lostSince === '') return { nodeId };
@@ -211,6 +214,17 @@ export class SiteSwitchActivities implements SwitchCalls {
 
   #other(context: StepContext, clusterId: string): Promise<ExistingCluster> {
     return this.clusters.ledger.current({ ...context, clusterId }) as Promise<ExistingCluster>;
+  }
+
+  /** A forced switch states what it lacks instead. */
+  async #requireStopReached(cluster: ExistingCluster): Promise<void> {
+    const { stopAt, stoppedIds = [] } = standbyOf(cluster);
+    if (stopAt === undefined) return;
+    const sentence = `${cluster.name} has not received every commit before ${stopAt} yet. See ./holdfast clusters show ${cluster.name}.`;
+    await untilContent(async () => {
+      const readings = (await this.watches.kept(cluster.id)).filter(({ nodeId, condition }) => stoppedIds.includes(nodeId) && condition !== 'unreachable');
+      return readings.some((reading) => hasReachedStop(cluster, reading)) ? undefined : new ConditionNotMet('standby-behind', sentence, undefined, true);
+    }, REACHING_STOP);
   }
 
   async #preparePlanned(context: StepContext, open: OpenCluster, credentials: EngineCredentials): Promise<EngineNode> {

@@ -10,7 +10,7 @@ import { answeringOf } from './lib/nodes/answering.js';
 import { restartIfNeeded } from './lib/nodes/restarts.js';
 import type { Certifier } from './lib/security/certifier.js';
 import { problemsOn } from './lib/security/password-changes.js';
-import { followNode, sentenceFor } from './lib/standby/follow-node.js';
+import { followNode, reachStop, sentenceFor } from './lib/standby/follow-node.js';
 import {
   applyPasswords,
   beginFollowingPasswords,
@@ -149,6 +149,8 @@ export class FollowingActivities implements FollowingCalls {
     }
     const stopped = replay.stopAt !== undefined && { stoppedIds: doneIds.sort() };
     await this.clusters.ledger.record(context, [{ type: 'StandbyReplayChanged', data: { clusterId: cluster.id, ...replay, ...stopped } }]);
+    const isPrompt = (replay.delayMs ?? replay.stopAt) === undefined;
+    if (isPrompt && cluster.parameters !== undefined) await this.clusters.ledger.requestRepair(context, 'a delay overrides some parameters');
     if (problems.length === 0) return undefined;
     await this.clusters.ledger.requestRepair(context, 'a node has missed a change of the delay');
     return allTold(...problems, stopped ? 'Only the other nodes have stopped, and only they can take over.' : undefined);
@@ -181,14 +183,14 @@ export class FollowingActivities implements FollowingCalls {
     return problemsOn(open, open.cluster.nodes.filter(hasServed), (node) => partOf(open, 'extensions').install(node, added, credentials));
   }
 
-  /** Starts the servers, and stops the replay of those that have missed the stop. One that is past it cannot take over. */
+  /** Lets the servers reach the stop, and stops the replay of those that have missed the stop. One that is past it cannot take over. */
   async #keepStopped(context: StepContext, open: OpenCluster): Promise<string[]> {
     const [{ cluster }, { ledger }, credentials] = [open, this.clusters, await this.clusters.credentials(context)];
     const [replay, { stoppedIds = [] }] = [replayOf(standbyOf(cluster)), standbyOf(cluster)];
     const active = cluster.nodes.filter(({ status }) => status === 'active');
     const outcomes = new Map<string, string | undefined>();
     const problems = await problemsOn(open, active, async (node) => {
-      if (stoppedIds.includes(node.machine.id)) return replicated(open).start(node, credentials);
+      if (stoppedIds.includes(node.machine.id)) return reachStop(this.clusters, this.ports, context, open, node);
       outcomes.set(node.machine.id, await partOf(open, 'standby').setReplay?.({ ...node, standby: replay }, credentials));
       if (outcomes.get(node.machine.id) === 'too-late') throw alreadyApplied(node.name);
     });

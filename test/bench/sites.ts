@@ -92,7 +92,9 @@ const switchForced = async (scene: TwoSites, runs: number, say: Say): Promise<Fi
       .filter(([id]) => !kept.has(Number(id)));
     if (lost.length === 0) throw new Error('The lost site took no write after the cut, so the stated loss was not checked.');
     unstated.push(...lost.filter(([, atMs]) => Number(atMs) <= statedMs));
-    say(`forced switch: ${times.at(-1)?.toFixed(0)} ms; ${lost.length} writes lost, the first ${(Number(lost[0][1]) - statedMs).toFixed(0)} ms after the stated time`);
+    say(
+      `forced switch: ${times.at(-1)?.toFixed(0)} ms; ${lost.length} writes lost, the first ${(Number(lost[0][1]) - statedMs).toFixed(0)} ms after the stated time`,
+    );
   }
   const what = 'forced switch: from the confirmation to the first write';
   return [...timesOf(what, times, FORCED_MS_MAX, 10_000), none('forced switch: lost writes from before the stated time', unstated.length, runs)];

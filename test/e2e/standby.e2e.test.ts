@@ -123,7 +123,11 @@ it('switches there and back under a client that knows both sites, and loses noth
 if (IS_SQL) {
   it('stops a delayed standby just before a mistake, and detaches it there', async () => {
     await succeeds('standbys create east --name late --nodes 1 --delay 1h');
-    await on('east', (rows) => rows.write(7));
+    // It then still follows the former primary, and PostgreSQL does not connect again before its delay has passed.
+    await on('east', (rows) => rows.write(70));
+    const [replica] = replicasOf(await readCluster(stack, 'east'));
+    await succeeds(`nodes promote ${replica?.name} --confirm ${replica?.name}`);
+    await holdsSoon(() => on('east', (rows) => rows.write(7)), SOON_MS);
     await sleep(1_100);
     const stopAt = new Date(Math.floor(Date.now() / 1000) * 1000).toISOString();
     await on('east', (rows) => rows.write(8));
@@ -133,7 +137,7 @@ if (IS_SQL) {
     await holdsSoon(async () => expect(await idsOn('late')).toContain(7), SOON_MS);
     await succeeds('standbys detach late --confirm late');
     await on('late', (rows) => rows.write(100));
-    expect((await idsOn('late')).slice(-2)).toEqual([7, 100]);
+    expect((await idsOn('late')).filter((id) => [7, 8, 70, 100].includes(id))).toEqual([7, 70, 100]);
     expect((await readCluster(stack, 'east')).standbys?.map(({ name }) => name)).toEqual(['west']);
     await succeeds('clusters delete late --no-backup --confirm late');
   });

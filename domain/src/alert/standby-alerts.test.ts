@@ -35,6 +35,8 @@ it('raises one alert with the loss when no node receives, and advises by the cau
     { rule: 'standby-behind', measure: { value: 400, limit: 60 }, advice: expect.stringContaining('--force') },
   ]);
   expect(alertsOf([BEHIND, BEHIND])).toMatchObject([{ rule: 'standby-behind', advice: expect.stringContaining('network') }]);
+  const delayed = { cluster: { ...cluster, standby: { ...STANDBY, delayMs: 1_000 } } };
+  expect(alertsOf([BEHIND, BEHIND], delayed)).toMatchObject([{ advice: expect.stringContaining('a delayed PostgreSQL') }]);
   expect(alertsOf([{ standby: {} }, { standby: {} }])).toMatchObject([{ evidence: expect.stringContaining('unknown') }]);
 });
 

@@ -45,14 +45,17 @@ const behindOf = ({ cluster, source, readings, settings, now }: Subject, standby
       ...{ cause: 'standby-behind', rule: 'standby-behind', title: `it is behind ${standby.sourceName}` },
       evidence: broken === undefined ? detail : `${detail} ${broken.evidence}`,
       ...(value !== undefined && { measure: { value, limit, unit: 's' } }),
-      advice:
-        broken === undefined ? 'Check the network between the sites, the standby’s disks, and for a burst of writes.' : adviceForStandby(cluster, standby),
+      advice: broken === undefined ? adviceWhileLinked(standby) : adviceForStandby(cluster, standby),
       command: `./holdfast standbys list ${standby.sourceName}`,
       // A stopped source gets no writes. Nodes that are down or unwatched raise their own alert.
       onlyHolds: isSourceAtRest || readings.lostAt !== undefined || own.length === 0,
     },
   ];
 };
+
+const adviceWhileLinked = ({ delayMs }: Standby): string =>
+  'Check the network between the sites, the standby’s disks, and for a burst of writes.' +
+  (delayMs === undefined ? '' : ' After a break of its link, a delayed PostgreSQL receives again only once it has applied all that it has.');
 
 /** Leaves to the rules above what is wrong with the site. A broken link is a node's own fault only while another node has one that works. */
 export const withoutSiteTroubles = ({ standby }: Pick<ExistingCluster, 'standby'>, readings: readonly NodeReading[]): readonly NodeReading[] => {

@@ -2,7 +2,7 @@ import { existing, node, servingCluster, STANDBY } from '../cluster/cluster.test
 import type { NodeCondition, NodeReading } from '../health/node-reading.js';
 import type { SourceLink } from '../ports/standby.js';
 import { healthOfCluster, needsRepair } from '../rules-with-specs.test-support.js';
-import { judgeStandbyNode, lossOf, needsStandbyRepair } from './standby-health.js';
+import { hasReachedStop, judgeStandbyNode, lossOf, needsStandbyRepair } from './standby-health.js';
 import type { Standby } from './standby.shape.js';
 import { AT, event, HELD, servingStandby } from './standby.test-support.js';
 
@@ -66,6 +66,7 @@ describe('a standby', () => {
     ['whose first machine is lost', true, [reading(1, 'unreachable', 5), reading(2, 'healthy', 0)]],
     ['whose first machine is lost, and that has no other server', false, [reading(1, 'unreachable', 5), reading(2, 'unreachable', 0, down)]],
     ['that is stopped, and whose source has changed', false, [reading(1, 'healthy', 99, seen)], { stopAt: AT, followed: 'b' }],
+    ['that has not reached its stop, and whose link stays broken', true, [reading(2, 'replication-broken', 30, seen)], { stopAt: AT }],
     ['that is stopped, and whose server stays down', true, [reading(2, 'unreachable', 30, down)], { stopAt: AT }],
   ])('%s needs a repair: %s', (_, expected, readings, standby = {}) => expect(needs(readings, standby)).toBe(expected));
   it('needs one for a fenced node, and to finish a rotation', () => {
@@ -98,4 +99,14 @@ describe('the usual rules of health', () => {
     expect(needsRepair(existing(...servingStandby()), broken, new Date(AT))).toBe(false);
     expect(needsRepair(existing(...servingCluster(), HELD), [], new Date(AT))).toBe(true);
   });
+});
+
+it.each([
+  [{ stopAt: AT }, { isStopped: true }, true],
+  [{ stopAt: AT }, { isCurrent: true }, true],
+  [{ stopAt: AT }, { hasAllUntil: AT }, true],
+  [{ stopAt: AT }, {}, false],
+  [{}, { isCurrent: true }, false],
+])('a standby with %j and a node with %j has reached its stop: %s', (standby, seen, expected) => {
+  expect(hasReachedStop(existing(...servingStandby(standby)), reading(1, 'healthy', 0, { standby: seen }))).toBe(expected);
 });

@@ -31,6 +31,12 @@ export const lossOf = ({ standby, nodes }: Pick<ClusterShape, 'standby' | 'nodes
   return { is: 'since', since: standby?.stopAt !== undefined && standby.stopAt < since ? standby.stopAt : since };
 };
 
+/** Whether the node has received every commit before the stop. False without a stop. */
+export const hasReachedStop = ({ standby }: Pick<ClusterShape, 'standby'>, reading: NodeReading): boolean => {
+  const [{ stopAt }, { isStopped, isCurrent, hasAllUntil = '' }] = [{ ...standby }, { ...reading.standby }];
+  return stopAt !== undefined && ((isStopped ?? isCurrent) === true || hasAllUntil >= stopAt);
+};
+
 /** A link that breaks for a moment connects again by itself, and so does a server that has crashed. */
 const BROKEN_MS = 5_000;
 const DOWN_MS = 30_000;
@@ -53,10 +59,10 @@ export const needsStandbyRepair = (cluster: ClusterShape, readings: readonly Nod
   return inReach.some((each) => {
     const { sourceVersion } = { ...each.standby };
     if (sourceVersion === undefined) return false;
-    // A stopped standby follows nothing.
-    if (standby.stopAt !== undefined) return each.condition === 'unreachable' && lasted(each) >= DOWN_MS;
-    const isOutdated = sourceVersion !== standby.followed || unfinishedRotationId(cluster) !== undefined;
     const patienceMs = { 'replication-broken': BROKEN_MS, unreachable: DOWN_MS }[each.condition as string] ?? Infinity;
+    // A stopped standby takes nothing from its source but the log before the stop.
+    if (standby.stopAt !== undefined) return lasted(each) >= patienceMs;
+    const isOutdated = sourceVersion !== standby.followed || unfinishedRotationId(cluster) !== undefined;
     return isOutdated || each.node.status === 'fenced' || lasted(each) >= patienceMs;
   });
 };

@@ -27,13 +27,18 @@ const OPEN_CATEGORIES =
   /^(?:Autovacuum|Client Connection Defaults \/ (?:Locale and Formatting|Statement Behavior)|Connections and Authentication \/ TCP Settings|Lock Management|Query Tuning|Reporting and Logging \/ (?:What|When) to Log|Resource Usage|Statistics|Vacuuming|Write-Ahead Log \/ (?:Checkpoints|Settings))/;
 const FURTHER_OPEN_PARAMETERS =
   /^(?:max_connections|max_wal_senders|hot_standby_feedback|max_slot_wal_keep_size|max_standby_.*|track_commit_timestamp|(?:pg_stat_statements|plpgsql|timescaledb)\..*)$/;
+
+/** On a node that is behind on purpose, it would keep the source from removing dead rows. */
+export const FEEDBACK = 'hot_standby_feedback';
+export const isLate = ({ standby }: EngineNode): boolean => (standby?.delayMs ?? standby?.stopAt) !== undefined;
+
 /**
  * Applies configuration files, parameters, users and privileges to a running node, changing only what differs.
  * Everything that a reload can change is in effect on return.
  */
 export const configure = async (server: Server, node: EngineNode, settings: NodeSettings, credentials: EngineCredentials): Promise<Configured> => {
   // A reset stays recorded when the cluster changes its version.
-  const parameters = Object.entries(settings.parameters ?? {}).filter(([name, value]) => value !== null || !isOfOtherVersions(name, node.engineVersion));
+  const parameters = Object.entries({ ...settings.parameters, ...(isLate(node) && { [FEEDBACK]: null }) }).filter(([name, value]) => value !== null || !isOfOtherVersions(name, node.engineVersion));
   const forNextStart = await withSession(node, credentials.superuser, async (session) => {
     const found: string[] = [];
     await loadLibrariesOf(session, node, Object.keys(settings.parameters ?? {}));

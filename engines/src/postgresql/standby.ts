@@ -8,7 +8,7 @@ import { withKeptSession } from './kept-session.js';
 import { LAYOUT, SERVICE } from './layout.js';
 import { compareLsn } from './log-position.js';
 import { refusalIn, type Server } from './server.js';
-import { reloadAndWait } from './settings.js';
+import { FEEDBACK, isLate, reloadAndWait } from './settings.js';
 import { oneRow, withSession, type Session } from './sql.js';
 import { replayArchive } from './standby-archive.js';
 import { followUpstream } from './start.js';
@@ -113,11 +113,13 @@ const setReplay = async (server: Server, node: EngineNode, credentials: EngineCr
   const outcome = await withSession(node, credentials.superuser, async (session) => {
     const { target, isPaused } = await readRecovery(session);
     if (stopAt !== undefined) await pauseReplay(node, session);
-    if (stopAt !== undefined && ((await readRecovery(session)).lastCommitMs ?? 0) >= Date.parse(stopAt)) {
+    if (stopAt !== undefined && (await appliedUntilMs(session)) >= Date.parse(stopAt)) {
       // At a target, this would end the recovery.
       if (target === '' && !isPaused) await session.query('select pg_wal_replay_resume()');
       return 'too-late';
     }
+    // Before a stop, since the source keeps the last feedback that it has got.
+    if (isLate(node)) await session.query(`alter system reset ${FEEDBACK}`).then(() => reloadAndWait(node, session));
     const kept = (await node.machine.readFile(LAYOUT.upstreamConfig)).split(/(?<=\n)/).filter((line) => !line.startsWith('recovery_'));
     await node.machine.writeFile(LAYOUT.upstreamConfig, kept.join('') + renderReplay(node.standby), { mode: 0o600 });
     if (stopAt !== undefined || target !== '') return 'restart';
@@ -128,6 +130,12 @@ const setReplay = async (server: Server, node: EngineNode, credentials: EngineCr
   await server.stopInAnyCase(node, STOP_TIMEOUT_MS);
   await server.start(node, credentials);
   return 'set';
+};
+
+/** A server that has replayed no commit since its start has those until its checkpoint, whose time is cut to seconds. */
+const appliedUntilMs = async (session: Session): Promise<number> => {
+  const checkpoint = 'select extract(epoch from checkpoint_time)::float8 * 1000 + 999 as ms from pg_control_checkpoint()';
+  return (await readRecovery(session)).lastCommitMs ?? (await oneRow<{ ms: number }>(session, checkpoint)).ms;
 };
 
 /** A server that waits for its delay confirms no pause, but takes it before the commit. */

@@ -4,10 +4,11 @@ import type { StepContext } from '@holdfast/workflows/contracts';
 import { Context } from '@temporalio/activity';
 import { accessFor, type Ports } from '../backups/backup-jobs.js';
 import { attachForRestore } from '../backups/restore-access.js';
-import { problemOf } from '../calls/failures.js';
-import { showProgress } from '../calls/poll.js';
-import type { OpenCluster } from '../cluster/cluster-access.js';
+import { ConditionNotMet, problemOf } from '../calls/failures.js';
+import { cancellationSignal, showProgress } from '../calls/poll.js';
+import type { ClusterAccess, OpenCluster } from '../cluster/cluster-access.js';
 import { partOf, replicated } from '../cluster/engine-drivers.js';
+import { linkToSource, primaryOfSource } from './source.js';
 
 export interface NodeToFollow extends Following {
   readonly ports: Ports;
@@ -21,17 +22,31 @@ export interface NodeToFollow extends Following {
 /** Returns undefined if the node has kept all its data. */
 export const followNode = async (job: NodeToFollow): Promise<Rejoined | undefined> => {
   const { node, source, credentials, signal, from } = job;
-  const driver = partOf(from, 'standby');
-  if (!job.mustRejoin) {
-    let way = await driver.follow(job);
-    if (way === 'lacks-log' && (await replayArchive(job))) way = await driver.follow(job);
-    if (way === 'follows') return undefined;
-  }
+  if (!job.mustRejoin && (await followAsItIs(job))) return undefined;
   return replicated(from).rejoinAsReplica(node, source, credentials, signal, showProgress());
 };
 
+const followAsItIs = async (job: Omit<NodeToFollow, 'mustRejoin'>): Promise<boolean> => {
+  const driver = partOf(job.from, 'standby');
+  const way = await driver.follow(job);
+  return (way === 'lacks-log' && (await replayArchive(job)) ? await driver.follow(job) : way) === 'follows';
+};
+
+/** Starts a node of a stopped standby, and fetches the log that it lacks before the stop. A copy would have the later commits too. */
+export const reachStop = async (clusters: ClusterAccess, ports: Ports, context: StepContext, open: OpenCluster, node: EngineNode): Promise<void> => {
+  const credentials = await clusters.credentials(context);
+  await replicated(open).start(node, credentials);
+  const probe = partOf(open, 'standby').probe(node, credentials.superuser);
+  const seen = await probe.look().finally(() => probe.close());
+  if (seen.reachable && seen.link !== 'broken') return;
+  const from = await linkToSource(clusters, context, open.cluster);
+  if (await followAsItIs({ node, source: await primaryOfSource(from), credentials, signal: cancellationSignal(), ports, context, from })) return;
+  const sentence = `${node.name} cannot reach its stop, since ${from.cluster.name} no longer has the log before it. Restore a backup to that time.`;
+  throw new ConditionNotMet('standby-behind', sentence, node.name, true);
+};
+
 /** Returns false if the source archives no log. Throws if its repository is away: the node's data is worth more than a quick copy. */
-const replayArchive = async (job: NodeToFollow): Promise<boolean> => {
+const replayArchive = async (job: Omit<NodeToFollow, 'mustRejoin'>): Promise<boolean> => {
   const { node, from, ports, context } = job;
   const [driver, access] = [partOf(from, 'standby'), accessFor(ports, context, from.cluster.id)];
   const { repositories, archiveId } = await access.read();
@@ -46,8 +61,9 @@ const replayArchive = async (job: NodeToFollow): Promise<boolean> => {
   return true;
 };
 
-export const sentenceFor = ({ name }: EngineNode, { way, kept }: Rejoined): string | undefined => {
+export const sentenceFor = ({ name, standby }: EngineNode, { way, kept }: Rejoined): string | undefined => {
   if (way === 'as-is') return undefined;
   const preserved = kept?.contents === 'data' ? ` To read its former data: ./holdfast nodes inspect ${name}` : kept && ` Its former log is in ${kept.path}.`;
-  return `${name} was ${way === 'rewind' ? 'rewound' : 'copied again'}.${preserved ?? ''}`;
+  const delayed = standby?.delayMs === undefined ? '' : ', so its delay begins anew from the present data';
+  return `${name} was ${way === 'rewind' ? 'rewound' : 'copied again'}${delayed}.${preserved ?? ''}`;
 };

@@ -1,5 +1,6 @@
 // Which node of a standby takes the writes when its source cannot hand them over.
 import {
+  hasReachedStop,
   hasServed,
   lossOf,
   operationStream,
@@ -14,6 +15,7 @@ import type { StepContext } from '@holdfast/workflows/contracts';
 import { Context } from '@temporalio/activity';
 import { ConditionNotMet } from '../calls/failures.js';
 import { memberOf, nodesInReach, type ClusterAccess, type OpenCluster } from '../cluster/cluster-access.js';
+import { sameJson } from '../cluster/cluster-ledger.js';
 import { replicated } from '../cluster/engine-drivers.js';
 import { isLost } from '../failover/lost-node.js';
 import { answeringOf } from '../nodes/answering.js';
@@ -32,7 +34,7 @@ const candidatesOf = ({ nodes, standby }: ExistingCluster): string[] =>
 /** Among equals, the read-write address keeps its node. Needs the engine's own driver. */
 export const chooseSuccessor = async (open: OpenCluster, credentials: EngineCredentials, readings: readonly NodeReading[]): Promise<Successor> => {
   const { cluster } = open;
-  const { former, stopAt } = { ...cluster.standby };
+  const { former, stopAt, delayMs } = { ...cluster.standby };
   const active = candidatesOf(cluster).filter((id) => memberOf(cluster, id).status === 'active');
   const answering = await answeringOf(open, active, credentials);
   // It has taken over before, in events that a recovery of Holdfast has lost.
@@ -48,10 +50,16 @@ export const chooseSuccessor = async (open: OpenCluster, credentials: EngineCred
     if (node !== undefined && (await replicated(open).hasCompleteData(node))) return { node, loss: { is: 'since', since: former.until } };
   }
   const isFirst = ({ name }: EngineNode): number => Number(name === primaryOf(cluster)?.name);
-  const [first, ...others] = answering.map(({ node }) => node).sort((one, other) => isFirst(other) - isFirst(one));
+  // A server that is behind on purpose may not know its own position, so the watcher's readings decide.
+  const isLate = (stopAt ?? delayMs) !== undefined;
+  const hasMost = ({ machine }: EngineNode): number => {
+    const own = readings.filter(({ nodeId }) => nodeId === machine.id);
+    return isLate ? 2 * Number(own.some((reading) => hasReachedStop(cluster, reading))) + Number(sameJson(lossOf(cluster, own), loss)) : 0;
+  };
+  const [first, ...others] = answering.map(({ node }) => node).sort((one, other) => hasMost(other) - hasMost(one) || isFirst(other) - isFirst(one));
   if (first === undefined) throw new ConditionNotMet('no-replica-answers', `No server of ${cluster.name} answers. Repair it first.`, undefined, true);
   let node = first;
-  for (const other of stopAt === undefined ? others : []) if (await replicated(open).hasMore(other, node, credentials)) node = other;
+  for (const other of isLate ? [] : others) if (await replicated(open).hasMore(other, node, credentials)) node = other;
   return { node, loss };
 };
 

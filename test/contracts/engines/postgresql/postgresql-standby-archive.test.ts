@@ -54,3 +54,19 @@ it('catches up from the archive, also with a delay', async () => {
   await engine.standby.setReplay?.({ ...late, standby: {} }, credentials);
   await holdsSoon(async () => expect(await run(late, app, 'select count(*) from t')).toEqual(['9']), PATIENCE_MS);
 });
+
+it('holds no dead rows of the source back while it is delayed, and refuses a stop from before its copy', async () => {
+  const source = await scene.primary('near-1');
+  const parameters = { hot_standby_feedback: 'on' };
+  await engine.configure(source, { parameters }, credentials);
+  const stopAt = new Date().toISOString();
+  await run(source, app, 'create table t (id serial primary key)');
+  const node = { ...(await scene.replica('far-1', source)), standby: { delayMs: 3_600_000 } };
+  expect(await engine.standby.setReplay?.({ ...node, standby: { stopAt } }, credentials)).toBe('too-late');
+  const holdsRows = () => run(source, superuser, `select count(xmin) from pg_replication_slots`);
+  await holdsSoon(async () => expect(await holdsRows()).toEqual(['1']), PATIENCE_MS);
+  await engine.standby.setReplay?.(node, credentials);
+  await engine.configure(node, { parameters }, credentials);
+  expect(await run(node, superuser, 'show hot_standby_feedback')).toEqual(['off']);
+  await holdsSoon(async () => expect(await holdsRows()).toEqual(['0']), PATIENCE_MS);
+});

@@ -181,12 +181,12 @@ export const attachOthers = ({ cluster, forwardStep }: Given, chosen: Chosen): v
     // A repair does the same.
     skippable: true,
   });
-  const isStopped = cluster.standby?.stopAt !== undefined;
+  const isLate = (cluster.standby?.stopAt ?? cluster.standby?.delayMs) !== undefined;
   if (traitsOf(cluster.engine).changeCapture === undefined) return;
   forwardStep('adopt-logins', {
-    title: `${isStopped ? 'Set the present passwords of app and admin, and remove' : 'Remove'} the login for change data capture, if there is one.`,
+    title: `${isLate ? 'Set the present passwords and parameters, and remove' : 'Remove'} the login for change data capture, if there is one.`,
     deadline: '10m',
-    do: ({ engine, backups }) => (isStopped ? backups.adoptSettings() : engine.disableCapture()),
+    do: ({ engine, backups }) => (isLate ? backups.adoptSettings() : engine.disableCapture()),
     skippable: true,
   });
 };
