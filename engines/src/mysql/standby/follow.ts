@@ -16,6 +16,10 @@ import { delayFor, STOPPED_SECONDS } from './delay.js';
 import { setReplay, tooLate } from './replay.js';
 
 const CONNECT_MS = 20_000;
+/** Access denied, a TLS error, and a failed authentication plugin. Waiting would only hold up the repair that brings the source's next password or CA. */
+const REFUSALS = [1045, 2026, 2061];
+/** The I/O thread tries once a second. */
+const REFUSED_MS = 2_500;
 const POLL_MS = 20;
 
 type Outcome = Awaited<ReturnType<StandbyDriver['follow']>>;
@@ -113,7 +117,11 @@ const awaitStream = async (job: Job, goal: string, needsAll: boolean): Promise<G
     const hasMoved = now.received !== last.received || now.unappliedBytes > last.unappliedBytes;
     if (now.receiving && now.settled && (hasAll || (!needsAll && now.received !== first.received))) return {};
     [last, movedAt] = [now, hasMoved ? performance.now() : movedAt];
-    if (performance.now() - movedAt > CONNECT_MS) throw failure();
+    const idleMs = performance.now() - movedAt;
+    if (idleMs > REFUSED_MS && REFUSALS.includes(now.receiveError)) {
+      throw new ReplicaNotReady(node.name, `${source.name} refuses its login, or shows a certificate that it does not trust. ${now.problem}`);
+    }
+    if (idleMs > CONNECT_MS) throw failure();
     return undefined;
   };
   return (await waitFor(look, { timeoutMs: Infinity, intervalMs: POLL_MS, signal, onTimeout: failure })).gap;

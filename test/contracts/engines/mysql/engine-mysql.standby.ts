@@ -1,6 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { EngineNode, Replay, SourceLink } from '@holdfast/domain';
 import { ENGINE_DRIVERS } from '@holdfast/engines/drivers';
+import { CERTIFICATE_FILES } from '../../../../engines/src/kit/connection-checks.js';
 import { holdsSoon } from '../../../support/holds-soon.js';
 import { folderRepository, type TestRepository } from '../../../support/repositories.js';
 import { TEST_TIMEOUT_MS } from '../engine.contract-context.js';
@@ -60,6 +61,14 @@ const neverConfirms = async () => {
   await engine.start(member, credentials);
   await write;
   await engine.setSyncPolicy(source, { required: 0, among: [] }, credentials);
+};
+
+const namesRefusal = async () => {
+  const trusted = await node.machine.readFile(CERTIFICATE_FILES.authority);
+  await node.machine.writeFile(CERTIFICATE_FILES.authority, 'none');
+  await ask(node, 'STOP REPLICA IO_THREAD');
+  await expect(follow().finally(() => node.machine.writeFile(CERTIFICATE_FILES.authority, trusted))).rejects.toThrow('does not trust');
+  expect(await follow()).toBe('follows');
 };
 
 const keepsDelay = async (software: string) => {
@@ -192,6 +201,7 @@ export const standbys = (software: 'mysql' | 'mariadb', make: MakeEngineHarness)
     afterAll(() => harness.destroy().finally(() => store.destroy()), TEST_TIMEOUT_MS);
 
     it('confirms no commit, although it once did', neverConfirms, TEST_TIMEOUT_MS);
+    it('says that it does not trust its source, and follows once it does', namesRefusal, TEST_TIMEOUT_MS);
     it('keeps its delay through a switchover of the source, a new password and a restart', () => keepsDelay(software), TEST_TIMEOUT_MS);
     it('stops at its time after a replay that outlasts the call', stopsSlowly, TEST_TIMEOUT_MS);
     it('catches up from the archive, as far as its delay or its stop allows', () => catchesUp(software), TEST_TIMEOUT_MS);
