@@ -18,6 +18,8 @@ const offeredBy = (kind: keyof typeof SHAPES): string[] =>
   OPERATIONS.flatMap(({ name, input }) => {
     // Refused before it is planned, when its backup is chosen.
     if (kind === 'peers' && name === 'rehearse-upgrade') return [];
+    // Likewise, as `standby-not-built`.
+    if (name === 'create-standby') return [];
     try {
       return requestFor(name, SHAPES[kind], makesCluster(name) ? {} : requiredOf(input)).input.kind;
     } catch (error) {

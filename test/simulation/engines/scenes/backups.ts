@@ -125,7 +125,7 @@ export const BACKUP_SCENES: readonly Scene[] = [
   ...scenes('revert-restore', WITH_ENDPOINT, { after: RESTORED, isDone: ({ swaps }) => swaps?.length === 2 }),
   ...scenes('accept-restore', WITH_ENDPOINT, { after: RESTORED, isDone: ({ aside }) => aside === undefined }),
   ...scenes('inspect-backup', WITH_ENDPOINT, { after: ARCHIVED, fields: afterBackup, isDone: (_, { engines }) => engines.backups.shown.size > 0 }),
-  ...scenes('end-backup-inspection', ['replicas'], {
+  ...scenes('end-backup-inspection', WITH_ENDPOINT, {
     after: [...ARCHIVED, run('inspect-backup', afterBackup)],
     isDone: (_, simulation) => backupsOf(simulation).inspection === undefined,
   }),
