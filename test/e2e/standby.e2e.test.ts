@@ -137,7 +137,8 @@ if (IS_SQL) {
     await holdsSoon(async () => expect(await idsOn('late')).toContain(7), SOON_MS);
     await succeeds('standbys detach late --confirm late');
     await on('late', (rows) => rows.write(100));
-    expect((await idsOn('late')).filter((id) => [7, 8, 70, 100].includes(id))).toEqual([7, 70, 100]);
+    const kept = await idsOn('late');
+    expect([7, 8, 70, 100].filter((id) => kept.includes(id))).toEqual([7, 70, 100]);
     expect((await readCluster(stack, 'east')).standbys?.map(({ name }) => name)).toEqual(['west']);
     await succeeds('clusters delete late --no-backup --confirm late');
   });
