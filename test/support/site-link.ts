@@ -60,7 +60,7 @@ export const startSiteLink = async (containers: SshContainers): Promise<SiteLink
     return child;
   };
   const stop = async (): Promise<void> => {
-    await Promise.all(children.map((child) => child.kill('SIGKILL') && once(child, 'exit')));
+    await Promise.all(children.filter((child) => child.kill('SIGKILL')).map((child) => once(child, 'exit')));
     rmSync(folder, { recursive: true });
   };
 

@@ -7,8 +7,13 @@ import type { Standby } from './standby.shape.js';
 import { AT, event, HELD, servingStandby } from './standby.test-support.js';
 
 const ago = (seconds: number): string => new Date(Date.parse(AT) - seconds * 1_000).toISOString();
-const reading = (ordinal: number, condition: NodeCondition, seconds: number, more: Partial<NodeReading> = {}): NodeReading =>
-  ({ nodeId: node(ordinal).nodeId, condition, evidence: '', since: ago(seconds), ...more }) as NodeReading;
+const reading = (ordinal: number, condition: NodeCondition, seconds: number, more: Partial<NodeReading> = {}): NodeReading => ({
+  nodeId: node(ordinal).nodeId,
+  condition,
+  evidence: '',
+  since: ago(seconds),
+  ...more,
+});
 
 describe('a node of a standby', () => {
   const judge = (condition: NodeCondition, link?: SourceLink['link'], problem?: string) =>

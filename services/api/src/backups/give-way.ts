@@ -36,7 +36,7 @@ export class ScheduledWork {
   /** Returns true if such work has ended, so that the request must be decided again. */
   async giveWay(context: RequestContext, { cluster, request }: { readonly cluster: Cluster; readonly request: OperationRequest }): Promise<boolean> {
     if (cluster.status === 'absent') return false;
-    if (cluster.busyWith?.kind === REPAIR && operationNamed(request.kind).endsRepair?.(request.input as never) === true) {
+    if (cluster.busyWith?.kind === REPAIR && operationNamed(request.kind).endsRepair?.(request.input) === true) {
       const { operationId } = cluster.busyWith;
       const { actor } = (await this.reader.read(context, operationId)).accepted.meta;
       return actor.startsWith('system:') && this.end(context, operationId, { actor: context.actor, kind: request.kind, need: 'required' });

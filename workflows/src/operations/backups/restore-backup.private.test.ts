@@ -2,7 +2,6 @@ import { deploymentLike, NO_BACKUPS, PRIVATE_RANGES, type Backup, type DeployClu
 import { CLUSTER_ID, clusterFor, existing, servingCluster } from '../../../../domain/src/cluster/cluster.test-support.js';
 import { fixedFieldRefusals } from '../comparison/deployment.js';
 import { exportCluster } from '../comparison/index.js';
-import type { Surroundings } from '../comparison/findings.js';
 import { operationNamed, planOperation } from '../index.js';
 
 const CONTEXT = { clusterId: CLUSTER_ID, generation: 1, offer: { engineVersions: [] } };
@@ -59,6 +58,6 @@ it('takes a migration only one way, since its source cannot connect to it', () =
 it('is private in a backup’s manifest and in its document, which cannot change that', () => {
   expect(deploymentLike(PRIVATE, backup)).toMatchObject({ private: true });
   expect(exportCluster({ cluster: PRIVATE, backups: NO_BACKUPS }, {}).document).toMatchObject({ private: true });
-  const refusals = (cluster: typeof PRIVATE) => fixedFieldRefusals({ name: 'orders', private: false }, cluster, {} as Surroundings);
+  const refusals = (cluster: typeof PRIVATE) => fixedFieldRefusals({ name: 'orders', private: false }, cluster, {});
   expect([refusals(PRIVATE), refusals(PUBLIC)]).toMatchObject([[{ field: 'private', code: 'cannot-change' }], []]);
 });
