@@ -21,6 +21,8 @@ export const WHILE_LOADING: ServerParameters = {
   'retention.ms': '-1',
   'retention.bytes': '-1',
   'segment.bytes': String(GIB),
+  // Counted by the messages' own times, so years of them would make thousands of segments.
+  'segment.ms': LONG_MAX,
   'max.message.bytes': String(GIB),
   'max.decompressed.message.bytes': null,
   'message.timestamp.type': 'CreateTime',
