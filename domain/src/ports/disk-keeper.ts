@@ -14,6 +14,8 @@ export interface LogBounding extends DiskSpace, Pick<ServerSize, 'tunedFor'> {
   readonly isShort: boolean;
   /** The names of the nodes that should replicate from this server, and do not. */
   readonly absent: readonly string[];
+  /** The names of the nodes of the cluster's standbys. No log is kept for them beyond the bound: they can catch up from the archive. */
+  readonly standbyNodes: readonly string[];
 }
 
 /** Looks after the disk of an engine's node. The watcher calls it without the cluster's lock, so it never touches data. */

@@ -10,12 +10,14 @@ const END_TIMEOUT_MS = 5_000;
 /** The commands of a connection that reads the binary log, or is about to. */
 const READS_LOG = /^(?:Binlog Dump|Register)/;
 
-/** The names of Holdfast's own accounts. */
-type OwnAccounts = Readonly<Record<'superuser' | 'replication', { readonly user: string }>>;
+/** The names of Holdfast's own accounts. The replicas in `standbyNodes` count as clients. */
+type OwnAccounts = Readonly<Record<'superuser' | 'replication', { readonly user: string }>> & { readonly standbyNodes?: readonly string[] };
 
 /** Whether the account is a replica's or one that Holdfast itself connects with, as for backups and migrations. */
-const isOwn = (user: string, { superuser, replication }: OwnAccounts): boolean =>
-  [superuser.user, replication.user].includes(user) || replicaNameOf(user) !== undefined;
+const isOwn = (user: string, { superuser, replication, standbyNodes = [] }: OwnAccounts): boolean => {
+  const replica = replicaNameOf(user);
+  return replica === undefined ? [superuser.user, replication.user].includes(user) : !standbyNodes.includes(replica);
+};
 
 /** Disconnects the clients that read the binary log, and returns the result of a run of `work` before and after which none was connected. */
 export const withoutReaders = <T extends object>(session: Session, credentials: OwnAccounts, work: () => Promise<T>): Promise<T> => {

@@ -49,13 +49,15 @@ export const filesOverBound = (files: readonly LogFile[], diskFreeBytes: number)
 
 const numberOf = (name: string): number => Number.parseInt(name.slice(name.lastIndexOf('.') + 1), 10);
 
-/** The server keeps the files that a connected replica is reading. */
-const boundLog = async (dialect: Dialect, { server, superuser, machine, diskFreeBytes, absent }: LogBounding): Promise<readonly string[]> => {
+/** The server keeps the files that a connected replica is reading. A standby's node is disconnected instead. */
+const boundLog = async (dialect: Dialect, bounding: LogBounding): Promise<readonly string[]> => {
+  const { server, superuser, machine, diskFreeBytes, absent, standbyNodes } = bounding;
   const files = await logFilesOn(machine);
   const over = filesOverBound(files, diskFreeBytes);
   if (over === 0 || (await machine.metrics()).diskFreeBytes < PURGE_BYTES) return [];
   const unarchived = (await readIfThere(machine, FIRST_UNARCHIVED)) ?? '';
-  await withSession(dialect, server, superuser, (session) => purgeLogsTo(session, files[over]?.name ?? '', { superuser, replication: LOGINS.replication }));
+  const accounts = { superuser, replication: LOGINS.replication, standbyNodes };
+  await withSession(dialect, server, superuser, (session) => purgeLogsTo(session, files[over]?.name ?? '', accounts));
   const oldest = (await logFilesOn(machine))[0]?.name ?? '';
   if (oldest === files[0]?.name) return [];
   return [

@@ -8,7 +8,7 @@ import { SmallDisks } from '../../support/small-disks.js';
 import { Scene, SECOND } from '../activities/activities.harness.js';
 import { primaryLost, type Call } from '../activities/activities.stages.js';
 import { keys, store } from '../activities/activities.store.js';
-import { credentialsOf, deploy, type EngineHarness } from '../engines/engine.harness.js';
+import { credentialsOf, deploy, type EngineHarness, never } from '../engines/engine.harness.js';
 import { ask, connectTo as connectToMysql, mysqlHarness } from '../engines/mysql/engine-mysql.harness.js';
 import { connectTo, postgresqlHarness } from '../engines/postgresql/engine-postgresql.harness.js';
 import { clearRedisHarness } from '../engines/redis/engine-redis.harness.js';
@@ -88,6 +88,7 @@ describe('on a real server', () => {
     diskFreeBytes,
     isShort: true,
     absent: ['away-2'],
+    standbyNodes: [],
   });
 
   it('the WAL that PostgreSQL retains follows the disk, unless a user has set its bound', async () => {
@@ -135,6 +136,33 @@ describe('on a real server', () => {
     const losses = [expect.stringMatching(/removed before.*archived/), expect.stringMatching(/removed.*away-2/)];
     expect(await boundLog(bounding(primary, 400 * GIB, 0))).toEqual(losses);
     expect(Math.floor((await survey(primary.machine)).logBytes / (10 * MIB))).toBe(26);
+  });
+
+  it.each([
+    ['mariadb', '10.11'],
+    ['mysql', '9.7'],
+  ] as const)('%s keeps binary log for its own slow replica, but not for a slow standby', async (engine, version) => {
+    harness = mysqlHarness(engine, version, ...machinesOf(await localHarness()));
+    const { primary, replicas } = await deploy(harness, 'outrun', 2);
+    const [slow, prompt] = replicas as [EngineNode, EngineNode];
+    const { boundLog, survey } = keeperOf(engine);
+    const bound = (standbyNodes: string[]): Promise<readonly string[]> => boundLog({ ...bounding(primary, 400 * GIB, 0), absent: [], standbyNodes });
+    await ask(primary, 'CREATE TABLE app.churn (id INT PRIMARY KEY, filler LONGBLOB)');
+    const pid = Number(await slow.machine.readFile(String((await ask(slow, 'SELECT @@pid_file AS file'))[0]?.['file'])));
+    process.kill(pid, 'SIGSTOP');
+    try {
+      await ask(primary, `INSERT INTO app.churn VALUES (1, REPEAT('x', ${10 * MIB}))`);
+      for (let id = 2; id <= 17; id += 1) for (const sql of [`UPDATE app.churn SET id = ${id}`, 'FLUSH BINARY LOGS']) await ask(primary, sql);
+      await harness.engine.waitUntilCaughtUp(prompt, primary, harness.credentials, never());
+      await bound([prompt.name]);
+      expect((await survey(primary.machine)).logBytes).toBeGreaterThan(320 * MIB);
+      await bound([slow.name, prompt.name]);
+      expect((await survey(primary.machine)).logBytes).toBeLessThan(280 * MIB);
+    } finally {
+      process.kill(pid, 'SIGCONT');
+    }
+    await ask(primary, 'DELETE FROM app.churn');
+    await holdsSoon(async () => expect(await ask(prompt, 'SELECT id FROM app.churn')).toEqual([]));
   });
 
   it.each([

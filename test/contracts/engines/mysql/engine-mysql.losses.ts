@@ -42,7 +42,7 @@ const countsBytes = async () => {
 };
 
 const boundsRelayLog = async (software: string) => {
-  const node = { server: replica, machine: replica.machine, superuser, absent: [], isShort: false, diskTotalBytes: 1024 * MIB };
+  const node = { server: replica, machine: replica.machine, superuser, absent: [], standbyNodes: [], isShort: false, diskTotalBytes: 1024 * MIB };
   const bound = (diskFreeBytes: number) => ENGINE_DRIVERS[software]![0]!.disk!.boundLog!({ ...node, diskFreeBytes });
   await caughtUp();
   const reader = await connectTo(replica.machine.address, replica.port);

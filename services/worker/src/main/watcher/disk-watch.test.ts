@@ -58,6 +58,14 @@ const stoppedByDisk = async (): Promise<Scene> => {
   return scene;
 };
 
+it('names the nodes of standbys, for which no log is kept beyond the bound', async () => {
+  const scene = new Scene();
+  scene.cluster = { ...scene.cluster, standbys: [{ id: 'cl-west', name: 'west', nodeNames: ['west-1', 'west-2'], addresses: [] }] };
+  scene.freeGib[0] = 4;
+  await scene.pass(60);
+  expect(scene.bounded[0]?.standbyNodes).toEqual(['west-1', 'west-2']);
+});
+
 it('an ordinary failure costs one reading of the failed node, which nobody waits for', async () => {
   const scene = new Scene();
   await scene.pass(10);

@@ -267,7 +267,8 @@ class NodeDisk {
     const isAbsent = ({ id }: ClusterNode): boolean =>
       readings.some(({ nodeId, condition }) => nodeId === id && (condition === 'unreachable' || condition === 'replication-broken'));
     const absent = node.role === 'replica' ? [] : cluster.nodes.filter((other) => other.id !== node.id && isAbsent(other)).map(({ name }) => name);
-    const losses = await keeper.boundLog({ ...space, server, superuser, machine, absent, isShort: this.isShort, tunedFor: node.tunedFor });
+    const standbyNodes = cluster.standbys?.flatMap(({ nodeNames }) => nodeNames) ?? [];
+    const losses = await keeper.boundLog({ ...space, server, superuser, machine, absent, standbyNodes, isShort: this.isShort, tunedFor: node.tunedFor });
     if (losses.length > 0) this.dropped = { text: losses.join(' '), atMs: this.parts.nowMs() };
   }
 }
