@@ -87,6 +87,17 @@ const start = async (server: Server, node: EngineNode, credentials: EngineCreden
   });
 };
 
+/**
+ * Lets a former source ship its last, unfinished segment: its successor archives elsewhere. The time of the last write is taken before the server
+ * starts, since streaming writes that file again. Unless `isWhole`, the log has a part that the successor lacks, and is replaced.
+ */
+export const noteEndOfLog = async ({ machine }: EngineNode, isWhole: boolean): Promise<void> => {
+  if (!isWhole) return machine.removePath(`${FOLDER}/ended`);
+  const script = `[ -e "$1/leading" ] || [ -e "$1/demoted" ] || exit 0
+[ -e "$1/ended" ] || touch -r "$(ls -t "$2"/${'?'.repeat(24)} | head -n 1)" "$1/ended"`;
+  await machine.run({ argv: ['sh', '-c', script, 'sh', FOLDER, `${LAYOUT.data}/pg_wal`], timeoutMs: TOOL_TIMEOUT_MS });
+};
+
 export const removeShipper = async (node: EngineNode): Promise<void> => {
   await node.machine.removeService(SHIPPER);
   await removeWorkFolder(node, FOLDER);

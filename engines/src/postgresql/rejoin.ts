@@ -4,7 +4,7 @@ import { readIfThere, removeStalePidFiles } from '@holdfast/infra/machine-files'
 import { NoRoomForFormerData, NotEnoughDisk, ServerDidNotStart, WrongNodeState } from '../kit/node-errors.js';
 import { runWhileWriting } from '@holdfast/infra/waiting';
 import { conninfoOf } from './configuration.js';
-import { removeShipper, SLOT as ARCHIVE_SLOT } from './archiving.js';
+import { noteEndOfLog, removeShipper, SLOT as ARCHIVE_SLOT } from './archiving.js';
 import { removeUpgradeFiles } from './in-place/work-folder.js';
 import { cloneFrom, type Copy, copyBytesOf } from './copy.js';
 import { LAYOUT, majorOf, pathOn } from './layout.js';
@@ -151,6 +151,7 @@ const compareLogs = async ({ node, upstream, credentials }: Rejoin, end: bigint,
 const attempt = async (rejoin: Rejoin, way: Rejoined['way'], relation: LogRelation, memory: Memory): Promise<boolean> => {
   const { server, node, upstream, credentials, signal } = rejoin;
   await removeMigrationFiles(node);
+  if (node.standby !== undefined) await noteEndOfLog(node, way === 'as-is');
   if (way === 'rewind' && !(await rewind(rejoin, relation, memory))) return false;
   if (way === 'clone') {
     await clearForCopy(rejoin, relation, memory);

@@ -5,7 +5,9 @@ import { NodeFolder } from '../../kit/node-folder.test-support.js';
 import { BinlogArchiving, firstUnarchived } from './archiver.js';
 
 const CREDENTIALS = { superuser: { user: 'root', password: 'a' }, replication: { user: 'copy', password: 'b' } };
-const archiving = Object.assign(new BinlogArchiving({ dialect: MARIADB, program: async () => 'client' }), { grantRights: async () => undefined });
+const archiving = Object.assign(new BinlogArchiving({ dialect: MARIADB, program: async () => 'client', isRunning: async () => true }), {
+  grantRights: async () => undefined,
+});
 
 let folder: NodeFolder;
 afterEach(() => folder.remove());
@@ -107,4 +109,17 @@ it('stores the end of the log of a former primary until that succeeds, and then 
   round();
   folder.write('failing', '');
   expect([round(), round()]).toEqual([expect.arrayContaining(['8-9 data/binlog.3']), []]);
+});
+
+it('tells whether a former primary has stored the end of its log', async () => {
+  const hasRested = (): Promise<boolean> => archiving.awaitRest(node(), 0, new AbortController().signal);
+  for (const role of ['primary', 'fenced']) {
+    setRole({ role });
+    round();
+    expect(await hasRested()).toBe(false);
+  }
+  setRole({ role: 'replica' });
+  expect(await hasRested()).toBe(false);
+  round();
+  expect(await hasRested()).toBe(true);
 });

@@ -1,4 +1,5 @@
 import { createHash, randomUUID } from 'node:crypto';
+import { setTimeout as sleep } from 'node:timers/promises';
 import type { AttachedRepository, EngineCredentials, EngineNode, LogArchiving } from '@holdfast/domain';
 import { readScript, withArguments } from '@holdfast/infra/scripts';
 import { timeOn } from '../../kit/backup-workspace.js';
@@ -101,6 +102,13 @@ export class BinlogArchiving implements LogArchiving {
     if (problem !== undefined) throw new WrongNodeState(name, `its binary log could not be archived: ${problem}`);
   }
 
+  async awaitRest(node: EngineNode, timeoutMs: number, signal: AbortSignal): Promise<boolean> {
+    for (const deadline = performance.now() + timeoutMs; await node.machine.fileExists(FILES.timeline); await sleep(1_000, undefined, { signal })) {
+      if (performance.now() > deadline || !(await isRunning(node)) || !(await this.server.isRunning(node))) return false;
+    }
+    return true;
+  }
+
   async findProblem(primary: EngineNode, _credentials: EngineCredentials, archived: readonly string[]): Promise<string | undefined> {
     const { machine, name } = primary;
     if (!(await isRunning(primary))) return `The archiver on ${name} is not running.`;
@@ -134,7 +142,7 @@ export class BinlogArchiving implements LogArchiving {
 /** Runs on every member of a group, and the members agree through the repository on whose turn it is. A flush makes it this member's, if its log leaves no gap. */
 export class GroupArchiving extends BinlogArchiving {
   /** The other members have the same log, unless they were all copied in the last minutes. */
-  async awaitRest(node: EngineNode, timeoutMs: number, signal: AbortSignal): Promise<boolean> {
+  override async awaitRest(node: EngineNode, timeoutMs: number, signal: AbortSignal): Promise<boolean> {
     if (!(await isRunning(node)) || !(await node.machine.fileExists(FILES.pending))) return true;
     const timeout = AbortSignal.timeout(timeoutMs);
     try {

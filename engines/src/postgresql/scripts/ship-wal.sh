@@ -7,7 +7,7 @@
 #
 # Files: `next` is the number of the first segment that is not shipped; `problem` says why the last round failed; `marked` holds the last mark's
 # time, segment and snapshot; `flush` asks for a mark at once, and is renamed to `flushed` after the attempt. `leading` marks a primary, and becomes
-# `demoted` until that has shipped its last segments.
+# `demoted` until that has shipped its last segments. After a switch of sites, `ended` has the time of its last write.
 . ../../kit/scripts/milliseconds.sh
 cd archiving || exit
 wal=../pgdata/pg_wal size=$((16 << 20))
@@ -65,7 +65,16 @@ ship_rest() {
   find_next
   ship_histories $((own - 1))
   ship_before $((starts[own] / size))
-  rm demoted
+  [[ ! -e ended ]] || ((starts[own] % size == 0)) || ship_unfinished $((starts[own] / size))
+  rm -f demoted ended
+}
+
+# The successor's first segment has the end of this node's log, but goes to another site's repository.
+ship_unfinished() {
+  own=$((own - 1))
+  locate "$1"
+  time=$(milliseconds -r ended)
+  [[ ! -e $wal/$file ]] || push "$name-$time.wal" "$wal/$file"
 }
 
 # A new slot may begin after segments that are still there. A former primary may have shipped more than this node has received.
@@ -175,6 +184,7 @@ round() {
   fi
   if [[ $is_replica == t ]]; then follow; return; fi
   : > leading
+  rm -f ended
   state=$(numbers "select system_identifier, $current_timeline, div(pg_current_wal_flush_lsn() - '0/0', $size),
                       floor(extract(epoch from now()) * 1000), md5(pg_current_snapshot()::text) from pg_control_system()")
   read -r system timeline current now snapshot <<< "$state"

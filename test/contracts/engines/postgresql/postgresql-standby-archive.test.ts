@@ -1,4 +1,4 @@
-// A standby that was away for longer than its source keeps WAL catches up from the archive, across a switchover and without a new copy.
+// Standbys and the archive of WAL: catching up from it without a new copy, and its end at a switch of sites.
 import { jest } from '@jest/globals';
 import type { EngineNode } from '@holdfast/domain';
 import { holdsSoon } from '../../../support/holds-soon.js';
@@ -69,4 +69,40 @@ it('holds no dead rows of the source back while it is delayed, and refuses a sto
   await engine.configure(node, { parameters }, credentials);
   expect(await run(node, superuser, 'show hot_standby_feedback')).toEqual(['off']);
   await holdsSoon(async () => expect(await holdsRows()).toEqual(['0']), PATIENCE_MS);
+});
+
+it('a site that gives up the writes archives its WAL up to the switch', async () => {
+  const [former, log] = [await scene.primary('old-1'), engine.backups.log];
+  await run(former, app, 'create table t (id serial primary key)');
+  const successor = await scene.replica('new-1', former);
+  await archive(former);
+  const backup = await scene.take(former);
+  await log?.flush(former, credentials, never());
+  await run(former, app, 'insert into t default values');
+  await run(former, superuser, 'select pg_switch_wal()');
+  await run(former, app, 'insert into t default values');
+  const beforeLast = new Date().toISOString();
+  await run(former, superuser, 'select pg_sleep(0.02)');
+  await run(former, app, 'insert into t default values');
+  const afterLast = new Date().toISOString();
+  await run(former, superuser, 'select pg_sleep(0.02)');
+  await engine.waitForPosition(successor, await engine.fence(former, credentials, PATIENCE_MS), credentials, PATIENCE_MS);
+  await engine.promote(successor, credentials);
+  const promotedMs = Date.now();
+  await run(successor, app, 'insert into t default values');
+
+  expect(await engine.rejoinAsReplica({ ...former, standby: {} }, successor, credentials, never())).toMatchObject({ way: 'as-is' });
+  expect(await log?.awaitRest?.(former, 60_000, never())).toBe(true);
+  const untilMs = Date.parse(log?.restorableUntil(backup, await scene.store.repository.list('log/')) ?? '');
+  expect(untilMs).toBeGreaterThanOrEqual(Date.parse(afterLast));
+  expect(untilMs).toBeLessThanOrEqual(promotedMs);
+  for (const [at, count] of [
+    [beforeLast, '2'],
+    [afterLast, '3'],
+  ] as const) {
+    const node = await scene.installed(`restored-${count}`);
+    await scene.restore(node, backup, { at, credentials });
+    await engine.startAsPrimary(node, credentials);
+    expect(await run(node, app, 'select count(*) from t')).toEqual([count]);
+  }
 });
