@@ -13,7 +13,7 @@ import {
   type RetentionPolicy,
   type Standby,
 } from '@holdfast/domain';
-import { ENGINES, specOf } from '@holdfast/engines/specs';
+import { ENGINES, specOf, traitsOf } from '@holdfast/engines/specs';
 import { operation, type RunbookGiven } from '../../lib/operation.js';
 import { invalid, namesOf } from '../../lib/plan-operation.js';
 import { deploymentOf, RESTORE_INPUT } from '../backups/restore-backup.js';
@@ -132,6 +132,9 @@ export const createStandby = operation<typeof INPUT, Input>({
         ...(input.sourceHasSecond ? [`It does not get the second repository of ${sourceName}: run ./holdfast backups configure-second ${cluster.name}.`] : []),
         `Each of its nodes receives the whole log from ${sourceName}, so its traffic between the sites grows with their number.`,
         `While it exists, ${sourceName} cannot be upgraded to another major version, restored in place, released or deleted.`,
+        ...(isSync === true && traitsOf(cluster.engine).standby === 'immediate'
+          ? [`Its nodes count for min-replicas-to-write and WAIT at ${sourceName}, although no failover chooses them. Add ${made.length} to WAIT.`]
+          : []),
         ...(isSync === true && made.length === 1 ? [`With one node, it would not be synchronous after a switch, as ${sourceName} is.`] : []),
       ],
     };

@@ -27,6 +27,18 @@ it.each([
   expect(operationNamed('create-standby').withBackups!({ name: 'west', ...input }, subjectOf(existing(...history))).refusal?.code).toBe(code);
 });
 
+it.each([
+  [true, { engine: 'valkey', version: '9', replication: 'sync' }],
+  [false, { engine: 'valkey', version: '9', replication: 'async' }],
+  [false, { replication: 'sync' }],
+] as const)('a new standby warns that it counts as a synchronous replica: %s for %j', (warns, shape) => {
+  const { input } = operationNamed('create-standby').withBackups!({ name: 'west' }, subjectOf(existing(...servingCluster(shape))));
+  const context = { ...CONTEXT, offer: { engineVersions: ['18', '9'] } };
+  const result = planOperation({ status: 'absent' }, { kind: 'create-standby', input }, context);
+  expect(result).toMatchObject({ planned: true });
+  expect(JSON.stringify(result).includes('min-replicas-to-write')).toBe(warns);
+});
+
 describe('a source', () => {
   it.each(['upgrade-cluster', 'restore-in-place', 'delete-cluster', 'release-cluster', 'start-migration'])('refuses %s while it has a standby', (kind) => {
     expect(refusalOf(clusterFor(kind), kind)).toBeUndefined();
@@ -56,6 +68,10 @@ describe('a standby', () => {
     ['site-not-rejoined', [...servingCluster(), GIVEN_UP]],
   ])('takes over only by force: %s', (code, history) => {
     expect([{}, { force: true }].map((input) => refusalOf(history, 'switch-site', input)?.code)).toEqual([code, undefined]);
+  });
+  it('warns that it can restore nothing until its first backup has ended', () => {
+    const plan = planOperation(existing(...servingStandby()), { kind: 'switch-site', input: { confirm: 'orders' } }, CONTEXT);
+    expect(plan).toMatchObject({ plan: { warnings: expect.arrayContaining([expect.stringContaining('first backup')]) } });
   });
   it('states the loss of a forced switch, and refuses one that is not needed', () => {
     const forced = (standby: object) =>

@@ -97,6 +97,7 @@ export const switchSite = operation<typeof INPUT, Input>({
           : `Connections to ${sourceName} are closed. Clients must know both sites, or use the DNS name.`,
         ...(delayMs !== undefined && stopAt === undefined ? [`It applies all that it has delayed. To leave a mistake out, first stop it with --stop-at.`] : []),
         `${sourceName} becomes a standby. From then on the repositories, retention and allowlist of ${name} apply to the writes.`,
+        `The time from now until the first backup of ${name} has ended can be restored at neither site.`,
         'Back up Holdfast afterwards: its earlier backups name the wrong site.',
         ...(cluster.restricted === true ? [] : [`${name} has no allowlist.`]),
         ...(changeCapture === undefined ? [] : ['Change data capture is turned off, and its consumers need a new snapshot.']),
