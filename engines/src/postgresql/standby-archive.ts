@@ -21,13 +21,13 @@ interface SourceLog {
   readonly system: string;
   /** Oldest first. */
   readonly timelines: readonly { readonly timeline: number; readonly start: bigint }[];
-  /** The first segment that the node's slot retains. */
+  /** The first segment that the source has, and retains for the node. A refused attempt to stream can move the slot back to WAL that is gone. */
   readonly retained: number;
 }
 
 export const replayArchive = async (job: Job): Promise<void> => {
   const { node, repository, signal } = job;
-  const log = await readSourceLog(job);
+  let log = await readSourceLog(job);
   const folder = `log/${log.system}/`;
   let next = await awaitReplay(job, 0);
   while (next < log.retained) {
@@ -40,6 +40,7 @@ export const replayArchive = async (job: Job): Promise<void> => {
     // The next batch is fetched while this one is replayed.
     await awaitReplay(job, next);
     next += batch.length;
+    log = await readSourceLog(job);
   }
   // Until then it may still ask the source for an earlier segment, and be refused.
   await awaitReplay(job, next - 1);
@@ -48,10 +49,11 @@ export const replayArchive = async (job: Job): Promise<void> => {
 /** The source's history says which of the archive's timelines count. */
 const readSourceLog = ({ node, source, credentials }: Following): Promise<SourceLog> =>
   withSession(source, credentials.superuser, async (session) => {
-    const { system, file, retained } = await oneRow<{ system: string; file: string; retained: string }>(
+    const { system, file, retained, oldest } = await oneRow<Record<'system' | 'file' | 'retained' | 'oldest', string>>(
       session,
       `select system_identifier::text as system, pg_walfile_name(pg_current_wal_lsn()) as file,
-              coalesce((select restart_lsn from pg_replication_slots where slot_name = $1), pg_current_wal_lsn())::text as retained
+              coalesce((select restart_lsn from pg_replication_slots where slot_name = $1), pg_current_wal_lsn())::text as retained,
+              (select min(substr(name, 9)) from pg_ls_waldir() where name ~ '^[0-9A-F]{24}$') as oldest
        from pg_control_system()`,
       [slotNameOf(node.name)],
     );
@@ -60,7 +62,8 @@ const readSourceLog = ({ node, source, credentials }: Following): Promise<Source
     const switches = timeline === 1 ? [] : parseTimelineHistory((await read()).text);
     const starts = [0n, ...switches.map(({ switchedAt }) => parseLsn(switchedAt))];
     const timelines = [...switches.map((each) => each.timeline), timeline].map((number, at) => ({ timeline: number, start: starts[at] ?? 0n }));
-    return { system, timelines, retained: segmentOf(parseLsn(retained)) };
+    const oldestLsn = (BigInt(`0x${oldest.slice(0, 8)}`) << 32n) + BigInt(`0x${oldest.slice(8)}`) * BigInt(SEGMENT_BYTES);
+    return { system, timelines, retained: Math.max(segmentOf(parseLsn(retained)), segmentOf(oldestLsn)) };
   });
 
 /** The segments from `first` on, up to a gap. See archived-log.ts for their names. */
