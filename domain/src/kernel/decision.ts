@@ -39,6 +39,9 @@ export const refuse = <Code extends string>(
   refusal: extra === undefined ? { kind, code, detail } : { kind, code, detail, extra },
 });
 
+/** The state forbids it now. */
+export const conflict = (code: string, detail: string): Refusal => ({ kind: 'conflict', code, detail });
+
 /** Marks the branch that the compiler proves unreachable; reaching it at run time is a bug. */
 export const never = (value: never): never => {
   throw new Error(`Unhandled case: ${JSON.stringify(value)}`);

@@ -4,7 +4,7 @@ import type { ClusterShape } from '../cluster/cluster.shape.js';
 import type { ExistingCluster } from '../cluster/cluster.state.js';
 import { loginsFor } from '../cluster/inheritance.js';
 import { NOT_WITH_STANDBYS } from '../cluster/operation.decide.js';
-import { accept, refuse, type Decision, type Refusal } from '../kernel/decision.js';
+import { accept, conflict, refuse, type Decision, type Refusal } from '../kernel/decision.js';
 import { writerOf } from '../migration/migration.state.js';
 import type { LinkedStandby } from './standby.shape.js';
 import type { FollowedSettings, SiteHold, SourceEvent } from './standby.state.js';
@@ -15,7 +15,6 @@ export const STANDBYS_MAX = 4;
 /** Why the cluster cannot get another standby now. */
 export const whyNoSource = (source: ExistingCluster): Refusal | undefined => {
   const { name, status, standby, busyWith, standbys = [] } = source;
-  const conflict = (code: string, detail: string): Refusal => refuse('conflict', code, detail).refusal;
   if (standby !== undefined) return conflict('cluster-is-standby', `Cluster ${name} is a standby itself. Create one of ${standby.sourceName} instead.`);
   if (status !== 'running') return conflict('cluster-not-running', `Cluster ${name} is ${status}, so its data cannot be copied.`);
   if ((source.aside ?? source.upgrade ?? writerOf(source)) !== undefined || NOT_WITH_STANDBYS.includes(busyWith?.kind ?? '')) {

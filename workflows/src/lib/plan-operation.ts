@@ -1,5 +1,6 @@
 import {
   clusterToPlan,
+  conflict,
   findNode,
   makesCluster,
   supplyRefusal,
@@ -156,8 +157,7 @@ export const msOf = (duration: Duration): number => Number(duration.slice(0, -1)
 
 export const namesOf = (nodes: readonly { readonly name: string }[]): string[] => nodes.map((node) => node.name);
 
-/** The state forbids it now. */
-export const conflict = (code: string, detail: string): Refusal => ({ kind: 'conflict', code, detail });
+export { conflict };
 export const notFound = (code: string, detail: string): Refusal => ({ kind: 'not-found', code, detail });
 
 /** Refuses invalid input. A single fault keeps its code; several are reported as `invalid-request`. */
