@@ -1,5 +1,5 @@
 import type {
-  BackupSubject, Caller, ClusterEvent, ClusterNode, ClusterShape, Fault, NodeReading, Offer, OperationPlan, Refusal, Setting,
+  BackupSubject, Caller, ClusterBackups, ClusterEvent, ClusterNode, ClusterShape, Fault, NodeReading, Offer, OperationPlan, Refusal, Setting,
 } from '@holdfast/domain';
 import type { PeersActivities } from '../contracts/peers-activities.js';
 import type { RehearsalActivities } from '../contracts/rehearsal-activities.js';
@@ -45,6 +45,8 @@ export interface Operation<F extends Fields = Fields, I extends object = object>
   readonly withAllowlist?: (input: InputOf<F>, allowlist: Allowlist) => Resolved<I>;
   /** As `complete`, from what the watcher sees of the route's cluster now. It may refuse. */
   readonly withReadings?: (input: InputOf<F>, cluster: ClusterShape, readings: readonly NodeReading[]) => Resolved<I>;
+  /** After `withReadings`, if the route's cluster is a standby: adds what follows from its source. `backups` are the standby's own. */
+  readonly withSource?: (input: I, source: Pick<BackupSubject, 'cluster' | 'backups'>, backups: ClusterBackups) => I;
   /** A sentence that names what the operation removes or replaces although the request does not say so. The response to the request repeats it. */
   readonly removes?: (given: Pick<Given<I>, 'cluster' | 'input'>) => string | undefined;
   /** Whether it makes nodes of a cluster that exists: the provider is asked for free machines before the plan is made. */

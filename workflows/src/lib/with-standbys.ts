@@ -1,7 +1,7 @@
-import { BACKUP, isBackupWork, makesCluster, NOT_WITH_STANDBYS, type ClusterShape, type Refusal } from '@holdfast/domain';
+import { BACKUP, conflict, isBackupWork, makesCluster, NOT_WITH_STANDBYS, type ClusterShape, type Refusal } from '@holdfast/domain';
 
 /** These concern a standby's own machines and clients. Data, users, passwords, parameters and extensions come from its source. */
-const ON_STANDBYS: readonly string[] = [
+export const ON_STANDBYS: readonly string[] = [
   ...['switch-site', 'configure-standby', 'detach-standby', 'delete-cluster', 'stop-cluster', 'start-cluster', 'repair-cluster'],
   ...['add-node', 'remove-node', 'promote-node', 'drain-node', 'undrain-node', 'reboot-node', 'set-priority', 'inspect-node', 'end-inspection'],
   ...['reboot-cluster', 'update-cluster', 'resize-cluster', 'retune-cluster', 'replace-endpoint', 'move-endpoint', 'enable-pool', 'disable-pool'],
@@ -10,11 +10,11 @@ const ON_STANDBYS: readonly string[] = [
 
 /** Refuses what a standby must leave to its source, and what would end the log that a source's standbys follow. */
 export const standbyRefusal = (kind: string, { name, standby, standbys }: ClusterShape): Refusal | undefined => {
-  const conflict = (code: string, detail: string): Refusal => ({ kind: 'conflict', code, detail });
   if (standby === undefined) {
     if (standbys === undefined || !NOT_WITH_STANDBYS.includes(kind)) return undefined;
     const names = standbys.map((each) => each.name).join(', ');
-    return conflict('has-standby', `${kind} would end the log of ${name} that ${names} follows. First delete the standby, or run ./holdfast standbys detach.`);
+    const detach = standbys.map((each) => `./holdfast standbys detach ${each.name}`).join(' and ');
+    return conflict('has-standby', `${kind} would end the log of ${name} that ${names} follows. First delete each standby, or run ${detach}`);
   }
   if (kind === 'add-node' && standby.stopAt !== undefined)
     return conflict('standby-stopped', `A new node would have later data than ${name}, which is stopped.`);

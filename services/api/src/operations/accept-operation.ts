@@ -133,7 +133,7 @@ export class OperationPlanner {
       const seen = withReadings(input, named.cluster, lostAt === undefined ? nodes : []);
       if (seen.refusal !== undefined) throw refused(seen.refusal);
       const { input: completed, needs } = seen as { input: object; needs?: NeededPermission };
-      return { request: { kind, input: completed }, needs, history: named };
+      return { request: await this.withSource(caller, { kind, input: completed }, named), needs, history: named };
     }
     if (withBackups === undefined) return { request: { kind, input }, history: named };
     const subject = typeof target === 'string' ? await this.locator.findBackups(caller, target) : target;
@@ -146,6 +146,14 @@ export class OperationPlanner {
     if (!makesCluster(kind) || history?.cluster.name !== subject.cluster.name) return { request, needs, scope, history };
     // A deleted cluster comes back under its name. The newest cluster of that name may be an earlier attempt that was undone.
     return { request, needs, scope, history, nodesBefore: Math.max(subject.cluster.nodesEverReserved, history.cluster.nodesEverReserved) };
+  }
+
+  private async withSource(caller: InProject, request: OperationRequest, { cluster }: ExistingHistory): Promise<OperationRequest> {
+    const { withSource } = operationNamed(request.kind);
+    const source = withSource && cluster.standby && (await this.locator.load(caller, cluster.standby.sourceId));
+    if (withSource === undefined || source === undefined) return request;
+    const [theirs, ours] = await Promise.all([this.locator.withBackups(source.cluster), this.locator.withBackups(cluster)]);
+    return { ...request, input: withSource(request.input, theirs, ours.backups) };
   }
 
   private async newPlace(project: string, input: DeployClusterInput, history: ExistingHistory | undefined, scope?: SupplyScope, nodesBefore?: number):

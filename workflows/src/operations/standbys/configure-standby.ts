@@ -58,10 +58,18 @@ export const configureStandby = operation({
       writes: 'none',
       dataAtRisk: isShorter ? `The state that ${cluster.name} shows now: it applies the commits that it has held back.` : 'Nothing.',
       warnings: stopAt === undefined ? [] : stopped,
-      undo: stopAt === undefined ? 'Set the former delay. What was applied stays.' : `Run ./holdfast standbys configure ${cluster.name} --resume to go on.`,
+      undo: undoOf(cluster.name, standby, input),
     };
   },
 });
+
+const undoOf = (name: string, before: Standby, { stopAt, resume }: Input): string => {
+  if (stopAt !== undefined) {
+    return `What was applied stays. ./holdfast standbys configure ${name} --resume ends the stop, and applies the later commits, including any mistake.`;
+  }
+  if (before.stopAt === undefined) return 'Set the former delay. What was applied stays.';
+  return resume === true ? 'Stop it again before it has applied the later commits. What was applied stays.' : 'Set the former delay. It stays stopped.';
+};
 
 const refuseTime = ({ stopAt }: Input, now: Date): Refusal | undefined => {
   if (stopAt === undefined || (TIME_PATTERN.test(stopAt) && Date.parse(stopAt) <= now.getTime())) return undefined;

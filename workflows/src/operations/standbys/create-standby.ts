@@ -24,7 +24,11 @@ import { endpointDemand } from '../shared/fields/endpoint-choice.js';
 import { PLACEMENT_FIELDS } from '../shared/fields/placement-fields.js';
 import { refuseWiderCopy } from '../shared/fields/stricter-copy.js';
 
-const { nodes, provider, plan, region, address, addressOn, endpoint, noBackups, allow } = RESTORE_INPUT;
+const { nodes, provider, plan, region, address, addressOn, endpoint, allow } = RESTORE_INPUT;
+const noBackups = {
+  ...RESTORE_INPUT.noBackups,
+  description: 'Schedule no backups for after a switch. By default its daily backups to the default repository begin when it takes over.',
+} as const;
 
 export const DELAY_FIELD = {
   type: 'duration',
@@ -129,7 +133,9 @@ export const createStandby = operation<typeof INPUT, Input>({
       ...{ nodesTouched: made, makes: made, ...endpointDemand(cluster) },
       warnings: [
         `It has the users, passwords and CA of ${sourceName}, and takes no backups until it takes over.`,
-        ...(input.sourceHasSecond ? [`It does not get the second repository of ${sourceName}: run ./holdfast backups configure-second ${cluster.name}.`] : []),
+        ...(input.sourceHasSecond
+          ? [`It does not get the second repository of ${sourceName}: run ./holdfast backups configure-second ${cluster.name} KIND URL`]
+          : []),
         `Each of its nodes receives the whole log from ${sourceName}, so its traffic between the sites grows with their number.`,
         `While it exists, ${sourceName} cannot be upgraded to another major version, restored in place, released or deleted.`,
         ...(isSync === true && traitsOf(cluster.engine).standby === 'immediate'

@@ -1,4 +1,4 @@
-import { lossOf, replayOf, type ClusterShape, type Refusal, type Standby } from '@holdfast/domain';
+import { lossOf, replayOf, secondOf, type ClusterShape, type Refusal, type Standby } from '@holdfast/domain';
 import { traitsOf } from '@holdfast/engines/specs';
 import type { TakeOver } from '../../contracts/standby-activities.js';
 import { operation, type InputOf, type RunbookGiven, type StepResult } from '../../lib/operation.js';
@@ -10,15 +10,21 @@ const INPUT = {
   allowDataLoss: { ...PROMOTION_INPUT.allowDataLoss, description: 'Switch even if tables that are not replicated have rows (PostgreSQL: unlogged tables).' },
 } as const;
 
-/** `lostSince` as in `TakeOver`. */
-type Input = InputOf<typeof INPUT> & { readonly lostSince?: string };
+type Input = InputOf<typeof INPUT> & {
+  /** As in `TakeOver`. */
+  readonly lostSince?: string;
+  /** The source has change data capture. */
+  readonly endsCapture?: true;
+  /** Only the source has a second repository. */
+  readonly endsCopies?: true;
+};
 
 /** A round trip or two between the sites, and Holdfast's own to one of them. */
 const BETWEEN_SITES_MS = 1_000;
 
 export const refuseUnlessStandby = ({ name, standby, standbys = [] }: ClusterShape): Refusal | undefined => {
   const instead =
-    standbys.length === 0 ? `To create one: ./holdfast standbys create ${name}` : `Its standbys: ${standbys.map((each) => each.name).join(', ')}.`;
+    standbys.length === 0 ? `To create one: ./holdfast standbys create ${name} --name NAME` : `Its standbys: ${standbys.map((each) => each.name).join(', ')}.`;
   return standby === undefined ? conflict('not-a-standby', `Cluster ${name} takes the writes, and is no standby. ${instead}`) : undefined;
 };
 
@@ -48,12 +54,21 @@ export const switchSite = operation<typeof INPUT, Input>({
       refusal: conflict('source-serves', `${cluster.standby.sourceName} serves, and ${cluster.name} has caught up. Leave out --force, and nothing is lost.`),
     };
   },
+  withSource: (input, source, backups) => ({
+    ...input,
+    ...(source.cluster.changeCapture !== undefined && { endsCapture: true }),
+    ...(secondOf(source.backups) !== undefined && secondOf(backups) === undefined && { endsCopies: true }),
+  }),
   refuse: ({ cluster, input }) => {
     const { name, standby } = cluster;
     if (standby === undefined || input.force === true) return refuseUnlessStandby(cluster);
     if (standby.former !== undefined) return conflict('site-not-rejoined', `${name} does not follow ${standby.sourceName} yet. Switch when it is healthy.`);
-    if ((standby.delayMs ?? standby.stopAt) === undefined) return undefined;
-    return conflict('standby-delayed', `${name} is behind on purpose. First run ./holdfast standbys configure ${name} --delay 0 --resume.`);
+    if (standby.stopAt !== undefined) return conflict('standby-delayed', waysFromStop(name, standby));
+    if (standby.delayMs === undefined) return undefined;
+    return conflict(
+      'standby-delayed',
+      `${name} is behind on purpose. To apply all that it has delayed, first run ./holdfast standbys configure ${name} --delay 0`,
+    );
   },
   runbook: (given) => {
     const { cluster, input, step, forwardStep } = given;
@@ -82,8 +97,9 @@ export const switchSite = operation<typeof INPUT, Input>({
       },
     });
     attachOthers(given, chosen);
-    const { localTables, switchoverPauseMs, changeCapture } = traitsOf(engine);
+    const { localTables, switchoverPauseMs } = traitsOf(engine);
     const isForced = takeOver.how === 'forced';
+    const [stop, copy] = [`./holdfast standbys configure ${name} --stop-at TIME`, `./holdfast backups configure-second ${name} KIND URL`];
     return {
       nodesTouched: nodes,
       ...(isForced ? { writes: 'none' } : { whenLate: 'undo', writePauseMs: switchoverPauseMs + BETWEEN_SITES_MS }),
@@ -95,18 +111,25 @@ export const switchSite = operation<typeof INPUT, Input>({
         isForced
           ? `${sourceName} is stopped as soon as it can be reached. Until then clients at its site may write to it, and those writes are lost too.`
           : `Connections to ${sourceName} are closed. Clients must know both sites, or use the DNS name.`,
-        ...(delayMs !== undefined && stopAt === undefined ? [`It applies all that it has delayed. To leave a mistake out, first stop it with --stop-at.`] : []),
+        ...(delayMs !== undefined && stopAt === undefined ? [`It applies all that it has delayed. To leave a mistake out, first run ${stop}`] : []),
         `${sourceName} becomes a standby. From then on the repositories, retention and allowlist of ${name} apply to the writes.`,
         `The time from now until the first backup of ${name} has ended can be restored at neither site.`,
         'Back up Holdfast afterwards: its earlier backups name the wrong site.',
         ...(cluster.restricted === true ? [] : [`${name} has no allowlist.`]),
-        ...(changeCapture === undefined ? [] : ['Change data capture is turned off, and its consumers need a new snapshot.']),
+        ...(input.endsCopies ? [`Unlike ${sourceName}, ${name} has no second repository, so new backups are not copied. To add one: ${copy}`] : []),
+        ...(input.endsCapture ? ['Change data capture is turned off, and its consumers need a new snapshot.'] : []),
         ...(isSync === true && nodes.length === 1 ? [`${name} has one node, so commits are no longer synchronous.`] : []),
       ],
-      undo: `Run ./holdfast standbys switch ${sourceName} once that follows.`,
+      undo: `Run ./holdfast standbys switch ${sourceName} once that follows.${isForced ? ' That does not bring the lost writes back.' : ''}`,
     };
   },
 });
+
+const waysFromStop = (name: string, { sourceName, stopAt }: Standby): string =>
+  `${name} is stopped at ${stopAt}, so it lacks the later writes of ${sourceName}. ` +
+  `To give those up and serve from that state: ./holdfast standbys switch ${name} --force. ` +
+  `To keep that state as a cluster of its own: ./holdfast standbys detach ${name}. ` +
+  'Resuming it applies the rest, including any mistake that it was stopped for.';
 
 const lossInWords = (source: string, since: string): string =>
   `${since === '' ? `An unknown number of the last writes of ${source}` : `Every write that ${source} acknowledged after ${since}`}. ` +
