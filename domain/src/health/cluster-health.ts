@@ -6,7 +6,7 @@ import { whyNonePromoted } from '../cluster/priority.js';
 import { maintenanceOf, replaceAfterMsOf } from '../cluster/settings.decide.js';
 import { confirmsCommits } from '../cluster/sync-policy.js';
 import { nextStepOf, writerOf } from '../migration/migration.state.js';
-import { adviceForStandby } from '../standby/standby-health.js';
+import { adviceForLostSite, adviceForStandby } from '../standby/standby-health.js';
 import { needsPowerOff, POWER_OFF_MS, waitsForEndpoint } from './cloud-health.js';
 import { whyPending, whyShortOfNodes, whyUnconfirmed } from './cluster-warnings.js';
 import { ADVICE_FOR_FULL_DISK, adviceForDisk, hasFullDisk, isStoppedByDisk, waitsForDisk, whyDiskHoldsFailover } from './disk-health.js';
@@ -308,7 +308,7 @@ export const whyNoFailover = (spec: EngineSpec, cluster: ExistingCluster, found:
   }
   if (answering.length === 0) {
     return `${conditions.length === 0 ? 'It has no replica' : 'No replica is reachable'} that could take over. ` +
-      `To restart the nodes that are down, run ./holdfast clusters repair ${cluster.name}.`;
+      `To restart the nodes that are down, run ./holdfast clusters repair ${cluster.name}.${adviceForLostSite(cluster)}`;
   }
   const sound = answering.filter(({ nodeId }) => cluster.nodes.some(({ id, differs }) => id === nodeId && differs === undefined));
   if (sound.length === 0) {

@@ -70,3 +70,12 @@ export const needsStandbyRepair = (cluster: ClusterShape, readings: readonly Nod
 export const adviceForStandby = ({ name }: ClusterShape, { sourceName }: Standby): string =>
   `It is repaired automatically while ${sourceName} serves. To repair it now: ./holdfast clusters repair ${name}. ` +
   `If the site of ${sourceName} is lost: ./holdfast standbys switch ${name} --force`;
+
+/** To be appended to the advice for a cluster in which no node can take over. Empty if it has no standby. */
+export const adviceForLostSite = ({ name, standbys = [] }: ClusterShape): string => {
+  const [first, second] = standbys;
+  if (first === undefined) return '';
+  return second === undefined
+    ? ` If its site is lost, its standby can take over: ./holdfast standbys switch ${first.name} --force`
+    : ` If its site is lost, a standby can take over: choose one from ./holdfast standbys list ${name}, and run ./holdfast standbys switch NAME --force`;
+};
