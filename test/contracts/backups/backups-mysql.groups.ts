@@ -91,8 +91,8 @@ export const groupPointInTime = ({ isGalera, scene, engine, harness, earlier, co
       ({ members, backup } = earlier());
       for (const node of members) await archive(node);
       if (isGalera) {
-        await expect(flush(members[0]!)).rejects.toThrow('clusters restart');
-        expect(await log.findProblem(members[0]!, CREDENTIALS, [])).toContain('clusters restart');
+        await expect(flush(members[0]!)).rejects.toThrow('clusters reboot');
+        expect(await log.findProblem(members[0]!, CREDENTIALS, [])).toContain('clusters reboot');
         // Its donor has no binary log.
         const early = await add('early');
         const writer = new Writer(harness, early, 500_000);

@@ -71,7 +71,7 @@ member_round() {
   covered=0 applied_at=''
   seen=$(ask "$view_query") || grep -q '^ERROR 2002' binlog-archiver/problem.new || return
   [ -n "$seen" ] || { stand_by 'It is not in a majority of its group.'; return; }
-  [ -e data/binlog.index ] || { echo 'It has none yet. Run ./holdfast clusters restart once for its cluster.' >&2; return 1; }
+  [ -e data/binlog.index ] || { echo 'It has none yet. Run ./holdfast clusters reboot once for its cluster.' >&2; return 1; }
   view=$(echo "$seen" | cksum | cut -d ' ' -f 1)
   history=$((first_timeline + 0x$(echo "$seen" | cut -c 1-8)))
   [ "$timeline" = "$history" ] || timeline=$history archived='' last=''
