@@ -47,6 +47,16 @@ export const policyInWords = (policy: RetentionPolicy): string => {
 export const keepsSnapshots = ({ policy }: WithPolicy, { location, keepsDays }: Pick<Repository, 'location' | 'keepsDays'>): boolean =>
   policy === undefined && location.kind === 'local' && keepsDays !== true;
 
+/** As `policyInWords`, but also true of a repository in which the preset keeps a number of backups. */
+export const retentionInWords = (state: ClusterBackups, cluster: Level): string => {
+  const inUse = state.repositories.filter(({ isRetired, isSecond }) => !isRetired && !isSecond);
+  const [byCount, words] = [inUse.filter((repository) => keepsSnapshots(state, repository)), policyInWords(policyOf(state, cluster))];
+  if (byCount.length === 0) return words;
+  const { snapshots } = RETENTION[cluster.supportLevel];
+  const newest = `only the newest ${snapshots > 1 ? `${snapshots} backups` : 'backup'} in its local repository`;
+  return byCount.length === inUse.length ? newest : `${words}, but ${newest}`;
+};
+
 /** Whether the support level allows the repository no schedule. */
 export const keepsNothing = ({ supportLevel }: Level, state: WithPolicy, repository: Pick<Repository, 'location' | 'keepsDays'>): boolean =>
   keepsSnapshots(state, repository) && RETENTION[supportLevel].snapshots === 0;

@@ -1,15 +1,16 @@
-import { lostIdsOf, POLICY_MAX, policyInWords, policyOf, timeOf, type Backup, type BackupSubject, type RetentionPlan, type Tier } from '@holdfast/domain';
+import { lostIdsOf, POLICY_MAX, policyOf, retentionInWords, timeOf, type Backup, type BackupSubject, type RetentionPlan, type Tier } from '@holdfast/domain';
 import { z } from 'zod';
 
-const countOf = (tier: Tier, periods: string): z.ZodInt =>
-  z
-    .int()
-    .min(0)
-    .max(POLICY_MAX[tier])
-    .meta({ description: `Of so many ${periods}, the first scheduled backup is kept, without log.` });
+const countOf = (tier: Tier, periods: string): z.ZodInt => {
+  const limits = `${tier.charAt(0).toUpperCase()}${tier.slice(1)} backups can be kept for 0 to ${POLICY_MAX[tier]} ${periods}.`;
+  const description = `The first scheduled backup of each of the last so many ${periods} is kept, without log. 0 keeps none.`;
+  return z.int().min(0, limits).max(POLICY_MAX[tier], limits).meta({ description });
+};
+
+const DAYS_LIMITS = `Every backup and the log can be kept for 1 to ${POLICY_MAX.days} days. To keep older backups, set weekly, monthly or yearly.`;
 
 export const RETENTION_FIELDS = {
-  days: z.int().min(1).max(POLICY_MAX.days).meta({ description: 'For so many days, every scheduled backup and the log are kept.' }),
+  days: z.int().min(1, DAYS_LIMITS).max(POLICY_MAX.days, DAYS_LIMITS).meta({ description: 'For so many days, every scheduled backup and the log are kept.' }),
   daily: countOf('daily', 'days'),
   weekly: countOf('weekly', 'weeks'),
   monthly: countOf('monthly', 'months'),
@@ -22,7 +23,7 @@ export const retentionView = z
 
 export const viewRetention = ({ cluster, backups }: Pick<BackupSubject, 'cluster' | 'backups'>): z.infer<typeof retentionView> => {
   const policy = policyOf(backups, cluster);
-  return { ...policy, isPreset: backups.policy === undefined, words: policyInWords(policy) };
+  return { ...policy, isPreset: backups.policy === undefined, words: retentionInWords(backups, cluster) };
 };
 
 const named = z.array(z.object({ id: z.string(), at: z.iso.datetime() }));

@@ -1,5 +1,6 @@
 import { InvalidArgumentError, Option } from 'commander';
 import type { components } from '@holdfast/client';
+import { POLICY_MAX, type Tier } from '@holdfast/domain';
 import { HoldfastApi } from '../client/holdfast-api.js';
 import { insist, type CliContext } from '../context.js';
 import { reasonOption, type Leaf } from '../leaf.js';
@@ -23,9 +24,9 @@ export const retention: Leaf<Counts & { preset?: true; planOnly?: true; reason?:
     './holdfast backups retention shop --preset',
   ],
   options: [
-    countOption('days', 'keep every backup and the log for so many days; options that are left out stay as they are'),
+    countOption('days', `keep every backup and the log for so many days (1 to ${POLICY_MAX.days}); options that are left out stay as they are`),
     ...Object.entries({ daily: 'days', weekly: 'weeks', monthly: 'months', yearly: 'years' }).map(([tier, periods]) =>
-      countOption(tier, `keep the first backup of so many ${periods}`),
+      countOption(tier, `also keep one backup, the first, from each of the last <count> ${periods}, without log (0 to ${POLICY_MAX[tier as Tier]})`),
     ),
     new Option('--preset', 'let the support level decide again'),
     new Option('--plan-only', 'show what would be deleted, and change nothing'),

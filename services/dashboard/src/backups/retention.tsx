@@ -19,7 +19,7 @@ export const Retention = ({ cluster, backups: { retention, versionWarning, items
   return (
     <Section
       title="Retention"
-      description={`Scheduled backups are kept for ${retention.words}${retention.isPreset ? ', by the support level' : ''}.`}
+      description={`Of its scheduled backups, it keeps ${retention.words}${retention.isPreset ? ' (by the support level)' : ''}.`}
       actions={<ChangeRetention key={retention.words} cluster={cluster} retention={retention} />}
     >
       {versionWarning !== undefined && (
