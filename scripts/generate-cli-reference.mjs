@@ -42,7 +42,8 @@ const linesOf = (command, before) => {
   const below = visible(command).flatMap((child) => linesOf(child, words));
   // A noun without options of its own is no command.
   if (command.commands.length > 0 && command.options.length === 0) return below;
-  const isOperation = command.options.some(({ long }) => long === '--plan-only');
+  // `apply` and `backups retention` have --plan-only too.
+  const isOperation = ['--plan-only', '--no-wait'].every((flags) => isAmong(command.options, { flags }));
   const marks = [isOperation && 'operation', command.options.some(({ long }) => long === '--confirm') && isOperation && 'confirmed'].filter(Boolean);
   const shared = [...globalOptions, ...(isOperation ? [...operationOptions, { flags: '--confirm <name>' }] : [])];
   const own = command.options.filter((option) => !option.hidden && !isAmong(shared, option));
