@@ -15,4 +15,7 @@ const stateOf = ({ phase, cause, replication }: Upgrade): string => {
 export const upgradeLines = ({ upgrade, aside }: ClusterView): string[] =>
   upgrade === undefined
     ? []
-    : [`Upgrade       ${upgrade.from} to ${upgrade.to}. ${upgrade.next}`, `Standby nodes ${aside?.nodes.join(', ') ?? 'none'}: ${stateOf(upgrade)}`];
+    : [
+        `Upgrade       ${upgrade.from} to ${upgrade.to}. ${upgrade.next}`,
+        `Standby nodes ${aside?.nodes.join(', ') ?? 'none'} (of the upgrade): ${stateOf(upgrade)}`,
+      ];

@@ -7,7 +7,7 @@ import { currentStepOf, type Operation } from '../operations/operation.js';
 import { useRefusal } from '../parts/controls.js';
 import { LOOKS, Time, type Look } from '../parts/format.js';
 import { Link } from '../parts/page.js';
-import { Loss, LOSS_LOOKS, replayOf, type Standby } from './standby.js';
+import { Loss, LOSS_LOOKS, replayText, type Standby } from './standby.js';
 
 type Safety = Schemas['ClusterSafety'];
 
@@ -62,7 +62,7 @@ const OfStandby = ({ standby, writes }: { standby: Standby; writes: Safety['writ
     <>
       <Item question="Clients can write" look={isClosed ? 'good' : 'bad'} word={isClosed ? 'No, only read' : 'Yes, wrongly'} detail={writes.detail} />
       <Item question="A forced switch would lose" look={LOSS_LOOKS[loss?.state ?? 'unknown']} word={<Loss standby={standby} />} detail={loss?.detail} />
-      <Item question="Replay" look={stopAt === undefined && !isRejoining ? 'good' : 'warning'} word={replayOf(standby)} detail={replay} />
+      <Item question="Replay" look={stopAt === undefined && !isRejoining ? 'good' : 'warning'} word={replayText(standby)} detail={replay} />
     </>
   );
 };

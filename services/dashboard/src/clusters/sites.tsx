@@ -5,7 +5,7 @@ import { OperationButton } from '../operations/operation-controls.js';
 import { DataTable, Link, Row, Section } from '../parts/page.js';
 import { ClusterState } from './cluster.js';
 import { describeEngine } from './engines.js';
-import { Loss, replayOf, type Standby } from './standby.js';
+import { Loss, replayText, type Standby } from './standby.js';
 import { offersOf, standbyOffersOf } from './wishes.js';
 
 export const Sites = ({ cluster }: { cluster: Cluster }): ReactNode => {
@@ -31,7 +31,7 @@ const Standbys = ({ cluster, standbys }: { cluster: Cluster; standbys: readonly 
         ),
         State: ({ status, health }) => (status === undefined ? '–' : <ClusterState status={status} health={health} />),
         Place: ({ provider = '–', region = provider }) => [...new Set([provider, region])].join(', '),
-        Replay: ({ standby }) => (standby ? replayOf(standby) : '–'),
+        Replay: ({ standby }) => (standby ? replayText(standby) : '–'),
         'A forced switch would lose': ({ standby }) => (standby ? <Loss standby={standby} /> : '–'),
       }}
     />
@@ -56,7 +56,7 @@ const StandbyControls = ({ cluster, standby }: { cluster: Cluster; standby: Stan
           <OperationButton {...forceSwitch} />
         </Row>
         {describeEngine(cluster.engine)?.standby === 'delayable' && (
-          <Row title={replayOf(standby)} description="A delayed standby can be stopped just before a mistake.">
+          <Row title={replayText(standby)} description="A delayed standby can be stopped just before a mistake.">
             <OperationButton {...delay} />
             <OperationButton {...stopOrResume} />
           </Row>

@@ -10,9 +10,9 @@ export const siteRoleOf = ({ standby, standbys }: Pick<Schemas['ClusterRow'], 's
   standby ? `Standby of ${standby.source.name}` : standbys && `Source of ${standbys.map(({ name }) => name).join(', ')}`;
 
 /** When it applies what it receives. */
-export const replayOf = ({ delayMs, stopAt, isStopped, isRejoining }: Standby): string => {
+export const replayText = ({ delayMs, stopAt, isStopped, isRejoining }: Standby): string => {
   if (isRejoining) return 'Rejoining after a switch';
-  if (stopAt !== undefined) return `${isStopped === true ? 'Stopped' : 'Told to stop'} at ${showTime(stopAt)}`;
+  if (stopAt !== undefined) return `${isStopped === true ? 'Stopped' : 'Stopping'} at ${showTime(stopAt)}`;
   return delayMs === undefined ? 'No delay' : `Delayed by ${showDuration(delayMs)}`;
 };
 

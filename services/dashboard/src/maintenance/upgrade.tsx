@@ -49,7 +49,7 @@ export const Upgrade = ({ cluster }: { cluster: Cluster }): ReactNode => {
       <Facts>
         {{
           Serving: `Version ${version}`,
-          'Standby nodes': (
+          'Standby nodes of the upgrade': (
             <>
               {aside?.nodes.join(', ')}. {PHASES[phase]}, since <Time at={since} exact />.
             </>
