@@ -3821,28 +3821,28 @@ export interface components {
             url?: string;
         };
         BackupRetention: {
-            /** @description Of so many days, the first scheduled backup is kept, without log. */
+            /** @description The first scheduled backup of each of the last so many days is kept, without log. 0 keeps none. */
             daily: number;
             /** @description For so many days, every scheduled backup and the log are kept. */
             days: number;
             /** @description Whether the support level decides. */
             isPreset: boolean;
-            /** @description Of so many months, the first scheduled backup is kept, without log. */
+            /** @description The first scheduled backup of each of the last so many months is kept, without log. 0 keeps none. */
             monthly: number;
-            /** @description Of so many weeks, the first scheduled backup is kept, without log. */
+            /** @description The first scheduled backup of each of the last so many weeks is kept, without log. 0 keeps none. */
             weekly: number;
             words: string;
-            /** @description Of so many years, the first scheduled backup is kept, without log. */
+            /** @description The first scheduled backup of each of the last so many years is kept, without log. 0 keeps none. */
             yearly: number;
         };
         BackupRetentionBody: {
-            /** @description Of so many days, the first scheduled backup is kept, without log. */
+            /** @description The first scheduled backup of each of the last so many days is kept, without log. 0 keeps none. */
             daily?: number;
             /** @description For so many days, every scheduled backup and the log are kept. */
             days?: number;
             /** @description From the plan. Needs the permission `backup.destroy`. */
             losing?: string[];
-            /** @description Of so many months, the first scheduled backup is kept, without log. */
+            /** @description The first scheduled backup of each of the last so many months is kept, without log. 0 keeps none. */
             monthly?: number;
             /**
              * @description Lets the support level decide again.
@@ -3851,9 +3851,9 @@ export interface components {
             preset?: true;
             /** @description The reason, recorded in the events. */
             reason?: string;
-            /** @description Of so many weeks, the first scheduled backup is kept, without log. */
+            /** @description The first scheduled backup of each of the last so many weeks is kept, without log. 0 keeps none. */
             weekly?: number;
-            /** @description Of so many years, the first scheduled backup is kept, without log. */
+            /** @description The first scheduled backup of each of the last so many years is kept, without log. 0 keeps none. */
             yearly?: number;
         };
         BackupRetentionPlan: {
@@ -3881,20 +3881,20 @@ export interface components {
             warnings: string[];
         };
         BackupRetentionPlanBody: {
-            /** @description Of so many days, the first scheduled backup is kept, without log. */
+            /** @description The first scheduled backup of each of the last so many days is kept, without log. 0 keeps none. */
             daily?: number;
             /** @description For so many days, every scheduled backup and the log are kept. */
             days?: number;
-            /** @description Of so many months, the first scheduled backup is kept, without log. */
+            /** @description The first scheduled backup of each of the last so many months is kept, without log. 0 keeps none. */
             monthly?: number;
             /**
              * @description Lets the support level decide again.
              * @enum {boolean}
              */
             preset?: true;
-            /** @description Of so many weeks, the first scheduled backup is kept, without log. */
+            /** @description The first scheduled backup of each of the last so many weeks is kept, without log. 0 keeps none. */
             weekly?: number;
-            /** @description Of so many years, the first scheduled backup is kept, without log. */
+            /** @description The first scheduled backup of each of the last so many years is kept, without log. 0 keeps none. */
             yearly?: number;
         };
         Backups: {
@@ -3936,6 +3936,11 @@ export interface components {
             };
             /** @description Whether Holdfast takes backups automatically, or is about to. */
             isScheduled: boolean;
+            /**
+             * @description The cluster is a standby: its schedules begin when it takes over.
+             * @enum {boolean}
+             */
+            isStandby?: true;
             /** @description Newest first. */
             items: components["schemas"]["Backup"][];
             /**
@@ -4578,15 +4583,15 @@ export interface components {
             autoFailover?: boolean | string;
             /** @description How long scheduled backups are kept, or `preset` for the support level’s days. Shortening it deletes backups. */
             backupRetention?: {
-                /** @description Of so many days, the first scheduled backup is kept, without log. */
+                /** @description The first scheduled backup of each of the last so many days is kept, without log. 0 keeps none. */
                 daily?: number;
                 /** @description For so many days, every scheduled backup and the log are kept. */
                 days?: number;
-                /** @description Of so many months, the first scheduled backup is kept, without log. */
+                /** @description The first scheduled backup of each of the last so many months is kept, without log. 0 keeps none. */
                 monthly?: number;
-                /** @description Of so many weeks, the first scheduled backup is kept, without log. */
+                /** @description The first scheduled backup of each of the last so many weeks is kept, without log. 0 keeps none. */
                 weekly?: number;
-                /** @description Of so many years, the first scheduled backup is kept, without log. */
+                /** @description The first scheduled backup of each of the last so many years is kept, without log. 0 keeps none. */
                 yearly?: number;
             } | string;
             /** @description Where and when the cluster is backed up. No backup is ever deleted. */
@@ -5561,7 +5566,7 @@ export interface components {
                  */
                 name: string;
                 /**
-                 * @description Schedule no backups for the new cluster. By default it is backed up to the default repository immediately, and then daily.
+                 * @description Schedule no backups for after a switch. By default its daily backups to the default repository begin when it takes over.
                  * @enum {boolean}
                  */
                 noBackups?: true;
@@ -6608,7 +6613,7 @@ export interface components {
              */
             name: string;
             /**
-             * @description Schedule no backups for the new cluster. By default it is backed up to the default repository immediately, and then daily.
+             * @description Schedule no backups for after a switch. By default its daily backups to the default repository begin when it takes over.
              * @enum {boolean}
              */
             noBackups?: true;
@@ -9966,7 +9971,7 @@ export interface components {
                  */
                 name: string;
                 /**
-                 * @description Schedule no backups for the new cluster. By default it is backed up to the default repository immediately, and then daily.
+                 * @description Schedule no backups for after a switch. By default its daily backups to the default repository begin when it takes over.
                  * @enum {boolean}
                  */
                 noBackups?: true;

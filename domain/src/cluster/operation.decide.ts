@@ -49,6 +49,8 @@ export const STANDBY_CREATION = 'create-standby';
 export const SITE_SWITCH = 'switch-site';
 /** These replace or end the log that a standby follows. */
 export const NOT_WITH_STANDBYS: readonly string[] = [DELETION, RELEASE, ...UPGRADE_OPERATIONS, ...RESTORE_SWAPS, 'start-migration'];
+/** Their steps take no writes only because a standby takes none. */
+export const BESIDE_SOURCE: readonly string[] = ['configure-standby', 'detach-standby'];
 
 /** Whether the operation makes its cluster; its input is then a DeployClusterInput. */
 export const makesCluster = (kind: string): boolean =>

@@ -1,7 +1,7 @@
 import {
   currentRepository, clientAddressOf, findNode, hasPointInTime, isDefaultPending, isReplacedDefault, justBefore, keepsSnapshots, nextRunsOf, openInspection, REPOSITORY_KINDS,
   NODE_ACCESSES, nodeAccessOf, repositoryOf, restorableRanges, restoreCommandFor, RETENTION, scheduleInWords, timeOf,
-  keepsNothing, lastingBackups, statusOfSecond, TIERS, versionWarningOf,
+  keepsNothing, lastingBackups, policyInWords, policyOf, statusOfSecond, TIERS, versionWarningOf,
   type Backup, type BackupSubject, type Repository,
 } from '@holdfast/domain';
 import { specOf } from '@holdfast/engines/specs';
@@ -83,6 +83,7 @@ export const backupsView = z
     keyRotatedAt: z.iso.datetime().optional().meta({ description: 'When the key was last replaced.' }),
     formerKeyCount: z.int().optional().meta({ description: 'How many former keys are kept for older backups.' }),
     isScheduled: z.boolean().meta({ description: 'Whether Holdfast takes backups automatically, or is about to.' }),
+    isStandby: z.literal(true).optional().meta({ description: 'The cluster is a standby: its schedules begin when it takes over.' }),
     keptUntil: z.iso.datetime().optional().meta({ description: 'Only for a deleted cluster. Backups with `keptAs` stay longer.' }),
     operationId: z.string().optional().meta({ description: 'The backup, verification or backup deletion that is running now.' }),
     inspection: inspectionView.optional(),
@@ -110,6 +111,7 @@ export const viewBackups = (subject: BackupSubject): BackupsView => {
     areNodesConfined: backups.repositories.every(({ location, hasConfinedNodes }) => nodeAccessOf(location, hasConfinedNodes) === 'append-only'),
     ...(backups.keyRotatedAt !== undefined && { keyRotatedAt: backups.keyRotatedAt, formerKeyCount: backups.formerKeys?.length }),
     isScheduled: isScheduled(subject),
+    ...(cluster.standby && cluster.status !== 'deleted' && { isStandby: true }),
     ...(backups.retention && { keptUntil: backups.retention.until }),
     ...(cluster.backupWork && { operationId: cluster.backupWork.operationId }),
     ...viewInspection(subject),
@@ -176,7 +178,7 @@ const ageOf = (ms: number): string => (ms < 2 * 3_600_000 ? `${Math.max(0, Math.
 const viewRepository = ({ cluster, backups, reading }: BackupSubject, repository: Repository, now: Date): z.infer<typeof repositoryView> => {
   const { id, location: { kind, url }, schedule, isRetired, defaultOf } = repository;
   const { snapshots } = RETENTION[cluster.supportLevel];
-  const keeps = keepsSnapshots(backups, repository) ? `the newest ${Math.max(snapshots, 1)}` : viewRetention({ cluster, backups }).words;
+  const keeps = keepsSnapshots(backups, repository) ? `the newest ${Math.max(snapshots, 1)}` : policyInWords(policyOf(backups, cluster));
   const isInUse = isRetired !== true && cluster.status !== 'deleted';
   return {
     ...{ kind, url: `${url.replace(/\/+$/, '')}/${id}`, isRetired: isRetired === true, archivesLog: isInUse && backups.archiveId === id },

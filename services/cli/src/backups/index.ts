@@ -249,8 +249,10 @@ const read = (context: CliContext, cluster: string): Promise<Backups> => {
 
 const EARLIER_MAX = 10;
 
-const print = (context: CliContext, view: Backups): void => {
-  const { cluster, summary, problem, restorable, repositories, operationId } = view;
+export const print = (context: CliContext, view: Backups): void => {
+  const { cluster, summary, problem, restorable, repositories, operationId, isStandby } = view;
+  const nextOf = (times: readonly string[]): string => (isStandby ? 'when it takes over' : times.map((time) => time.slice(0, 16).replace('T', ' ')).join(', '));
+  const needsFile = view.needsRecoveryFile && (!isStandby || view.items.length > 0);
   const lines = [
     `Cluster       ${cluster.name} (${cluster.id})`,
     `Backups       ${summary}`,
@@ -262,14 +264,14 @@ const print = (context: CliContext, view: Backups): void => {
     restorable.length > EARLIER_MAX + 1 && `              and more, back to ${restorable[0]?.from}: ./holdfast backups list ${cluster.name}`,
     ...repositories.flatMap(({ kind, url, isRetired, archivesLog, hasObjectLock, nodeAccess, schedule: runs }) => [
       `Repository    ${kind}, ${url}${kind === 's3' ? `, ${hasObjectLock ? 'with' : 'no'} object lock` : ''}${isRetired ? ', no longer written to' : ''}${archivesLog ? ', with point-in-time recovery' : ''}`,
-      runs && `              ${runs.words}, keeps ${runs.keeps}; next: ${runs.next.map((time) => time.slice(0, 16).replace('T', ' ')).join(', ')}`,
+      runs && `              ${runs.words}, keeps ${runs.keeps}; next: ${nextOf(runs.next)}`,
       nodeAccess in NODE_ACCESS_WORDS && `              ${NODE_ACCESS_WORDS[nodeAccess]}`,
     ]),
     // The API may be of an earlier release.
     ...((view as Partial<Backups>).secondRepositories ?? []).flatMap(secondLines),
     view.keyRotatedAt && `Key           replaced at ${view.keyRotatedAt}; former keys kept for older backups: ${view.formerKeyCount}`,
     ...inspectionLines(view),
-    view.needsRecoveryFile && `To do         ./holdfast backups recovery-file ${cluster.name} ${cluster.name}.recovery.json   (without it the backups are lost with this installation)`,
+    needsFile && `To do         ./holdfast backups recovery-file ${cluster.name} ${cluster.name}.recovery.json   (without it the backups are lost with this installation)`,
   ];
   context.document(view);
   context.print(lines.map((line) => (line ? `${escapeLine(line)}\n` : '')).join(''));

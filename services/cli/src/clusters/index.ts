@@ -9,7 +9,7 @@ import { addWithOperations } from '../operations/add-with-operations.js';
 import { escapeLine, millisecondsOf, renderTable, showBytes, showTime, type Column } from '../output/format.js';
 import { cloudColumnsOf, showCost } from '../output/render-cost.js';
 import { CliFailure, EXIT, malformed } from '../problem.js';
-import { siteText, standbyLines } from '../standbys/standby-lines.js';
+import { roleInStandby, siteText, standbyLines } from '../standbys/standby-lines.js';
 import { addCaptureCommands } from './cdc.js';
 import { showCredentials } from './credentials.js';
 import { endpointLines } from './endpoint-lines.js';
@@ -175,9 +175,9 @@ const paintHealth = (context: CliContext, health: string, text = health): string
 const roleOf = ({ role, shard, slots, health }: NodeView): string =>
   `${role}${health?.peer?.isLeader === true ? ', leader' : ''}${shard === undefined ? '' : ` ${shard}`}${slots === undefined ? '' : `, ${slots} slots`}`;
 
-const nodeColumnsOf = (nodes: readonly NodeView[]): readonly Column<NodeView>[] => [
+const nodeColumnsOf = (nodes: readonly NodeView[], standby?: ClusterView['standby']): readonly Column<NodeView>[] => [
   { header: 'node', cell: (node) => node.name },
-  { header: 'role', cell: (node) => roleOf(node) },
+  { header: 'role', cell: (node) => (standby ? roleInStandby(node, standby) : roleOf(node)) },
   { header: 'status', cell: (node) =>
     [node.status, node.drained && 'drained', node.maintenance && 'in maintenance', node.priority && `priority ${node.priority}`].filter(Boolean).join(', ') },
   { header: 'address', cell: (node) => (node.address === undefined ? undefined : `${node.address}:${node.port}`) },
@@ -223,14 +223,14 @@ const asideLines = ({ name, aside }: ClusterView): string[] => {
   if (aside === undefined) return [];
   const holds =
     aside.servedUntil === undefined
-      ? 'the copy of a restore in place'
+      ? 'the restored copy'
       : `the data as of ${aside.servedUntil}; ./holdfast backups revert ${name} switches back to it, ./holdfast backups accept ${name} destroys it`;
-  return [`Standby nodes ${aside.nodes.join(', ')}: ${holds}`];
+  return [`Standby nodes ${aside.nodes.join(', ')} (of a restore in place): ${holds}`];
 };
 
 /** Summary, endpoints, running operation, health with what to do, nodes. */
-const renderCluster = async (cluster: ClusterView, context: CliContext, at: string | undefined): Promise<string> => {
-  const { endpoint, operation, backups, peers } = cluster;
+export const renderCluster = async (cluster: ClusterView, context: CliContext, at: string | undefined): Promise<string> => {
+  const { endpoint, operation, backups, peers, standby } = cluster;
   const parameters = Object.entries(cluster.parameters);
   const lines = [
     ...(at === undefined ? [] : [`State at ${at}`]),
@@ -245,7 +245,7 @@ const renderCluster = async (cluster: ClusterView, context: CliContext, at: stri
     ...standbyLines(cluster),
     ...(cluster.private === true ? ['Network       private: clients connect only in the cloud’s network'] : []),
     ...(cluster.cost === undefined ? [] : [`Cost          ${showCost(cluster.cost)}`]),
-    ...(cluster.seeds === undefined ? endpointLines(endpoint) : [`Seeds         ${cluster.seeds.join(', ') || '-'}`]),
+    ...(cluster.seeds === undefined ? endpointLines(endpoint, standby !== undefined) : [`Seeds         ${cluster.seeds.join(', ') || '-'}`]),
     `Protection    ${cluster.terminationProtection ? 'on: it cannot be deleted' : 'off'}${noteText(cluster.settingsChanged?.['terminationProtection'], context)}`,
     ...(cluster.autoFailover === undefined ? [] : [await failoverLine(cluster, context)]),
     ...replacementLines(cluster, context),
@@ -254,7 +254,7 @@ const renderCluster = async (cluster: ClusterView, context: CliContext, at: stri
     ...(cluster.migration === undefined ? [] : [`Migration     ${cluster.migration.phase}. ${cluster.migration.next}`]),
     ...(backups === undefined ? [] : [`Backups       ${backups.summary}${backups.failingSince === undefined ? '' : `; FAILING since ${backups.failingSince}: ./holdfast backups show ${cluster.name}`}`]),
     ...(peers === undefined ? [] : [`Restores      ${peers.restoreGives}`]),
-    ...(backups?.needsRecoveryFile === true ? [`To do         save the backup key: ./holdfast backups recovery-file ${cluster.name} FILE`] : []),
+    ...(backups?.needsRecoveryFile === true && !standby ? [`To do         save the backup key: ./holdfast backups recovery-file ${cluster.name} FILE`] : []),
     ...maintenanceLines(cluster, context),
     ...scheduleLines(cluster, context),
     ...(cluster.upgrade === undefined ? asideLines(cluster) : upgradeLines(cluster)),
@@ -267,7 +267,8 @@ const renderCluster = async (cluster: ClusterView, context: CliContext, at: stri
     ...updateLines(cluster),
     `Operation     ${operation === undefined ? 'none' : `${operation.kind} (${operation.id})`}`,
   ].map(escapeLine);
-  const nodes = renderTable(cluster.nodes, nodeColumnsOf(cluster.nodes), { terminal: context.atTerminal, headers: context.options.headers !== false });
+  const columns = nodeColumnsOf(cluster.nodes, standby);
+  const nodes = renderTable(cluster.nodes, columns, { terminal: context.atTerminal, headers: context.options.headers !== false });
   const servers = cluster.released?.map(({ name, address }) => `${name} (${address})`).join(', ');
   if (servers !== undefined) return `${lines[0]}\nStatus        released: it runs without Holdfast on ${servers}`;
   return `${lines.join('\n')}\nStatus        ${paintClusterStatus(context, cluster.status)}${healthLines(cluster, context)}\n\n${nodes}`;

@@ -1,4 +1,4 @@
-import { makesCluster, type OperationPlan, type PlannedStep } from '@holdfast/domain';
+import { BESIDE_SOURCE, makesCluster, type OperationPlan, type PlannedStep } from '@holdfast/domain';
 import type { OperationView, PlanAnswer, StepView } from '../client/holdfast-api.js';
 import type { CliContext } from '../context.js';
 import { escapeLine, escapeLines, showBytes, showDuration, showTime } from './format.js';
@@ -73,6 +73,7 @@ export const renderPlan = ({ plan, planHash, whyNotNow }: Omit<PlanAnswer, 'clus
 
 const writePauseOf = ({ kind, steps, expectedWritePauseMs }: OperationPlan): string => {
   if (makesCluster(kind)) return 'none: a new cluster has no clients';
+  if (BESIDE_SOURCE.includes(kind)) return 'none: the source is not paused';
   const last = steps.findLast(({ writes }) => writes === 'none');
   const estimate = expectedWritePauseMs === 0 ? undefined : `about ${showDuration(expectedWritePauseMs)}`;
   if (last === undefined) return estimate ?? 'none';

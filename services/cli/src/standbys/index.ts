@@ -1,3 +1,4 @@
+import { setTimeout as delay } from 'node:timers/promises';
 import type { Command } from 'commander';
 import { HoldfastApi, type ClusterView } from '../client/holdfast-api.js';
 import type { Leaf, Running } from '../leaf.js';
@@ -15,8 +16,10 @@ const listStandbys: Leaf<object> = {
   run: async (context, [name = '']) => {
     const api = new HoldfastApi(context);
     const read = (cluster: string): Promise<ClusterView> => api.GET('/v1/clusters/{cluster}', { params: { path: { cluster } } });
-    const named = await read(name);
-    const source = named.standby ? await read(named.standby.source.id) : named;
+    const source = await readSettled(async () => {
+      const named = await read(name);
+      return named.standby ? read(named.standby.source.id) : named;
+    });
     const items = source.standbys ?? [];
     context.rows(
       items,
@@ -35,4 +38,16 @@ const listStandbys: Leaf<object> = {
         : `${source.name} has no standby. To create one: ./holdfast standbys create ${source.name} --name NAME`,
     );
   },
+};
+
+const REREADS_MAX = 6;
+
+/** A stop restarts a standby's servers, and their next readings come a moment after its operation has ended. Waits up to 3 s for those. */
+export const readSettled = async (read: () => Promise<ClusterView>, intervalMs = 500): Promise<ClusterView> => {
+  for (let rereads = 0; ; rereads += 1) {
+    const source = await read();
+    const isDue = source.standbys?.some(({ status, standby }) => status === 'running' && standby?.stopAt !== undefined && standby.loss?.state === 'unknown');
+    if (isDue !== true || rereads === REREADS_MAX) return source;
+    await delay(intervalMs);
+  }
 };

@@ -15,7 +15,7 @@ type Kind = Repository['kind'];
 export const KIND_TITLES: Readonly<Record<Kind, string>> = { s3: 'S3', borg: 'Borg', local: 'Folder' };
 
 /** Where backups are stored, and when they are taken. */
-export const Repositories = ({ cluster, backups: { repositories, isScheduled } }: { cluster: Cluster; backups: Backups }): ReactNode => (
+export const Repositories = ({ cluster, backups: { repositories, isScheduled, isStandby } }: { cluster: Cluster; backups: Backups }): ReactNode => (
   <Section
     title="Repositories and schedules"
     description={repositories.length > 0 ? undefined : isScheduled ? 'The default repository is being set up.' : 'No repository is configured, so there are no automatic backups.'}
@@ -24,7 +24,7 @@ export const Repositories = ({ cluster, backups: { repositories, isScheduled } }
     {repositories.length > 0 && (
       <div className="rows">
         {repositories.map((repository) => (
-          <Row key={repository.url} title={KIND_TITLES[repository.kind]} description={<><Text ff="monospace" size="xs" style={{ overflowWrap: 'anywhere' }}>{repository.url}</Text>{describe(repository)}</>}>
+          <Row key={repository.url} title={KIND_TITLES[repository.kind]} description={<><Text ff="monospace" size="xs" style={{ overflowWrap: 'anywhere' }}>{repository.url}</Text>{describe(repository, isStandby)}</>}>
             {!repository.isRetired && cluster.status !== 'deleted' && <Schedule cluster={cluster} kind={repository.kind} />}
           </Row>
         ))}
@@ -39,9 +39,9 @@ const NODE_ACCESS: Readonly<Record<Repository['nodeAccess'], string>> = {
   'append-only': 'Nodes reach only this cluster’s backups, and cannot destroy them.',
 };
 
-const describe = ({ isRetired, schedule, archivesLog, hasObjectLock, nodeAccess }: Repository): string =>
+const describe = ({ isRetired, schedule, archivesLog, hasObjectLock, nodeAccess }: Repository, isStandby = false): string =>
   [
-    isRetired ? 'Retired: its backups stay until they expire.' : schedule === undefined ? 'No schedule.' : `Backs up ${schedule.words}, and keeps ${schedule.keeps}. Next: ${schedule.next.map(showTime).join('; ')}.`,
+    isRetired ? 'Retired: its backups stay until they expire.' : schedule === undefined ? 'No schedule.' : `Backs up ${schedule.words}, and keeps ${schedule.keeps}. Next: ${isStandby ? 'when it takes over' : schedule.next.map(showTime).join('; ')}.`,
     archivesLog && 'The log is archived here.',
     hasObjectLock && 'Objects are locked against deletion.',
     NODE_ACCESS[nodeAccess],
