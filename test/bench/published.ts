@@ -1,5 +1,5 @@
-/** The benchmarks of docs/reference/benchmarks.md in the order of `--published`, each with its number of runs. */
-export const PUBLISHED_RUNS: Readonly<Record<string, number>> = {
+/** The benchmarks of docs/reference/benchmarks.md in the order of `--published`, each with its number of runs, or `undefined` for its own. */
+export const PUBLISHED_RUNS: Readonly<Record<string, number | undefined>> = {
   'add-node': 5,
   deploy: 5,
   promote: 5,
@@ -14,6 +14,7 @@ export const PUBLISHED_RUNS: Readonly<Record<string, number>> = {
   failover: 1,
   'failover-ssh': 1,
   'three-servers': 1,
+  sites: undefined,
   'cloud-machines': 1,
   pauses: 1,
   resharding: 1,
