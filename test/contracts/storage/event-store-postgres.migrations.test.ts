@@ -122,10 +122,12 @@ it('lets processes start and read while a backup runs, and migrates after it', a
 
 it('probes the connections of a pool with TCP keepalive', async () => {
   const [port] = await column(connect(server.url), 'select inet_client_port()');
-  const local = `:${Number(port).toString(16).toUpperCase().padStart(4, '0')}`;
-  // The sixth field is the socket's timer: 02 for keepalive, and the hundredths of a second until it fires. See proc_net_tcp(5).
-  const timer = (): string | undefined => readFileSync('/proc/net/tcp', 'utf8').split('\n').map((line) => line.trim().split(/\s+/)).find((fields) => fields[1]?.endsWith(local) && fields[3] === '01')?.[5];
-  expect(parseInt(await eventually('the keepalive timer runs', 5_000, async () => /^02:(.+)/.exec(timer() ?? '')?.[1]), 16)).toBeLessThanOrEqual(1_000);
+  // Connections to other servers can have the same local port.
+  const [local, remote] = [port, new URL(server.url).port].map((each) => Number(each).toString(16).toUpperCase().padStart(4, '0'));
+  // The socket's timer: 02 for keepalive, and the hundredths of a second until it fires. See proc_net_tcp(5).
+  const timer = new RegExp(`:${local} \\w+:${remote} 01 \\S+ 02:(\\w+)`);
+  const left = await eventually('the keepalive timer runs', 5_000, async () => timer.exec(readFileSync('/proc/net/tcp', 'utf8'))?.[1]);
+  expect(parseInt(left, 16)).toBeLessThanOrEqual(1_000);
 });
 
 it('gives up a query whose server has fallen silent behind a proxy', async () => {
