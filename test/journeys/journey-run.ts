@@ -53,8 +53,9 @@ export class JourneyRun {
     return findings;
   }
 
-  private async run(life: Life, { name, needs, run }: Chapter): Promise<void> {
-    await (killsIn(this.journey, name) ? this.kills.during(life.stack, () => run(life)) : run(life));
+  private async run(life: Life, chapter: Chapter): Promise<void> {
+    const { needs, run } = chapter;
+    await (killsIn(this.journey, chapter) ? this.kills.during(life.stack, () => run(life)) : run(life));
     if (needs !== undefined) return;
     await life.expectWhole();
     const before = life.inventory;

@@ -12,11 +12,10 @@ it('every operation has a chapter in some journey', () => {
   expect(new Set(all.flatMap(({ chapter }) => chapter.operations))).toEqual(new Set(OPERATIONS.map(({ name }) => name)));
 });
 
-it('the worker is killed in every chapter with operations, in every topology', () => {
+it('the worker is killed in every chapter with operations and in no other, in every topology', () => {
   const cells = (some: typeof all) => new Set(some.map(({ journey, chapter }) => `${topologyOf(journey).name}: ${chapter.name}`));
-  const running = all.filter(({ chapter }) => chapter.operations.length > 0);
-  expect(cells(running.filter(({ journey, chapter }) => killsIn(journey, chapter.name)))).toEqual(
-    cells(running.filter(({ chapter }) => chapter.includes === undefined)),
+  expect(cells(all.filter(({ journey, chapter }) => killsIn(journey, chapter)))).toEqual(
+    cells(all.filter(({ chapter }) => chapter.operations.length > 0 && chapter.includes === undefined)),
   );
 });
 

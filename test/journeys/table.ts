@@ -105,7 +105,8 @@ export const JOURNEYS: readonly Journey[] = [
   { ...PEERS, name: 'cassandra', engine: 'cassandra', versions: ['5'], kills: ['lose-node'] },
 ];
 
-export const killsIn = ({ kills }: Journey, chapter: string): boolean => kills === 'all' || kills.includes(chapter);
+export const killsIn = ({ kills }: Journey, chapter: { readonly name: string; readonly operations: readonly string[] }): boolean =>
+  kills === 'all' ? chapter.operations.length > 0 : kills.includes(chapter.name);
 
 export const withServer = (journey: Journey, server: string): Journey => {
   const [engine, ...versions] = server.split(/-(?=\d)/);
