@@ -69,6 +69,7 @@ it('creates a standby that serves reads with the source’s password, and refuse
   await succeeds('standbys create east --name west --nodes 2');
   await arrives(2, 'east', 'west');
   await expect(on('west', (rows) => rows.write(99))).rejects.toThrow();
+  expect(await whenFree('nodes list west')).toContain('first replica');
   expect(new URL(await urlOf('west')).password).toBe(new URL(await urlOf('east')).password);
   await settled('east', 'west');
 });

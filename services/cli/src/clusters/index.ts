@@ -153,7 +153,8 @@ const listNodes: Leaf<object> = {
   examples: ['./holdfast nodes list shop', './holdfast nodes list shop --json'],
   run: async (context, [cluster = '']) => {
     const answer = await new HoldfastApi(context).GET('/v1/clusters/{cluster}/nodes', { params: { path: { cluster } } });
-    context.rows(answer.items, nodeColumnsOf(answer.items), answer);
+    const { standby } = await new HoldfastApi(context).GET('/v1/clusters/{cluster}', { params: { path: { cluster } } });
+    context.rows(answer.items, nodeColumnsOf(answer.items, standby), answer);
   },
 };
 
