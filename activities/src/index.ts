@@ -102,6 +102,7 @@ export const createActivities = (ports: ActivityPorts): AllActivities => {
   const clusters = new ClusterAccess(ledger, drivers, secrets, watches, engineForSite);
   const buckets = new DataBuckets(clusters, ports.backups, store);
   const certifier = new Certifier(clusters, certificates, clock);
+  const following = new FollowingActivities(certifier, ports);
   const endpoint = new EndpointActivitiesOnDriver(clusters, certifier);
   const plain: AllActivities = updatingAddressesOnFailure(certifier, {
     ...methodsOf<Pick<EngineActivities, keyof RollingActivitiesOnOthers>>(new RollingActivitiesOnOthers(clusters, () => all)),
@@ -127,8 +128,8 @@ export const createActivities = (ports: ActivityPorts): AllActivities => {
     ...methodsOf<MigrationActivities>(new MigrationActivitiesOnDriver(clusters, ports, endpoint)),
     ...methodsOf<UpgradeActivities>(new UpgradeActivitiesOnDriver(clusters, ports)),
     ...methodsOf<RehearsalActivities>(new RehearsalActivitiesOnDriver(clusters, store)),
-    ...methodsOf<Pick<StandbyActivities, keyof FollowingActivities>>(new FollowingActivities(certifier, ports)),
-    ...methodsOf<Pick<StandbyActivities, keyof SiteSwitchActivities>>(new SiteSwitchActivities(clusters, watches)),
+    ...methodsOf<Pick<StandbyActivities, keyof FollowingActivities>>(following),
+    ...methodsOf<Pick<StandbyActivities, keyof SiteSwitchActivities>>(new SiteSwitchActivities(clusters, watches, following)),
     ...methodsOf<GroupActivities>(new GroupActivitiesOnDriver(clusters, watches)),
     ...methodsOf<Pick<PeersActivities, keyof PeerPasswordActivitiesOnDriver>>(new PeerPasswordActivitiesOnDriver(clusters)),
     ...methodsOf<Omit<PeersActivities, keyof PeerPasswordActivitiesOnDriver>>(

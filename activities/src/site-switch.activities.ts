@@ -31,7 +31,7 @@ import { pointName } from './lib/endpoints/dns-name.js';
 import { isLost, unlessLost } from './lib/failover/lost-node.js';
 import { problemsOn } from './lib/security/password-changes.js';
 import { chooseSuccessor, isPassedOver } from './lib/standby/site-successor.js';
-import { findSource, openOther, releaseOnSource, routeWritesOf, shutOutFormerStandby, standbyOf } from './lib/standby/source.js';
+import { findSource, openAsPlain, openOther, releaseOnSource, routeWritesOf, shutOutFormerStandby, sourceVersionOf, standbyOf } from './lib/standby/source.js';
 
 /** Longer than the step that fences, with its undo. */
 const HOLD_MS = 90_000;
@@ -50,13 +50,12 @@ export class SiteSwitchActivities implements SwitchCalls {
   constructor(
     private readonly clusters: ClusterAccess,
     private readonly watches: WatchRecord,
+    private readonly following: Pick<StandbyActivities, 'followSource'>,
   ) {}
 
   async prepareTakeOver(context: StepContext, takeOver: TakeOver): Promise<{ readonly nodeId: string }> {
-    const standby = await this.clusters.open(context);
-    const open = { ...standby, engine: (await openOther(this.clusters, standby.cluster)).engine };
-    const credentials = await this.clusters.credentials(context);
-    if (takeOver.how === 'planned') return { nodeId: (await this.#preparePlanned(context, open, credentials)).machine.id };
+    if (takeOver.how === 'planned') return { nodeId: (await this.#preparePlanned(context)).machine.id };
+    const [open, credentials] = [await openAsPlain(this.clusters, context), await this.clusters.credentials(context)];
     if (takeOver.how === 'detached') await this.#requireStopReached(open.cluster);
     const { node, loss } = await chooseSuccessor(open, credentials, await this.watches.kept(open.cluster.id));
     const nodeId = node.machine.id;
@@ -72,6 +71,9 @@ export class SiteSwitchActivities implements SwitchCalls {
     const open = await this.clusters.open(context);
     const hold = { operationId: context.operationId, until: new Date((await ledger.now()).getTime() + HOLD_MS).toISOString() };
     const held = await ledger.recordOn(context, standbyOf(open.cluster).sourceId, (now) => decideHold(now, hold));
+    if (standbyOf(open.cluster).followed !== sourceVersionOf(held)) {
+      throw new ConditionNotMet('switch-not-complete', `${held.name} keeps the writes, since it was changed during the switch. Switch again.`, undefined, true);
+    }
     const source = await openOther(this.clusters, held, open.fencing);
     const [engine, credentials] = [replicated(source), await this.clusters.credentials(context)];
     const node = await engineNode(open, nodeId);
@@ -227,20 +229,41 @@ export class SiteSwitchActivities implements SwitchCalls {
     }, REACHING_STOP);
   }
 
-  async #preparePlanned(context: StepContext, open: OpenCluster, credentials: EngineCredentials): Promise<EngineNode> {
+  /** Returns whether there were any. No repair can run now, and the switch would bring a former CA, password or parameter back. */
+  async #adoptChanges(context: StepContext): Promise<boolean> {
+    const isUpToDate = async (): Promise<boolean> => {
+      const { followed, sourceId } = standbyOf(await this.clusters.ledger.held(context));
+      return followed === sourceVersionOf(await this.#other(context, sourceId));
+    };
+    if (await isUpToDate()) return false;
+    const told = await this.following.followSource(context);
+    if (await isUpToDate()) return true;
+    const sentence = ['The standby lacks the latest changes of its source.', told?.notice, 'Switch when it is healthy; if the site is lost, add --force.'];
+    throw new ConditionNotMet('standby-behind', sentence.filter(Boolean).join(' '), undefined, true);
+  }
+
+  async #requireCaughtUp(context: StepContext): Promise<{ readonly source: OpenCluster; readonly primary: EngineNode; readonly node: EngineNode }> {
+    const open = await openAsPlain(this.clusters, context);
     const held = await this.#other(context, standbyOf(open.cluster).sourceId);
     const refusal = whyNotHeld(held, context.operationId);
     if (refusal !== undefined) throw new Refused(refusal);
-    const source = await openOther(this.clusters, held);
-    const [engine, theirs] = [replicated(source), await this.clusters.credentialsOf(held)];
+    const [source, theirs] = [await openOther(this.clusters, held), await this.clusters.credentialsOf(held)];
     const [primary, node] = await Promise.all([engineNode(source, servingPrimaryOf(held).id), engineNode(open, servingPrimaryOf(open.cluster).id)]);
     await untilContent(async () => {
-      const health = await engine.health(primary, theirs);
+      const health = await replicated(source).health(primary, theirs);
       const view = health.reachable ? health.replicas.find(({ name, streaming }) => name === node.name && streaming) : undefined;
       if (view !== undefined && view.replayLagBytes <= PROMOTION_LAG_BYTES_MAX) return undefined;
       const why = health.reachable ? `${node.name} is ${view ? 'too far behind' : 'not streaming from'} ${primary.name}.` : health.problem;
       return new ConditionNotMet('standby-behind', `${why} Switch when it has caught up; if the site is lost, add --force.`, node.name, true);
     }, PREFLIGHT);
+    return { source, primary, node };
+  }
+
+  async #preparePlanned(context: StepContext): Promise<EngineNode> {
+    // First, so that this node is not copied here. Again after changes, since they may restart a server.
+    const first = await this.#requireCaughtUp(context);
+    const { source, primary, node } = (await this.#adoptChanges(context)) ? await this.#requireCaughtUp(context) : first;
+    const [engine, theirs, credentials] = [replicated(source), await this.clusters.credentialsOf(source.cluster), await this.clusters.credentials(context)];
     const lost = (await engine.tablesLostBySwitchover?.(primary, theirs)) ?? [];
     if (lost.length > 0 && ((await this.clusters.ledger.accepted(context))?.input as { allowDataLoss?: true }).allowDataLoss !== true) {
       const names = lost.map(({ name }) => name).join(', ');

@@ -25,7 +25,7 @@ import {
   linkedNames,
   linkToSource,
   releaseOnSource,
-  openOther,
+  openAsPlain,
   openSource,
   primaryOfSource,
   shutOutFormerStandby,
@@ -73,7 +73,7 @@ export class FollowingActivities implements FollowingCalls {
 
   async fenceSite(context: StepContext): Promise<Told> {
     const { clusterId } = context;
-    const open = await this.#ownDriver(context);
+    const open = await openAsPlain(this.clusters, context);
     const [{ cluster }, credentials] = [open, await this.clusters.credentials(context)];
     await this.#adoptSource(context, cluster);
     const writers: string[] = [];
@@ -114,12 +114,19 @@ export class FollowingActivities implements FollowingCalls {
         before,
         before.cluster.nodes.filter(hasServed).map(({ id }) => id),
       );
+      const isOutdated = async (): Promise<boolean> =>
+        sourceVersionOf((await findSource(clusters.ledger.store, before.cluster)) ?? source) !== sourceVersionOf(source);
       // One at a time, so that the others can take over if a copy is cut short.
       for (const { machine } of inReach) {
-        const [open, credentials] = [await this.#ownDriver(context), await clusters.credentials(context)];
+        const [open, credentials] = [await openAsPlain(clusters, context), await clusters.credentials(context)];
         const fenced = open.cluster.nodes.filter(({ id, status }) => status === 'fenced' && id !== machine.id);
-        const failed = await problemOf(async () => void told.push(await whileFencing(open, fenced, credentials, this.#follow(context, machine.id))));
-        if (failed !== undefined) problems.push(failed);
+        const failed = await problemOf(
+          async () => void told.push(await whileFencing(open, fenced, credentials, this.#follow(context, machine.id, isOutdated))),
+        );
+        if (failed === undefined) continue;
+        problems.push(failed);
+        // Its copy may be going on, and the next repair waits for it.
+        if (await isOutdated()) break;
       }
       told.push(...problems, ...(await finishFollowingPasswords(certifier, context)));
       const missed = before.cluster.nodes.filter((node) => hasServed(node) && !inReach.some(({ name }) => name === node.name));
@@ -154,11 +161,6 @@ export class FollowingActivities implements FollowingCalls {
     if (problems.length === 0) return undefined;
     await this.clusters.ledger.requestRepair(context, 'a node has missed a change of the delay');
     return allTold(...problems, stopped ? 'Only the other nodes have stopped, and only they can take over.' : undefined);
-  }
-
-  async #ownDriver(context: StepContext): Promise<OpenCluster> {
-    const open = await this.clusters.open(context);
-    return { ...open, engine: (await openOther(this.clusters, open.cluster)).engine };
   }
 
   /** After a switch between two other sites. A stopped standby adopts nothing else, and could otherwise not take over. */
@@ -202,7 +204,7 @@ export class FollowingActivities implements FollowingCalls {
     return problems;
   }
 
-  async #follow(context: StepContext, nodeId: string): Promise<string | undefined> {
+  async #follow(context: StepContext, nodeId: string, isOutdated: () => Promise<boolean>): Promise<string | undefined> {
     const { clusters, ports } = this;
     const open = await clusters.open(context);
     const [node, credentials] = [await claimedNode(open, nodeId), await clusters.credentials(context)];
@@ -217,7 +219,7 @@ export class FollowingActivities implements FollowingCalls {
     const mustRejoin = isFenced || !(await engine.hasCompleteData(node));
     // The server's own accounts come first where it runs, since it may log in to the source with one of them.
     if (!mustRejoin && (await engine.health(node, credentials)).reachable) requireNone(await applyPasswords(clusters, context, [nodeId]));
-    const rejoined = await followNode({ node, source, credentials, signal: cancellationSignal(), ports, context, from, mustRejoin });
+    const rejoined = await followNode({ node, source, credentials, signal: cancellationSignal(), ports, context, from, mustRejoin, isOutdated });
     if (rejoined !== undefined || standbyOf(open.cluster).unfollowedIds?.includes(nodeId) === true) {
       await clusters.ledger.record(context, [{ type: 'NodeRejoined', data: { clusterId, nodeId, upstreamId: source.machine.id, way: 'as-is', ...rejoined } }]);
     }

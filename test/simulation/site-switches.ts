@@ -1,5 +1,6 @@
 // Stories of switches that compete, or that lose a site half-way. The invariants of checks/sites.ts hold throughout.
 import assert from 'node:assert/strict';
+import { sourceVersionOf } from '@holdfast/activities';
 import { primaryOf } from '@holdfast/domain';
 import { requireNoLostWrite } from './checks/at-rest.js';
 import { orRefusal } from './control-plane/api.js';
@@ -127,6 +128,54 @@ const refusals: Story = async (simulation) => {
   await simulation.run('upgrade-cluster', { version: '18' }, WEST);
 };
 
+const configure = (simulation: Simulation, megabytes: number): Promise<unknown> => simulation.run('configure-cluster', { set: { work_mem: `${megabytes}MB` } });
+const hasFollowed = (simulation: Simulation): boolean => simulation.cluster(WEST).standby?.followed === sourceVersionOf(simulation.cluster());
+
+/** The switch has the standby's lock by then, so no repair can follow the change. */
+const switchWithChangeAt =
+  (call: string, writer: string): Story =>
+  async (simulation) => {
+    await addStandby(simulation);
+    const { ports } = simulation;
+    ports.interceptors.add(async ({ name }, proceed) => {
+      if (name !== call) return proceed();
+      ports.interceptors.clear();
+      await OUTSIDE.run(() => configure(simulation, 9));
+      return proceed();
+    });
+    const id = await simulation.api.request('switch-site', {}, WEST);
+    assert.equal(await settle(simulation), writer, simulation.explain(id));
+    for (const name of [SHOP, WEST]) assert.deepEqual(simulation.cluster(name).parameters, { work_mem: '9MB' });
+  };
+
+/** No repair finds the standby up to date, and yet none has failed. */
+const followsEachChange: Story = async (simulation) => {
+  await addStandby(simulation);
+  const { ports } = simulation;
+  let left = 6;
+  ports.interceptors.add(async ({ name, step }, proceed) => {
+    if (step.step === 'open-endpoint' && name === 'endpoint.route' && left > 0) await OUTSIDE.run(() => configure(simulation, left--));
+    return proceed();
+  });
+  await configure(simulation, 9);
+  for (const count of [5, 4, 3, 2, 1, 0]) await simulation.until(() => left <= count, 8_000);
+  await simulation.until(() => hasFollowed(simulation), 8_000);
+};
+
+/** What a node lacks in order to connect may be that very change, such as a new CA. */
+const changeWhileConnecting: Story = async (simulation) => {
+  await addStandby(simulation);
+  const mend = cut(simulation, WEST, 'link');
+  await simulation.until(() => simulation.cluster(WEST).busyWith !== undefined, 30_000);
+  const { operationId } = simulation.cluster(WEST).busyWith!;
+  await simulation.pass(2_000);
+  await configure(simulation, 9);
+  await simulation.until(() => simulation.cluster(WEST).busyWith?.operationId !== operationId, 10_000);
+  mend();
+  assert.equal(await settle(simulation), SHOP);
+  assert.ok(hasFollowed(simulation));
+};
+
 const { sync, async } = SOURCES;
 
 const STEPS = ['preflight', 'fence-source', 'take-over', 'promote', 'move-name', 'publish', 'adopt-logins'];
@@ -152,6 +201,10 @@ export const SITE_SWITCHES: Readonly<Record<string, readonly [cluster: Fields, s
       assert.equal(await settle(simulation), WEST);
     },
   ],
+  'site-switch-after-change': [sync, switchWithChangeAt('server.health', WEST)],
+  'site-change-before-hold': [sync, switchWithChangeAt('server.prepareSwitchover', SHOP)],
+  'site-follows-each-change': [sync, followsEachChange],
+  'site-change-while-connecting': [sync, changeWhileConnecting],
   'site-two-standbys-switch': [sync, twoTakeOver({})],
   'site-two-standbys-force': [async, twoTakeOver(FORCE)],
   'site-both-told-to-take-over': [

@@ -1,3 +1,4 @@
+import { setTimeout as delay } from 'node:timers/promises';
 import { pollOn, WorkerStopping, type Polling, type CopyProgress, type EngineNode } from '@holdfast/domain';
 import { CancelledFailure, Context } from '@temporalio/activity';
 import { toApplicationFailure } from './failures.js';
@@ -34,6 +35,17 @@ export const readUntil = <T>(read: () => Promise<T>, isWanted: (result: T) => bo
 export const untilContent = async (look: () => Promise<Error | undefined>, limits: { readonly timeoutMs: number; readonly intervalMs: number }): Promise<void> => {
   const complaint = await readUntil(look, (error) => error === undefined, { ...limits, timeoutMs: limits.timeoutMs - limits.intervalMs });
   if (complaint !== undefined) throw complaint;
+};
+
+/** Calls `look` at intervals until the work has ended. Waits for that end even if `look` throws. */
+export const meanwhile = async <R>(working: Promise<R>, intervalMs: number, look: () => Promise<unknown>): Promise<R> => {
+  const ended = Promise.allSettled([working]).then(() => 'ended');
+  try {
+    while ((await Promise.race([ended, delay(intervalMs, undefined, { ref: false })])) !== 'ended') await look();
+  } finally {
+    await ended;
+  }
+  return working;
 };
 
 /** Does the work for all at once, and waits for all of them when one fails: an undo must not begin while the others still act. */

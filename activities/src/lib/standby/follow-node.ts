@@ -1,11 +1,11 @@
 // Makes one node of a standby follow its source, by the cheapest way that works.
-import { eraOf, type EngineNode, type Following, type Rejoined } from '@holdfast/domain';
+import { eraOf, type EngineNode, type Following, type Rejoined, type StandbyDriver } from '@holdfast/domain';
 import type { StepContext } from '@holdfast/workflows/contracts';
 import { Context } from '@temporalio/activity';
 import { accessFor, type Ports } from '../backups/backup-jobs.js';
 import { attachForRestore } from '../backups/restore-access.js';
 import { ConditionNotMet, problemOf } from '../calls/failures.js';
-import { cancellationSignal, showProgress } from '../calls/poll.js';
+import { cancellationSignal, meanwhile, showProgress } from '../calls/poll.js';
 import type { ClusterAccess, OpenCluster } from '../cluster/cluster-access.js';
 import { partOf, replicated } from '../cluster/engine-drivers.js';
 import { linkToSource, primaryOfSource } from './source.js';
@@ -17,7 +17,11 @@ export interface NodeToFollow extends Following {
   readonly from: OpenCluster;
   /** It was the primary of its site, or a copy of it was interrupted. */
   readonly mustRejoin: boolean;
+  /** Whether the source has changed since its settings were adopted. */
+  readonly isOutdated?: () => Promise<boolean>;
 }
+
+const LOOK_INTERVAL_MS = 2_000;
 
 /** Returns undefined if the node has kept all its data. */
 export const followNode = async (job: NodeToFollow): Promise<Rejoined | undefined> => {
@@ -27,9 +31,18 @@ export const followNode = async (job: NodeToFollow): Promise<Rejoined | undefine
 };
 
 const followAsItIs = async (job: Omit<NodeToFollow, 'mustRejoin'>): Promise<boolean> => {
-  const driver = partOf(job.from, 'standby');
-  const way = await driver.follow(job);
-  return (way === 'lacks-log' && (await replayArchive(job)) ? await driver.follow(job) : way) === 'follows';
+  const way = await connect(job);
+  return (way === 'lacks-log' && (await replayArchive(job)) ? await connect(job) : way) === 'follows';
+};
+
+/** Stops waiting when the source changes: the node may need that change to connect, such as a new CA, and only the next repair brings it. */
+const connect = async (job: Omit<NodeToFollow, 'mustRejoin'>): ReturnType<StandbyDriver['follow']> => {
+  const outdated = new AbortController();
+  const following = partOf(job.from, 'standby').follow({ ...job, signal: AbortSignal.any([job.signal, outdated.signal]) });
+  const changed = new ConditionNotMet('standby-behind', `${job.from.cluster.name} has changed meanwhile, so another repair follows.`, job.node.name, false);
+  return meanwhile(following, LOOK_INTERVAL_MS, async () => {
+    if ((await job.isOutdated?.()) === true) outdated.abort(changed);
+  });
 };
 
 /** Starts a node of a stopped standby, and fetches the log that it lacks before the stop. A copy would have the later commits too. */

@@ -1,6 +1,6 @@
 // Keeps the servers of a standby from taking writes. Needs the engine's own driver.
-import { setTimeout as delay } from 'node:timers/promises';
 import type { ClusterNode, EngineCredentials, EngineNode } from '@holdfast/domain';
+import { meanwhile } from '../calls/poll.js';
 import { memberOf, type OpenCluster } from '../cluster/cluster-access.js';
 import { replicated } from '../cluster/engine-drivers.js';
 import { problemsOn } from '../security/password-changes.js';
@@ -16,14 +16,7 @@ export const haltIfWriting = async (open: OpenCluster, node: EngineNode, credent
 };
 
 /** A former primary may return while another node is copied for hours, and no other repair can begin. One that is away is tried again. */
-export const whileFencing = async <R>(open: OpenCluster, nodes: readonly ClusterNode[], credentials: EngineCredentials, working: Promise<R>): Promise<R> => {
-  const ended = Promise.allSettled([working]).then(() => 'ended');
-  try {
-    while (nodes.length > 0 && (await Promise.race([ended, delay(LOOK_INTERVAL_MS, undefined, { ref: false })])) !== 'ended') {
-      await problemsOn(open, nodes, async (node) => void (await haltIfWriting(open, node, credentials)));
-    }
-  } finally {
-    await ended;
-  }
-  return working;
-};
+export const whileFencing = <R>(open: OpenCluster, nodes: readonly ClusterNode[], credentials: EngineCredentials, working: Promise<R>): Promise<R> =>
+  nodes.length === 0
+    ? working
+    : meanwhile(working, LOOK_INTERVAL_MS, () => problemsOn(open, nodes, async (node) => void (await haltIfWriting(open, node, credentials))));

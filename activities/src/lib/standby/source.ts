@@ -68,6 +68,12 @@ export const openOther = async ({ drivers, secrets }: ClusterAccess, cluster: Ex
   silentIds: () => Promise.resolve([]),
 });
 
+/** The standby itself, with its engine's own driver. */
+export const openAsPlain = async (clusters: ClusterAccess, context: StepContext): Promise<OpenCluster> => {
+  const open = await clusters.open(context);
+  return { ...open, engine: driverFor(clusters.drivers.engines, open.cluster) };
+};
+
 export const openSource = async (clusters: ClusterAccess, standby: Follower & { readonly name: string }): Promise<OpenCluster> => {
   const source = await findSource(clusters.ledger.store, standby);
   if (source?.status === 'running') return openOther(clusters, source);

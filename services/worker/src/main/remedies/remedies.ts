@@ -78,7 +78,8 @@ export class Remedies {
       // First, since such a machine only seems lost.
       new Remedy(repairCluster.name, (cluster) => this.addresses.neededRepair(cluster), { min: 15_000, max: HOUR_MS }),
       // A site that has lost the writes must stop taking them, whatever else runs there.
-      new Remedy(repairCluster.name, (...seen) => (needsStandbyRepair(...seen) ? {} : undefined), { min: 3_000, max: 5 * 60_000 }, isUnfenced),
+      new Remedy(repairCluster.name, (...seen) => (needsStandbyRepair(...seen) ? {} : undefined), { min: 3_000, max: 5 * 60_000 }, isUnfenced)
+        .following((readings) => readings.map(({ standby }) => standby?.sourceVersion).find(Boolean)),
       // Without the endpoint, the addresses are down and the primary gets no leases.
       new Remedy(replaceEndpoint.name, neededMachine, { min: 60_000, max: HOUR_MS }, isEndpointLostLong),
       new Remedy(replaceEndpoint.name, neededMove, { min: 3_000, max: 5 * 60_000 }, isMoveUrgent).evenInMaintenance(),

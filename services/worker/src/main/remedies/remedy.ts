@@ -5,7 +5,8 @@ import { usableAddresses } from './address-changes.js';
 export class Remedy {
   private lastAt = -Infinity;
   private pauseMs: number;
-  private addresses = '';
+  private circumstances = '';
+  private versionIn: (readings: readonly NodeReading[]) => string | undefined = () => undefined;
   private heedsMaintenance = true;
   /** The node faults seen since the remedy was last unneeded. A recurring fault does not count as new. */
   private readonly reasons = new Set<string>();
@@ -26,6 +27,12 @@ export class Remedy {
     return this;
   }
 
+  /** For a remedy that follows something. A new version of that is a new fault, and no sign that the last operation failed. */
+  following(versionIn: Remedy['versionIn']): this {
+    this.versionIn = versionIn;
+    return this;
+  }
+
   /** Returns the operation's input if it should start now. */
   due(cluster: ExistingCluster, readings: readonly NodeReading[], now: Date): object | undefined {
     const { busyWith } = cluster;
@@ -37,10 +44,10 @@ export class Remedy {
     if (isHeld(cluster, now)) return undefined;
     if (cluster.status !== 'running' || (this.heedsMaintenance && maintenanceOf(cluster, cluster.id, now) !== undefined)) return undefined;
     const input = this.needed(cluster, readings, now);
-    const addresses = usableAddresses(cluster);
-    if (input === undefined || addresses !== this.addresses) {
+    const circumstances = [usableAddresses(cluster), this.versionIn(readings)].join();
+    if (input === undefined || circumstances !== this.circumstances) {
       // Reset the backoff, so that the next fault, or a machine that is back at a new address, is handled immediately.
-      this.addresses = addresses;
+      this.circumstances = circumstances;
       this.lastAt = -Infinity;
       this.pauseMs = this.pause.min;
       this.reasons.clear();
