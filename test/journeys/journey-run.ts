@@ -93,10 +93,14 @@ export class JourneyRun {
     cpSync(join(configuration.home, 'log'), folder, { recursive: true });
     const { rows } = await store.pool.query('select at, type, data from event_store.events order by at');
     writeFileSync(join(folder, 'events.jsonl'), rows.map((row) => JSON.stringify(row)).join('\n'));
-    for (const node of (await api.get(`/clusters/${NAME}`)).body.nodes ?? []) {
-      const log = await api.get(`/clusters/${NAME}/nodes/${node.name}/logs`).then(({ body }) => body, String);
-      writeFileSync(join(folder, `${node.name}.json`), JSON.stringify(log, undefined, 1));
-    }
+    const keep = async (file: string, path: string): Promise<void> => {
+      const answer = await api.get(path).then(({ body }) => body, String);
+      writeFileSync(join(folder, `${file}.json`), JSON.stringify(answer, undefined, 1));
+    };
+    const { nodes = [], aside, operation } = (await api.get(`/clusters/${NAME}`)).body;
+    // With its progress, which no event has.
+    if (operation !== undefined) await keep('operation', `/operations/${operation.id}`);
+    for (const node of [...nodes.map((each) => each.name), ...(aside?.nodes ?? [])]) await keep(node, `/clusters/${NAME}/nodes/${node}/logs`);
   }
 
   private async discard(): Promise<void> {
