@@ -50,7 +50,7 @@ export class SiteSwitchActivities implements SwitchCalls {
   constructor(
     private readonly clusters: ClusterAccess,
     private readonly watches: WatchRecord,
-    private readonly following: Pick<StandbyActivities, 'followSource'>,
+    private readonly following: { followSource(context: StepContext, isBrief: boolean): Promise<Told> },
   ) {}
 
   async prepareTakeOver(context: StepContext, takeOver: TakeOver): Promise<{ readonly nodeId: string }> {
@@ -236,7 +236,7 @@ export class SiteSwitchActivities implements SwitchCalls {
       return followed === sourceVersionOf(await this.#other(context, sourceId));
     };
     if (await isUpToDate()) return false;
-    const told = await this.following.followSource(context);
+    const told = await this.following.followSource(context, true);
     if (await isUpToDate()) return true;
     const sentence = ['The standby lacks the latest changes of its source.', told?.notice, 'Switch when it is healthy; if the site is lost, add --force.'];
     throw new ConditionNotMet('standby-behind', sentence.filter(Boolean).join(' '), undefined, true);
@@ -260,7 +260,7 @@ export class SiteSwitchActivities implements SwitchCalls {
   }
 
   async #preparePlanned(context: StepContext): Promise<EngineNode> {
-    // First, so that this node is not copied here. Again after changes, since they may restart a server.
+    // Again after changes, since they may restart a server.
     const first = await this.#requireCaughtUp(context);
     const { source, primary, node } = (await this.#adoptChanges(context)) ? await this.#requireCaughtUp(context) : first;
     const [engine, theirs, credentials] = [replicated(source), await this.clusters.credentialsOf(source.cluster), await this.clusters.credentials(context)];

@@ -10,7 +10,7 @@ import { answeringOf } from './lib/nodes/answering.js';
 import { restartIfNeeded } from './lib/nodes/restarts.js';
 import type { Certifier } from './lib/security/certifier.js';
 import { problemsOn } from './lib/security/password-changes.js';
-import { followNode, reachStop, sentenceFor } from './lib/standby/follow-node.js';
+import { followNode, reachStop, sentenceFor, type NodeToFollow } from './lib/standby/follow-node.js';
 import {
   applyPasswords,
   beginFollowingPasswords,
@@ -98,7 +98,7 @@ export class FollowingActivities implements FollowingCalls {
     return allTold(...problems);
   }
 
-  async followSource(context: StepContext): Promise<Told> {
+  async followSource(context: StepContext, isBrief = false): Promise<Told> {
     const { clusters, certifier } = this;
     const told: (string | undefined)[] = [];
     const problem = await problemOf(async () => {
@@ -121,7 +121,7 @@ export class FollowingActivities implements FollowingCalls {
         const [open, credentials] = [await openAsPlain(clusters, context), await clusters.credentials(context)];
         const fenced = open.cluster.nodes.filter(({ id, status }) => status === 'fenced' && id !== machine.id);
         const failed = await problemOf(
-          async () => void told.push(await whileFencing(open, fenced, credentials, this.#follow(context, machine.id, isOutdated))),
+          async () => void told.push(await whileFencing(open, fenced, credentials, this.#follow(context, machine.id, { isOutdated, isBrief }))),
         );
         if (failed === undefined) continue;
         problems.push(failed);
@@ -204,7 +204,7 @@ export class FollowingActivities implements FollowingCalls {
     return problems;
   }
 
-  async #follow(context: StepContext, nodeId: string, isOutdated: () => Promise<boolean>): Promise<string | undefined> {
+  async #follow(context: StepContext, nodeId: string, limits: Pick<NodeToFollow, 'isOutdated' | 'isBrief'>): Promise<string | undefined> {
     const { clusters, ports } = this;
     const open = await clusters.open(context);
     const [node, credentials] = [await claimedNode(open, nodeId), await clusters.credentials(context)];
@@ -219,7 +219,7 @@ export class FollowingActivities implements FollowingCalls {
     const mustRejoin = isFenced || !(await engine.hasCompleteData(node));
     // The server's own accounts come first where it runs, since it may log in to the source with one of them.
     if (!mustRejoin && (await engine.health(node, credentials)).reachable) requireNone(await applyPasswords(clusters, context, [nodeId]));
-    const rejoined = await followNode({ node, source, credentials, signal: cancellationSignal(), ports, context, from, mustRejoin, isOutdated });
+    const rejoined = await followNode({ node, source, credentials, signal: cancellationSignal(), ports, context, from, mustRejoin, ...limits });
     if (rejoined !== undefined || standbyOf(open.cluster).unfollowedIds?.includes(nodeId) === true) {
       await clusters.ledger.record(context, [{ type: 'NodeRejoined', data: { clusterId, nodeId, upstreamId: source.machine.id, way: 'as-is', ...rejoined } }]);
     }

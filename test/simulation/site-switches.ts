@@ -1,7 +1,7 @@
 // Stories of switches that compete, or that lose a site half-way. The invariants of checks/sites.ts hold throughout.
 import assert from 'node:assert/strict';
 import { sourceVersionOf } from '@holdfast/activities';
-import { primaryOf } from '@holdfast/domain';
+import { authorityReference, primaryOf, replicasOf, storedPasswordReference } from '@holdfast/domain';
 import { requireNoLostWrite } from './checks/at-rest.js';
 import { orRefusal } from './control-plane/api.js';
 import { addRepository, backupProven } from './engines/scenes/building.js';
@@ -131,22 +131,62 @@ const refusals: Story = async (simulation) => {
 const configure = (simulation: Simulation, megabytes: number): Promise<unknown> => simulation.run('configure-cluster', { set: { work_mem: `${megabytes}MB` } });
 const hasFollowed = (simulation: Simulation): boolean => simulation.cluster(WEST).standby?.followed === sourceVersionOf(simulation.cluster());
 
-/** The switch has the standby's lock by then, so no repair can follow the change. */
-const switchWithChangeAt =
+/** The switch has the standby's lock by then, so no repair can follow the change. Returns the switch's id. */
+const switchWithChange = (simulation: Simulation, call: string, change: () => Promise<unknown>): Promise<string> => {
+  const { ports } = simulation;
+  const interceptor: Parameters<typeof ports.interceptors.add>[0] = async ({ name, step }, proceed) => {
+    if (name !== call || step.step !== 'preflight') return proceed();
+    ports.interceptors.delete(interceptor);
+    await OUTSIDE.run(change);
+    return proceed();
+  };
+  ports.interceptors.add(interceptor);
+  return simulation.api.request('switch-site', {}, WEST);
+};
+
+const parameterChangesAt =
   (call: string, writer: string): Story =>
   async (simulation) => {
     await addStandby(simulation);
-    const { ports } = simulation;
-    ports.interceptors.add(async ({ name }, proceed) => {
-      if (name !== call) return proceed();
-      ports.interceptors.clear();
-      await OUTSIDE.run(() => configure(simulation, 9));
-      return proceed();
-    });
-    const id = await simulation.api.request('switch-site', {}, WEST);
+    const id = await switchWithChange(simulation, call, () => configure(simulation, 9));
     assert.equal(await settle(simulation), writer, simulation.explain(id));
     for (const name of [SHOP, WEST]) assert.deepEqual(simulation.cluster(name).parameters, { work_mem: '9MB' });
   };
+
+/** The last of the operations replaces the secret. The switch must not bring the former one back. */
+const secretChanges =
+  (operations: readonly string[], referenceIn: (clusterId: string) => string): Story =>
+  async (simulation) => {
+    const secretOf = (name: string): Promise<string> => simulation.secrets.get(referenceIn(simulation.cluster(name).id));
+    await addStandby(simulation);
+    const secrets = [await secretOf(SHOP)];
+    const id = await switchWithChange(simulation, 'server.health', async () => {
+      for (const operation of operations) await simulation.run(operation);
+      secrets.push(await secretOf(SHOP));
+    });
+    assert.equal(await settle(simulation), WEST, simulation.explain(id));
+    assert.notEqual(secrets[1], secrets[0]);
+    for (const name of [SHOP, WEST]) assert.equal(await secretOf(name), secrets[1], name);
+  };
+
+/** A copy may take days, and the preflight has minutes. */
+const copyIsLeftToRepair: Story = async (simulation) => {
+  await addStandby(simulation);
+  const copiedIn: string[] = [];
+  simulation.ports.interceptors.add(({ name, step }, proceed) => {
+    if (name === 'server.rejoinAsReplica') copiedIn.push(step.step);
+    return proceed();
+  });
+  const id = await switchWithChange(simulation, 'server.health', async () => {
+    await configure(simulation, 9);
+    simulation.server(replicasOf(simulation.cluster(WEST))[0]!).host.files.set('condemned', '');
+  });
+  assert.equal(await settle(simulation), SHOP, simulation.explain(id));
+  assert.match(simulation.explain(id), /must be repaired first/);
+  assert.ok(copiedIn.length > 0 && !copiedIn.includes('preflight'), `It was copied in [${copiedIn.join()}].`);
+  await simulation.run('switch-site', {}, WEST);
+  assert.equal(await settle(simulation), WEST);
+};
 
 /** No repair finds the standby up to date, and yet none has failed. */
 const followsEachChange: Story = async (simulation) => {
@@ -201,8 +241,11 @@ export const SITE_SWITCHES: Readonly<Record<string, readonly [cluster: Fields, s
       assert.equal(await settle(simulation), WEST);
     },
   ],
-  'site-switch-after-change': [sync, switchWithChangeAt('server.health', WEST)],
-  'site-change-before-hold': [sync, switchWithChangeAt('server.prepareSwitchover', SHOP)],
+  'site-switch-after-change': [sync, parameterChangesAt('server.health', WEST)],
+  'site-switch-after-new-passwords': [sync, secretChanges(['rotate-passwords'], (id) => storedPasswordReference(id, 'superuser'))],
+  'site-switch-after-new-ca': [sync, secretChanges(['rotate-ca', 'retire-ca'], authorityReference)],
+  'site-switch-leaves-copy-to-repair': [sync, copyIsLeftToRepair],
+  'site-change-before-hold': [sync, parameterChangesAt('server.prepareSwitchover', SHOP)],
   'site-follows-each-change': [sync, followsEachChange],
   'site-change-while-connecting': [sync, changeWhileConnecting],
   'site-two-standbys-switch': [sync, twoTakeOver({})],

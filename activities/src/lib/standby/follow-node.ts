@@ -19,6 +19,8 @@ export interface NodeToFollow extends Following {
   readonly mustRejoin: boolean;
   /** Whether the source has changed since its settings were adopted. */
   readonly isOutdated?: () => Promise<boolean>;
+  /** The step has only minutes, so it must neither copy data nor replay the archive. */
+  readonly isBrief?: boolean;
 }
 
 const LOOK_INTERVAL_MS = 2_000;
@@ -27,12 +29,13 @@ const LOOK_INTERVAL_MS = 2_000;
 export const followNode = async (job: NodeToFollow): Promise<Rejoined | undefined> => {
   const { node, source, credentials, signal, from } = job;
   if (!job.mustRejoin && (await followAsItIs(job))) return undefined;
+  if (job.isBrief) throw new ConditionNotMet('standby-behind', `${node.name} must be repaired first, since it cannot follow with its data.`, node.name, true);
   return replicated(from).rejoinAsReplica(node, source, credentials, signal, showProgress());
 };
 
 const followAsItIs = async (job: Omit<NodeToFollow, 'mustRejoin'>): Promise<boolean> => {
   const way = await connect(job);
-  return (way === 'lacks-log' && (await replayArchive(job)) ? await connect(job) : way) === 'follows';
+  return (way === 'lacks-log' && !job.isBrief && (await replayArchive(job)) ? await connect(job) : way) === 'follows';
 };
 
 /** Stops waiting when the source changes: the node may need that change to connect, such as a new CA, and only the next repair brings it. */
