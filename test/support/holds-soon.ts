@@ -1,7 +1,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 
 /** Longer in long waits, which would otherwise take the processor from the servers. */
-const pauseMs = (waitedMs: number): number => Math.min(Math.max(50, waitedMs / 20), 500);
+export const pauseMs = (waitedMs: number, leastMs = 50): number => Math.min(Math.max(leastMs, waitedMs / 20), 500);
 const LIMIT_MS = 30_000;
 
 /**

@@ -21,12 +21,21 @@ export interface GroupContext {
 const namesOf = (nodes: readonly EngineNode[]): string[] => nodes.map((node) => node.name).sort();
 export const third = ({ members }: GroupContext): [EngineNode, EngineNode, EngineNode] => members as [EngineNode, EngineNode, EngineNode];
 export const look = ({ harness }: GroupContext, node: EngineNode): Promise<MemberHealth> => harness.engine.memberHealth(node, harness.credentials);
-export const isWhole = (health: MemberHealth, members: readonly EngineNode[]): boolean =>
+const isWhole = (health: MemberHealth, members: readonly EngineNode[]): boolean =>
   health.reachable && health.writable && health.state === 'synced' && health.hasQuorum && health.groupSize === members.length && health.members.join() === namesOf(members).join();
+
+/** They see each other and nobody else, and take writes. A failure has their logs, since only those say why a member has left. */
+export const expectGroupOf = async (context: GroupContext, members: readonly EngineNode[]): Promise<void> => {
+  const healths = (): Promise<MemberHealth[]> => Promise.all(members.map((node) => look(context, node)));
+  await eventually('each sees all', async () => (await healths()).every((health) => isWhole(health, members)), SEEN_MS).catch(async (cause: unknown) => {
+    const logs = await Promise.all(members.map(async (node) => [`--- ${node.name}`, ...((await context.harness.logOf?.(node)) ?? [])]));
+    throw new Error([`The group is not whole: ${JSON.stringify(await healths())}`, ...logs.flat()].join('\n'), { cause });
+  });
+};
 
 /** All see each other and take writes, and each has every row that was ever acknowledged. */
 export const expectWhole = async (context: GroupContext, members: readonly EngineNode[]): Promise<void> => {
-  await eventually('each sees all', async () => (await Promise.all(members.map((node) => look(context, node)))).every((health) => isWhole(health, members)), SEEN_MS);
+  await expectGroupOf(context, members);
   for (const node of members) {
     const missing = async (): Promise<number[]> => {
       const rows = new Set(await rowsOn(context.harness, node));

@@ -3,7 +3,7 @@ import { type EngineNode, type Machine, MachineUnreachable } from '@holdfast/dom
 import { holdsSoon } from '../../support/holds-soon.js';
 import { never, pause } from './engine.harness.js';
 import { eventually } from '../machines/machine.harness.js';
-import { expectWhole, type GroupContext, isWhole, LEAVE_MS, look, nextRow, SEEN_MS, TEST_TIMEOUT_MS, third, whileWriting, write } from './multi-primary-engine.contract-context.js';
+import { expectGroupOf, expectWhole, type GroupContext, LEAVE_MS, look, nextRow, SEEN_MS, TEST_TIMEOUT_MS, third, whileWriting, write } from './multi-primary-engine.contract-context.js';
 import { cutOff, MachineCutOff, rowsOn, writeThrough } from './multi-primary-engine.harness.js';
 
 /** A write that is not acknowledged within this is not going to be. */
@@ -18,7 +18,7 @@ export const restarting = (context: GroupContext): void => {
       await harness.cutPower(failing);
       expect(await look(context, failing)).toMatchObject({ reachable: false });
       const rest = members.filter((node) => node !== failing);
-      await holdsSoon(async () => expect((await Promise.all(rest.map((node) => look(context, node)))).filter((health) => !isWhole(health, rest))).toEqual([]), SEEN_MS);
+      await expectGroupOf(context, rest);
       await whileWriting(context, rest, () => harness.engine.joinGroup(failing, members, harness.credentials, never()));
       await expectWhole(context, members);
     },

@@ -2,8 +2,7 @@ import { afterAll, beforeAll, describe, expect, it } from '@jest/globals';
 import type { EngineNode } from '@holdfast/domain';
 import { holdsSoon } from '../../support/holds-soon.js';
 import { never } from './engine.harness.js';
-import { eventually } from '../machines/machine.harness.js';
-import { expectWhole, type GroupContext, isWhole, LEAVE_MS, look, SEEN_MS, TEST_TIMEOUT_MS, third, whileWriting, write } from './multi-primary-engine.contract-context.js';
+import { expectGroupOf, expectWhole, type GroupContext, LEAVE_MS, look, TEST_TIMEOUT_MS, third, whileWriting, write } from './multi-primary-engine.contract-context.js';
 import { encrypting } from './multi-primary-engine.contract-encryption.js';
 import { leading } from './multi-primary-engine.contract-endpoint.js';
 import { beingKilled, losingPower, losingQuorum, restarting } from './multi-primary-engine.contract-failing.js';
@@ -135,7 +134,7 @@ const shrinking = (context: GroupContext): void => {
       await whileWriting(context, rest, async () => {
         await engine.leaveGroup(leaving, credentials, LEAVE_MS);
         await engine.leaveGroup(leaving, credentials, LEAVE_MS);
-        await eventually('nobody misses it', async () => (await Promise.all(rest.map((node) => look(context, node)))).every((health) => isWhole(health, rest)), SEEN_MS);
+        await expectGroupOf(context, rest);
       });
       expect(await look(context, leaving)).toMatchObject({ reachable: false, problem: expect.stringContaining(leaving.name) });
       await engine.joinGroup(leaving, members, credentials, never());

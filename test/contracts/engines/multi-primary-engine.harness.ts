@@ -17,6 +17,8 @@ export interface GroupHarness {
   powerOn(node: EngineNode): Promise<void>;
   /** Where files or the server of `on` still name `gone`; one line each. */
   tracesOf(gone: EngineNode, on: EngineNode): Promise<string[]>;
+  /** The last lines of its server's log. */
+  logOf?(node: EngineNode): Promise<string[]>;
   /** Kills the server's process, which its machine starts again. */
   kill(node: EngineNode): Promise<void>;
   /** How endpoints ask members. */

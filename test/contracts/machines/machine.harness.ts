@@ -1,5 +1,6 @@
 import { readFileSync } from 'node:fs';
 import type { Machine, Provider, ServiceSpec } from '@holdfast/domain';
+import { pauseMs } from '../../support/holds-soon.js';
 import type { WorkerProcess } from '../../support/worker-process.js';
 
 /** Kills the worker, as a crash does, once it has printed `ready`. */
@@ -65,7 +66,7 @@ export const eventually = async (what: string, isSo: () => Promise<boolean> | bo
   const deadline = performance.now() + timeoutMs;
   while (!(await isSo())) {
     if (performance.now() > deadline) throw new Error(`Not so after ${timeoutMs} ms: ${what}`);
-    await new Promise((resolve) => setTimeout(resolve, 10));
+    await new Promise((resolve) => setTimeout(resolve, pauseMs(performance.now() - deadline + timeoutMs, 10)));
   }
 };
 

@@ -44,6 +44,7 @@ export const galeraHarness = async (): Promise<GroupHarness> => {
     cutPower: (node) => cutPower(local, node),
     powerOn: ({ machine }) => local.provider.reboot(machine.id),
     tracesOf,
+    logOf: ({ machine }) => machine.serviceLog(SERVICE, 100),
     kill: async ({ machine }) => void process.kill((await machine.serviceStatus(SERVICE)).pid ?? NaN, 'SIGKILL'),
     check: { ...GALERA_CHECK, password: MYSQL_CREDENTIALS.checkPassword ?? '', provesPassword: true },
     createEndpoint: (ports) => local.provider.create(request(ports)),

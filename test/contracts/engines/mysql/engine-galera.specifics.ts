@@ -5,7 +5,7 @@ import { holdsSoon } from '../../../support/holds-soon.js';
 import { never } from '../engine.harness.js';
 import { SERVICE } from './engine-mysql.harness.js';
 import { eventually } from '../../machines/machine.harness.js';
-import { expectWhole, type GroupContext, isWhole, LEAVE_MS, look, SEEN_MS, TEST_TIMEOUT_MS, third, write } from '../multi-primary-engine.contract-context.js';
+import { expectGroupOf, expectWhole, type GroupContext, LEAVE_MS, look, SEEN_MS, TEST_TIMEOUT_MS, third, write } from '../multi-primary-engine.contract-context.js';
 import { installWithCertificate } from '../node-identity.js';
 
 const LOOK_EVERY_MS = 100;
@@ -52,7 +52,7 @@ const killAll = async (nodes: readonly EngineNode[]): Promise<void> => {
 /** Its power is cut, and those who are left agree that it is gone. */
 const lose = async (context: GroupContext, lost: EngineNode, left: readonly EngineNode[]): Promise<void> => {
   await context.harness.cutPower(lost);
-  await eventually(`${lost.name} is missed`, async () => (await Promise.all(left.map((node) => look(context, node)))).every((health) => isWhole(health, left)), SEEN_MS);
+  await expectGroupOf(context, left);
 };
 
 const linesOf = async ({ machine }: EngineNode, words: string): Promise<number> => (await machine.serviceLog(SERVICE, LOG_LINES_MAX)).filter((line) => line.includes(words)).length;

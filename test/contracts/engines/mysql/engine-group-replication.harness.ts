@@ -41,6 +41,7 @@ export const onLocalMachines = async (): Promise<GroupHarness> => {
     cutPower: (node) => cutPower(local, node),
     powerOn: ({ machine }) => local.provider.reboot(machine.id),
     tracesOf,
+    logOf: ({ machine }) => machine.serviceLog(SERVICE, 100),
     kill: async ({ machine }) => void process.kill((await machine.serviceStatus(SERVICE)).pid ?? NaN, 'SIGKILL'),
     check: { ...GROUP_REPLICATION_CHECK, password: MYSQL_CREDENTIALS.checkPassword ?? '', provesPassword: true },
     createEndpoint: (ports) => local.provider.create(request(ports)),
