@@ -195,7 +195,7 @@ export const neededRepair = (
 /**
  * Reports whether a repair is needed to restore service: the primary is closed, or was left fenced by a failed switchover; a whole group is down;
  * or a replica is fenced, does not replicate or accepts writes. Also true if a repair would improve a serving cluster: a node is back with an old
- * allowlist, synchronous replication can resume, or retained log is filling a disk.
+ * allowlist, two members have lost each other, synchronous replication can resume, or retained log is filling a disk.
  */
 export const needsRepair = (spec: EngineSpec, cluster: ExistingCluster, found: readonly NodeReading[], now: Date): boolean => {
   const readings = ignoringLag(found);
@@ -204,15 +204,16 @@ export const needsRepair = (spec: EngineSpec, cluster: ExistingCluster, found: r
   if (hasWorkLeft(cluster, readings) || isRequestedRepairDue(cluster, readings)) return true;
   // The watcher does nothing until a hold has expired. A standby has rules of its own: see `needsStandbyRepair`.
   if (cluster.heldBy !== undefined || cluster.standby !== undefined) return cluster.heldBy !== undefined;
-  const rule = byTopology<RepairRule>(cluster, { 'primary-replica': replicationNeedsRepair, group: isGroupDown, slots: () => false, peers: isPeerLeftDown });
+  const rule = byTopology<RepairRule>(cluster, { 'primary-replica': replicationNeedsRepair, group: groupNeedsRepair, slots: () => false, peers: isPeerLeftDown });
   return rule(cluster, readings, isFaulty, spec);
 };
 
 type IsFaulty = (reading: NodeReading, lastedMs: number) => boolean;
 type RepairRule = (cluster: ExistingCluster, readings: readonly NodeReading[], isFaulty: IsFaulty, spec: EngineSpec) => boolean;
 
-const isGroupDown: RepairRule = ({ nodes }, readings, isFaulty) => {
+const groupNeedsRepair: RepairRule = ({ nodes }, readings, isFaulty) => {
   const members = readings.filter(({ nodeId }) => nodes.some(({ id }) => id === nodeId));
+  if (members.some(({ isPartlyCut }) => isPartlyCut)) return members.every(({ condition }) => condition === 'healthy');
   return members.length > 0 && members.every((reading) => isFaulty(reading, GROUP_DOWN_MS));
 };
 

@@ -63,7 +63,11 @@ export const allowForMigration = (cluster: ExistingCluster, { role }: ClusterNod
 /** A member of a group in which all write. */
 export const judgeMember = ({ name }: ClusterNode, seen: MemberHealth): NodeFinding => {
   if (!seen.reachable) return { condition: 'unreachable', evidence: seen.problem };
-  if (seen.writable) return HEALTHY;
+  if (seen.writable && seen.unheard === undefined) return HEALTHY;
+  if (seen.writable) {
+    const evidence = `${name}: it gets no messages from another member (${seen.detail}), so the group may not survive the loss of a third.`;
+    return { condition: 'healthy', evidence, isPartlyCut: true };
+  }
   if (seen.state === 'outside' || seen.state === 'error' || seen.state === 'joining') {
     return { condition: 'replication-broken', evidence: `${name}: its replication is broken: it is not in sync with the group (${seen.detail}).` };
   }

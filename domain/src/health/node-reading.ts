@@ -102,6 +102,8 @@ export interface NodeFinding {
   readonly slots?: readonly SlotReading[];
   /** Of a shard's primary by the facts: the servers have made it a replica. */
   readonly isDemoted?: boolean;
+  /** Of a member that takes writes: it gets no messages from another, which the group does not expel. */
+  readonly isPartlyCut?: true;
   /** Of a peer that has answered its last probe. A healthy reading lacks it while an operation has the server down. */
   readonly peer?: PeerReading;
   readonly standby?: StandbyReading;

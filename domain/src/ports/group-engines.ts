@@ -20,6 +20,8 @@ export type MemberHealth =
       readonly hasQuorum: boolean;
       /** Names of the members as this one sees them, itself included, sorted; empty outside of a group. */
       readonly members: readonly string[];
+      /** Those of `members` from which it gets no messages. A probe reports this only when the group should have expelled them by now. */
+      readonly unheard?: readonly string[];
       /** What it has applied (Galera: UUID:seqno, Group Replication: a GTID set). */
       readonly position: LogPosition;
       readonly serverVersion: string;

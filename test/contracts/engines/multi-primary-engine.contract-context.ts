@@ -2,6 +2,7 @@ import { expect } from '@jest/globals';
 import type { EngineNode, MemberHealth } from '@holdfast/domain';
 import { acknowledges } from '../../support/acknowledges.js';
 import { eventually } from '../machines/machine.harness.js';
+import { never, pause } from './engine.harness.js';
 import { type GroupHarness, GroupWriter, rowsOn, writeThrough } from './multi-primary-engine.harness.js';
 
 export const TEST_TIMEOUT_MS = 300_000;
@@ -44,6 +45,17 @@ export const expectWhole = async (context: GroupContext, members: readonly Engin
     // A commit is certified everywhere when it is acknowledged, and applied a moment later.
     await eventually(`${node.name} has all`, async () => (await missing()).length === 0, SEEN_MS).catch(async () => expect({ node: node.name, missing: await missing() }).toEqual({ node: node.name, missing: [] }));
   }
+};
+
+/** A member is marked as unreachable after 5 s of silence. */
+const NOTICED_MS = 8_000;
+
+/** After a crash, two members sometimes lose each other. This is the repair that the watcher would start then. */
+export const repairAfterCrash = async (context: GroupContext): Promise<void> => {
+  const { harness, members } = context;
+  await pause(NOTICED_MS);
+  await harness.engine.startGroup(members, harness.credentials, never());
+  await expectWhole(context, members);
 };
 
 let row = 0;

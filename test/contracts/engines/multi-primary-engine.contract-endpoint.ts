@@ -6,7 +6,7 @@ import { holdsSoon } from '../../support/holds-soon.js';
 import { pause } from './engine.harness.js';
 import { connectTo } from './mysql/engine-mysql.harness.js';
 import { eventually } from '../machines/machine.harness.js';
-import { expectWhole, type GroupContext, look, SEEN_MS, TEST_TIMEOUT_MS, third } from './multi-primary-engine.contract-context.js';
+import { expectWhole, type GroupContext, look, repairAfterCrash, SEEN_MS, TEST_TIMEOUT_MS, third } from './multi-primary-engine.contract-context.js';
 import { type GroupHarness, GroupWriter } from './multi-primary-engine.harness.js';
 
 const PORTS = { readWrite: 23_306, readOnly: 23_307 };
@@ -123,7 +123,7 @@ export const leading = (context: GroupContext): void => {
         console.log(`The writer's member was killed: longest gap ${Math.round(writer.longestGapMs)} ms, ${writer.acknowledged.length} writes acknowledged, ${writer.refusals.length} broken.`, writer.refusals);
         expect(writer.answeredErrors).toEqual([]);
         context.written.push(...writer.acknowledged);
-        await expectWhole(context, members);
+        await repairAfterCrash(context);
       });
     },
     TEST_TIMEOUT_MS,

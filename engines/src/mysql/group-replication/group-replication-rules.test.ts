@@ -102,6 +102,7 @@ describe('what a member says', () => {
       groupSize: 3,
       hasQuorum: true,
       members: ['10.0.0.3:3306', 'my-1', 'my-2'],
+      unheard: ['10.0.0.3:3306'],
       position: 'a:1-5,b:1',
       serverVersion: '9.7.4',
     });

@@ -1,4 +1,5 @@
 import { randomUUID } from 'node:crypto';
+import { setTimeout as sleep } from 'node:timers/promises';
 import type { EngineCredentials, EngineNode, GroupStart, GroupStartOptions, JobServer, KeptData, MultiPrimaryEngine, ServerIdentity } from '@holdfast/domain';
 import { writeIdentity } from '../../kit/connection-checks.js';
 import { ServerDidNotStart, WrongNodeState } from '../../kit/node-errors.js';
@@ -13,6 +14,7 @@ import { copyByClone } from '../mysql-copy.js';
 import { missingIn, MYSQL } from '../mysql.dialect.js';
 import { prepareForUsers } from '../server.js';
 import { withSession } from '../session.js';
+import { unheardAmong } from './cut-links.js';
 import { APPLIER_CHANNEL, memberHealth, MemberServer, PATIENT, probe } from './member-server.js';
 import { MEMBERS_FILE, type Membership, membershipOf, peersOf } from './configuration.js';
 
@@ -56,6 +58,9 @@ const POLL_MS = 200;
 const TRIES_MAX = 3;
 /** How long a starting server may be outside its group before it joins automatically. */
 const BY_ITSELF_MS = 3_000;
+/** Twice the longest pause between a member's attempts to connect to another. */
+const RECONNECT_MS = 10_000;
+const LEAVE_MS = 120_000;
 
 type Joining = MemberCall<MemberServer>;
 
@@ -236,7 +241,18 @@ const startGroup = async (server: MemberServer, members: readonly EngineNode[], 
   // The bootstrapping member comes first, so that it rejoins automatically from then on.
   const inOrder = [...present].sort((one, other) => Number(other.name === start.startedFrom) - Number(one.name === start.startedFrom));
   for (const node of inOrder) await joinGroup({ server, node, members: whole, credentials }, signal);
+  if (running && missing.length === 0) await restartUnheard({ server, members: whole, credentials }, signal);
   return { ...start, ...(missing.length > 0 ? { missing } : {}) };
+};
+
+const restartUnheard = async (group: Omit<Joining, 'node'>, signal: AbortSignal): Promise<void> => {
+  const { server, members, credentials } = group;
+  const node = unheardAmong(await lookAtAll(members, credentials));
+  if (node === undefined) return;
+  await sleep(RECONNECT_MS, undefined, { signal });
+  if (unheardAmong(await lookAtAll(members, credentials)) !== node) return;
+  await server.stop(node, credentials, LEAVE_MS, 'while-flushing', signal);
+  await joinGroup({ ...group, node }, signal);
 };
 
 const startAnew = async (

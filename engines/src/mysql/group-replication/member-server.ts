@@ -13,6 +13,7 @@ import {
   admittedBy, donorChecks, groupName, memberAccountsOf, MEMBERS_FILE, membershipOf, membershipSettings, renderMember, renderMemberAccounts,
   type Membership, type Peer,
 } from './configuration.js';
+import { LastingCuts } from './cut-links.js';
 import { admitOnly } from './member-accounts.js';
 
 /** Startup fails if the server keeps exiting for this long. */
@@ -157,12 +158,14 @@ export const memberHealth = async (node: EngineNode, credentials: EngineCredenti
 };
 
 /** Identifies members by address: their names are in a file on the machine, which a probe does not read. */
-export const probe = (node: ServerAddress, superuser: EngineCredentials['superuser']): NodeProbe<MemberHealth> =>
-  new KeptProbe(
+export const probe = (node: ServerAddress, superuser: EngineCredentials['superuser']): NodeProbe<MemberHealth> => {
+  const links = new LastingCuts();
+  return new KeptProbe(
     (work) => withSession(MYSQL, node, superuser, work, PROBE_LIMITS),
-    async (session: Session) => healthIn(await readState(session), []),
+    async (session: Session) => links.confirm(healthIn(await readState(session), []), performance.now()),
     { server: node },
   );
+};
 
 type Serving = Extract<MemberHealth, { reachable: true }>;
 
@@ -190,6 +193,7 @@ export const healthIn = ({ own, members }: SeenState, peers: readonly Peer[]): S
   const reached = members.filter(({ state }) => state === 'ONLINE' || state === 'RECOVERING');
   const hasQuorum = inGroup && reached.length * 2 > members.length;
   const state = stateIn(ownState, inGroup, hasQuorum);
+  const unheard = members.filter((member) => member['state'] === 'UNREACHABLE').map((member) => nameOf(member, peers));
   return {
     reachable: true,
     writable: state === 'synced' && own['read_only'] === '0' && own['offline'] === '0',
@@ -198,6 +202,7 @@ export const healthIn = ({ own, members }: SeenState, peers: readonly Peer[]): S
     groupSize: inGroup ? members.length : 0,
     hasQuorum,
     members: inGroup ? members.map((member) => nameOf(member, peers)).sort() : [],
+    ...(unheard.length > 0 && { unheard }),
     position: (own['position'] ?? '').replaceAll('\n', ''),
     serverVersion: own['version'] ?? 'unknown',
   };

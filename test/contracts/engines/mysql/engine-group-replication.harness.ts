@@ -4,6 +4,7 @@ import { type EngineNode } from '@holdfast/domain';
 import { GROUP_REPLICATION_CHECK, GroupReplicationEngine } from '@holdfast/engines/mysql';
 import { findEngine } from '@holdfast/engines/specs';
 import { keepingEvents } from './engine-group-replication.events.js';
+import { losingEachOther } from './engine-group-replication.links.js';
 import { admittingMembers } from './engine-group-replication.logins.js';
 import { applyingLate } from './engine-groups.stale-reads.js';
 import { addressBehind, ask, connectTo, cutPower, hindrancesOf, inOneSession, MYSQL_CREDENTIALS, MYSQL_PARAMETER, PORT, rowsOf, SERVICE } from './engine-mysql.harness.js';
@@ -79,6 +80,7 @@ export const describeGroupReplication = (): void =>
   multiPrimaryEngineContract(`MySQL ${VERSION} with Group Replication`, onLocalMachines, (context) => {
     admittingMembers(context);
     beingBusy(context);
+    losingEachOther(context);
     applyingLate(context, "SET SESSION group_replication_consistency = 'BEFORE'");
     keepingEvents(context);
   });

@@ -2,7 +2,7 @@
 import { expect, it } from '@jest/globals';
 import type { EngineNode } from '@holdfast/domain';
 import { pause } from '../engine.harness.js';
-import { expectWhole, TEST_TIMEOUT_MS, third, write, type GroupContext } from '../multi-primary-engine.contract-context.js';
+import { expectWhole, repairAfterCrash, TEST_TIMEOUT_MS, third, write, type GroupContext } from '../multi-primary-engine.contract-context.js';
 import { rowsOn } from '../multi-primary-engine.harness.js';
 import { connectTo, MYSQL_CREDENTIALS, rowsOf } from './engine-mysql.harness.js';
 
@@ -45,6 +45,7 @@ export const applyingLate = (context: GroupContext, waitForWrites: string): void
         await harness.kill(first);
       });
       await expectWhole(context, members);
+      await repairAfterCrash(context);
     },
     TEST_TIMEOUT_MS,
   );

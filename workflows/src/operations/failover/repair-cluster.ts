@@ -142,7 +142,7 @@ const startStandby: Start = ({ input, step }, nodes, undoing) => {
 
 const startGroup: Start = ({ cluster, input, step }, nodes, undoing) => {
   step('start-group', {
-    title: 'If no member is up, bootstrap the group from the most up-to-date one. Then rejoin the others.',
+    title: 'If no member is up, bootstrap the group from the most up-to-date one. Then rejoin the others, and any that another has lost.',
     nodes: cluster.nodes,
     // After the deadline, retries continue and an operator is notified.
     deadline: '15m',
