@@ -275,7 +275,7 @@ export const restored = async (copy: PeersScene): Promise<void> => {
     topics: [{ name: 'kept', partitions: 4, copies: 1, settings: { 'retention.ms': '-1' } }],
     parameters: { 'log.retention.ms': '86400000' },
     quotas: [{ entity: [{ name: 'reports' }], limits: [{ value: 5000 }] }],
-    groups: [{ name: 'billing', offsets: expect.objectContaining({ length: 4 }) }],
+    groups: [{ name: 'billing', offsets: Array(4).fill({ topic: 'kept' }) }],
   });
   // The group had read all before the backup, and one message was written to the copy.
   expect(await asClient(copy, (client) => client.read('kept', 'billing'))).toHaveLength(1);
