@@ -71,6 +71,8 @@ export class GroupActivitiesOnDriver implements GroupActivities {
 
   async preflightLeave(context: StepContext, stayingIds: readonly string[]): Promise<void> {
     await watchMembers(this.clusters, context, stayingIds, 'quorum-at-risk', (seen, names) => {
+      const unheard = names.filter((name) => seen.unheard?.includes(name));
+      if (unheard.length > 0) return `gets no messages from ${unheard.join(', ')}, so the group could lose its majority. Repair the cluster first`;
       const staying = names.filter((name) => seen.members.includes(name)).length;
       return staying * 2 > seen.groupSize ? undefined : `sees ${seen.groupSize} members, of which only ${staying} stay`;
     });

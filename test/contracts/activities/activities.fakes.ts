@@ -40,6 +40,8 @@ export interface FakeServer {
   sync: string;
   /** Of a group: whom it remembers. */
   remembers?: string;
+  /** Of a group: the members from which it gets no messages. */
+  unheard?: string[];
   /** Of a sharded cluster: how many slots it serves. */
   slots?: number;
   /** What people have set. */

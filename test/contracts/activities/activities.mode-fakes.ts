@@ -74,7 +74,9 @@ const memberHealth = (world: FakeWorld, node: EngineNode): MemberHealth => {
   if (!running.includes(node.name)) return { reachable: false, problem: `${node.name}: it does not answer: connection refused.` };
   const hasQuorum = running.length * 2 > world.servers.size;
   const writable = hasQuorum && world.server(node.name).role === 'primary';
-  return { reachable: true, writable, state: writable ? 'synced' : 'joining', detail: 'as it is', groupSize: running.length, hasQuorum, members: running, position: '42', serverVersion: '18' };
+  const { unheard } = world.server(node.name);
+  const group = { groupSize: running.length, hasQuorum, members: running, ...(unheard && { unheard }) };
+  return { reachable: true, writable, state: writable ? 'synced' : 'joining', detail: 'as it is', ...group, position: '42', serverVersion: '18' };
 };
 
 /** Slots are counted, not named: the driver's own behaviour has its own contract. */

@@ -30,6 +30,11 @@ describe('a group', () => {
     await group.run((a, c, id) => a.leaveGroup(c, id(3)));
     expect(group.world.calls).toEqual([]);
   });
+  it('lets a member leave that another has lost', async () => {
+    const group = await scene();
+    group.world.server(SECOND.name).unheard = [THIRD.name];
+    await expect(group.run((a, c, id) => a.preflightLeave(c, [id(1), id(2)]))).resolves.toBeUndefined();
+  });
   it('takes nobody for lost who serves, and tells only those who do', async () => {
     const group = await scene();
     expect(await group.failureOf((a, c, id) => a.preflightLost(c, id(3), [id(1), id(2)]))).toMatchObject({ type: 'member-serves', nonRetryable: true });
@@ -103,6 +108,12 @@ describe('a group', () => {
           `${FIRST.name} still counts ${THIRD.name}`,
         ],
         [(group) => stop(group, SECOND.name, THIRD.name), leave, 'quorum-at-risk', `^${FIRST.name} has lost.*majority`],
+        [
+          (group) => void (group.world.server(SECOND.name).unheard = [THIRD.name]),
+          (a, c, id) => a.preflightLeave(c, [id(2), id(3)]),
+          'quorum-at-risk',
+          `^${SECOND.name} gets no messages from ${THIRD.name}.*Repair the cluster`,
+        ],
       ];
       const failures = await Promise.all(
         cases.map(async ([disturb, ask]) => {
