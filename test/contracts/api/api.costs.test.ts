@@ -177,8 +177,11 @@ describe('a cluster on a cloud', () => {
     const parts = [{ objects: [], isIncremental: false, consistentAt: at, dataBytes: 25 * GIB, details: {} }];
     const shape = { version: '18', mode: 'primary-replica', nodes: 3, supportLevel: 1 };
     const data = { clusterId, backup: { id: 'b-1', repositoryId: 'r', origin: 'manual', startedAt: at, durationMs: 1, shape, parts } };
+    const repository = { id: 'r', location: { kind: 'local', path: '/backups' } };
+    const meta = { actor: 'test', correlationId: 'test' };
     await api.store.append(backupsStream(clusterId), 'any', [
-      { id: randomUUID(), type: 'BackupTaken', schemaVersion: 1, data, meta: { actor: 'test', correlationId: 'test' } },
+      { id: randomUUID(), type: 'RepositoryConfigured', schemaVersion: 1, data: { clusterId, repository }, meta },
+      { id: randomUUID(), type: 'BackupTaken', schemaVersion: 1, data, meta },
     ]);
     const nodes = Array<object>(3).fill({ accountId: 'a-second', size: 'medium', region: 'nbg1' });
     const same = { plan: { machines: endpoint === 'nodes' ? nodes : [...nodes, { name: 'endpoint' }] } };
