@@ -1,4 +1,4 @@
-import { allTold, followsPrimary, grantorIdsOf, holderOf, MachineUnreachable, standbyAddressesOf, type Told } from '@holdfast/domain';
+import { allTold, followsPrimary, grantorIdsOf, holderOf, MachineUnreachable, otherSitesAddressesOf, type Told } from '@holdfast/domain';
 import {
   NOBODY, type ConversionActivities, type EndpointActivities, type EndpointMove, type MachineActivities, type PoolActivities, type RoutingChange,
   type StepContext,
@@ -237,7 +237,7 @@ export class AccessActivities implements Pick<MachineActivities, 'enforceAllowli
       // The cluster's own machines need no access to the endpoint.
       if (clients.length === 0) await machine.firewall?.open();
       else if (isEndpoint) await machine.firewall?.restrict(ports, clients);
-      else await machine.firewall?.restrict(ports, [...clients, ...standbyAddressesOf(open.cluster), ...peers], memberPortsOf(open.cluster, peers));
+      else await machine.firewall?.restrict(ports, [...clients, ...otherSitesAddressesOf(open.cluster), ...peers], memberPortsOf(open.cluster, peers));
     });
     await this.clusters.ledger.record(context, [{ type: 'AllowlistEnforced', data: { clusterId: context.clusterId, missing: silent.map(({ id }) => id) } }]);
     const missed = `${silent.map(({ name }) => name).join(', ')} is unreachable and still has the old allowlist. It is repaired automatically on its return.`;

@@ -219,7 +219,7 @@ export class FollowingActivities implements FollowingCalls {
     const mustRejoin = isFenced || !(await engine.hasCompleteData(node));
     // The server's own accounts come first where it runs, since it may log in to the source with one of them.
     if (!mustRejoin && (await engine.health(node, credentials)).reachable) requireNone(await applyPasswords(clusters, context, [nodeId]));
-    const rejoined = await followNode({ node, source, credentials, signal: cancellationSignal(), ports, context, from, mustRejoin, ...limits });
+    const rejoined = await followNode(clusters, { node, source, credentials, signal: cancellationSignal(), ports, context, from, mustRejoin, ...limits });
     if (rejoined !== undefined || standbyOf(open.cluster).unfollowedIds?.includes(nodeId) === true) {
       await clusters.ledger.record(context, [{ type: 'NodeRejoined', data: { clusterId, nodeId, upstreamId: source.machine.id, way: 'as-is', ...rejoined } }]);
     }

@@ -38,7 +38,10 @@ const writeAt = async (site: SiteName, id: number): Promise<string[]> => {
 };
 const expectShutOut = async (site: SiteName, name: string): Promise<void> => {
   const url = Object.assign(new URL(await urlAt(stack, name)), { port: '5432' });
-  await expect(clientOn(sites, sites.hosts[site][0], url.href, `psql -c ''`)).rejects.toThrow(/Connection refused/);
+  // A standby admits the primary of its source.
+  const admitted = primaryOf(await readCluster(stack, 'shop'))?.address;
+  const host = sites.hosts[site].find((each) => each !== admitted)!;
+  await expect(clientOn(sites, host, url.href, `psql -c ''`)).rejects.toThrow(/Connection refused/);
 };
 const ordersAt = async (site: SiteName) => idsAt(await urlAt(stack, CLUSTERS[site]), 'orders');
 

@@ -1,6 +1,6 @@
 // Stories of nodes that are lost, or return late, around a switch of sites.
 import assert from 'node:assert/strict';
-import { primaryOf } from '@holdfast/domain';
+import { primaryOf, replicasOf } from '@holdfast/domain';
 import { Context } from '@temporalio/activity';
 import type { Fields } from './scenes/scene.js';
 import { addStandby, cut, SOURCES, WEST } from './scenes/standbys.js';
@@ -182,6 +182,30 @@ export const SITE_LOSSES: Readonly<Record<string, readonly [cluster: Fields, sto
       await simulation.run('switch-site', FORCE, WEST);
       await simulation.pass(60_000);
       assert.equal(await settle(simulation), WEST);
+    },
+  ],
+  'site-standby-admits-its-source': [
+    async,
+    async (simulation) => {
+      const admits = (name: string, { host }: Server): boolean => primaryAt(simulation, name).host.firewall!.allowed.includes(host.address);
+      await simulation.run('restrict-access', { allow: ['192.0.2.0/24'] });
+      await addStandby(simulation);
+      // The source gets another primary while the standby is busy, and so cannot be repaired.
+      const [{ interceptors }, former] = [simulation.ports, primaryAt(simulation, SHOP)];
+      interceptors.add(async ({ name }, proceed) => {
+        if (name !== 'server.install') return proceed();
+        interceptors.clear();
+        await simulation.world.until(() => primaryAt(simulation, SHOP) !== former, Infinity);
+        return proceed();
+      });
+      const id = await simulation.api.request('add-node', {}, WEST);
+      await simulation.until(() => interceptors.size === 0);
+      await runWhenFree(simulation, 'promote-node', { node: replicasOf(simulation.cluster())[0]!.name }, SHOP);
+      await settle(simulation);
+      assert.equal(simulation.outcomeOf(id), 'succeeded');
+      assert.deepEqual([admits(WEST, former), admits(WEST, primaryAt(simulation, SHOP))], [false, true]);
+      await simulation.run('detach-standby', {}, WEST);
+      assert.ok(!admits(WEST, primaryAt(simulation, SHOP)));
     },
   ],
   'site-delayed-standby-holds-up-rotation': [

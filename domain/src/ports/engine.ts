@@ -35,6 +35,8 @@ export interface EngineNode extends ServerAddress, LocaleChoice, ServerSize {
   readonly extensions?: readonly string[];
   /** Present if its cluster is a standby: see `StandbyDriver`. */
   readonly standby?: Replay;
+  /** In a standby: where the source's nodes reach it. They are not in its private network. */
+  readonly addressForSource?: string;
 }
 
 /** How many replicas must confirm a commit, of which names. 0 means asynchronous. */

@@ -2,6 +2,7 @@ import type { ClusterEvent } from '../cluster/cluster.events.js';
 import type { ExistingCluster } from '../cluster/cluster.state.js';
 import { acceptedOperation, CLUSTER_ID, clusterFor, existing, given, node, servingCluster } from '../cluster/cluster.test-support.js';
 import type { Decision } from '../kernel/decision.js';
+import { sameAddresses } from '../ports/machine.js';
 import { decideGivingUp, decideHold, decideLink, decideRelease, decideUnlink, linkOf, settingsToFollow, STANDBYS_MAX } from './standby.decide.js';
 import { AT, event, GIVEN_UP, HELD, HOLD, LINKED, WEST } from './standby.test-support.js';
 
@@ -77,9 +78,19 @@ describe('a source gives up the writes', () => {
 });
 
 describe('the settings to follow', () => {
-  const [source, named] = [existing(...servingCluster()), { sourceId: CLUSTER_ID, sourceName: 'orders' }];
+  const source = existing(...servingCluster());
+  const named = { sourceId: CLUSTER_ID, sourceName: 'orders', sourceAddresses: [] };
 
   it('are few of a plain source', () => expect(settingsToFollow(source, WEST)).toStrictEqual({ source: named, logins: {} }));
+  it('have the addresses of its primary alone, and the private one only if it is private', () => {
+    const nodes = source.nodes.map((each, at) => ({
+      ...each,
+      address: `192.0.2.${at}`,
+      addresses: { ...sameAddresses(`192.0.2.${at}`), peers: `10.0.0.${at}` },
+    }));
+    const admitted = (privacy: object) => settingsToFollow({ ...source, nodes, ...privacy }, WEST).source.sourceAddresses;
+    expect([admitted({}), admitted({ private: true })]).toEqual([['192.0.2.0'], ['192.0.2.0', '10.0.0.0']]);
+  });
   it('have the names of both sites, and logins whose secrets are the standby’s own', () => {
     const settings = { parameters: { jit: 'off' }, extensions: ['vector'], userPasswords: [{ user: 'ann', setAt: AT }] };
     const login = { user: 'app', reference: `cluster/${CLUSTER_ID}/application` };

@@ -27,8 +27,13 @@ export const linkOf = (standby: ClusterShape): LinkedStandby => ({
   id: standby.id,
   name: standby.name,
   nodeNames: standby.nodes.map(({ name }) => name),
-  addresses: [...new Set(standby.nodes.flatMap((node) => (node.address === undefined ? [] : [node.address, clientAddressOf(standby, node)])))],
+  addresses: addressesOf(standby, standby.nodes),
 });
+
+/** From which these nodes connect to another site. */
+const addressesOf = (cluster: ClusterShape, nodes: ClusterShape['nodes']): string[] => [
+  ...new Set(nodes.flatMap((node) => (node.address === undefined ? [] : [node.address, clientAddressOf(cluster, node)]))),
+];
 
 export const knowsLink = ({ standbys = [] }: ClusterShape, { id, nodeNames, addresses }: LinkedStandby): boolean =>
   standbys.some((known) => known.id === id && known.nodeNames.join() === nodeNames.join() && known.addresses.join() === addresses.join());
@@ -79,8 +84,10 @@ export const settingsToFollow = (source: ExistingCluster, standby: Pick<ClusterS
   const { cdc: _, ...logins } = { ...source.logins };
   const { parameters, extensions, userPasswords, alternativeNames = [], endpointOnNodes: { dnsName } = {} } = source;
   const names = [...new Set([...(standby.alternativeNames ?? []), ...alternativeNames, ...(dnsName === undefined ? [] : [dnsName])])];
+  const primaries = source.nodes.filter(({ role }) => role === 'primary');
+  const sourceAddresses = addressesOf(source, primaries);
   return {
-    source: { sourceId: source.id, sourceName: source.name, ...(source.replication === 'sync' && { isSync: true }) },
+    source: { sourceId: source.id, sourceName: source.name, sourceAddresses, ...(source.replication === 'sync' && { isSync: true }) },
     logins: loginsFor(standby.id, logins),
     ...(parameters && { parameters }),
     ...(extensions && { extensions }),

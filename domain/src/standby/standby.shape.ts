@@ -14,6 +14,8 @@ export interface Standby extends Replay {
   readonly sourceName: string;
   /** Its source is synchronous, and so will it be once it takes over. Until then its `replication` is `async`. */
   readonly isSync?: true;
+  /** From which its source's primary connects to send a copy. The standby admits them besides its allowlist. */
+  readonly sourceAddresses?: readonly string[];
   /** A digest of what it last took from the source besides the log. */
   readonly followed?: string;
   /** From a switch of sites until the former primary is a replica. That node must not be started as it is. */

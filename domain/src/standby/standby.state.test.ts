@@ -3,7 +3,7 @@ import { acceptedOperation, CLUSTER_ID, existing, given, node, servingCluster, S
 import { storedPasswordReference } from '../cluster/internal-passwords.js';
 import { decideRecord } from '../cluster/record.decide.js';
 import { hasManagedFailover } from '../cluster/topology.js';
-import { isHeld, replayOf, standbyAddressesOf } from './standby.state.js';
+import { isHeld, replayOf, otherSitesAddressesOf } from './standby.state.js';
 import { AT, event, GIVEN_UP, HELD, HOLD, LINKED, servingStandby, WEST } from './standby.test-support.js';
 
 const source = (...later: Parameters<typeof existing>) => existing(...servingCluster({ replication: 'sync' }), ...later);
@@ -12,7 +12,11 @@ const NAMED = event('EndpointChosen', { onNodes: { dnsName: 'orders.db.test' } }
 describe('a source', () => {
   it('keeps the newest link to each standby, and admits its addresses', () => {
     const moved = event('StandbyLinked', { standby: { ...WEST, addresses: ['10.1.0.2'] } });
-    expect([source(), source(LINKED), source(LINKED, moved)].map(standbyAddressesOf)).toEqual([[], ['10.1.0.1'], ['10.1.0.2']]);
+    expect([source(), source(LINKED), source(LINKED, moved)].map(otherSitesAddressesOf)).toEqual([[], ['10.1.0.1'], ['10.1.0.2']]);
+  });
+  it('admits the primary of the new source once it has given up its site', () => {
+    const adopted = event('SourceSettingsAdopted', { source: { sourceId: WEST.id, sourceName: WEST.name, sourceAddresses: ['10.1.0.3'] } });
+    expect([source(LINKED, GIVEN_UP), source(LINKED, GIVEN_UP, adopted)].map(otherSitesAddressesOf)).toEqual([['10.1.0.1'], ['10.1.0.3']]);
   });
   it('is as before once its last standby has left', () => {
     expect(source(LINKED, event('StandbyUnlinked', { standbyId: WEST.id }))).toEqual(source());

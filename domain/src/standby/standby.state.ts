@@ -13,7 +13,7 @@ export interface SiteHold {
 /** What a standby takes from its source besides the log. */
 export interface FollowedSettings extends Pick<ClusterShape, 'logins' | 'parameters' | 'extensions' | 'alternativeNames'> {
   readonly userPasswords?: readonly { readonly user: string; readonly setAt: string }[];
-  readonly source: Pick<Standby, 'sourceId' | 'sourceName' | 'isSync'>;
+  readonly source: Pick<Standby, 'sourceId' | 'sourceName' | 'isSync' | 'sourceAddresses'>;
 }
 
 type Of<Data> = { clusterId: string } & Data;
@@ -138,6 +138,10 @@ export const withoutFormerPrimary = <C extends ClusterShape>(cluster: C, nodeId:
   return { ...cluster, standby: { ...standby, ...(former && former.primaryId !== nodeId && { former }), ...(left.length > 0 && { unfollowedIds: left }) } };
 };
 
-export const standbyAddressesOf = ({ standbys = [] }: Pick<ClusterShape, 'standbys'>): string[] => standbys.flatMap(({ addresses }) => addresses);
+/** What a source or a standby admits besides its allowlist. */
+export const otherSitesAddressesOf = ({ standbys = [], standby }: Pick<ClusterShape, 'standbys' | 'standby'>): string[] => [
+  ...standbys.flatMap(({ addresses }) => addresses),
+  ...(standby?.sourceAddresses ?? []),
+];
 
 export const replayOf = ({ delayMs, stopAt }: Replay): Replay => ({ ...(delayMs !== undefined && { delayMs }), ...(stopAt !== undefined && { stopAt }) });

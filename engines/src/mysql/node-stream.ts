@@ -4,11 +4,10 @@
 // The stream is `zstd | age`, with a key that is made for it and known only to the two: age then also proves who has sent it, and that it is whole.
 import { createHash, randomBytes } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { CommandFailed, type EngineNode } from '@holdfast/domain';
+import { CommandFailed, peerAddressOf, type EngineNode } from '@holdfast/domain';
 import { type JobId, JobLost, lookAtJob, removeJob, requireSuccess, startJob, waitForJob } from '@holdfast/infra/node-jobs';
 import { readScript } from '@holdfast/infra/scripts';
 import { STALL_MS, whileWriting } from '@holdfast/infra/waiting';
-import { peerOf } from '../kit/members.js';
 import { ReplicaNotReady } from '../kit/node-errors.js';
 import { COPY_SERVICE, dataBytes } from './data-directory.js';
 import type { Copying } from './dialect.js';
@@ -56,7 +55,7 @@ export const startStream = async (copying: Copying, { key, pack, unpack, finish 
   const [[own, theirs]] = await Promise.all([installStreamTools(copying), endStream(copying)]);
   const { stdout } = await node.machine.run({ argv: [`${own}/age-keygen`], timeoutMs: TOOL_TIMEOUT_MS });
   const env = { key: stdout.replaceAll(/^#.*/gm, '').trim(), token: randomBytes(16).toString('hex') };
-  const { host, port } = peerOf(node);
+  const { port, addressForSource: host = peerAddressOf(node.machine) } = node;
   const sender = senderFor(node);
   await upstream.machine.run({ argv: ['mkdir', '-m', '700', sender.name, `${sender.name}/scratch`], timeoutMs: TOOL_TIMEOUT_MS });
   const send = ['perl', '-e', CONNECT, host, String(port), 'bash', '-c', SEAL, 'bash', theirs, ...(await pack(sender.name))];

@@ -170,6 +170,9 @@ const copy = async (world: World, node: EngineNode, upstream: EngineNode, signal
   await world.spend(400, signal);
   const [server, source] = [world.manage(node), world.connect(upstream)];
   if (!server.host.reaches(source.host)) throw new ReplicaNotReady(node.name, `it cannot connect to ${upstream.name}.`);
+  // MariaDB's upstream connects to the node.
+  const isShutOut = node.standby !== undefined && server.host.firewall?.allowed.includes(source.host.address) === false;
+  if (isShutOut) throw new ReplicaNotReady(node.name, `it does not admit ${upstream.name}.`);
   server.data ??= source.data!.copy();
   server.version = source.version;
 };

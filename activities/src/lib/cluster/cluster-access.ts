@@ -5,7 +5,7 @@ import {
   ENDPOINT_REPLACEMENT, FAILOVER, lostEndpoint, primaryOf, type AcceptedLogins, type ClientLogin, type ClientLogins, type Cluster, type ClusterNode,
   type EndpointDriver, type EngineCredentials, type EngineNode, type EngineRegistry, type ExistingCluster, type FencingOptions, type Identity, type LoginKind,
   type Machine, type ModeDriver, type PasswordLogin, type PoolDriver, type Provider, type Secrets, type StoredLogin, type AcmeAuthority,
-  nextPasswordReference, unfinishedRotationId, replayOf, type InternalLogin, type WithPasswordRotation,
+  clientAddressOf, nextPasswordReference, unfinishedRotationId, replayOf, type InternalLogin, type WithPasswordRotation,
 } from '@holdfast/domain';
 import { traitsOf } from '@holdfast/engines/specs';
 import type { StepContext } from '@holdfast/workflows/contracts';
@@ -159,7 +159,7 @@ export const engineNode = async ({ cluster, provider, fencing, authority }: Omit
     ...localeChoiceOf(cluster),
     ...(cluster.extensions && { extensions: cluster.extensions }),
     ...(cluster.changeCapture !== undefined && { capturesChanges: true }),
-    ...(cluster.standby && { standby: replayOf(cluster.standby) }),
+    ...(cluster.standby && { standby: replayOf(cluster.standby), addressForSource: clientAddressOf(cluster, machine) }),
     ...(certificate === undefined || authority === undefined ? {} : { authority, onlyEncrypted: certificate.onlyEncrypted }),
   };
 };

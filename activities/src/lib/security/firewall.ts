@@ -6,7 +6,7 @@ import {
   MachineUnreachable,
   portsOfEndpoint,
   portsOfNode,
-  standbyAddressesOf,
+  otherSitesAddressesOf,
   type ExistingCluster,
   type Machine,
   type MachineAddresses,
@@ -41,7 +41,7 @@ export const admitClientsTo = async (open: OpenCluster, nodeIds: readonly string
 
 const applyAllowlist = async ({ cluster }: OpenCluster, { machine, ports }: FoundPlace, peers: readonly string[]): Promise<void> =>
   cluster.allowlist?.length
-    ? machine.firewall?.restrict(ports, [...cluster.allowlist, ...standbyAddressesOf(cluster), ...peers], memberPortsOf(cluster, peers))
+    ? machine.firewall?.restrict(ports, [...cluster.allowlist, ...otherSitesAddressesOf(cluster), ...peers], memberPortsOf(cluster, peers))
     : machine.firewall?.open();
 
 /**

@@ -8,7 +8,7 @@ import { ConditionNotMet, problemOf } from '../calls/failures.js';
 import { cancellationSignal, meanwhile, showProgress } from '../calls/poll.js';
 import type { ClusterAccess, OpenCluster } from '../cluster/cluster-access.js';
 import { partOf, replicated } from '../cluster/engine-drivers.js';
-import { linkToSource, primaryOfSource } from './source.js';
+import { admitSource, linkToSource, primaryOfSource } from './source.js';
 
 export interface NodeToFollow extends Following {
   readonly ports: Ports;
@@ -26,10 +26,11 @@ export interface NodeToFollow extends Following {
 const LOOK_INTERVAL_MS = 2_000;
 
 /** Returns undefined if the node has kept all its data. */
-export const followNode = async (job: NodeToFollow): Promise<Rejoined | undefined> => {
+export const followNode = async (clusters: ClusterAccess, job: NodeToFollow): Promise<Rejoined | undefined> => {
   const { node, source, credentials, signal, from } = job;
   if (!job.mustRejoin && (await followAsItIs(job))) return undefined;
   if (job.isBrief) throw new ConditionNotMet('standby-behind', `${node.name} must be repaired first, since it cannot follow with its data.`, node.name, true);
+  await admitSource(clusters, job.context, from, node);
   return replicated(from).rejoinAsReplica(node, source, credentials, signal, showProgress());
 };
 

@@ -5,7 +5,7 @@ import { ConditionNotMet, problemOf } from '../calls/failures.js';
 import { cancellationSignal, readUntil } from '../calls/poll.js';
 import type { ClusterAccess, OpenCluster } from '../cluster/cluster-access.js';
 import { partOf, replicated } from '../cluster/engine-drivers.js';
-import { linkToSource, openSource, primaryOfSource } from './source.js';
+import { admitSource, linkToSource, openSource, primaryOfSource } from './source.js';
 
 const RECEIVING = { timeoutMs: 60_000, intervalMs: 50 };
 
@@ -68,7 +68,11 @@ const asStandby = (
     // A source that cannot be reached drops the log by its own limit.
     releaseReplica: async (upstream, name, credentials) =>
       void (isFirst(upstream) && (await problemOf(async () => engine.releaseReplica(await source(), name, credentials)))),
-    cloneFrom: async (node, _, ...rest) => engine.cloneFrom(node, await source(), ...rest),
+    cloneFrom: async (node, _, ...rest) => {
+      const from = await openSource(clusters, cluster);
+      await admitSource(clusters, context, from, node);
+      return engine.cloneFrom(node, await primaryOfSource(from), ...rest);
+    },
     followUpstream: (node, _, credentials) => follow(node, credentials),
     rejoinAsReplica: (node, _, credentials) => follow(node, credentials).then(() => ({ way: 'as-is' })),
     waitUntilCaughtUp: async (node, _, credentials, signal) =>

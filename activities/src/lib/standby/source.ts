@@ -8,7 +8,7 @@ import {
   linkOf,
   primaryOf,
   settingsToFollow,
-  standbyAddressesOf,
+  otherSitesAddressesOf,
   type EngineNode,
   type EventStore,
   type ExistingCluster,
@@ -104,10 +104,26 @@ export const linkToSource = async (clusters: ClusterAccess, context: StepContext
   if (source.cluster.allowlist === undefined || primary === undefined || standby.nodes.every(({ address }) => address === undefined)) return source;
   await admitClientsTo(source, [primary.id]);
   await source.provider.updateFirewall?.(id);
-  if (standbyAddressesOf(source.cluster).join() !== standbyAddressesOf(before).join()) {
+  if (otherSitesAddressesOf(source.cluster).join() !== otherSitesAddressesOf(before).join()) {
     await clusters.ledger.requestRepair({ ...context, clusterId: id }, `its standby ${standby.name} must pass its allowlist`);
   }
   return source;
+};
+
+/**
+ * Lets the source's primary through the standby's allowlist to this node: in MariaDB and MySQL, it connects to send a copy.
+ * The primary may have changed since the standby's operation began.
+ */
+export const admitSource = async (clusters: ClusterAccess, context: StepContext, from: OpenCluster, { machine }: EngineNode): Promise<void> => {
+  const cluster = await clusters.ledger.held(context);
+  if (cluster.allowlist === undefined) return;
+  const { source } = settingsToFollow(from.cluster, cluster);
+  if (source.sourceAddresses?.join() !== cluster.standby?.sourceAddresses?.join()) {
+    await clusters.ledger.record(context, [{ type: 'SourceSettingsAdopted', data: { clusterId: cluster.id, source } }]);
+  }
+  const open = await clusters.open(context);
+  await admitClientsTo(open, [machine.id]);
+  await open.provider.updateFirewall?.(cluster.id);
 };
 
 export const linkedNames = ({ standbys = [] }: ExistingCluster, standbyId: string): readonly string[] =>

@@ -6,7 +6,7 @@ import {
   evolveHoldings,
   HOLDINGS_FOLD,
   HOLDINGS_STREAM_PREFIX,
-  standbyAddressesOf,
+  otherSitesAddressesOf,
   holdingsStream,
   isWanted,
   MachineGone,
@@ -33,7 +33,7 @@ export class HoldingsLedger {
   async readAccess(clusterId: string): Promise<Pick<ExistingCluster, 'allowlist' | 'private'>> {
     const cluster = (await this.store.readState(clusterStream(clusterId), CLUSTER_FOLD))?.state;
     if (cluster === undefined || cluster.status === 'absent') return {};
-    return cluster.allowlist === undefined ? cluster : { ...cluster, allowlist: [...cluster.allowlist, ...standbyAddressesOf(cluster)] };
+    return cluster.allowlist === undefined ? cluster : { ...cluster, allowlist: [...cluster.allowlist, ...otherSitesAddressesOf(cluster)] };
   }
 
   /** By cluster; only those that may still hold something. */

@@ -1,4 +1,4 @@
-import type { Standby } from '@holdfast/domain';
+import { allTold, type Standby } from '@holdfast/domain';
 import type { RunbookGiven, RunbookSummary } from '../../lib/operation.js';
 import { updateAddresses } from '../shared/cloud-steps.js';
 
@@ -22,7 +22,7 @@ export const repairStandby = (given: RunbookGiven, { sourceName }: Standby): Run
     deadline: '5m',
     do: async ({ endpoint, machines }) => {
       const told = await endpoint.routeEndpoint();
-      return cluster.restricted === true ? machines.enforceAllowlist() : told;
+      return cluster.restricted === true ? allTold(told, await machines.enforceAllowlist()) : told;
     },
     skippable: true,
   });

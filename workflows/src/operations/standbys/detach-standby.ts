@@ -39,6 +39,14 @@ export const detachStandby = operation({
         return told;
       },
     });
+    if (cluster.restricted === true) {
+      forwardStep('restrict-access', {
+        title: `Stop admitting ${sourceName}.`,
+        deadline: '5m',
+        do: ({ machines }) => machines.enforceAllowlist(),
+        skippable: true,
+      });
+    }
     return {
       nodesTouched: cluster.nodes,
       writes: 'none',
