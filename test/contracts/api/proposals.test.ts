@@ -253,7 +253,8 @@ it('a proposing token changes nothing by any other route', async () => {
       if (status !== 403) notRefused.push(`${method} ${path}`);
     }
   }
-  expect(notRefused.sort()).toEqual(['post /v1/clusters/{cluster}/plans', 'post /v1/comparisons', 'post /v1/plans', 'post /v1/proposals']);
+  const planning = ['clusters/{cluster}/backup-retention/plan', 'clusters/{cluster}/plans', 'comparisons', 'plans'];
+  expect(notRefused.sort()).toEqual([...planning, 'proposals'].map((path) => `post /v1/${path}`));
   expect([await api.factCount(), (await api.get('/clusters/shop/credentials', agent)).status]).toEqual([before, 403]);
 });
 
