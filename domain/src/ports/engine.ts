@@ -4,7 +4,7 @@ import type { LocaleChoice } from '../cluster/locale.js';
 import type { LoginWithOwnPassword } from '../cluster/logins.js';
 import type { Identity } from './secrets.js';
 import type { Machine } from './machine.js';
-import type { Replay } from '../standby/standby.shape.js';
+import type { InStandby } from '../standby/standby.shape.js';
 
 /** What is needed to connect to a node's server. */
 export interface ServerAddress {
@@ -20,7 +20,7 @@ export interface ServerAddress {
 }
 
 /** One node as an engine driver sees it. */
-export interface EngineNode extends ServerAddress, LocaleChoice, ServerSize {
+export interface EngineNode extends ServerAddress, LocaleChoice, ServerSize, InStandby {
   readonly machine: Machine;
   /** The servers of its cluster. A driver follows an address that this server reports only to one of them. */
   readonly members?: readonly ServerAddress[];
@@ -33,10 +33,6 @@ export interface EngineNode extends ServerAddress, LocaleChoice, ServerSize {
   readonly isOtherVersion?: true;
   /** Names of the extensions that were added to its cluster. */
   readonly extensions?: readonly string[];
-  /** Present if its cluster is a standby: see `StandbyDriver`. */
-  readonly standby?: Replay;
-  /** In a standby: where the source's nodes reach it. They are not in its private network. */
-  readonly addressForSource?: string;
 }
 
 /** How many replicas must confirm a commit, of which names. 0 means asynchronous. */

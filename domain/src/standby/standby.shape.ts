@@ -8,6 +8,14 @@ export interface Replay {
   readonly stopAt?: string;
 }
 
+/** What a driver is told of a node whose cluster is a standby. */
+export interface InStandby {
+  /** See `StandbyDriver`. */
+  readonly standby?: Replay;
+  /** Where the source's nodes reach it. They are not in its private network. */
+  readonly addressForSource?: string;
+}
+
 export interface Standby extends Replay {
   /** That cluster may have become a standby itself since. */
   readonly sourceId: string;
