@@ -1,5 +1,5 @@
 import type { ClusterView } from '../client/holdfast-api.js';
-import { commandToRead } from './index.js';
+import { commandToRead } from './failover-report.js';
 
 const kept = { path: 'kept/first', contents: 'data', keptUntil: '2999-01-01T00:00:00.000Z' } as const;
 const commandFor = (node: object, cluster: object = {}): Promise<string | undefined> =>
