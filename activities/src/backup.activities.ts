@@ -172,19 +172,21 @@ export class BackupActivitiesOnRepositories implements Omit<BackupActivities, ke
     return { notice: proof.detail };
   }
 
-  async expectUnneeded(context: StepContext, backupId: string): Promise<void> {
+  async expectUnneeded(context: StepContext, backupId: string, dependentIds?: readonly string[]): Promise<void> {
     await this.clusters.ledger.held(context);
     const access = accessFor(this.ports, context);
-    await expectUnneeded(access, await access.read(), backupId);
+    await expectUnneeded(access, await access.read(), [backupId, ...(dependentIds ?? [])]);
   }
 
-  async deleteBackup(context: StepContext, backupId: string): Promise<{ notice?: string }> {
+  async deleteBackup(context: StepContext, backupId: string, dependentIds?: readonly string[]): Promise<{ notice?: string }> {
     await this.clusters.ledger.held(context);
     const access = accessFor(this.ports, context);
+    const ids = [backupId, ...(dependentIds ?? [])];
     await access.record(async (state) => {
-      await expectUnneeded(access, state, backupId);
-      const backup = findBackup(state, backupId);
-      return backup === undefined ? [] : [{ type: 'BackupDeleted', data: { backupId, repositoryId: backup.repositoryId, cause: 'requested' } }];
+      await expectUnneeded(access, state, ids);
+      // The newest is purged first, so that an import never finds a backup without its parent.
+      const deleted = state.backups.filter(({ id }) => ids.includes(id)).reverse();
+      return deleted.map(({ id, repositoryId }) => ({ type: 'BackupDeleted', data: { backupId: id, repositoryId, cause: 'requested' } }));
     });
     return purge(access);
   }
@@ -384,10 +386,11 @@ const begin = async (access: BackupAccess, cluster: ExistingCluster, backupId: s
   return { state, target: repositoryOf(state, state.started ?? backupOf(state, backupId)) };
 };
 
-const expectUnneeded = async (access: BackupAccess, state: ClusterBackups, backupId: string): Promise<void> => {
-  const held = heldRefusal(state, ({ id }) => id === backupId);
+const expectUnneeded = async (access: BackupAccess, state: ClusterBackups, ids: readonly string[]): Promise<void> => {
+  const held = heldRefusal(state, ({ id }) => ids.includes(id));
   if (held !== undefined) throw new Refused(held);
-  const child = state.backups.find(({ parentId }) => parentId === backupId);
-  if (child !== undefined) throw new Refused({ code: 'backup-needed', detail: `The incremental backup ${child.id} depends on ${backupId}. Delete it first.` });
-  if ((await access.claimed(state)).some(({ id }) => id === backupId)) throw new Refused({ code: 'backup-needed', detail: `Backup ${backupId} is being restored. Try again after the restore.` });
+  const child = state.backups.find(({ id, parentId = '' }) => ids.includes(parentId) && !ids.includes(id));
+  if (child !== undefined) throw new Refused({ code: 'backup-needed', detail: `The incremental backup ${child.id} depends on ${child.parentId}. Delete it first, or add --with-dependents.` });
+  const claimed = (await access.claimed(state)).find(({ id }) => ids.includes(id));
+  if (claimed !== undefined) throw new Refused({ code: 'backup-needed', detail: `Backup ${claimed.id} is being restored. Try again after the restore.` });
 };

@@ -61,7 +61,7 @@ export interface paths {
         /** Lists the project’s alert channels, without their secrets. */
         get: operations["alertsettings.channels"];
         put?: never;
-        /** Adds a channel, which receives alerts from now on. */
+        /** Adds a channel, which receives the project’s alerts, or the ends of its operations, from now on. */
         post: operations["alertsettings.addChannel"];
         delete?: never;
         options?: never;
@@ -665,7 +665,7 @@ export interface paths {
         put?: never;
         /** Backs up a cluster now. The backup is kept until it is deleted, or until 15 days after the cluster is deleted. */
         post: operations["backupcluster.request"];
-        /** Deletes a manual backup. Scheduled backups, and those of a deleted cluster, only expire. */
+        /** Deletes a backup; a scheduled one needs the permission backup.destroy. Those of a deleted cluster only expire. */
         delete: operations["deletebackup.request"];
         options?: never;
         head?: never;
@@ -3408,6 +3408,7 @@ export interface components {
             /** @enum {string} */
             kind: "mail" | "webhook";
             name: string;
+            reports: ("alerts" | "operations")[];
             /** @description The webhook’s secret, if it was just generated. Shown only once. */
             secret?: string;
             /** @description The host of the webhook, or the recipients of the mail. */
@@ -3536,6 +3537,7 @@ export interface components {
             /** @enum {string} */
             kind: "mail" | "webhook";
             name: string;
+            reports: ("alerts" | "operations")[];
             /** @description The host of the webhook, or the recipients of the mail. */
             target: string;
         };
@@ -3545,6 +3547,8 @@ export interface components {
             name: string;
             /** @description The reason, recorded in the events. */
             reason?: string;
+            /** @description `operations`: the end of each operation in the project. Default: `alerts`. */
+            reports?: ("alerts" | "operations")[];
             /** @description Signs the requests. If omitted, one is generated and shown once. */
             secret?: string;
             /** @description Only its host is shown again. */
@@ -3557,6 +3561,8 @@ export interface components {
             name: string;
             /** @description The reason, recorded in the events. */
             reason?: string;
+            /** @description `operations`: the end of each operation in the project. Default: `alerts`. */
+            reports?: ("alerts" | "operations")[];
             to: string[];
             /** @description The mail server. Never shown again. */
             url: string;
@@ -4811,12 +4817,16 @@ export interface components {
             version?: string | number;
             /** @description The weekly maintenance window, or `off`. */
             window?: {
+                /** @description Whether all nodes are rebooted in turn, every `rebootWeeks`. Default: `off`. */
+                autoReboot?: boolean | string;
                 /** @description Whether pending updates are installed in each window. Default: `off`. */
                 autoUpdate?: boolean | string;
                 /** @description Such as `sunday`. A new window needs a day and a time. */
                 day?: string;
                 /** @description Default: `2h`. */
                 length?: number | string | false;
+                /** @description Default: 1. */
+                rebootWeeks?: number;
                 /** @description When it opens, in its time zone. */
                 time?: string;
                 /** @description An IANA name. Default: UTC. */
@@ -5930,6 +5940,11 @@ export interface components {
                  * @example b-6f2b8f8e7a11
                  */
                 backup: string;
+                /**
+                 * @description Also delete the incremental backups that build on it.
+                 * @enum {boolean}
+                 */
+                withDependents?: true;
             };
             /** @enum {string} */
             operation: "delete-backup";
@@ -7996,12 +8011,21 @@ export interface components {
         };
         MaintenanceWindow: {
             /** @enum {string} */
+            autoReboot: "off" | "on" | "with-downtime";
+            /** @enum {string} */
             autoUpdate: "off" | "on" | "with-downtime";
             /** @enum {string} */
             day: "sunday" | "monday" | "tuesday" | "wednesday" | "thursday" | "friday" | "saturday";
             /** Format: date-time */
             endsAt: string;
             lengthMs: number;
+            /**
+             * Format: date-time
+             * @description When the window of the next recurring reboot opens.
+             */
+            nextRebootAt?: string;
+            /** @description The weeks between two recurring reboots. */
+            rebootWeeks: number;
             /**
              * Format: date-time
              * @description Of the window that is open, or else of the next one.
@@ -8436,6 +8460,11 @@ export interface components {
             planHash?: string;
             /** @description The reason, recorded in the events. */
             reason?: string;
+            /**
+             * @description Also delete the incremental backups that build on it.
+             * @enum {boolean}
+             */
+            withDependents?: true;
         };
         PartialDeleteClusterBody: {
             /** @description The name of the target, typed as confirmation. */
@@ -10545,6 +10574,11 @@ export interface components {
                  * @example b-6f2b8f8e7a11
                  */
                 backup: string;
+                /**
+                 * @description Also delete the incremental backups that build on it.
+                 * @enum {boolean}
+                 */
+                withDependents?: true;
             };
             /** @description Start it in the cluster’s next maintenance window. */
             inWindow?: boolean;
@@ -11878,7 +11912,7 @@ export interface components {
             kind: string;
             node?: string;
             /** @enum {string} */
-            origin: "request" | "auto-update" | "expiry";
+            origin: "request" | "auto-update" | "auto-reboot" | "expiry";
             reason?: string;
             /** Format: date-time */
             scheduledAt: string;
@@ -12484,6 +12518,11 @@ export interface components {
         /** @description Omitted fields are unchanged. A new window needs `day` and `time`. */
         WindowBody: {
             /**
+             * @description Whether all nodes are rebooted in turn, every `rebootWeeks`. Default: `off`.
+             * @enum {string}
+             */
+            autoReboot?: "off" | "on" | "with-downtime";
+            /**
              * @description Whether pending updates are installed in each window. Default: `off`.
              * @enum {string}
              */
@@ -12494,6 +12533,8 @@ export interface components {
             lengthMs?: number;
             /** @description The reason, recorded in the events. */
             reason?: string;
+            /** @description Default: 1. */
+            rebootWeeks?: number;
             /**
              * @description When it opens, in its time zone.
              * @example 03:00
@@ -12641,7 +12682,7 @@ export interface operations {
             };
         };
         responses: {
-            /** @description Adds a channel, which receives alerts from now on. */
+            /** @description Adds a channel, which receives the project’s alerts, or the ends of its operations, from now on. */
             201: {
                 headers: {
                     [name: string]: unknown;
@@ -14172,7 +14213,7 @@ export interface operations {
             };
         };
         responses: {
-            /** @description Deletes a manual backup. Scheduled backups, and those of a deleted cluster, only expire. */
+            /** @description Deletes a backup; a scheduled one needs the permission backup.destroy. Those of a deleted cluster only expire. */
             202: {
                 headers: {
                     [name: string]: unknown;

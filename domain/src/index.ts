@@ -15,6 +15,7 @@ export * from './backup/backup-reading.js';
 export * from './backup/backup-schedule.js';
 export * from './backup/backup-versions.js';
 export * from './backup/backups.rules.js';
+export * from './backup/deletion.js';
 export * from './backup/object-locks.js';
 export * from './backup/retention.js';
 export * from './backup/retention.decide.js';

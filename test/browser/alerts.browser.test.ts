@@ -58,10 +58,12 @@ it('shows and counts alerts as they come, answers them, changes a rule, and test
   await page.getByLabel('URL').fill(hooks.url.replace('127.0.0.1', '127.0.0.2'));
   await page.keyboard.press('Enter');
   await page.getByText('is not public').waitFor();
+  await page.getByLabel('Messages').selectOption('alerts,operations');
   await page.getByLabel('URL').fill(`${hooks.url}/pager`);
   await page.keyboard.press('Enter');
   await page.getByText('whsec_').waitFor();
   await button('Done').press('Enter');
+  await page.getByText('· Alerts and the end of each operation').waitFor();
   await button('Test pager').press('Enter');
   await page.getByText('The receiver has accepted').waitFor();
   faults.push(...(await checkScreen(page, 'alert-channels')));

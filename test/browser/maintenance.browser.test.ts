@@ -87,9 +87,14 @@ it('sets a window, puts operations into it, and cancels one', async () => {
   await dialog.getByLabel('Day').selectOption(WEEKDAYS[(new Date().getUTCDay() + 3) % 7]!);
   await dialog.getByLabel('Time zone').fill('Europe/Berlin');
   await dialog.getByLabel('Automatic updates').selectOption('on');
+  await dialog.getByLabel('Recurring reboots').selectOption('on');
+  await dialog.getByLabel('Weeks between reboots').fill('4');
+  expect(await checkScreen(page, 'window-form')).toEqual([]);
   await save();
   await page.getByText('day 03:00 Europe/Berlin').waitFor();
-  expect((await api.get('/clusters/later')).body.window).toMatchObject({ autoUpdate: 'on' });
+  expect((await api.get('/clusters/later')).body.window).toMatchObject({ autoUpdate: 'on', autoReboot: 'on', rebootWeeks: 4 });
+  await page.getByText('then every 4 weeks').waitFor();
+  expect(await checkScreen(page, 'window')).toEqual([]);
   for (const verb of ['Update', 'Resize']) {
     await press(verb);
     if (verb === 'Resize') await dialog.getByLabel('Node size').selectOption('SMALL-1C-2G');

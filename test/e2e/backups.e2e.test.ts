@@ -65,7 +65,10 @@ describe('backups of PostgreSQL', () => {
     await run(stack, `backups schedule saved s3 --every 1d --at ${new Date(Date.now() - 3_600_000).toISOString().slice(11, 16)}`);
     const { items } = await provenBackups(stack, 'saved', 1);
     expect(await run(stack, 'clusters show saved')).toMatch(/Backups +restorable .* verified \d+ min ago in \d+ s/);
-    expect(await refusal(`backups delete saved --confirm saved --backup ${items[0]?.id}`)).toContain('retained by its schedule');
+    await run(stack, `backups delete saved --confirm saved --backup ${items[0]?.id} --wait`);
+    // The keeper repeats a run only after a pause.
+    await run(stack, `backups schedule saved s3 --every 1d --at ${new Date(Date.now() - 1_800_000).toISOString().slice(11, 16)}`);
+    expect((await provenBackups(stack, 'saved', 1)).items).toMatchObject([{ origin: 'scheduled', id: expect.not.stringMatching(String(items[0]?.id)) }]);
     await run(stack, `backups recovery-file saved ${RECOVERY_FILE}`);
     expect(await refusal(`backups recovery-file saved ${RECOVERY_FILE}2`)).toContain('already been shown');
   }, LIMIT_MS);

@@ -62,6 +62,8 @@ export interface AlertChannel {
   readonly kind: 'mail' | 'webhook';
   /** The host of the webhook, or the recipients of the mail. */
   readonly target: string;
+  /** `operations`: the end of each operation in the project. Only alerts when absent. */
+  readonly reports?: readonly ('alerts' | 'operations')[];
 }
 
 export const channelReference = (channelId: string): string => `alert-channel/${channelId}`;

@@ -1,9 +1,12 @@
 import { DELETION, type ExistingCluster } from '../cluster/cluster.state.js';
 import { maintenanceOf } from '../cluster/settings.decide.js';
 import { DAY_MS, MINUTE_MS } from '../grammar/quantities.js';
+import type { NodeReading } from '../health/node-reading.js';
 import { accept, refuse, type Decision } from '../kernel/decision.js';
 import {
   findScheduled,
+  lastRebootOf,
+  rebootsOf,
   scheduleOf,
   waitingOf,
   type AboutScheduled,
@@ -14,7 +17,7 @@ import {
 } from './schedule.state.js';
 import { occurrenceAt, type Occurrence } from './weekly-window.js';
 
-/** The actor of automatic updates, and of the deletion of clones. */
+/** The actor of automatic updates and reboots, and of the deletion of clones. */
 export const SCHEDULER = 'system:scheduler';
 export const WAITING_MAX = 10;
 /** After this many, the agreement is too old to act on. */
@@ -38,8 +41,12 @@ const cancelAll = (cluster: ExistingCluster, origin: ScheduleOrder['origin']): S
 export const decideWindow = (cluster: ExistingCluster, window: MaintenanceWindow): Decided => {
   if (cluster.status === 'deleted') return deleted(cluster);
   const before = scheduleOf(cluster).window;
-  if (Object.entries(window).every(([name, value]) => before?.[name as keyof MaintenanceWindow] === value)) return accept();
-  const cancelled = window.autoUpdate === 'off' ? cancelAll(cluster, 'auto-update') : [];
+  const [was, reboots] = [{ ...before, ...rebootsOf({ ...before }) }, rebootsOf(window)];
+  if (Object.entries({ ...window, ...reboots }).every(([name, value]) => was[name as keyof MaintenanceWindow] === value)) return accept();
+  const cancelled = [
+    ...(window.autoUpdate === 'off' ? cancelAll(cluster, 'auto-update') : []),
+    ...(reboots.autoReboot === 'off' ? cancelAll(cluster, 'auto-reboot') : []),
+  ];
   return accept<ScheduleEvent>(...cancelled, { type: 'MaintenanceWindowSet', data: { clusterId: cluster.id, window } });
 };
 
@@ -53,7 +60,8 @@ export const decideNoWindow = (cluster: ExistingCluster): Decided => {
       `${waiting.kind} is waiting for the window. Run ./holdfast clusters window cancel ${cluster.name} ${waiting.id} first.`,
     );
   }
-  return accept<ScheduleEvent>(...cancelAll(cluster, 'auto-update'), { type: 'MaintenanceWindowRemoved', data: { clusterId: cluster.id } });
+  const cancelled = [...cancelAll(cluster, 'auto-update'), ...cancelAll(cluster, 'auto-reboot')];
+  return accept<ScheduleEvent>(...cancelled, { type: 'MaintenanceWindowRemoved', data: { clusterId: cluster.id } });
 };
 
 /** Puts an operation into the next window. */
@@ -128,4 +136,24 @@ export const nextAutoUpdateMs = (cluster: ExistingCluster, now: Date): number =>
   const { startMs, endMs } = occurrenceAt(window, now.getTime() + LEAD_MS);
   const hasOne = operations.some(({ origin, state, changedAt }) => origin === 'auto-update' && (state === 'waiting' || Date.parse(changedAt) >= startMs));
   return hasOne ? occurrenceAt(window, endMs).startMs : startMs;
+};
+
+/**
+ * From when the next recurring reboot may start. Infinity if they are off. The first takes the next window, and so does the one after a reboot that was
+ * refused or cancelled. Missed ones are not made up for.
+ */
+export const nextAutoRebootMs = (cluster: ExistingCluster, now: Date): number => {
+  const [{ window }, last] = [scheduleOf(cluster), lastRebootOf(cluster)];
+  if (window === undefined || rebootsOf(window).autoReboot === 'off' || cluster.status === 'deleted') return Infinity;
+  if (last?.state === 'waiting') return dueOf(cluster, last).startMs;
+  const weeks = last?.state === 'started' ? rebootsOf(window).rebootWeeks : 1;
+  // Three days early is between two windows, wherever in its own window the last one began.
+  const earliestMs = last === undefined ? 0 : Date.parse(last.changedAt) + (7 * weeks - 3) * DAY_MS;
+  return occurrenceAt(window, Math.max(earliestMs, now.getTime() + LEAD_MS)).startMs;
+};
+
+/** Nobody watches a recurring reboot, so it waits until the watcher finds nothing wrong. */
+export const whyNotRebooted = ({ name, nodes }: ExistingCluster, seen: readonly NodeReading[]): string | undefined => {
+  const unwell = seen.find(({ condition }) => condition !== 'healthy');
+  return unwell && `${nodes.find(({ id }) => id === unwell.nodeId)?.name ?? `The endpoint of ${name}`} is not healthy (${unwell.condition}).`;
 };

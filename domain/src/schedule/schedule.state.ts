@@ -9,7 +9,27 @@ export const AUTO_UPDATES = ['off', 'on', 'with-downtime'] as const;
 
 export interface MaintenanceWindow extends WeeklyWindow {
   readonly autoUpdate: (typeof AUTO_UPDATES)[number];
+  /** See `rebootsOf`. */
+  readonly autoReboot?: (typeof AUTO_UPDATES)[number] | undefined;
+  readonly rebootWeeks?: number | undefined;
 }
+
+export const REBOOT_WEEKS_MAX = 52;
+export const REBOOT_WEEKS_RULE = `Reboots recur after 1 to ${REBOOT_WEEKS_MAX} weeks.`;
+
+export interface RecurringReboots {
+  readonly autoReboot: (typeof AUTO_UPDATES)[number];
+  readonly rebootWeeks: number;
+}
+
+/** With the defaults. */
+export const rebootsOf = ({ autoReboot = 'off', rebootWeeks = 1 }: Partial<MaintenanceWindow>): RecurringReboots => ({ autoReboot, rebootWeeks });
+
+/** `off`, or `on, every 4 weeks`. */
+export const rebootsInWords = (window: Partial<MaintenanceWindow>): string => {
+  const { autoReboot, rebootWeeks } = rebootsOf(window);
+  return autoReboot === 'off' ? autoReboot : `${autoReboot}, every ${rebootWeeks === 1 ? 'week' : `${rebootWeeks} weeks`}`;
+};
 
 /** A user's request, with what they agreed to. */
 export interface StoredRequest {
@@ -31,7 +51,7 @@ export interface StoredRequest {
 /** `id` is the id that the operation gets when it starts. */
 export type ScheduleOrder = { readonly id: string; readonly kind: string } & (
   | { readonly origin: 'request'; readonly request: StoredRequest }
-  | { readonly origin: 'auto-update' }
+  | { readonly origin: 'auto-update' | 'auto-reboot' }
   /** The deletion of a clone, which waits for no window. */
   | { readonly origin: 'expiry'; readonly afterMs: number }
 );
@@ -49,7 +69,7 @@ export type ScheduledOperation = ScheduleOrder & {
 
 export interface ClusterSchedule {
   readonly window?: (MaintenanceWindow & { readonly setAt: string }) | undefined;
-  /** Oldest first: all that wait, and about ENDED_MAX others. */
+  /** Oldest first: all that wait, about ENDED_MAX others, and the last recurring reboot, from which the next is counted. */
   readonly operations: readonly ScheduledOperation[];
 }
 
@@ -91,6 +111,8 @@ interface Scheduling {
 export const scheduleOf = ({ schedule = NO_SCHEDULE }: Scheduling): ClusterSchedule => schedule;
 export const waitingOf = (cluster: Scheduling): ScheduledOperation[] => scheduleOf(cluster).operations.filter(({ state }) => state === 'waiting');
 export const findScheduled = (cluster: Scheduling, id: string): ScheduledOperation | undefined => scheduleOf(cluster).operations.find((each) => each.id === id);
+export const lastRebootOf = (cluster: Scheduling): ScheduledOperation | undefined =>
+  scheduleOf(cluster).operations.findLast(({ origin }) => origin === 'auto-reboot');
 
 export const evolveSchedule = <C extends Scheduling>(cluster: C, { type, data }: ScheduleEvent, note: ChangeNote): C => {
   const changedAt = note.at;
@@ -114,7 +136,8 @@ export const evolveSchedule = <C extends Scheduling>(cluster: C, { type, data }:
 
 const withScheduled = <C extends Scheduling>(cluster: C, order: ScheduleOrder, note: ChangeNote): C => {
   const schedule = scheduleOf(cluster);
-  const dropped = schedule.operations.filter(({ state }) => state !== 'waiting').slice(0, -ENDED_MAX);
+  const lastReboot = lastRebootOf(cluster);
+  const dropped = schedule.operations.filter((each) => each.state !== 'waiting' && each !== lastReboot).slice(0, -ENDED_MAX);
   const added: ScheduledOperation = { ...order, scheduled: note, state: 'waiting', changedAt: note.at, missedWindows: 0 };
   return { ...cluster, schedule: { ...schedule, operations: [...schedule.operations.filter((each) => !dropped.includes(each)), added] } };
 };

@@ -17,11 +17,13 @@ import {
   dueOf,
   expiryOf,
   missedWindow,
+  nextAutoRebootMs,
   nextAutoUpdateMs,
   WAITING_MAX,
   whyHeld,
+  whyNotRebooted,
 } from './schedule.decide.js';
-import { scheduleOf, waitingOf, type MaintenanceWindow, type ScheduleOrder, type StoredRequest } from './schedule.state.js';
+import { rebootsInWords, scheduleOf, waitingOf, type MaintenanceWindow, type ScheduleOrder, type StoredRequest } from './schedule.state.js';
 
 const WINDOW: MaintenanceWindow = { day: 'sunday', time: '03:00', timeZone: 'UTC', lengthMs: HOUR_MS, autoUpdate: 'on' };
 const OPENS = Date.parse('2027-01-03T03:00Z');
@@ -146,4 +148,55 @@ it('a backup for a clone expires after a proven one that does not build on it', 
     expiredBackups({ ...NO_BACKUPS, repositories, backups: [backup('a', { forCopy: true }), backup('b', later)] }).length;
   const proof = { outcome: 'proven' };
   expect([{}, { proof, parentId: 'a' }, { proof }].map(expiredBy)).toEqual([0, 0, 1]);
+});
+
+describe('recurring reboots', () => {
+  const MONTHLY: MaintenanceWindow = { ...WINDOW, autoReboot: 'on', rebootWeeks: 4 };
+  const next = (): number => nextAutoRebootMs(cluster, new Date(nowMs));
+  const schedule = (id: string): unknown => apply(decideScheduling(cluster, { id, kind: 'reboot-cluster', origin: 'auto-reboot' }));
+
+  it('are off unless the window says so, and begin in the next window', () => {
+    expect([next(), apply(decideWindow(cluster, { ...WINDOW, autoReboot: 'off', rebootWeeks: 1 }))]).toEqual([Infinity, 0]);
+    expect([apply(decideWindow(cluster, MONTHLY)), next()]).toEqual([1, OPENS]);
+    expect([WINDOW, MONTHLY, { autoReboot: 'on' } as const].map(rebootsInWords)).toEqual(['off', 'on, every 4 weeks', 'on, every week']);
+    expect(nextAutoRebootMs({ ...cluster, status: 'deleted' }, new Date(nowMs))).toBe(Infinity);
+  });
+
+  it('are counted from the last one that has started, however many operations follow it', () => {
+    apply(decideWindow(cluster, MONTHLY));
+    nowMs = OPENS + HOUR_MS / 2;
+    schedule('first');
+    expect(next()).toBe(OPENS);
+    record(acceptedOperation('first', 'reboot-cluster'));
+    for (let count = 0; count < 30; count += 1) {
+      apply(decideScheduling(cluster, request(`r${count}`)));
+      apply(decideCancellation(cluster, `r${count}`));
+    }
+    expect(next()).toBe(OPENS + 4 * WEEK_MS);
+    nowMs = OPENS + 9 * WEEK_MS + DAY_MS;
+    expect(next()).toBe(OPENS + 10 * WEEK_MS);
+  });
+
+  it('take the next window after a cancellation, and end with the setting or the window', () => {
+    apply(decideWindow(cluster, MONTHLY));
+    nowMs = OPENS;
+    schedule('first');
+    apply(decideCancellation(cluster, 'first'));
+    expect(next()).toBe(OPENS + WEEK_MS);
+    schedule('second');
+    apply(decideWindow(cluster, WINDOW));
+    apply(decideWindow(cluster, MONTHLY));
+    schedule('third');
+    apply(decideNoWindow(cluster));
+    expect([states(), next()]).toEqual([['cancelled', 'cancelled', 'cancelled'], Infinity]);
+  });
+
+  it('wait for every node and the endpoint to be healthy', () => {
+    const why = (nodeId: string, condition: 'healthy' | 'lagging'): unknown => whyNotRebooted(cluster, [{ nodeId, condition, since: '', evidence: '' }]);
+    expect([why(node(2).nodeId, 'healthy'), why(node(2).nodeId, 'lagging'), why('endpoint', 'lagging')]).toEqual([
+      undefined,
+      expect.stringContaining(node(2).name),
+      expect.stringContaining('endpoint'),
+    ]);
+  });
 });

@@ -55,7 +55,7 @@ export class ProjectChannels {
   }
 
   /** Each message resolves the host once, and connects only to the addresses that were checked. */
-  notifier(channelId: string): Notifier {
+  notifier(channelId: string, reports: Notifier['reports'] = ['alerts']): Notifier {
     const send = async (message: Notification): Promise<void> => {
       const address = JSON.parse(await this.secrets.get(channelReference(channelId))) as ChannelAddress;
       const url = new URL(address.url);
@@ -69,7 +69,7 @@ export class ProjectChannels {
       const open = (): Socket => connectWithLimits(ip, Number(url.port) || (url.protocol === 'smtps:' ? 465 : 587), ended.signal);
       return sendMail(pinned, address, message, open).finally(() => ended.abort());
     };
-    return { channel: channelId, reports: ['alerts'], send };
+    return { channel: channelId, reports, send };
   }
 
   /** Returns the addresses of the URL's host. Throws DestinationRefused if it has none, or one that is not allowed. */

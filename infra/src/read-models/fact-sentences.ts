@@ -316,7 +316,7 @@ const OF_ALERTS: Sentences = {
   AlertUnmuted: ({ alert }, { cluster }) => `An alert of ${cluster} is no longer muted: ${alert.title}`,
   AlertResolved: ({ alert }, { cluster }) => `An alert of ${cluster} was resolved: ${alert.title}`,
   AlertRuleChanged: ({ rule, setting }) => `The alert rule ${rule} was changed (${members(setting) || 'default'})`,
-  AlertChannelAdded: ({ channel }) => `The ${channel.kind} channel ${channel.name} to ${channel.target} was added`,
+  AlertChannelAdded: ({ channel }) => `The ${channel.kind} channel ${channel.name} to ${channel.target} was added${channel.reports ? `, for ${channel.reports.join(' and ')}` : ''}`,
   AlertMessageSkipped: ({ channel, subject }) => `The channel ${channel.name} refused a message, which was skipped: ${subject}`,
   AlertChannelRemoved: ({ channel }) => `The ${channel.kind} channel ${channel.name} was removed`,
 };

@@ -239,6 +239,20 @@ describe('retention', () => {
     expect((await readBackups(api.store, id)).holds).toEqual({});
   });
 
+  it('a scheduled backup is deleted only with backup.destroy, and with those that build on it', async () => {
+    const chained = await deploy('chained');
+    await backUp(chained);
+    const [manual] = (await readBackups(api.store, chained)).backups;
+    const scheduled = (backup: object): BackupEvent => ({ type: 'BackupTaken', data: { backup: { ...manual!, origin: 'scheduled', ...backup } } });
+    await record(chained, scheduled({ id: 'b-2', parentId: 'b-1' }), scheduled({ id: 'b-3', parentId: 'b-2' }));
+    const admin = await tokenWith('backup.delete');
+    const remove = (body: object, by?: Record<string, string>): Promise<Reply> => api.request('DELETE', '/clusters/chained/backups', { confirm: 'chained', ...body }, by);
+    expect(expectProblem(await remove({ backup: 'b-2' }), 409, 'backup-needed').detail).toContain('b-3');
+    for (const body of [{ backup: 'b-3' }, { backup: 'b-1', withDependents: true }]) expectProblem(await remove(body, admin), 403, 'forbidden');
+    expect((await cli('delete', 'chained', '--backup', 'b-1', '--with-dependents', '--plan-only')).out).toMatch(/b-1.*b-2.*b-3.*cannot be restored at all/s);
+    expect((await remove({ backup: 'b-2', withDependents: true })).status).toBe(202);
+  });
+
   it('a cluster that has only long-term backups left is not undeleted', async () => {
     const counted = { type: 'RetentionDayCounted', data: { countedAt: new Date().toISOString() } } as const;
     await api.request('DELETE', '/clusters/kept', { confirm: 'kept' });

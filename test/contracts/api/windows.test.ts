@@ -81,6 +81,48 @@ describe('a window', () => {
   });
 });
 
+describe('a recurring reboot', () => {
+  const at = (weeks: number): string => new Date(scene.opensMs + weeks * 7 * DAY_MS).toISOString();
+
+  it('starts once in every second window, and missed ones are not made up for', async () => {
+    for (const rebootWeeks of [0, 1.5, 53]) expectProblem(await put('/clusters/shop/window', { rebootWeeks }), 400, 'malformed-request');
+    const script = await tokenOf(scene.api, scene.ana, { name: 'script', permissions: ['cluster.maintain'] });
+    expectProblem(await put('/clusters/shop/window', { autoReboot: 'on' }, script), 403, 'forbidden');
+    expect((await put('/clusters/shop/window', { autoReboot: 'on', rebootWeeks: 2 })).body.window).toMatchObject({ nextRebootAt: at(0) });
+    await inWindow(-1);
+    expect(await kinds()).toEqual([]);
+    await inWindow();
+    await finish();
+    await inWindow(60);
+    await inWindow(1, 1);
+    expect([await kinds(), (await get('/clusters/shop')).window.nextRebootAt]).toEqual([['reboot-cluster'], at(2)]);
+    await inWindow(121, 6);
+    expect(await kinds()).toHaveLength(1);
+    await put('/clusters/shop/window', { autoReboot: 'with-downtime' });
+    await inWindow(1, 7);
+    await finish();
+    await inWindow(2, 7);
+    expect((await scene.accepted()).map(({ data }) => data.input)).toEqual([{}, { allowDowntime: true }]);
+  });
+
+  it('waits for a healthy cluster, until the next window if it must', async () => {
+    const {
+      items: [{ changes }],
+    } = (await post('/comparisons', { clusters: [{ name: 'shop', window: { autoReboot: true, rebootWeeks: 4 } }] })).body;
+    await put('/clusters/shop/window', changes[0].request.body);
+    expect((await get('/clusters/shop/document')).document.window).toMatchObject({ autoReboot: 'on', rebootWeeks: 4 });
+    const { id: nodeId, name } = scene.nodes[1]!;
+    const readings = jest.spyOn(scene.api.dependencies.readModels, 'readingsOf');
+    readings.mockResolvedValue({ nodes: [{ nodeId, condition: 'replication-broken', evidence: '', since: at(0) }] });
+    await inWindow();
+    await inWindow(121);
+    expect([await items(), await kinds()]).toMatchObject([[{ state: 'waiting', origin: 'auto-reboot', cause: expect.stringContaining(name) }], []]);
+    readings.mockRestore();
+    await inWindow(1, 1);
+    expect([await kinds(), (await get('/clusters/shop')).window.nextRebootAt]).toEqual([['reboot-cluster'], at(5)]);
+  });
+});
+
 describe('a scheduled operation', () => {
   it('is checked like a direct request', async () => {
     expectProblem(await post('/clusters/shop/stop', { ...STOP, confirm: 'other' }), 422, 'wrong-confirmation');
@@ -309,6 +351,7 @@ it('the command line sets a window, schedules, lists and cancels, and changes a 
   };
   try {
     expect(await clusters('window set shop --day sat --time 3am --time-zone Asia/Kolkata --length 1h')).toContain('saturday 03:00 Asia/Kolkata for 1 h');
+    expect(await clusters('window set shop --auto-reboot on --reboot-weeks 4')).toMatch(/Next reboot .*: 4$/);
     expect(await clusters('stop shop --confirm shop --in-window --wait')).toMatch(/^2 .*--wait cannot/);
     const id = await clusters('delete shop --confirm shop --in-window');
     expect(await clusters('show shop')).toContain('waiting operations: 1');

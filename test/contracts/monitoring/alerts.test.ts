@@ -229,6 +229,18 @@ describe('a channel', () => {
     expect(hooks.posts.map(({ path }) => path)).not.toContain('/elsewhere');
   });
 
+  it('gets the ends of its own project’s operations, if it has asked for them', async () => {
+    const [ours, theirs] = [await newProject(), await newProject()];
+    await api.post('/alert-channels', { kind: 'webhook', name: 'ends', url: `${hooks.url}/ends`, reports: ['operations'] }, ours);
+    await addWebhook(ours, 'plain');
+    await scene.deploy('theirs', theirs);
+    await scene.see(await scene.deploy('ours', ours), 'healthy', 'unreachable');
+    await scene.pass(1);
+    await scene.deploy('last', ours);
+    const ends = ['ours', 'last'].map((name) => `deploy-cluster of ${name}: succeeded`);
+    await sendUntil(() => expect([subjects('ends'), subjects('plain')]).toEqual([ends, [expect.stringContaining('critical: ours')]]));
+  });
+
   it('of the environment gets alerts only if HOLDFAST_NOTIFY says so', async () => {
     const env = { HOLDFAST_WEBHOOK_URL: `${hooks.url}/environment`, HOLDFAST_WEBHOOK_SECRET: `whsec_${randomBytes(32).toString('base64')}` };
     await sendUntil(async () => expect((await api.store.pool.query(`select from notifications.checkpoints where channel = 'webhook'`)).rowCount).toBe(1), env);
@@ -349,12 +361,12 @@ describe('people', () => {
       return `${code} ${text}`;
     };
     writeFileSync(join(home, 'url'), `${hooks.url}/cli\n`);
-    expect(await holdfast('channels', 'add', 'cli', '--url-file', join(home, 'url'))).toMatch(/^0 whsec_/);
+    expect(await holdfast('channels', 'add', 'cli', '--url-file', join(home, 'url'), '--reports', 'operations,alerts')).toMatch(/^0 whsec_/);
     expect([await holdfast('channels', 'test', 'cli'), subjects('cli')]).toEqual([expect.stringMatching(/^0 /), ['test of the channel cli']]);
     hooks.answers['/cli'] = 500;
     expect(await holdfast('channels', 'test', 'cli')).toMatch(/^1 .*status 500/);
     expect([await holdfast('channels', 'list'), await holdfast('channels', 'remove', 'cli')]).toEqual([
-      `0 cli\twebhook\t127.0.0.1:${hooks.port}\t-\n`,
+      `0 cli\twebhook\t127.0.0.1:${hooks.port}\t-\talerts,operations\n`,
       expect.stringMatching(/^0 .*cli.*removed/),
     ]);
     expect(await holdfast('rules', 'set', 'cpu', '--off', '--limit', '50', '--for', '2m')).toMatch(/^0 cpu\toff\t50 %\t2 min/);

@@ -66,4 +66,19 @@ export const UPKEEP: readonly Chapter[] = [
       await operator.send('PUT', '/window', { day, time, autoUpdate });
     },
   },
+  {
+    name: 'recurring-reboot',
+    operations: [],
+    isIn: (journey) => journey.name === 'valkey',
+    run: async ({ operator, journey }) => {
+      const { day, time } = (await operator.get('/schedule')).window;
+      await operator.send('PUT', '/window', { ...windowIn(-0.1), autoReboot: 'allowDowntime' in downtimeOf(journey) ? 'with-downtime' : 'on' });
+      const reboot = async () => (await operator.get('/schedule')).items.at(-1);
+      await holdsSoon(async () => expect(await reboot()).toMatchObject({ origin: 'auto-reboot', state: 'started' }), PATIENCE_MS);
+      const operation = await operator.ended((await reboot()).id);
+      if (operation.state !== 'succeeded') throw new OperationFailed(operation);
+      expect(Date.parse((await operator.get('/schedule')).window.nextRebootAt)).toBeGreaterThan(Date.now());
+      await operator.send('PUT', '/window', { day, time, autoReboot: 'off' });
+    },
+  },
 ];

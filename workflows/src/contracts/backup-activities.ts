@@ -63,8 +63,8 @@ export interface BackupActivities extends BackupInspectionActivities, BackupKeyA
   verifyBackup(context: StepContext, backupId: string, fromSecond?: true): Promise<Proof>;
   publishProof(context: StepContext, backupId: string, proof: Proof, fromSecond?: true): Promise<{ notice: string }>;
   /** Throws when the backup is needed by another one or by a restore. */
-  expectUnneeded(context: StepContext, backupId: string): Promise<void>;
-  deleteBackup(context: StepContext, backupId: string): Promise<{ notice?: string }>;
+  expectUnneeded(context: StepContext, backupId: string, dependentIds?: readonly string[]): Promise<void>;
+  deleteBackup(context: StepContext, backupId: string, dependentIds?: readonly string[]): Promise<{ notice?: string }>;
   /** Copies the newest backup and the log to the second repository, if there is one. Returns a notice instead of failing. */
   copyLastBackup(context: StepContext): Promise<Told>;
   /** Keeps the backups of a cluster that is being deleted for so many days, with its clients' credentials. */

@@ -27,6 +27,10 @@ const ruleBody = z.strictObject({ ...setting, forSeconds: asDuration(setting.for
 const urlOf = (pattern: RegExp, expected: string) => trimmed(z.string().max(2000).refine((text) => pattern.test(text) && URL.canParse(text), expected));
 const channelName = asName(z.string().regex(/^[a-z0-9][a-z0-9._-]{0,62}$/, 'Expected 1 to 63 letters, digits, dots, hyphens and underscores.'));
 const mailAddress = z.email({ pattern: z.regexes.html5Email }).max(254);
+const report = z.enum(['alerts', 'operations']);
+const reports = asList(z.array(asName(report)).min(1).max(2))
+  .optional()
+  .meta({ description: '`operations`: the end of each operation in the project. Default: `alerts`.' });
 const channelBody = z
   .discriminatedUnion('kind', [
     z.strictObject({
@@ -39,6 +43,7 @@ const channelBody = z
         .refine((text) => webhookKeyOf(text).length >= WEBHOOK_KEY_BYTES_MIN, `Expected whsec_ and at least ${WEBHOOK_KEY_BYTES_MIN} bytes in base64.`)
         .optional()
         .meta({ description: 'Signs the requests. If omitted, one is generated and shown once.' }),
+      reports,
       reason,
     }),
     z.strictObject({
@@ -47,6 +52,7 @@ const channelBody = z
       url: urlOf(/^smtps?:\/\/[^/?#]+\/?$/, 'Expected an address such as smtps://user:password@mail.example.org, without options.').meta({ description: 'The mail server. Never shown again.' }),
       from: trimmed(mailAddress),
       to: asList(z.array(mailAddress).min(1).max(20)),
+      reports,
       reason,
     }),
   ])
@@ -57,6 +63,7 @@ const channelView = z
     name: z.string(),
     kind: z.enum(['mail', 'webhook']),
     target: z.string().meta({ description: 'The host of the webhook, or the recipients of the mail.' }),
+    reports: z.array(report),
     failing: z.object({ since: z.iso.datetime(), problem: z.string() }).optional().meta({ description: 'Present while undeliverable messages are queued.' }),
   })
   .meta({ id: 'AlertChannel' });
@@ -96,11 +103,11 @@ export class AlertSettingsController {
   async channels(@Context() context: RequestContext): Promise<z.infer<typeof channelList>> {
     const { channels } = await this.read(context);
     const problems = await this.dependencies.alerts.tables.deliveryProblems(channels.map(({ id }) => id));
-    return { items: channels.map((channel) => ({ ...channel, failing: problems.get(channel.id) })) };
+    return { items: channels.map((channel) => ({ ...viewChannel(channel), failing: problems.get(channel.id) })) };
   }
 
   @Post('alert-channels')
-  @Answers(201, 'Adds a channel, which receives alerts from now on.', addedChannel)
+  @Answers(201, 'Adds a channel, which receives the project’s alerts, or the ends of its operations, from now on.', addedChannel)
   async addChannel(@Context() context: RequestContext, @Body({ schema: channelBody }) body: z.infer<typeof channelBody>): Promise<z.infer<typeof addedChannel>> {
     const { channels } = this.dependencies.alerts;
     const { name, kind, url } = body;
@@ -109,14 +116,15 @@ export class AlertSettingsController {
     });
     const made = `whsec_${randomBytes(32).toString('base64')}`;
     const address: ChannelAddress = body.kind === 'mail' ? { kind: body.kind, url, from: body.from, to: body.to.join(', ') } : { kind: body.kind, url, secret: body.secret ?? made };
-    const channel: AlertChannel = { id: `ch-${randomBytes(8).toString('hex')}`, name, kind, target: address.kind === 'mail' ? address.to : new URL(url).host };
+    const chosen = body.reports && { reports: report.options.filter((each) => body.reports?.includes(each)) };
+    const channel: AlertChannel = { id: `ch-${randomBytes(8).toString('hex')}`, name, kind, target: address.kind === 'mail' ? address.to : new URL(url).host, ...chosen };
     await channels.store(channel.id, address);
     await this.change(context, (settings) => decideChannel(settings, context.token.project, channel), body.reason).catch(async (error: unknown) => {
       // After any other error the fact may have been stored.
       if (error instanceof Problem) await channels.forget(channel.id);
       throw error;
     });
-    return { ...channel, ...(body.kind === 'webhook' && body.secret === undefined && { secret: made }) };
+    return { ...viewChannel(channel), ...(body.kind === 'webhook' && body.secret === undefined && { secret: made }) };
   }
 
   @Delete('alert-channels/:channel')
@@ -132,7 +140,7 @@ export class AlertSettingsController {
   async testChannel(@Context() context: RequestContext, @Param('channel') idOrName: string): Promise<z.infer<typeof channelTest>> {
     const { id, name } = await this.findChannel(context, idOrName);
     const { actor, token: { project } } = context;
-    const message = { id: randomUUID(), type: 'test', timestamp: new Date().toISOString(), subject: `test of the channel ${name}`, text: `${actor} sent this test. Alerts for project ${project} arrive here.`, data: { project, channel: name } };
+    const message = { id: randomUUID(), type: 'test', timestamp: new Date().toISOString(), subject: `test of the channel ${name}`, text: `${actor} sent this test. Messages for project ${project} arrive here.`, data: { project, channel: name } };
     return this.dependencies.alerts.channels.notifier(id).send(message).then(() => ({ delivered: true }), (error: unknown) => ({ delivered: false, problem: messageOf(error) }));
   }
 
@@ -157,6 +165,8 @@ export class AlertSettingsController {
     return recordDecision(this.dependencies.store, alertSettingsStream(context.token.project), ALERT_SETTINGS_FOLD, decide, context, because);
   }
 }
+
+const viewChannel = ({ reports = ['alerts'], ...channel }: AlertChannel): z.infer<typeof channelView> => ({ ...channel, reports: [...reports] });
 
 const viewRule = (settings: AlertSettings, name: AlertRuleName): z.infer<typeof ruleView> => ({ name, ...ruleIn(settings, name), isDefault: Object.keys(settings.rules[name] ?? {}).length === 0 });
 

@@ -1,4 +1,12 @@
-import { AUTO_UPDATES, FAILOVERS_PER_HOUR_MAX, MAX_LAG_RANGE_MS, WINDOW_LENGTH_MS, type ClusterSettings, type SavedBelongings } from '@holdfast/domain';
+import {
+  AUTO_UPDATES,
+  FAILOVERS_PER_HOUR_MAX,
+  MAX_LAG_RANGE_MS,
+  REBOOT_WEEKS_MAX,
+  WINDOW_LENGTH_MS,
+  type ClusterSettings,
+  type SavedBelongings,
+} from '@holdfast/domain';
 import { readTimeZone, WEEKDAYS } from '@holdfast/domain/grammar';
 import { z } from 'zod';
 
@@ -29,6 +37,8 @@ export const savedBelongings = z
       timeZone: text.refine((zone) => readTimeZone(zone).problem === undefined),
       lengthMs: z.int().min(WINDOW_LENGTH_MS.min).max(WINDOW_LENGTH_MS.max),
       autoUpdate: z.enum(AUTO_UPDATES),
+      autoReboot: z.enum(AUTO_UPDATES).optional(),
+      rebootWeeks: z.int().min(1).max(REBOOT_WEEKS_MAX).optional(),
     }),
     pool: z.object({ mode: z.literal('session').optional() }),
     changeCapture: z.object({ publications: z.array(publication), slots: z.array(publication.extend({ plugin: text })) }),

@@ -9,6 +9,8 @@ import {
   FAILOVERS_PER_HOUR_MAX,
   MAX_LAG_RANGE_MS,
   NODES_MAX,
+  REBOOT_WEEKS_MAX,
+  REBOOT_WEEKS_RULE,
   REPOSITORY_KINDS,
   SQL_NAME_CHARACTERS_MAX,
   WINDOW_LENGTH_MS,
@@ -131,6 +133,8 @@ const window = fieldsOf(
       description: 'Default: `2h`.',
     }),
     autoUpdate: wordOrSwitch(AUTO_UPDATES, 'on').meta({ description: 'Whether pending updates are installed in each window. Default: `off`.' }),
+    autoReboot: wordOrSwitch(AUTO_UPDATES, 'on').meta({ description: 'Whether all nodes are rebooted in turn, every `rebootWeeks`. Default: `off`.' }),
+    rebootWeeks: z.int().min(1, REBOOT_WEEKS_RULE).max(REBOOT_WEEKS_MAX, REBOOT_WEEKS_RULE).meta({ description: 'Default: 1.' }),
   },
 );
 

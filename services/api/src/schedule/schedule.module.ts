@@ -10,6 +10,9 @@ import {
   expiryOf,
   findScheduled,
   operationIdOf,
+  REBOOT_WEEKS_MAX,
+  REBOOT_WEEKS_RULE,
+  rebootsOf,
   scheduleOf,
   waitingOf,
   WINDOW_LENGTH_MS,
@@ -22,7 +25,7 @@ import {
   type ScheduleEvent,
 } from '@holdfast/domain';
 import { HOUR_MS, readTimeOfDay, readTimeZone, readWeekday, WEEKDAYS, type Reading } from '@holdfast/domain/grammar';
-import { updateCluster } from '@holdfast/workflows/operations';
+import { rebootCluster, updateCluster } from '@holdfast/workflows/operations';
 import { Body, Controller, Delete, Get, Inject, Module, Param, Post, Put, Query } from '@nestjs/common';
 import { ApiBody, ApiTags } from '@nestjs/swagger';
 import { v4 } from 'uuid';
@@ -59,6 +62,8 @@ const windowBody = z
       .optional()
       .meta({ description: 'Default: 2 hours.' }),
     autoUpdate: asName(z.enum(AUTO_UPDATES)).optional().meta({ description: 'Whether pending updates are installed in each window. Default: `off`.' }),
+    autoReboot: asName(z.enum(AUTO_UPDATES)).optional().meta({ description: 'Whether all nodes are rebooted in turn, every `rebootWeeks`. Default: `off`.' }),
+    rebootWeeks: z.int().min(1, REBOOT_WEEKS_RULE).max(REBOOT_WEEKS_MAX, REBOOT_WEEKS_RULE).optional().meta({ description: 'Default: 1.' }),
     reason,
   })
   .meta({ id: 'WindowBody', description: 'Omitted fields are unchanged. A new window needs `day` and `time`.' });
@@ -77,8 +82,8 @@ type OnlyReason = z.infer<typeof onlyReason>;
 type Decided = Decision<ScheduleEvent>;
 
 const windowOf = (cluster: ExistingCluster, given: WindowBody): MaintenanceWindow => {
-  const { day, time, timeZone = 'UTC', lengthMs = 2 * HOUR_MS, autoUpdate = 'off' } = { ...scheduleOf(cluster).window, ...given };
-  if (day !== undefined && time !== undefined) return { day, time, timeZone, lengthMs, autoUpdate };
+  const { day, time, timeZone = 'UTC', lengthMs = 2 * HOUR_MS, autoUpdate = 'off', ...rest } = { ...scheduleOf(cluster).window, ...given };
+  if (day !== undefined && time !== undefined) return { day, time, timeZone, lengthMs, autoUpdate, ...rebootsOf(rest) };
   throw malformed([{ field: day === undefined ? 'day' : 'time', code: 'required', detail: 'A new window needs a day and a time.' }]);
 };
 
@@ -112,6 +117,7 @@ class ScheduleController {
       const window = windowOf(cluster, body);
       for (const entry of waitingOf(cluster)) if (entry.origin === 'request') requirePermissionsOf(context, entry);
       if (window.autoUpdate !== 'off') requirePermission(context.token, updateCluster.permission);
+      if (window.autoReboot !== 'off') requirePermission(context.token, rebootCluster.permission);
       return decideWindow(cluster, window);
     });
   }

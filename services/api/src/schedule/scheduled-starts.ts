@@ -12,6 +12,7 @@ import {
   SCHEDULER,
   transferWarnings,
   whyHeld,
+  whyNotRebooted,
   whyRiskier,
   type BackupSubject,
   type Cluster,
@@ -86,7 +87,7 @@ export class ScheduledStarts {
         // Under four eyes, a clone's period can only be given when it is made, or extended.
         isApproved: request?.isApproved ?? entry.origin === 'expiry',
         check: async (planned) => {
-          await this.check(operation, cluster, planned, request && { ...request, at });
+          await this.check(operation, cluster, planned, entry);
           // A copy is appended to a stream of its own, so no version conflict shows a cancellation.
           if (makesCluster(entry.kind)) requireDue((await this.locator.load(own, cluster.id))?.cluster ?? { status: 'absent' }, entry, now);
         },
@@ -100,6 +101,8 @@ export class ScheduledStarts {
         return entry.request.input;
       case 'auto-update':
         return scheduleOf(cluster).window?.autoUpdate === 'with-downtime' ? { allowDowntime: true } : {};
+      case 'auto-reboot':
+        return scheduleOf(cluster).window?.autoReboot === 'with-downtime' ? { allowDowntime: true } : {};
       case 'expiry':
         return expiryInput(await this.locator.withBackups(cluster));
     }
@@ -117,13 +120,14 @@ export class ScheduledStarts {
     return { id: member.id, actor, project, role: member.role };
   }
 
-  private async check(operation: Operation, cluster: ExistingCluster, planned: PlannedOperation, agreed: Agreed | undefined): Promise<void> {
+  private async check(operation: Operation, cluster: ExistingCluster, planned: PlannedOperation, entry: ScheduledOperation): Promise<void> {
     const { nodes, lostAt } = await this.ports.readModels.readingsOf(cluster.id);
     // Once accepted, it could not wait for the next window.
     if (lostAt !== undefined && cluster.status === 'running') throw new Problem(409, NOT_NOW, `No worker is watching ${cluster.name}.`);
-    const whyNotNow = operation.whyNotNow?.({ cluster, input: planned.request.input }, nodes);
+    const whyNotNow = entry.origin === 'auto-reboot' ? whyNotRebooted(cluster, nodes) : operation.whyNotNow?.({ cluster, input: planned.request.input }, nodes);
     if (whyNotNow !== undefined) throw new Problem(409, NOT_NOW, whyNotNow);
-    if (agreed === undefined) return;
+    if (entry.origin !== 'request') return;
+    const agreed = { ...entry.request, at: entry.scheduled.at };
     if (operation.confirm && agreed.era !== eraOf(cluster)) {
       throw new Problem(412, 'plan-changed', `The data of ${cluster.name} was replaced or moved to other nodes after the operation was confirmed.`);
     }

@@ -7,6 +7,7 @@ import {
   dueOf,
   makesCluster,
   missedWindow,
+  nextAutoRebootMs,
   nextAutoUpdateMs,
   operationIdOf,
   pendingUpdatesOf,
@@ -20,7 +21,7 @@ import {
   type ScheduledOperation,
   type ScheduleEvent,
 } from '@holdfast/domain';
-import { updateCluster } from '@holdfast/workflows/operations';
+import { rebootCluster, updateCluster } from '@holdfast/workflows/operations';
 import { Inject, Injectable } from '@nestjs/common';
 import { v4 } from 'uuid';
 import { API_DEPENDENCIES, type ApiDependencies } from '../api-dependencies.js';
@@ -104,7 +105,8 @@ export class Scheduler {
     const events = await this.step(cluster, now, watched);
     const facts = events.map((event) => factOf(event, schedulerContext(cluster, `schedule.${cluster.id}`)));
     if (facts.length > 0) return void (await store.append(stream, known.last.version, facts));
-    watched.wakeAtMs = Math.min(nextAutoUpdateMs(cluster, now), ...waitingOf(cluster).map((entry) => dueOf(cluster, entry).startMs));
+    const recurring = [nextAutoUpdateMs(cluster, now), nextAutoRebootMs(cluster, now)];
+    watched.wakeAtMs = Math.min(...recurring, ...waitingOf(cluster).map((entry) => dueOf(cluster, entry).startMs));
     if (watched.wakeAtMs > now.getTime()) watched.obstacle = undefined;
     if (watched.wakeAtMs === Infinity) this.watched.delete(stream);
   }
@@ -119,7 +121,7 @@ export class Scheduler {
     const settled = (await Promise.all(waiting.map((entry) => this.settle(cluster, entry, now, watched)))).flat();
     if (settled.length > 0) return settled;
     const entry = waiting.find((each) => dueOf(cluster, each).startMs <= now.getTime());
-    if (entry === undefined) return this.autoUpdate(cluster, now);
+    if (entry === undefined) return this.recurring(cluster, now);
     const about = aboutScheduled(cluster, entry);
     try {
       await this.starts.start(cluster, entry, now);
@@ -147,12 +149,15 @@ export class Scheduler {
     return (await this.ports.store.readOperationBounds(id)).length > 0;
   }
 
-  private async autoUpdate(cluster: ExistingCluster, now: Date): Promise<ScheduleEvent[]> {
-    if (cluster.status !== 'running' || nextAutoUpdateMs(cluster, now) > now.getTime()) return [];
-    if (pendingUpdatesOf(cluster, await this.ports.readModels.updatesOf(cluster.id)).length === 0) return [];
-    const kind = updateCluster.name;
-    return [
-      { type: 'OperationScheduled', data: { clusterId: cluster.id, order: { id: operationIdOf(kind, cluster.name, v4()), kind, origin: 'auto-update' } } },
+  /** The update comes first, so that the reboot also loads what it has installed. */
+  private async recurring(cluster: ExistingCluster, now: Date): Promise<ScheduleEvent[]> {
+    if (cluster.status !== 'running') return [];
+    const scheduled = (kind: string, origin: 'auto-update' | 'auto-reboot'): ScheduleEvent[] => [
+      { type: 'OperationScheduled', data: { clusterId: cluster.id, order: { id: operationIdOf(kind, cluster.name, v4()), kind, origin } } },
     ];
+    if (nextAutoUpdateMs(cluster, now) <= now.getTime() && pendingUpdatesOf(cluster, await this.ports.readModels.updatesOf(cluster.id)).length > 0) {
+      return scheduled(updateCluster.name, 'auto-update');
+    }
+    return nextAutoRebootMs(cluster, now) <= now.getTime() ? scheduled(rebootCluster.name, 'auto-reboot') : [];
   }
 }

@@ -3,7 +3,9 @@ import {
   dueOf,
   expiryOf,
   findNode,
+  nextAutoRebootMs,
   occurrenceAt,
+  rebootsOf,
   SCHEDULED_STATES,
   scheduleOf,
   waitingOf,
@@ -20,6 +22,9 @@ const windowView = z
     timeZone: z.string(),
     lengthMs: z.int(),
     autoUpdate: z.enum(AUTO_UPDATES),
+    autoReboot: z.enum(AUTO_UPDATES),
+    rebootWeeks: z.int().meta({ description: 'The weeks between two recurring reboots.' }),
+    nextRebootAt: z.iso.datetime().optional().meta({ description: 'When the window of the next recurring reboot opens.' }),
     startsAt: z.iso.datetime().meta({ description: 'Of the window that is open, or else of the next one.' }),
     endsAt: z.iso.datetime(),
     waiting: z.int().meta({ description: 'The number of operations that wait for it.' }),
@@ -37,7 +42,7 @@ const scheduledView = z
   .object({
     id: z.string().meta({ description: 'The operation has this id once it has started.' }),
     kind: z.string(),
-    origin: z.enum(['request', 'auto-update', 'expiry']),
+    origin: z.enum(['request', 'auto-update', 'auto-reboot', 'expiry']),
     state: z.enum(SCHEDULED_STATES),
     node: z.string().optional(),
     input: z.record(z.string(), z.unknown()),
@@ -64,7 +69,9 @@ export const viewScheduleFields = (cluster: ExistingCluster, now: Date): z.infer
   const { setAt: _, ...shown } = window;
   const { startMs, endMs } = occurrenceAt(window, now.getTime());
   const waiting = waitingOf(cluster).filter(({ origin }) => origin !== 'expiry').length;
-  return { ...ofClone, window: { ...shown, startsAt: iso(startMs), endsAt: iso(endMs), waiting } };
+  const rebootMs = nextAutoRebootMs(cluster, now);
+  const reboots = { ...rebootsOf(window), ...(rebootMs < Infinity && { nextRebootAt: iso(rebootMs) }) };
+  return { ...ofClone, window: { ...shown, ...reboots, startsAt: iso(startMs), endsAt: iso(endMs), waiting } };
 };
 
 export const viewScheduled = (cluster: ExistingCluster, entry: ScheduledOperation): z.infer<typeof scheduledView> => {

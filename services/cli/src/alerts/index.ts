@@ -154,6 +154,7 @@ const listChannels: Leaf<object> = {
         { header: 'kind', cell: (row) => row.kind },
         { header: 'target', cell: (row) => row.target },
         { header: 'problem', cell: ({ failing }) => failing && `since ${showTime(failing.since, context.atTerminal)}: ${failing.problem}` },
+        { header: 'reports', cell: (row) => row.reports.join(',') },
       ],
       page,
       'This project has no channels. To add one: ./holdfast alerts channels add --help',
@@ -164,7 +165,7 @@ const listChannels: Leaf<object> = {
 /** Secrets are read from files, since arguments can be seen in the list of processes. */
 const lineIn = (file: string): string => textIn(file).trim();
 
-const addChannel: Leaf<Because & { urlFile: string; secretFile?: string; from?: string; to?: string[] }> = {
+const addChannel: Leaf<Because & { urlFile: string; secretFile?: string; from?: string; to?: string[]; reports?: string }> = {
   usage: 'add <name>',
   summary: 'Add a webhook (http, https) or a mail channel (smtp, smtps)',
   examples: ['./holdfast alerts channels add pager --url-file webhook-url > webhook-secret', './holdfast alerts channels add on-call --url-file smtp-url --from holdfast@example.org --to dba@example.org'],
@@ -173,10 +174,11 @@ const addChannel: Leaf<Because & { urlFile: string; secretFile?: string; from?: 
     new Option('--secret-file <file>', 'webhook: a file with its secret, whsec_…; by default one is generated and printed').argParser(lineIn).conflicts(['from', 'to']),
     new Option('--from <address>', 'mail: the sender'),
     new Option('--to <addresses...>', 'mail: the recipients'),
+    new Option('--reports <what>', 'alerts (the default), operations for the end of each one, or alerts,operations'),
     reasonOption(),
   ],
-  run: async (context, [name = ''], { urlFile: url, secretFile: secret, from, to, reason }) => {
-    const added = await new HoldfastApi(context).send<Schemas['AddedAlertChannel']>('POST', '/v1/alert-channels', { kind: url.startsWith('smtp') ? 'mail' : 'webhook', name, url, secret, from, to, reason });
+  run: async (context, [name = ''], { urlFile: url, secretFile: secret, from, to, reports, reason }) => {
+    const added = await new HoldfastApi(context).send<Schemas['AddedAlertChannel']>('POST', '/v1/alert-channels', { kind: url.startsWith('smtp') ? 'mail' : 'webhook', name, url, secret, from, to, reports, reason });
     context.document(added);
     if (added.secret !== undefined) context.print(`${added.secret}\n`);
     context.say(`${added.secret === undefined ? '' : 'Give this secret to the receiver now: it cannot be shown again. '}Next: ./holdfast alerts channels test ${added.name}`);

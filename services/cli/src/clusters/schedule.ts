@@ -1,6 +1,6 @@
 import { Option, type Command } from 'commander';
 import type { components } from '@holdfast/client';
-import { millisecondsOf } from '../client/arguments.js';
+import { millisecondsOf, numberOf } from '../client/arguments.js';
 import { HoldfastApi } from '../client/holdfast-api.js';
 import type { CliContext } from '../context.js';
 import { addLeaf, reasonOption, type Leaf, type Running } from '../leaf.js';
@@ -19,6 +19,9 @@ export const scheduleLines = ({ window, clonedFrom, deleteAt }: Omit<Schedule, '
     : [
         `Window        ${window.day} ${window.time} ${window.timeZone} for ${showDuration(window.lengthMs)}; automatic updates: ${window.autoUpdate}`,
         `Next window   ${showTime(window.startsAt, atTerminal)}; waiting operations: ${window.waiting}`,
+        ...(window.nextRebootAt === undefined
+          ? []
+          : [`Next reboot   ${showTime(window.nextRebootAt, atTerminal)}; reboots: ${window.autoReboot}; weeks between them: ${window.rebootWeeks}`]),
       ]),
 ];
 
@@ -52,20 +55,29 @@ const showWindow: Leaf<object> = {
   },
 };
 
-const setWindow: Leaf<Reasoned & { day?: string; time?: string; timeZone?: string; length?: number; autoUpdate?: string }> = {
+type WindowOptions = Partial<Record<'day' | 'time' | 'timeZone' | 'autoUpdate' | 'autoReboot', string> & Record<'length' | 'rebootWeeks', number>>;
+
+const setWindow: Leaf<Reasoned & WindowOptions> = {
   usage: 'set <cluster>',
   summary: 'Set the weekly maintenance window; omitted options are unchanged',
-  examples: ['./holdfast clusters window set shop --day sunday --time 03:00 --time-zone Europe/Berlin', './holdfast clusters window set shop --auto-update on'],
+  examples: [
+    './holdfast clusters window set shop --day sunday --time 03:00 --time-zone Europe/Berlin',
+    './holdfast clusters window set shop --auto-update on',
+    './holdfast clusters window set shop --auto-reboot on --reboot-weeks 4',
+  ],
   options: [
     new Option('--day <day>', 'the day of the week, such as sunday'),
     new Option('--time <hh:mm>', 'when it opens, in its time zone'),
     new Option('--time-zone <zone>', 'an IANA name, such as Europe/Berlin (default: UTC)'),
     new Option('--length <duration>', 'for how long operations may start, 15m to 24h (default: 2h)').argParser(millisecondsOf),
     new Option('--auto-update <when>', 'install pending updates in each window (default: off)').choices(['off', 'on', 'with-downtime']),
+    new Option('--auto-reboot <when>', 'reboot all nodes in turn, again and again (default: off)').choices(['off', 'on', 'with-downtime']),
+    new Option('--reboot-weeks <count>', 'the weeks between two such reboots, 1 to 52 (default: 1)').argParser(numberOf),
     reasonOption(),
   ],
-  run: async (context, [cluster = ''], { day, time, timeZone, length: lengthMs, autoUpdate, reason }) => {
-    const schedule = await new HoldfastApi(context).send<Schedule>('PUT', pathOf(cluster, 'window'), { day, time, timeZone, lengthMs, autoUpdate, reason });
+  run: async (context, [cluster = ''], { day, time, timeZone, length: lengthMs, autoUpdate, autoReboot, rebootWeeks, reason }) => {
+    const body = { day, time, timeZone, lengthMs, autoUpdate, autoReboot, rebootWeeks, reason };
+    const schedule = await new HoldfastApi(context).send<Schedule>('PUT', pathOf(cluster, 'window'), body);
     context.document(schedule);
     printLines(context, schedule);
   },
@@ -73,7 +85,7 @@ const setWindow: Leaf<Reasoned & { day?: string; time?: string; timeZone?: strin
 
 const removeWindow: Leaf<Reasoned> = {
   usage: 'remove <cluster>',
-  summary: 'Remove the maintenance window, which ends automatic updates',
+  summary: 'Remove the maintenance window, which ends automatic updates and reboots',
   examples: ['./holdfast clusters window remove shop'],
   options: [reasonOption()],
   run: async (context, [cluster = ''], { reason }) => {

@@ -1,4 +1,4 @@
-import { Alert, Button, Checkbox, Group, NumberInput, PasswordInput, Stack, Text, TextInput } from '@mantine/core';
+import { Alert, Button, Checkbox, Group, NativeSelect, NumberInput, PasswordInput, Stack, Text, TextInput } from '@mantine/core';
 import { useState, type ReactNode } from 'react';
 import { answer, api, beyondFields, faultOf, type Fact, type Schemas } from '../api/client.js';
 import { useChange, useLive } from '../api/live.js';
@@ -62,7 +62,7 @@ export const Channels = (): ReactNode => {
   const [adding, setAdding] = useState<Channel['kind']>();
   const actions = (['webhook', 'mail'] as const).map((kind) => <ActionButton key={kind} permission="notifier.write" variant="default" onClick={() => setAdding(kind)}>{KINDS[kind]}</ActionButton>);
   return (
-    <Section title="Channels" description="Each gets every alert of the project. Messages are queued while a channel is failing." actions={actions}>
+    <Section title="Channels" description="Each gets the project’s alerts, the ends of its operations, or both. Messages are queued while a channel is failing." actions={actions}>
       <Loaded query={channels}>
         {({ items }) => (items.length === 0 ? <Empty title="No notification channels yet" command="./holdfast alerts channels add --help" /> : <div className="rows">{items.map((channel) => <ChannelRow key={channel.id} channel={channel} />)}</div>)}
       </Loaded>
@@ -71,7 +71,9 @@ export const Channels = (): ReactNode => {
   );
 };
 
-const ChannelRow = ({ channel: { id, name, kind, target, failing } }: { channel: Channel }): ReactNode => {
+const REPORTS: Readonly<Record<string, string>> = { alerts: 'Alerts', 'alerts,operations': 'Alerts and the end of each operation', operations: 'The end of each operation' };
+
+const ChannelRow = ({ channel: { id, name, kind, target, reports, failing } }: { channel: Channel }): ReactNode => {
   const params = { path: { channel: id } };
   const [isRemoving, setRemoving] = useState(false);
   const test = useChange(() => answer(api.POST('/v1/alert-channels/{channel}/test', { params })), ['alert-channels']);
@@ -79,7 +81,7 @@ const ChannelRow = ({ channel: { id, name, kind, target, failing } }: { channel:
   const button = { permission: 'notifier.write', variant: 'default', size: 'xs' } as const;
   return (
     <Stack gap="xs">
-      <Row title={name} description={`${kind === 'mail' ? 'Email to' : 'Webhook at'} ${target}`}>
+      <Row title={name} description={`${kind === 'mail' ? 'Email to' : 'Webhook at'} ${target} · ${REPORTS[reports.join()]}`}>
         <ActionButton {...button} aria-label={`Test ${name}`} whyNot={test.isPending ? 'The test is being sent.' : undefined} onClick={() => test.mutate()}>{test.isPending ? 'Sending' : 'Test'}</ActionButton>
         <ActionButton {...button} aria-label={`Remove ${name}`} onClick={() => setRemoving(true)}>Remove</ActionButton>
       </Row>
@@ -102,8 +104,9 @@ const ChannelRow = ({ channel: { id, name, kind, target, failing } }: { channel:
 
 const ChannelForm = ({ kind, close }: { kind: Channel['kind']; close: () => void }): ReactNode => {
   const [fields, setFields] = useState({ name: '', url: '', from: '', to: '' });
+  const [reports, setReports] = useState<Channel['reports']>(['alerts']);
   const { name, url, from, to } = fields;
-  const add = useChange(() => answer(api.POST('/v1/alert-channels', { body: kind === 'webhook' ? { kind, name, url } : { kind, name, url, from, to: splitList(to) } })));
+  const add = useChange(() => answer(api.POST('/v1/alert-channels', { body: kind === 'webhook' ? { kind, name, url, reports } : { kind, name, url, reports, from, to: splitList(to) } })));
   const input = (field: keyof typeof fields) => ({
     ...{ value: fields[field], error: faultOf(add.error, field), required: true, autoComplete: 'off' },
     onChange: ({ target }: { target: { value: string } }) => setFields({ ...fields, [field]: target.value }),
@@ -129,6 +132,12 @@ const ChannelForm = ({ kind, close }: { kind: Channel['kind']; close: () => void
           <TextInput label="Recipients" description="Separated by commas." {...input('to')} />
         </>
       )}
+      <NativeSelect
+        label="Messages"
+        data={Object.entries(REPORTS).map(([value, label]) => ({ value, label }))}
+        value={reports.join()}
+        onChange={({ target }) => setReports(target.value.split(',') as Channel['reports'])}
+      />
       {Object.keys(fields).every((field) => faultOf(add.error, field) === undefined) && <Problem error={add.error} />}
       <Group justify="flex-end">
         <Button variant="default" onClick={close}>Cancel</Button>

@@ -112,7 +112,7 @@ const BackupList = ({ cluster, backups: { items } }: { cluster: Cluster; backups
   const hold = useChange((backup: string) =>
     answer(api.PUT('/v1/clusters/{cluster}/backups/{backup}/hold', { params: { path: { cluster: cluster.id, backup } }, body: {} })),
   );
-  const actions = ({ id, origin, heldSince }: Schemas['Backup']): ReactNode => {
+  const actions = ({ id, heldSince }: Schemas['Backup']): ReactNode => {
     const { asNew, inPlace } = restoresOf(cluster, { backup: id }, []);
     return (
       <MoreMenu label={`Actions of backup ${id}`}>
@@ -122,7 +122,7 @@ const BackupList = ({ cluster, backups: { items } }: { cluster: Cluster; backups
         <ActionItem permission="backup.download" onClick={() => download.mutate(id)}>Download</ActionItem>
         {heldSince === undefined && <ActionItem permission="backup.configure" onClick={() => hold.mutate(id)}>Put on hold</ActionItem>}
         <Menu.Divider />
-        <OperationItem wish={{ command: 'backups delete', verb: 'Delete', title: `Delete backup ${id}`, cluster, input: { backup: id }, destroys: true }} whyNot={origin === 'manual' ? undefined : 'It expires automatically.'} />
+        <OperationItem wish={{ command: 'backups delete', verb: 'Delete', title: `Delete backup ${id}`, cluster, input: { backup: id }, destroys: true }} />
       </MoreMenu>
     );
   };

@@ -29,7 +29,7 @@ export const WeeklyWindow = ({ cluster }: { cluster: Cluster }): ReactNode => {
           label="Remove window"
           verb="Remove"
           title="Remove the window"
-          hint="This also ends automatic updates."
+          hint="This also ends automatic updates and reboots."
           permission="cluster.maintain"
           change={remove}
           submit={() => undefined}
@@ -38,13 +38,21 @@ export const WeeklyWindow = ({ cluster }: { cluster: Cluster }): ReactNode => {
     </>
   );
   return (
-    <Section title="Maintenance window" description="A weekly period in which scheduled operations and automatic updates start." actions={actions}>
+    <Section title="Maintenance window" description="A weekly period in which scheduled operations, automatic updates and reboots start." actions={actions}>
       {window && (
         <Facts>
           {{
             Window: `${inWords(window.day)} ${window.time} ${window.timeZone}, for ${showDuration(window.lengthMs)}`,
             Next: <Time at={window.startsAt} exact />,
             'Automatic updates': AUTO_UPDATES[window.autoUpdate],
+            'Recurring reboots': AUTO_UPDATES[window.autoReboot],
+            ...(window.nextRebootAt !== undefined && {
+              'Next reboot': (
+                <>
+                  <Time at={window.nextRebootAt} exact />, then every {window.rebootWeeks === 1 ? 'week' : `${window.rebootWeeks} weeks`}
+                </>
+              ),
+            }),
           }}
         </Facts>
       )}
@@ -62,8 +70,11 @@ const WindowForm = ({ cluster: { id, window } }: { cluster: Cluster }): ReactNod
     { name: 'timeZone', label: 'Time zone', defaultValue: window?.timeZone ?? Intl.DateTimeFormat().resolvedOptions().timeZone },
     { name: 'lengthMs', label: 'Length', description: 'An operation may run past its end.', defaultValue: window ? writeDuration(window.lengthMs) : '2h' },
   ];
-  const names = texts.map(({ name }) => name);
-  const submit = (form: (name: string) => string): object => Object.fromEntries(['day', 'autoUpdate', ...names].map((name) => [name, form(name)]));
+  const names = [...texts.map(({ name }) => name), 'rebootWeeks'];
+  const submit = (form: (name: string) => string): object => ({
+    ...Object.fromEntries(['day', 'autoUpdate', 'autoReboot', ...names].map((name) => [name, form(name)])),
+    rebootWeeks: Number(form('rebootWeeks')),
+  });
   return (
     <FormButton label="Set window" title="Maintenance window" permission="cluster.maintain" change={change} errorsAt={names} submit={submit}>
       <NativeSelect name="day" label="Day" data={WEEKDAYS.map((value) => ({ value, label: inWords(value) }))} defaultValue={window?.day} data-autofocus />
@@ -75,6 +86,22 @@ const WindowForm = ({ cluster: { id, window } }: { cluster: Cluster }): ReactNod
         label="Automatic updates"
         data={Object.entries(AUTO_UPDATES).map(([value, label]) => ({ value, label }))}
         defaultValue={window?.autoUpdate}
+      />
+      <NativeSelect
+        name="autoReboot"
+        label="Recurring reboots"
+        description="One node at a time, and only while all are healthy. The first is in the next window."
+        data={Object.entries(AUTO_UPDATES).map(([value, label]) => ({ value, label }))}
+        defaultValue={window?.autoReboot}
+      />
+      <TextInput
+        name="rebootWeeks"
+        type="number"
+        min={1}
+        label="Weeks between reboots"
+        defaultValue={window?.rebootWeeks ?? 1}
+        required
+        error={faultOf(change.error, 'rebootWeeks')}
       />
     </FormButton>
   );

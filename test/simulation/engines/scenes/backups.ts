@@ -61,6 +61,12 @@ export const BACKUP_SCENES: readonly Scene[] = [
   ...scenes('back-up-cluster', ['replicas'], { suffix: 'incremental', after: BACKED_UP, fields: { incremental: true }, isDone: hasBackups(2) }),
   ...scenes('verify-backup', ALL, { after: BACKED_UP, fields: newestBackup }),
   ...scenes('delete-backup', ALL, { after: BACKED_UP, fields: newestBackup, isDone: hasBackups(0) }),
+  ...scenes('delete-backup', ['replicas'], {
+    suffix: 'dependents',
+    after: [...BACKED_UP, run('back-up-cluster', { incremental: true })],
+    fields: (simulation) => ({ backup: backupsOf(simulation).backups[0]?.id ?? '', withDependents: true }),
+    isDone: hasBackups(0),
+  }),
   ...scenes('rotate-backup-key', ALL, { after: BACKED_UP, isDone: (_, simulation) => backupsOf(simulation).formerKeys?.length === 1 }),
   ...scenes('rotate-backup-key', ['replicas'], { suffix: 'log', after: ARCHIVED, isDone: (_, simulation) => backupsOf(simulation).keyId !== undefined }),
   ...scenes('restore-backup', ALL, { after: BACKED_UP, fields: COPY, isDone: hasCopy }),

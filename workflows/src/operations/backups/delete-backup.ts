@@ -1,32 +1,41 @@
-import { chooseBackup, heldRefusal } from '@holdfast/domain';
-import { operation } from '../../lib/operation.js';
-import { conflict } from '../../lib/plan-operation.js';
+import { planBackupDeletion } from '@holdfast/domain';
+import { operation, type InputOf } from '../../lib/operation.js';
 import { ONLY_READS } from '../shared/common-steps.js';
 
-const INPUT = { backup: { type: 'text', required: true, description: 'The backup’s id.', example: 'b-6f2b8f8e7a11' } } as const;
+const INPUT = {
+  backup: { type: 'text', required: true, description: 'The backup’s id.', example: 'b-6f2b8f8e7a11' },
+  withDependents: { type: 'flag', description: 'Also delete the incremental backups that build on it.' },
+} as const;
 
-/** Deletes a manual backup. What a schedule or a deletion retains cannot be deleted: it expires. */
-export const deleteBackup = operation({
+type Input = InputOf<typeof INPUT> & { readonly dependentIds?: readonly string[]; readonly loss?: string; readonly warnings?: readonly string[] };
+
+const NEEDS = { permission: 'backup.destroy', why: 'It would delete a scheduled backup before its retention ends.' };
+
+/** Deletes a backup and its copies. The backups of a deleted cluster cannot be deleted: they expire. */
+export const deleteBackup = operation<typeof INPUT, Input>({
   name: 'delete-backup',
-  summary: 'Deletes a manual backup. Scheduled backups, and those of a deleted cluster, only expire.',
+  summary: 'Deletes a backup; a scheduled one needs the permission backup.destroy. Those of a deleted cluster only expire.',
   route: 'DELETE /v1/clusters/{cluster}/backups',
   permission: 'backup.delete',
   command: 'backups delete <cluster>',
-  examples: ['shop --backup b-6f2b8f8e7a11 --confirm shop'],
+  examples: ['shop --backup b-6f2b8f8e7a11 --confirm shop', 'shop --backup b-6f2b8f8e7a11 --with-dependents --plan-only'],
   confirm: true,
   duringMigration: 'always',
   input: INPUT,
   evenWhenStopped: true,
   withBackups: (input, subject) => {
-    const chosen = chooseBackup(subject, input.backup);
-    if ('refusal' in chosen) return chosen;
-    const held = heldRefusal(subject.backups, (backup) => backup === chosen.backup);
-    if (held !== undefined) return { refusal: held };
-    return chosen.backup.origin === 'scheduled' ? { refusal: conflict('backup-retained', `Backup ${input.backup} is retained by its schedule, and expires automatically.`) } : { input };
+    const plan = planBackupDeletion(subject, input.backup, input.withDependents === true);
+    if ('refusal' in plan) return plan;
+    const { deleted, loss, warnings } = plan;
+    // A scheduled request is refused when its plan's sentences change, so those about a single manual backup stay fixed.
+    if (deleted.every(({ id, origin }) => id === input.backup && origin !== 'scheduled')) return { input };
+    const dependents = deleted.length > 1 && { dependentIds: deleted.slice(1).map(({ id }) => id) };
+    return { input: { ...input, ...dependents, loss, warnings }, needs: deleted.some(({ origin }) => origin === 'scheduled') ? NEEDS : undefined };
   },
-  runbook: ({ input: { backup }, step, forwardStep }) => {
-    step('check-unneeded', { title: `Check that no other backup and no restore needs ${backup}.`, deadline: '1m', do: ({ backups }) => backups.expectUnneeded(backup), noUndo: ONLY_READS });
-    forwardStep('remove-objects', { title: `Remove ${backup} from its repository.`, deadline: '1h', do: ({ backups }) => backups.deleteBackup(backup) });
-    return { nodesTouched: [], dataAtRisk: `Backup ${backup}, and the points in time that only it can restore.`, undo: 'None.' };
+  runbook: ({ input: { backup, dependentIds, loss, warnings = [] }, step, forwardStep }) => {
+    const named = [backup, ...(dependentIds ?? [])].join(', ');
+    step('check-unneeded', { title: `Check that no other backup and no restore needs ${named}.`, deadline: '1m', do: ({ backups }) => backups.expectUnneeded(backup, dependentIds), noUndo: ONLY_READS });
+    forwardStep('remove-objects', { title: `Remove ${named} from ${dependentIds ? 'their' : 'its'} repository.`, deadline: '1h', do: ({ backups }) => backups.deleteBackup(backup, dependentIds) });
+    return { nodesTouched: [], dataAtRisk: loss ?? `Backup ${backup}, and the points in time that only it can restore.`, warnings, undo: 'None.' };
   },
 });

@@ -6,6 +6,7 @@ import {
   hasSeparateDisk,
   maxLagMsOf,
   fullNodeCountOf,
+  rebootsOf,
   modeWithNodes,
   replaceAfterMsOf,
   scheduleOf,
@@ -69,7 +70,14 @@ export const exportCluster = (
     },
     window: {
       window: window
-        ? { day: window.day, time: window.time, timeZone: window.timeZone, length: writeDuration(window.lengthMs), autoUpdate: window.autoUpdate }
+        ? {
+            day: window.day,
+            time: window.time,
+            timeZone: window.timeZone,
+            length: writeDuration(window.lengthMs),
+            autoUpdate: window.autoUpdate,
+            ...rebootsOf(window),
+          }
         : 'off',
     },
   };

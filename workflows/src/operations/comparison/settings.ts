@@ -1,5 +1,6 @@
 // The allowlist, the pool, the maintenance window and the settings.
-import { daysOf, decideNoWindow, decideWindow, scheduleOf, withAddressForPool, type ExistingCluster, type MaintenanceWindow } from '@holdfast/domain';
+import { daysOf, decideNoWindow, decideWindow, rebootsInWords, rebootsOf, scheduleOf, withAddressForPool } from '@holdfast/domain';
+import type { ExistingCluster, MaintenanceWindow } from '@holdfast/domain';
 import { HOUR_MS, writeDuration } from '@holdfast/domain/grammar';
 import { disablePool } from '../endpoints/disable-pool.js';
 import { enablePool } from '../endpoints/enable-pool.js';
@@ -81,7 +82,7 @@ export const window: Aspect = ({ window: wanted }, { cluster }) => {
     const merged = { ...scheduleOf(cluster).window, ...defined({ ...rest, lengthMs: length }) };
     const { day, time, timeZone = 'UTC', lengthMs = 2 * HOUR_MS, autoUpdate = 'off' } = merged;
     if (day === undefined || time === undefined) return [wrong(`window.${day ? 'time' : 'day'}`, 'required', 'A new window needs a day and a time.')];
-    complete = { day, time, timeZone, lengthMs, autoUpdate };
+    complete = { day, time, timeZone, lengthMs, autoUpdate, ...rebootsOf(merged) };
   }
   const decision = complete === undefined ? decideNoWindow(cluster) : decideWindow(cluster, complete);
   if (!decision.accepted) return [refusedAt('window', decision.refusal)];
@@ -96,5 +97,6 @@ export const window: Aspect = ({ window: wanted }, { cluster }) => {
   return [{ step }];
 };
 
-const windowInWords = ({ day, time, timeZone, lengthMs, autoUpdate }: MaintenanceWindow): string =>
-  `${day} ${time} ${timeZone} for ${writeDuration(lengthMs)}, with automatic updates ${autoUpdate}`;
+const windowInWords = ({ day, time, timeZone, lengthMs, autoUpdate, ...rest }: MaintenanceWindow): string =>
+  `${day} ${time} ${timeZone} for ${writeDuration(lengthMs)}, with automatic updates ${autoUpdate}` +
+  (rest.autoReboot === 'off' ? '' : ` and reboots ${rebootsInWords(rest)}`);

@@ -67,7 +67,13 @@ export const BACKUP_FORMS: Readonly<Record<string, Form>> = {
     intro: 'Restores the backup in a sandbox, starts it and checks it.',
     fields: { backup: { ...BACKUP, fallback: 'The latest' }, fromSecond: { label: 'Verify its copy in the second repository', refusals: ['no-copy'] } },
   },
-  'backups delete': { intro: 'Permanently deletes this backup.', fields: { backup: { ...BACKUP, fallback: 'Choose a backup' } } },
+  'backups delete': {
+    intro: 'Permanently deletes this backup.',
+    fields: {
+      backup: { ...BACKUP, fallback: 'Choose a backup' },
+      withDependents: { label: 'Also delete the incremental backups that build on it', refusals: ['backup-needed'] },
+    },
+  },
   'backups rotate-key': { intro: 'Encrypts new backups with a new key. Existing ones can still be restored. Save the recovery file again afterwards.' },
   'backups restore': {
     intro: 'Creates a new cluster from the backups. This cluster is not changed.',

@@ -23,6 +23,7 @@ const CHANNELS_INTERVAL_MS = 2_000;
 /** A channel that gets no message still moves on, so that it has little to read when it does. */
 const IDLE_MS = 10 * 60_000;
 const PAGE = 100;
+const CACHED_CLUSTERS_MAX = 20_000;
 const PROBLEM_CHARACTERS_MAX = 500;
 /** A message is skipped when its channel has refused it so often in a row, has then accepted another, and has refused it so often again. */
 const REFUSALS_MIN = 3;
@@ -30,7 +31,7 @@ const AUDIT_FAILED = 'AuditVerificationFailed' satisfies AuditEvent['type'];
 const TYPES = [...ALERT_TYPES, AUDIT_FAILED, ...END_TYPES, 'BackupProblemFound', 'BackupProblemSolved'];
 const CHANNEL_TYPES: readonly string[] = ['AlertChannelAdded', 'AlertChannelRemoved'] satisfies AlertSettingsEvent['type'][];
 
-/** A channel of a project. It gets the alerts after `position`. */
+/** A channel of a project. It gets the messages after `position`. */
 interface AddedChannel {
   readonly project: string;
   readonly channel: AlertChannel;
@@ -52,6 +53,8 @@ export class Notifications {
   private readonly channels = new Set<Channel>();
   /** Counts what may have changed the projects' channels. */
   private changes = 0;
+  /** By cluster id. A cluster never changes its project. */
+  private readonly projects = new Map<string, string>();
 
   constructor(
     private readonly storage: Pick<Storage, 'store' | 'pool'>,
@@ -83,7 +86,7 @@ export class Notifications {
     for (const { idle } of this.channels) idle?.abort();
     for await (const { facts } of store.subscribe({ after, types: [...TYPES, ...CHANNEL_TYPES], signal })) {
       if (facts.some(({ type }) => CHANNEL_TYPES.includes(type))) this.changes += 1;
-      for (const channel of this.channels) if (facts.some((fact) => isFor(channel, fact))) channel.idle?.abort();
+      for (const channel of this.channels) if ((await this.wantedBy(channel, facts)).length > 0) channel.idle?.abort();
     }
   }
 
@@ -102,7 +105,7 @@ export class Notifications {
       for (const [id, added] of channels) {
         if (served.has(id)) continue;
         const removed = new AbortController();
-        served.set(id, { removed, done: this.serve({ notifier: ofProjects.notifier(id), added, sentEarly: new Set() }, AbortSignal.any([signal, removed.signal])).finally(() => served.delete(id)) });
+        served.set(id, { removed, done: this.serve({ notifier: ofProjects.notifier(id, added.channel.reports), added, sentEarly: new Set() }, AbortSignal.any([signal, removed.signal])).finally(() => served.delete(id)) });
       }
     }, CHANNELS_INTERVAL_MS);
     await Promise.all([...served.values()].map(({ done }) => done));
@@ -128,7 +131,7 @@ export class Notifications {
         const isDone = next >= head || next === after;
         // After a restore the channel goes on from the saved time, so that must not pass a fact which is still to be sent.
         const pageEndMs = Math.min(readAt.getTime(), ...(isDone ? [] : facts.slice(-1).map(({ at }) => Date.parse(at))));
-        const wanted = facts.filter((each) => isFor(channel, each));
+        const wanted = await this.wantedBy(channel, facts);
         for (const [index, fact] of wanted.entries()) {
           if (!channel.sentEarly.delete(fact.id)) await this.deliver(channel, fact, signal);
           await this.save(notifier, new Date(Math.min(pageEndMs, ...wanted.slice(index + 1).map(({ at }) => Date.parse(at)))), fact.position);
@@ -140,6 +143,23 @@ export class Notifications {
       if (error instanceof PositionLost) await this.rewind(notifier);
       throw error;
     }
+  }
+
+  /** The end of an operation names only its cluster, so a project's channel must look up whose that is. */
+  private async wantedBy(channel: Channel, facts: readonly RecordedFact[]): Promise<RecordedFact[]> {
+    const { added } = channel;
+    const wanted: RecordedFact[] = [];
+    for (const fact of facts.filter((each) => isFor(channel, each))) {
+      if (added === undefined || !isEnd(fact) || (await this.projectOf((fact.data as { clusterId: string }).clusterId)) === added.project) wanted.push(fact);
+    }
+    return wanted;
+  }
+
+  private async projectOf(clusterId: string): Promise<string> {
+    const project = this.projects.get(clusterId) ?? (await namesOf(this.storage.store, clusterId)).project;
+    if (this.projects.size >= CACHED_CLUSTERS_MAX) this.projects.clear();
+    this.projects.set(clusterId, project);
+    return project;
   }
 
   /** After a restore of the event store: moves the checkpoint to just before the first fact that is newer than the channel's last read. */
@@ -196,7 +216,7 @@ export class Notifications {
     let other: RecordedFact | undefined;
     for (let [after, head] = [refused.position, await store.head()]; after < head; ) {
       const { facts, next } = await store.readAll({ after, limit: PAGE, types: typesFor(channel.notifier) });
-      for (const fact of facts.filter((each) => isFor(channel, each))) {
+      for (const fact of await this.wantedBy(channel, facts)) {
         if (!topics.has(topicOf(fact)) && !tried.has(fact.id)) other = fact;
         topics.add(topicOf(fact));
       }
@@ -250,6 +270,8 @@ const typesFor = ({ reports }: Notifier): string[] => TYPES.filter((type) => typ
 const isFor = ({ notifier, added }: Channel, { type, data, meta }: RecordedFact): boolean => {
   if (!typesFor(notifier).includes(type)) return false;
   if (type === AUDIT_FAILED) return added === undefined || added.project === DEFAULT_PROJECT;
+  // A project learns of failing backups through the alert `backups`.
+  if (added !== undefined && !ALERT_TYPES.includes(type) && !isEnd({ type })) return false;
   if (!ALERT_TYPES.includes(type)) return !(['OperationSucceeded', 'OperationCancelled'].includes(type) && meta.actor === KEEPER);
   const { isNews, alert } = data as AlertEvent['data'];
   return isNews === true && (added === undefined || added.project === alert.project);
@@ -310,7 +332,7 @@ const notificationOf = async (store: EventStore, fact: RecordedFact): Promise<No
     timestamp: fact.at,
     subject,
     text: toldIn(project, [subject, ...notices, ...(problem ? [`Step ${problem.step}: ${problem.message}`] : []), `Details: ./holdfast operations show ${operationId}`].join('\n')),
-    data: { operationId, kind, clusterId, cluster, actor: fact.meta.actor, durationMs, notices, problem },
+    data: { operationId, kind, project, clusterId, cluster, actor: fact.meta.actor, durationMs, notices, problem },
   };
 };
 
