@@ -1067,6 +1067,23 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/v1/clusters/{cluster}/findings": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Lists the trouble that the latest checks have found in a cluster’s databases, the most severe first. It asks no server. */
+        get: operations["findings.list"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/v1/clusters/{cluster}/locales": {
         parameters: {
             query?: never;
@@ -3510,7 +3527,7 @@ export interface components {
                 because: string;
             };
             /** @enum {string} */
-            rule: "node-down" | "failover" | "data-unavailable" | "operation-stuck" | "degraded" | "engine-warning" | "operation-failed" | "operation-not-started" | "backups" | "dns-name" | "no-backups" | "migration" | "site-unfenced" | "standby-behind" | "upgrade-broken" | "upgrade-unfinished" | "slot-lost" | "slot-abandoned" | "slot-unprotected" | "disk-limit" | "log-dropped" | "disk-full" | "disk-filling" | "disk" | "memory" | "cpu" | "connections" | "lag" | "certificate" | "updates" | "end-of-life";
+            rule: "node-down" | "failover" | "data-unavailable" | "operation-stuck" | "degraded" | "engine-warning" | "operation-failed" | "operation-not-started" | "backups" | "dns-name" | "no-backups" | "migration" | "site-unfenced" | "standby-behind" | "upgrade-broken" | "upgrade-unfinished" | "slot-lost" | "slot-abandoned" | "slot-unprotected" | "disk-limit" | "log-dropped" | "disk-full" | "disk-filling" | "disk" | "wraparound" | "key-exhaustion" | "memory" | "cpu" | "connections" | "lag" | "certificate" | "updates" | "end-of-life";
             /** @enum {string} */
             severity: "critical" | "warning";
             /**
@@ -3597,7 +3614,7 @@ export interface components {
             /** @description Only for rules that have a unit. */
             limit?: number;
             /** @enum {string} */
-            name: "node-down" | "failover" | "data-unavailable" | "operation-stuck" | "degraded" | "engine-warning" | "operation-failed" | "operation-not-started" | "backups" | "dns-name" | "no-backups" | "migration" | "site-unfenced" | "standby-behind" | "upgrade-broken" | "upgrade-unfinished" | "slot-lost" | "slot-abandoned" | "slot-unprotected" | "disk-limit" | "log-dropped" | "disk-full" | "disk-filling" | "disk" | "memory" | "cpu" | "connections" | "lag" | "certificate" | "updates" | "end-of-life";
+            name: "node-down" | "failover" | "data-unavailable" | "operation-stuck" | "degraded" | "engine-warning" | "operation-failed" | "operation-not-started" | "backups" | "dns-name" | "no-backups" | "migration" | "site-unfenced" | "standby-behind" | "upgrade-broken" | "upgrade-unfinished" | "slot-lost" | "slot-abandoned" | "slot-unprotected" | "disk-limit" | "log-dropped" | "disk-full" | "disk-filling" | "disk" | "wraparound" | "key-exhaustion" | "memory" | "cpu" | "connections" | "lag" | "certificate" | "updates" | "end-of-life";
             /** @enum {string} */
             severity: "critical" | "warning";
             summary: string;
@@ -7619,6 +7636,35 @@ export interface components {
             code: string;
             detail: string;
             field: string;
+        };
+        Findings: {
+            /** @description Of the newest check. */
+            checkedAt?: string;
+            items: {
+                advice: string;
+                checkedAt: string;
+                /** @description For a shell. */
+                command?: string;
+                database?: string;
+                evidence: string;
+                /** @description The text is left out, and so is a statement that quotes it. */
+                isTextHidden: boolean;
+                /** @enum {string} */
+                kind: "wraparound" | "key-exhaustion" | "connections" | "lock-queue" | "cleanup-held" | "idle-transaction" | "long-transaction" | "evictions" | "slow-command" | "big-key" | "invalid-index" | "bloat" | "duplicate-index" | "unused-index";
+                /** @description Absent for what all nodes share, such as an index. Its statement is for the primary. */
+                node?: string;
+                /** @enum {string} */
+                severity: "critical" | "warning" | "info";
+                /** @description For the engine’s own client, on that node and in that database. Holdfast never runs it. */
+                statement?: string;
+                /** @description A query, a key’s name or a command’s arguments. Only with the permission `query.text`. */
+                text?: string;
+                title: string;
+            }[];
+            /** @description How many are left out. Of each kind, at most the 20 worst are listed. */
+            omitted: number;
+            /** @description What was not checked, and why. No findings mean no trouble only if this is empty. */
+            unchecked: string[];
         };
         FinishMigrationBody: {
             /** @description The name of the target, typed as confirmation. */
@@ -15255,6 +15301,40 @@ export interface operations {
                 };
                 content: {
                     "application/json": components["schemas"]["AcceptedOperation"];
+                };
+            };
+            /** @description A problem. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    "findings.list": {
+        parameters: {
+            query?: {
+                /** @description `false` leaves out users’ data, whatever the token may see. */
+                texts?: "true" | "false";
+            };
+            header?: never;
+            path: {
+                cluster: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Lists the trouble that the latest checks have found in a cluster’s databases, the most severe first. It asks no server. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Findings"];
                 };
             };
             /** @description A problem. */

@@ -27,6 +27,7 @@ export const GATE = {
     ...of('contract', 'repositories local', 'repositories s3', 'repositories borg', 'postgresql-restored-jobs'),
     ...of('contract', 'postgresql-trial', 'postgresql-libraries', 'postgresql-promotions', 'migration-postgresql-cron'),
     ...['e2e/restrict-access', 'chaos/failover'],
+    ...of('contract', 'findings-postgresql postgresql-18', 'findings-mysql mariadb-10.11', 'findings-redis valkey-9'),
   ],
   mysql: [
     'journey/mysql',
@@ -97,6 +98,7 @@ export const GATE = {
     'machines/systemd-hosts',
     'clouds/hetzner.cluster-recovery',
     'browser/members',
+    'browser/findings',
     ...of('browser', 'screens', 'clusters', 'people', 'input', 'databases', 'device-login', 'endpoint', 'export', 'extensions-and-capture', 'migration'),
   ],
 };

@@ -43,6 +43,8 @@ export const ALERT_RULES = {
   'disk-full': { summary: 'A node’s disk is full.', severity: 'critical', forSeconds: 0 },
   'disk-filling': { summary: 'A node’s disk will soon be full at its present growth.', severity: 'critical', forSeconds: 60, limit: 12, unit: 'h' },
   disk: { summary: 'A node’s disk is filling up.', severity: 'critical', forSeconds: 60, limit: 85, unit: '%' },
+  wraparound: { summary: 'A server will refuse writes unless old rows are vacuumed.', severity: 'critical', forSeconds: 0, limit: 50, unit: '%' },
+  'key-exhaustion': { summary: 'A sequence or an automatic key is running out of values.', severity: 'critical', forSeconds: 0, limit: 75, unit: '%' },
   memory: { summary: 'A node is low on memory.', severity: 'warning', forSeconds: 600, limit: 90, unit: '%' },
   cpu: { summary: 'A node’s CPU usage is high.', severity: 'warning', forSeconds: 900, limit: 90, unit: '%' },
   connections: { summary: 'A server is near its connection limit.', severity: 'warning', forSeconds: 120, limit: 90, unit: '%' },

@@ -21,6 +21,7 @@ import { diskTroublesOf } from './disk-alerts.js';
 import { dnsFailuresOf } from './dns-name.js';
 import { publicCertificateTroublesOf } from './public-certificate-alert.js';
 import { addressFailuresOf } from './endpoint-alerts.js';
+import { exhaustionsOf, type GaugeReport } from './finding-alerts.js';
 import { missingBackupsOf, outdatedBackupsOf } from './no-backups.js';
 import { notStartedOf } from './not-started.js';
 import { peerTroublesOf, withoutPeerTroubles } from './peer-alerts.js';
@@ -52,6 +53,7 @@ export interface AlertSubject {
   readonly samples: readonly NodeSample[];
   readonly disks?: readonly DiskHistory[];
   readonly updates?: readonly UpdateReport[];
+  readonly gauges?: readonly GaugeReport[] | undefined;
   readonly signals: readonly AlertSignal[];
   /** Whether the replication of the cluster's migration was last seen to be broken. */
   readonly isMigrationBroken: boolean;
@@ -199,6 +201,7 @@ const findAlerts = (subject: AlertSubject, alerts: ClusterAlerts): AlertFinding[
   const all = [...failures, ...lagging, ...operationsOf(subject, alerts, failed.length > 0), ...(isServing ? [...backupsOf(subject, failed), ...migrationOf(subject, failed.length > 0), ...valuesOf(subject, failed), ...certificatesOf(subject)] : [])];
   if (isServing) all.push(...missingBackupsOf(subject), ...slotTroublesOf(subject), ...dnsFailuresOf(subject), ...diskTroublesOf(subject), ...standbyTroublesOf(subject));
   if (isServing) all.push(...addressFailuresOf(subject), ...upgradeTroublesOf(subject), ...outdatedSoftwareOf(subject), ...peerTroublesOf(subject));
+  if (isServing) all.push(...exhaustionsOf(subject));
   if (isServing) all.push(...publicCertificateTroublesOf(subject.cluster, Number(ruleIn(subject.settings, 'certificate').limit), subject.now));
   all.push(...outdatedBackupsOf(subject), ...notStartedOf(subject), ...(isServing ? authorityTroublesOf(subject) : []));
   const rests = (id = cluster.id): boolean => maintenanceOf(cluster, id, now) !== undefined;

@@ -1,6 +1,7 @@
 import type { Topology } from '../cluster/topology.js';
 import type { EngineBackups } from './backups.js';
 import type { ChangeCapture } from './change-capture.js';
+import type { Checker } from './checker.js';
 import type { BucketUse } from './data-bucket.js';
 import type { DiskKeeper } from './disk-keeper.js';
 import type { ClientPasswords, EngineHandOver, ReplicatedEngine } from './engine.js';
@@ -38,6 +39,8 @@ export interface DriverParts {
   readonly handOver?: EngineHandOver;
   readonly monitor?: EngineMonitor;
   readonly disk?: DiskKeeper;
+  /** Present in every topology but `peers`. */
+  readonly checker?: Checker;
   /** Present where the trait `peers` has `needsBucket`. */
   readonly useBucket?: BucketUse;
   /** If absent, lag is not watched. */

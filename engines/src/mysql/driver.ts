@@ -1,6 +1,7 @@
 import type { EngineDrivers, EngineRegistry } from '@holdfast/domain';
 import { mysqlSqlAdministration } from './administration/index.js';
 import { mysqlChangeCapture } from './change-capture.js';
+import { mysqlChecker } from './checks/index.js';
 import { COLUMNSTORE_DRIVERS } from './columnstore/driver.js';
 import type { Dialect } from './dialect.js';
 import { mysqlDisk } from './disk.js';
@@ -31,6 +32,7 @@ const driversOf = (dialect: Dialect, group: GaleraEngine | GroupReplicationEngin
     inPlace: mysqlInPlace(dialect, replicated.backups.log),
     planner: mysqlPlanner(dialect),
     sql: mysqlSqlAdministration(dialect),
+    checker: mysqlChecker(dialect),
     terminal: mysqlTerminal(dialect),
   };
   const changeCapture = mysqlChangeCapture(dialect, replicated.passwords);

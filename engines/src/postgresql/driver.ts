@@ -1,5 +1,6 @@
 import type { EngineDrivers, EngineRegistry } from '@holdfast/domain';
 import { POSTGRESQL_ADMINISTRATION } from './administration/index.js';
+import { POSTGRESQL_CHECKER } from './checks/index.js';
 import { POSTGRESQL_DISK } from './disk.js';
 import { POSTGRESQL_HAND_OVER } from './hand-over.js';
 import { POSTGRESQL_INTERNAL_PASSWORDS } from './internal-passwords.js';
@@ -28,6 +29,7 @@ const driversOf = (flavour: PostgresqlFlavour): EngineDrivers => {
       internalPasswords: POSTGRESQL_INTERNAL_PASSWORDS,
       lag: POSTGRESQL_LAG,
       sql: POSTGRESQL_ADMINISTRATION,
+      checker: POSTGRESQL_CHECKER,
     },
   ];
 };

@@ -1,5 +1,6 @@
 import type { DriverParts, EngineDrivers, EngineRegistry } from '@holdfast/domain';
 import { surveyOf } from '../kit/disk-survey.js';
+import { REDIS_CHECKER } from './checks.js';
 import { REDIS_HAND_OVER } from './hand-over.js';
 import { redisInPlace } from './in-place/index.js';
 import { REDIS_MONITOR } from './info.js';
@@ -14,6 +15,7 @@ import { RedisUpgrader } from './upgrade/upgrader.js';
 
 const partsOf = (flavour: RedisFlavour): DriverParts => ({
   monitor: REDIS_MONITOR,
+  checker: REDIS_CHECKER,
   // Replicas are served from memory, and the server rewrites its append-only file by itself.
   disk: { survey: surveyOf(LAYOUT.data, 'appendonlydir/*.incr.aof', SINGLE_LOG) },
   handOver: REDIS_HAND_OVER,

@@ -349,4 +349,14 @@ export const MIGRATIONS: readonly Migration[] = [
       alter table secrets.key_holders add column if not exists claims text[] not null default '{}';
       create table if not exists secrets.retired_keys (kind text, id text, at timestamptz not null default now(), primary key (kind, id))`,
   },
+  // The latest check for trouble of each node and database.
+  {
+    breaksOlderPrograms: false,
+    sql: `
+      create table if not exists node_health.checks (
+        cluster_id text, scope text, name text, checked_at timestamptz not null,
+        fullest_percent float8 not null, gauges json not null, report json not null, memory json,
+        primary key (cluster_id, scope, name)
+      )`,
+  },
 ];

@@ -1,4 +1,5 @@
 export * from './alert-tables.js';
+export * from './check-reports.js';
 export * from './disk-histories.js';
 export * from './read-models-postgres.js';
 export * from './node-readings.js';

@@ -1,9 +1,10 @@
 import {
   DEFAULT_PROJECT, healthWithoutAdvice, clientAddressOf, healthOfNode, statusWord, type ClusterHealth, type ClusterNode, type NodeCondition, type ClusterReadings,
-  type ClusterStatusWord, type ExistingCluster, type Position, type UpdateReport, standbyStatusOf, type StandbyStatus,
+  type ClusterStatusWord, type ExistingCluster, type Position, type UpdateReport, standbyStatusOf, type StandbyStatus, type CheckReport,
 } from '@holdfast/domain';
 import type { Pool } from 'pg';
 import { inTransaction } from '../event-store-support/transaction.js';
+import { CheckReports } from './check-reports.js';
 import { NodeReadings } from './node-readings.js';
 import { UpdateReports } from './update-reports.js';
 
@@ -100,6 +101,10 @@ export class PostgresReadModels {
 
   constructor(private readonly pool: Pool) {
     this.readings = new NodeReadings(pool);
+  }
+
+  checksOf(clusterId: string): Promise<CheckReport[]> {
+    return new CheckReports(this.pool).of(clusterId);
   }
 
   updatesOf(clusterId: string): Promise<UpdateReport[]> {

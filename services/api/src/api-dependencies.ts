@@ -1,6 +1,6 @@
 import type {
   BackupReadings, BackupRepositories, CloudAccounts, CloudCatalogue, ClusterReadings, EventStore, FactMetadata, HostCheck, MigrationReadings, Position,
-  ControlPlaneMembers, RegisteredHost, Secrets, UpdateReport,
+  CheckReport, ControlPlaneMembers, RegisteredHost, Secrets, UpdateReport,
 } from '@holdfast/domain';
 import type { ApiTokens, DeviceLogins, Members, RecordedResponses, Sessions } from '@holdfast/infra/access';
 import type { Checkpoint } from '@holdfast/infra/audit';
@@ -126,6 +126,7 @@ export interface ReadModels {
   /** Returns the watcher's latest readings of a cluster's nodes. */
   readingsOf(clusterId: string): Promise<ClusterReadings>;
   updatesOf(clusterId: string): Promise<UpdateReport[]>;
+  checksOf(clusterId: string): Promise<CheckReport[]>;
   /** By the id of each of the project's clusters whose health is not plain and old: a text that changes with it. */
   healthDigests(project: string): Promise<ReadonlyMap<string, string>>;
   clusters(filter: ListRequest & { readonly ids?: readonly string[] | undefined; readonly status?: string; readonly deleted: boolean }): Promise<Page<ClusterRow>>;

@@ -67,6 +67,7 @@ export const CLUSTER_TABS: readonly ClusterTab[] = [
     ...{ path: '/databases', label: 'Databases', needsServers: true, notForPeers: true },
     load: async () => (await import('./databases/databases.tab.js')).DatabasesTab,
   },
+  { path: '/insights', label: 'Insights', needsServers: true, load: async () => (await import('./insights/insights.tab.js')).InsightsTab },
   { path: '/backups', label: 'Backups', load: async () => (await import('./backups/backups.tab.js')).BackupsTab },
 
   {

@@ -4,7 +4,7 @@ import { fileURLToPath } from 'node:url';
 import { readConfiguration } from '@holdfast/infra/configuration';
 import { stopOnSignals } from '@holdfast/infra/monitoring';
 import { notifiersFor, ProjectChannels } from '@holdfast/infra/notifiers';
-import { NodeSamples, UpdateReports } from '@holdfast/infra/read-models';
+import { CheckReports, NodeSamples, UpdateReports } from '@holdfast/infra/read-models';
 import { keepHoldingMasterKeys, MasterKeys } from '@holdfast/infra/secrets';
 import { pino } from 'pino';
 import { Alerting } from './background/alerts/alerting.js';
@@ -15,6 +15,7 @@ import { observeMigrations } from './background/migration-observer.js';
 import { NodeAccess } from './background/nodes/node-access.js';
 import { Notifications } from './background/alerts/notifications.js';
 import { Sampler } from './background/nodes/sampler.js';
+import { TroubleWatch } from './background/nodes/trouble-watch.js';
 import { UpdateWatch } from './background/nodes/update-watch.js';
 import { BACKGROUND_CONNECTIONS, wire } from './wiring.js';
 
@@ -42,6 +43,7 @@ await Promise.all([
   new Notifications(storage, notifiersFor(configuration.notifications), ports.clock, logger, channels).run(stopping),
   alerting.run(stopping),
   auditing.run(stopping),
+  new TroubleWatch({ ...observing, reports: new CheckReports(pool), clock: ports.clock }).run(stopping),
   sampler.run(stopping),
   new UpdateWatch({ ...observing, reports: new UpdateReports(pool), clock: ports.clock }).run(stopping),
   new NodeAccess({ ...observing, store, pool, sampler }).run(() => masterKeys.inUse(), stopping),

@@ -3,6 +3,7 @@ import type { Journey } from '../table.js';
 import { BACKUPS } from './backups.js';
 import { BEGINNING } from './beginning.js';
 import { END } from './end.js';
+import { FINDINGS } from './findings.js';
 import { LOSSES } from './losses.js';
 import { MIGRATION } from './migration.js';
 import { NODES } from './nodes.js';
@@ -14,7 +15,10 @@ import { UPGRADES } from './upgrades.js';
 import { UPKEEP } from './upkeep.js';
 
 /** In the order of a cluster's life. */
-export const CHAPTERS: readonly Chapter[] = [BEGINNING, MIGRATION, SETTINGS, PASSWORDS, SECRETS, NODES, LOSSES, UPKEEP, BACKUPS, UPGRADES, STANDBY, END].flat();
+export const CHAPTERS: readonly Chapter[] = [
+  ...[BEGINNING, MIGRATION, SETTINGS, PASSWORDS, SECRETS, NODES, FINDINGS],
+  ...[LOSSES, UPKEEP, BACKUPS, UPGRADES, STANDBY, END],
+].flat();
 
 /** The journey's chapters, or only those that are wanted. Throws if it lacks one of these. */
 export const chaptersOf = (journey: Journey, wanted?: readonly string[]): Chapter[] => {

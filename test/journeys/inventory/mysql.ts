@@ -13,7 +13,11 @@ const DERIVED_SETTINGS = new RegExp(
     'block_encryption_mode|explain_.*|restrict_fk_on_non_standard_key|optimizer_switch|performance_schema)$',
 );
 
-const connected = async <T>({ host, port, isEncrypted }: Server, { user, password, database }: Account, work: (query: Query) => Promise<T>): Promise<T> => {
+export const connected = async <T>(
+  { host, port, isEncrypted }: Server,
+  { user, password, database }: Account,
+  work: (query: Query) => Promise<T>,
+): Promise<T> => {
   const connection = await createConnection({
     host,
     port,

@@ -9,7 +9,7 @@ const REFUSALS = ['28P01', '28000', '42501', '3D000'];
 /** Overrides what users can set and what changes the text of definitions. */
 const NEUTRAL_OUTPUT = `set search_path = pg_catalog; set timezone = 'UTC'; set datestyle = 'ISO'; set intervalstyle = 'postgres'; set jit = off`;
 
-const connected = async <T>(server: Server, { user, password, database = 'app' }: Account, work: (client: Client) => Promise<T>): Promise<T> => {
+export const connected = async <T>(server: Server, { user, password, database = 'app' }: Account, work: (client: Client) => Promise<T>): Promise<T> => {
   const ssl = server.isEncrypted && { rejectUnauthorized: false };
   const client = new Client({
     host: server.host,

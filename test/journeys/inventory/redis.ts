@@ -14,7 +14,7 @@ const LIBRARY = `#!lua name=inv
 redis.register_function('inv_count', function(keys) return redis.call('INCR', keys[1]) end)
 redis.register_function{function_name='inv_peek', callback=function(keys) return redis.call('GET', keys[1]) end, flags={'no-writes'}}`;
 
-const connected = async <T>({ host, port, isEncrypted }: Server, { user, password }: Account, work: (ask: Ask) => Promise<T>): Promise<T> => {
+export const connected = async <T>({ host, port, isEncrypted }: Server, { user, password }: Account, work: (ask: Ask) => Promise<T>): Promise<T> => {
   const plain = { host, port, connectTimeout: ANSWER_MS, socketTimeout: ANSWER_MS, reconnectStrategy: false } as const;
   const client = createClient({ RESP: 2, disableClientInfo: true, socket: isEncrypted ? { ...plain, tls: true, rejectUnauthorized: false } : plain });
   client.on('error', () => undefined); // The command reports it.

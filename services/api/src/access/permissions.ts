@@ -36,6 +36,7 @@ export const PERMISSIONS = {
   'GET /v1/clusters/{cluster}/queries': 'query.read',
   'GET /v1/clusters/{cluster}/queries/top': 'query.read',
   'GET /v1/clusters/{cluster}/upgrade/rehearsal': 'query.read',
+  'GET /v1/clusters/{cluster}/findings': 'query.read',
   'POST /v1/clusters/{cluster}/queries/cancel': 'query.cancel',
   'GET /v1/clusters/{cluster}/metrics': 'cluster.metrics',
   'GET /v1/clusters/{cluster}/nodes/{node}/metrics': 'cluster.metrics',

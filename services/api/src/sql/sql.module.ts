@@ -1,10 +1,16 @@
 import { Module } from '@nestjs/common';
 import { ClustersModule } from '../clusters/clusters.module.js';
 import { NodesModule } from '../nodes/nodes.module.js';
+import { FindingsController } from './findings.controller.js';
 import { SqlObjectsController } from './objects.controller.js';
 import { QueriesController } from './queries.controller.js';
 import { SqlNodes } from './sql-nodes.js';
 
 /** Reads databases, users and queries from the servers. Changes of databases and users are operations. */
-@Module({ imports: [ClustersModule, NodesModule], controllers: [SqlObjectsController, QueriesController], providers: [SqlNodes], exports: [SqlNodes] })
+@Module({
+  imports: [ClustersModule, NodesModule],
+  controllers: [SqlObjectsController, QueriesController, FindingsController],
+  providers: [SqlNodes],
+  exports: [SqlNodes],
+})
 export class SqlModule {}

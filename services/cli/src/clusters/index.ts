@@ -16,6 +16,7 @@ import { endpointLines } from './endpoint-lines.js';
 import { exportClusters, showSchema } from './export.js';
 import { addExtensionCommands } from './extensions.js';
 import { showFailoverReport } from './failover-report.js';
+import { listFindings } from './findings.js';
 import { showTuning } from './tuning.js';
 import { updateLines } from './update-lines.js';
 import { showRehearsal } from './rehearsal.js';
@@ -33,6 +34,7 @@ export const addClusterCommands = (program: Command, running: Running, verb?: st
   addScheduleCommands(noun, running);
   addLeaf(noun, running, showTuning);
   addLeaf(noun, running, showRehearsal);
+  addLeaf(noun, running, listFindings);
   return addWithOperations(noun, running, verb, [
     exportClusters, showSchema, listClusters, showCluster, showCredentials('connect <cluster>', 'clusters connect'), supportLevel, protectCluster,
     autoFailover, autoReplace, maxLag, autoGrow, showFailoverReport, alternativeNames, maintainCluster,

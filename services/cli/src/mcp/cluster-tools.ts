@@ -81,6 +81,18 @@ const listAlerts = tool({
   run: ({ api }, { limit, ...query }) => fittingPage(limit, (rows) => api.GET('/v1/alerts', { params: { query: { ...query, limit: rows } } })),
 });
 
+const listFindings = tool({
+  name: 'list_findings',
+  description:
+    'Lists trouble inside a cluster’s databases, the most severe first, with evidence and remedy: wraparound, keys near their end, lock queues, ' +
+    'long transactions, connections, bloat, needless indexes, evictions, big keys and slow commands. `unchecked` says what is not known.',
+  input: z.strictObject({ cluster: CLUSTER, ...PAGE }),
+  run: async ({ api }, { cluster, ...page }) => {
+    const { items, ...rest } = await api.GET('/v1/clusters/{cluster}/findings', { params: { path: { cluster }, query: { texts: 'false' } } });
+    return pageOf(items, page, (some) => ({ ...rest, items: some }));
+  },
+});
+
 const listBackups = tool({
   name: 'list_backups',
   description: 'Shows a cluster’s backups and their verifications, the times that can be restored, its repositories and their schedules.',
@@ -139,4 +151,4 @@ const getCatalogue = tool({
   },
 });
 
-export const CLUSTER_TOOLS: readonly Tool[] = [listClusters, getCluster, getMetrics, listAlerts, listBackups, getCosts, getCatalogue];
+export const CLUSTER_TOOLS: readonly Tool[] = [listClusters, getCluster, getMetrics, listAlerts, listFindings, listBackups, getCosts, getCatalogue];

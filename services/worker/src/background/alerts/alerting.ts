@@ -1,13 +1,13 @@
 import { factId, findSource } from '@holdfast/activities';
 import {
-  ALERTS_FOLD, alertsStream, decideAlerts, evolveAlerts, forecastDisk, messageOf, projectOfCluster, ruleIn, VersionConflict,
+  ALERTS_FOLD, alertsStream, decideAlerts, evolveAlerts, forecastDisk, GAUGED_KINDS, messageOf, projectOfCluster, ruleIn, VersionConflict,
   type AlertRuleName, type AlertSubject, type AlertTimers, type Clock,
   type ClusterAlerts, type Secrets, versionsNearTheirEnd,
 } from '@holdfast/domain';
 import { ENGINES, specOf } from '@holdfast/engines/specs';
 import {
   AlertFacts, AlertTables, NodeReadings, NodeSamples, PostgresMigrationReadings, READ_MODELS_VERSION, readDiskHistories, readModelsVersion, type AlertSource,
-  UpdateReports,
+  CheckReports, UpdateReports,
 } from '@holdfast/infra/read-models';
 import { whileLocked, type Storage } from '@holdfast/infra/storage';
 import type { Logger } from 'pino';
@@ -111,6 +111,7 @@ export class Alerting {
       const [load, readings, samples] = [await source.load(some), await this.readings.of(some), await this.samples.latest(some, now)];
       const disks = await readDiskHistories(this.storage.pool, now, some);
       const updates = await new UpdateReports(this.storage.pool).of(some);
+      const gauges = await new CheckReports(this.storage.pool).gaugesOf(some);
       for (const id of some) {
         try {
           const found = await load(id);
@@ -129,6 +130,7 @@ export class Alerting {
             signals,
             disks: disks.filter(({ clusterId }) => clusterId === id),
             updates: updates.filter(({ clusterId }) => clusterId === id),
+            gauges: gauges.filter(({ clusterId }) => clusterId === id),
             isMigrationBroken: observed.replication?.problem !== undefined,
             isUpgradeStalled: observed.upgrade?.problem !== undefined,
             ...this.authorities?.of(id),
@@ -161,7 +163,8 @@ export class Alerting {
     const outdated = [...(await new UpdateReports(this.storage.pool).withFindings()), ...(source === this.tables ? await this.tables.running(ending) : [])];
     const all = ENGINES.flatMap(({ id, versions }) => versions.map((one) => `${id} ${one}`));
     const unsound = source === this.tables && this.authorities ? await this.authorities.among(await this.tables.running(all), now) : [];
-    return [...unscheduled, ...unsound, ...outdated, ...filling.map(({ clusterId }) => clusterId), ...strained];
+    const exhausted = await new CheckReports(this.storage.pool).fullerThan(Math.min(...GAUGED_KINDS.flatMap(limitsOf)));
+    return [...unscheduled, ...unsound, ...exhausted, ...outdated, ...filling.map(({ clusterId }) => clusterId), ...strained];
   }
 
   /** Only the read models know which clusters have a schedule. */

@@ -1,0 +1,13 @@
+import { Stack } from '@mantine/core';
+import type { ReactNode } from 'react';
+import { useCluster } from '../clusters/cluster.js';
+import { Findings } from './findings.js';
+
+export const InsightsTab = (): ReactNode => {
+  const cluster = useCluster();
+  return (
+    <Stack gap="lg">
+      <Findings cluster={cluster} />
+    </Stack>
+  );
+};
