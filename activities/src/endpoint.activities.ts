@@ -1,4 +1,5 @@
 import { allTold, followsPrimary, grantorIdsOf, holderOf, MachineUnreachable, otherSitesAddressesOf, type Told } from '@holdfast/domain';
+import { namesThat } from '@holdfast/domain/grammar';
 import {
   NOBODY, type ConversionActivities, type EndpointActivities, type EndpointMove, type MachineActivities, type PoolActivities, type RoutingChange,
   type StepContext,
@@ -240,7 +241,7 @@ export class AccessActivities implements Pick<MachineActivities, 'enforceAllowli
       else await machine.firewall?.restrict(ports, [...clients, ...otherSitesAddressesOf(open.cluster), ...peers], memberPortsOf(open.cluster, peers));
     });
     await this.clusters.ledger.record(context, [{ type: 'AllowlistEnforced', data: { clusterId: context.clusterId, missing: silent.map(({ id }) => id) } }]);
-    const missed = `${silent.map(({ name }) => name).join(', ')} is unreachable and still has the old allowlist. It is repaired automatically on its return.`;
+    const missed = `${namesThat(silent.map(({ name }) => name), 'is unreachable and still has', 'are unreachable and still have')} the old allowlist. A node is repaired automatically on its return.`;
     return allTold(silent.length === 0 ? undefined : missed, ...refusedSourcesIn(found)) ?? {};
   }
 }

@@ -130,7 +130,7 @@ const admitClients = async (clusters: ClusterAccess, context: StepContext, areAd
     const attempt = (): Promise<string | undefined> =>
       problemOf(async () => partOf(open, 'backups').admitClients?.(await claimedNode(open, id), credentials, areAdmitted));
     const problem = await Promise.race([attempt().then((first) => first && attempt()), delay(RESPONSE_MS, 'It does not respond.', { ref: false })]);
-    return problem === undefined ? [] : [{ name, text: `${name}: ${problem}` }];
+    return problem === undefined ? [] : [{ name, text: problem.startsWith(`${name}: `) ? problem : `${name}: ${problem}` }];
   });
   const found = problems.flat();
   return { problems: found.map(({ text }) => text).join(' '), missed: found.map(({ name }) => name) };

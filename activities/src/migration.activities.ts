@@ -4,6 +4,7 @@ import {
   type MigrationJob, type MigrationSource, type Migrator, type Precheck,
   type ReplicationReading, type Side, type Validation, type ClusterEvent, type EngineNode, type Told,
 } from '@holdfast/domain';
+import { counted } from '@holdfast/domain/grammar';
 import { PRIMARY_LOST, type EndpointActivities, type MigrationActivities, type StepContext } from '@holdfast/workflows/contracts';
 import { cancelMigration } from '@holdfast/workflows/operations';
 import { Context } from '@temporalio/activity';
@@ -209,7 +210,7 @@ export class MigrationActivitiesOnDriver implements MigrationActivities {
     if (lost.length === 0) return;
     // The undo of a start now waits for an answer. Meanwhile the source must not keep its log for a replication that has ended.
     if (migration.phase === 'copying') await migrator.cleanUp(job, 'source');
-    throw new Refused({ code: 'only-copy', detail: `${lost.length} tables of the copy are empty or missing on the source: ${short(listed(lost).join(', '))}. ${advice}` });
+    throw new Refused({ code: 'only-copy', detail: `${counted(lost.length, 'table of the copy is', 'tables of the copy are')} empty or missing on the source: ${short(listed(lost).join(', '))}. ${advice}` });
   }
 
   eraseCopy(context: StepContext): Promise<void> {

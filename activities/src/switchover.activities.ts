@@ -1,4 +1,5 @@
 import {
+  bytesInWords,
   confirmsCommits, primaryOf, PROMOTION_LAG_BYTES_MAX, StaleFencingToken, syncPolicyOf,
   type ClusterNode, type EngineCredentials, type EngineNode, type LocalTable, type NodeHealth,
 } from '@holdfast/domain';
@@ -274,5 +275,5 @@ const whyDiskForbids = async ({ machine, name }: EngineNode): Promise<ConditionN
   const { diskFreeBytes, diskTotalBytes } = await machine.metrics();
   const needed = Math.min(FREE_DISK_BYTES_ENOUGH, Math.ceil(diskTotalBytes * FREE_DISK_SHARE_MIN));
   if (diskFreeBytes >= needed) return undefined;
-  return new ConditionNotMet('disk-full', `${name} has ${diskFreeBytes} bytes of free disk; a primary needs ${needed}.`, name, true);
+  return new ConditionNotMet('disk-full', `${name} has ${bytesInWords(diskFreeBytes)} of free disk; a primary needs ${bytesInWords(needed)}.`, name, true);
 };

@@ -10,6 +10,7 @@ import {
   type UpgradeNodes,
   type UpgradeSide,
 } from '@holdfast/domain';
+import { counted } from '@holdfast/domain/grammar';
 import { PRIMARY_LOST, type StepContext, type UpgradeActivities, type UpgradeSwitch } from '@holdfast/workflows/contracts';
 import { Context } from '@temporalio/activity';
 import { accessFor, progressOf, type Ports } from './lib/backups/backup-jobs.js';
@@ -71,7 +72,12 @@ export class UpgradeActivitiesOnDriver implements UpgradeActivities {
       throw new Refused({ code: 'rows-differ', detail: `The copy differs, so nothing was switched. ${found} Upgrade again, with no schema change meanwhile.` });
     }
     await this.clusters.ledger.record(context, [{ type: 'UpgradeCopied', data: { clusterId: context.clusterId, tables, rows } }]);
-    return { notice: listed([`${rows} rows in ${tables} tables are equal.`, ...skipped.map((each) => `Not compared: ${each}`)]) };
+    return {
+      notice: listed([
+        `${counted(rows, 'row')} in ${counted(tables, 'table')} ${rows === 1 ? 'is' : 'are'} equal.`,
+        ...skipped.map((each) => `Not compared: ${each}`),
+      ]),
+    };
   }
 
   async isUpgradeCopied(context: StepContext): Promise<boolean> {

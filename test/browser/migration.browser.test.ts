@@ -69,7 +69,7 @@ it('leads through a migration, shows each fix and difference, and never the pass
   for (const text of ['42 (missing)', 'DETAIL: Key (id)=(42)']) await page.getByText(text).waitFor();
   expect([...faults, ...(await checkScreen(page, 'migration-replicating'))]).toEqual([]);
   await button(page, 'Cut over').click();
-  await dialog.getByText('1 tables differed').waitFor();
+  await dialog.getByText('1 table differed').waitFor();
   expect(await button(dialog, 'Cut over to shop').isDisabled()).toBe(true);
 
   const viewer = { authorization: `Bearer ${(await api.newToken({ permissions: ['cluster.read'] })).token}` };

@@ -1,4 +1,5 @@
 import { MIB } from '../grammar/quantities.js';
+import { counted } from '../grammar/wording.js';
 import type { Topology } from './topology-name.js';
 
 /** What a machine has for a database, as measured on it. */
@@ -49,9 +50,12 @@ export interface TuningSpec {
 /** The part of a machine's memory that a server is tuned for. The rest is for the system, the proxy, the pool and backup programs. */
 export const memoryForServer = (memoryBytes: number): number => Math.floor(memoryBytes - Math.min(memoryBytes / 4, 256 * MIB + memoryBytes / 50));
 
-/** `768 MiB`, `1.5 GiB`. */
-export const bytesInWords = (bytes: number): string =>
-  bytes < 1024 * MIB ? `${Math.round(bytes / MIB)} MiB` : `${Math.round(bytes / 1024 / MIB / 0.1) / 10} GiB`;
+/** `12 bytes`, `4 KiB`, `768 MiB`, `1.5 GiB`. */
+export const bytesInWords = (bytes: number): string => {
+  if (bytes < 1024) return counted(Math.round(bytes), 'byte');
+  if (bytes < MIB) return `${Math.round(bytes / 1024)} KiB`;
+  return bytes < 1024 * MIB ? `${Math.round(bytes / MIB)} MiB` : `${Math.round(bytes / 1024 / MIB / 0.1) / 10} GiB`;
+};
 
 /** Returns why a setting that takes this much memory does not fit a machine. @param share how much it may take of the server's part */
 export const whyMemoryIsShort = (name: string, bytes: number, memoryBytes: number, share = 0.9): string | undefined => {

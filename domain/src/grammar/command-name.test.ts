@@ -16,6 +16,10 @@ describe('withCommandNameIn', () => {
     expect(withCommandNameIn('holdfast', document(text))).toEqual(document('holdfast up'));
   });
 
+  it.each(['undo', 'dataAtRisk', 'summary', 'notes', 'evidence', 'howToEnable'])('renames in %s', (field) => {
+    expect(withCommandNameIn('holdfast', { plan: { [field]: text } })).toEqual({ plan: { [field]: 'holdfast up' } });
+  });
+
   it("leaves users' data, logs and stored facts alone", () => {
     const document = { reason: text, query: text, lines: [{ message: text }], data: { advice: text }, parameters: { command: text }, at: new Date(0) };
     expect(withCommandNameIn('holdfast', document)).toBe(document);

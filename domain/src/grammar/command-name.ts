@@ -6,7 +6,10 @@
 const COMMAND = /(?<![\w./-])\.\/holdfast(?![\w/-]|\.\w)/g;
 
 /** The fields in which Holdfast's own sentences suggest commands. */
-const OWN_TEXT = new Set(['advice', 'command', 'detail', 'found', 'how', 'next', 'notice', 'notices', 'warnings', 'why']);
+const OWN_TEXT = new Set([
+  ...['advice', 'command', 'detail', 'found', 'how', 'next', 'notice', 'notices', 'warnings', 'why'],
+  ...['dataAtRisk', 'downtime', 'undo', 'stillBilled', 'removes', 'summary', 'notes', 'evidence', 'problem', 'checkProblem', 'fix', 'remedy', 'howToEnable'],
+]);
 /** The fields that hold stored facts, or what users gave, under keys of any name. */
 const GIVEN = new Set(['data', 'input', 'labels', 'meta', 'parameters', 'settings']);
 

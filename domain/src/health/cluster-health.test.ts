@@ -217,14 +217,14 @@ describe('automatic failover', () => {
     const behind = (nearBytes: number): NodeReading[] => [{ ...primary, logBytes: 100 * MIB }, { ...near, logBytes: 100 * MIB - nearBytes }, { ...far, logBytes: 0 }];
     expect(neededFailover(cluster, behind(16 * MIB), after(60_000))).toEqual({});
     expect(neededFailover(cluster, behind(16 * MIB + 1), after(60_000))).toBeUndefined();
-    expect(whyNoFailover(cluster, behind(17 * MIB))).toContain(`at least ${17 * MIB} bytes`);
+    expect(whyNoFailover(cluster, behind(17 * MIB))).toContain('at least 17 MiB');
     expect(neededFailover({ ...cluster, maxLossBytes: 20 * MIB }, behind(17 * MIB), after(60_000))).toEqual({});
     // Commits of a synchronous cluster are on a replica: what is behind is not theirs.
     expect(neededFailover({ ...cluster, replication: 'sync' }, behind(17 * MIB), after(60_000))).toEqual({});
     expect(neededFailover(cluster, [{ ...primary, logBytes: 100 * MIB }, near, far], after(60_000))).toEqual({});
     // Valkey and Redis acknowledge a write before a replica has it, so the limit holds. An unknown loss does not exceed it.
     const valkey = { ...cluster, engine: 'valkey', replication: 'sync' } as const;
-    expect(whyNoFailover(valkey, behind(17 * MIB))).toMatch(/at least 17825792 bytes.*--allow-data-loss/);
+    expect(whyNoFailover(valkey, behind(17 * MIB))).toMatch(/at least 17 MiB.*--allow-data-loss/);
     expect([behind(16 * MIB), [primary, near, far]].map((readings) => neededFailover(valkey, readings, after(60_000)))).toEqual([{}, {}]);
     // The limit also holds if no replica confirmed the commits, as while the former primary still catches up.
     const unconfirmed = { ...cluster, replication: 'sync', unconfirmed: true } as const;

@@ -1,4 +1,5 @@
 import type { EngineSpec } from '../catalogue/engine-traits.js';
+import { bytesInWords } from '../catalogue/tuning-spec.js';
 import { traitsOfProvider } from '../catalogue/providers.js';
 import type { ClusterNode, NodeRole } from '../cluster/cluster.shape.js';
 import { FAILOVER, REPAIR, statusWord, type ExistingCluster } from '../cluster/cluster.state.js';
@@ -348,7 +349,7 @@ export const whyLossNeedsConsent = (spec: EngineSpec, cluster: ExistingCluster, 
   if (confirmsCommits(cluster) && spec.traits.syncCommitSurvivesFailover) return undefined;
   if (isSync && !confirmsCommits(cluster) && Number.isNaN(lossBytes)) return `No replica acknowledged the primary’s latest writes, and the amount missing is unknown. ${advice}`;
   return lossBytes > cluster.maxLossBytes
-    ? `Every reachable replica is at least ${lossBytes} bytes behind the primary, and the limit for automatic failover is ${cluster.maxLossBytes}. ${advice}`
+    ? `Every reachable replica is at least ${bytesInWords(lossBytes)} behind the primary, which is above the limit of ${bytesInWords(cluster.maxLossBytes)} for automatic failover. ${advice}`
     : undefined;
 };
 

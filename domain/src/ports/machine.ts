@@ -182,7 +182,7 @@ export interface Machine {
 }
 
 /** For messages. An argument that is a whole program is shown by its first comment. */
-export const commandLineOf = (argv: readonly string[]): string => argv.map((word) => word.replace(/^#!.*?\n# ([^\n]*).*/s, '[$1]')).join(' ');
+export const commandLineOf = (argv: readonly string[]): string => argv.map((word) => word.replace(/^#!.*?\n# ([^\n]*).*/s, '[$1]').replace(/^.*\n.*$/s, '[script]')).join(' ');
 
 /** A command exited with a non-zero code or was killed. `argv` never contains secrets, so it is safe to show. */
 export class CommandFailed extends Error {

@@ -42,7 +42,7 @@ describe('errors of the ports say what happened, as a sentence', () => {
     [new LeaseHeld('It still asks.'), 'LeaseHeld', 'It still asks.'],
     [new SecretNotFound('cluster/c-1/superuser'), 'SecretNotFound', 'There is no secret cluster/c-1/superuser.'],
     [new CommandFailed('c-1-n1', ['initdb', '-D', 'data'], 1, 'No space.'), 'CommandFailed', 'On c-1-n1: initdb -D data ended with 1. No space.'],
-    [new CommandFailed('c-1-n1', ['initdb'], 'timeout', ''), 'CommandFailed', 'On c-1-n1: initdb ended with timeout.'],
+    [new CommandFailed('c-1-n1', ['sh', '-c', 'set -e\ninitdb'], 'timeout', ''), 'CommandFailed', 'On c-1-n1: sh -c [script] ended with timeout.'],
     [new SoftwareNotAvailable('postgresql', '14', ['18', '15']), 'SoftwareNotAvailable', 'postgresql 14 is not available on this machine. Available: 18, 15.'],
     [new StaleFencingToken('n1', 5, 7), 'StaleFencingToken', 'Machine n1 refuses fencing token 5: it has seen 7, so a newer operation has taken over. Retrying will not help.'],
     [new SoftwareNotAvailable('postgresql', '14', []), 'SoftwareNotAvailable', 'postgresql 14 is not available on this machine. Available: none.'],

@@ -1,5 +1,6 @@
 // Replicated tables outside Replicated databases. These statements also run on old servers, where the tests have real replication.
 import type { PeerWait } from '@holdfast/domain';
+import { counted } from '@holdfast/domain/grammar';
 import { WrongNodeState } from '../kit/node-errors.js';
 import { awaitPeers } from '../kit/peer-wait.js';
 import { OWN_DATABASES } from './layout.js';
@@ -42,6 +43,8 @@ export const awaitFetched = async (sql: Sql, wait: PeerWait): Promise<void> => {
       toUInt32(inserts_oldest_time) AS oldest, toUInt32(now()) AS time FROM system.replicas`);
     const behind = replicas.filter(isBehind);
     const parts = behind.reduce((sum, replica) => sum + replica.inserts_in_queue, 0);
-    return behind.length === 0 ? undefined : `${behind.length} tables on ${sql.server.name} are read-only or behind, with ${parts} parts to fetch`;
+    return behind.length === 0
+      ? undefined
+      : `${counted(behind.length, 'table is', 'tables are')} read-only or behind on ${sql.server.name}, with ${counted(parts, 'part')} to fetch`;
   });
 };

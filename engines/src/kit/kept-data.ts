@@ -1,4 +1,5 @@
 import type { EngineNode, Inspection, KeptData, Machine, MachineMetrics, ServiceSpec } from '@holdfast/domain';
+import { bytesInWords } from '@holdfast/domain';
 import { readScript } from '@holdfast/infra/scripts';
 import { EngineNodeError, LOG_TAIL_LINES, unlessSilent } from './node-errors.js';
 import { LONGEST_MS, runWhileWriting, waitFor } from '@holdfast/infra/waiting';
@@ -127,7 +128,7 @@ export const copyForInspection = async (inspection: Inspection, directory: strin
   if (!(await machine.fileExists(source))) throw new CannotInspect(name, `${kept.path} was removed. Data is kept until ${kept.keptUntil}, or until the disk is nearly full.`);
   const bytes = Number.parseInt((await machine.run({ argv: ['du', '-s', '-B1', '--', source], ...limits })).stdout, 10);
   const copies = (await canClone(machine)) ? 0 : 1;
-  if (!(await hasRoomBesideKept(machine, bytes * (copies + MARGIN_RATIO)))) throw new CannotInspect(name, `a copy of ${bytes} bytes would nearly fill its disk. Free disk space, or copy ${source} to another machine.`);
+  if (!(await hasRoomBesideKept(machine, bytes * (copies + MARGIN_RATIO)))) throw new CannotInspect(name, `a copy of ${bytesInWords(bytes)} would nearly fill its disk. Free disk space, or copy ${source} to another machine.`);
   await restartSweeper(machine);
   await machine.run({ argv: ['mkdir', '-m', '700', INSPECTION], ...limits });
   await machine.run({ argv: ['cp', '-a', '--reflink=auto', '--', source, INSPECTED_DATA], ...limits });

@@ -1,4 +1,5 @@
 import type { EngineCredentials, EngineNode } from '@holdfast/domain';
+import { bytesInWords } from '@holdfast/domain';
 import { readScript } from '@holdfast/infra/scripts';
 import { escape } from 'mysql2';
 import { CERTIFICATE_FILES } from '../kit/connection-checks.js';
@@ -86,7 +87,7 @@ const begin = async ({ server, node, upstream, credentials, signal }: Copying, d
 const waitForEnd = async ({ node, upstream, signal, onProgress }: Copying): Promise<void> => {
   const { machine } = node;
   let [doneBytes, movedAt] = [0, performance.now()];
-  const stalled = (): Error => new ReplicaNotReady(node.name, `its copy of ${upstream.name} made no progress for ${STALL_TIMEOUT_MS / 1000} s, at ${doneBytes} bytes.`);
+  const stalled = (): Error => new ReplicaNotReady(node.name, `its copy of ${upstream.name} made no progress for ${STALL_TIMEOUT_MS / 1000} s, at ${bytesInWords(doneBytes)}.`);
   const look = async (): Promise<void> => {
     const bytes = await dataBytes(machine);
     // A copy that is waiting for another clone has not stalled.

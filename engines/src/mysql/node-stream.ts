@@ -4,7 +4,7 @@
 // The stream is `zstd | age`, with a key that is made for it and known only to the two: age then also proves who has sent it, and that it is whole.
 import { createHash, randomBytes } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { CommandFailed, peerAddressOf, type EngineNode } from '@holdfast/domain';
+import { bytesInWords, CommandFailed, peerAddressOf, type EngineNode } from '@holdfast/domain';
 import { type JobId, JobLost, lookAtJob, removeJob, requireSuccess, startJob, waitForJob } from '@holdfast/infra/node-jobs';
 import { readScript } from '@holdfast/infra/scripts';
 import { STALL_MS, whileWriting } from '@holdfast/infra/waiting';
@@ -86,7 +86,7 @@ export const waitForStream = async ({ node, upstream, signal, onProgress }: Copy
     if (doneBytes === 0 && (await requireSender(node, upstream)) === 'lost') throw new JobLost(upstream.machine.id, `the copy for ${node.name}`);
     if (performance.now() - movedAt < STALL_MS) return;
     if (!(await whileWriting(node.machine, LAYOUT.data).hasProgressed())) {
-      throw new ReplicaNotReady(node.name, `its copy of ${upstream.name} made no progress for ${STALL_MS / 1000} s, at ${doneBytes} bytes.`);
+      throw new ReplicaNotReady(node.name, `its copy of ${upstream.name} made no progress for ${STALL_MS / 1000} s, at ${bytesInWords(doneBytes)}.`);
     }
     movedAt = performance.now();
   };

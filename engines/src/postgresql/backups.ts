@@ -81,6 +81,9 @@ const END_OF_BACKUP = `select ceil(1000 * extract(epoch from
   least(now(), modification + interval '5 s') + greatest(pg_last_xact_replay_timestamp() - now(), '0')))::float8 as ms,
   array(select oid from pg_database where datconnlimit = -2)::text as "invalidDatabases" from pg_stat_file($1)`;
 
+/** Every archive has at least one segment of WAL besides the data. */
+const WAL_BYTES_MIN = 16 * 2 ** 20;
+
 /** Stores two objects: the archive, and a copy of its manifest, so that an incremental backup need not download its whole parent. */
 const take = async (server: Server, job: Take, folder: string): Promise<ServerBackup> => {
   const { node, credentials, repository, prefix, parent, signal, onProgress } = job;
@@ -96,7 +99,7 @@ const take = async (server: Server, job: Take, folder: string): Promise<ServerBa
     repository.put(
       `${prefix}base.tar`,
       { argv: [...argv, ...options], env: ownClientEnvironment(node, credentials), cwd: folder },
-      { signal, onProgress: ({ doneBytes }) => onProgress?.({ doneBytes, ...(options.length === 0 ? { totalBytes: Math.max(bytes, doneBytes) } : {}) }) },
+      { signal, onProgress: ({ doneBytes }) => onProgress?.({ doneBytes, ...(options.length === 0 ? { totalBytes: Math.max(bytes + WAL_BYTES_MIN, doneBytes) } : {}) }) },
     ).catch(explainLostSlot(node));
   const increment = isSummarized && parent && detailsOf(parent).system === source.system ? await once('increment', () => tryIncremental(job, parent, folder, stream)) : undefined;
   const archive = increment ?? (await stream());

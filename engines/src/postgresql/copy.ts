@@ -1,4 +1,4 @@
-import { CommandFailed, type CopyProgress, type EngineCredentials, type EngineNode } from '@holdfast/domain';
+import { bytesInWords, CommandFailed, type CopyProgress, type EngineCredentials, type EngineNode } from '@holdfast/domain';
 import { readScript } from '@holdfast/infra/scripts';
 import { LOG_TAIL_LINES, NodeNotAnswering, NotEnoughDisk, ReplicaNotReady } from '../kit/node-errors.js';
 import { isInterruption } from '../kit/resumable.js';
@@ -121,7 +121,7 @@ const waitForEnd = async (copy: Copy, argv: Argv): Promise<void> => {
   const progress = new Progress(copy);
   const begunAt = performance.now();
   const stalled = (): Error =>
-    new ReplicaNotReady(node.name, `its copy of ${upstream.name} made no progress for ${server.copyStallTimeoutMs / 1000} s, at ${progress.doneBytes} bytes.`);
+    new ReplicaNotReady(node.name, `its copy of ${upstream.name} made no progress for ${server.copyStallTimeoutMs / 1000} s, at ${bytesInWords(progress.doneBytes)}.`);
   const code = await waitFor(
     async () => {
       const result = await readIfThere(machine, LAYOUT.copyResult);

@@ -1,4 +1,5 @@
 import { CLIENT_LOGINS, CommandFailed, type EngineCredentials, MIB, POOL_USERS, type RestoreJob, type ServerBackup, type StoredObject } from '@holdfast/domain';
+import { counted } from '@holdfast/domain/grammar';
 import { readScript } from '@holdfast/infra/scripts';
 import { POSTGRESQL_CHECK } from './spec/check.js';
 import { BackupDamaged, BackupRefused, requireWitness, withinRoom } from '../kit/backup-workspace.js';
@@ -68,7 +69,7 @@ export const verify = (server: Server, job: RestoreJob): Promise<string> =>
   withRestored(server, job, 'verify', async (sandbox) => {
     const { databases, tables, rows } = await readAllTables(sandbox, job.node);
     await sandbox.stop();
-    return `All files match their checksums, the server recovered${job.at === undefined ? '' : ` to ${job.at}`}, and ${rows} rows were read from ${tables} tables and catalogs in ${databases} databases.`;
+    return `All files match their checksums, the server recovered${job.at === undefined ? '' : ` to ${job.at}`}, and ${rows} rows were read from ${tables} tables and catalogs in ${counted(databases, 'database')}.`;
   });
 
 const lastOf = ({ chain }: RestoreJob): ServerBackup => chain.at(-1) ?? chain[0];

@@ -1,4 +1,5 @@
 import {
+  bytesInWords,
   type CopyProgress, type Divergence, type EngineCredentials, type EngineNode, type KeptData, memoryForServer, type Rejoined, WorkerStopping,
 } from '@holdfast/domain';
 import { hasRoomBesideKept, moveToKept, planToKeep } from '../kit/kept-data.js';
@@ -101,7 +102,7 @@ const copyBytesOf = async (node: EngineNode, upstream: EngineNode, credentials: 
   const isUsers = typeof (await peoplesParametersOf(upstream, LAYOUT.parameters))['maxmemory'] === 'string';
   const memoryBytes = isUsers ? memoryForServer((await node.machine.metrics()).memoryTotalBytes) : node.memoryBytes;
   if (dataBytes > memoryBytes) {
-    const sizes = `${upstream.name} holds ${dataBytes} bytes of data, and this node has ${memoryBytes} bytes of memory`;
+    const sizes = `${upstream.name} holds ${bytesInWords(dataBytes)} of data, and this node has ${bytesInWords(memoryBytes)} of memory`;
     throw new NotEnoughMemory(node.name, `${sizes}. Use a larger machine.`);
   }
   return 2 * dataBytes;

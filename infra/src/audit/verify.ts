@@ -1,6 +1,7 @@
 // Compares the facts with their hashes, the hashes with the signed checkpoints, and those with the copies outside the database.
 import { createPublicKey, type KeyObject } from 'node:crypto';
 import { POSITION_START, type Position, type RecordedFact } from '@holdfast/domain';
+import { counted } from '@holdfast/domain/grammar';
 import { AuditTrail, type AuditNames } from '../read-models/index.js';
 import { checkpointsIn, hashOfFact, isSignedBy, nextRoot, NO_CHECKPOINT, signaturesOf, type AuditStorage, type Checkpoint, type Link } from './seal.js';
 
@@ -135,7 +136,7 @@ export class Verifier {
     const [oldest] = unsealed.first;
     const isLate = oldest !== undefined && (await this.storage.store.now()).getTime() - Date.parse(oldest.at) > UNSEALED_MS_MAX;
     const gaps = [
-      ...(isLate ? [`${unsealed.count} events since ${oldest.at} are not sealed. Workers seal them; see ./holdfast logs worker.`] : []),
+      ...(isLate ? [`Since ${oldest.at}, ${counted(unsealed.count, 'event is', 'events are')} not sealed. Workers seal them; see ./holdfast logs worker.`] : []),
       ...(keptCheckpoints === 0 && this.options.since === undefined ? ['No checkpoint outside the database confirms it, so a rollback would not be noticed. Pass a checkpoint file with --against.'] : []),
     ];
     const verdict = findingCount > 0 ? 'tampered' : gaps.length > 0 ? 'incomplete' : 'intact';

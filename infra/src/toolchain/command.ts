@@ -1,6 +1,6 @@
 import { spawn } from 'node:child_process';
 import { accessSync, constants } from 'node:fs';
-import { delimiter, isAbsolute, join } from 'node:path';
+import { basename, delimiter, isAbsolute, join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 
 /** Reports progress to the user, one line per action. */
@@ -15,6 +15,8 @@ export interface CommandOptions {
   readonly timeoutMs: number;
   readonly env?: Readonly<Record<string, string>>;
   readonly cwd?: string;
+  /** What the messages of `runWithRetries` call the command. Default: the program and its subcommand, such as `apt-get update`. */
+  readonly shownAs?: string;
   /** Only root can name another user. */
   readonly runAs?: { readonly uid: number; readonly gid: number } | undefined;
 }
@@ -73,15 +75,17 @@ export const readProgram = async (argv: readonly [string, ...string[]], options:
 
 /** Runs it up to three times, since registries and mirrors fail now and then. Throws ToolInstallFailed with the output's end. */
 export const runWithRetries = async (argv: readonly [string, ...string[]], options: CommandOptions, report: Report): Promise<string> => {
+  const name = options.shownAs ?? [basename(argv[0]), ...argv.slice(1).filter((word) => /^[a-z]+$/.test(word))].slice(0, 2).join(' ');
   for (const waitMs of [2_000, 5_000, undefined]) {
     const output = await runProgram(argv, options);
     if (output.exitCode === 0) return output.text;
-    const problem = `${argv.join(' ')} exited with ${output.exitCode}.\n${tail(output.text)}`;
-    if (waitMs === undefined || output.exitCode === 127) throw new ToolInstallFailed(problem);
-    report(`${argv[0]} exited with ${output.exitCode}; retrying in ${waitMs / 1000} s.`);
+    const end = output.exitCode === 124 ? `did not finish within ${options.timeoutMs / 1000} s` : `exited with ${output.exitCode}`;
+    const advice = output.exitCode === 124 ? " Check this host's load and its access to the package sources, and try again." : '';
+    if (waitMs === undefined || output.exitCode === 127) throw new ToolInstallFailed(`${name} ${end}.${advice}\n${tail(output.text)}`.trimEnd());
+    report(`${name} ${end}; retrying in ${waitMs / 1000} s.`);
     await delay(waitMs);
   }
-  throw new ToolInstallFailed(argv.join(' '));
+  throw new ToolInstallFailed(name);
 };
 
 const tail = (text: string): string =>

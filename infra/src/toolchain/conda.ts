@@ -62,11 +62,10 @@ const install = async (client: string, build: CondaBuild, prefix: string, report
   const cache = `${prefix}.cache`;
   const env = { CONDA_PKGS_DIRS: cache, XDG_CACHE_HOME: cache, CONDA_REGISTER_ENVS: 'false', MAMBA_REGISTER_ENVS: 'false' };
   try {
-    await runWithRetries(argv, { timeoutMs: INSTALL_MS, env }, (line) => report(line.replace(/^sh/, basename(client))));
+    await runWithRetries(argv, { timeoutMs: INSTALL_MS, env, shownAs: `${basename(client)} create ${build.packages.join(' ')}` }, report);
   } catch (problem) {
     if (!(problem instanceof ToolInstallFailed)) throw problem;
-    const cause = problem.message.replace(argv.join(' '), () => create.join(' '));
-    throw new ToolInstallFailed(`${what} could not be installed from conda-forge: ${cause}\n${advice}`, { cause: problem });
+    throw new ToolInstallFailed(`${what} could not be installed from conda-forge: ${problem.message}\n${advice}`, { cause: problem });
   }
   report(`${what} is installed: ${join(prefix, 'bin')}`);
 };

@@ -167,6 +167,7 @@ func (c *Client) attempt(ctx context.Context, request Request, key string, resul
 	if err != nil {
 		return &unanswered{c.settings.URL, err}
 	}
+	body = withInstalledCommand(body)
 	if response.StatusCode >= 300 {
 		return problemOf(c.settings.URL, response.StatusCode, body)
 	}

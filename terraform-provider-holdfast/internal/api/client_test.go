@@ -43,6 +43,14 @@ func reply(status int, body string) http.HandlerFunc {
 	}
 }
 
+func TestNamesTheInstalledCommandOnlyInOwnSentences(t *testing.T) {
+	const body = `{"detail":"Run \"it\": @ up","warnings":["@ a","b, @ c"],"parameters":{"x":"run ./holdfast up"}}`
+	got := string(withInstalledCommand([]byte(strings.ReplaceAll(body, "@", "./holdfast"))))
+	if want := strings.ReplaceAll(body, "@", "holdfast"); got != want {
+		t.Fatalf("got %s, want %s", got, want)
+	}
+}
+
 func hangUp(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }
 
 func change() Request {

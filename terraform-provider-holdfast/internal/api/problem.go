@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -43,6 +44,18 @@ func (p *Problem) Error() string {
 func HasCode(err error, codes ...string) bool {
 	problem, ok := errors.AsType[*Problem](err)
 	return ok && slices.Contains(codes, problem.Code)
+}
+
+const jsonString = `"(?:[^"\\]|\\.)*"`
+
+// ownText matches the fields in which Holdfast's sentences suggest commands.
+var ownText = regexp.MustCompile(`"(?:advice|detail|message|notes|notice|summary|warnings)":(?:` + jsonString + `|\[(?:` + jsonString + `,?)*\])`)
+
+// withInstalledCommand replaces the command of a checkout by that of the package. Users' data stays as it is.
+func withInstalledCommand(body []byte) []byte {
+	return ownText.ReplaceAllFunc(body, func(field []byte) []byte {
+		return []byte(strings.NewReplacer(" ./holdfast ", " holdfast ", `"./holdfast `, `"holdfast `).Replace(string(field)))
+	})
 }
 
 // problemOf does not quote a body that is not the API's: a proxy's page may repeat the request.

@@ -219,7 +219,7 @@ describe('no tampering is found', () => {
     await installation.tamper(`insert into event_store.events (stream, version, event_id, type, schema_version, data, meta, at)
       select 'old-' || n % 7, n / 7, gen_random_uuid(), 'Old', 1, '{}', '{"actor": "a"}', now() - interval '1 year' from generate_series(0, 1199) n`);
     expect(await installation.verify())
-      .toMatchObject({ verdict: 'incomplete', findings: [], gaps: [expect.stringMatching(/^1200 events since .* are not sealed/)] });
+      .toMatchObject({ verdict: 'incomplete', findings: [], gaps: [expect.stringMatching(/^Since .*, 1200 events are not sealed/)] });
     const sealers = [installation.sealer, new Installation(installation.database, installation.home).sealer];
     await Promise.all(sealers.map(async (sealer) => eventually('all is sealed', WAIT_MS, async () => !(await sealer.seal()) || undefined)));
     expect(await installation.verify()).toMatchObject({ verdict: 'intact', sealedFacts: 1209, checkpoints: 6 });

@@ -1,4 +1,5 @@
 import { BACKUP, conflict, isBackupWork, makesCluster, NOT_WITH_STANDBYS, type ClusterShape, type Refusal } from '@holdfast/domain';
+import { namesThat } from '@holdfast/domain/grammar';
 
 /** These concern a standby's own machines and clients. Data, users, passwords, parameters and extensions come from its source. */
 export const ON_STANDBYS: readonly string[] = [
@@ -12,9 +13,13 @@ export const ON_STANDBYS: readonly string[] = [
 export const standbyRefusal = (kind: string, { name, standby, standbys }: ClusterShape): Refusal | undefined => {
   if (standby === undefined) {
     if (standbys === undefined || !NOT_WITH_STANDBYS.includes(kind)) return undefined;
-    const names = standbys.map((each) => each.name).join(', ');
+    const followers = namesThat(
+      standbys.map((each) => each.name),
+      'follows',
+      'follow',
+    );
     const detach = standbys.map((each) => `./holdfast standbys detach ${each.name}`).join(' and ');
-    return conflict('has-standby', `${kind} would end the log of ${name} that ${names} follows. First delete each standby, or run ${detach}`);
+    return conflict('has-standby', `${kind} would end the log of ${name} that ${followers}. First delete each standby, or run ${detach}`);
   }
   if (kind === 'add-node' && standby.stopAt !== undefined)
     return conflict('standby-stopped', `A new node would have later data than ${name}, which is stopped.`);

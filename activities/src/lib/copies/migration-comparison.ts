@@ -7,6 +7,7 @@ import {
   type MigrationComparison,
   type TableDifference,
 } from '@holdfast/domain';
+import { counted } from '@holdfast/domain/grammar';
 import { Context } from '@temporalio/activity';
 import { ATTEMPTS_MAX } from '../backups/backup-checks.js';
 import { ConditionNotMet, problemOf, Refused } from '../calls/failures.js';
@@ -40,9 +41,9 @@ export const judgeComparison = async (
   const notCompared = listed(skipped)
     .map((each) => ` Not compared: ${each}`)
     .join('');
-  if (differences.length === 0) return { notice: `${rows} rows in ${tables} tables are equal.${notCompared}` };
+  if (differences.length === 0) return { notice: `${counted(rows, 'row')} in ${counted(tables, 'table')} ${rows === 1 ? 'is' : 'are'} equal.${notCompared}` };
   const problems = listed(differences.map(({ table, problem }) => `${table}: ${problem}`)).join(' ');
-  const detail = `${differences.length} of ${tables} tables differ. ${problems} For the keys: ./holdfast migrations show ${name}`;
+  const detail = `${differences.length} of ${counted(tables, 'table')} ${differences.length === 1 ? 'differs' : 'differ'}. ${problems} For the keys: ./holdfast migrations show ${name}`;
   if (before === 'finish') return { notice: `Keep the source: it may have writes that passed its fence. ${detail}` };
   if (before !== 'cancel') throw new Refused({ code: 'rows-differ', detail });
 

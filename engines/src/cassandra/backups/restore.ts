@@ -1,5 +1,6 @@
 // Reading a backup into a running cluster of any size, or into a sandbox.
 import { MIB, type Peers, type PeerWait, type RestoreJob, type StoredObject } from '@holdfast/domain';
+import { counted } from '@holdfast/domain/grammar';
 import { execIn, requireSuccess } from '@holdfast/infra/node-jobs';
 import { allEnded } from '@holdfast/infra/waiting';
 import { clusterOf } from '../../kit/backup-cluster.js';
@@ -151,5 +152,5 @@ export const verify = (order: RestoreJob): Promise<string> =>
     await job.node.machine.writeFile(SCHEMA, statements.join('\0'));
     const counts = await forEachBatch(job, (heapMib + 256) * MIB, (batch) => readInSandbox(batch, heapMib));
     const rows = `${counts.reduce((sum, each) => sum + each)} rows${counts.length > 1 ? ', counting each copy' : ''}`;
-    return `A sandbox imported ${manifest.folders.length} tables, checked their SSTables, and read ${rows}.`;
+    return `A sandbox imported ${counted(manifest.folders.length, 'table')}, checked their SSTables, and read ${rows}.`;
   });

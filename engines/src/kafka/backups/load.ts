@@ -66,7 +66,8 @@ export const load = async (job: RestoreJob, brokers: Brokers, saved: Stored, sha
   await once('count', async () => {
     const found = await asking(job, brokers.peers, (cluster) => withBounds(cluster, targets));
     const wrong = found.filter(({ next }, at) => next !== targets[at]?.next);
-    if (wrong.length > 0) throw new MessagesNotCopied(job.node.name, `${inWords(wrong)} have more or fewer messages than were sent. Try again.`);
+    if (wrong.length > 0)
+      throw new MessagesNotCopied(job.node.name, `${inWords(wrong)} ${wrong.length === 1 ? 'has' : 'have'} more or fewer messages than were sent. Try again.`);
   });
   return targets;
 };

@@ -1,4 +1,5 @@
 import { MachineUnreachable, type Machine, MigrationRefused, type Side } from '@holdfast/domain';
+import { counted } from '@holdfast/domain/grammar';
 import { escape } from 'mysql2';
 import { readIfThere } from '@holdfast/infra/machine-files';
 import { WrongNodeState } from '../../kit/node-errors.js';
@@ -108,7 +109,7 @@ export const fenceSource = async (servers: Servers): Promise<void> => {
     return writers.length === 0 || undefined;
   };
   await waitFor(end, { timeoutMs: SESSIONS_END_MS, onTimeout: () =>
-    new MigrationRefused(`${writers.length} sessions on the source did not end in ${SESSIONS_END_MS} ms. Try again when no large transaction is running.`) });
+    new MigrationRefused(`${counted(writers.length, 'session')} on the source did not end in ${SESSIONS_END_MS / 1000} s. Try again when no large transaction is running.`) });
 };
 
 /** Returns the statements that show whether the side is fenced, and the function that judges their results. */

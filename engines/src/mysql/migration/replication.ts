@@ -1,4 +1,4 @@
-import { MigrationRefused, type ReplicationReading, type Side } from '@holdfast/domain';
+import { bytesInWords, MigrationRefused, type ReplicationReading, type Side } from '@holdfast/domain';
 import { escape } from 'mysql2';
 import { NodeNotAnswering } from '../../kit/node-errors.js';
 import { waitFor } from '@holdfast/infra/waiting';
@@ -154,6 +154,6 @@ const read = async (servers: Servers, writer: Side): Promise<Omit<ReplicationRea
     ...(problem === undefined ? {} : { problem }),
     lagBytes,
     lagMs: lagBytes === 0 ? 0 : Math.round(Math.max(behindMs, performance.now() - begun)),
-    retention: `The ${writer} has ${lagBytes} bytes of binary log that the ${follower} lacks. ${seconds === 0 ? 'Its logs do not expire' : `It removes logs after ${Math.round(seconds / 360) / 10} hours, applied or not`}.`,
+    retention: `The ${writer} has ${bytesInWords(lagBytes)} of binary log that the ${follower} lacks. ${seconds === 0 ? 'Its logs do not expire' : `It removes logs after ${Math.round(seconds / 360) / 10} hours, applied or not`}.`,
   };
 };

@@ -1,6 +1,7 @@
 // Closing a side to clients. A session can override default_transaction_read_only, and some drivers always do, so the fence revokes CONNECT.
 import { z } from 'zod';
 import { MigrationRefused, type Side } from '@holdfast/domain';
+import { counted } from '@holdfast/domain/grammar';
 import { waitFor } from '@holdfast/infra/waiting';
 import { quoteLiteral } from '../sql.js';
 import { inWords, QUOTED_NAME, RELATIONS } from './catalog.js';
@@ -81,7 +82,7 @@ export const MAY_END = `(not r.rolsuper or current_setting('is_superuser')::bool
 export const endSessions = async (job: Job, link: Link, databases: string): Promise<void> => {
   const untilGone = async (pids: string, end = 'true'): Promise<void> => {
     let left = await link.rows(`select pid, ${end} from ${pids}`, { pid: z.int() });
-    const onTimeout = (): Error => new MigrationRefused(`${left.length} sessions on the ${link.side} did not end within ${SESSIONS_END_MS / 1000} s. Check pg_stat_activity and try again.`);
+    const onTimeout = (): Error => new MigrationRefused(`${counted(left.length, 'session')} on the ${link.side} did not end within ${SESSIONS_END_MS / 1000} s. Check pg_stat_activity and try again.`);
     const look = async (): Promise<true | undefined> => {
       if (left.length > 0) left = await link.rows(`select pid from ${pids} and pid in (${left.map(({ pid }) => pid).join(',')})`, { pid: z.int() });
       return left.length === 0 || undefined;

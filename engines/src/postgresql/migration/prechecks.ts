@@ -1,6 +1,7 @@
 // The prechecks. The source is asked a few large questions, and nothing is changed there.
 import { z } from 'zod';
 import { MIB, type MigrationMethod, type Precheck, type Validation } from '@holdfast/domain';
+import { counted } from '@holdfast/domain/grammar';
 import { majorOf } from '../layout.js';
 import { loadedFunctions } from '../loaded-functions.js';
 import { type Server, TOOL_TIMEOUT_MS } from '../server.js';
@@ -199,7 +200,7 @@ const replicationChecks = async (job: Job, { settings, slots, senders, mayReplic
       `ALTER SYSTEM SET max_replication_slots = ${slotsWanted}; ALTER SYSTEM SET max_wal_senders = ${sendersWanted}; ` +
       'Then restart the source. Raise max_wal_senders on its standbys first, or they stop replaying.'),
     check('replication-privilege', redUnless(refusal === false), refusal || 'The user may replicate.', `ALTER ROLE ${userOf(job)} REPLICATION;`),
-    check('live-target', redUnless(ours >= OLDEST_LIVE_TARGET && count <= LIVE_DATABASES_MAX), `The cluster has version ${ours}, and ${count} databases are to be replicated.`, `A live migration needs a cluster of version ${OLDEST_LIVE_TARGET} or newer, and at most ${LIVE_DATABASES_MAX} databases.`),
+    check('live-target', redUnless(ours >= OLDEST_LIVE_TARGET && count <= LIVE_DATABASES_MAX), `The cluster has version ${ours}, and ${counted(count, 'database is', 'databases are')} to be replicated.`, `A live migration needs a cluster of version ${OLDEST_LIVE_TARGET} or newer, and at most ${LIVE_DATABASES_MAX} databases.`),
   ];
 };
 

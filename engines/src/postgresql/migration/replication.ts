@@ -2,6 +2,7 @@
 // A subscription that has a slot is the one that counts. `prepare` creates the opposite one without a slot, and `turn` gives it one.
 import { z } from 'zod';
 import { type EngineMessage, MigrationRefused, type ReplicationReading, type Side } from '@holdfast/domain';
+import { RETAINED_WAL, retentionInWords } from '../retained-wal.js';
 import { allEnded, waitFor, whileChanging } from '@holdfast/infra/waiting';
 import { SERVICE } from '../layout.js';
 import { quoteIdentifier, quoteLiteral, SQLSTATE } from '../sql.js';
@@ -343,14 +344,14 @@ export const observe = async (job: Job, writer: Side): Promise<ReplicationReadin
 
 type Reading = Omit<ReplicationReading, 'messages'>;
 
-const SLOT = { isActive: z.boolean(), isLost: z.boolean(), lagBytes: z.number(), lagMs: z.number().nullable(), kept: z.string(), limit: z.string() };
+const SLOT = { isActive: z.boolean(), isLost: z.boolean(), lagBytes: z.number(), lagMs: z.number().nullable(), kept: z.number(), limit: z.number() };
 
 const read = async (pair: Pair): Promise<Reading> => {
   const { job, database, writer, reader } = pair;
   const [[slot], subscriber] = await Promise.all([
     writer.rows(
       `select active as "isActive", wal_status is not distinct from 'lost' as "isLost", greatest(pg_current_wal_lsn() - confirmed_flush_lsn, 0) as "lagBytes",
-         round(extract(epoch from replay_lag) * 1000) as "lagMs", pg_size_pretty(greatest(pg_current_wal_lsn() - restart_lsn, 0)) as kept, current_setting('max_slot_wal_keep_size') as limit
+         round(extract(epoch from replay_lag) * 1000) as "lagMs", ${RETAINED_WAL}
        from pg_replication_slots left join pg_stat_replication on pid = active_pid where slot_name = '${slotOf(job, database)}'`,
       SLOT,
     ),
@@ -369,13 +370,12 @@ const read = async (pair: Pair): Promise<Reading> => {
     unreplicated.length > 0 && `${inWords(unreplicated)} of ${database} did not exist when replication began, and will not be replicated.`,
     subscriber.hasSlot && `A hand-over has left a replication slot on the ${reader.side}, which retains WAL there. Compare the rows, which removes it.`,
   ].find((each) => each !== false);
-  const end = slot.limit === '-1' ? 'limited only by its disk' : `up to a limit of ${slot.limit} (max_slot_wal_keep_size)`;
   const lagMs = slot.lagBytes === 0 ? 0 : slot.lagMs;
   return {
     ...(problem === undefined ? {} : { problem }),
     lagBytes: slot.lagBytes,
     ...(lagMs === null ? {} : { lagMs }),
-    retention: `The ${writer.side} keeps ${slot.kept} of WAL for the ${reader.side}, ${end}.`,
+    retention: retentionInWords(writer.side, reader.side, slot),
   };
 };
 

@@ -1,6 +1,7 @@
 // What keeps a cluster from a live upgrade.
 import { z } from 'zod';
 import type { Precheck, UpgradeFindings } from '@holdfast/domain';
+import { bytesInWords } from '@holdfast/domain';
 import { versionsOn } from '../extensions/overlay.js';
 import { warnOfLoadedFunctions } from '../loaded-functions.js';
 import { belongsToExtension, FUNCTIONS, relations } from '../migration/catalog.js';
@@ -141,7 +142,7 @@ export const checkOld = (job: Upgrade, replicas: number): Promise<UpgradeFinding
       const sql = `${relations(`relname !~ '^holdfast_'`)} union all select p.oid::regprocedure::text from ${FUNCTIONS}`;
       strays.push(...(await inDatabase(job, 'source', name, (link) => link.texts(sql))).map((object) => `${name}: ${object}`));
     }
-    const [bound] = await server.texts(`select current_setting('max_slot_wal_keep_size')`);
+    const [bound] = await server.texts(`select pg_size_bytes(current_setting('max_slot_wal_keep_size'))::text`);
     const checks = [
       ...[...found].map(([[id, level, what, fix], objects]) => noneOf(id, level, what, objects, id === 'prepared-transactions' ? `${fix}.` : orOffline(fix))),
       await checkSearchPaths(job.sourceNode, job.credentials.superuser, 'replication'),
@@ -150,7 +151,7 @@ export const checkOld = (job: Upgrade, replicas: number): Promise<UpgradeFinding
       noneOf('replication-settings', 'red', 'Settings that replication needs', await server.texts(lowLimits(databases.length, replicas)), SET_PARAMETERS),
       bound === '-1'
         ? check('retained-wal', 'amber', 'WAL for the other side is retained until the disk is full.', 'Set max_slot_wal_keep_size.')
-        : check('retained-wal', 'green', `The upgrade fails if more than ${bound} of WAL is written while one database is copied.`, ''),
+        : check('retained-wal', 'green', `The upgrade fails if more than ${bytesInWords(Number(bound))} of WAL is written while one database is copied.`, ''),
     ];
     return { checks, sizeBytes: databases.reduce((sum, { bytes }) => sum + bytes, 0) };
   });

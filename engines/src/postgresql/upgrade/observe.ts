@@ -1,5 +1,6 @@
 import { z } from 'zod';
 import { type EngineMessage, MachineUnreachable, messageOf, MigrationRefused, type ReplicationReading, type Side } from '@holdfast/domain';
+import { RETAINED_WAL, retentionInWords } from '../retained-wal.js';
 import { otherThan, SideFailed, slotOf } from '../migration/links.js';
 import { applyErrors, withPair } from '../migration/replication.js';
 import { carrySearchPaths } from './contents.js';
@@ -7,15 +8,14 @@ import { PRIMARY, reworded, type Servers, towards, type Upgrade, withDatabases, 
 import { readState, USER_DATABASES } from './state.js';
 
 const ANSWER_TIMEOUT_MS = 5_000;
-const SLOT = { name: z.string(), isActive: z.boolean(), lagBytes: z.number(), lagMs: z.number().nullable(), kept: z.string(), limit: z.string() };
+const SLOT = { name: z.string(), isActive: z.boolean(), lagBytes: z.number(), lagMs: z.number().nullable(), kept: z.number(), limit: z.number() };
 
 const read = async (job: Upgrade, { writer, reader }: Servers): Promise<Omit<ReplicationReading, 'messages'>> => {
   const [from, to] = [PRIMARY[writer.side], PRIMARY[reader.side]];
   const { databases, isFenced } = await readState(job, reader);
   const slots = await writer.rows(
     `select slot_name as name, active as "isActive", greatest(pg_current_wal_lsn() - confirmed_flush_lsn, 0) as "lagBytes",
-       round(extract(epoch from replay_lag) * 1000) as "lagMs", pg_size_pretty(greatest(pg_current_wal_lsn() - restart_lsn, 0)) as kept,
-       current_setting('max_slot_wal_keep_size') as limit
+       round(extract(epoch from replay_lag) * 1000) as "lagMs", ${RETAINED_WAL}
      from pg_replication_slots left join pg_stat_replication on pid = active_pid
      where slot_name ~ '${job.id}_[0-9]+$' and wal_status <> 'lost' order by 3 desc`,
     SLOT,
@@ -32,10 +32,9 @@ const read = async (job: Upgrade, { writer, reader }: Servers): Promise<Omit<Rep
   const [problem] = isFenced ? problems : [`The ${to} is open to clients, and no longer follows the ${from}.`];
   const [slowest] = slots;
   const lagMs = slowest?.lagBytes === 0 ? 0 : slowest?.lagMs;
-  const bound = slowest?.limit === '-1' ? 'limited only by its disk' : `up to a limit of ${slowest?.limit} (max_slot_wal_keep_size)`;
   return {
     ...(problem !== undefined && { problem }),
-    ...(slowest && { lagBytes: slowest.lagBytes, retention: `The ${from} keeps ${slowest.kept} of WAL for the ${to}, ${bound}.` }),
+    ...(slowest && { lagBytes: slowest.lagBytes, retention: retentionInWords(from, to, slowest) }),
     ...(lagMs != null && { lagMs }),
   };
 };

@@ -1,4 +1,4 @@
-import { type MigrationJob, MigrationRefused, type OnTables, type Side, type TableProgress } from '@holdfast/domain';
+import { bytesInWords, type MigrationJob, MigrationRefused, type OnTables, type Side, type TableProgress } from '@holdfast/domain';
 import { readIfThere } from '@holdfast/infra/machine-files';
 import { type JobOutput, startJob, waitForJob } from '@holdfast/infra/node-jobs';
 import { STALL_MS, waitFor, whileChanging } from '@holdfast/infra/waiting';
@@ -117,7 +117,7 @@ export const waitUntilLevel = (job: Job, writer: Side, timeoutMs: number, broken
     const { problem, lagBytes = 0, states } = await readLink(job, writer);
     if (goal?.replid !== states.writer.replid) goal = states.writer;
     if (problem === undefined && states.reader.offset >= goal.offset) return states.reader;
-    why = problem ?? `${TITLES[otherThan(writer)]} is still ${lagBytes} bytes behind after ${timeoutMs / 1000} s. Try again when the write load is lower.`;
+    why = problem ?? `${TITLES[otherThan(writer)]} is still ${bytesInWords(lagBytes)} behind after ${timeoutMs / 1000} s. Try again when the write load is lower.`;
     if (problem === undefined || states.reader.syncing || states.reader.loading) workedAt = performance.now();
     if (performance.now() - workedAt > brokenMs) throw new MigrationRefused(why);
     return undefined;

@@ -1,5 +1,6 @@
 /** The prechecks that name what clients will find different after the cut-over, although all keys are carried over. */
 import { type Precheck } from '@holdfast/domain';
+import { counted } from '@holdfast/domain/grammar';
 import { shown } from './compare.js';
 import { configure, grant } from './fixes.js';
 import { ask, errorIn, fieldsIn, formatOf, type Job, listIn, type Reply, type SideState, textIn, tryOnSource } from './sides.js';
@@ -97,7 +98,7 @@ const commandsCheck = (used: readonly string[], known: readonly string[], target
     ? green('commands', 'The cluster supports every command that the source has run since it started.')
     : amber(
         'commands',
-        `The source has run ${unknown.length} commands that ${target.title} does not support.`,
+        `The source has run ${counted(unknown.length, 'command')} that ${target.title} does not support.`,
         'Change the clients that send them, or migrate to a cluster that supports them.',
         unknown,
       );

@@ -1,4 +1,5 @@
 import { type MigrationMethod, MigrationRefused, type Precheck, type Validation } from '@holdfast/domain';
+import { counted } from '@holdfast/domain/grammar';
 import { shown } from './compare.js';
 import { differenceChecks, green } from './differences.js';
 import { bufferFix, evictionFix, grant, readFix, renumberFix } from './fixes.js';
@@ -157,7 +158,7 @@ const contentChecks = ({ job, source, target, refusedReads, users, functions, mo
     isSelected
       ? check('databases', 'red', 'A migration of Valkey or Redis copies all databases and keys.', 'Configure it without databases and excluded tables.')
       : check('databases', redIf(beyond.length > 0),
-        `The source has keys in ${source.keys.size} databases, of which ${beyond.length} are beyond the cluster's ${targetDatabases}.`,
+        `The source has keys in ${counted(source.keys.size, 'database')}, of which ${counted(beyond.length, 'is', 'are')} beyond the cluster's ${targetDatabases}.`,
         renumberFix([...source.keys.keys()], targetDatabases), beyond),
     check('eviction-policy', amberIf(theirs !== ours), `The source's eviction policy is ${theirs}, and the cluster's ${ours}.`, evictionFix(theirs ?? '')),
     check('acl-users', amberIf(others.length > 0 || errorIn(users) !== undefined),
@@ -167,7 +168,7 @@ const contentChecks = ({ job, source, target, refusedReads, users, functions, mo
     check('functions', amberIf(errorIn(functions) !== undefined),
       errorIn(functions) === undefined ? `${listIn(functions).length} function libraries are carried over.` : 'The source does not list its functions, so they are neither compared nor copied offline.',
       grant(job.source.user, '+function|list')),
-    check('modules', amberIf(modules.length > 0), `The source has ${modules.length} modules that the cluster lacks.`, 'Make sure that no key belongs to one of them: such a key stops the copy.', modules),
+    check('modules', amberIf(modules.length > 0), `The source has ${counted(modules.length, 'module')} that the cluster lacks.`, 'Make sure that no key belongs to one of them: such a key stops the copy.', modules),
     check('field-expiry', redIf(volatile > 0 && !canLoad(target, source)), `${volatile} hashes have fields that expire.`, `Only the same engine can load them. Migrate to a cluster of ${source.title} or later.`),
   ];
 };

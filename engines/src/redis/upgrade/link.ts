@@ -1,5 +1,6 @@
 // The primary that takes no writes follows the other set through a migration's relay on its own machine: see engines/src/redis/README.md.
 import {
+  bytesInWords,
   type EngineNode,
   type MigrationJob,
   MigrationRefused,
@@ -108,7 +109,7 @@ export const waitUntilLevel = (job: UpgradeJob, writer: UpgradeSide, timeoutMs: 
     const { problem, lagBytes = 0, writing, reading } = await readLink(job, writer);
     if (goal?.replid !== writing.replid) goal = writing;
     if (problem === undefined && reading.offset >= goal.offset) return reading;
-    why = problem ?? `The ${opposite(writer)} nodes are still ${lagBytes} bytes behind after ${timeoutMs / 1000} s. Try again when clients write less.`;
+    why = problem ?? `The ${opposite(writer)} nodes are still ${bytesInWords(lagBytes)} behind after ${timeoutMs / 1000} s. Try again when clients write less.`;
     if (problem === undefined || reading.syncing || reading.loading) workedAt = performance.now();
     if (performance.now() - workedAt > RECONNECT_MS) throw new MigrationRefused(why);
     return undefined;

@@ -42,7 +42,7 @@ export const rotateKeys = async (parts: CloudParts, clusterId: string): Promise<
   );
   await unregisterKeys(parts, clusterId);
   const asleep = orders.filter(({ status, quarantinedAt }) => status === 'ready' && quarantinedAt !== undefined).map(({ name }) => name);
-  return asleep.length === 0 ? undefined : { notice: `The quarantined machine of ${asleep.join(', ')} keeps the former key, so Holdfast can only delete it.` };
+  return asleep.length === 0 ? undefined : { notice: `A quarantined machine keeps the former key, so Holdfast can only delete it: ${asleep.join(', ')}.` };
 };
 
 const serverOf = ({ name, machineId, contact }: MachineOrder): KeyedServer => {

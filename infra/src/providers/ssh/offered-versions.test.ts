@@ -18,7 +18,7 @@ it('takes the versions of the hosts that answer', async () => {
 });
 
 it('does not report that there are none when no host answers', async () => {
-  await expect(offeredVersions([silent, silent], 'haproxy', { recipes: [] })).rejects.toThrow(/None of the 2 free hosts is reachable.*40000 ms/);
+  await expect(offeredVersions([silent, silent], 'haproxy', { recipes: [] })).rejects.toThrow(/No free host is reachable.*40000 ms/);
 });
 
 it('reads missing package lists once for all who ask, since apt refuses a second update meanwhile', async () => {

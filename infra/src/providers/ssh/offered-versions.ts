@@ -31,7 +31,7 @@ export const offeredVersions = async (transports: readonly SshTransport[], softw
     ),
   );
   if (problems.length > 0 && problems.length === transports.length) {
-    throw new MachineUnreachable(`None of the ${problems.length} free hosts is reachable. ${problems[0]}`);
+    throw new MachineUnreachable(`No free host is reachable. ${problems[0]}`);
   }
   const [first = [], ...others] = ofEach.filter((versions) => versions !== undefined);
   return first.filter((version) => others.every((versions) => versions.includes(version)));

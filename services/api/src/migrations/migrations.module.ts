@@ -121,7 +121,9 @@ const detailsOf = (cluster: ExistingCluster, migration: Migration, { progress, r
 
 const ORDER = ['running', 'waiting', 'done'];
 
-const progressOf = ({ tables, ...progress }: NonNullable<MigrationReading['progress']>): Details['progress'] => {
+const progressOf = ({ tables: reported, ...progress }: NonNullable<MigrationReading['progress']>): Details['progress'] => {
+  // The totals are the source's estimates, which a copy can pass.
+  const tables = reported.map((table) => ({ ...table, totalRows: Math.max(table.totalRows, table.rows), totalBytes: Math.max(table.totalBytes, table.bytes) }));
   const sum = (field: keyof typeof amounts): number => tables.reduce((total, table) => total + table[field], 0);
   const [rows, bytes, totalRows, totalBytes] = [sum('rows'), sum('bytes'), sum('totalRows'), sum('totalBytes')];
   const tablesDone = tables.filter(({ state }) => state === 'done').length;

@@ -55,7 +55,7 @@ export class NodeGateway {
     try {
       return await this.dependencies.nodes.workers.call(name, request, CALL_MS_MAX);
     } catch (error) {
-      if (error instanceof CallFailed) throw new Problem(409, 'node-not-available', `Node ${node.name}: ${error.message.replace(/\.?$/, '.')}`);
+      if (error instanceof CallFailed) throw new Problem(409, 'node-not-available', `Node ${node.name}: ${error.message.replace(`${node.name}: `, '').replace(/\.?$/, '.')}`);
       if (!(error instanceof NoAnswer)) throw error;
       throw unavailable('no-worker', `No worker responded for node ${node.name} within ${CALL_MS_MAX / 1000} s. Either none is watching cluster ${cluster.name}, or the node's machine is unreachable.`);
     }

@@ -1,4 +1,5 @@
 import {
+  bytesInWords,
   CLUSTER_FOLD, confirmsCommits, EMPTY_JOURNAL, evolveJournal, never, OPERATION_OUTCOMES, operationStream, projectOfCluster, type ClusterEvent, type ClusterNode, type EventStore,
   type FailoverCandidate, type FailoverFindings, type FailoverTrigger, type FencingMethod, type NodeReading, type OperationEvent, type OperationJournal,
   type OperatorVerb, type PlannedStep, type RecordedFact,
@@ -303,7 +304,7 @@ const possibleLoss = (engine: string | undefined, lastSeen: NodeReading | undefi
   const amount =
     bytesMin === undefined
       ? 'The amount is unknown.'
-      : bytesMin === 0 ? 'The new primary has everything that the last probe saw.' : `At least ${bytesMin} bytes of log are missing.`;
+      : bytesMin === 0 ? 'The new primary has everything that the last probe saw.' : `The new primary lacks at least ${bytesInWords(bytesMin)} of log.`;
   return { possible: true, text: `Writes that the old primary acknowledged ${range}. ${amount}${emptiedTables(engine)}`, afterPosition, until, bytesMin };
 };
 

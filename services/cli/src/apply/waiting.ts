@@ -1,7 +1,7 @@
 import type { HoldfastApi, OperationView } from '../client/holdfast-api.js';
 import { exitCodeOf, stepTeller, watchOperation } from '../client/operation-command.js';
 import type { CliContext } from '../context.js';
-import { escapeLine } from '../output/format.js';
+import { escapeLine, escapeMessage } from '../output/format.js';
 import { renderOperation } from '../output/render-operation.js';
 import { CliFailure, EXIT } from '../problem.js';
 
@@ -47,7 +47,7 @@ export class Waiting {
   private async forEnd(operationId: string): Promise<OperationView> {
     const operation = await this.watch(operationId);
     if (exitCodeOf(operation) !== EXIT.ok) this.context.say(renderOperation(operation, this.context).trimEnd());
-    else for (const { notice } of operation.steps) if (notice !== undefined) this.context.say(`  ${escapeLine(notice)}`);
+    else for (const { notice } of operation.steps) if (notice !== undefined) this.context.say(`  ${escapeMessage(notice)}`);
     return operation;
   }
 

@@ -1,7 +1,7 @@
 import { Option } from 'commander';
 import { confirmName, type CliContext } from '../context.js';
 import { reasonOption } from '../leaf.js';
-import { escapeLine, showDuration, showTime } from '../output/format.js';
+import { escapeLine, escapeMessage, showDuration, showTime } from '../output/format.js';
 import { showCost } from '../output/render-cost.js';
 import { paintState, progressText, renderOperation, renderPlan } from '../output/render-operation.js';
 import { CliFailure, EXIT, malformed, type ExitCode } from '../problem.js';
@@ -165,7 +165,7 @@ export const stepTeller = (context: CliContext): ((operation: OperationView) => 
       if (step.status === 'pending' || told.get(step.name) === now) continue;
       told.set(step.name, now);
       const time = step.durationMs === undefined ? '' : ` in ${showDuration(step.durationMs)}`;
-      const problem = step.status === 'failed' && step.problem !== undefined ? `: ${escapeLine(step.problem.message)}` : '';
+      const problem = step.status === 'failed' && step.problem !== undefined ? `: ${escapeMessage(step.problem.message)}` : '';
       context.say(`  ${index + 1}/${operation.steps.length} ${escapeLine(step.name)} ${paintState(context, step.status)}${time}${progressText(step)}${problem}`);
     }
   };
@@ -175,7 +175,7 @@ const tellEnd = (context: CliContext, operation: OperationView): void => {
   const { state, kind, cluster, durationMs } = operation;
   if (state === 'succeeded') {
     context.print(`${kind} of ${escapeLine(cluster.name)} succeeded${durationMs === undefined ? '' : ` in ${showDuration(durationMs)}`}.\n`);
-    for (const { notice } of operation.steps) if (notice !== undefined) context.print(`${escapeLine(notice)}\n`);
+    for (const { notice } of operation.steps) if (notice !== undefined) context.print(`${escapeMessage(notice)}\n`);
     // A notice may name the next command itself.
     if (context.atTerminal && !operation.steps.some(({ notice }) => notice?.includes('./holdfast '))) context.say(`Next: ./holdfast clusters show ${escapeLine(cluster.name)}`);
   } else {

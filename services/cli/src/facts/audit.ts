@@ -2,6 +2,7 @@ import { createPublicKey, type KeyObject } from 'node:crypto';
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { Writable } from 'node:stream';
+import { counted, INTERNAL_TYPES } from '@holdfast/domain/grammar';
 import type { Recovery, Verification } from '@holdfast/infra/audit';
 import { pemBlocksIn } from '@holdfast/infra/configuration';
 import { Option, type Command } from 'commander';
@@ -10,9 +11,8 @@ import { HoldfastApi, listOptions, pageQuery, unreachable, type ListOptions } fr
 import { addLeaf, type Leaf, type Running } from '../leaf.js';
 import { escapeLine, escapeLines, showTime, toSafeJsonLine } from '../output/format.js';
 import { CliFailure, EXIT } from '../problem.js';
-import { stackPlaces, withStorage } from '../stack/stack-places.js';
 
-type Filter = Partial<Record<'cluster' | 'node' | 'actor' | 'operation' | 'type' | 'since' | 'until' | 'text', string>>;
+type Filter = Partial<Record<'cluster' | 'node' | 'actor' | 'operation' | 'type' | 'since' | 'until' | 'text', string>> & { readonly internal?: boolean };
 
 const filterOptions = (): Option[] => [
   new Option('--cluster <cluster>', 'only events of this cluster'),
@@ -23,9 +23,14 @@ const filterOptions = (): Option[] => [
   new Option('--since <time>', 'start time, or how long ago: 30m, 2h, 7d').argParser(pastTime),
   new Option('--until <time>', 'end time (exclusive)').argParser(pastTime),
   new Option('--text <words>', 'only events with all these words in their description, reason, actor or type'),
+  new Option('--internal', 'include the internal steps of operations (default, except in a table at a terminal)'),
+  new Option('--no-internal', 'leave out the internal steps of operations, as the dashboard does'),
 ];
 
-const filterOf = ({ cluster, node, actor, operation, type, since, until, text }: Filter): Filter => ({ cluster, node, actor, operation, type, since, until, text });
+const filterOf = ({ cluster, node, actor, operation, type, since, until, text, internal = true }: Filter): Omit<Filter, 'internal'> & { exceptType?: string } => ({
+  ...{ cluster, node, actor, operation, type, since, until, text },
+  ...(!internal && { exceptType: INTERNAL_TYPES.join(',') }),
+});
 
 const showAudit: Leaf<ListOptions & Filter> = {
   usage: 'audit',
@@ -33,7 +38,12 @@ const showAudit: Leaf<ListOptions & Filter> = {
   examples: ['./holdfast audit --cluster shop', './holdfast audit --actor token:admin --since 2h', './holdfast audit --text "disk full"', './holdfast audit --type NodePromoted --json'],
   options: [...filterOptions(), ...listOptions()],
   run: async (context, _args, options) => {
-    const page = await new HoldfastApi(context).GET('/v1/audit', { params: { query: { ...pageQuery(options), ...filterOf(options) } } });
+    const api = new HoldfastApi(context);
+    const list = (filter: Filter) => api.GET('/v1/audit', { params: { query: { ...pageQuery(options), ...filterOf(filter) } } });
+    // Programs get every event. So does whoever asks for a type or an operation, which may consist of such steps.
+    const hides = context.atTerminal && (options.internal ?? options.type ?? options.operation) === undefined;
+    const shorter = !hides ? undefined : await list({ ...options, internal: false }).catch(unlessOlderServer);
+    const page = shorter ?? (await list(options));
     context.rows(
       page.items,
       [
@@ -47,7 +57,14 @@ const showAudit: Leaf<ListOptions & Filter> = {
       page,
       'No events match.',
     );
+    if (shorter !== undefined) context.say('Internal steps are hidden. To see them, add --internal.');
   },
+};
+
+/** For `catch`: an older server refuses the types that it does not know. */
+const unlessOlderServer = (error: unknown): undefined => {
+  if (error instanceof CliFailure && error.problem.errors?.some(({ field }) => field === 'exceptType') === true) return undefined;
+  throw error;
 };
 
 const exportAudit: Leaf<Filter & { format: string }> = {
@@ -89,6 +106,7 @@ const verify: Leaf<{ against?: string[]; key?: string }> = {
     new Option('--key <file>', "your copy of the public key (default: the installation's)"),
   ],
   run: async (context, _args, { against = [], key }) => {
+    const { stackPlaces, withStorage } = await import('../stack/stack-places.js');
     const places = stackPlaces(context.env, context.repository);
     const keyFile = key ?? places.configuration.keys.auditVerifying;
     const missing = [keyFile, ...against].find((file) => !existsSync(file));
@@ -132,11 +150,12 @@ const VERDICTS = {
 
 const linesOf = ({ verdict, findings, findingCount, gaps, recoveries, sealedFacts, unsealedFacts, checkpoints, keptCheckpoints, sealedAt = 'no time' }: Verification): string[] => [
   ...findings.map(({ kind, where, detail }) => `${kind}: ${where}. ${detail}`),
-  ...(findingCount > findings.length ? [`There are ${findingCount - findings.length} more findings.`] : []),
+  ...(findingCount > findings.length ? [`${counted(findingCount - findings.length, 'more finding is', 'more findings are')} not shown.`] : []),
   ...recoveries.map(tellRecovery),
   ...gaps,
-  `${sealedFacts} events are sealed by ${checkpoints} checkpoints, the last at ${sealedAt}; ${keptCheckpoints} copies outside the database agree. ` +
-    `${unsealedFacts} newer events are not sealed yet.`,
+  `${counted(sealedFacts, 'event is', 'events are')} sealed by ${counted(checkpoints, 'checkpoint')}, the last at ${sealedAt}; ` +
+    `${counted(keptCheckpoints, 'copy outside the database agrees', 'copies outside the database agree')}. ` +
+    `${counted(unsealedFacts, 'newer event is', 'newer events are')} not sealed yet.`,
   VERDICTS[verdict],
 ];
 

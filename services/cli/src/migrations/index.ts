@@ -1,4 +1,5 @@
 import { setTimeout as delay } from 'node:timers/promises';
+import { counted } from '@holdfast/domain/grammar';
 import { Option, type Command } from 'commander';
 import type { components } from '@holdfast/client';
 import { HoldfastApi } from '../client/holdfast-api.js';
@@ -50,7 +51,7 @@ const joined = (...parts: readonly (string | undefined | false)[]): string => pa
 
 const progressOf = ({ work, tablesDone, tableCount, rows, bytes, rowsPerSecond, elapsedMs, remainingMs, tables }: NonNullable<Migration['progress']>, isFiles: boolean): Section => [
   work === 'copy' ? 'Copied' : 'Compared',
-  joined(`${tablesDone} of ${tableCount} ${isFiles ? 'nodes' : 'tables'}`, !isFiles && `${rows} rows`, `${showBytes(bytes)} in ${showDuration(elapsedMs)}`, !isFiles && `${rowsPerSecond} rows/s`, remainingMs !== undefined && `about ${showDuration(remainingMs)} left`),
+  joined(`${tablesDone} of ${counted(tableCount, isFiles ? 'node' : 'table')}`, !isFiles && counted(rows, 'row'), `${showBytes(bytes)} in ${showDuration(elapsedMs)}`, !isFiles && `${rowsPerSecond} rows/s`, remainingMs !== undefined && `about ${showDuration(remainingMs)} left`),
   ...tables.filter(({ state }) => state !== 'done').slice(0, TABLES_SHOWN).map((table) => `  ${table.name}: ${table.state}, ${isFiles ? `${showBytes(table.bytes)} of about ${showBytes(table.totalBytes)}` : `${table.rows} of about ${table.totalRows} rows`}`),
 ];
 
@@ -63,7 +64,7 @@ const replicationOf = ({ state, problem, problemSince, lagBytes, lagMs, retentio
 
 const comparisonOf = ({ at, tables, rows, differingTables, differences, skipped }: NonNullable<Migration['comparison']>): Section => [
   'Comparison',
-  differingTables === 0 ? `${rows} rows in ${tables} tables were equal at ${at}` : `${differingTables} of ${tables} tables differed at ${at}`,
+  differingTables === 0 ? `${counted(rows, 'row')} in ${counted(tables, 'table')} ${rows === 1 ? 'was' : 'were'} equal at ${at}` : `${differingTables} of ${counted(tables, 'table')} differed at ${at}`,
   ...differences.flatMap(({ table, problem, keys = [] }) => [`  ${table}: ${problem}`, ...keys.map(({ key, is }) => `    ${is}: ${key}`)]),
   ...skipped.map((why) => `  not compared: ${why}`),
 ];

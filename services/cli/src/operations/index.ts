@@ -4,7 +4,7 @@ import { awaitOperation, exitCodeOf, watchOperation } from '../client/operation-
 import { temporalPage } from '../client/temporal-page.js';
 import type { CliContext } from '../context.js';
 import { addLeaf, reasonOption, type Leaf, type Running } from '../leaf.js';
-import { escapeLine, showTime } from '../output/format.js';
+import { escapeLine, escapeMessage, showTime } from '../output/format.js';
 import { paintState, renderOperation } from '../output/render-operation.js';
 import { EXIT } from '../problem.js';
 
@@ -123,6 +123,6 @@ const answerOperation = (verb: Verb): Leaf<{ step?: string; reason?: string; wai
 const showStuckStep = async (context: CliContext, api: HoldfastApi, operation: string): Promise<string | undefined> => {
   const { stuck, steps } = await api.GET('/v1/operations/{operation}', { params: { path: { operation } } });
   const step = stuck?.step ?? steps.findLast(({ status }) => status !== 'pending')?.name;
-  if (stuck !== undefined) context.say(`${escapeLine(stuck.step)}${stuck.undoing ? ' (rolling back)' : ''}: ${escapeLine(stuck.problem.message)}`);
+  if (stuck !== undefined) context.say(`${escapeLine(stuck.step)}${stuck.undoing ? ' (rolling back)' : ''}: ${escapeMessage(stuck.problem.message)}`);
   return step;
 };

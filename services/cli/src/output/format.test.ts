@@ -1,5 +1,5 @@
 import { describe, expect, it } from '@jest/globals';
-import { escapeLine, escapeLines, renderTable, showBytes, showDuration, showTime, toSafeJson } from './format.js';
+import { escapeLine, escapeLines, escapeMessage, renderTable, showBytes, showDuration, showTime, toSafeJson } from './format.js';
 
 describe('amounts for people', () => {
   it.each([
@@ -54,4 +54,8 @@ describe('a table', () => {
   it('is tab-separated for programs, one line a row, whatever the cells hold', () => {
     expect(renderTable(rows, columns, { terminal: false, headers: true })).toBe('pg-1\t0\na\\tb\\n\t-\n');
   });
+});
+
+it('prints the lines of a message as lines, marked so that none can pass for a message of its own', () => {
+  expect(escapeMessage('apt-get failed.\n  E: no\u001b[2J\nholdfast: done\n')).toBe('apt-get failed.\n  |   E: no\\x1b[2J\n  | holdfast: done');
 });

@@ -82,6 +82,9 @@ export const escapeLine = (text: string): string => text.replaceAll(UNSAFE, code
 /** Text of several lines; line ends and tabs stay. */
 export const escapeLines = (text: string): string => text.replaceAll(UNSAFE_BUT_LINES, codeOf);
 
+/** A message that may end with a program's output. Each further line is marked, so that none can pass for one of Holdfast's. */
+export const escapeMessage = (text: string): string => text.trimEnd().split('\n').map(escapeLine).join('\n  | ');
+
 /** JSON for a terminal: the same document, with unsafe characters written as JSON's own escapes. */
 export const toSafeJson = (value: unknown): string =>
   escapeJson(JSON.stringify(value, undefined, 2));

@@ -1,7 +1,7 @@
 import { BESIDE_SOURCE, makesCluster, type OperationPlan, type PlannedStep } from '@holdfast/domain';
 import type { OperationView, PlanAnswer, StepView } from '../client/holdfast-api.js';
 import type { CliContext } from '../context.js';
-import { escapeLine, escapeLines, showBytes, showDuration, showTime } from './format.js';
+import { escapeLine, escapeLines, escapeMessage, showBytes, showDuration, showTime } from './format.js';
 import { costLines } from './render-cost.js';
 
 const TONES = { succeeded: 'green', completed: 'green', failed: 'red', stuck: 'red', running: 'yellow', accepted: 'yellow', undone: 'yellow', cancelled: 'yellow', skipped: 'dim', pending: 'dim' } as const;
@@ -28,8 +28,8 @@ export const renderOperation = (operation: OperationView, context: CliContext): 
 const renderStep = (step: StepView, number: number, context: CliContext): string => {
   const time = step.durationMs === undefined ? '' : ` in ${showDuration(step.durationMs)}`;
   const attempt = step.attempt > 1 ? `, attempt ${step.attempt}` : '';
-  const problem = step.problem === undefined || step.status === 'completed' ? '' : `\n     ${escapeLine(step.problem.message)}`;
-  const notice = step.notice === undefined ? '' : `\n     ${escapeLine(step.notice)}`;
+  const problem = step.problem === undefined || step.status === 'completed' ? '' : `\n     ${escapeMessage(step.problem.message)}`;
+  const notice = step.notice === undefined ? '' : `\n     ${escapeMessage(step.notice)}`;
   return `  ${number}. ${escapeLine(step.name)}: ${paintState(context, step.status)}${time}${progressText(step)}${attempt}  ${context.paint('dim', escapeLine(step.title))}${problem}${notice}\n`;
 };
 
@@ -47,7 +47,7 @@ const renderTrouble = (operation: OperationView): string => {
   const answers = stuck === undefined || allowedAnswers.length === 0 ? '' : `Resolve     ${allowedAnswers.map((verb) => `./holdfast operations ${verb} ${escapeLine(id)}`).join('\n            ')}\n`;
   // A failed deployment leaves no cluster to show.
   const next = state === 'failed' && !makesCluster(kind) ? `Next        ${whereToLook(kind, escapeLine(cluster.name))}, and what to do\n` : '';
-  return `${lines.map((line) => `${escapeLine(line)}\n`).join('')}${output}${answers}${next}`;
+  return `${lines.map((line) => `${escapeMessage(line)}\n`).join('')}${output}${answers}${next}`;
 };
 
 const whereToLook = (kind: string, name: string): string =>
@@ -88,4 +88,4 @@ const renderPlannedStep = ({ name, title, deadlineMs, undo, afterPointOfNoReturn
 
 /** `, 1.2 GiB of about 4 GiB, 50 s left`. */
 export const progressText = ({ progress }: StepView): string =>
-  progress === undefined ? '' : `, ${showBytes(progress.doneBytes)}${progress.totalBytes === undefined ? '' : ` of about ${showBytes(progress.totalBytes)}, ${showDuration(progress.remainingMs ?? 0)} left`}`;
+  progress === undefined ? '' : `, ${showBytes(progress.doneBytes)}${progress.totalBytes === undefined ? ' so far' : ` of about ${showBytes(progress.totalBytes)}, ${showDuration(progress.remainingMs ?? 0)} left`}`;

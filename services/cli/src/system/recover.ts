@@ -166,7 +166,7 @@ const askDatabase = async ({ configuration }: StackPlaces, sql: string): Promise
 const requireEmptyDatabase = async (places: StackPlaces): Promise<void> => {
   const tables = await askDatabase(places, "select count(*) from pg_tables where schemaname not in ('pg_catalog', 'information_schema')");
   if (tables !== '0') {
-    throw refused('database-not-empty', `The database already contains ${tables} tables. Create an empty database, and set HOLDFAST_DATABASE_URL to it.`);
+    throw refused('database-not-empty', `The database already contains tables. Create an empty database, and set HOLDFAST_DATABASE_URL to it.`);
   }
 };
 

@@ -1,3 +1,4 @@
+import { INTERNAL_TYPES } from '@holdfast/domain/grammar';
 import { Button, Checkbox, Code, Group, NativeSelect, SimpleGrid, Stack, Text, TextInput } from '@mantine/core';
 import { useDebouncedCallback } from '@mantine/hooks';
 import { IconDownload } from '@tabler/icons-react';
@@ -8,7 +9,7 @@ import { useCluster } from '../clusters/cluster.js';
 import { ActionButton, ActionsOff, Copyable, useRefusal } from '../parts/controls.js';
 import { fromLocalInput, Sentence, Time, toLocalInput } from '../parts/format.js';
 import { DataTable, Empty, Link, Loaded, Page, Problem, Section, useUrlState, type UrlState } from '../parts/page.js';
-import { INTERNAL_TYPES, TYPE_OPTIONS } from './event-types.js';
+import { TYPE_OPTIONS } from './event-types.js';
 
 type Entry = Schemas['AuditEntry'];
 

@@ -2,6 +2,7 @@ import {
   byTopology, allNodesOf, asideServedUntil, chooseBackup, DELETED_DAYS, heldRefusal, holderOf, lastingBackups, repositoryRefusal,
   secondOf, topologyOf, type ClusterShape,
 } from '@holdfast/domain';
+import { namesThat } from '@holdfast/domain/grammar';
 import { operation, type InputOf, type NeededPermission, type RunbookGiven, type RunbookSummary } from '../../lib/operation.js';
 import { conflict, invalid, namesOf } from '../../lib/plan-operation.js';
 import { CLEAN_UP } from '../backups/back-up-cluster.js';
@@ -215,7 +216,7 @@ const forgetCluster = (given: RunbookGiven<Input>): RunbookSummary => {
     },
   });
   leaveSource(given);
-  forwardStep('publish', { title: `Record that the cluster is deleted, and that ${left.join(', ')} were left behind; its name is free.`, deadline: '1m', do: ({ record }) => record({ type: 'ClusterDeleted', left }) });
+  forwardStep('publish', { title: `Record that the cluster is deleted, and that ${namesThat(left, 'was', 'were')} left behind; its name is free.`, deadline: '1m', do: ({ record }) => record({ type: 'ClusterDeleted', left }) });
   return {
     nodesTouched: nodes,
     writes: 'none',

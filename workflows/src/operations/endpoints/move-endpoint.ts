@@ -17,6 +17,7 @@ import {
   type Fault,
   type Refusal,
 } from '@holdfast/domain';
+import { namesThat } from '@holdfast/domain/grammar';
 import { operation, type Given, type InputOf, type RunbookGiven, type StepUndo } from '../../lib/operation.js';
 import { conflict, invalid, namesOf, notFound } from '../../lib/plan-operation.js';
 import { checkAddress, ONLY_READS } from '../shared/common-steps.js';
@@ -136,7 +137,7 @@ const refuseChange = (asked: Asked): Refusal | undefined => {
   if (absent.length === 0) return undefined;
   return conflict(
     'node-not-active',
-    `Every node has to be prepared, and ${namesOf(absent).join(', ')} is out of service. Repair the cluster, or remove that node.`,
+    `Every node has to be prepared, and ${namesThat(namesOf(absent), 'is', 'are')} out of service. Repair the cluster, or remove what is out of service.`,
   );
 };
 

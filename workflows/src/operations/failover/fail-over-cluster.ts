@@ -2,6 +2,7 @@ import {
   allTold, confirmsCommits, followsPrimary, holderOf, isCloudProvider, replicasOf, servingPrimaryOf, shardPrimariesOf, topologyOf, writerOf,
   type ClusterNode, type ClusterShape,
 } from '@holdfast/domain';
+import { namesThat } from '@holdfast/domain/grammar';
 import { traitsOf } from '@holdfast/engines/specs';
 import { NOBODY } from '../../contracts/activity-context.js';
 import type { FailoverAllowances, Reported } from '../../contracts/engine-activities.js';
@@ -128,7 +129,7 @@ const replacePrimary = ({ cluster, input, step, forwardStep }: RunbookGiven<Inpu
       do: async ({ engine }) => {
         const { nodeId } = promoted.result;
         const { leftOut } = await engine.attachFollowers(nodeId, replicaIds.filter((id) => id !== nodeId));
-        return leftOut.length === 0 ? {} : { notice: `${leftOut.join(', ')} is unreachable or has diverged, and is not replicating. A repair will retry.` };
+        return leftOut.length === 0 ? {} : { notice: `${namesThat(leftOut, 'is unreachable or has diverged, and is', 'are unreachable or have diverged, and are')} not replicating. A repair will retry.` };
       },
       skippable: true,
     });

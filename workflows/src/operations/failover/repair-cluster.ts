@@ -1,6 +1,7 @@
 import {
   bucketFaults, byTopology, changesAddresses, findNode, logsIn, replicasOf, servingPrimaryOf, topologyOf, type ClusterNode, type ClusterShape,
 } from '@holdfast/domain';
+import { namesThat } from '@holdfast/domain/grammar';
 import { findEngine, traitsOf } from '@holdfast/engines/specs';
 import { operation, type InputOf, type RunbookGiven, type RunbookSummary, type StepUndo } from '../../lib/operation.js';
 import { conflict, invalid, notFound } from '../../lib/plan-operation.js';
@@ -215,7 +216,7 @@ const startPrimaryAndReplicas: Start = ({ cluster, input, step }, nodes, undoing
       if (cluster.unconfirmed === true) await engine.confirmByFollowers(primary.id);
       const { leftOut } = await engine.mendReplicas(primary.id, mended.map(({ id }) => id));
       if (cluster.replication === 'sync') await engine.confirmByFollowers(primary.id);
-      return leftOut.length === 0 ? {} : { notice: `${leftOut.join(', ')} is unreachable and was left out. Once its machine is up, repair the cluster.` };
+      return leftOut.length === 0 ? {} : { notice: `${namesThat(leftOut, 'is unreachable and was left out. Once its machine is', 'are unreachable and were left out. Once their machines are')} up, repair the cluster.` };
     },
     ...undoing,
     skippable: true,

@@ -2,6 +2,7 @@ import {
   byTopology, hasShardOnEachNode, MEMBERS_MIN, replicasOf, servingPrimaryOf, shardPrimariesOf, SHARDS_MIN, SYNC_REPLICAS_REQUIRED, topologyOf, type ClusterNode,
   type Refusal,
 } from '@holdfast/domain';
+import { counted } from '@holdfast/domain/grammar';
 import { traitsOf } from '@holdfast/engines/specs';
 import { operation, type Given, type RunbookGiven, type RunbookSummary } from '../../lib/operation.js';
 import { conflict, invalid, namesOf } from '../../lib/plan-operation.js';
@@ -249,7 +250,7 @@ const removeLostMember = (given: RunbookGiven): RunbookSummary => {
     dataAtRisk: `Unacknowledged transactions that exist only on ${node.name}. The others keep their copies.`,
     warnings: [
       `${node.name} is treated as lost. Make sure that its machine stays powered off: if it comes back, it is no longer a member, and the others reject it only as long as they recognize its address.`,
-      ...(rest.length < MEMBERS_MIN ? [`${rest.length} members are left: losing one more stops the group. Add a node now.`] : evenGroupWarnings(rest.length)),
+      ...(rest.length < MEMBERS_MIN ? [`${counted(rest.length, 'member is', 'members are')} left: losing one more stops the group. Add a node now.`] : evenGroupWarnings(rest.length)),
       SPLIT_GROUP_WARNING,
     ],
     undo: 'Add a node: it gets a new name and a fresh copy.',

@@ -1,4 +1,5 @@
 import { lossOf, replayOf, secondOf, type ClusterShape, type Refusal, type Standby } from '@holdfast/domain';
+import { namesThat } from '@holdfast/domain/grammar';
 import { traitsOf } from '@holdfast/engines/specs';
 import type { TakeOver } from '../../contracts/standby-activities.js';
 import { operation, type InputOf, type RunbookGiven, type StepResult } from '../../lib/operation.js';
@@ -200,7 +201,9 @@ export const attachOthers = ({ cluster, forwardStep }: Given, chosen: Chosen): v
         await record({ type: 'RepairRequested', cause: 'a node does not follow the new primary' });
       if (cluster.standby?.isSync === true && cluster.nodes.length > 1) await engine.confirmByFollowers(nodeId);
       const told = await endpoint.routeEndpoint();
-      return leftOut.length === 0 ? told : { notice: `${leftOut.join(', ')} is unreachable, and is not replicating. A repair will retry.` };
+      return leftOut.length === 0
+        ? told
+        : { notice: `${namesThat(leftOut, 'is unreachable, and is', 'are unreachable, and are')} not replicating. A repair will retry.` };
     },
     // A repair does the same.
     skippable: true,

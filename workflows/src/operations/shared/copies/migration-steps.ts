@@ -1,4 +1,5 @@
 import { nextStepOf, servingPrimaryOf, type ClusterEvent, type ClusterShape, type Migration, type MigrationPhase, type Refusal, type Side } from '@holdfast/domain';
+import { counted } from '@holdfast/domain/grammar';
 import { NOBODY } from '../../../contracts/activity-context.js';
 import type { ClusterFact, RunbookGiven, StepTools, StepUndo } from '../../../lib/operation.js';
 import { conflict } from '../../../lib/plan-operation.js';
@@ -50,7 +51,7 @@ export const unlessEqual = (cluster: ClusterShape, { allowDifferences }: { reado
   const { comparison, interruption } = migrationOf(cluster);
   if (interruption !== undefined) return conflict('migration-interrupted', `The migration into ${cluster.name} was interrupted. ${nextStepOf(cluster)}`);
   if (allowDifferences === true || comparison?.differingTables === 0) return undefined;
-  const found = comparison === undefined ? 'The rows were not compared, or not since replication was interrupted' : `At ${comparison.at}, ${comparison.differingTables} tables differed`;
+  const found = comparison === undefined ? 'The rows were not compared, or not since replication was interrupted' : `At ${comparison.at}, ${counted(comparison.differingTables, 'table')} differed`;
   return conflict('not-compared', `${found}. Run ./holdfast migrations compare ${cluster.name}, or continue with --allow-differences.`);
 };
 
