@@ -4466,6 +4466,10 @@ export interface components {
                 [key: string]: string;
             };
             id: string;
+            /** @description Absent if it has none. */
+            labels?: {
+                [key: string]: string;
+            };
             /** @description Whether the primary serves only while it holds a lease, so that a replica can take over when its machine is unreachable. Present with `autoFailover`. */
             leased?: boolean;
             /** @description PostgreSQL: this and the encoding only if they were chosen at deployment. */
@@ -4731,6 +4735,10 @@ export interface components {
             };
             /** @description Provider ssh: the host of each new node, starting with the primary, then the endpoint’s host. Holdfast chooses the rest. */
             hosts?: string[];
+            /** @description All labels of the cluster. Others are removed. */
+            labels?: {
+                [key: string]: string | number | boolean;
+            };
             /** @description PostgreSQL: C.UTF-8 (the default) sorts by code point; a language such as en-US sorts by its rules. */
             locale?: string;
             /** @description A replica that is further behind leaves the read-only address. */
@@ -6290,6 +6298,10 @@ export interface components {
             /** @enum {string} */
             health?: "healthy" | "degraded" | "unknown";
             id: string;
+            /** @description Absent if it has none. */
+            labels?: {
+                [key: string]: string;
+            };
             /** @enum {string} */
             mode: "single" | "primary-replica" | "multi-primary" | "sharded";
             name: string;
@@ -6824,9 +6836,16 @@ export interface components {
                 encoding: string;
                 /** @description It belongs to the server or to Holdfast, and cannot be changed here. */
                 isProtected: boolean;
+                /**
+                 * @description Only the server or Holdfast uses it. The dashboard hides it at first.
+                 * @enum {boolean}
+                 */
+                isSystem?: true;
                 name: string;
                 /** @description Absent in MySQL and MariaDB. */
                 owner?: string;
+                /** @description Only with `sizes`, and if it was measured in time. An estimate in MySQL and MariaDB. */
+                sizeBytes?: number;
             }[];
             nextCursor?: string;
         };
@@ -12080,6 +12099,10 @@ export interface components {
             diskLimitBytes?: number;
             /** @description After this many failovers within an hour, automatic failover is turned off until a user intervenes. */
             failoversPerHour?: number;
+            /** @description Null removes a label. Other labels are unchanged. Needs the permission `cluster.configure`. */
+            labels?: {
+                [key: string]: string | null;
+            };
             /** @description A replica or member that is further behind is `lagging`, and leaves the read-only address. Needs the permission `cluster.configure`. */
             maxLagMs?: number;
             /** @description Asynchronous clusters, and all of Valkey and Redis: automatic failover skips replicas that are more than this behind the primary’s log of a second earlier. No effect in MySQL and MariaDB, which do not count bytes. */
@@ -12516,6 +12539,11 @@ export interface components {
             items: {
                 /** @description It belongs to the server or to Holdfast, and cannot be changed here. */
                 isProtected: boolean;
+                /**
+                 * @description Only the server or Holdfast uses it. The dashboard hides it at first.
+                 * @enum {boolean}
+                 */
+                isSystem?: true;
                 name: string;
             }[];
             nextCursor?: string;
@@ -13708,6 +13736,8 @@ export interface operations {
                 deleted?: "true" | "false";
                 /** @description Only the clusters with these ids: up to 100, separated by commas. */
                 ids?: string;
+                /** @description Only the clusters with all these labels, such as `env=prod,team=checkout`. */
+                labels?: string;
                 /** @description 1 to 500. Default: 100. */
                 limit?: string;
                 /** @description Waits up to 2 s until the list includes this event; otherwise 503. */
@@ -14826,6 +14856,8 @@ export interface operations {
                 limit?: string;
                 /** @description Only names that contain this text. */
                 search?: string;
+                /** @description Measures the databases too, for at most 2 seconds. */
+                sizes?: "true" | "false";
             };
             header?: never;
             path: {

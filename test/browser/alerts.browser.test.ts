@@ -89,10 +89,10 @@ it('promises no more than the engine keeps, and guards choices that lose data', 
 
   // Somebody else raises the level. The dialog must not offer to lower it again.
   await api.request('PUT', '/clusters/cache/settings', { supportLevel: 3 });
-  await page.getByText('Support level 3').waitFor();
-  await buttonOf(page, 'Change level').click();
-  expect(await dialog.getByLabel('Level 3').isChecked()).toBe(true);
-  await dialog.getByLabel('Level 2').check();
+  await page.getByText('Scheduled backups are kept for 30 days').waitFor();
+  await buttonOf(page, 'Change preset').click();
+  expect(await dialog.getByLabel('30 days').isChecked()).toBe(true);
+  await dialog.getByLabel('14 days').check();
   const [request] = await Promise.all([page.waitForRequest((each) => each.method() === 'PUT'), buttonOf(dialog, 'Save').click()]);
   expect(request.postDataJSON()).toEqual({ supportLevel: 2 });
 

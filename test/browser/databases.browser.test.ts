@@ -10,11 +10,13 @@ const QUERY = { id: '4711-1798368000000000', user: 'app', database: 'app', state
 const ANSWERS: Record<string, unknown> = {
   listDatabases: [
     { name: ODD, owner: 'reports', encoding: 'UTF8', isProtected: false },
-    { name: 'app', owner: 'app', encoding: 'UTF8', isProtected: true },
+    { name: 'app', owner: 'app', encoding: 'UTF8', isProtected: true, sizeBytes: 3 * 1024 ** 3 },
+    { name: 'template1', owner: 'holdfast', encoding: 'UTF8', isProtected: true, sizeBytes: 7e6 },
     { name: 'made\u202eby hand', owner: 'admin', encoding: 'UTF8', isProtected: false },
   ],
   listUsers: [
     { name: 'app', isProtected: true },
+    { name: 'holdfast', isProtected: true },
     { name: 'reports', isProtected: false },
   ],
   listQueries: [{ ...QUERY, text: `select '<i>x</i>' from orders where id in (${'1234, '.repeat(200)}0)` }],
@@ -52,7 +54,12 @@ it('shows names and queries as text, creates and drops a database, shows a passw
   const dialog = page.getByRole('dialog');
   for (const text of [ODD, 'made\\u{202e}by hand', "select '<i>x</i>'", 'where id = $1']) await page.getByText(text).first().waitFor();
   expect(await button(page, 'Drop the database app').count()).toBe(0);
+  await page.getByRole('row', { name: /app.*3 GiB/ }).waitFor();
+  await page.getByLabel('Show 1 system user').waitFor();
+  expect(await page.getByRole('row', { name: /template1|holdfast/ }).count()).toBe(0);
   const faults = await checkScreen(page, 'databases');
+  await page.getByLabel('Show 1 system database').check();
+  await page.getByRole('row', { name: /template1/ }).waitFor();
 
   await button(page, 'Create database').click();
   await dialog.getByRole('textbox', { name: /^Database/ }).fill('orders');

@@ -35,8 +35,8 @@ const deploy = async (name: string): Promise<{ clusterId: string; nodes: { id: s
   const clusterId: string = (await api.post('/clusters', { name, engine: 'postgresql', version: '15', nodes: 3 })).body.operation.cluster.id;
   return { clusterId, ...(await api.facts.deployed(clusterId)) };
 };
-const open = async (name: string): Promise<void> => {
-  page = await browser.open(origin, `/clusters/${name}/maintenance`, api.token);
+const open = async (name: string, tab = 'maintenance'): Promise<void> => {
+  page = await browser.open(origin, `/clusters/${name}/${tab}`, api.token);
   dialog = page.getByRole('dialog');
 };
 const press = (name: string): Promise<void> => button(page, name).click();
@@ -96,6 +96,7 @@ it('sets a window, puts operations into it, and cancels one', async () => {
   await page.getByText('then every 4 weeks').waitFor();
   expect(await checkScreen(page, 'window')).toEqual([]);
   for (const verb of ['Update', 'Resize']) {
+    if (verb === 'Resize') await page.goto('/clusters/later/nodes');
     await press(verb);
     if (verb === 'Resize') await dialog.getByLabel('Node size').selectOption('SMALL-1C-2G');
     await dialog.getByLabel('Start in the next maintenance window').check();
@@ -111,7 +112,7 @@ it('sets a window, puts operations into it, and cancels one', async () => {
 
 it('plans a resize only once a size is chosen', async () => {
   await deploy('small');
-  await open('small');
+  await open('small', 'nodes');
   const asked = watchPlans();
   await press('Resize');
   expect(await checkScreen(page, 'resize')).toEqual([]);
@@ -134,7 +135,7 @@ it('on a cloud, limits the growth of disks and grows them', async () => {
   });
   expect(body).toHaveProperty('operation');
   await carryOut(api, body.operation.id);
-  await open('rented');
+  await open('rented', 'nodes');
   await page.getByText('Disks do not grow automatically.').waitFor();
   await press('Set disk limit');
   await dialog.getByLabel('Largest disk').fill('10');
@@ -154,7 +155,7 @@ it('on a cloud, limits the growth of disks and grows them', async () => {
 
 it('makes a cluster synchronous, and asynchronous again', async () => {
   const { clusterId } = await deploy('safe');
-  await open('safe');
+  await open('safe', 'settings');
   await press('Make synchronous');
   await agree('Make writes need a replica', { kind: 'set-replication', input: { to: 'sync' } });
   await api.facts.succeeded(clusterId, { type: 'ReplicationChanged', data: { clusterId, replication: 'sync' } });
@@ -164,14 +165,14 @@ it('makes a cluster synchronous, and asynchronous again', async () => {
 
 it('clones a cluster for a period, and then keeps the clone', async () => {
   const { clusterId } = await deploy('original');
-  await open('original');
+  await open('original', '');
   await press('Clone');
   await dialog.getByLabel('Name of the new cluster').fill('copy');
   await dialog.getByLabel('Delete it after').fill('2d');
   await agree('It is deleted 48 h after it is ready.', { kind: 'clone-cluster', input: { name: 'copy', source: { clusterId, isPresent: true } } });
   await page.waitForURL(/\/operations\//);
   await carryOut(api, (await lastAccepted(api)).operationId);
-  await page.goto('/clusters/copy/maintenance');
+  await page.goto('/clusters/copy');
   await page.getByText('This clone of original is deleted at').waitFor();
   await press('Change period');
   await save();

@@ -57,3 +57,25 @@ it('finds engines by category and by words, and says what to use for one that ca
   await page.getByText('Use Cassandra (cassandra)').waitFor();
   expect(await checkScreen(page, 'deploy-category')).toEqual([]);
 });
+
+it('orders engines by use, gives each its own icon and its standing, and shows the details of one', async () => {
+  const page = await browser.open(url, '/deploy', api.token);
+  const icons = page.locator('svg[data-engine]');
+  await icons.first().waitFor();
+  const cards = await page.getByRole('button').filter({ has: icons }).allInnerTexts();
+  expect(cards.slice(0, 2)).toEqual([expect.stringMatching(/^PostgreSQL/), expect.stringMatching(/^MySQL\s+Tested/)]);
+  expect(cards.at(-1)).toMatch(/^Hydra[^]*No longer maintained/);
+  expect(cards.filter((text) => !/Tested|[pP]review|No longer maintained/.test(text))).toEqual([]);
+  const drawings = await Promise.all((await icons.locator('path').all()).map((path) => path.getAttribute('d')));
+  expect(new Set(drawings).size).toBe(cards.length);
+  const faults = await checkScreen(page, 'deploy-engines');
+  await button(page, 'Details of PostgreSQL').click();
+  const dialog = page.getByRole('dialog');
+  await dialog.getByText('Restore to a time').waitFor();
+  await dialog.getByLabel('Version').selectOption('14');
+  await dialog.getByText('No longer maintained').waitFor();
+  faults.push(...(await checkScreen(page, 'engine-details')));
+  await button(dialog, 'Select PostgreSQL 14').click();
+  expect(await page.getByLabel('Version of PostgreSQL').inputValue()).toBe('14');
+  expect(faults).toEqual([]);
+});

@@ -97,6 +97,23 @@ it('gives a database to the application by default, and lists by pages', async (
   expect(await names(`databases?search=TENANT&cursor=${first.body['nextCursor'] as unknown as string}`)).toEqual(['tenant_2']);
 });
 
+it('measures databases on request, and marks what only the system uses', async () => {
+  const listed = async (path: string) =>
+    (await stack.api.get(`${AT}/${path}`)).body['items'] as unknown as { name: string; sizeBytes?: number; isSystem?: true }[];
+  const sizeOfApp = async (): Promise<number> => Number((await listed('databases?sizes=true')).find(({ name }) => name === 'app')?.sizeBytes);
+  await holdsSoon(async () => expect(await sizeOfApp()).toBeGreaterThanOrEqual(0), 90_000);
+  const before = await sizeOfApp();
+  await queryAs(stack, app, 'create table measured (id int primary key, filling text)');
+  await queryAs(stack, app, `insert into measured values ${Array.from({ length: 2000 }, (_, id) => `(${id}, repeat('x', 1000))`).join()}`);
+  await queryAs(stack, app, isPostgresql ? 'analyze measured' : 'analyze table measured');
+  await holdsSoon(async () => expect(await sizeOfApp()).toBeGreaterThan(before + 1_000_000), 90_000);
+  await queryAs(stack, app, 'drop table measured');
+  expect((await listed('databases')).filter(({ sizeBytes }) => sizeBytes !== undefined)).toEqual([]);
+  const system = [...(await listed('databases')), ...(await listed('users'))].flatMap(({ name, isSystem }) => (isSystem ? name : []));
+  expect(system).toEqual(expect.arrayContaining([isPostgresql ? 'template1' : 'mysql', expect.stringMatching(/^holdfast/)]));
+  expect(system.filter((name) => /^(?:app|admin|tenant)/.test(name))).toEqual([]);
+});
+
 it('refuses what exists, is unknown, is too long or is protected, and changes nothing', async () => {
   const before = [await names('databases'), await names('users')];
   const system = isPostgresql ? 'template1' : 'mysql';

@@ -100,5 +100,6 @@ export const GATE = {
     'browser/members',
     'browser/findings',
     ...of('browser', 'screens', 'clusters', 'people', 'input', 'databases', 'device-login', 'endpoint', 'export', 'extensions-and-capture', 'migration'),
+    'browser/labels',
   ],
 };

@@ -10,6 +10,7 @@ const EXCEPTIONS: Readonly<Record<string, string>> = {
   'domain/src/grammar/connection-url.ts': 'the schemes of URLs',
   'workflows/src/operations/migration/configure-migration.ts': 'the schemes of URLs',
   'services/dashboard/src/clusters/connect.tsx': 'snippets, by the scheme of the URL',
+  'services/dashboard/src/clusters/engine-icon.tsx': 'a drawing for each engine',
   'services/cli/src/database/mysql-dump.ts': 'corrects what mysqldump writes',
   'services/cli/src/demo/demo.ts': 'the engine of the demo',
   'workflows/src/operations/clusters/deploy-cluster.ts': 'an example in the help',

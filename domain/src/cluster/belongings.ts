@@ -2,6 +2,7 @@
 // Engines describe what is inside their servers in `traits.contents`.
 import { ALWAYS_KEPT, inCopies, inNewClusters, type Belonging, type Fate, type Transfer } from '../catalogue/belonging.js';
 import type { EngineSpec } from '../catalogue/engine-traits.js';
+import { showLabels } from '../host/host-place.js';
 import type { Refusal } from '../kernel/decision.js';
 import type { ServerBackup } from '../ports/backups.js';
 import { scheduleOf, waitingOf, type ClusterSchedule } from '../schedule/schedule.state.js';
@@ -49,6 +50,12 @@ export const SETTING_BELONGINGS = {
   maxLagMs: ALWAYS_KEPT,
   diskLimitBytes: ALWAYS_KEPT,
   alternativeNames: ALWAYS_KEPT,
+  labels: {
+    ...ALWAYS_KEPT,
+    isIn: ({ labels }) => showLabels({ ...labels }) !== '',
+    // Whatever selects `env=prod` must not find a copy.
+    ...inCopies(left(({ labels }) => `It does not get the source’s labels (${showLabels({ ...labels })}).`)),
+  },
   terminationProtection: {
     ...ALWAYS_KEPT,
     isIn: ({ terminationProtection }) => terminationProtection,

@@ -163,6 +163,8 @@ export interface ClusterSettings {
   readonly diskLimitBytes?: number;
   /** Additional DNS names and addresses for the certificates. When they change, the watcher renews the certificates. */
   readonly alternativeNames?: readonly string[];
+  /** For users to find and group clusters. Holdfast gives them no meaning. */
+  readonly labels?: Readonly<Record<string, string>>;
 }
 
 /** Who has changed something, when, and why. */

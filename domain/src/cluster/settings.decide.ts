@@ -1,4 +1,5 @@
 import { isCloudProvider } from '../catalogue/providers.js';
+import { labelFaults, showLabels } from '../host/host-place.js';
 import { accept, refuse, type Decision } from '../kernel/decision.js';
 import { refuseDiskLimit } from '../resize/automatic-growth.js';
 import { alternativeNamesFault } from './certificates.js';
@@ -38,7 +39,7 @@ const MONTH_MS = 30 * 24 * 60 * 60_000;
 export const decideSettings = (cluster: Cluster, settings: SettingsChange, now?: Date): Decision<ClusterEvent> => {
   if (cluster.status === 'absent') return refuse('not-found', 'unknown-cluster', 'There is no such cluster.');
   if (cluster.status === 'deleted') return refuse('conflict', 'cluster-deleted', `Cluster ${cluster.name} is deleted.`);
-  const changes = Object.fromEntries(Object.entries(settings).filter(([name, value]) => value !== undefined && JSON.stringify(cluster[name as keyof ClusterSettings] ?? []) !== JSON.stringify(value))) as Partial<ClusterSettings>;
+  const changes = Object.fromEntries(Object.entries(settings).filter(([name, value]) => value !== undefined && differs(cluster, name as keyof ClusterSettings, settings))) as Partial<ClusterSettings>;
   const { autoFailover, maxLossBytes, failoversPerHour } = settings;
   if ((autoFailover ?? maxLossBytes ?? failoversPerHour) !== undefined && !hasManagedFailover(cluster)) {
     if (cluster.standby !== undefined) return refuse('conflict', 'no-failover-here', `Cluster ${cluster.name} is a standby, and has no failover.`);
@@ -63,10 +64,16 @@ export const decideSettings = (cluster: Cluster, settings: SettingsChange, now?:
   if (levelChanged && !(Number(now) >= Date.parse(levelChanged.at) + MONTH_MS)) {
     return refuse('conflict', 'changed-this-month', `The support level can be changed once a month, next at ${new Date(Date.parse(levelChanged.at) + MONTH_MS).toISOString()}.`);
   }
-  const fault = alternativeNamesFault(settings.alternativeNames ?? []);
+  const fault = alternativeNamesFault(settings.alternativeNames ?? []) ?? labelFaults('labels', settings.labels ?? {})[0];
   if (fault !== undefined) return refuse('invalid', fault.code, fault.detail, { errors: [fault] });
   return Object.keys(changes).length === 0 ? accept() : accept<ClusterEvent>({ type: 'SettingsChanged', data: { clusterId: cluster.id, ...changes } });
 };
+
+/** Labels have no order: the event store may return them in another. */
+const differs = (cluster: ExistingCluster, name: keyof ClusterSettings, settings: SettingsChange): boolean =>
+  name === 'labels'
+    ? showLabels({ ...cluster.labels }) !== showLabels({ ...settings.labels })
+    : JSON.stringify(cluster[name] ?? []) !== JSON.stringify(settings[name]);
 
 /** Longer maintenance must be renewed, so that a cluster is not left without automatic recovery by mistake. */
 export const MAINTENANCE_MS_MAX = 7 * 24 * 60 * 60_000;

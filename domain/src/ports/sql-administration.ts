@@ -9,13 +9,19 @@ export interface NamePage {
   /** Only names that contain this text, in any case. */
   readonly search?: string | undefined;
   readonly limit: number;
+  /** Databases: measures them too, for at most SIZES_MS. */
+  readonly withSizes?: boolean | undefined;
 }
+
+export const SIZES_MS = 2_000;
 
 export interface SqlDatabase {
   readonly name: string;
   /** Absent where databases have no owners. */
   readonly owner?: string;
   readonly encoding: string;
+  /** Only if it was asked for, and measured in time. */
+  readonly sizeBytes?: number;
   /** It belongs to the server or to Holdfast, and cannot be dropped. */
   readonly isProtected: boolean;
 }

@@ -66,7 +66,8 @@ const OF_CLUSTERS: Sentences = {
   ClusterStarted: (_, { cluster }) => `Cluster ${cluster} was started`,
   ClusterDiscarded: (_, { cluster }) => `The deployment of ${cluster} was undone`,
   ClusterDeleted: ({ released }, { cluster }) => `Cluster ${cluster} was ${released ? 'released to its owner' : 'deleted'}`,
-  SettingsChanged: (data, { cluster }) => `Settings of ${cluster} were changed (${members(data)})`,
+  SettingsChanged: ({ labels, ...data }, { cluster }) =>
+    `Settings of ${cluster} were changed (${members({ ...data, ...(labels && { labels: Object.entries(labels).map((pair) => pair.join('=')).sort() }) })})`,
   ClusterResized: ({ plan, machine }, { cluster }) => `${cluster} was resized to ${machine?.size ?? plan}`,
   NodeResized: ({ nodeId, cloud }, { of }) => `${of(nodeId)} has the size ${cloud.size} and a disk of ${Math.round(cloud.diskBytes / 2 ** 30)} GiB`,
   NodeSuperseded: ({ nodeId, supersededBy }, { of }) => `${of(supersededBy)} was added to replace ${of(nodeId)}`,

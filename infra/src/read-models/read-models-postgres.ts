@@ -41,6 +41,7 @@ export interface ClusterRow {
   plan: string;
   standby?: StandbyStatus | undefined;
   standbys?: { id: string; name: string }[] | undefined;
+  labels?: Record<string, string> | undefined;
   terminationProtection: boolean;
   nodeCount: number;
   nodes: (Pick<ClusterNode, 'name' | 'role' | 'address'> & { condition?: NodeCondition | undefined })[];
@@ -138,15 +139,15 @@ export class PostgresReadModels {
     return rows[0]?.position ?? '';
   }
 
-  /** By name; deleted ones only when asked for. */
-  async clusters(filter: PageRequest & InProject & { readonly ids?: readonly string[] | undefined; readonly status?: string; readonly deleted: boolean }): Promise<Page<ClusterRow>> {
+  /** By name; deleted ones only when asked for. A cluster must have all `labels`. */
+  async clusters(filter: PageRequest & InProject & Pick<ClusterRow, 'labels'> & { readonly ids?: readonly string[] | undefined; readonly status?: string; readonly deleted: boolean }): Promise<Page<ClusterRow>> {
     const [name = '', id = ''] = filter.cursor === undefined ? [] : decodeCursor(filter.cursor, 2);
     const { rows } = await this.pool.query<{ state: ExistingCluster; requested_at: Date; changed_at: Date }>(
       `select state, requested_at, changed_at from ${LIVE_SCHEMA}.clusters
        where (name, id) > ($1, $2) and ($3::text is null or status = $3) and ($4 or status <> 'deleted') and ($6::text is null or ${PROJECT_OF_CLUSTER} = $6)
-         and ($7::text[] is null or id = any($7))
+         and ($7::text[] is null or id = any($7)) and ($8::jsonb is null or state -> 'labels' @> $8)
        order by name, id limit $5`,
-      [name, id, filter.status ?? null, filter.deleted || filter.status === 'deleted', filter.limit + 1, filter.project ?? null, filter.ids ?? null],
+      [name, id, filter.status ?? null, filter.deleted || filter.status === 'deleted', filter.limit + 1, filter.project ?? null, filter.ids ?? null, filter.labels ?? null],
     );
     const readings = await this.readings.of(rows.map(({ state }) => state.id));
     return pageOf(
@@ -202,6 +203,7 @@ const clusterRow = (state: ExistingCluster, readings: ClusterReadings, requested
   provider: state.provider,
   region: state.region,
   plan: state.plan,
+  ...(Object.keys({ ...state.labels }).length > 0 && { labels: state.labels }),
   terminationProtection: state.terminationProtection,
   standby: standbyStatusOf(state, readings, new Date()),
   standbys: state.standby ? undefined : state.standbys?.map(({ id, name }) => ({ id, name })),

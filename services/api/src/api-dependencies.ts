@@ -129,7 +129,7 @@ export interface ReadModels {
   checksOf(clusterId: string): Promise<CheckReport[]>;
   /** By the id of each of the project's clusters whose health is not plain and old: a text that changes with it. */
   healthDigests(project: string): Promise<ReadonlyMap<string, string>>;
-  clusters(filter: ListRequest & { readonly ids?: readonly string[] | undefined; readonly status?: string; readonly deleted: boolean }): Promise<Page<ClusterRow>>;
+  clusters(filter: ListRequest & Pick<ClusterRow, 'labels'> & { readonly ids?: readonly string[] | undefined; readonly status?: string; readonly deleted: boolean }): Promise<Page<ClusterRow>>;
   operations(filter: ListRequest & { readonly cluster?: string; readonly state?: string; readonly stuck?: boolean }): Promise<Page<OperationRow>>;
   /** Id of the cluster to which the node belongs, by the node's id or name; the newest if a name was used twice. */
   clusterOfNode(idOrName: string, project: string): Promise<string | undefined>;

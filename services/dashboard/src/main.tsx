@@ -8,7 +8,6 @@ import { createRootRoute, createRoute, createRouter, lazyRouteComponent, RouterP
 import type { ReactNode } from 'react';
 import { createRoot } from 'react-dom/client';
 import { queryClient } from './api/live.js';
-import { ClusterFrame } from './clusters/cluster-frame.js';
 import { Empty, Link, Problem } from './parts/page.js';
 import { CLUSTER_TABS, PAGES, type Screen } from './routes.js';
 import { Shell } from './shell/shell.js';
@@ -59,9 +58,15 @@ const variables: CSSVariablesResolver = ({ colors }) => ({
 
 const NotFound = (): ReactNode => <Empty title="There is no such page." action={<Link to="/">Go to the clusters</Link>} />;
 
-const componentOf = ({ load }: Screen) => lazyRouteComponent(async () => ({ default: await load() }));
+const componentOf = ({ load }: Pick<Screen, 'load'>) => lazyRouteComponent(async () => ({ default: await load() }));
 const root = createRootRoute({ component: () => <Shell pages={PAGES} /> });
-const cluster = createRoute({ getParentRoute: () => root, path: '/clusters/$cluster', component: () => <ClusterFrame tabs={CLUSTER_TABS} /> });
+const frame: Pick<Screen, 'load'> = {
+  load: async () => {
+    const { ClusterFrame } = await import('./clusters/cluster-frame.js');
+    return () => <ClusterFrame tabs={CLUSTER_TABS} />;
+  },
+};
+const cluster = createRoute({ getParentRoute: () => root, path: '/clusters/$cluster', component: componentOf(frame) });
 const router = createRouter({
   routeTree: root.addChildren([
     ...PAGES.map((page) => createRoute({ getParentRoute: () => root, path: page.path, component: componentOf(page) })),

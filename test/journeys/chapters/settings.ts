@@ -107,6 +107,9 @@ export const SETTINGS: readonly Chapter[] = [
       const network = '203.0.113.0/24';
       await life.compare(await life.operator.run('restrict-access', { add: [network], allowLockout: true }), [/^cluster\/allowlist$/, /allow|admit/i]);
       expect((await life.operator.get('/allowlist')).allow).toContain(network);
+      await life.operator.send('PUT', '/settings', { labels: { env: 'journey' } });
+      expect((await life.operator.get('/document')).document.labels).toEqual({ env: 'journey' });
+      expect(await life.operator.send('PUT', '/settings', { labels: { env: null } })).not.toHaveProperty('labels');
       if (isOfPeers(life.journey) && !(await subjectOf(life.journey.engine)).encrypts) return;
       const issued = async () => (await life.cluster()).nodes.map(({ certificate }) => Date.parse(certificate!.issuedAt));
       const before = await issued();

@@ -8,6 +8,7 @@ import { REPLICA_PREFIX } from '../layout.js';
 import { errorCode, messageOf, withSession, type Session } from '../session.js';
 import { killConnection, listConnections } from '../state.js';
 import { mysqlQueries, REPORT } from './queries.js';
+import { withSizes } from './sizes.js';
 
 const DATABASE_CHARACTERS_MAX = 64;
 const USER_CHARACTERS_MAX: Readonly<Record<Dialect['software'], number>> = { mariadb: 80, mysql: 32 };
@@ -35,7 +36,8 @@ export const mysqlSqlAdministration = (dialect: Dialect): SqlAdministration => (
   databases: async (server, superuser, page) => {
     const sql = `SELECT SCHEMA_NAME AS name, DEFAULT_CHARACTER_SET_NAME AS encoding FROM information_schema.SCHEMATA WHERE ${onPage('SCHEMA_NAME', page)}`;
     const rows = await withSession(dialect, server, superuser, (session) => session.query(sql), REPORT);
-    return rows.map((row) => ({ name: row['name'] ?? '', encoding: row['encoding'] ?? '', isProtected: isOwnDatabase(row['name'] ?? '') }));
+    const databases = rows.map((row) => ({ name: row['name'] ?? '', encoding: row['encoding'] ?? '', isProtected: isOwnDatabase(row['name'] ?? '') }));
+    return page.withSizes ? withSession(dialect, server, superuser, (session) => withSizes(session, databases), REPORT) : databases;
   },
   users: async (server, superuser, page) => {
     const sql = `SELECT User AS name, Super_priv AS privileged FROM mysql.user WHERE Host = '%' AND ${onPage('User', page)}`;

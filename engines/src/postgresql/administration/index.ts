@@ -3,6 +3,7 @@ import { SQL_REFUSALS } from '../../kit/sql-refusals.js';
 import { errorCode, quoteIdentifier, quoteLiteral, withSession, type Session, type Value } from '../sql.js';
 import { scramVerifier, verifierMatches } from '../users.js';
 import { POSTGRESQL_QUERIES, withReportSession } from './queries.js';
+import { withSizes } from './sizes.js';
 
 /** The server would cut a longer name, and so act on another object. */
 const NAME_BYTES_MAX = 63;
@@ -28,7 +29,8 @@ export const POSTGRESQL_ADMINISTRATION: SqlAdministration = {
         `select datname as name, pg_get_userbyid(datdba) as owner, pg_encoding_to_char(encoding) as encoding from pg_database where ${onPage('datname')}`,
         valuesOf(page),
       );
-      return rows.map((row) => ({ ...row, isProtected: isOwnDatabase(row.name) }));
+      const databases = rows.map((row) => ({ ...row, isProtected: isOwnDatabase(row.name) }));
+      return page.withSizes ? withSizes(session, databases) : databases;
     }),
   users: (server, superuser, page) =>
     withReportSession(server, superuser, async (session) => {

@@ -210,6 +210,7 @@ export const SETTINGS = {
   maxLagMs: 'cluster.configure',
   diskLimitBytes: 'cluster.resize',
   alternativeNames: 'cluster.certify',
+  labels: 'cluster.configure',
 } as const satisfies Readonly<Record<keyof ClusterSettings, string>>;
 
 const TABLE: ReadonlyMap<string, string> = new Map([...Object.entries(PERMISSIONS), ...OPERATIONS.map(({ route, permission }): [string, string] => [route, permission])]);

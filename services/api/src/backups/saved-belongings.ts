@@ -1,6 +1,7 @@
 import {
   AUTO_UPDATES,
   FAILOVERS_PER_HOUR_MAX,
+  labelFaults,
   MAX_LAG_RANGE_MS,
   REBOOT_WEEKS_MAX,
   WINDOW_LENGTH_MS,
@@ -23,6 +24,7 @@ const settings = z.object({
   maxLagMs: z.int().min(MAX_LAG_RANGE_MS.min).max(MAX_LAG_RANGE_MS.max),
   diskLimitBytes: amount,
   alternativeNames: z.array(text),
+  labels: z.record(text, text).refine((labels) => labelFaults('labels', labels).length === 0),
 } satisfies Record<keyof ClusterSettings, z.ZodType>);
 
 const publication = z.object({ database: text, name: text });

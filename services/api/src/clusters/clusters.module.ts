@@ -2,7 +2,7 @@ import {
   CLUSTER_STATUS_WORDS, CLUSTER_STREAM_PREFIX, clusterStream, decideMaintenance, decideSettings, FAILOVERS_PER_HOUR_MAX, findNode, MAINTENANCE_MS_MAX,
   VersionConflict, type ClusterEvent, type Decision, type EventStore, type ExistingCluster, type MaintenanceOrder, type Position, type RecordedFact,
   clusterNameOfNode, MAX_LAG_RANGE_MS, type SettingsChange, EMPTY_JOURNAL, evolveJournal, howToResolve, operationStream, type OperationEvent,
-  allNodesOf, dedicatedEndpointOf, readBackups, violationsOfChange,
+  allNodesOf, changedPlace, labelFaults, dedicatedEndpointOf, readBackups, violationsOfChange,
 } from '@holdfast/domain';
 import { inNetworks } from '@holdfast/infra/networks';
 import { Body, Controller, Get, Inject, Injectable, Module, Param, Put, Query } from '@nestjs/common';
@@ -34,6 +34,7 @@ export interface ClusterFilter {
   readonly cursor?: string | undefined;
   readonly minPosition?: string | undefined;
   readonly ids?: readonly string[] | undefined;
+  readonly labels?: Record<string, string> | undefined;
   readonly status?: string | undefined;
   readonly deleted?: boolean | undefined;
 }
@@ -58,7 +59,7 @@ class ClustersService {
 
   async list({ project }: InProject, filter: ClusterFilter): Promise<Page<ClusterRow>> {
     await waitFor(this.readModels, filter.minPosition, 'clusters');
-    return this.readModels.clusters({ ...pageOf(filter), project, ids: filter.ids, status: filter.status, deleted: filter.deleted ?? filter.status === 'deleted' });
+    return this.readModels.clusters({ ...pageOf(filter), project, ids: filter.ids, labels: filter.labels, status: filter.status, deleted: filter.deleted ?? filter.status === 'deleted' });
   }
 
   /** The cluster as its facts say, now or at an instant; with the health of its nodes now. Throws 404. */
@@ -103,7 +104,7 @@ class ClustersService {
     return stuck === undefined ? view : { ...view, health: { ...health, advice: howToResolve(operation.kind, operation.id).advice } };
   }
 
-  async changeSettings(context: RequestContext, cluster: string, { reason, ...settings }: SettingsChange & { readonly reason?: string | undefined }): Promise<ClusterView> {
+  async changeSettings(context: RequestContext, cluster: string, { reason, ...settings }: z.infer<typeof settingsBody>): Promise<ClusterView> {
     const permissions = [...Object.entries(SETTINGS), ['replaceAfterMs', 'node.add'] as const]
       .filter(([name]) => settings[name as keyof SettingsChange] !== undefined)
       .map(([, permission]) => permission);
@@ -115,7 +116,8 @@ class ClustersService {
       await requirePolicies(this.store, context.project, violationsOfChange(before, after, 'supportLevel'));
     }
     return this.change(context, cluster, reason, async (state) => {
-      const decision = decideSettings(state, settings, new Date());
+      const labels = settings.labels && { ...changedPlace(state, { labels: settings.labels }).labels };
+      const decision = decideSettings(state, { ...settings, labels }, new Date());
       const { clusterId: _, ...input } = (decision.accepted && decision.events[0]?.data) || { clusterId: state.id };
       // Protection against deletion never waits.
       if (Object.entries<unknown>(input).some(([name, value]) => name !== 'terminationProtection' || value !== true)) {
@@ -193,9 +195,17 @@ class ClustersService {
 }
 
 const atQuery = z.strictObject({ at: instant.optional().meta({ description: 'The cluster as it was then.' }) });
+const labelList = commaList.transform((pairs, context) => {
+  const entries = pairs.map((pair) => [pair.replace(/=.*/s, ''), pair.replace(/^[^=]*=?/, '')] as const);
+  const labels = Object.fromEntries(entries);
+  for (const { detail } of labelFaults('labels', labels)) context.addIssue(detail);
+  if (entries.some(([name, value]) => labels[name] !== value)) context.addIssue('A cluster has only one value for each label. Name each label once.');
+  return labels;
+});
 const listQuery = z.strictObject({
   ...pageFields,
   ids: commaList.optional().meta({ description: 'Only the clusters with these ids: up to 100, separated by commas.' }),
+  labels: labelList.optional().meta({ description: 'Only the clusters with all these labels, such as `env=prod,team=checkout`.' }),
   status: z.enum(CLUSTER_STATUS_WORDS).optional(),
   deleted: flag.optional().meta({ description: 'Includes deleted clusters.' }),
 });
@@ -227,6 +237,9 @@ const settingsBody = z
       description: 'Clouds: each node’s disk grows automatically up to this size; 0: never. Needs the permission `cluster.resize`.',
     }),
     alternativeNames: asList(z.array(z.string().max(255)).max(100)).optional().meta({ description: 'All DNS names and addresses that clients use, besides those of the machines. Certificates that lack one are renewed automatically. Needs the permission `cluster.certify`.' }),
+    labels: z.record(z.string().max(200), z.string().max(200).nullable()).optional().meta({
+      description: 'Null removes a label. Other labels are unchanged. Needs the permission `cluster.configure`.',
+    }),
     reason,
   })
   .meta({ id: 'SettingsBody', description: 'Omitted settings are unchanged.' });

@@ -208,6 +208,7 @@ export const clusterDocument = fieldsOf(
     endpoint: wordOf(['nodes', 'machine']).meta({ description: 'Where the proxy runs.' }),
     addressOn: wordOf(['primary', 'replica']).meta({ description: 'Whether an endpoint on nodes follows the primary, or stays in a switchover.' }),
     ...ofDeployment('address', 'dnsName', 'hosts', 'zones', 'bucket', 'bucketEndpoint', 'bucketRegion', 'bucketKeyId', 'locale', 'encoding'),
+    labels: pairs(scalar.transform(String), 100).meta({ description: 'All labels of the cluster. Others are removed.' }),
     hostLabels: pairs(scalar.transform(String), 100).meta({ description: 'Provider ssh: labels that the hosts must have.' }),
     priorities: pairs(z.enum(['preferred', 'normal', 'never']), 100).meta({ description: 'By node name. Nodes that are not listed are left alone.' }),
     bucketSecret: secretSource,

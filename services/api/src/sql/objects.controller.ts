@@ -12,9 +12,10 @@ import { Controller, Get, Inject, Param, Query } from '@nestjs/common';
 import { ApiTags } from '@nestjs/swagger';
 import { z } from 'zod';
 import { EVENT_STORE, SECRETS } from '../api-dependencies.js';
-import { Answers, Context, factOf, listOf, pageFields, pageOf, type RequestContext } from '../http/requests.js';
+import { Answers, Context, factOf, flag, listOf, pageFields, pageOf, type RequestContext } from '../http/requests.js';
 import { notFound } from '../problems/problem.js';
 import { SqlNodes } from './sql-nodes.js';
+import { isSystem, markDatabase, markUser } from './system-objects.js';
 
 const sqlName = z
   .string()
@@ -25,12 +26,14 @@ const pageQuery = z.strictObject({
   cursor: pageFields.cursor,
   search: sqlName.optional().meta({ description: 'Only names that contain this text.' }),
 });
+const databasesQuery = pageQuery.extend({ sizes: flag.optional().meta({ description: 'Measures the databases too, for at most 2 seconds.' }) });
 const userQuery = z.strictObject({ user: sqlName });
 
 const isProtected = z.boolean().meta({ description: 'It belongs to the server or to Holdfast, and cannot be changed here.' });
 const owner = z.string().optional().meta({ description: 'Absent in MySQL and MariaDB.' });
-const databasesView = listOf('DatabaseList', z.object({ name: z.string(), owner, encoding: z.string(), isProtected }));
-const usersView = listOf('UserList', z.object({ name: z.string(), isProtected }));
+const sizeBytes = z.number().optional().meta({ description: 'Only with `sizes`, and if it was measured in time. An estimate in MySQL and MariaDB.' });
+const databasesView = listOf('DatabaseList', z.object({ name: z.string(), owner, encoding: z.string(), sizeBytes, isProtected, isSystem }));
+const usersView = listOf('UserList', z.object({ name: z.string(), isProtected, isSystem }));
 const passwordView = z.object({ user: z.string(), password: z.string() }).meta({ id: 'UserPassword' });
 
 @ApiTags('databases')
@@ -47,10 +50,10 @@ export class SqlObjectsController {
   async databases(
     @Context() context: RequestContext,
     @Param('cluster') name: string,
-    @Query({ schema: pageQuery }) query: z.output<typeof pageQuery>,
+    @Query({ schema: databasesQuery }) { sizes: withSizes, ...query }: z.output<typeof databasesQuery>,
   ): Promise<z.infer<typeof databasesView>> {
     const cluster = await this.nodes.cluster(context, name);
-    return paged(query, async (page) => (await this.nodes.askWriter(cluster, 'listDatabases', { page }))[0]);
+    return paged(query, async (page) => (await this.nodes.askWriter(cluster, 'listDatabases', { page: { ...page, withSizes } }))[0].map(markDatabase));
   }
 
   @Get('users')
@@ -61,7 +64,7 @@ export class SqlObjectsController {
     @Query({ schema: pageQuery }) query: z.output<typeof pageQuery>,
   ): Promise<z.infer<typeof usersView>> {
     const cluster = await this.nodes.cluster(context, name);
-    return paged(query, async (page) => (await this.nodes.askWriter(cluster, 'listUsers', { page }))[0]);
+    return paged(query, async (page) => (await this.nodes.askWriter(cluster, 'listUsers', { page }))[0].map(markUser));
   }
 
   @Get('users/password')

@@ -111,6 +111,7 @@ export const clusterView = z
     private: z.literal(true).optional().meta({ description: 'Clients connect only in the cloud’s private network, and all addresses shown are private.' }),
     cost: costView.optional(),
     plan: z.string(),
+    labels: z.record(z.string(), z.string()).optional().meta({ description: 'Absent if it has none.' }),
     hostLabels: z.record(z.string(), z.string()).optional().meta({ description: 'The labels that the hosts of new nodes must have.' }),
     zones: z.int().optional().meta({ description: 'The minimum number of zones that its nodes must span.' }),
     supportLevel: z.int(),
@@ -166,7 +167,7 @@ export type ClusterView = z.infer<typeof clusterView>;
 
 /** A cluster in a list. */
 export const clusterRow = clusterView
-  .pick({ id: true, name: true, status: true, engine: true, version: true, mode: true, replication: true, provider: true, region: true, plan: true, terminationProtection: true })
+  .pick({ id: true, name: true, status: true, engine: true, version: true, mode: true, replication: true, provider: true, region: true, plan: true, labels: true, terminationProtection: true })
   .extend({ health: z.enum(['healthy', 'degraded', 'unknown']).optional(), nodeCount: z.int(), operationId: z.string().optional(), requestedAt: z.iso.datetime(), changedAt: z.iso.datetime() })
   .extend({
     evidence,
@@ -205,6 +206,7 @@ export const viewCluster = (history: ExistingHistory, seen?: ClusterReadings, no
     region: cluster.region,
     ...(cluster.cloud && { cloudAccountId: cluster.cloudAccountId, cost: costOfCluster(cluster), private: cluster.private }),
     plan: cluster.plan,
+    ...(Object.keys({ ...cluster.labels }).length > 0 && { labels: cluster.labels }),
     ...(cluster.hostLabels && { hostLabels: cluster.hostLabels }),
     ...(cluster.zones !== undefined && { zones: cluster.zones }),
     supportLevel: cluster.supportLevel,

@@ -3,6 +3,7 @@ import { Option, type Command } from 'commander';
 import { bytesOf, numberOf, pastTime } from '../client/arguments.js';
 import { HoldfastApi, listOptions, pageQuery, type ClusterView, type ListOptions, type NodeView } from '../client/holdfast-api.js';
 import type { CliContext } from '../context.js';
+import { showLabels } from '../hosts/set-host.js';
 import { addLeaf, reasonOption, type Leaf, type Running } from '../leaf.js';
 import { showLogs, showMetrics } from '../nodes/index.js';
 import { addWithOperations } from '../operations/add-with-operations.js';
@@ -17,6 +18,7 @@ import { exportClusters, showSchema } from './export.js';
 import { addExtensionCommands } from './extensions.js';
 import { showFailoverReport } from './failover-report.js';
 import { listFindings } from './findings.js';
+import { labelCluster, labelFilter } from './labels.js';
 import { showTuning } from './tuning.js';
 import { updateLines } from './update-lines.js';
 import { showRehearsal } from './rehearsal.js';
@@ -37,19 +39,19 @@ export const addClusterCommands = (program: Command, running: Running, verb?: st
   addLeaf(noun, running, listFindings);
   return addWithOperations(noun, running, verb, [
     exportClusters, showSchema, listClusters, showCluster, showCredentials('connect <cluster>', 'clusters connect'), supportLevel, protectCluster,
-    autoFailover, autoReplace, maxLag, autoGrow, showFailoverReport, alternativeNames, maintainCluster,
+    autoFailover, autoReplace, maxLag, autoGrow, showFailoverReport, alternativeNames, labelCluster, maintainCluster,
   ]);
 };
 
-const listClusters: Leaf<ListOptions & { status?: string; deleted?: boolean }> = {
+const listClusters: Leaf<ListOptions & { status?: string; deleted?: boolean; label?: Record<string, string> }> = {
   usage: 'list',
   summary: 'List clusters',
-  examples: ['./holdfast clusters list', './holdfast clusters list --status changing', './holdfast clusters list --json'],
-  options: [new Option('--status <status>', 'only those in this state'), new Option('--deleted', 'include deleted clusters'), ...listOptions()],
+  examples: ['./holdfast clusters list', './holdfast clusters list --status changing', './holdfast clusters list --label env=prod --json'],
+  options: [new Option('--status <status>', 'only those in this state'), new Option('--deleted', 'include deleted clusters'), labelFilter(), ...listOptions()],
   run: async (context, _args, options) => {
     const api = new HoldfastApi(context);
     const query = { ...pageQuery(options), ...(options.status === undefined ? {} : { status: options.status }), ...(options.deleted === true ? { deleted: 'true' } : {}) };
-    const page = await api.GET('/v1/clusters', { params: { query: query as never } });
+    const page = await api.GET('/v1/clusters', { params: { query: { ...query, labels: options.label && showLabels(options.label) } as never } });
     context.rows(
       page.items,
       [
@@ -63,9 +65,11 @@ const listClusters: Leaf<ListOptions & { status?: string; deleted?: boolean }> =
         { header: 'changed', cell: (row) => showTime(row.changedAt, context.atTerminal) },
         { header: 'health', cell: (row) => row.health, paint: (text, row) => paintHealth(context, row.health ?? '', text) },
         ...(page.items.some(siteText) ? [{ header: 'sites', cell: siteText }] : []),
+        // Programs count the columns, and get labels with --json.
+        ...(context.atTerminal && page.items.some(({ labels }) => labels) ? [{ header: 'labels', cell: (row: (typeof page.items)[number]) => showLabels(row.labels) }] : []),
       ],
       page,
-      options.status === undefined ? 'There are no clusters. To deploy one: ./holdfast clusters deploy --help' : 'No clusters are in this state.',
+      (options.status ?? options.label) === undefined ? 'There are no clusters. To deploy one: ./holdfast clusters deploy --help' : 'No cluster matches.',
     );
   },
 };
@@ -178,6 +182,7 @@ export const renderCluster = async (cluster: ClusterView, context: CliContext, a
   const lines = [
     ...(at === undefined ? [] : [`State at ${at}`]),
     `Cluster       ${cluster.name} (${cluster.id})`,
+    ...(cluster.labels === undefined ? [] : [`Labels        ${showLabels(cluster.labels)}`]),
     `Engine        ${cluster.engine} ${cluster.version}, ${cluster.mode}${peers === undefined ? `, ${cluster.replication}` : ''}`,
     ...(peers?.report === undefined ? [] : [`Engine state  ${peers.report}`]),
     ...(peers === undefined ? [] : [`Safe writes   ${peers.safeWrites}`]),

@@ -5,7 +5,7 @@ import { malformed } from '../problem.js';
 
 type Labels = Readonly<Record<string, string>>;
 
-const addLabel = (text: string, before: Labels = {}): Labels => {
+export const addLabel = (text: string, before: Labels = {}): Labels => {
   const [, name, value] = /^([^=]+)=(.+)$/.exec(text) ?? [];
   if (name === undefined || value === undefined) throw new InvalidArgumentError('Expected NAME=VALUE, such as disk=nvme.');
   return { ...before, [name]: value };

@@ -2,6 +2,7 @@ import { Option, type Command } from 'commander';
 import { HoldfastApi } from '../client/holdfast-api.js';
 import type { Leaf, Running } from '../leaf.js';
 import { addWithOperations } from '../operations/add-with-operations.js';
+import { showBytes } from '../output/format.js';
 
 interface PageOptions {
   readonly search?: string;
@@ -15,13 +16,16 @@ const pageOptions = (): Option[] => [
   new Option('--cursor <cursor>', 'continue a list that was cut off'),
 ];
 
-const listDatabases: Leaf<PageOptions> = {
+const listDatabases: Leaf<PageOptions & { readonly sizes?: true }> = {
   usage: 'list <cluster>',
   summary: 'List the databases of a cluster',
-  examples: ['./holdfast databases list shop', './holdfast databases list shop --search tenant --json'],
-  options: pageOptions(),
-  run: async (context, [cluster = ''], { search, limit, cursor }) => {
-    const answer = await new HoldfastApi(context).GET('/v1/clusters/{cluster}/databases', { params: { path: { cluster }, query: { search, limit, cursor } } });
+  examples: ['./holdfast databases list shop', './holdfast databases list shop --search tenant --sizes --json'],
+  options: [new Option('--sizes', 'measure them too, for at most 2 seconds'), ...pageOptions()],
+  run: async (context, [cluster = ''], { search, limit, cursor, sizes }) => {
+    const query = { search, limit, cursor, sizes: sizes && ('true' as const) };
+    const answer = await new HoldfastApi(context).GET('/v1/clusters/{cluster}/databases', { params: { path: { cluster }, query } });
+    const sizeOf = ({ sizeBytes }: (typeof answer.items)[number]): string | number | undefined =>
+      context.atTerminal && sizeBytes !== undefined ? showBytes(sizeBytes) : sizeBytes;
     context.rows(
       answer.items,
       [
@@ -29,6 +33,7 @@ const listDatabases: Leaf<PageOptions> = {
         { header: 'owner', cell: (row) => row.owner },
         { header: 'encoding', cell: (row) => row.encoding },
         { header: 'protected', cell: (row) => (row.isProtected ? 'yes' : 'no') },
+        ...(sizes ? [{ header: 'size', cell: sizeOf }] : []),
       ],
       answer,
     );

@@ -64,7 +64,7 @@ export const Channels = (): ReactNode => {
   return (
     <Section title="Channels" description="Each gets the project’s alerts, the ends of its operations, or both. Messages are queued while a channel is failing." actions={actions}>
       <Loaded query={channels}>
-        {({ items }) => (items.length === 0 ? <Empty title="No notification channels yet" command="./holdfast alerts channels add --help" /> : <div className="rows">{items.map((channel) => <ChannelRow key={channel.id} channel={channel} />)}</div>)}
+        {({ items }) => (items.length === 0 ? <Empty title="No notification channels yet" /> : <div className="rows">{items.map((channel) => <ChannelRow key={channel.id} channel={channel} />)}</div>)}
       </Loaded>
       <Dialog opened={adding !== undefined} onClose={() => setAdding(undefined)} title={KINDS[adding ?? 'mail']}>{adding && <ChannelForm kind={adding} close={() => setAdding(undefined)} />}</Dialog>
     </Section>

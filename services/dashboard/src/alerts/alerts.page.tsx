@@ -36,7 +36,7 @@ const Alerts = ({ state }: { state: 'open' | 'resolved' }): ReactNode => {
       <Loaded query={alerts}>
         {({ items, nextCursor }) => (
           <>
-            {items.length === 0 && <Empty title={state === 'open' ? 'No alert is open' : 'No alert has ended yet'} command="./holdfast alerts list">Clusters do not alert while stopped or in maintenance.</Empty>}
+            {items.length === 0 && <Empty title={state === 'open' ? 'No alert is open' : 'No alert has ended yet'}>Clusters do not alert while stopped or in maintenance.</Empty>}
             {[...new Map(items.map((alert) => [alert.cluster.id, alert.cluster.name]))].map(([id, name]) => (
               <Section
                 key={id} title={name}

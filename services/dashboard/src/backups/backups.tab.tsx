@@ -130,7 +130,7 @@ const BackupList = ({ cluster, backups: { items } }: { cluster: Cluster; backups
     <Section title="Backups">
       <Problem error={hold.error} />
       {items.length === 0 ? (
-        <Empty title="There is no backup yet." action={<OperationButton {...offersOf(cluster).backUp} variant="filled">Take the first backup</OperationButton>} command={`./holdfast backups create ${cluster.name}`} />
+        <Empty title="There is no backup yet." action={<OperationButton {...offersOf(cluster).backUp} variant="filled">Take the first backup</OperationButton>} />
       ) : (
         <DataTable
           label="Backups"

@@ -19,7 +19,7 @@ export const Retention = ({ cluster, backups: { retention, versionWarning, items
   return (
     <Section
       title="Retention"
-      description={`Of its scheduled backups, it keeps ${retention.words}${retention.isPreset ? ' (by the support level)' : ''}.`}
+      description={`Of its scheduled backups, it keeps ${retention.words}${retention.isPreset ? ' (by its preset)' : ''}.`}
       actions={<ChangeRetention key={retention.words} cluster={cluster} retention={retention} />}
     >
       {versionWarning !== undefined && (
@@ -89,7 +89,7 @@ const RetentionFields = ({ cluster, retention, onReady }: FieldsProps): ReactNod
           />
         ))}
       </Group>
-      {!retention.isPreset && <Checkbox label="Use the support level’s preset" checked={isPreset} onChange={(event) => setPreset(event.target.checked)} />}
+      {!retention.isPreset && <Checkbox label="Use the cluster’s preset" checked={isPreset} onChange={(event) => setPreset(event.target.checked)} />}
       <Problem error={error} />
       {plan?.warnings.map((warning) => (
         <Text key={warning}>{warning}</Text>

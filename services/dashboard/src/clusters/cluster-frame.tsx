@@ -7,12 +7,14 @@ import { TerminalMenu } from '../nodes/terminal-offer.js';
 import { OperationButton, OperationItem } from '../operations/operation-controls.js';
 import { RunningOperation, useOperation } from '../operations/operation.js';
 import { ActionsOff, MoreMenu, useSession } from '../parts/controls.js';
-import { plural, Sentence, showTime, Time } from '../parts/format.js';
+import { plural, showTime, Time } from '../parts/format.js';
 import { Loaded, Page, useParameter, useUrlState } from '../parts/page.js';
 import type { ClusterTab } from '../routes.js';
+import { Advice } from './advice.js';
 import { ClusterContext, ClusterState, engineTitle, useClusterQuery } from './cluster.js';
 import { EngineIcon } from './engine-icon.js';
 import { ExportItem } from './export-item.js';
+import { Labels } from './labels.js';
 import { SafetySummary } from './safety.js';
 import { siteRoleOf } from './standby.js';
 import { offersOf, type Offer } from './wishes.js';
@@ -45,7 +47,7 @@ export const ClusterFrame = ({ tabs }: { tabs: readonly ClusterTab[] }): ReactNo
             state={
               <span role="status">{showsPast ? 'as it was' : <ClusterState status={cluster.status} health={cluster.health?.state} isStuck={isStuck} />}</span>
             }
-            description={<><EngineIcon engine={cluster.engine} size={20} /> {describe(shown ?? cluster)}</>}
+            description={<><EngineIcon engine={cluster.engine} size={20} /> {describe(shown ?? cluster)}<Labels labels={(shown ?? cluster).labels} /></>}
             actions={
               <>
                 <Button variant="default" leftSection={<IconHistory size={16} />} aria-expanded={wantsSlider || at !== undefined} onClick={() => setWantsSlider(!wantsSlider)}>History</Button>
@@ -102,7 +104,7 @@ const Actions = ({ cluster }: { cluster: Cluster }): ReactNode => {
 };
 
 /** Says since when, and by which evidence, the cluster is not known to be healthy. */
-const HealthAlert = ({ cluster: { health, maintenance, status, upgrade, deleteAt }, isStuck }: { cluster: Cluster; isStuck: boolean }): ReactNode => (
+const HealthAlert = ({ cluster, cluster: { health, maintenance, status, upgrade, deleteAt }, isStuck }: { cluster: Cluster; isStuck: boolean }): ReactNode => (
   <>
     {health !== undefined && health.state !== 'healthy' && status !== 'deploying' && status !== 'deleting' && (
       <Alert
@@ -112,7 +114,7 @@ const HealthAlert = ({ cluster: { health, maintenance, status, upgrade, deleteAt
       >
         <Text>{health.evidence}</Text>
         {isStuck && <Text mt={4}>The operation below is stuck, and blocks repairs. Fix its cause, then choose Resolve to retry, skip or undo it.</Text>}
-        {!isStuck && health.advice !== undefined && <Text mt={4}><Sentence>{health.advice}</Sentence></Text>}
+        {!isStuck && health.advice !== undefined && <Text mt={4}><Advice cluster={cluster}>{health.advice}</Advice></Text>}
       </Alert>
     )}
     {upgrade && <Alert role="status" py="xs">The upgrade from {upgrade.from} to {upgrade.to} is not finished: see the Maintenance tab.</Alert>}

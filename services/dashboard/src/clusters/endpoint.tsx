@@ -25,7 +25,7 @@ export const EndpointPlace = ({ endpoint }: { endpoint: Endpoint }): ReactNode =
       {grantors !== undefined && <span>{grantors.join(' or ')} grants the primary’s leases.</span>}
       {formerHolders !== undefined && (
         <Text span inherit c="var(--bad)">
-          The former endpoint on {formerHolders.join(', ')} is closed once that machine is reachable.
+          The former endpoint on {formerHolders.join(', ')} is closed once {formerHolders.length === 1 ? 'that machine is' : 'those machines are'} reachable.
         </Text>
       )}
     </Stack>

@@ -7,11 +7,21 @@ import { Copyable, MoreMenu } from '../parts/controls.js';
 import { inWords, Time } from '../parts/format.js';
 import { DataTable, Link, Section, useUrlState } from '../parts/page.js';
 import { NodeState, useCluster, useClusterQuery } from './cluster.js';
+import { Size } from './size.js';
 import { isReplica, nodeOffersOf, roleOf } from './wishes.js';
 import { modeOf } from './modes.js';
 
 export const NodesTab = (): ReactNode => {
   const cluster = useCluster();
+  return (
+    <>
+      <Nodes cluster={cluster} />
+      <Size cluster={cluster} />
+    </>
+  );
+};
+
+const Nodes = ({ cluster }: { cluster: Cluster }): ReactNode => {
   const [{ at }] = useUrlState();
   const present = useClusterQuery(cluster.name).data;
   const lag = useLag(cluster, at);

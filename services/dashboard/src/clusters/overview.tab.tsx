@@ -15,7 +15,8 @@ import { showLabels } from '../parts/grammar.js';
 import { DataTable, Empty, Facts, Link, Loaded, Row, Section, useUrlState } from '../parts/page.js';
 import { useAllowlist, useCluster } from './cluster.js';
 import { Connect } from './connect.js';
-import { AutoFailoverRow, ProtectionRow, SupportRow } from './settings-rows.js';
+import { Copies } from './copies.js';
+import { AutoFailoverRow, ProtectionRow, RetentionLevelRow } from './settings-rows.js';
 import { Sites } from './sites.js';
 import { Topology } from './topology.js';
 import { isReplica, offersOf } from './wishes.js';
@@ -33,13 +34,14 @@ export const OverviewTab = (): ReactNode => {
   return (
     <>
       <Sites cluster={cluster} />
+      <Connect key={cluster.id} cluster={cluster} />
       <Section title="Topology" description={describeNodes(cluster)}>
         {cluster.nodes.length > 0 && <Topology cluster={cluster} lagOf={lag.of} />}
       </Section>
       {cluster.nodes.length > 0 && <Suspense><Charts cluster={cluster} /></Suspense>}
       <SimpleGrid cols={{ base: 1, lg: 2 }} style={{ alignItems: 'start' }}>
         <Stack>
-          <Connect key={cluster.id} cluster={cluster} />
+          <Copies cluster={cluster} />
           {at === undefined && permissions.includes('operation.read') && <RecentOperations cluster={cluster} />}
         </Stack>
         <Stack>
@@ -83,7 +85,6 @@ const describeNodes = ({ nodes, replication, engine, mode, peers, standby }: Clu
 
 const Controls = ({ cluster, at }: { cluster: Cluster; at: string | undefined }): ReactNode => {
   const allow = useAllowlist(cluster, at).data?.allow;
-  const { createStandby } = offersOf(cluster);
   const goTo = (tab: string, label: string): ReactNode => <Button variant="default" renderRoot={(props) => <RouterLink to={`/clusters/${cluster.name}/${tab}`} search={{ at }} {...props} />}>{label}</Button>;
   return (
     <Section title="Controls">
@@ -93,10 +94,7 @@ const Controls = ({ cluster, at }: { cluster: Cluster; at: string | undefined })
         <Row title="Access" description={allow === undefined ? '…' : allow.length === 0 ? 'Every address may connect.' : `Only from ${allow.length > 3 ? `${allow.length} addresses and ranges` : allow.join(', ')}.`}>
           {goTo('security', 'Edit allowlist')}
         </Row>
-        <SupportRow />
-        {!createStandby.isAbsent && cluster.standbys === undefined && (
-          <Row title="Standby" description="A read-only copy at another site, which can take over."><OperationButton {...createStandby} /></Row>
-        )}
+        <RetentionLevelRow />
         {cluster.peers === undefined && cluster.standby === undefined && (
           <>
             <Row title="Migration" description="Import a database from another server.">{goTo('migration', 'Migrate database')}</Row>
@@ -138,7 +136,7 @@ const Deleted = ({ cluster }: { cluster: Cluster }): ReactNode => (
         restorable.length === 0 ? (
           <Empty title="It has no backup, so it cannot be restored." />
         ) : (
-          <Empty title="You can still restore it." action={<OperationButton variant="filled" wish={{ command: 'clusters undelete', verb: 'Undelete', cluster }} />} command={`./holdfast clusters undelete ${cluster.name}`}>
+          <Empty title="You can still restore it." action={<OperationButton variant="filled" wish={{ command: 'clusters undelete', verb: 'Undelete', cluster }} />}>
             {keptUntil !== undefined && <>Restorable until <Time at={keptUntil} exact />, with its name, topology and passwords.</>}
             {cluster.peers && ` ${cluster.peers.restoreGives}`}
           </Empty>

@@ -38,20 +38,21 @@ export const AutoFailoverRow = (): ReactNode =>
     <SwitchRow setting="autoFailover" title="Automatic failover" permission="cluster.fail-over" on="A replica takes over when the primary is lost." off="When the primary is lost, writes stop until you fail over manually." />
   );
 
-export const SUPPORT_LEVELS: Readonly<Record<string, string>> = {
-  1: 'Unless you set a retention, scheduled backups are kept for 7 days, with no local snapshots.',
-  2: 'Unless you set a retention, scheduled backups are kept for 14 days, with 2 local snapshots.',
-  3: 'Unless you set a retention, scheduled backups are kept for 30 days, with 4 local snapshots.',
+/** By `supportLevel`, which is the name of the preset in the API, the command line and cluster files. */
+export const RETENTION_PRESETS: Readonly<Record<string, { readonly title: string; readonly text: string }>> = {
+  1: { title: '7 days', text: 'No local snapshots. Support level 1.' },
+  2: { title: '14 days', text: '2 local snapshots. Support level 2.' },
+  3: { title: '30 days', text: '4 local snapshots. Support level 3.' },
 };
 
-export const SupportRow = (): ReactNode => {
+export const RetentionLevelRow = (): ReactNode => {
   const cluster = useCluster();
   const change = useSettings(cluster);
   return (
-    <Row title={`Support level ${cluster.supportLevel}`} description={SUPPORT_LEVELS[cluster.supportLevel]}>
-      <FormButton label="Change level" title={`Change the support level of ${cluster.name}`} permission="backup.configure" change={change} submit={(form) => ({ supportLevel: Number(form('level')) as 1 | 2 | 3 })}>
-        <Radio.Group name="level" label="Support level" description="It can be changed once a month." defaultValue={String(cluster.supportLevel)}>
-          <Stack gap="xs" mt="xs">{Object.entries(SUPPORT_LEVELS).map(([value, text]) => <Radio key={value} value={value} label={`Level ${value}`} description={text} />)}</Stack>
+    <Row title="Backup retention preset" description={`Scheduled backups are kept for ${RETENTION_PRESETS[cluster.supportLevel]?.title}, unless you set a retention under Backups.`}>
+      <FormButton label="Change preset" title={`Backup retention of ${cluster.name}`} permission="backup.configure" change={change} submit={(form) => ({ supportLevel: Number(form('level')) as 1 | 2 | 3 })}>
+        <Radio.Group name="level" label="Keep scheduled backups for" description="It can be changed once a month." defaultValue={String(cluster.supportLevel)}>
+          <Stack gap="xs" mt="xs">{Object.entries(RETENTION_PRESETS).map(([value, { title, text }]) => <Radio key={value} value={value} label={title} description={text} />)}</Stack>
         </Radio.Group>
       </FormButton>
     </Row>

@@ -1,23 +1,24 @@
 import { MIB, MINUTE_MS } from '@holdfast/domain/grammar';
-import { Code, NativeSelect, NumberInput, Text, TextInput } from '@mantine/core';
+import { Code, NumberInput, Text, TextInput } from '@mantine/core';
 import type { ReactNode } from 'react';
-import { answer, api, type Cluster, type Schemas } from '../api/client.js';
-import { useChange } from '../api/live.js';
+import type { Cluster, Schemas } from '../api/client.js';
 import { isCloud, providerHas } from '../clouds/providers.js';
 import { isBuilt } from '../fleet/engine-support.js';
 import { whyNotAtSite } from '../operations/declarations.js';
 import { OperationButton } from '../operations/operation-controls.js';
 import { FormButton } from '../parts/form-button.js';
-import { plural, showDuration, Time } from '../parts/format.js';
+import { plural, showDuration } from '../parts/format.js';
 import { readDuration, readSize, valueOrText } from '../parts/grammar.js';
 import { DataTable, Row, Section, useUrlState } from '../parts/page.js';
 import { ChangeCapture } from './change-capture.js';
 import { lossLimitOf, useCluster, useEngines } from './cluster.js';
 import { Extensions } from './extensions.js';
+import { LabelsRow } from './labels-row.js';
 import { LagLimit } from './lag-limit.js';
+import { modeOf } from './modes.js';
 import { PendingRestarts } from './pending-restarts.js';
 import { DefaultUserRow } from './default-user-row.js';
-import { AutoFailoverRow, ProtectionRow, SupportRow, useSettings } from './settings-rows.js';
+import { AutoFailoverRow, ProtectionRow, RetentionLevelRow, useSettings } from './settings-rows.js';
 import { Tuning } from './tuning.js';
 import { offersOf } from './wishes.js';
 
@@ -33,10 +34,10 @@ export const SettingsTab = (): ReactNode => {
       <Section title="Availability">
         <div className="rows">
           <AutoFailoverRow />
+          <Replication cluster={cluster} />
           <FailoverLimits cluster={cluster} />
           <Replacement cluster={cluster} />
           <LagLimit cluster={cluster} />
-          <Maintenance cluster={cluster} />
           <Pool cluster={cluster} />
           <DefaultUserRow cluster={cluster} />
           {cluster.endpoint && (
@@ -49,7 +50,12 @@ export const SettingsTab = (): ReactNode => {
               <OperationButton wish={{ command: 'clusters move-endpoint', verb: 'Move endpoint', title: `Move the endpoint of ${cluster.name}`, cluster }} />
             </Row>
           )}
-          <SupportRow />
+        </div>
+      </Section>
+      <Section title="Labels and retention">
+        <div className="rows">
+          <LabelsRow cluster={cluster} />
+          <RetentionLevelRow />
         </div>
       </Section>
       <Parameters cluster={cluster} />
@@ -104,17 +110,14 @@ const Replacement = ({ cluster }: { cluster: Cluster }): ReactNode => {
   );
 };
 
-const MAINTENANCE_TIMES = [15, 60, 240, 720].map((minutes) => ({ value: String(minutes * MINUTE_MS), label: showDuration(minutes * MINUTE_MS) }));
-
-const Maintenance = ({ cluster: { id, name, maintenance } }: { cluster: Cluster }): ReactNode => {
-  const change = useChange((body: Schemas['MaintenanceBody']) => answer(api.PUT('/v1/clusters/{cluster}/maintenance', { params: { path: { cluster: id } }, body })));
-  const verb = maintenance === undefined ? 'Begin maintenance' : 'End maintenance';
+const Replication = ({ cluster }: { cluster: Cluster }): ReactNode => {
+  const { isSingleNode, agreesOnCommits } = modeOf(cluster);
+  if (isSingleNode || agreesOnCommits || cluster.peers) return null;
+  const to = cluster.replication === 'sync' ? 'async' : 'sync';
+  const word = to === 'sync' ? 'synchronous' : 'asynchronous';
   return (
-    <Row title="Maintenance" description={maintenance === undefined ? 'Pauses automatic failover and repair while you work on the machines.' : <>Until <Time at={maintenance.until} exact />.</>}>
-      <FormButton label={verb} verb={verb} title={`Maintenance of ${name}`} permission="cluster.maintain" change={change} submit={(form) => ({ forMs: Number(form('forMs')), reason: form('reason') || undefined })}>
-        {maintenance === undefined && <NativeSelect name="forMs" label="Duration" data={MAINTENANCE_TIMES} />}
-        <TextInput name="reason" label="Reason" description="The person on call sees it." required={maintenance === undefined} data-autofocus />
-      </FormButton>
+    <Row title="Replication" description={to === 'async' ? 'Synchronous: writes need a replica.' : 'Asynchronous: a failover can lose the last writes.'}>
+      <OperationButton wish={{ command: 'clusters set-replication', verb: `Make ${word}`, title: `Make ${cluster.name} ${word}`, cluster, input: { to } }} />
     </Row>
   );
 };

@@ -25,10 +25,13 @@ export const offersOf = (cluster: Subject) => {
   const canHaveStandby = hasOnePrimary && describeEngine(cluster.engine)?.standby !== undefined && cluster.standby === undefined;
   const ofPeers = peers && ({ isAbsent: true, whyNot: 'The servers do this by themselves.' } as const);
   const whyAlone = whyNotServing(cluster) ?? (isSingleNode ? 'The cluster has no replica.' : undefined);
+  const whyDeleted = status === 'deleted' ? whyNotServing(cluster) : undefined;
   const whyProtected = cluster.terminationProtection ? 'Termination protection is on. Turn it off under Settings first.' : undefined;
   return {
     addNode: offer({ command: 'nodes add', verb: 'Add node', title: `Add a node to ${name}` }, whyNotServing(cluster) ?? peers?.refusals?.add),
     backUp: offer({ command: 'backups create', verb: 'Back up now', title: `Back up ${name}` }),
+    resize: { wish: { command: 'clusters resize', verb: 'Resize', cluster }, whyNot: whyDeleted },
+    clone: { wish: { command: 'clusters clone', verb: 'Clone', cluster }, whyNot: whyDeleted ?? (cluster.standby && `Clone ${cluster.standby.source.name}.`) },
     resync: { ...offer({ command: 'clusters resync', verb: 'Resync', ask: ['checkOnly', 'rows'] }, whyAlone), ...ofPeers },
     repair: offer({ command: 'clusters repair', verb: 'Repair' }),
     failOver: { ...offer({ command: 'clusters fail-over', verb: 'Fail over' }, whyAlone), ...ofPeers },
@@ -39,7 +42,7 @@ export const offersOf = (cluster: Subject) => {
     },
     stopOrStart: status === 'stopped' ? { wish: { command: 'clusters start', verb: 'Start', cluster } } : offer({ command: 'clusters stop', verb: 'Stop' }),
     release: offer({ command: 'clusters release', verb: 'Release' }, whyNotServing(cluster) ?? whyProtected),
-    delete: { wish: { command: 'clusters delete', verb: 'Delete', cluster, ask: ['noBackup'], destroys: true }, whyNot: status === 'deleted' ? whyNotServing(cluster) : whyProtected },
+    delete: { wish: { command: 'clusters delete', verb: 'Delete', cluster, ask: ['noBackup'], destroys: true }, whyNot: whyDeleted ?? whyProtected },
   } satisfies Record<string, Offer>;
 };
 

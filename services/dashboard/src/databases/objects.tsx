@@ -1,14 +1,16 @@
-import { Group, Stack, Text, TextInput } from '@mantine/core';
+import { Checkbox, Group, Stack, Text, TextInput } from '@mantine/core';
 import { useDebouncedValue } from '@mantine/hooks';
 import { useState, type ReactNode } from 'react';
 import { answer, api, type Cluster } from '../api/client.js';
 import { aboutCluster, useChange, useLive } from '../api/live.js';
 import { Dialog, OperationButton } from '../operations/operation-controls.js';
 import { ActionButton, Copyable } from '../parts/controls.js';
+import { plural, showBytes } from '../parts/format.js';
 import { DataTable, Facts, Loaded, Problem, Section } from '../parts/page.js';
 import { Name } from './server-text.js';
 
-const ROWS_MAX = 25;
+/** With the system's own, of which MySQL has one user for each node. */
+const ROWS_MAX = 50;
 const TYPING_MS = 300;
 
 /** A search field, and a list that is read again when an operation of the cluster ends. */
@@ -28,12 +30,29 @@ const useSearchedList = <List,>(cluster: Cluster, what: string, load: (query: { 
   return { query, field };
 };
 
-const ListEnd = ({ list: { items, nextCursor } }: { list: { items: readonly unknown[]; nextCursor?: string } }): ReactNode => (
-  <Text size="sm" c="dimmed">
-    {items.length === 0 && 'No name matches.'}
-    {nextCursor !== undefined && `These are the first ${ROWS_MAX}. Search to find the others.`}
-  </Text>
-);
+interface ObjectTableProps<T> {
+  readonly label: string;
+  readonly noun: string;
+  readonly list: { readonly items: readonly T[]; readonly nextCursor?: string };
+  readonly columns: Readonly<Record<string, (row: T) => ReactNode>>;
+}
+
+/** Hides the system's own objects until they are asked for. */
+const ObjectTable = <T extends { name: string; isSystem?: true }>({ label, noun, list: { items, nextCursor }, columns }: ObjectTableProps<T>): ReactNode => {
+  const [showsSystem, setShowsSystem] = useState(false);
+  const systemCount = items.filter(({ isSystem }) => isSystem).length;
+  const rows = items.filter(({ isSystem }) => showsSystem || !isSystem);
+  return (
+    <>
+      <DataTable label={label} rows={rows} keyOf={({ name }) => name} columns={columns} />
+      {items.length === 0 && <Text c="dimmed">No name matches.</Text>}
+      {nextCursor !== undefined && <Text c="dimmed">These are the first {rows.length}. Search to find the others.</Text>}
+      {systemCount > 0 && (
+        <Checkbox label={`Show ${plural(systemCount, `system ${noun}`)}`} checked={showsSystem} onChange={({ target }) => setShowsSystem(target.checked)} />
+      )}
+    </>
+  );
+};
 
 const PROTECTED = (
   <Text size="sm" c="dimmed">
@@ -44,7 +63,7 @@ const PROTECTED = (
 export const Databases = ({ cluster }: { cluster: Cluster }): ReactNode => {
   const path = { cluster: cluster.id };
   const { query, field } = useSearchedList(cluster, 'databases', (wanted, signal) =>
-    answer(api.GET('/v1/clusters/{cluster}/databases', { params: { path, query: wanted }, signal })),
+    answer(api.GET('/v1/clusters/{cluster}/databases', { params: { path, query: { ...wanted, sizes: 'true' } }, signal })),
   );
   const create = (
     <OperationButton wish={{ command: 'databases create', verb: 'Create database', title: `Create a database in ${cluster.name}`, cluster, ask: ['owner'] }} />
@@ -68,20 +87,18 @@ export const Databases = ({ cluster }: { cluster: Cluster }): ReactNode => {
     >
       <Loaded query={query}>
         {(list) => (
-          <>
-            <DataTable
-              label="Databases"
-              rows={list.items}
-              keyOf={({ name }) => name}
-              columns={{
-                Name: ({ name }) => <Name>{name}</Name>,
-                ...(list.items.some(({ owner }) => owner !== undefined) && { Owner: ({ owner }: { owner?: string }) => <Name>{owner}</Name> }),
-                Encoding: ({ encoding }) => encoding,
-                Actions: ({ name, isProtected }) => (isProtected ? PROTECTED : drop(name)),
-              }}
-            />
-            <ListEnd list={list} />
-          </>
+          <ObjectTable
+            label="Databases"
+            noun="database"
+            list={list}
+            columns={{
+              Name: ({ name }) => <Name>{name}</Name>,
+              ...(list.items.some(({ owner }) => owner !== undefined) && { Owner: ({ owner }: { owner?: string }) => <Name>{owner}</Name> }),
+              Size: ({ sizeBytes }) => (sizeBytes === undefined ? <span title="It was not measured within 2 seconds.">Unknown</span> : showBytes(sizeBytes)),
+              Encoding: ({ encoding }) => encoding,
+              Actions: ({ name, isProtected }) => (isProtected ? PROTECTED : drop(name)),
+            }}
+          />
         )}
       </Loaded>
     </Section>
@@ -107,18 +124,15 @@ export const Users = ({ cluster }: { cluster: Cluster }): ReactNode => {
     >
       <Loaded query={query}>
         {(list) => (
-          <>
-            <DataTable
-              label="Database users"
-              rows={list.items}
-              keyOf={({ name }) => name}
-              columns={{
-                Name: ({ name }) => <Name>{name}</Name>,
-                Actions: ({ name, isProtected }) => (isProtected ? PROTECTED : <UserActions cluster={cluster} user={name} />),
-              }}
-            />
-            <ListEnd list={list} />
-          </>
+          <ObjectTable
+            label="Database users"
+            noun="user"
+            list={list}
+            columns={{
+              Name: ({ name }) => <Name>{name}</Name>,
+              Actions: ({ name, isProtected }) => (isProtected ? PROTECTED : <UserActions cluster={cluster} user={name} />),
+            }}
+          />
         )}
       </Loaded>
     </Section>

@@ -47,7 +47,7 @@ export const AccountsPage = (): ReactNode => {
         <Loaded query={accounts}>
           {({ items }) =>
             items.length === 0 ? (
-              <Empty title="There is no cloud account" command="./holdfast accounts add NAME --provider hetzner" />
+              <Empty title="There is no cloud account" />
             ) : (
               <DataTable label="Cloud accounts" rows={items} keyOf={({ id }) => id} columns={columns} />
             )

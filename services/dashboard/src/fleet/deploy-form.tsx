@@ -6,7 +6,7 @@ import { describeEngine } from '../clusters/engines.js';
 import { BackupChoice } from '../backups/defaults.js';
 import { CLOUD_CHOICES, emptied, isCloud, providerHas } from '../clouds/providers.js';
 import { canWaitForReplica } from '../clusters/cluster.js';
-import { SUPPORT_LEVELS } from '../clusters/settings-rows.js';
+import { RETENTION_PRESETS } from '../clusters/settings-rows.js';
 import { Sentence, showBytes, showUsd } from '../parts/format.js';
 import { Section, useUrlState, type UrlState } from '../parts/page.js';
 import { splitList } from '../parts/grammar.js';
@@ -145,7 +145,7 @@ export const DeployForm = ({ isTaken, bucket, ...props }: FormProps & { isTaken:
       <Section title="Backups and access">
         <BackupChoice input={input} />
         {modeOf(input).peers && <Text size="sm">{describeEngine(engine.id)?.peers?.restoreGives}</Text>}
-        <Cards name="supportLevel" label="Support level" value={String(input.supportLevel ?? 1)} error={error} options={Object.entries(SUPPORT_LEVELS).map(([value, text]) => ({ value, title: `Level ${value}`, text }))} />
+        <Cards name="supportLevel" label="Backup retention" value={String(input.supportLevel ?? 1)} error={error} options={Object.entries(RETENTION_PRESETS).map(([value, preset]) => ({ value, ...preset }))} />
         <Allowed key={String(input.private)} {...props} />
       </Section>
     </Stack>

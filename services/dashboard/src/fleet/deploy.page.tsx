@@ -1,26 +1,23 @@
-import { ENGINE_CATEGORIES, searchEngines } from '@holdfast/domain/grammar';
-import { Alert, Badge, Button, Chip, Grid, Group, Paper, SimpleGrid, Skeleton, Stack, Stepper, Text, TextInput, UnstyledButton } from '@mantine/core';
-import { IconSearch } from '@tabler/icons-react';
+import { Alert, Button, Grid, Group, Paper, Skeleton, Stack, Stepper, Text } from '@mantine/core';
 import { useNavigate } from '@tanstack/react-router';
-import { useState, type ReactNode } from 'react';
+import type { ReactNode } from 'react';
 import { answer, api, beyondFields } from '../api/client.js';
 import { useLive } from '../api/live.js';
 import { PlannedBackups } from '../backups/defaults.js';
 import { showMachine } from '../clouds/cost.js';
 import { useAccounts } from '../clouds/offers.js';
 import { canWaitForReplica, useEngines } from '../clusters/cluster.js';
-import { EngineIcon } from '../clusters/engine-icon.js';
 import { describeEngine } from '../clusters/engines.js';
 import { commandLineOf, type OperationWish } from '../operations/declarations.js';
-import { Disclosure, usePlan } from '../operations/plan-dialog.js';
+import { usePlan } from '../operations/plan-dialog.js';
 import { PlanComparison, PlanView, type Plan } from '../operations/plan-view.js';
 import { ActionButton, Copyable } from '../parts/controls.js';
-import { inWords, showUsd } from '../parts/format.js';
-import { Empty, Facts, Loaded, Page, Problem, Section, useUrlState } from '../parts/page.js';
+import { showUsd } from '../parts/format.js';
+import { Facts, Loaded, Page, Problem, Section, useUrlState } from '../parts/page.js';
 import { useBucketChoice } from './bucket-choice.js';
 import { CloudPrice } from './cloud-choice.js';
-import { DeployForm, deploymentOf, fieldsWithErrors, modesOf, type Catalogue, type Deployment, type Engine } from './deploy-form.js';
-import { SupportBadges } from './engine-support.js';
+import { DeployForm, deploymentOf, fieldsWithErrors, type Catalogue, type Deployment } from './deploy-form.js';
+import { EngineChoice } from './engine-choice.js';
 import { useFleet } from './fleet.js';
 import { modeOf } from '../clusters/modes.js';
 import './fleet.css';
@@ -47,64 +44,9 @@ export const DeployPage = (): ReactNode => {
         {['Engine', 'Configuration', 'Review'].map((label) => <Stepper.Step key={label} className="wizard-step" label={label} />)}
       </Stepper>
       {engine === undefined || active === 0
-        ? <Loaded query={engines} lines={6}>{({ items }) => <Engines engines={items} />}</Loaded>
+        ? <Loaded query={engines} lines={6}>{({ items }) => <EngineChoice engines={items} />}</Loaded>
         : <Loaded query={machines} lines={6}>{(rest) => <Configuration catalogue={{ ...rest, engine, accounts }} isReview={active === 2} />}</Loaded>}
     </Page>
-  );
-};
-
-/** A card is a button, which cannot hold a link. */
-const withoutManualPath = (text: string): string => text.replace(/ \((?:see )?docs\/[^)]*\)/, '');
-
-const Engines = ({ engines }: { engines: readonly Engine[] }): ReactNode => {
-  const [{ engine: before, category: chosen }, change] = useUrlState();
-  const [search, setSearch] = useState('');
-  const category = ENGINE_CATEGORIES.find((each) => each === chosen);
-  const found = searchEngines(engines, { search, category });
-  const later = found.filter(({ deployable }) => !deployable);
-  const choose = ({ id }: Engine): void => {
-    const anew = id !== before && {
-      version: undefined,
-      mode: undefined,
-      nodes: undefined,
-      replication: undefined,
-      preview: undefined,
-      name: `${id}-${Math.random().toString(36).slice(2, 6)}`,
-    };
-    change({ ...anew, engine: id, step: 'configure' }, { replace: false });
-  };
-  return (
-    <>
-      <TextInput type="search" aria-label="Search engines" placeholder="Search engines" leftSection={<IconSearch size={16} />} maw={320} value={search} onChange={(event) => setSearch(event.target.value)} />
-      <Chip.Group value={category ?? ''} onChange={(value) => change({ category: String(value) })}>
-        <Group gap={6} role="radiogroup" aria-label="Category">
-          {['', ...ENGINE_CATEGORIES].map((each) => <Chip key={each} name="category" value={each} variant="outline">{inWords(each || 'all')}</Chip>)}
-        </Group>
-      </Chip.Group>
-      {found.length === 0 && <Empty title="No engine matches." />}
-      <SimpleGrid cols={{ base: 1, xs: 2, lg: 3 }}>
-        {found.filter(({ deployable }) => deployable).map((engine) => (
-          <UnstyledButton key={engine.id} className="fleet-count" p="md" display="flex" onClick={() => choose(engine)}>
-            <Stack component="span" gap={8} h="100%">
-              <Group component="span" gap="xs"><EngineIcon engine={engine.id} size={32} /><Text span size="md" fw={650}>{engine.title}</Text></Group>
-              <Text span c="dimmed" flex={1}>{withoutManualPath(engine.description)}</Text>
-              <Text span size="xs">{engine.versions.length === 1 ? 'Version' : 'Versions'} {engine.versions.join(', ')}</Text>
-              <Group component="span" gap={4}>
-                {modesOf(engine, engine.defaultVersion).map((mode) => (
-                  <Badge component="span" key={mode} color="gray" style={{ cursor: 'inherit' }}>{modeOf({ engine: engine.id, mode }).title}</Badge>
-                ))}
-                <SupportBadges engine={engine} />
-              </Group>
-            </Stack>
-          </UnstyledButton>
-        ))}
-      </SimpleGrid>
-      {later.length > 0 && (
-        <Disclosure title={`Engines that cannot be deployed (${later.length})`} open={search !== '' || category !== undefined}>
-          <Facts>{Object.fromEntries(later.map(({ title, notDeployable }) => [title, notDeployable]))}</Facts>
-        </Disclosure>
-      )}
-    </>
   );
 };
 

@@ -7,16 +7,22 @@ import { useUrlState } from '../parts/page.js';
 type Engine = Schemas['EngineList']['items'][number];
 type Choice = Pick<Schemas['DeployClusterBody'], 'mode' | 'replication' | 'preview'> & { readonly version: string };
 
+const TESTED = 'Tested';
+
 export const isBuilt = (standing: Schemas['Standing'] | undefined): boolean => standing === 'works' || standing === 'preview';
 
 export const needsPreview = ({ support }: Engine, { version, mode, replication }: Choice): boolean =>
   support?.[version]?.needsPreview.some((choice) => choice === mode || choice === replication) === true;
 
+export const isUnmaintained = ({ support, defaultVersion }: Engine): boolean => support?.[defaultVersion]?.unmaintained !== undefined;
+
 /** For the card of an engine, which stands for its default version. */
-export const SupportBadges = ({ engine: { modes, support, defaultVersion } }: { engine: Engine }): ReactNode => {
-  const labels = [...(modes.length === 0 ? ['Preview'] : []), ...(support?.[defaultVersion]?.unmaintained === undefined ? [] : ['No longer maintained'])];
+export const SupportBadges = ({ engine }: { engine: Engine }): ReactNode => {
+  const isPartly = (engine.support?.[engine.defaultVersion]?.untested.length ?? 0) > 0;
+  const standing = engine.modes.length === 0 ? 'Preview' : isPartly ? 'Partly preview' : TESTED;
+  const labels = isUnmaintained(engine) ? [...(standing === TESTED ? [] : [standing]), 'No longer maintained'] : [standing];
   return labels.map((label) => (
-    <Badge component="span" key={label} color="yellow" style={{ cursor: 'inherit' }}>
+    <Badge component="span" key={label} color={label === TESTED ? 'green' : 'yellow'} style={{ cursor: 'inherit' }}>
       {label}
     </Badge>
   ));

@@ -17,6 +17,7 @@ import { OperationItem } from '../operations/operation-controls.js';
 import { useOperations } from '../operations/operation.js';
 import { ActionButton, MoreMenu, useSession } from '../parts/controls.js';
 import { inWords, LOOKS, plural, showDuration, showTime, showUsd, Sparkline, Time, useNow, type Look } from '../parts/format.js';
+import { showLabels } from '../parts/grammar.js';
 import { Empty, Link, Loaded, Page, Problem, useUrlState } from '../parts/page.js';
 import { FleetCosts } from './fleet-costs.js';
 import { IDS_MAX, matches, pathOf, useFigures, useFleet, type ClusterRow, type Figures, type Fleet } from './fleet.js';
@@ -32,7 +33,7 @@ export const FleetPage = (): ReactNode => {
         {(fleet) =>
           fleet.rows.length > 0 ? <Clusters fleet={fleet} /> : (
             <Paper withBorder p="md">
-              <Empty title="Start by creating a cluster." action={deploy('Deploy your first cluster')} command="./holdfast clusters deploy shop --engine postgresql --nodes 3">
+              <Empty title="Start by creating a cluster." action={deploy('Deploy your first cluster')}>
                 Choose an engine, read the plan, and connect. Then promote a replica to try a switchover.
               </Empty>
             </Paper>
@@ -73,7 +74,7 @@ const Clusters = ({ fleet: { rows, isWhole } }: { fleet: Fleet }): ReactNode => 
       </Group>
       <Paper withBorder style={{ overflow: 'clip' }}>
         <Group p="sm" px="md" gap="xs">
-          <TextInput type="search" aria-label="Search clusters" placeholder="Name, node or address" leftSection={<IconSearch size={16} />} flex="0 1 20rem" defaultValue={q} onChange={(event) => change({ q: event.target.value })} />
+          <TextInput type="search" aria-label="Search clusters" placeholder="Name, label, node or address" leftSection={<IconSearch size={16} />} flex="0 1 20rem" defaultValue={q} onChange={(event) => change({ q: event.target.value })} />
           <NativeSelect aria-label="Engine" data={[{ value: '', label: 'All engines' }, ...engines]} value={engine} onChange={(event) => change({ engine: event.target.value })} />
           <Text c="dimmed" ml="auto" role="status">{plural(shown.length, 'cluster')}{!isWhole && ' so far …'}</Text>
         </Group>
@@ -136,7 +137,9 @@ const Row = memo(({ row, index, isStuck, figures, loadedAt }: { row: ClusterRow;
         <Link to={pathOf(row)} fw={600} lh="24px" truncate>{row.name}</Link>
         {row.terminationProtection && <IconLock size={14} role="img" aria-label="Protected from deletion" />}
       </Group>
-      <Text size="xs" c="dimmed" truncate>{[...new Set([row.provider, row.region])].join(', ')}</Text>
+      <Text size="xs" c="dimmed" truncate title={row.labels && showLabels(row.labels)}>
+        {[showLabels(row.labels), [...new Set([row.provider, row.region])].join(', ')].filter(Boolean).join(' · ')}
+      </Text>
     </div>
     <div role="cell">
       <ClusterState status={row.status} health={row.health} isStuck={isStuck} />

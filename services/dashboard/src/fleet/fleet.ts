@@ -15,6 +15,8 @@ export interface Fleet {
 
 const KEY = ['fleet'];
 const PAGE = '500';
+/** More than a screen shows. The API sends it sooner than a whole page. */
+const FIRST_PAGE = '50';
 /** As many ids as the API takes in one request. */
 export const IDS_MAX = 100;
 
@@ -49,7 +51,7 @@ const loadAll = async (before: Fleet | undefined, minPosition: string | undefine
   const connection = reconnections;
   let rows: ClusterRow[] = [];
   for (let cursor: string | undefined; ; ) {
-    const page = await answer(api.GET('/v1/clusters', { params: { query: { limit: PAGE, deleted: 'true', cursor, minPosition } } }));
+    const page = await answer(api.GET('/v1/clusters', { params: { query: { limit: cursor === undefined ? FIRST_PAGE : PAGE, deleted: 'true', cursor, minPosition } } }));
     rows = [...rows, ...page.items];
     cursor = page.nextCursor;
     if (cursor === undefined) return { rows, isWhole: true, connection };
@@ -77,9 +79,16 @@ export const useFigures = (ids: readonly string[]): UseQueryResult<readonly Figu
     keepPrevious: true,
   });
 
-/** Reports whether the text is part of the cluster's name or engine, or of the name or address of one of its nodes. */
-export const matches = ({ name, engine, nodes }: ClusterRow, text: string): boolean =>
-  name.includes(text) || engine.includes(text) || nodes.some((node) => node.name.includes(text) || node.address?.includes(text) === true);
+/**
+ * Reports whether each word of a text in lower case is part of the cluster's name, engine or labels, or of the name or address of one of its nodes.
+ * A word such as `env=prod` must be a whole label, so that it does not find `env=preprod`.
+ */
+export const matches = ({ name, engine, nodes, labels = {} }: ClusterRow, text: string): boolean => {
+  const pairs = Object.entries(labels).map((pair) => pair.join('=').toLowerCase());
+  const has = (word: string) => (each: string | undefined): boolean => each?.includes(word) === true;
+  return text.split(/[\s,]+/).every((word) =>
+    /.=./.test(word) ? pairs.includes(word) : [name, engine, ...pairs].some(has(word)) || nodes.some((node) => [node.name, node.address].some(has(word))));
+};
 
 /** A deleted cluster is reached by its id, since another may have its name by now. */
 export const pathOf = ({ id, name, status }: ClusterRow): string => `/clusters/${status === 'deleted' ? id : name}`;

@@ -35,7 +35,7 @@ export const HostsPage = (): ReactNode => {
       {hosts.data?.items.map((host) => host.problems.length > 0 && <Problems key={host.id} host={host} />)}
       <Section title="All hosts">
         <Loaded query={hosts}>
-          {({ items }) => items.length === 0 ? <Empty title="No server is registered" command="./holdfast hosts add ADDRESS --key FILE" /> : (
+          {({ items }) => items.length === 0 ? <Empty title="No server is registered" /> : (
             <DataTable label="Hosts" rows={items} keyOf={({ id }) => id} columns={{
               Host: (host) => <Address host={host} />, State: (host) => <HostState host={host} />,
               Zone: (host) => <Place host={host} />, Machine: (host) => <Measured host={host} />, Actions: actions }} />

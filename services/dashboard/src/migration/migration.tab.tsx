@@ -40,7 +40,7 @@ export const MigrationTab = (): ReactNode => {
     <Loaded query={view}>
       {({ migration }) =>
         migration === undefined || migration.phase === 'cancelled' ? (
-          <Empty title="Move a database here" action={configure} command={`./holdfast migrations configure ${cluster.name} --host HOST --user USER --password-file -`}>
+          <Empty title="Move a database here" action={configure}>
             The source keeps serving while it is copied. You then compare the data, and cut over with a short write pause.
           </Empty>
         ) : (
@@ -136,7 +136,7 @@ const Tables = ({ progress, isFiles }: { progress: NonNullable<Migration['progre
 };
 
 const Comparison = ({ comparison: { at, tables, rows, differingTables, differences, skipped } }: { comparison: NonNullable<Migration['comparison']> }): ReactNode => (
-  <Section title="Comparison" description={<>{differingTables === 0 ? `${plural(rows, 'row')} in ${plural(tables, 'table')} were equal` : `${differingTables} of ${plural(tables, 'table')} differed`} <Time at={at} />.</>}>
+  <Section title="Comparison" description={<>{differingTables === 0 ? `${plural(rows, 'row')} in ${plural(tables, 'table')} ${rows === 1 ? 'was' : 'were'} equal` : `${differingTables} of ${plural(tables, 'table')} differed`} <Time at={at} />.</>}>
     {differences.length > 0 && (
       <DataTable label="Differences" rows={differences} keyOf={({ table, problem }) => table + problem} columns={{ Table: ({ table }) => table, Difference: ({ problem }) => problem, Keys: ({ keys = [] }) => keys.map(({ key, is }) => `${key} (${is})`).join(', ') }} />
     )}

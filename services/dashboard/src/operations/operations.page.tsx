@@ -31,7 +31,7 @@ const OperationList = ({ cluster }: { cluster?: string }): ReactNode => {
         <Loaded query={operations}>
           {({ items, nextCursor }) => (
             <>
-              {items.length === 0 ? <Empty title={state === undefined ? 'No operation has run yet.' : `No operation is in the state ${state}.`} command="./holdfast operations list" /> : <Rows items={items} withCluster={cluster === undefined} />}
+              {items.length === 0 ? <Empty title={state === undefined ? 'No operation has run yet.' : `No operation is in the state ${state}.`} /> : <Rows items={items} withCluster={cluster === undefined} />}
               <Group gap="xs" justify="flex-end">
                 {cursor !== undefined && <Button variant="default" onClick={() => change({ cursor: undefined }, { replace: false })}>Newest</Button>}
                 {nextCursor !== undefined && <Button variant="default" onClick={() => change({ cursor: nextCursor }, { replace: false })}>Older</Button>}

@@ -172,7 +172,7 @@ export const Problem = ({ error, retry }: { error: unknown; retry?: () => void }
   );
 };
 
-/** An empty list: one sentence, one button, and the command that does the same. */
+/** An empty list: one sentence and one button. `command` is only for what no button of the screen does. */
 export const Empty = ({ title, action, command, children }: { title: string; action?: ReactNode; command?: string; children?: ReactNode }): ReactNode => (
   <Stack align="center" ta="center" gap="sm" py="xl">
     <Text fw={600} size="md">{title}</Text>

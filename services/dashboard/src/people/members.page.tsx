@@ -68,7 +68,7 @@ export const MembersPage = (): ReactNode => {
     <Page title="Members" description={`Who has access to the project ${project}.`} actions={<>{permissions.includes('project.manage') && <NewProject />}{inviteButton}</>}>
       {invite.isSuccess && <ShownOnce title={`Invitation for ${invite.variables.name}`} secret={invite.data.url} what="the link" close={invite.reset}>Send it only to this person: whoever opens it first, within 7 days, becomes the member.</ShownOnce>}
       <Section title="People">
-        <MemberTable kind="members" label="People" empty={<Empty title="No members yet" command={`./holdfast members invite NAME --role owner --project ${project}`} />} />
+        <MemberTable kind="members" label="People" empty={<Empty title="No members yet" />} />
       </Section>
       <Section title="Service accounts" description="Accounts for programs. Their tokens are not tied to a person." actions={createButton}>
         <MemberTable kind="service-accounts" label="Service accounts" empty={<Text c="dimmed">No service accounts yet.</Text>} />

@@ -39,7 +39,7 @@ export const TokensPage = (): ReactNode => {
       {rotate.isSuccess && <ShownOnce title={`Token ${rotate.data.name}`} secret={rotate.data.token} what="the token" close={rotate.reset}>The token that it replaces is revoked.</ShownOnce>}
       <Section title="All tokens">
         <Loaded query={tokens}>
-          {({ items }) => items.length === 0 ? <Empty title="There is no token" command="./holdfast tokens create NAME --expires 90d" /> : (
+          {({ items }) => items.length === 0 ? <Empty title="There is no token" /> : (
             <DataTable
               label="Tokens"
               rows={items}

@@ -170,5 +170,6 @@ const settingsOf = (cluster: ExistingCluster): Record<KeptBy<'export'> & keyof C
     maxLagMs: durationOf(maxLagMsOf(cluster)),
     diskLimitBytes: cluster.cloud && writeSize(diskLimitBytes),
     alternativeNames: alternativeNames.length === 0 ? undefined : alternativeNames,
+    labels: Object.keys({ ...cluster.labels }).length === 0 ? undefined : cluster.labels,
   };
 };

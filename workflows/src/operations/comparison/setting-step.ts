@@ -1,4 +1,4 @@
-import { decideSettings, MAX_LAG_MS, REPLACE_AFTER_MS, type ClusterSettings, type ExistingCluster } from '@holdfast/domain';
+import { decideSettings, MAX_LAG_MS, REPLACE_AFTER_MS, showLabels, type ClusterSettings, type ExistingCluster } from '@holdfast/domain';
 import { isSameSet, refusedAt, withCluster, type Finding } from './findings.js';
 
 /** The values that are in force while the state has none. */
@@ -6,7 +6,7 @@ const UNSET: Partial<ClusterSettings> = { replaceAfterMs: REPLACE_AFTER_MS, maxL
 
 /** The change of one of the settings that need no operation, if it differs. */
 export const changeSetting = (
-  name: keyof ClusterSettings,
+  name: Exclude<keyof ClusterSettings, 'labels'>,
   value: ClusterSettings[typeof name],
   cluster: ExistingCluster,
   now: Date,
@@ -34,7 +34,19 @@ export const changeSetting = (
   ];
 };
 
-const inWords = (value: ClusterSettings[keyof ClusterSettings]): string => {
+/** A document has all labels, and a request names those to remove. */
+export const changeLabels = (labels: ClusterSettings['labels'], cluster: ExistingCluster): Finding[] => {
+  const decision = decideSettings(cluster, { labels });
+  if (!decision.accepted) return labels === undefined ? [] : [refusedAt('labels', decision.refusal)];
+  if (labels === undefined || decision.events.length === 0) return [];
+  const [from, to] = [showLabels({ ...cluster.labels }), showLabels(labels)];
+  const body = { labels: { ...Object.fromEntries(Object.keys({ ...cluster.labels }).map((name) => [name, null])), ...labels } };
+  const call = { route: 'PUT /v1/clusters/{cluster}/settings', body };
+  const summary = `Change the labels from ${from || 'none'} to ${to || 'none'}.`;
+  return [{ step: { key: 'labels', field: 'labels', summary, call, after: (state) => withCluster(state, { labels }) } }];
+};
+
+const inWords = (value: ClusterSettings[Exclude<keyof ClusterSettings, 'labels'>]): string => {
   if (typeof value === 'boolean') return value ? 'on' : 'off';
   return typeof value === 'object' ? value.join(', ') || 'none' : String(value);
 };

@@ -7,7 +7,7 @@ import { enablePool } from '../endpoints/enable-pool.js';
 import { restrictAccess } from '../security/restrict-access.js';
 import type { ClusterDocument } from './document.js';
 import { defined, isSameSet, refusedAt, withCluster, withEvents, wrong, type Aspect, type Step } from './findings.js';
-import { changeSetting } from './setting-step.js';
+import { changeLabels, changeSetting } from './setting-step.js';
 import { dropsDatabase } from './sql-objects.js';
 
 export const protectionOn: Aspect = (wanted, state, { now }) =>
@@ -31,7 +31,10 @@ export const alternativeNames: Aspect = ({ alternativeNames: names, standbyOf },
 
 const OTHER_SETTINGS = ['autoFailover', 'maxLossBytes', 'failoversPerHour', 'replaceAfterMs', 'maxLagMs', 'diskLimitBytes'] as const;
 
-export const settings: Aspect = (wanted, { cluster }, { now }) => OTHER_SETTINGS.flatMap((name) => changeSetting(name, wanted[name], cluster, now));
+export const settings: Aspect = (wanted, { cluster }, { now }) => [
+  ...OTHER_SETTINGS.flatMap((name) => changeSetting(name, wanted[name], cluster, now)),
+  ...changeLabels(wanted.labels, cluster),
+];
 
 /** 32-bit FNV-1a. It tells lists apart that people have written, and need not be cryptographic. */
 const digestOf = (list: readonly string[]): string =>

@@ -33,8 +33,8 @@ export const NEW_CLUSTER = {
   provider: {
     label: 'Provider',
     choices: {
-      ...{ local: 'This host (local)', docker: 'Docker', ssh: 'Your own servers (SSH)' },
-      ...{ hetzner: 'Hetzner Cloud (preview)', digitalocean: 'DigitalOcean (preview)', aws: 'Amazon Web Services (preview)' },
+      ...{ local: 'This host', docker: 'Docker', ssh: 'Your own servers, over SSH' },
+      ...{ hetzner: 'Hetzner Cloud, in preview', digitalocean: 'DigitalOcean, in preview', aws: 'Amazon Web Services, in preview' },
     },
     fallback: ({ cluster }) => cluster.provider,
     resets: CLOUD_CHOICES,
