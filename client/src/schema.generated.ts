@@ -877,6 +877,23 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/v1/clusters/{cluster}/connection": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Shows how a user connects to a database, for each address and driver. Showing a password is recorded as an event. */
+        get: operations["connection.connection"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/v1/clusters/{cluster}/credentials": {
         parameters: {
             query?: never;
@@ -2100,6 +2117,23 @@ export interface paths {
         put?: never;
         /** Starts a stopped cluster with all its data. */
         post: operations["startcluster.request"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/clusters/{cluster}/statements": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Runs one SQL statement as a database user, by default read-only. It is first recorded as an event, without its literals. */
+        post: operations["console.run"];
         delete?: never;
         options?: never;
         head?: never;
@@ -6542,6 +6576,159 @@ export interface components {
              * @example 2026-11-21T12:00:01Z
              */
             stopAt?: string;
+        };
+        Connection: {
+            addresses: {
+                /** @description `hosts` for each client library that takes several. Empty for Valkey and Redis. */
+                drivers?: {
+                    /** @description The parameter to add to `text`, with the path of the file of `authority`. */
+                    authorityParameter?: string;
+                    driver: string;
+                    /** @description May contain the password. JDBC URLs have neither user nor password. */
+                    text: string;
+                    title: string;
+                }[];
+                /** @description For each client, the most useful first. */
+                formats: {
+                    driver: string;
+                    /**
+                     * @description It names every address of `hosts`.
+                     * @enum {boolean}
+                     */
+                    hasAllHosts?: true;
+                    /** @description `text` with dots in place of the password. */
+                    masked: string;
+                    /** @description What the client needs besides the text. */
+                    note?: string;
+                    /** @description Reads the CA certificate from `authorityFileName`. */
+                    text: string;
+                    title: string;
+                }[];
+                /**
+                 * @description Clients verify this address with the CAs of their system, and not with `authority`.
+                 * @enum {boolean}
+                 */
+                hasPublicCertificate?: true;
+                host: string;
+                /** @description Only if `host` is lost with its node: `host:port` of all nodes. One of them listens. */
+                hosts?: string[];
+                /** @description `read-write`, `read-only` or `pooled`, each also after `dns-`; `direct`; `all-sites`; or the name of a node. */
+                name: string;
+                port: number;
+                title: string;
+                /** @description Contains the password. */
+                url: string;
+                /** @description What can go wrong for clients of this address, with the remedy. */
+                warnings?: string[];
+            }[];
+            /** @description The CA certificate (PEM) with which clients verify the servers. The URLs require verification but omit its path: save it to a file and add the path. Absent without TLS. */
+            authority?: string;
+            authorityFileName: string;
+            /** @description Absent if the engine has no named databases. */
+            database?: string;
+            /** @description URL of all nodes, bypassing the endpoint: the client finds the writable one. Only if the engine’s clients support that (PostgreSQL) and there are replicas. */
+            direct?: string;
+            engine: string;
+            /** @description After a rotation: when the old password is due to be retired. Absent once every server refuses it. */
+            formerValidUntil?: string;
+            /** @description Only on request. Without it, no URL or text contains a password. */
+            password?: string;
+            /** @description Read-write, through a pool. In transaction mode its clients stay connected during a switchover. Only after enable-pool. */
+            pooled?: {
+                /** @description `hosts` for each client library that takes several. Empty for Valkey and Redis. */
+                drivers?: {
+                    /** @description The parameter to add to `text`, with the path of the file of `authority`. */
+                    authorityParameter?: string;
+                    driver: string;
+                    /** @description May contain the password. JDBC URLs have neither user nor password. */
+                    text: string;
+                    title: string;
+                }[];
+                /**
+                 * @description Clients verify this address with the CAs of their system, and not with `authority`.
+                 * @enum {boolean}
+                 */
+                hasPublicCertificate?: true;
+                host: string;
+                /** @description Only if `host` is lost with its node: `host:port` of all nodes. One of them listens. */
+                hosts?: string[];
+                port: number;
+                /** @description Contains the password. */
+                url: string;
+                /** @description What can go wrong for clients of this address, with the remedy. */
+                warnings?: string[];
+            };
+            readOnly: {
+                /** @description `hosts` for each client library that takes several. Empty for Valkey and Redis. */
+                drivers?: {
+                    /** @description The parameter to add to `text`, with the path of the file of `authority`. */
+                    authorityParameter?: string;
+                    driver: string;
+                    /** @description May contain the password. JDBC URLs have neither user nor password. */
+                    text: string;
+                    title: string;
+                }[];
+                /**
+                 * @description Clients verify this address with the CAs of their system, and not with `authority`.
+                 * @enum {boolean}
+                 */
+                hasPublicCertificate?: true;
+                host: string;
+                /** @description Only if `host` is lost with its node: `host:port` of all nodes. One of them listens. */
+                hosts?: string[];
+                port: number;
+                /** @description Contains the password. */
+                url: string;
+                /** @description What can go wrong for clients of this address, with the remedy. */
+                warnings?: string[];
+            };
+            readWrite: {
+                /** @description `hosts` for each client library that takes several. Empty for Valkey and Redis. */
+                drivers?: {
+                    /** @description The parameter to add to `text`, with the path of the file of `authority`. */
+                    authorityParameter?: string;
+                    driver: string;
+                    /** @description May contain the password. JDBC URLs have neither user nor password. */
+                    text: string;
+                    title: string;
+                }[];
+                /**
+                 * @description Clients verify this address with the CAs of their system, and not with `authority`.
+                 * @enum {boolean}
+                 */
+                hasPublicCertificate?: true;
+                host: string;
+                /** @description Only if `host` is lost with its node: `host:port` of all nodes. One of them listens. */
+                hosts?: string[];
+                port: number;
+                /** @description Contains the password. */
+                url: string;
+                /** @description What can go wrong for clients of this address, with the remedy. */
+                warnings?: string[];
+            };
+            /** @description Only without an endpoint: `host:port` of each node in service. Both addresses are then the first of them. */
+            seeds?: string[];
+            /** @description Only with a standby that is not delayed or stopped. Take a site out of your clients before you detach it: it then takes writes too. */
+            sites?: {
+                /** @description `host:port` of the read-write address of each site, the source first. */
+                hosts: string[];
+                /** @description With it the client finds the site that takes writes (PostgreSQL). Contains the password. */
+                url?: string;
+            };
+            /** @description Code or settings for the usual client, where a URL is not enough. Contains the password, and reads `authority` from the file `ca.pem`. */
+            snippet?: {
+                text: string;
+                title: string;
+            };
+            user: string;
+            /**
+             * @description Valkey and Redis with `default-user=yes`: clients may send the password alone.
+             * @enum {boolean}
+             */
+            userOptional?: true;
+            version: string;
+            /** @description Present if the password was requested, and Holdfast does not have it. */
+            whyNoPassword?: string;
         };
         /** @enum {string} */
         Consent: "downtime" | "data-loss" | "lockout" | "preview";
@@ -12213,6 +12400,54 @@ export interface components {
             /** @description The reason, recorded in the events. */
             reason?: string;
         };
+        StatementBody: {
+            /** @description Default: `app`. */
+            database?: string;
+            /**
+             * @description Returns the plan. `analyze` also runs the statement, and measures it.
+             * @enum {string}
+             */
+            explain?: "plan" | "analyze";
+            /** @description At most this many rows. Default: 1000. */
+            limit?: number;
+            /** @description Id or name. Default: the primary. */
+            node?: string;
+            /** @description The reason, recorded in the events. */
+            reason?: string;
+            /**
+             * @description One statement. It gets a session of its own.
+             * @example select count(*) from orders
+             */
+            statement: string;
+            /** @description Default: 30000. */
+            timeoutMs?: number;
+            /** @description Default: `app`, which needs `credentials.read`. Other users need `credentials.administrator`. */
+            user?: string;
+            /** @description Lets the statement write, and commits it. Needs `query.write`; refused under four eyes. */
+            write?: boolean;
+        };
+        StatementResult: {
+            changedRows?: number;
+            columns: string[];
+            /**
+             * @description Further rows are left out, because of `limit` or the limit of 1 MiB.
+             * @enum {string}
+             */
+            cutAt?: "rows" | "bytes";
+            /** @description How many values end after 20000 characters, with an ellipsis. */
+            cutValues: number;
+            durationMs: number;
+            /** @description Present if the statement has failed. */
+            error?: {
+                /** @description The server’s, or `time-limit`, `size-limit` or `connection-lost`. */
+                code: string;
+                message: string;
+            };
+            node: string;
+            notices: string[];
+            /** @description Values as the server prints them. */
+            rows: (string | null)[][];
+        };
         Step: {
             afterPointOfNoReturn: boolean;
             /** @description 0: not started. */
@@ -12320,7 +12555,7 @@ export interface components {
             /** @description Events identify the actor as `token:NAME`. A name cannot be reused, even after the token is revoked. */
             name: string;
             /** @description Defaults to, and cannot exceed, the permissions of the creating token. */
-            permissions?: ("access.write" | "account.delete-resource" | "account.inspect" | "account.read" | "account.write" | "acme.disable" | "acme.enable" | "alert.answer" | "alert.configure" | "alert.read" | "audit.export" | "audit.read" | "backup.configure" | "backup.create" | "backup.delete" | "backup.destroy" | "backup.download" | "backup.end-inspection" | "backup.import" | "backup.inspect" | "backup.key" | "backup.read" | "backup.restore" | "backup.rotate-key" | "backup.verify" | "ca.retire" | "ca.rotate" | "catalogue.read" | "cdc.disable" | "cdc.drop-slot" | "cdc.enable" | "cluster.certify" | "cluster.clone" | "cluster.configure" | "cluster.create" | "cluster.delete" | "cluster.fail-over" | "cluster.logs" | "cluster.maintain" | "cluster.metrics" | "cluster.plan" | "cluster.read" | "cluster.reboot" | "cluster.release" | "cluster.repair" | "cluster.resize" | "cluster.resync" | "cluster.retune" | "cluster.set-replication" | "cluster.start" | "cluster.stop" | "cluster.undelete" | "cluster.update" | "cluster.upgrade" | "codec.decode" | "credentials.administrator" | "credentials.read" | "credentials.retire" | "credentials.rotate" | "database.create" | "database.drop" | "database.read" | "endpoint.move" | "endpoint.replace" | "extension.add" | "host.read" | "host.write" | "keys.rotate" | "machine.read" | "machine.write" | "member.read" | "member.write" | "metrics.read" | "migration.cancel" | "migration.compare" | "migration.configure" | "migration.cut-over" | "migration.finish" | "migration.logs" | "migration.roll-back" | "migration.start" | "migration.validate" | "node.add" | "node.drain" | "node.end-inspection" | "node.inspect" | "node.promote" | "node.reboot" | "node.remove" | "node.set-priority" | "node.terminal" | "node.undrain" | "notifier.write" | "operation.answer" | "operation.override" | "operation.read" | "passwords.rotate" | "pool.disable" | "pool.enable" | "project.cost-limit" | "project.four-eyes" | "project.manage" | "proposal.create" | "proposal.decide" | "proposal.read" | "query.cancel" | "query.read" | "query.text" | "restore.accept" | "restore.replace" | "restore.revert" | "settings.protect" | "standby.configure" | "standby.create" | "standby.detach" | "standby.switch" | "token.read" | "token.write" | "upgrade.finish" | "upgrade.rehearse" | "upgrade.roll-back" | "user.create" | "user.drop" | "user.reset-password")[];
+            permissions?: ("access.write" | "account.delete-resource" | "account.inspect" | "account.read" | "account.write" | "acme.disable" | "acme.enable" | "alert.answer" | "alert.configure" | "alert.read" | "audit.export" | "audit.read" | "backup.configure" | "backup.create" | "backup.delete" | "backup.destroy" | "backup.download" | "backup.end-inspection" | "backup.import" | "backup.inspect" | "backup.key" | "backup.read" | "backup.restore" | "backup.rotate-key" | "backup.verify" | "ca.retire" | "ca.rotate" | "catalogue.read" | "cdc.disable" | "cdc.drop-slot" | "cdc.enable" | "cluster.certify" | "cluster.clone" | "cluster.configure" | "cluster.create" | "cluster.delete" | "cluster.fail-over" | "cluster.logs" | "cluster.maintain" | "cluster.metrics" | "cluster.plan" | "cluster.read" | "cluster.reboot" | "cluster.release" | "cluster.repair" | "cluster.resize" | "cluster.resync" | "cluster.retune" | "cluster.set-replication" | "cluster.start" | "cluster.stop" | "cluster.undelete" | "cluster.update" | "cluster.upgrade" | "codec.decode" | "credentials.administrator" | "credentials.read" | "credentials.retire" | "credentials.rotate" | "database.create" | "database.drop" | "database.read" | "endpoint.move" | "endpoint.replace" | "extension.add" | "host.read" | "host.write" | "keys.rotate" | "machine.read" | "machine.write" | "member.read" | "member.write" | "metrics.read" | "migration.cancel" | "migration.compare" | "migration.configure" | "migration.cut-over" | "migration.finish" | "migration.logs" | "migration.roll-back" | "migration.start" | "migration.validate" | "node.add" | "node.drain" | "node.end-inspection" | "node.inspect" | "node.promote" | "node.reboot" | "node.remove" | "node.set-priority" | "node.terminal" | "node.undrain" | "notifier.write" | "operation.answer" | "operation.override" | "operation.read" | "passwords.rotate" | "pool.disable" | "pool.enable" | "project.cost-limit" | "project.four-eyes" | "project.manage" | "proposal.create" | "proposal.decide" | "proposal.read" | "query.cancel" | "query.read" | "query.run" | "query.text" | "query.write" | "restore.accept" | "restore.replace" | "restore.revert" | "settings.protect" | "standby.configure" | "standby.create" | "standby.detach" | "standby.switch" | "token.read" | "token.write" | "upgrade.finish" | "upgrade.rehearse" | "upgrade.roll-back" | "user.create" | "user.drop" | "user.reset-password")[];
             /** @description The reason, recorded in the events. */
             reason?: string;
             /** @description Id or name of the service account that owns the token; needs the permission `member.write`. By default the token is yours. */
@@ -14800,6 +15035,44 @@ export interface operations {
                 };
                 content: {
                     "application/json": components["schemas"]["AcceptedOperation"];
+                };
+            };
+            /** @description A problem. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    "connection.connection": {
+        parameters: {
+            query?: {
+                /** @description Default: `app`. Only for engines with named databases. */
+                database?: string;
+                /** @description Includes the password. For `app` that needs `credentials.read`, and for other users `credentials.administrator`. */
+                password?: "true" | "false";
+                /** @description Default: `app`. The servers are not asked whether it exists. */
+                user?: string;
+            };
+            header?: never;
+            path: {
+                cluster: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Shows how a user connects to a database, for each address and driver. Showing a password is recorded as an event. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Connection"];
                 };
             };
             /** @description A problem. */
@@ -17822,6 +18095,41 @@ export interface operations {
                 };
                 content: {
                     "application/json": components["schemas"]["AcceptedOperation"];
+                };
+            };
+            /** @description A problem. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    "console.run": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                cluster: string;
+            };
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["StatementBody"];
+            };
+        };
+        responses: {
+            /** @description Runs one SQL statement as a database user, by default read-only. It is first recorded as an event, without its literals. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["StatementResult"];
                 };
             };
             /** @description A problem. */

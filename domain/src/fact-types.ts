@@ -57,7 +57,7 @@ const TYPES: Readonly<Record<FactType | CloudAccountEvent['type'] | DnsEvent['ty
   ...{ UnknownMachineFound: true, MachineKept: true, MachineReleased: true },
   ...{ FailoverRefused: true, InspectionStarted: true, InspectionEnded: true },
   ...{ TerminalOpened: true, TerminalClosed: true },
-  ...{ SqlObjectChanged: true, UserPasswordRevealed: true, QueryCancelRequested: true },
+  ...{ SqlObjectChanged: true, UserPasswordRevealed: true, QueryCancelRequested: true, StatementSubmitted: true },
   ...{ MigrationConfigured: true, MigrationValidated: true, MigrationStarted: true, MigrationWithdrawn: true, MigrationReady: true },
   ...{ MigrationCompared: true, MigrationCutOver: true, MigrationRolledBack: true, MigrationDoubted: true, MigrationEnded: true },
   ...{ MigrationLeftClosed: true, MigrationOpened: true, ServersBorrowed: true, RepairRequested: true, WorkflowFenced: true },

@@ -48,6 +48,7 @@ export * from './operation/remaining-time.js';
 export * from './cluster/cluster.shape.js';
 export * from './cluster/change-capture.js';
 export * from './cluster/sql-objects.js';
+export * from './cluster/sql-console.js';
 export * from './catalogue/belonging.js';
 export * from './cluster/belongings.js';
 export * from './cluster/inheritance.js';

@@ -48,3 +48,4 @@ export const captureSupportOf = (cluster: ClusterShape): ReturnType<CaptureTrait
 export const nodePrefixOf = (engine: string): string => findTraits(engine)?.shortName ?? engine;
 
 export { knownPortsOf } from './ports.js';
+export { connectionTexts, connectionUrl, hostAndPort, percentEncoded, SYSTEM_AUTHORITIES, withAuthority } from './kit/spec/connection-texts.js';

@@ -85,6 +85,7 @@ const CHOICES = {
   'contract/findings-postgresql': { setting: 'HOLDFAST_TEST_BACKUPS', usual: ['postgresql-18'], further: ['postgresql-14'] },
   'contract/findings-mysql': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['mariadb-10.11', 'mysql-8.4'], further: ['mariadb-11.8', 'mysql-9.7'] },
   'contract/findings-redis': { setting: 'HOLDFAST_TEST_REDIS', usual: ['valkey-9'], further: ['redis-7'] },
+  'e2e/sql-console': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['postgresql', 'mariadb'], further: ['mysql'] },
   'contract/parameters-mysql': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['mariadb', 'mysql'] },
   'contract/replica-lag': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['postgresql', 'valkey', 'mariadb'], further: ['galera', 'group-replication', 'mysql'] },
   'contract/postgresql-extensions': { setting: 'HOLDFAST_TEST_BACKUPS', usual: ['postgresql-15', 'postgresql-18'], further: ['postgresql-17'] },

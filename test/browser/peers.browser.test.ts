@@ -27,7 +27,7 @@ it('shows the leader, the snippet, what a restore gives and only the actions tha
   await page.locator('.topology-card').getByText('Leader').waitFor();
   for (const text of [peers!.safeWrites, peers!.restoreGives]) await page.getByRole('region', { name: 'Data safety' }).getByText(text).waitFor();
   await button(page, 'Show credentials').click();
-  await page.getByText(client.snippet!.title, { exact: true }).waitFor();
+  expect(await page.getByLabel('Driver').locator(':checked').textContent()).toBe(client.snippet!.title);
   const faults = await checkScreen(page, 'peers');
   await button(page, 'More actions').click();
   await page.getByRole('menuitem', { name: 'Repair' }).waitFor();

@@ -9,7 +9,6 @@ const EXCEPTIONS: Readonly<Record<string, string>> = {
   'infra/src/endpoints/haproxy/configuration.ts': 'the wire protocols of health checks',
   'domain/src/grammar/connection-url.ts': 'the schemes of URLs',
   'workflows/src/operations/migration/configure-migration.ts': 'the schemes of URLs',
-  'services/dashboard/src/clusters/connect.tsx': 'snippets, by the scheme of the URL',
   'services/dashboard/src/clusters/engine-icon.tsx': 'a drawing for each engine',
   'services/cli/src/database/mysql-dump.ts': 'corrects what mysqldump writes',
   'services/cli/src/demo/demo.ts': 'the engine of the demo',

@@ -45,7 +45,28 @@ export interface SeveralHostsDriver {
   readonly title: string;
   /** The URL parameter that takes the file of the CA certificate, if there is one. */
   readonly authorityParameter?: string;
+  /** The parameter and value with which it trusts the CAs of the system, if `authorityParameter` cannot say so. */
+  readonly systemAuthorities?: string;
+  /** What the library needs besides the text. */
+  readonly note?: string;
   text(target: SeveralHosts): string;
+}
+
+/** The settings of a client that takes one address. The target's password is empty if it is not known. */
+export interface ClientFormat {
+  readonly driver: string;
+  readonly title: string;
+  text(target: ClientTarget): string;
+}
+
+/** What is needed to tell an engine's literals and comments from the rest of a statement. */
+export interface SqlSyntax {
+  /** Encloses names. Other quotes enclose strings. */
+  readonly nameQuote: '"' | '`';
+  /** A regular expression for a comment to the end of its line. */
+  readonly lineComment: string;
+  /** The words after DROP that stand for a database. */
+  readonly databaseWords: readonly string[];
 }
 
 /** What a snippet connects to. It reads the CA certificate from the file `ca.pem`. */
@@ -62,11 +83,15 @@ export interface ClientSpec {
   /** Scheme of connection URLs, as the engine's client programs and libraries read them. */
   readonly scheme: string;
   /** The scheme and query of a URL with which clients verify the server's certificate. */
-  readonly encrypted: { readonly scheme: string; readonly query: string };
+  readonly encrypted: { readonly scheme: string; readonly query: string; readonly authorityParameter?: string };
   /** The parameters with which clients try each host of a URL until one takes writes. Absent if they cannot. */
   readonly findsPrimary?: string;
   /** Absent if the usual clients take only one address. */
   readonly severalHosts?: readonly SeveralHostsDriver[];
+  /** Besides the URL and the command line of `session`. */
+  readonly formats?: readonly ClientFormat[];
+  /** Absent if the SQL console does not serve the engine. */
+  readonly syntax?: SqlSyntax;
   /** Code or settings for the usual client, where a URL is not enough. */
   readonly snippet?: { readonly title: string; text(target: SnippetTarget): string };
   /** Absent if the engine has no interactive client. */

@@ -47,4 +47,9 @@ export const presentQuery = (text: string): string => {
 /** Stored in `credentials-{id}`, and recorded before the password is returned or the server is asked. */
 export type SqlAccessEvent =
   | { type: 'UserPasswordRevealed'; data: { clusterId: string; user: string; sourceName?: string } }
-  | { type: 'QueryCancelRequested'; data: { clusterId: string; nodeId: string; queryId: string } };
+  | { type: 'QueryCancelRequested'; data: { clusterId: string; nodeId: string; queryId: string } }
+  | {
+      type: 'StatementSubmitted';
+      /** `statement` has no literals: see `statementForAudit`. */
+      data: { clusterId: string; nodeId: string; user: string; database: string; mayWrite: boolean; explain?: string; statement: string };
+    };

@@ -4,12 +4,12 @@ import type { LogPlace, ServiceLogLine } from '../ports/machine.js';
 import type { DatabaseLocale } from '../cluster/locale.js';
 import type { ExtensionVersions } from '../catalogue/extensions.js';
 import type { MachineSize } from '../catalogue/tuning-spec.js';
-import type { NamePage, RunningQuery, SqlDatabase, SqlUser, StatementOrder, TopStatements } from '../ports/sql-administration.js';
+import type { ConsoleCalls, NamePage, RunningQuery, SqlDatabase, SqlUser, StatementOrder, TopStatements } from '../ports/sql-administration.js';
 import type { MachineExposure } from '../security/exposure.js';
 import type { NodeSample } from './samples.js';
 
 /** The calls about databases, users and queries. Without `withTexts`, no text of a query leaves the worker. */
-export interface SqlNodeCalls {
+export interface SqlNodeCalls extends ConsoleCalls {
   listDatabases: [NodeAddress & { page: NamePage }, readonly SqlDatabase[]];
   listUsers: [NodeAddress & { page: NamePage }, readonly SqlUser[]];
   listQueries: [NodeAddress & { limit: number; withTexts: boolean }, readonly RunningQuery[]];

@@ -1,3 +1,4 @@
+import type { ConsoleStatement, StatementResult } from '../cluster/sql-console.js';
 import type { SqlChange } from '../cluster/sql-objects.js';
 import type { EngineCredentials, EngineNode, ServerAddress } from './engine.js';
 
@@ -92,6 +93,11 @@ export interface SqlAdministration {
   statements(server: ServerAddress, superuser: Superuser, order: StatementOrder, limit: number): Promise<TopStatements>;
   /** Returns false, and cancels nothing, if that query has ended. */
   cancel(server: ServerAddress, superuser: Superuser, queryId: string): Promise<boolean>;
+  /**
+   * Logs in as the statement's user, and runs it within CONSOLE_LIMITS. The superuser only ends that session at a limit.
+   * Throws only before the statement is sent.
+   */
+  runStatement(server: ServerAddress, superuser: Superuser, statement: ConsoleStatement): Promise<StatementResult>;
 
   /** Also those of a user that was just dropped. */
   endSessions(server: ServerAddress, superuser: Superuser, user: string): Promise<void>;
@@ -110,4 +116,12 @@ export interface SqlAdministration {
    * For a drop, it waits until the server has ended the statement.
    */
   withdraw(target: SqlTarget, change: SqlChange, password: () => Promise<string>): Promise<void>;
+}
+
+type OfNode = { readonly clusterId: string; readonly nodeId: string };
+
+/** The API's calls for the SQL console. Two workers can watch a cluster for a moment, so a statement names the one that is to run it. */
+export interface ConsoleCalls {
+  findStatementRunner: [OfNode, string];
+  runStatement: [OfNode & { runnerId: string; statement: ConsoleStatement }, StatementResult];
 }

@@ -59,6 +59,19 @@ export const withSessionAt = async <T>(dialect: Dialect, name: string, address: 
   }
 };
 
+/** Connects as an application does: to the usual port, and without Holdfast's own settings. The caller must destroy the connection. */
+export const connectAsClient = async (node: ServerAddress, { user, password, database }: PasswordLogin & { readonly database: string }): Promise<Connection> => {
+  const [address, { authority }] = [addressOf(node), node];
+  if (authority === undefined) await requireOwnListener(node);
+  // Without LOCAL_FILES the server refuses LOAD DATA LOCAL, which would ask for a file of this computer.
+  const options = { flags: ['-LOCAL_FILES', '-IGNORE_SPACE'], multipleStatements: false, disableEval: true, connectTimeout: CONNECT_TIMEOUT_MS };
+  try {
+    return await createConnection({ ...address, user, password, database, ...options, ...encrypted(address.host, address, authority) });
+  } catch (error) {
+    throw isConnectionProblem(error) ? new NodeNotAnswering(node.name, `${address.host}:${address.port}`, messageOf(error), errorCode(error)) : unprovenOr(node, error, errorCode(error));
+  }
+};
+
 /** Lock names are limited to 64 characters. */
 const lockNameOf = ({ password }: PasswordLogin): string => `holdfast-${createHmac('sha256', password).update('holdfast lock').digest('base64url')}`;
 

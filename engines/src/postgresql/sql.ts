@@ -51,7 +51,12 @@ export interface ConnectOptions {
   readonly onBroken?: () => void;
   /** Replaces `queryTimeoutMs` on a connection that serves several callers. */
   readonly currentQueryTimeoutMs?: () => number | undefined;
+  /** Replaces Holdfast's own name and settings. */
+  readonly startup?: Pick<pg.ClientConfig, 'application_name' | 'options'>;
 }
+
+/** `client` is for work that reads rows one by one. */
+type Work<T> = (session: Session & { readonly client: pg.Client }) => Promise<T>;
 
 /** SQLSTATE of a server's error, else the system's code (`ECONNREFUSED`), else empty. */
 export const errorCode = (error: unknown): string => (typeof error === 'object' && error !== null && 'code' in error ? String(error.code) : '');
@@ -99,7 +104,7 @@ export const ownOptions = (login: Pick<Login, 'isUnprivileged'>): string =>
  *
  * If all connection slots are taken, including those reserved for superusers, it uses a replication connection, so a full server can still be managed.
  */
-export const withSession = async <T>(node: ServerAddress, login: Login, work: (session: Session) => Promise<T>, options: ConnectOptions = {}): Promise<T> => {
+export const withSession = async <T>(node: ServerAddress, login: Login, work: Work<T>, options: ConnectOptions = {}): Promise<T> => {
   try {
     return await withConnection(node, login, work, options, {});
   } catch (error) {
@@ -137,7 +142,7 @@ const withConnection: typeof withPassword = async (node, login, work, options, k
 const withPassword = async <T>(
   node: ServerAddress,
   login: Login,
-  work: (session: Session) => Promise<T>,
+  work: Work<T>,
   options: ConnectOptions,
   kind: { readonly replication?: 'database' },
 ): Promise<T> => {
@@ -159,6 +164,7 @@ const withPassword = async <T>(
     query_timeout: options.queryTimeoutMs ?? QUERY_TIMEOUT_MS,
     ssl: tls ?? false,
     options: ownOptions(login),
+    ...options.startup,
     ...kind,
   };
   const client = new pg.Client(config);
@@ -176,6 +182,7 @@ const withPassword = async <T>(
     // Otherwise one name that is not UTF-8 would fail every statement that lists it.
     if (hasAnyBytes) await withAnswerLimit(node.name, socket, () => client.query(`set client_encoding = 'SQL_ASCII'`));
     return await work({
+      client,
       fingerprint: connection.stream instanceof TLSSocket ? connection.stream.getPeerX509Certificate()?.fingerprint256 : undefined,
       query: async <R extends Row>(sql: string, values: readonly Value[] = []) => {
         // Replication connections take statements without parameters only.

@@ -329,6 +329,8 @@ const OF_SQL: Sentences = {
     return `The ${kind} ${name} of ${cluster} was ${verb === 'create' ? 'created' : 'dropped'}`;
   },
   UserPasswordRevealed: ({ user, sourceName }, { cluster }) => `The password of the user ${user} of ${withSource(cluster, sourceName)} was shown`,
+  StatementSubmitted: ({ user, database, mayWrite }, { node }) =>
+    `A ${mayWrite ? 'statement that may write' : 'read-only statement'} was sent to the database ${database} on ${node} as ${user}`,
   QueryCancelRequested: ({ queryId }, { node }) => `Cancelling the query ${queryId} on ${node} was requested`,
 };
 

@@ -10,7 +10,7 @@ const notAsked = (): never => {
 export const fakeSql = (): SqlAdministration => {
   const users = new Map<string, string>();
   return {
-    ...{ databases: notAsked, users: notAsked, queries: notAsked, statements: notAsked, cancel: notAsked },
+    ...{ databases: notAsked, users: notAsked, queries: notAsked, statements: notAsked, cancel: notAsked, runStatement: notAsked },
     check: async () => undefined,
     endSessions: async () => undefined,
     apply: async (_, { name }, password) => {

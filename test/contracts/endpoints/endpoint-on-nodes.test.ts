@@ -55,7 +55,15 @@ describe('a cluster whose endpoint is on nodes', () => {
     await cluster.append({ type: 'EndpointReleased', data: { clusterId: cluster.id, machineId: String(former?.id) } });
     expect((await api.get('/clusters/moving')).body.endpoint.formerHolders).toBeUndefined();
     expect(await holdfast('clusters connect moving')).toEqual({ code: 0, out: `postgresql://${LOGIN}@10.0.0.100:5432/app\n`, err: '' });
-    expect(await holdfast('clusters connect moving --driver libpq')).toMatchObject({ code: 2, out: '', err: expect.stringContaining('need no node list') });
+    expect((await holdfast('clusters connect moving --driver jdbc')).out).toBe('jdbc:postgresql://10.0.0.100:5432/app?connectTimeout=2\n');
+  });
+
+  it('offers the DNS name beside a floating address, and each node', async () => {
+    const { nodes } = await ClusterOnNodes.deploy(api, 'both', { address: '10.0.0.101', dnsName: 'both.db.test' });
+    const urlAt = async (address: string): Promise<string> => (await holdfast(`clusters connect both --no-password --database sales --address ${address}`)).out;
+    expect(await urlAt('dns-read-only')).toBe('postgresql://app@both.db.test:5433/sales\n');
+    expect(await urlAt(String(nodes[0]?.name))).toMatch(/^postgresql:\/\/app@127.77.0.1:\d+\/sales\n/);
+    expect((await holdfast('clusters connect both --address pooled')).err).toContain('Choose one of read-write, read-only, dns-read-write, dns-read-only, ');
   });
 
   it('gives clients and capture tools its DNS name', async () => {
@@ -75,7 +83,7 @@ describe('a cluster whose endpoint is on nodes', () => {
     expect(await holdfast('clusters connect listed')).toEqual({ code: 0, out: `${readWrite.url}\n`, err: expect.stringContaining('--driver libpq|jdbc') });
     expect((await holdfast('clusters connect listed --driver libpq --read-only')).out).toBe(`postgresql://${LOGIN}@${allAt(15433)}/app?connect_timeout=2\n`);
     expect((await holdfast('credentials show listed --driver jdbc --pooled')).out).toBe(`jdbc:postgresql://${allAt(6432)}/app?connectTimeout=2\n`);
-    expect((await holdfast('clusters connect listed --driver odbc')).err).toContain('Choose one of libpq, jdbc, not "odbc".');
+    expect((await holdfast('clusters connect listed --driver odbc')).err).toContain('Choose one of libpq, jdbc, url, shell, env, django, not "odbc".');
     expect((await holdfast('clusters connect listed', true)).out).toMatch(/all nodes +127.77.0.2:15432, 127.77.0.1:15432, 127.77.0.3:15432/);
   });
 

@@ -22,6 +22,12 @@ export const SETTINGS: readonly Chapter[] = [
       const created = await operator.run('create-database', { database: 'visitors', owner: 'visitor' });
       const between = await life.compareCopy(NAME, created, [/visitor|^cluster\/(users|databases)$/, /visitor/]);
       expect(Object.keys(between)).toContainEqual(expect.stringMatching(/^database\/visitors/));
+      const visitor = { user: 'visitor', database: 'visitors' };
+      const { password } = await operator.send('GET', '/users/password?user=visitor');
+      expect(await operator.send('GET', '/connection?user=visitor&database=visitors&password=true')).toMatchObject({ ...visitor, password });
+      await operator.send('GET', '/users'); // Waits for the worker's background process, which may just have been killed.
+      const answer = await operator.send('POST', '/statements', { ...visitor, statement: 'select current_user' });
+      expect(answer).toMatchObject({ rows: [[expect.stringMatching(/^visitor/)]] });
       await operator.run('drop-database', { database: 'visitors' });
       await operator.run('drop-user', { user: 'visitor' });
     },

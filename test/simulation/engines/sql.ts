@@ -27,6 +27,7 @@ export const sqlAdministration = (world: World): SqlAdministration => {
     databases: async (server, _, page) => names(server, DATABASE, page).map((name) => ({ name, encoding: 'UTF8', isProtected: false })),
     users: async (server, _, page) => names(server, USER, page).map((name) => ({ name, isProtected: false })),
     queries: async () => [],
+    runStatement: () => Promise.reject(new Error('Simulated servers run no SQL.')),
     statements: async () => ({ items: [] }),
     cancel: async () => false,
     endSessions: async (server) => void world.connect(server),

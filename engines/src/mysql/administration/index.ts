@@ -7,6 +7,7 @@ import type { Dialect } from '../dialect.js';
 import { REPLICA_PREFIX } from '../layout.js';
 import { errorCode, messageOf, withSession, type Session } from '../session.js';
 import { killConnection, listConnections } from '../state.js';
+import { statementRunner } from './console.js';
 import { mysqlQueries, REPORT } from './queries.js';
 import { withSizes } from './sizes.js';
 
@@ -33,6 +34,7 @@ const onPage = (column: string, { after = '', search = '', limit }: NamePage): s
 /** Manages the accounts for any host (`%`), which are the only ones that the administrator can create. */
 export const mysqlSqlAdministration = (dialect: Dialect): SqlAdministration => ({
   ...mysqlQueries(dialect),
+  runStatement: statementRunner(dialect),
   databases: async (server, superuser, page) => {
     const sql = `SELECT SCHEMA_NAME AS name, DEFAULT_CHARACTER_SET_NAME AS encoding FROM information_schema.SCHEMATA WHERE ${onPage('SCHEMA_NAME', page)}`;
     const rows = await withSession(dialect, server, superuser, (session) => session.query(sql), REPORT);

@@ -2,6 +2,7 @@ import { isOwnUser, LOGINS, messageOf, SHOWN_ACCOUNTS, SqlChangeRefused, type Na
 import { SQL_REFUSALS } from '../../kit/sql-refusals.js';
 import { errorCode, quoteIdentifier, quoteLiteral, withSession, type Session, type Value } from '../sql.js';
 import { scramVerifier, verifierMatches } from '../users.js';
+import { runStatement } from './console.js';
 import { POSTGRESQL_QUERIES, withReportSession } from './queries.js';
 import { withSizes } from './sizes.js';
 
@@ -23,6 +24,7 @@ const valuesOf = ({ after = '', search = '', limit }: NamePage): Value[] => [aft
 
 export const POSTGRESQL_ADMINISTRATION: SqlAdministration = {
   ...POSTGRESQL_QUERIES,
+  runStatement,
   databases: (server, superuser, page) =>
     withReportSession(server, superuser, async (session) => {
       const rows = await session.query<{ name: string; owner: string; encoding: string }>(

@@ -1,8 +1,16 @@
 import type { ClientSpec } from '@holdfast/domain';
+import { assignments } from '../../kit/spec/connection-texts.js';
 
 export const clientOf = (software: string): ClientSpec => ({
   scheme: 'redis',
   encrypted: { scheme: 'rediss', query: '' },
+  formats: [
+    {
+      driver: 'env',
+      title: '.env',
+      text: ({ host, port, user, password }) => assignments({ REDIS_HOST: host, REDIS_PORT: port, REDIS_USER: user, REDIS_PASSWORD: password }).join('\n'),
+    },
+  ],
   session: {
     command: ({ host, port, user, password, authorityFile, isSeed }) => ({
       programs: ['valkey-cli', 'redis-cli'],

@@ -38,6 +38,8 @@ export const PERMISSIONS = {
   'GET /v1/clusters/{cluster}/upgrade/rehearsal': 'query.read',
   'GET /v1/clusters/{cluster}/findings': 'query.read',
   'POST /v1/clusters/{cluster}/queries/cancel': 'query.cancel',
+  /** Also needs the permission for its user's password, and for a write WRITE_IN_CONSOLE. */
+  'POST /v1/clusters/{cluster}/statements': 'query.run',
   'GET /v1/clusters/{cluster}/metrics': 'cluster.metrics',
   'GET /v1/clusters/{cluster}/nodes/{node}/metrics': 'cluster.metrics',
   'GET /v1/clusters/{cluster}/nodes/{node}/logs': 'cluster.logs',
@@ -54,6 +56,8 @@ export const PERMISSIONS = {
   'DELETE /v1/clusters/{cluster}/window': 'cluster.maintain',
   'DELETE /v1/clusters/{cluster}/expiry': 'cluster.clone',
   'GET /v1/clusters/{cluster}/credentials': 'credentials.read',
+  /** A password needs `credentials.read`, or for another user than the application's SEE_ADMINISTRATOR. */
+  'GET /v1/clusters/{cluster}/connection': 'cluster.read',
   'GET /v1/clusters/{cluster}/allowlist': 'cluster.read',
   'GET /v1/clusters/{cluster}/backups': 'backup.read',
   'PUT /v1/clusters/{cluster}/backup-repository': 'backup.configure',
@@ -199,6 +203,9 @@ export const SEE_ADMINISTRATOR = 'credentials.administrator';
 /** Required in addition to `query.read` for the texts of queries, which quote users' data. */
 export const SEE_QUERY_TEXTS = 'query.text';
 
+/** Required in addition to `query.run` for a statement that may write. */
+export const WRITE_IN_CONSOLE = 'query.write';
+
 /** The permission required to change each setting. */
 export const SETTINGS = {
   terminationProtection: 'settings.protect',
@@ -215,7 +222,7 @@ export const SETTINGS = {
 
 const TABLE: ReadonlyMap<string, string> = new Map([...Object.entries(PERMISSIONS), ...OPERATIONS.map(({ route, permission }): [string, string] => [route, permission])]);
 
-export const ALL_PERMISSIONS: readonly string[] = [...new Set([...TABLE.values(), ...Object.values(SETTINGS), SEE_ADMINISTRATOR, SEE_QUERY_TEXTS])]
+export const ALL_PERMISSIONS: readonly string[] = [...new Set([...TABLE.values(), ...Object.values(SETTINGS), SEE_ADMINISTRATOR, SEE_QUERY_TEXTS, WRITE_IN_CONSOLE])]
   .filter((name) => name !== 'public' && name !== 'signed-in')
   .sort();
 
@@ -236,7 +243,7 @@ export const LOWEST_ROLES: Readonly<Record<Role | 'installation', readonly strin
     ...['node.add', 'node.promote', 'node.drain', 'node.undrain', 'node.reboot', 'node.inspect', 'node.end-inspection', 'endpoint.replace', 'pool.enable', 'pool.disable'],
     ...['endpoint.move', 'acme.enable', 'acme.disable'],
     ...['cluster.reboot', 'node.set-priority', 'standby.configure', 'standby.switch'],
-    ...['query.text', 'query.cancel', 'upgrade.roll-back'],
+    ...['query.text', 'query.cancel', 'query.run', 'upgrade.roll-back'],
     ...['credentials.read', 'credentials.rotate', 'credentials.retire', 'access.write', 'operation.answer', 'audit.read'],
     ...['backup.create', 'backup.verify', 'backup.inspect', 'backup.end-inspection'],
     ...['cluster.logs', 'node.terminal', 'cdc.drop-slot', 'extension.add', 'cluster.retune', 'cluster.resize', 'cluster.update'],
@@ -251,7 +258,7 @@ export const LOWEST_ROLES: Readonly<Record<Role | 'installation', readonly strin
     ...['cdc.enable', 'cdc.disable', 'cluster.clone', 'upgrade.rehearse', 'standby.create', 'standby.detach'],
     'cluster.set-replication',
     ...['cluster.upgrade', 'upgrade.finish'],
-    ...['database.create', 'database.drop', 'user.create', 'user.drop', 'user.reset-password'],
+    ...['database.create', 'database.drop', 'user.create', 'user.drop', 'user.reset-password', 'query.write'],
     ...['migration.configure', 'migration.validate', 'migration.finish', 'migration.cancel'],
   ],
   owner: ['project.four-eyes', 'project.cost-limit', 'backup.destroy'],

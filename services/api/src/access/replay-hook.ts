@@ -12,6 +12,8 @@ import { routeKey } from './permissions.js';
 const WITH_OWN_KEY = new Set([...OPERATIONS.map(({ route }) => route), 'POST /v1/proposals', 'POST /v1/tokens']);
 /** These change nothing, or only a cookie. */
 const NOT_RECORDED = /\/(?:plans|comparisons|download|recovery-file|session)$|^\/v1\/codec\//;
+/** Its result is users' data, which is kept only where a repeat would write again. */
+const isReadingStatement = (route: string, body: unknown): boolean => route.endsWith('/statements') && (body as { write?: unknown } | null)?.write !== true;
 const KEPT_HEADERS = ['content-type', 'location'];
 
 type Ports = Pick<ApiDependencies, 'responses' | 'publicUrl'>;
@@ -52,6 +54,7 @@ const identityOf = (request: FastifyRequest, ports: Ports): RequestIdentity | un
   const { method, url, body, routeOptions, token } = request;
   const route = routeOptions.url ?? '';
   if (method === 'GET' || token === undefined || WITH_OWN_KEY.has(routeKey(method, route)) || NOT_RECORDED.test(route)) return undefined;
+  if (isReadingStatement(route, body)) return undefined;
   const { idempotencyKey, project } = contextOf(request);
   const callerSecret = secretIn(request, ports);
   if (idempotencyKey === undefined || callerSecret === undefined) return undefined;

@@ -27,6 +27,7 @@ import { CostsController } from '../costs/costs.controller.js';
 import { FiguresController } from './figures.controller.js';
 import { NodeHosts } from './node-hosts.js';
 import { requireUnchanged } from './precondition.js';
+import { ConnectionController } from './connection.controller.js';
 import { CredentialsService, credentialsView, type CredentialsView } from './credentials.service.js';
 
 export interface ClusterFilter {
@@ -329,11 +330,11 @@ class ClustersController {
 }
 
 @Module({
-  controllers: [ClustersController, FiguresController, CostsController],
+  controllers: [ClustersController, ConnectionController, FiguresController, CostsController],
   providers: [
     ClustersService, CredentialsService, NodeHosts,
     { provide: ClusterLocator, inject: [API_DEPENDENCIES], useFactory: ({ store, backups }: ApiDependencies) => new ClusterLocator(store, backups.readings) },
   ],
-  exports: [ClusterLocator, NodeHosts],
+  exports: [ClusterLocator, CredentialsService, NodeHosts],
 })
 export class ClustersModule {}

@@ -16,3 +16,5 @@ export const readOnlyWarnings = (cluster: ExistingCluster): string[] => {
   const kills = 'Each server numbers its own sessions, so KILL from another host or address can end the wrong one. Use ./holdfast queries cancel instead.';
   return [...(cluster.standby ? [] : [writes]), ...(traitsOf(cluster.engine).cancelsByNumber && cluster.nodes.length > 1 ? [kills] : [])];
 };
+
+export const nodeWarning = (node: string): string => `This address stays with ${node} after a failover or switchover, and ends when that node is replaced.`;

@@ -1,9 +1,9 @@
 import { describe, expect, it } from '@jest/globals';
 import { foldCluster, type ClusterEvent } from '@holdfast/domain';
-import { traitsOf } from '@holdfast/engines/specs';
+import { connectionUrl, traitsOf } from '@holdfast/engines/specs';
 import { viewCluster } from '../views/cluster.view.js';
 import type { ClusterLocator, ExistingHistory } from './cluster-locator.js';
-import { connectionUrl, CredentialsService, type CredentialsView } from './credentials.service.js';
+import { CredentialsService, type CredentialsView } from './credentials.service.js';
 
 const CLUSTER = { clusterId: 'c-cache-1' };
 const REQUESTED: ClusterEvent = {

@@ -1,16 +1,18 @@
 import { Inject, Injectable } from '@nestjs/common';
 import {
-  allEncrypt, authorityReference, clientAddressOf, clientHostsOf, credentialsStream, hasManagedFailover, identityIn, loginOf, LOGINS, SecretNotFound, seedsOf,
+  allEncrypt, authorityReference, clientAddressOf, clientHostsOf, credentialsStream, hasManagedFailover, identityIn, loginOf, LOGINS, seedsOf,
   topologyOf, type ClusterPool, type CredentialsRevealed, type EngineTraits, type EventStore, type ExistingCluster, type ShownLogin, type Secrets,
+  type SqlAccessEvent,
 } from '@holdfast/domain';
-import { traitsOf } from '@holdfast/engines/specs';
+import { connectionUrl, hostAndPort, percentEncoded, traitsOf } from '@holdfast/engines/specs';
 import { z } from 'zod';
 import { allows, SEE_ADMINISTRATOR } from '../access/permissions.js';
 import { EVENT_STORE, SECRETS } from '../api-dependencies.js';
 import { factOf, type RequestContext } from '../http/requests.js';
 import { Problem } from '../problems/problem.js';
-import { ClusterLocator, type ExistingHistory } from './cluster-locator.js';
+import { ClusterLocator } from './cluster-locator.js';
 import { authorityWarnings, readOnlyWarnings, standbyWarnings } from './connection-warnings.js';
+import { passwordOf, type DatabaseUser } from './logins.js';
 
 const driverView = z.object({
   driver: z.string(),
@@ -19,7 +21,7 @@ const driverView = z.object({
   authorityParameter: z.string().optional().meta({ description: 'The parameter to add to `text`, with the path of the file of `authority`.' }),
 });
 
-const address = z.object({
+export const addressView = z.object({
   host: z.string(),
   port: z.int(),
   url: z.string().meta({ description: 'Contains the password.' }),
@@ -38,9 +40,9 @@ export const credentialsView = z
     userOptional: z.literal(true).optional().meta({ description: 'Valkey and Redis with `default-user=yes`: clients may send the password alone.' }),
     formerValidUntil: z.string().optional().meta({ description: 'After a rotation: when the old password is due to be retired. Absent once every server refuses it.' }),
     database: z.string().optional().meta({ description: 'Absent if the engine has no named databases.' }),
-    readWrite: address,
-    readOnly: address,
-    pooled: address
+    readWrite: addressView,
+    readOnly: addressView,
+    pooled: addressView
       .optional()
       .meta({ description: 'Read-write, through a pool. In transaction mode its clients stay connected during a switchover. Only after enable-pool.' }),
     direct: z
@@ -65,6 +67,7 @@ export const credentialsView = z
   })
   .meta({ id: 'Credentials' });
 export type CredentialsView = z.infer<typeof credentialsView>;
+export type Details = Omit<CredentialsView, 'password'> & { readonly password?: string | undefined };
 
 /** Shows how clients connect to a cluster. */
 @Injectable()
@@ -75,78 +78,68 @@ export class CredentialsService {
     @Inject(SECRETS) private readonly secrets: Pick<Secrets, 'get'>,
   ) {}
 
-  /** Records a fact before it returns the password. */
-  async reveal(context: RequestContext, cluster: string, login: ShownLogin): Promise<CredentialsView> {
-    if (login !== 'application' && !allows(context.token, SEE_ADMINISTRATOR))
+  async reveal(context: RequestContext, name: string, kind: ShownLogin): Promise<CredentialsView> {
+    if (kind !== 'application' && !allows(context.token, SEE_ADMINISTRATOR))
       throw new Problem(403, 'forbidden', `The token does not have the permission ${SEE_ADMINISTRATOR}.`);
-    const history = await this.locator.findOr404(context, cluster);
-    const view = await this.viewOf(history, login);
-    const sourceName = history.cluster.standby?.sourceName;
-    const revealed: CredentialsRevealed = { type: 'CredentialsRevealed', data: { clusterId: history.clusterId, login, ...(sourceName && { sourceName }) } };
-    await this.store.append(credentialsStream(history.clusterId), 'any', [factOf(revealed, context)]);
-    return view;
+    const { cluster } = await this.locator.findOr404(context, name);
+    const who = { user: loginOf(cluster, kind).user, kind };
+    const detailsWith = await this.detailsOf(cluster, who, LOGINS.application.database);
+    const password = await this.revealPassword(context, cluster, who);
+    return { ...detailsWith(password), password };
   }
 
-  private async viewOf({ cluster }: ExistingHistory, kind: ShownLogin): Promise<CredentialsView> {
+  /** Records a fact before it returns the password. The caller checks the permission. Throws as `passwordOf` does. */
+  async revealPassword(context: RequestContext, cluster: ExistingCluster, who: DatabaseUser): Promise<string> {
+    const password = await passwordOf(this.secrets, cluster, who);
+    const sourceName = cluster.standby?.sourceName;
+    const about = { clusterId: cluster.id, ...(sourceName && { sourceName }) };
+    const revealed: CredentialsRevealed | SqlAccessEvent =
+      who.kind === undefined
+        ? { type: 'UserPasswordRevealed', data: { ...about, user: who.user } }
+        : { type: 'CredentialsRevealed', data: { ...about, login: who.kind } };
+    await this.store.append(credentialsStream(cluster.id), 'any', [factOf(revealed, context)]);
+    return password;
+  }
+
+  /** Returns a function that fills a password into the details. Throws 409 for a cluster without addresses. */
+  async detailsOf(cluster: ExistingCluster, { user, kind }: DatabaseUser, database: string): Promise<(password: string | undefined) => Details> {
     const { engine, version, name } = cluster;
     if (cluster.status === 'deleted') throw new Problem(409, 'cluster-deleted', `Cluster ${name} is deleted.`);
-    if (kind === 'cdc' && cluster.changeCapture === undefined) {
-      throw new Problem(409, 'cdc-off', `Change data capture of ${name} is off. To turn it on, run ./holdfast clusters cdc enable ${name}.`);
-    }
     const addresses = addressesOf(cluster);
     if (addresses === undefined) throw new Problem(409, 'cluster-not-running', `Cluster ${name} has no addresses yet.`);
     const traits = traitsOf(engine);
-    const { database } = LOGINS.application;
-    const { user, reference, formerValidUntil } = loginOf(cluster, kind);
-    const login = { user, password: await this.password(reference, name, kind), ...(traits.namedDatabases ? { database } : {}) };
+    const formerValidUntil = kind && loginOf(cluster, kind).formerValidUntil;
     const authority = await this.authority(cluster);
     const isEncrypted = authority !== undefined;
     const { snippet } = traits.client;
     const ofAuthority = authorityWarnings(cluster, authority);
     const sites = kind !== 'cdc' && (cluster.standby ?? cluster.standbys) ? await this.locator.sitesOf(cluster) : [];
-    const at = (to: Address, warnings = ofAuthority): CredentialsView['readWrite'] => ({
-      ...(warnings.length > 0 && { warnings }),
-      ...{ host: to.host, port: to.port, url: connectionUrl(traits, [to], login, isEncrypted) },
-      ...(addresses.all && severalHostsOf(traits, addresses.all.map((host) => `${hostOf(host)}:${to.port}`), login, isEncrypted)),
-    });
-    const readOnly = at(addresses.readOnly, [...ofAuthority, ...readOnlyWarnings(cluster)]);
-    const pooledAt = ({ port, publicCertificate }: ClusterPool): CredentialsView['readWrite'] =>
-      publicCertificate ? { ...at({ host: publicCertificate.name, port }, []), hasPublicCertificate: true } : at({ host: addresses.readWrite.host, port });
-    return {
-      ...{ engine, version, ...login, readWrite: at(addresses.readWrite, [...ofAuthority, ...standbyWarnings(cluster)]), readOnly },
-      ...{ ...directOf(cluster, traits, login, isEncrypted), ...viewSites(sites, traits, login, isEncrypted) },
-      ...(cluster.pool === undefined || kind === 'cdc' ? {} : { pooled: pooledAt(cluster.pool) }),
-      ...(kind === 'application' && cluster.parameters?.['default-user'] === 'yes' ? { userOptional: true as const } : {}),
-      ...(formerValidUntil === undefined ? {} : { formerValidUntil }),
-      ...(authority === undefined ? {} : { authority }),
-      ...(addresses.seeds === undefined ? {} : { seeds: addresses.seeds }),
-      ...(snippet && { snippet: { title: snippet.title, text: snippet.text({ seeds: seedsOf(cluster), ...login, database, isEncrypted }) } }),
+    return (password) => {
+      const login = { user, password, ...(traits.namedDatabases ? { database } : {}) };
+      const at = (to: Address, warnings = ofAuthority): CredentialsView['readWrite'] => ({
+        ...(warnings.length > 0 && { warnings }),
+        ...{ host: to.host, port: to.port, url: connectionUrl(traits, [to], login, isEncrypted) },
+        ...(addresses.all && severalHostsOf(traits, addresses.all.map((host) => hostAndPort({ host, port: to.port })), login, isEncrypted)),
+      });
+      const readOnly = at(addresses.readOnly, [...ofAuthority, ...readOnlyWarnings(cluster)]);
+      const pooledAt = ({ port, publicCertificate }: ClusterPool): CredentialsView['readWrite'] =>
+        publicCertificate ? { ...at({ host: publicCertificate.name, port }, []), hasPublicCertificate: true } : at({ host: addresses.readWrite.host, port });
+      const ofSnippet = { seeds: seedsOf(cluster), user, password: password ?? 'PASSWORD', database, isEncrypted };
+      return {
+        ...{ engine, version, ...login, readWrite: at(addresses.readWrite, [...ofAuthority, ...standbyWarnings(cluster)]), readOnly },
+        ...{ ...directOf(cluster, traits, login, isEncrypted), ...viewSites(sites, traits, login, isEncrypted) },
+        ...(cluster.pool === undefined || kind === 'cdc' ? {} : { pooled: pooledAt(cluster.pool) }),
+        ...(kind === 'application' && cluster.parameters?.['default-user'] === 'yes' ? { userOptional: true as const } : {}),
+        ...(formerValidUntil === undefined ? {} : { formerValidUntil }),
+        ...(authority === undefined ? {} : { authority }),
+        ...(addresses.seeds === undefined ? {} : { seeds: addresses.seeds }),
+        ...(snippet && { snippet: { title: snippet.title, text: snippet.text(ofSnippet) } }),
+      };
     };
   }
 
   private async authority({ id, nodes }: ExistingCluster): Promise<string | undefined> {
     return allEncrypt({ nodes }) ? identityIn(await this.secrets.get(authorityReference(id))).certificate : undefined;
-  }
-
-  private async password(reference: string, name: string, login: ShownLogin): Promise<string> {
-    try {
-      return await this.secrets.get(reference);
-    } catch (error) {
-      if (error instanceof SecretNotFound && login === 'administrator') {
-        throw new Problem(409, 'no-administrator', `Cluster ${name} has no administrator yet. Configure it, without any change, to create one.`);
-      }
-      if (error instanceof SecretNotFound && login === 'cdc') {
-        throw new Problem(409, 'password-unknown', `Holdfast no longer has this password. For a new one, run ./holdfast clusters cdc enable ${name}.`);
-      }
-      if (error instanceof SecretNotFound) {
-        throw new Problem(
-          409,
-          'cluster-not-running',
-          `Cluster ${name} has no application user yet, or its events were restored from before a rotation; if so, rotate with --grace 0.`,
-        );
-      }
-      throw error;
-    }
   }
 }
 
@@ -171,8 +164,8 @@ const addressesOf = (cluster: ExistingCluster): Addresses | undefined => {
 
 type SeveralHostsView = Pick<CredentialsView['readWrite'], 'hosts' | 'drivers'>;
 
-const severalHostsOf = ({ client }: EngineTraits, hosts: string[], { user, password, database = '' }: Login, isEncrypted: boolean): SeveralHostsView => {
-  const target = { hosts: hosts.join(), user: encode(user), password: encode(password), database: encode(database), isEncrypted };
+const severalHostsOf = ({ client }: EngineTraits, hosts: string[], { user, password = '', database = '' }: Login, isEncrypted: boolean): SeveralHostsView => {
+  const target = { hosts: hosts.join(), user: percentEncoded(user), password: percentEncoded(password), database: percentEncoded(database), isEncrypted };
   const drivers = (client.severalHosts ?? []).map((each) => {
     const { driver, title, authorityParameter } = each;
     return { driver, title, text: each.text(target), ...(isEncrypted && authorityParameter !== undefined && { authorityParameter }) };
@@ -193,38 +186,15 @@ const viewSites = (all: readonly ExistingCluster[], traits: EngineTraits, login:
   const sites = all.flatMap((site) => ((site.standby?.delayMs ?? site.standby?.stopAt) === undefined ? (addressesOf(site) ?? []) : []));
   if (sites.length < 2) return {};
   const places = sites.flatMap(({ readWrite: { host, port }, all: hosts = [host] }) => hosts.map((each) => ({ host: each, port })));
-  return { sites: { hosts: places.map(({ host, port }) => `${hostOf(host)}:${port}`), url: findingUrl(traits, places, login, isEncrypted) } };
+  return { sites: { hosts: places.map(hostAndPort), url: findingUrl(traits, places, login, isEncrypted) } };
 };
 
 const findingUrl = (traits: EngineTraits, places: readonly Address[], login: Login, isEncrypted: boolean): string | undefined =>
   traits.client.findsPrimary && `${connectionUrl(traits, places, login, isEncrypted)}${isEncrypted ? '&' : '?'}${traits.client.findsPrimary}`;
 
-export interface Address {
+interface Address {
   readonly host: string;
   readonly port: number;
 }
 
-export interface Login {
-  readonly user: string;
-  readonly password: string;
-  /** Absent where the engine has no named databases. */
-  readonly database?: string;
-}
-
-/** `encodeURIComponent` does not encode these, and shells and mail programs interpret them. */
-const encode = (text: string): string => encodeURIComponent(text).replaceAll(/[!'()*]/g, (character) => `%${character.charCodeAt(0).toString(16).toUpperCase()}`);
-
-/** IPv6 addresses are enclosed in brackets (RFC 3986, section 3.2.2). */
-const hostOf = (host: string): string => (host.includes(':') ? `[${host}]` : host);
-
-/** The URL that the engine's client programs and libraries read, user and password percent-encoded. */
-export const connectionUrl = (
-  { client }: Pick<EngineTraits, 'client'>,
-  places: readonly Address[],
-  { user, password, database }: Login,
-  isEncrypted = false,
-): string => {
-  const { scheme, query } = isEncrypted ? client.encrypted : { scheme: client.scheme, query: '' };
-  const hosts = places.map(({ host, port }) => `${hostOf(host)}:${port}`).join();
-  return `${scheme}://${encode(user)}:${encode(password)}@${hosts}${database === undefined ? '' : `/${encode(database)}`}${query}`;
-};
+type Login = Pick<Details, 'user' | 'password' | 'database'>;

@@ -50,14 +50,14 @@ export class NodeGateway {
   }
 
   /** Throws 503 if no worker answers, and 409 if the worker could not do it. */
-  async call<Name extends CallName>({ cluster, node }: AskedMachine, name: Name, request: RequestOf<Name>): Promise<AnswerOf<Name>> {
+  async call<Name extends CallName>({ cluster, node }: AskedMachine, name: Name, request: RequestOf<Name>, waitMs = CALL_MS_MAX): Promise<AnswerOf<Name>> {
     if (cluster.status === 'deleted' || node.address === undefined) throw new Problem(409, 'no-machine', `Node ${node.name} has no machine.`);
     try {
-      return await this.dependencies.nodes.workers.call(name, request, CALL_MS_MAX);
+      return await this.dependencies.nodes.workers.call(name, request, waitMs);
     } catch (error) {
       if (error instanceof CallFailed) throw new Problem(409, 'node-not-available', `Node ${node.name}: ${error.message.replace(`${node.name}: `, '').replace(/\.?$/, '.')}`);
       if (!(error instanceof NoAnswer)) throw error;
-      throw unavailable('no-worker', `No worker responded for node ${node.name} within ${CALL_MS_MAX / 1000} s. Either none is watching cluster ${cluster.name}, or the node's machine is unreachable.`);
+      throw unavailable('no-worker', `No worker responded for node ${node.name} within ${waitMs / 1000} s. Either none is watching cluster ${cluster.name}, or the node's machine is unreachable.`);
     }
   }
 

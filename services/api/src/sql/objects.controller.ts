@@ -1,19 +1,9 @@
-import {
-  credentialsStream,
-  SecretNotFound,
-  SQL_NAME_CHARACTERS_MAX,
-  userPasswordReference,
-  type EventStore,
-  type NamePage,
-  type Secrets,
-  type SqlAccessEvent,
-} from '@holdfast/domain';
+import { SQL_NAME_CHARACTERS_MAX, type NamePage } from '@holdfast/domain';
 import { Controller, Get, Inject, Param, Query } from '@nestjs/common';
 import { ApiTags } from '@nestjs/swagger';
 import { z } from 'zod';
-import { EVENT_STORE, SECRETS } from '../api-dependencies.js';
-import { Answers, Context, factOf, flag, listOf, pageFields, pageOf, type RequestContext } from '../http/requests.js';
-import { notFound } from '../problems/problem.js';
+import { CredentialsService } from '../clusters/credentials.service.js';
+import { Answers, Context, flag, listOf, pageFields, pageOf, type RequestContext } from '../http/requests.js';
 import { SqlNodes } from './sql-nodes.js';
 import { isSystem, markDatabase, markUser } from './system-objects.js';
 
@@ -41,8 +31,7 @@ const passwordView = z.object({ user: z.string(), password: z.string() }).meta({
 export class SqlObjectsController {
   constructor(
     @Inject(SqlNodes) private readonly nodes: SqlNodes,
-    @Inject(EVENT_STORE) private readonly store: EventStore,
-    @Inject(SECRETS) private readonly secrets: Pick<Secrets, 'get'>,
+    @Inject(CredentialsService) private readonly credentials: CredentialsService,
   ) {}
 
   @Get('databases')
@@ -74,19 +63,7 @@ export class SqlObjectsController {
     @Param('cluster') name: string,
     @Query({ schema: userQuery }) { user }: z.output<typeof userQuery>,
   ): Promise<z.infer<typeof passwordView>> {
-    const cluster = await this.nodes.cluster(context, name);
-    if (cluster.userPasswords?.some((each) => each.user === user && each.isRefused) === true) {
-      const remedy = 'Run ./holdfast users create, or users reset-password.';
-      throw notFound('password-unknown', `The restored data of ${cluster.name} lacks the user ${user}, or has another password for it. ${remedy}`);
-    }
-    const password = await this.secrets.get(userPasswordReference(cluster.id, user)).catch((error: unknown) => {
-      if (!(error instanceof SecretNotFound)) throw error;
-      throw notFound('password-unknown', `Holdfast has no password for a user ${user} of ${cluster.name}. For a new one, run ./holdfast users reset-password.`);
-    });
-    const sourceName = cluster.standby?.sourceName;
-    const revealed: SqlAccessEvent = { type: 'UserPasswordRevealed', data: { clusterId: cluster.id, user, ...(sourceName && { sourceName }) } };
-    await this.store.append(credentialsStream(cluster.id), 'any', [factOf(revealed, context)]);
-    return { user, password };
+    return { user, password: await this.credentials.revealPassword(context, await this.nodes.cluster(context, name), { user }) };
   }
 }
 

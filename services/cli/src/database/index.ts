@@ -82,7 +82,9 @@ const run = async (context: CliContext, [cluster = '', ...more]: readonly string
   const client = use.command({ ...credentials, database, authorityFile, isSeed: seeds !== undefined });
   const program = await locate(credentials, use, client, context);
   const plan = purpose === 'dump' ? await planMysqlDump(context, credentials, more) : undefined;
-  const code = await start(context, program, [...(plan?.options ?? []), ...client.argv, ...more], { ...context.env, ...client.env }, plan?.filter);
+  // Without a password from Holdfast, the client takes that of the caller's environment.
+  const env = Object.fromEntries(Object.entries(client.env).filter(([, value]) => value !== ''));
+  const code = await start(context, program, [...(plan?.options ?? []), ...client.argv, ...more], { ...context.env, ...env }, plan?.filter);
   plan?.finish(code === EXIT.ok);
   return code;
 };
@@ -116,7 +118,7 @@ const start = (context: CliContext, program: string, argv: readonly string[], en
 const openSession: Leaf<Target> = {
   usage: 'psql <cluster> [arguments...]',
   summary: "Connect with the engine's own client: psql, mysql, mariadb, valkey-cli or redis-cli",
-  examples: ['./holdfast psql shop', './holdfast psql shop -- -c "select count(*) from orders"', './holdfast psql shop --administrator', './holdfast psql cache -- PING'],
+  examples: ['./holdfast psql shop', './holdfast psql shop -- -c "select count(*) from orders"', './holdfast psql shop --user reports --database statistics', './holdfast psql cache -- PING'],
   options: targetOptions(),
   run: (context, args, whose) => run(context, args, 'session', whose),
 };

@@ -12,7 +12,7 @@ const OVERVIEW: Readonly<Record<string, Readonly<Record<string, string>>>> = {
     backups: 'Back up and restore clusters',
     databases: 'Create, list and drop databases',
     users: 'Manage database users and their passwords',
-    queries: 'See running and expensive queries, and cancel one',
+    queries: 'See, cancel and run SQL queries',
     psql: "Open the engine's client: psql, mysql or valkey-cli",
     dump: 'Write an SQL dump to standard output',
     operations: 'Follow operations, and resolve stuck ones',

@@ -2,6 +2,7 @@ import { Option, type Command } from 'commander';
 import { HoldfastApi } from '../client/holdfast-api.js';
 import { addLeaf, reasonOption, type Leaf, type Running } from '../leaf.js';
 import { escapeLine, showDuration } from '../output/format.js';
+import { runStatement } from './run-statement.js';
 
 interface ListOptions {
   readonly node?: string;
@@ -95,4 +96,5 @@ export const addQueriesCommands = (program: Command, running: Running): void => 
   addLeaf(noun, running, listQueries);
   addLeaf(noun, running, topStatements);
   addLeaf(noun, running, cancelQuery);
+  addLeaf(noun, running, runStatement);
 };

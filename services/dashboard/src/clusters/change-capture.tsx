@@ -1,12 +1,12 @@
-import { Code, Group, Stack, Text } from '@mantine/core';
+import { Code, Group, Stack } from '@mantine/core';
 import type { ReactNode } from 'react';
 import { answer, api, type Cluster, type Schemas } from '../api/client.js';
-import { aboutCluster, useChange, useLive } from '../api/live.js';
+import { aboutCluster, useLive } from '../api/live.js';
 import { OperationButton } from '../operations/operation-controls.js';
-import { ActionButton, Copyable } from '../parts/controls.js';
+import { Copyable } from '../parts/controls.js';
 import { showBytes, showDuration } from '../parts/format.js';
 import { DataTable, Facts, Problem, Section, useUrlState } from '../parts/page.js';
-import { Revealed } from './connect.js';
+import { ShowCredentials } from './connect.js';
 
 type Capture = Schemas['ChangeCapture'];
 
@@ -47,7 +47,7 @@ export const ChangeCapture = ({ cluster }: { cluster: Cluster }): ReactNode => {
         <Stack gap="xs">
           <State capture={capture} />
           <Slots cluster={cluster} slots={capture.slots ?? []} />
-          <Login cluster={cluster} />
+          <ShowCredentials cluster={cluster} user="holdfast_cdc" what="the capture login" />
         </Stack>
       )}
     </Section>
@@ -90,26 +90,3 @@ const Slots = ({ cluster, slots }: { cluster: Cluster; slots: NonNullable<Captur
       }}
     />
   );
-
-const Login = ({ cluster: { id, name } }: { cluster: Cluster }): ReactNode => {
-  const reveal = useChange(() => answer(api.GET('/v1/clusters/{cluster}/credentials', { params: { path: { cluster: id }, query: { login: 'cdc' } } })));
-  return (
-    <>
-      <Problem error={reveal.error} />
-      {reveal.data && <Revealed name={name} credentials={reveal.data} />}
-      <Group gap="xs">
-        <ActionButton
-          permission="credentials.administrator"
-          variant="light"
-          loading={reveal.isPending}
-          onClick={() => (reveal.isSuccess ? reveal.reset() : reveal.mutate())}
-        >
-          {reveal.isSuccess ? 'Hide the capture login' : 'Show the capture login'}
-        </ActionButton>
-        <Text size="xs" c="dimmed">
-          The audit log records who views a password.
-        </Text>
-      </Group>
-    </>
-  );
-};

@@ -12,6 +12,7 @@ import { Loaded, Page, useParameter, useUrlState } from '../parts/page.js';
 import type { ClusterTab } from '../routes.js';
 import { Advice } from './advice.js';
 import { ClusterContext, ClusterState, engineTitle, useClusterQuery } from './cluster.js';
+import { ConnectButton } from './connect.js';
 import { EngineIcon } from './engine-icon.js';
 import { ExportItem } from './export-item.js';
 import { Labels } from './labels.js';
@@ -92,7 +93,8 @@ const Actions = ({ cluster }: { cluster: Cluster }): ReactNode => {
   return (
     <>
       {cluster.standby === undefined && <OperationButton {...backUp} />}
-      <OperationButton {...addNode} variant="filled" leftSection={<IconPlus size={16} />} />
+      <OperationButton {...addNode} leftSection={<IconPlus size={16} />} />
+      <ConnectButton cluster={cluster} />
       <MoreMenu label="More actions" size={36}>
         {Object.values(others).filter(({ isAbsent }: Offer) => !isAbsent).map((offer) => <OperationItem key={offer.wish.command} {...offer} />)}
         <ExportItem cluster={cluster} />

@@ -4,6 +4,7 @@ import { answer, api, hasCode } from '../api/client.js';
 import { useLive } from '../api/live.js';
 import { useCluster } from '../clusters/cluster.js';
 import { Empty } from '../parts/page.js';
+import { SqlConsole } from './console.js';
 import { Databases, Users } from './objects.js';
 import { ExpensiveStatements, RunningQueries } from './queries.js';
 
@@ -17,6 +18,7 @@ export const DatabasesTab = (): ReactNode => {
   if (hasCode(error, 'not-an-sql-engine') || hasCode(error, 'cluster-not-running')) return <Empty title="No databases to show">{error.message}</Empty>;
   return (
     <Stack gap="lg">
+      <SqlConsole cluster={cluster} />
       <Databases cluster={cluster} />
       <Users cluster={cluster} />
       <RunningQueries cluster={cluster} />

@@ -9,12 +9,15 @@ export const Name = ({ children = '' }: { children: string | undefined }): React
   <span style={{ overflowWrap: 'anywhere', whiteSpace: 'pre-wrap' }}>{escaped(children, /[\p{Cc}\p{Cf}]/gu)}</span>
 );
 
+/** A text of several lines, with its other invisible characters spelled out. */
+export const visibleText = (text: string): string => escaped(text, /(?![\n\t\r])[\p{Cc}\p{Cf}]/gu);
+
 const SHORT_CHARACTERS = 160;
 
 /** A long text shows its beginning until it is opened. */
 export const QueryText = ({ text }: { text: string | undefined }): ReactNode => {
   if (text === undefined) return 'Hidden: needs the permission query.text';
-  const shown = escaped(text, /(?![\n\t\r])[\p{Cc}\p{Cf}]/gu);
+  const shown = visibleText(text);
   const style = { overflowWrap: 'anywhere', whiteSpace: 'pre-wrap' } as const;
   if (shown.length <= SHORT_CHARACTERS) return <Code style={style}>{shown}</Code>;
   return (

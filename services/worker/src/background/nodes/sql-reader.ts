@@ -1,13 +1,13 @@
 import { findDriver, Queues } from '@holdfast/activities';
-import { findNode, presentQuery, type ExistingCluster, type ServerAddress, type SqlAdministration, type SqlNodeCalls } from '@holdfast/domain';
+import { findNode, presentQuery, type ServerAddress, type SqlAdministration, type SqlNodeCalls } from '@holdfast/domain';
 import type { CallHandlers } from '@holdfast/infra/relay';
 import { serverAndLogin } from '../../shared/node-probe.js';
 import type { SamplerParts } from './sampler.js';
+import { consoleHandlers, type IfWatched } from './sql-console.js';
 
 /** Reports use the connections that a server reserves for Holdfast, so each node gets one at a time. */
 const WAITING_PER_NODE_MAX = 8;
 
-type IfWatched = <Answer>(clusterId: string, work: (cluster: ExistingCluster) => Promise<Answer>) => Promise<Answer> | undefined;
 type Ask<Answer> = (driver: SqlAdministration, server: ServerAddress, login: Parameters<SqlAdministration['cancel']>[1]) => Promise<Answer>;
 
 /** Answers the API's calls about databases, users and queries. */
@@ -21,6 +21,7 @@ export const sqlHandlers = ({ engines, secrets }: Pick<SamplerParts, 'engines' |
       return queues.run(queue, async () => work(driver, ...(await serverAndLogin(secrets, cluster, node))));
     });
   return {
+    ...consoleHandlers({ engines, secrets }, ifWatched),
     listDatabases: (request) => ask(request, (driver, ...at) => driver.databases(...at, request.page)),
     listUsers: (request) => ask(request, (driver, ...at) => driver.users(...at, request.page)),
     listQueries: (request) => ask(request, async (driver, ...at) => presented(await driver.queries(...at, request.limit), request.withTexts)),
