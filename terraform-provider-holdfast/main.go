@@ -2,10 +2,9 @@
 package main
 
 import (
-	"context"
 	"log"
 
-	"github.com/hashicorp/terraform-plugin-framework/providerserver"
+	"github.com/hashicorp/terraform-plugin-go/tfprotov6/tf6server"
 
 	"terraform-provider-holdfast/internal/provider"
 )
@@ -14,7 +13,7 @@ import (
 const address = "holdfast.invalid/holdfast/holdfast"
 
 func main() {
-	if err := providerserver.Serve(context.Background(), provider.New, providerserver.ServeOpts{Address: address}); err != nil {
+	if err := tf6server.Serve(address, provider.NewServer); err != nil {
 		log.Fatal(err)
 	}
 }

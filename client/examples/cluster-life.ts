@@ -1,7 +1,7 @@
 // Deploys a cluster, reads its history, and deletes it again.
 //   HOLDFAST_API_URL=http://127.0.0.1:7400 HOLDFAST_TOKEN_FILE=./token node cluster-life.ts
 import { readFileSync } from 'node:fs';
-import { HoldfastClient, HoldfastError } from 'holdfast/client';
+import { HoldfastClient, HoldfastError } from '@holdfast/client';
 
 const { HOLDFAST_API_URL: url = 'http://127.0.0.1:7400', HOLDFAST_TOKEN_FILE: tokenFile = 'token' } = process.env;
 const holdfast = new HoldfastClient({ url, token: readFileSync(tokenFile, 'utf8') });
@@ -15,7 +15,7 @@ console.log(`${cluster.name} is ${cluster.status} with ${cluster.nodes.length} n
 
 // `limit` is the size of a page. The loop reads all pages.
 const stream = `cluster-${cluster.id}`;
-for await (const fact of holdfast.list('/v1/facts/{stream}', { params: { path: { stream }, query: { limit: '3' } } })) {
+for await (const fact of holdfast.list('/v1/facts/{stream}', { params: { path: { stream }, query: { limit: 3 } } })) {
   console.log(`History: ${fact.type}`);
 }
 

@@ -48,7 +48,10 @@ export class HoldfastClient {
     return this.request('GET', path, options);
   }
 
-  POST<Path extends PathWith<'post'>>(path: Path, ...[options]: ArgumentsOf<paths[Path]['post']>): Promise<ResultOf<paths[Path]['post']>> {
+  POST<Path extends PathWith<'post'>, Engine extends string = string>(
+    path: Path,
+    ...[options]: ArgumentsOf<paths[Path]['post'], Engine>
+  ): Promise<ResultOf<paths[Path]['post']>> {
     return this.request('POST', path, options);
   }
 

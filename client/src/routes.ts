@@ -1,5 +1,5 @@
 // The types of each route's parameters, body and response. They need no other package, so they resolve wherever the library is installed.
-import type { components, paths } from './schema.generated.js';
+import type { components, EngineName, NumericParameter, paths } from './schema.generated.js';
 
 /** The API's named types, such as `Schemas['Cluster']`. */
 export type Schemas = components['schemas'];
@@ -28,17 +28,43 @@ type Method = 'get' | 'post' | 'put' | 'delete';
 type Json<Content> = Content extends { content: { 'application/json': infer Body } } ? Body : never;
 type IsOptional<Fields> = Record<never, never> extends Fields ? true : false;
 
-type ParamsOf<Route> = Route extends { parameters: infer Params } ? (IsOptional<Params> extends true ? { params?: Params } : { params: Params }) : never;
-type BodyOf<Route> = Route extends { requestBody: infer Body }
-  ? { body: Json<Body> }
+/** A query is sent as text, so its numbers and flags may be given as such or as strings. */
+type QueryOf<Query> = { [Name in keyof Query]: Query[Name] | (Name extends NumericParameter ? number : never) | FlagOf<Query[Name]> };
+type FlagOf<Value> = Value extends 'true' ? boolean : never;
+type WithQuery<Params> = { [Place in keyof Params]: Place extends 'query' ? QueryOf<Params[Place]> : Params[Place] };
+
+/** Passes a name that is known only at run time, such as a `string`. The API ignores case. */
+type Checked<Engine extends string> = IsOptional<Record<Engine, true>> extends true ? Engine : Lowercase<Engine> extends EngineName ? Engine : never;
+type WithEngine<Body, Engine> = Body extends readonly unknown[]
+  ? WithEngine<Body[number], Engine>[]
+  : { [Name in keyof Body]: Name extends 'engine' ? Engine : Name extends 'input' | 'clusters' ? WithEngine<Body[Name], Engine> : Body[Name] };
+type CheckedBody<Body, Engine extends string> = WithEngine<Body, EngineName | (Engine extends unknown ? Checked<Engine> : never)>;
+
+/** Where bodies name an engine. */
+interface NamingEngine<Engine> {
+  body?: { engine?: Engine; input?: { engine?: Engine }; clusters?: { engine?: Engine }[] };
+}
+
+type ParamsOf<Route> = Route extends { parameters: infer Params }
+  ? IsOptional<Params> extends true
+    ? { params?: WithQuery<Params> }
+    : { params: WithQuery<Params> }
+  : never;
+type BodyOf<Route, Engine extends string> = Route extends { requestBody: infer Body }
+  ? { body: CheckedBody<Json<Body>, Engine> }
   : Route extends { requestBody?: infer Body }
-    ? { body?: Json<Body> }
+    ? { body?: CheckedBody<Json<Body>, Engine> }
     : never;
-type CallOf<Route> = ParamsOf<Route> & BodyOf<Route> & RequestOptions;
+type CallOf<Route, Engine extends string> = ParamsOf<Route> & BodyOf<Route, Engine> & RequestOptions;
 
 export type PathWith<Verb extends Method> = { [Path in keyof paths]: paths[Path][Verb] extends { responses: object } ? Path : never }[keyof paths];
 
-export type ArgumentsOf<Route> = IsOptional<CallOf<Route>> extends true ? [options?: CallOf<Route>] : [options: CallOf<Route>];
+/** No route takes the first branch. The compiler infers `Engine` from it, which it cannot do from a body that depends on the path. */
+export type ArgumentsOf<Route, Engine extends string = string> = [Route] extends [never]
+  ? [options: NamingEngine<Engine>]
+  : IsOptional<CallOf<Route, string>> extends true
+    ? [options?: CallOf<Route, Engine>]
+    : [options: CallOf<Route, Engine>];
 
 type ContentOf<Response> = Response extends { content: infer Content } ? Content[keyof Content] : undefined;
 

@@ -21247,3 +21247,8 @@ export interface operations {
         };
     };
 }
+
+/** The engines and their aliases. */
+export type EngineName = "cassandra" | "clickhouse" | "clickhouse-s3" | "columnstore" | "hydra" | "influxdb" | "kafka" | "keydb" | "maria" | "mariadb" | "mysql" | "opensearch" | "pg" | "pgsql" | "postgres" | "postgresql" | "psql" | "redis" | "scylla" | "scylladb" | "timescale" | "timescaledb" | "valkey";
+/** The parameters of queries that are described as strings of digits. */
+export type NumericParameter = "limit" | "points";

@@ -1,10 +1,20 @@
 // The package, installed outside the checkout from an archive and from a git URL. The tests build on each other. Needs the npm registry.
 import { execFileSync } from 'node:child_process';
-import { copyFileSync, existsSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from '@jest/globals';
 import { publishSources } from '../machines/production-page.js';
-import { installInProject, installPackage, makeTrialFolder, megabytesOf, nodeIn, outputOf, packArchive, PackageUser } from '../support/installed-package.js';
+import {
+  compileIn,
+  installInProject,
+  installPackage,
+  makeTrialFolder,
+  megabytesOf,
+  nodeIn,
+  outputOf,
+  packArchive,
+  PackageUser,
+} from '../support/installed-package.js';
 import { REPOSITORY_ROOT } from '../support/repository-root.js';
 
 const TEST_MS = 1_200_000;
@@ -32,12 +42,6 @@ const packagesIn = (parent: string): string[] =>
     .filter((file) => /node_modules\/(?:@[^/]+\/)?[^/]+\/package\.json$/.test(file))
     .map((file) => JSON.parse(readFileSync(join(parent, file), 'utf8')) as BillOfMaterials['components'][number])
     .map(({ name, version }) => `${name}@${version}`);
-
-/** Compiles a file of the user's project. Only the compiler and the types of Node.js come from the checkout. */
-const compile = (file: string, ...options: string[]) => {
-  const types = ['--types', 'node', '--typeRoots', join(REPOSITORY_ROOT, 'node_modules/@types')];
-  return nodeIn(project, [join(REPOSITORY_ROOT, 'node_modules/typescript/bin/tsc'), '--strict', '--target', 'es2022', ...types, ...options, file]);
-};
 
 const MISTAKES = `import { HoldfastClient } from 'holdfast/client';
 const holdfast = new HoldfastClient({ url: '' });
@@ -107,8 +111,9 @@ describe('the package from an archive', () => {
   it(
     "has a client library, whose example compiles and runs in a user's project",
     async () => {
-      copyFileSync(join(REPOSITORY_ROOT, 'client/examples/cluster-life.ts'), join(project, 'cluster-life.ts'));
-      outputOf(await compile('cluster-life.ts', '--module', 'nodenext'));
+      const example = readFileSync(join(REPOSITORY_ROOT, 'client/examples/cluster-life.ts'), 'utf8');
+      writeFileSync(join(project, 'cluster-life.ts'), example.replace('@holdfast/client', 'holdfast/client'));
+      outputOf(await compileIn(project, 'cluster-life.ts', '--module', 'nodenext'));
       const env = { HOLDFAST_API_URL: `http://127.0.0.1:${current.apiPort}`, HOLDFAST_TOKEN_FILE: current.tokenFile };
       expect(outputOf(await nodeIn(project, ['cluster-life.js'], env))).toMatch(
         /^example is running with 1 node.\nHistory: ClusterRequested\n.*History: ClusterDeployed\n.*Event: ClusterDeleted\nRefused: cluster-deleted$/s,
@@ -121,7 +126,7 @@ describe('the package from an archive', () => {
     "has types that find a user's mistakes, and files that can be required",
     async () => {
       writeFileSync(join(project, 'mistakes.ts'), MISTAKES);
-      const { out } = await compile('mistakes.ts', '--noEmit', '--pretty', 'false', '--module', 'preserve', '--moduleResolution', 'bundler');
+      const { out } = await compileIn(project, 'mistakes.ts', '--noEmit', '--pretty', 'false', '--module', 'preserve', '--moduleResolution', 'bundler');
       expect(out.match(/^\S+\(\d+/gm)).toEqual([3, 4, 5, 6].map((line) => `mistakes.ts(${line}`));
       const script = `require.resolve('holdfast/bin/holdfast.cjs'); [require('holdfast/package.json').version, require('holdfast/client').HoldfastClient.name].join()`;
       expect(outputOf(await nodeIn(project, ['--input-type=commonjs', '--print', script]))).toBe(`${version},HoldfastClient`);

@@ -1,5 +1,6 @@
 // The life of a cluster, its databases and its users under real OpenTofu, beginning with the example.
-import { readFileSync, rmSync } from 'node:fs';
+import { execFileSync } from 'node:child_process';
+import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, jest } from '@jest/globals';
 import { eventually, type Json } from '../support/api-client.js';
@@ -30,7 +31,9 @@ const readings = async (): Promise<number> => (await stack.api.get('/audit?type=
 beforeAll(async () => {
   tofu = await OpenTofu.install();
   stack = await TestStack.start({ HOLDFAST_DEFAULT_BACKUPS: 'yes' });
-  shop = await tofu.workspace('shop', stack);
+  const tokenFile = join(stack.configuration.home, 'tofu-token');
+  writeFileSync(tokenFile, (await stack.cli('tokens', 'create', 'tofu')).stdout);
+  shop = await tofu.workspace('shop', stack, { HOLDFAST_TOKEN_FILE: tokenFile });
 }, GO_MS);
 afterAll(async () => {
   await stack?.stop();
@@ -40,7 +43,7 @@ afterAll(async () => {
 
 describe('a cluster under OpenTofu', () => {
   it('is created from the example with several users and databases at once, and then plans nothing', async () => {
-    shop.write(EXAMPLE);
+    shop.write(execFileSync('unzip', ['-p', tofu.archive, 'main.tf'], { encoding: 'utf8' }));
     expect(await shop.converge()).toMatch(/1\. Deploy [^.]*postgresql[^.]*shop/);
     const { id, endpoint, ...cluster } = await get();
     expect(cluster).toMatchObject({ status: 'running', terminationProtection: true, parameters: { work_mem: '8MB' }, window: { day: 'sunday' } });
@@ -70,6 +73,16 @@ describe('a cluster under OpenTofu', () => {
     await stack.api.request('PUT', '/clusters/shop/window', { day: 'monday', time: '03:00', timeZone: 'Europe/Berlin' });
     expect(await shop.converge()).not.toContain('-> null');
     expect((await get())['window']).toMatchObject({ day: 'sunday', timeZone: 'Europe/Berlin' });
+  });
+
+  it('shows only the changes of this run, and no drift after it', async () => {
+    shop.write(EXAMPLE.replace('length = "120m"', 'length = "120m", auto_reboot = "on", reboot_weeks = 4'));
+    await shop.converge();
+    expect((await get())['window']).toMatchObject({ autoReboot: 'on', rebootWeeks: 4 });
+    await shop.exits(0, ['plan', '-refresh-only', '-detailed-exitcode']);
+    shop.edit('nodes   = 2', 'nodes   = 2\n  failovers_per_hour = 5');
+    expect(await shop.converge()).toMatch(/planned_changes += \[ \+ "[^"]+", ]/);
+    await stack.api.request('PUT', '/clusters/shop/window', { autoReboot: 'off' });
   });
 
   it('sets priorities, undoes their drift, and says that one which is taken out stays', async () => {

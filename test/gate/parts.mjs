@@ -93,7 +93,7 @@ export const GATE = {
   ],
   interfaces: [
     ...of('contract', 'api', 'api.accept', 'api.any-input', 'api.projects', 'cli', 'client', 'input', 'proposals', 'several-addresses', 'terraform-provider'),
-    ...of('contract', 'policies'),
+    ...of('contract', 'policies', 'client-package'),
     ...of('e2e', 'terraform', 'mcp'),
     // Not beside Compose, since suites with Docker run one at a time.
     'machines/systemd-hosts',

@@ -4,6 +4,7 @@ import { chmodSync, chownSync, mkdirSync, mkdtempSync, writeFileSync } from 'nod
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { freePorts } from './free-ports.js';
+import { REPOSITORY_ROOT } from './repository-root.js';
 
 const COMMAND_MS = 1_200_000;
 const NOBODY = 65_534;
@@ -59,15 +60,21 @@ export const installPackage = async (source: string, prefix: string): Promise<vo
 };
 
 /** Makes an npm project in `project` that depends on an archive. */
-export const installInProject = async (archive: string, project: string): Promise<void> => {
+export const installInProject = async (archive: string, project: string, ...options: string[]): Promise<void> => {
   mkdirSync(project);
   writeFileSync(join(project, 'package.json'), JSON.stringify({ private: true, type: 'module' }));
-  outputOf(await run('npm', ['install', '--no-audit', archive], { cwd: project, env: plainEnvironment() }));
+  outputOf(await run('npm', ['install', '--no-audit', ...options, archive], { cwd: project, env: plainEnvironment() }));
 };
 
 /** Runs Node.js in a user's project. */
 export const nodeIn = (project: string, argv: readonly string[], env: NodeJS.ProcessEnv = {}): Promise<Ended> =>
   run(process.execPath, argv, { cwd: project, env: { ...plainEnvironment(), ...env } });
+
+/** Compiles files of a user's project. Only the compiler and the types of Node.js come from the checkout. */
+export const compileIn = (project: string, ...argv: string[]): Promise<Ended> => {
+  const types = ['--types', 'node', '--typeRoots', join(REPOSITORY_ROOT, 'node_modules/@types')];
+  return nodeIn(project, [join(REPOSITORY_ROOT, 'node_modules/typescript/bin/tsc'), '--strict', '--target', 'es2022', ...types, ...argv]);
+};
 
 /** The space that a folder takes on the disk. */
 export const megabytesOf = async (folder: string): Promise<number> =>

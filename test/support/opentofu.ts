@@ -1,11 +1,13 @@
 import { spawn } from 'node:child_process';
-import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { copyFileSync, existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { basename, delimiter, join } from 'node:path';
 import { inflateRawSync } from 'node:zlib';
 import type { Json } from './api-client.js';
-import { condaProgram } from './conda-programs.js';
+import { condaProgram, goRoot } from './conda-programs.js';
+import { installMissing } from './debian-packages.js';
 import { prepareGo } from './go-module.js';
+import { buildRelease } from './release.js';
 import type { TestStack } from './test-stack.js';
 
 const SOURCE = 'holdfast.invalid/holdfast/holdfast';
@@ -22,21 +24,25 @@ export interface Run {
   readonly said: string;
 }
 
-/** Real OpenTofu, or the program that HOLDFAST_TEST_TERRAFORM names, with the provider in a file-system mirror and no other source of providers. */
+/** Real OpenTofu, or the program that HOLDFAST_TEST_TERRAFORM names, with the release's archive installed as the guide says. It runs without a PATH, and so without Go. */
 export class OpenTofu {
   private constructor(
     private readonly program: string,
     private readonly home: string,
+    readonly archive: string,
   ) {}
 
   static async install(): Promise<OpenTofu> {
     const program = process.env['HOLDFAST_TEST_TERRAFORM'] ?? (await condaProgram('tofu', 'opentofu=1.11'));
     const home = mkdtempSync(join(tmpdir(), 'holdfast-tofu-'));
-    const plugin = join(home, 'mirror', SOURCE, '0.1.0', `linux_${process.arch === 'x64' ? 'amd64' : process.arch}`, 'terraform-provider-holdfast');
-    const built = await (await prepareGo())(['go', 'build', '-buildvcs=false', '-ldflags=-s -w', '-o', plugin, '.']);
-    if (built.exitCode !== 0) throw new Error(`The provider could not be built: ${built.text}`);
-    writeFileSync(join(home, 'tofurc'), `provider_installation {\n  filesystem_mirror {\n    path = "${join(home, 'mirror')}"\n  }\n}\n`);
-    return new OpenTofu(program, home);
+    await Promise.all([prepareGo(), installMissing({ zip: 'zip', unzip: 'unzip' })]);
+    const root = await goRoot();
+    const go = { GOROOT: root, PATH: `${join(root, 'bin')}${delimiter}${process.env['PATH'] ?? ''}`, GOTOOLCHAIN: 'local' };
+    const archive = await buildRelease(join(home, 'release'), ['provider', '--platform', `linux_${process.arch === 'x64' ? 'amd64' : process.arch}`], go);
+    const mirror = join(home, '.terraform.d/plugins', SOURCE);
+    mkdirSync(mirror, { recursive: true });
+    copyFileSync(archive, join(mirror, basename(archive)));
+    return new OpenTofu(program, home, archive);
   }
 
   /** An initialised folder whose provider has the CLI's variables. */
@@ -44,7 +50,7 @@ export class OpenTofu {
     const folder = join(this.home, name);
     mkdirSync(folder);
     const workspace = new Workspace(this.program, folder, {
-      ...{ HOME: this.home, TMPDIR: tmpdir(), TF_CLI_CONFIG_FILE: join(this.home, 'tofurc'), CHECKPOINT_DISABLE: '1' },
+      ...{ HOME: this.home, TMPDIR: tmpdir(), CHECKPOINT_DISABLE: '1' },
       ...{ TF_INPUT: '0', TF_CLI_ARGS: '-no-color', TF_LOG: 'debug', TF_LOG_PROVIDER: 'trace', TF_LOG_PATH: join(folder, 'run.log') },
       ...{ HOLDFAST_API_URL: stack.api.url, HOLDFAST_TOKEN_FILE: stack.configuration.tokenFile, ...env },
     });

@@ -50,8 +50,6 @@ func (r clusterResource) Read(ctx context.Context, req resource.ReadRequest, res
 		return
 	}
 	maps.Copy(state, addressesOf(cluster, state))
-	// They hold for one plan only.
-	delete(state, "planned_removals")
 	resp.State.Raw = state.object(req.State.Raw.Type())
 	remember(ctx, &resp.Diagnostics, resp.Private, digestKey, digest)
 }

@@ -180,7 +180,7 @@ func (r clusterResource) Schema(_ context.Context, _ resource.SchemaRequest, res
 		"name":  schema.StringAttribute{Required: true, Description: "The cluster's name. It cannot change."},
 		"allow": plain.list("What changes may cause: `downtime`, `data-loss`, `lockout`, `preview`."),
 		"planned_changes": schema.ListAttribute{
-			Computed: true, ElementType: types.StringType, Description: "The changes of the plan, in order. No others are applied.",
+			Computed: true, ElementType: types.StringType, Description: "The changes of the plan, in order. No others are applied. The next run empties it.",
 		},
 		"planned_removals": schema.ListAttribute{
 			Computed: true, ElementType: types.StringType, Description: "Those changes of the plan that destroy something, such as a node. No others may.",
