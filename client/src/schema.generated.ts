@@ -1118,6 +1118,23 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/v1/clusters/{cluster}/logs": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Searches the collected logs of all nodes of a cluster, also of removed ones, without terminal codes and passwords. */
+        get: operations["clusterlogs.search"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/v1/clusters/{cluster}/maintenance": {
         parameters: {
             query?: never;
@@ -3561,7 +3578,7 @@ export interface components {
                 because: string;
             };
             /** @enum {string} */
-            rule: "node-down" | "failover" | "data-unavailable" | "operation-stuck" | "degraded" | "engine-warning" | "operation-failed" | "operation-not-started" | "backups" | "dns-name" | "no-backups" | "migration" | "site-unfenced" | "standby-behind" | "upgrade-broken" | "upgrade-unfinished" | "slot-lost" | "slot-abandoned" | "slot-unprotected" | "disk-limit" | "log-dropped" | "disk-full" | "disk-filling" | "disk" | "wraparound" | "key-exhaustion" | "memory" | "cpu" | "connections" | "lag" | "certificate" | "updates" | "end-of-life";
+            rule: "node-down" | "failover" | "data-unavailable" | "operation-stuck" | "degraded" | "engine-warning" | "operation-failed" | "operation-not-started" | "backups" | "dns-name" | "no-backups" | "migration" | "site-unfenced" | "standby-behind" | "upgrade-broken" | "upgrade-unfinished" | "slot-lost" | "slot-abandoned" | "slot-unprotected" | "disk-limit" | "log-dropped" | "disk-full" | "disk-filling" | "disk" | "wraparound" | "key-exhaustion" | "memory" | "cpu" | "connections" | "lag" | "certificate" | "otlp-export" | "updates" | "end-of-life";
             /** @enum {string} */
             severity: "critical" | "warning";
             /**
@@ -3648,7 +3665,7 @@ export interface components {
             /** @description Only for rules that have a unit. */
             limit?: number;
             /** @enum {string} */
-            name: "node-down" | "failover" | "data-unavailable" | "operation-stuck" | "degraded" | "engine-warning" | "operation-failed" | "operation-not-started" | "backups" | "dns-name" | "no-backups" | "migration" | "site-unfenced" | "standby-behind" | "upgrade-broken" | "upgrade-unfinished" | "slot-lost" | "slot-abandoned" | "slot-unprotected" | "disk-limit" | "log-dropped" | "disk-full" | "disk-filling" | "disk" | "wraparound" | "key-exhaustion" | "memory" | "cpu" | "connections" | "lag" | "certificate" | "updates" | "end-of-life";
+            name: "node-down" | "failover" | "data-unavailable" | "operation-stuck" | "degraded" | "engine-warning" | "operation-failed" | "operation-not-started" | "backups" | "dns-name" | "no-backups" | "migration" | "site-unfenced" | "standby-behind" | "upgrade-broken" | "upgrade-unfinished" | "slot-lost" | "slot-abandoned" | "slot-unprotected" | "disk-limit" | "log-dropped" | "disk-full" | "disk-filling" | "disk" | "wraparound" | "key-exhaustion" | "memory" | "cpu" | "connections" | "lag" | "certificate" | "otlp-export" | "updates" | "end-of-life";
             /** @enum {string} */
             severity: "critical" | "warning";
             summary: string;
@@ -4950,6 +4967,36 @@ export interface components {
         ClusterList: {
             items: components["schemas"]["ClusterRow"][];
             nextCursor?: string;
+        };
+        ClusterLog: {
+            /** @description About how many lines floods have cost between those that are kept, whatever the filters. */
+            dropped: number;
+            /** @description Oldest first. */
+            items: components["schemas"]["ClusterLogLine"][];
+            /** @description The `after` for lines that are collected later. */
+            next: string;
+            /** @description The nodes of which lines are kept. */
+            nodes: {
+                id: string;
+                isRemoved: boolean;
+                name: string;
+            }[];
+            /** @description The `before` for older lines. Absent once the beginning is reached, and with `after`. */
+            previous?: string;
+            /** @description What the cluster’s lines take of its limit. */
+            storedBytes: number;
+        };
+        ClusterLogLine: {
+            /** Format: date-time */
+            at: string;
+            /** @description Only on Holdfast’s own notes: about how many lines are missing here; 0 if that is unknown. */
+            dropped?: number;
+            id: string;
+            /** @enum {string} */
+            level: "info" | "warning" | "error";
+            /** @description The name of the node. */
+            node: string;
+            text: string;
         };
         ClusterPlanBody: {
             input?: {
@@ -15684,6 +15731,56 @@ export interface operations {
             };
         };
     };
+    "clusterlogs.search": {
+        parameters: {
+            query?: {
+                /** @description The `next` of an answer: the lines that were collected since. With 0, all from the beginning. */
+                after?: string;
+                /** @description The `previous` of an answer, or the id of a line. By default, the newest lines. */
+                before?: string;
+                /** @description Only lines that contain this text, ignoring case. */
+                contains?: string;
+                /** @description With `after`: if there is no such line yet, waits up to 5 s for one. */
+                follow?: "true" | "false";
+                /** @description Only this level and the more severe ones. */
+                level?: "info" | "warning" | "error";
+                /** @description 1 to 5000. Default: 200. */
+                limit?: string;
+                /** @description Only the lines of this node, by its name or id. It may have been removed. */
+                node?: string;
+                /** @description Only lines of this time or later. */
+                since?: string;
+                /** @description Only lines before this time. */
+                until?: string;
+            };
+            header?: never;
+            path: {
+                cluster: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Searches the collected logs of all nodes of a cluster, also of removed ones, without terminal codes and passwords. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["ClusterLog"];
+                };
+            };
+            /** @description A problem. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
     "clusters.maintenance": {
         parameters: {
             query?: never;
@@ -21251,4 +21348,4 @@ export interface operations {
 /** The engines and their aliases. */
 export type EngineName = "cassandra" | "clickhouse" | "clickhouse-s3" | "columnstore" | "hydra" | "influxdb" | "kafka" | "keydb" | "maria" | "mariadb" | "mysql" | "opensearch" | "pg" | "pgsql" | "postgres" | "postgresql" | "psql" | "redis" | "scylla" | "scylladb" | "timescale" | "timescaledb" | "valkey";
 /** The parameters of queries that are described as strings of digits. */
-export type NumericParameter = "limit" | "points";
+export type NumericParameter = "after" | "limit" | "points";

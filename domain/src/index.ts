@@ -108,6 +108,7 @@ export * from './host/supply-scope.js';
 export { largestFirst } from './host/spread.js';
 export * from './machine/unknown-machine.js';
 export * from './node/access.js';
+export * from './node/collected-logs.js';
 export * from './node/disk-growth.js';
 export * from './node/samples.js';
 export * from './people/people.js';

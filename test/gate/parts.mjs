@@ -61,6 +61,8 @@ export const GATE = {
       'file-system-growth',
       'repositories-hostile',
       'node-access',
+      'cluster-logs',
+      'telemetry',
       'machine-reaper',
       'temporal-port',
       'passwords',
@@ -95,6 +97,8 @@ export const GATE = {
     ...of('contract', 'api', 'api.accept', 'api.any-input', 'api.projects', 'cli', 'client', 'input', 'proposals', 'several-addresses', 'terraform-provider'),
     ...of('contract', 'policies', 'client-package'),
     ...of('e2e', 'terraform', 'mcp'),
+    'e2e/telemetry',
+    'browser/logs',
     // Not beside Compose, since suites with Docker run one at a time.
     'machines/systemd-hosts',
     'clouds/hetzner.cluster-recovery',

@@ -9,10 +9,10 @@ export const GO_MS = 15 * 60_000;
 
 export type Go = (argv: readonly ['go' | 'gofmt', ...string[]], cwd?: string) => Promise<Output>;
 
-/** Fetches Go and the provider's modules if they are missing. */
-export const prepareGo = async (): Promise<Go> => {
+/** Fetches Go and the modules that this one needs, if they are missing. */
+export const prepareGo = async (folder = PROVIDER_FOLDER): Promise<Go> => {
   const root = await goRoot();
   const env = { GOROOT: root, PATH: `${join(root, 'bin')}${delimiter}${process.env['PATH'] ?? ''}`, GOTOOLCHAIN: 'local', CGO_ENABLED: '0' };
-  await runWithRetries(['go', 'mod', 'download'], { timeoutMs: GO_MS, cwd: PROVIDER_FOLDER, env }, () => undefined);
-  return (argv, cwd = PROVIDER_FOLDER) => runProgram(argv, { timeoutMs: GO_MS, cwd, env });
+  await runWithRetries(['go', 'mod', 'download'], { timeoutMs: GO_MS, cwd: folder, env }, () => undefined);
+  return (argv, cwd = folder) => runProgram(argv, { timeoutMs: GO_MS, cwd, env });
 };

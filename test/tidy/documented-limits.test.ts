@@ -35,10 +35,11 @@ import { MUTE_DAYS_MAX } from '../../services/api/src/alerts/alerts.module.js';
 import { BODY_LIMIT_BYTES } from '../../services/api/src/create-api.js';
 import { STREAMS_PER_TOKEN_MAX } from '../../services/api/src/facts/facts.module.js';
 import { LIMIT_DEFAULT, LIMIT_MAX } from '../../services/api/src/http/requests.js';
-import { LINES_DEFAULT, LINES_MAX } from '../../services/api/src/nodes/nodes.module.js';
+import { LINES_DEFAULT, LINES_MAX } from '../../services/api/src/nodes/log-limits.js';
 import { LIFE_DAYS_MAX } from '../../services/api/src/tokens/tokens.module.js';
 import { MISSED_INTERVALS_MAX, PROBE_INTERVAL_MS, UNTOUCHED_MS_MAX } from '../../services/worker/src/main/operations/direct-runs.js';
 import * as dnsKeeper from '../../services/worker/src/main/dns-keeper.js';
+import { LOG_INTERVAL_MS } from '../../services/worker/src/background/logs/log-collector.js';
 import { TERMINAL_MS_MAX, TERMINALS_PER_NODE_MAX } from '../../services/worker/src/background/nodes/node-access.js';
 import { REPLACEMENTS_PER_DAY_MAX } from '../../services/worker/src/main/remedies/remedies.js';
 import * as updateWatch from '../../services/worker/src/background/nodes/update-watch.js';
@@ -140,6 +141,16 @@ const ROWS: Readonly<Record<string, readonly string[]>> = {
   'Alert mute': [`at most ${MUTE_DAYS_MAX} days`],
   'Webhook timeout': [seconds(notifiers.TIMEOUT_MS)],
   'Node metrics': [`every ${seconds(SAMPLE_INTERVAL_MS)}`, `kept ${days(RESOLUTIONS[2].keptSeconds * 1000)}`],
+  'Collected logs': [
+    `every ${seconds(LOG_INTERVAL_MS)}`,
+    `kept ${days(domain.COLLECTED_LOGS.keptMs)}`,
+    `${mib(configuration.logLimits.clusterBytes)} per cluster`,
+    `${mib(configuration.logLimits.totalBytes)} in total`,
+    `${count(domain.COLLECTED_LOGS.lineCharacters)} characters`,
+    `${mib(domain.COLLECTED_LOGS.burstBytes)} at once`,
+    `${domain.COLLECTED_LOGS.nodeBytesPerSecond / 1024} KiB`,
+    `${domain.COLLECTED_LOGS.workerBytesPerSecond / 1024} KiB`,
+  ],
   'Log lines per request': [`${LINES_DEFAULT}, at most ${count(LINES_MAX)}`],
   Terminals: [`${TERMINALS_PER_NODE_MAX} per node`, `${domain.TERMINAL_IDLE_MS / 60_000} idle minutes`, hours(TERMINAL_MS_MAX)],
   'Disk warning': [percent(domain.FREE_DISK_SHARE_MIN), gib(domain.FREE_DISK_BYTES_ENOUGH)],

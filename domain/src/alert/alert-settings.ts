@@ -50,6 +50,7 @@ export const ALERT_RULES = {
   connections: { summary: 'A server is near its connection limit.', severity: 'warning', forSeconds: 120, limit: 90, unit: '%' },
   lag: { summary: 'A replica is behind its primary, or a member behind its group.', severity: 'warning', forSeconds: 60, limit: 60, unit: 's' },
   certificate: { summary: 'A certificate expires soon, and was not renewed.', severity: 'warning', forSeconds: 0, limit: 15, unit: 'days' },
+  'otlp-export': { summary: 'Logs or metrics cannot be sent to the OpenTelemetry collector.', severity: 'warning', forSeconds: 0 },
   updates: { summary: 'An update, or the restart after one, is waiting.', severity: 'warning', forSeconds: 3600 },
   'end-of-life': { summary: 'The version of a cluster or an old backup is near or past its end of life.', severity: 'warning', forSeconds: 3600 },
 } as const satisfies Record<string, Rule>;

@@ -1,5 +1,7 @@
 import { describe, expect, it } from '@jest/globals';
-import { matchesLog, presentLog, type LogLine } from './access.js';
+import { existing, servingCluster } from '../cluster/cluster.test-support.js';
+import { SecretNotFound } from '../ports/secrets.js';
+import { matchesLog, passwordsToMask, presentLog, type LogLine } from './access.js';
 
 const present = (...texts: string[]): LogLine[] => presentLog(texts.map((text, at) => ({ id: String(at), text })), ['kn0wn']);
 const POSTGRESQL = '2030-01-01 12:00:00.000 UTC [7] ';
@@ -51,4 +53,18 @@ describe('a line of a log', () => {
     const line = { id: '', level: 'warning', text: 'Out of Slots' } as const;
     expect([{}, { level: 'warning', contains: 'of sLOTS' }, { level: 'error' }, { contains: 'disk' }].map((filter) => matchesLog(line, filter as never))).toEqual([true, true, false, false]);
   });
+});
+
+describe('the passwords to mask', () => {
+  const cluster = existing(...servingCluster());
+  const get = async (reference: string): Promise<string> => (reference.endsWith('/cdc') ? Promise.reject(new SecretNotFound(reference)) : reference.replace(/^.*?c-orders-1\//, ''));
+
+  it('are those that exist, with former and next ones during a rotation', async () => {
+    expect(await passwordsToMask(cluster, { get })).toEqual(['superuser', 'replication', 'check', 'application', 'administrator']);
+    const logins = { application: { user: 'app', reference: 'new', former: { user: 'app_alt', reference: 'old' } } };
+    const rotating = { ...cluster, logins, passwordRotation: { id: 'op', isUnfinished: true } } as unknown as typeof cluster;
+    expect(await passwordsToMask(rotating, { get })).toEqual(expect.arrayContaining(['new', 'old', 'next-password/op/superuser', 'next-password/op/replication']));
+  });
+
+  it('are not left out when they cannot be read', () => expect(passwordsToMask(cluster, { get: () => Promise.reject(new Error('away')) })).rejects.toThrow('away'));
 });

@@ -1,6 +1,10 @@
 import type { CaptureStatus } from '../ports/change-capture.js';
 import type { EngineCredentials, EngineNode } from '../ports/engine.js';
 import type { LogPlace, ServiceLogLine } from '../ports/machine.js';
+import type { ExistingCluster } from '../cluster/cluster.state.js';
+import { nextPasswordReference, unfinishedRotationId } from '../cluster/internal-passwords.js';
+import { checkPasswordReference, loginOf, secretReference, SHOWN_LOGINS } from '../cluster/logins.js';
+import { SecretNotFound, type Secrets } from '../ports/secrets.js';
 import type { DatabaseLocale } from '../cluster/locale.js';
 import type { ExtensionVersions } from '../catalogue/extensions.js';
 import type { MachineSize } from '../catalogue/tuning-spec.js';
@@ -89,9 +93,30 @@ export interface LogLine extends ServiceLogLine {
   readonly level: LogLevel;
 }
 
+/** The passwords that the cluster's servers may write to their logs. */
+export const passwordsToMask = async (cluster: ExistingCluster, secrets: Pick<Secrets, 'get'>): Promise<string[]> => {
+  const own = ['superuser', 'replication'] as const;
+  const rotationId = unfinishedRotationId(cluster);
+  const references = [
+    ...own.map((login) => secretReference(cluster.id, login)),
+    checkPasswordReference(cluster.id),
+    ...SHOWN_LOGINS.map((kind) => loginOf(cluster, kind)).flatMap(({ reference, former }) => (former ? [reference, former.reference] : [reference])),
+    ...(rotationId === undefined ? [] : own.map((login) => nextPasswordReference(cluster.id, rotationId, login))),
+  ];
+  const passwords: string[] = [];
+  for (const reference of references) {
+    try {
+      passwords.push(await secrets.get(reference));
+    } catch (error) {
+      if (!(error instanceof SecretNotFound)) throw error;
+    }
+  }
+  return passwords;
+};
+
 /** Gives each line its level, and removes terminal codes and passwords. A line that continues an entry has that entry's level. */
-export const presentLog = (lines: readonly ServiceLogLine[], passwords: readonly string[]): LogLine[] => {
-  let level: LogLevel = 'info';
+export const presentLog = (lines: readonly ServiceLogLine[], passwords: readonly string[], levelBefore: LogLevel = 'info'): LogLine[] => {
+  let level = levelBefore;
   return lines.map(({ id, text: raw }) => {
     const plain = passwords.reduce((rest, password) => rest.replaceAll(password, HIDDEN), raw.replace(UNSAFE, ''));
     const text = SECRETS.reduce((rest, pattern) => rest.replace(pattern, `$1${HIDDEN}`), plain);

@@ -52,10 +52,17 @@ export interface ServiceLogLine {
   /** Opaque. It finds the line again until the log is rotated. */
   readonly id: string;
   readonly text: string;
+  /** When it was written, by the machine's clock, if that is known. */
+  readonly atMs?: number;
+  /** On the first line of a read, if it does not follow the line that was named: about how many lines lie between. */
+  readonly missed?: number | 'unknown';
 }
 
-/** The lines after or before the one with this id, or beginning with it; or the newest lines. */
-export type LogPlace = { readonly side: 'after' | 'before' | 'from'; readonly id: string } | { readonly side: 'end' };
+/** The lines after or before the one with this id, or beginning with it; the oldest lines; or the newest, of which `afterId` leaves only the later ones. */
+export type LogPlace =
+  | { readonly side: 'after' | 'before' | 'from'; readonly id: string }
+  | { readonly side: 'start' }
+  | { readonly side: 'end'; readonly afterId?: string };
 
 /** Bytes unless the name says otherwise. */
 export interface MachineMetrics {

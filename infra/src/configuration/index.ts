@@ -8,12 +8,14 @@ import { digestOf, resolveHome } from './default-places.js';
 import { readAcmeSettings, type AcmeSettings } from './acme.js';
 import { readDnsSettings, type DnsSettings } from './dns.js';
 import { asOwnerOfHome, readHomeFile } from './key-file.js';
+import { readLogLimits, readOtlpSettings, type LogLimits, type OtlpSettings } from './telemetry.js';
 import { readUnlinkedFile } from './unlinked-file.js';
 import { readVaultSettings, type VaultSettings } from './vault.js';
 
 export * from './default-places.js';
 export * from './installed-package.js';
 export * from './key-file.js';
+export type { LogLimits, OtlpSettings, OtlpTarget } from './telemetry.js';
 
 /** The configuration of every Holdfast process, read from the environment; see docs/reference/configuration.md. */
 export interface Configuration {
@@ -57,6 +59,8 @@ export interface Configuration {
   readonly notifications: NotificationSettings;
   /** Where a worker or projector serves health and metrics. Port 0 is any free one; the process writes where it listens to `addressFile`. */
   readonly monitoring: { readonly host: string; readonly port: number; readonly addressFile: string | undefined } | undefined;
+  readonly logLimits: LogLimits;
+  readonly otlp: OtlpSettings;
   /** From SIGTERM to the exit of a service. */
   readonly shutdownGraceMs: number;
   /** The providers that new clusters may use. */
@@ -165,6 +169,8 @@ export const readConfiguration = (given: NodeJS.ProcessEnv, repository: string):
     auditDirectory: path(env['HOLDFAST_AUDIT_CHECKPOINTS'] || join(home, 'audit')),
     notifications: { reports: env['HOLDFAST_NOTIFY'] ? someOf('HOLDFAST_NOTIFY', env, ['alerts', 'operations']) : ['operations'], channelNetworks: networks('HOLDFAST_CHANNEL_NETWORKS', env), ...webhook(env), ...mail(env) },
     monitoring: monitoring(env),
+    logLimits: readLogLimits(env, ConfigurationError),
+    otlp: readOtlpSettings(env, env['HOLDFAST_OTLP'] ? someOf('HOLDFAST_OTLP', env, ['logs', 'metrics']) : [], ConfigurationError),
     shutdownGraceMs: shutdownGraceSeconds(env) * 1000,
     providers: someOf('HOLDFAST_PROVIDERS', env, ['local', ...ISOLATED_PROVIDERS]),
     parts: someOf('HOLDFAST_PARTS', env, ['api', 'worker', 'projector']),

@@ -51,9 +51,9 @@ export class ProgramDnsHook implements DnsHook {
   }
 }
 
-/** Holdfast's variables hold the passwords of its database and of Temporal. */
+/** Holdfast's variables hold the passwords of its database, of Temporal and of the OpenTelemetry collector. */
 const withoutOurs = (env: NodeJS.ProcessEnv): NodeJS.ProcessEnv =>
-  Object.fromEntries(Object.entries(env).filter(([name]) => !/^(?:HOLDFAST|TEMPORAL)_/.test(name)));
+  Object.fromEntries(Object.entries(env).filter(([name]) => !/^(?:HOLDFAST|TEMPORAL|OTEL)_/.test(name)));
 
 const killGroup = (pid: number | undefined): void => {
   try {

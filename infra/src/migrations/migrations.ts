@@ -359,4 +359,21 @@ export const MIGRATIONS: readonly Migration[] = [
         primary key (cluster_id, scope, name)
       )`,
   },
+  // The collected logs of nodes: see infra/src/read-models/node-logs.ts.
+  {
+    breaksOlderPrograms: false,
+    sql: `
+      create table if not exists node_health.log_sources (
+        node_id text primary key, node text not null, cluster_id text not null, cluster text not null, project text not null, engine text not null,
+        cursor text not null, level text not null, at timestamptz not null, last_id bigint not null, bytes bigint not null, dropped bigint not null,
+        sent_id bigint not null default 0, unsent_removed bigint not null default 0, sending_until timestamptz not null default '-infinity'
+      );
+      create index if not exists log_sources_of_cluster on node_health.log_sources (cluster_id);
+      create table if not exists node_health.log_lines (
+        id bigserial, at timestamptz not null, stored_at timestamptz not null default now(), dropped bigint, bytes int not null,
+        cluster_id text not null, node_id text not null, level text not null, text text not null,
+        primary key (node_id, id)
+      ) with (autovacuum_vacuum_scale_factor = 0.05);
+      create index if not exists log_lines_by_time on node_health.log_lines (cluster_id, at, id)`,
+  },
 ];

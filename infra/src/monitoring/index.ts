@@ -7,6 +7,10 @@ import { collectDefaultMetrics, Gauge, Registry } from 'prom-client';
 import { ConfigurationError, type Configuration } from '../configuration/index.js';
 import { within } from '../networks/index.js';
 
+export * from './otlp-client.js';
+export * from './otlp-logs.js';
+export * from './otlp-metrics.js';
+
 /** By the name of what a service depends on. A check throws an error that says what is wrong, or may return a sentence about what is right. */
 export type Checks<Name extends string = string> = Readonly<Record<Name, () => Promise<unknown>>>;
 

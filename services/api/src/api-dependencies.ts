@@ -9,6 +9,7 @@ import type { OidcSettings } from '@holdfast/infra/configuration';
 import type { ProjectChannels } from '@holdfast/infra/notifiers';
 import type { CloudInventory } from '@holdfast/infra/providers/cloud';
 import type { AlertTables, AuditTrail, OperationCount, ReadModelName, NodeSamples } from '@holdfast/infra/read-models';
+import type { NodeLogSearch } from '@holdfast/infra/read-models';
 import type { RelayCaller } from '@holdfast/infra/relay';
 import type { Logger } from 'pino';
 import type { SupplySource, VersionSource } from './catalogue/offers.js';
@@ -28,6 +29,7 @@ export interface HostGateway {
 export interface NodeDependencies {
   readonly samples: Pick<NodeSamples, 'latest' | 'newestMs' | 'series'>;
   readonly workers: Pick<RelayCaller, 'call' | 'close'>;
+  readonly logs: NodeLogSearch;
   readonly terminals: { readonly providers: readonly string[]; readonly forOperators: boolean };
 }
 

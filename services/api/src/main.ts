@@ -10,11 +10,12 @@ import { readConfiguration, refuseWhileRecovering, type Configuration } from '@h
 import { EventStoreHostRegistry } from '@holdfast/infra/hosts';
 import { openControlPlane, readMember } from '@holdfast/infra/member';
 import { checkTables, DatabaseTooNew } from '@holdfast/infra/migrations';
-import { stopOnSignals } from '@holdfast/infra/monitoring';
+import { exportMetrics, stopOnSignals } from '@holdfast/infra/monitoring';
 import { untilMemberLeads } from '@holdfast/infra/member';
 import { ProjectChannels } from '@holdfast/infra/notifiers';
 import { SshHostAddresses, SshHosts, SshProvider } from '@holdfast/infra/providers/ssh';
 import { readLastCheckpoint } from '@holdfast/infra/audit';
+import { NodeLogSearch } from '@holdfast/infra/read-models';
 import { RelayCaller } from '@holdfast/infra/relay';
 import { AlertTables, AuditTrail, NodeSamples, PostgresBackupReadings, PostgresMigrationReadings, PostgresReadModels } from '@holdfast/infra/read-models';
 import { createBackupRepositories } from '@holdfast/infra/repositories';
@@ -30,6 +31,7 @@ import { listSoftware } from '@holdfast/engines/programs';
 import type { ApiDependencies } from './api-dependencies.js';
 import { createApi } from './create-api.js';
 import { Scheduler } from './schedule/scheduler.js';
+import { Metrics } from './system/system.module.js';
 import { startWith, TemporalClientGateway } from './temporal/temporal-gateway.js';
 
 /** A request uses a connection for about a millisecond; more connections would wait for each other inside the server. */
@@ -71,6 +73,7 @@ const app = await createApi(dependencies);
 const tables = makeTables(logger, stopping);
 // Not awaited at shutdown: a start is one append, which the next process repeats if it is missing.
 void tables.then(() => app.get(Scheduler).run(stopping));
+void exportMetrics(configuration.otlp, { service: 'api', metrics: () => app.get(Metrics).text(), logger }, stopping);
 await app.listen({ host: configuration.api.host, port: configuration.api.port });
 void dependencies.temporal.check().catch((error: unknown) => logger.warn((error as Error).message));
 if (!stopping.aborted) await new Promise((resolve) => stopping.addEventListener('abort', resolve, { once: true }));
@@ -114,7 +117,12 @@ function dependenciesOf({ tools, home, backupsDirectory, temporal: { ui } }: Con
       ssh: (software) => sshHosts.softwareVersions(software),
       docker: (software) => dockerMachines.softwareVersions(software),
     },
-    nodes: { samples: new NodeSamples(pool), workers: new RelayCaller(pool, () => masterKeys.inUse()), terminals: configuration.terminals },
+    nodes: {
+      samples: new NodeSamples(pool),
+      logs: new NodeLogSearch(pool),
+      workers: new RelayCaller(pool, () => masterKeys.inUse()),
+      terminals: configuration.terminals,
+    },
     allowedProviders: configuration.providers,
     trustedProxies: configuration.trustedProxies,
     supplies: { ssh: (ports, scope) => sshHosts.supply(ports, scope) },

@@ -68,6 +68,7 @@ export const CLUSTER_TABS: readonly ClusterTab[] = [
     load: async () => (await import('./databases/databases.tab.js')).DatabasesTab,
   },
   { path: '/insights', label: 'Insights', needsServers: true, load: async () => (await import('./insights/insights.tab.js')).InsightsTab },
+  { path: '/logs', label: 'Logs', load: async () => (await import('./logs/logs.tab.js')).LogsTab },
   { path: '/backups', label: 'Backups', load: async () => (await import('./backups/backups.tab.js')).BackupsTab },
 
   {

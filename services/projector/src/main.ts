@@ -3,7 +3,7 @@ import { fileURLToPath } from 'node:url';
 import { pino } from 'pino';
 import { readConfiguration } from '@holdfast/infra/configuration';
 import { DatabaseTooNew, migrate } from '@holdfast/infra/migrations';
-import { serveMonitoring, stopOnSignals } from '@holdfast/infra/monitoring';
+import { exportMetrics, serveMonitoring, stopOnSignals } from '@holdfast/infra/monitoring';
 import { openStorage } from '@holdfast/infra/storage';
 import { monitorProjector, rebuildProjections, runProjector } from './projector.js';
 
@@ -23,7 +23,9 @@ if (process.argv[2] === 'rebuild') {
   process.stdout.write(`${JSON.stringify(await rebuildProjections(pool, store))}\n`);
 } else {
   const stopping = stopOnSignals(configuration.shutdownGraceMs, logger);
-  await serveMonitoring(configuration.monitoring, { ...monitorProjector(pool, store), stopping });
+  const monitored = monitorProjector(pool, store);
+  await serveMonitoring(configuration.monitoring, { ...monitored, stopping });
+  void exportMetrics(configuration.otlp, { service: 'projector', metrics: () => monitored.metrics(), logger }, stopping);
   logger.info('projector starts');
   await runProjector(pool, store, logger, stopping).catch((error: unknown) => {
     if (!(error instanceof DatabaseTooNew)) throw error;

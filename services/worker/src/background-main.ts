@@ -11,6 +11,7 @@ import { Alerting } from './background/alerts/alerting.js';
 import { Auditing } from './background/auditing.js';
 import { linkToWorker } from './background/background-link.js';
 import { keepBackups } from './background/backups/backup-keepers.js';
+import { keepLogs } from './background/logs/keep-logs.js';
 import { observeMigrations } from './background/migration-observer.js';
 import { NodeAccess } from './background/nodes/node-access.js';
 import { Notifications } from './background/alerts/notifications.js';
@@ -36,6 +37,7 @@ const auditing = new Auditing(storage, configuration, logger, masterKeys);
 const { clusters, idle } = linkToWorker({ alerts: async () => alerting.check(), audit: async () => auditing.check() }, activities, logger);
 const observing = { clusters, secrets, engines: ports.drivers.engines, providers: ports.drivers.providers, logger };
 const sampler = new Sampler({ ...observing, samples: new NodeSamples(pool) });
+const access = new NodeAccess({ ...observing, store, pool, sampler });
 const channels = new ProjectChannels(secrets, configuration.notifications.channelNetworks);
 
 void keepHoldingMasterKeys(pool, masterKeys, { service: 'background process', others: otherKeys, logger, onMissing: exitWith });
@@ -46,7 +48,8 @@ await Promise.all([
   new TroubleWatch({ ...observing, reports: new CheckReports(pool), clock: ports.clock }).run(stopping),
   sampler.run(stopping),
   new UpdateWatch({ ...observing, reports: new UpdateReports(pool), clock: ports.clock }).run(stopping),
-  new NodeAccess({ ...observing, store, pool, sampler }).run(() => masterKeys.inUse(), stopping),
+  access.run(() => masterKeys.inUse(), stopping),
+  keepLogs({ ...observing, store, pool, access }, configuration, stopping),
   observeMigrations(ports, workerHost, logger, stopping),
   keepBackups({ ...ports, pool }, workerHost, logger, stopping),
 ]);

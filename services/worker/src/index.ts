@@ -7,3 +7,4 @@ export { wire, type Wiring } from './wiring.js';
 export { Watcher, type WatcherParts } from './main/watcher/watcher.js';
 export { Sampler } from './background/nodes/sampler.js';
 export { NodeAccess, type NodeAccessParts } from './background/nodes/node-access.js';
+export { keepLogs } from './background/logs/keep-logs.js';

@@ -5,7 +5,7 @@ import { fileURLToPath } from 'node:url';
 import { readConfiguration, refuseWhileRecovering } from '@holdfast/infra/configuration';
 import { PGBOUNCER_PROBE } from '@holdfast/infra/endpoints/pgbouncer';
 import { checkTables, DatabaseTooNew } from '@holdfast/infra/migrations';
-import { createRegistry, serveMonitoring, stopOnSignals } from '@holdfast/infra/monitoring';
+import { createRegistry, exportMetrics, serveMonitoring, stopOnSignals } from '@holdfast/infra/monitoring';
 import { untilMemberLeads } from '@holdfast/infra/member';
 import { NodeReadings } from '@holdfast/infra/read-models';
 import { holdMasterKeys, MasterKeyMissing, MasterKeys } from '@holdfast/infra/secrets';
@@ -19,6 +19,7 @@ import { DnsKeeper } from './main/dns-keeper.js';
 import { MemberWatch } from './main/member-watch.js';
 import { keepConnectionsOpen } from './main/open-connections.js';
 import { OperationStarter } from './main/operations/workflow-run.js';
+import { reportExport } from './shared/export-alert.js';
 import { repeat } from './shared/repeat.js';
 import { installRuntime, readWorkflowBundle, runTemporalWorker } from './main/operations/temporal-worker.js';
 import { buildIdOf, WorkerVersions } from './main/operations/versions.js';
@@ -110,6 +111,9 @@ await repeat({ name: 'Creating the tables', intervalMs: SCHEMA_RETRY_MS, signal:
   await holdMasterKeys(pool, masterKeys, { service: 'worker', others: otherKeys, logger, onMissing: exitWith }).catch(exitIfPermanent);
   ready.abort();
 });
+
+const onOutage = reportExport(store, 'metrics');
+void exportMetrics(configuration.otlp, { service: 'worker', metrics: () => (exporterAddress ? metrics() : registry.metrics()), logger, onOutage }, stopping);
 
 const polling = { client, bundle, dataConverter, logger, workerHost, buildId, shutdownGraceMs: configuration.shutdownGraceMs, onState };
 await Promise.all([

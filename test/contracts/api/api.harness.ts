@@ -8,7 +8,7 @@ import { readLastCheckpoint } from '@holdfast/infra/audit';
 import { CallFailed } from '@holdfast/infra/relay';
 import { ProjectChannels } from '@holdfast/infra/notifiers';
 import { CloudInventory } from '@holdfast/infra/providers/cloud';
-import { AlertTables, AuditTrail, NodeSamples, PostgresMigrationReadings, PostgresReadModels } from '@holdfast/infra/read-models';
+import { AlertTables, AuditTrail, NodeLogSearch, NodeSamples, PostgresMigrationReadings, PostgresReadModels } from '@holdfast/infra/read-models';
 import { PostgresSecrets } from '@holdfast/infra/secrets';
 import { checkTables } from '@holdfast/infra/migrations';
 import { runProjector } from '@holdfast/projector';
@@ -176,7 +176,7 @@ const closedOutside = (store: PostgresEventStore, tokens: ApiTokens): Omit<ApiDe
   },
   alerts: { tables: new AlertTables(store.pool), channels: new ProjectChannels(new PostgresSecrets(store.pool, SECRETS_KEY), ['127.0.0.1']) },
   backups: NO_REPOSITORIES,
-  nodes: { samples: new NodeSamples(store.pool), workers: { call: () => Promise.reject(new CallFailed('There is no worker.')), close: async () => undefined }, terminals: { providers: ['docker', 'ssh'], forOperators: false } },
+  nodes: { logs: new NodeLogSearch(store.pool), samples: new NodeSamples(store.pool), workers: { call: () => Promise.reject(new CallFailed('There is no worker.')), close: async () => undefined }, terminals: { providers: ['docker', 'ssh'], forOperators: false } },
   versionSources: { local: async (software: string) => (software === 'mariadb' ? ['10.11'] : AVAILABLE_VERSIONS) },
   temporal: {
     answer: async () => {

@@ -1,7 +1,9 @@
 import { expect } from '@jest/globals';
 import { addressPlaceOf, holderOf, replicasOf } from '@holdfast/domain';
+import { holdsSoon } from '../../support/holds-soon.js';
 import { slotsOfShards } from '../../support/servers/shards-truth.js';
 import { allows, hasOnePrimary, hasReplicas, hasShards, isOfPeers, isOnServers, type Chapter } from '../chapter.js';
+import type { Life } from '../life.js';
 import { NAME } from '../operator.js';
 
 export const NODES: readonly Chapter[] = [
@@ -15,8 +17,10 @@ export const NODES: readonly Chapter[] = [
       const added = await life.operator.run('add-node', hasShards(life.journey) ? { shard: leaving.shard } : {});
       await life.compareCopy(NAME, added, [/^cluster\/(nodes|replicasPerShard)$/, /Reserve/]);
       expect((await life.cluster()).nodes).toHaveLength(nodes.length + 1);
+      const expectLogKept = await collectedLog(life, leaving.name);
       await life.operator.run('remove-node', {}, { node: leaving.name });
       expect((await life.cluster()).nodes.map(({ id }) => id)).not.toContain(leaving.id);
+      await expectLogKept();
     },
   },
   {
@@ -99,3 +103,16 @@ export const NODES: readonly Chapter[] = [
     },
   },
 ];
+
+/** Waits until the last line of the node's own log is collected. Returns a check that it is still found. */
+const collectedLog = async ({ operator }: Life, node: string): Promise<() => Promise<void>> => {
+  const { items } = await operator.get(`/nodes/${node}/logs?limit=1`);
+  const check = async (): Promise<void> => {
+    for (const { text } of items) {
+      const contains = encodeURIComponent(text.slice(0, 100));
+      expect((await operator.get(`/logs?node=${node}&limit=1&contains=${contains}`)).items).toMatchObject([{ node }]);
+    }
+  };
+  await holdsSoon(check);
+  return check;
+};

@@ -1,5 +1,5 @@
 import { describe, expect, it } from '@jest/globals';
-import { journalLines, quoteForUnit, unitFile } from './debian-services.js';
+import { quoteForUnit, unitFile } from './debian-services.js';
 import { unitName } from './unit-name.js';
 
 describe('a unit file', () => {
@@ -23,9 +23,4 @@ describe('a unit file', () => {
     expect(unitName('db-1')).toBe('holdfast-db-1.service');
     for (const bad of ['', '../up', 'A', 'a b', 'a.b', 'x'.repeat(64)]) expect(() => unitName(bad)).toThrow(/not a valid service name/);
   });
-});
-
-it('lines of the journal are oldest first, without the one at the cursor and the one that is cut off', () => {
-  const output = '{"__CURSOR":"i=3","MESSAGE":"three"}\n{"__CURSOR":"i=2","MESSAGE":[27,97]}\n{"__CURSOR":"i=1","MESSAGE":"one"}\n{"__CURSOR":"i=0","MES';
-  expect(journalLines({ side: 'before', id: 'i=3' }, output)).toEqual([{ id: 'i=1', text: 'one' }, { id: 'i=2', text: '\u001ba' }]);
 });

@@ -1,5 +1,6 @@
 import { CommandFailed, type LogPlace, type Machine, type ServiceLogLine, type ServiceSpec, type ServiceStatus } from '@holdfast/domain';
 import { ACCOUNT, BASE_ENVIRONMENT, DATA_DIRECTORY, WANTED_DIRECTORY } from './transport.js';
+import { journalCommand, journalLines } from './journal.js';
 import { capture, type MachineRunner } from './machine-runner.js';
 import { SERVICE_EXIT_CODES, SERVICES_PATH } from './machine-scripts.js';
 import { unitName } from './unit-name.js';
@@ -61,7 +62,7 @@ export class DebianServices {
 
   async readLog(name: string, place: LogPlace): Promise<ServiceLogLine[]> {
     const { stdout, stderr } = await this.ask(journalCommand(place, journalMatches(name)));
-    if (stdout === '' && stderr !== '') throw new CommandFailed(this.runner.machineId, ['journalctl'], 1, stderr.trim());
+    if (!stdout.includes('{') && stderr !== '') throw new CommandFailed(this.runner.machineId, ['journalctl'], 1, stderr.trim());
     return journalLines(place, stdout);
   }
 
@@ -90,26 +91,6 @@ export class DebianServices {
 const journalMatches = (name: string): string[] => {
   const unit = unitName(name);
   return [`_SYSTEMD_UNIT=${unit}`, '_TRANSPORT=stdout', '+', `UNIT=${unit}`, 'PRIORITY=3', '+', `_SYSTEMD_UNIT=${unit}`, 'PRIORITY=3'];
-};
-
-/** The journal splits lines at 48 KiB. Even written as a list of bytes, two such lines fit. */
-const JOURNAL_READ_BYTES = 512 * 1024;
-const isBackwards = ({ side }: LogPlace): boolean => side === 'end' || side === 'before';
-
-/** A line's id is the journal's cursor. */
-export const journalCommand = (place: LogPlace, matches: readonly string[]): [string, ...string[]] => [
-  ...(['sh', '-c', `journalctl "$@" | head -c ${JOURNAL_READ_BYTES}`, 'sh', '--output=json', '--output-fields=MESSAGE', '--all', '--quiet', '--no-pager'] as const),
-  ...(isBackwards(place) ? ['--reverse'] : []),
-  ...(place.side === 'end' ? [] : [`--cursor=${place.id}`]),
-  ...matches,
-];
-
-/** The last line of the output may be cut off. A message with control characters is a list of bytes. */
-export const journalLines = (place: LogPlace, output: string): ServiceLogLine[] => {
-  const entries = output.split('\n').slice(0, -1).map((line) => JSON.parse(line) as { __CURSOR: unknown; MESSAGE?: unknown });
-  const lines = entries.map(({ __CURSOR: id, MESSAGE: text }) => ({ id: String(id), text: Array.isArray(text) ? Buffer.from(text).toString() : typeof text === 'string' ? text : '' }));
-  const wanted = lines.filter(({ id }) => place.side === 'end' || place.side === 'from' || id !== place.id);
-  return isBackwards(place) ? wanted.reverse() : wanted;
 };
 
 /** Stored as a comment in the unit file, where every worker can read it. */

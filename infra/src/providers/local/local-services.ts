@@ -1,10 +1,11 @@
-import { existsSync, statSync } from 'node:fs';
-import { open, rm } from 'node:fs/promises';
+import { existsSync } from 'node:fs';
+import { rm } from 'node:fs/promises';
 import { dirname, isAbsolute, join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { CommandFailed, MachineUnreachable, type LogPlace, type Machine, type ServiceLogLine, type ServiceSpec, type ServiceStatus } from '@holdfast/domain';
 import { exclusively } from '../debian/exclusively.js';
 import { Fence, killHolders } from './fencing.js';
+import { readLogFiles } from './log-files.js';
 import { isAlive, killGroup, LABELS_FILE, signalProcess, waitUntilGone, type MachinePlace, type ProcessIdentity } from './machine-directory.js';
 import { endSupervisor, hasLostSupervisor, hasNoProcess, isSupervised, newestLines, ServiceFiles, startSupervisor } from './supervisor.js';
 
@@ -98,23 +99,8 @@ export class LocalServices {
     return newestLines(this.files(name).directory, lines);
   }
 
-  /**
-   * The supervisor rotates `log` by copying it to `log.1`. A line's id is a generation and the line's offset. The generation of `log` is the time of
-   * the last rotation, and every other one stands for `log.1`.
-   */
   async readLog(name: string, place: LogPlace): Promise<ServiceLogLine[]> {
-    const files = this.files(name);
-    const rotatedAt = Math.floor(statSync(files.path('log.1'), { throwIfNoEntry: false })?.mtimeMs ?? 0);
-    const [current, rotated] = [new LogFile(files.path('log'), String(rotatedAt)), new LogFile(files.path('log.1'), `r${rotatedAt}`)];
-    const [, generation, digits] = place.side === 'end' ? ['', current.generation, 'Infinity'] : (/^(r?\d+)-(\d{1,15})$/.exec(place.id) ?? []);
-    if (digits === undefined) throw new Error('The log has no line with this id.');
-    const [file, offset] = [generation === current.generation ? current : rotated, Number(digits)];
-    if (place.side === 'end' || place.side === 'before') {
-      const lines = await file.before(offset);
-      return lines.length > 0 || file === rotated ? lines : rotated.before(Infinity);
-    }
-    const lines = (await file.from(offset)).slice(place.side === 'after' ? 1 : 0);
-    return lines.length > 0 || file === current ? lines : current.from(0);
+    return readLogFiles(this.files(name).directory, place);
   }
 
   /**
@@ -188,59 +174,5 @@ export class LocalServices {
         return work();
       }),
     );
-  }
-}
-
-const LOG_READ_BYTES = 128 * 1024;
-/** A longer line is split. */
-const LINE_BYTES_MAX = 48 * 1024;
-const NEWLINE = 0x0a;
-
-/** Reads whole lines near an offset. A file that does not exist has none. */
-class LogFile {
-  constructor(
-    private readonly path: string,
-    readonly generation: string,
-  ) {}
-
-  /** Begins with the line that holds the offset. Callers choose it, and a password cannot be recognised in the rest of a line. */
-  async from(offset: number): Promise<ServiceLogLine[]> {
-    const earliest = Math.max(0, offset - LINE_BYTES_MAX);
-    const preceding = await this.read(earliest, offset - earliest);
-    if (preceding.length < offset - earliest) return [];
-    const newline = preceding.lastIndexOf(NEWLINE);
-    const start = newline < 0 && preceding.length === LINE_BYTES_MAX ? offset : earliest + newline + 1;
-    return this.linesIn(await this.read(start, LOG_READ_BYTES), start);
-  }
-
-  async before(offset: number): Promise<ServiceLogLine[]> {
-    const end = Math.min(offset, statSync(this.path, { throwIfNoEntry: false })?.size ?? 0);
-    const start = Math.max(0, end - LOG_READ_BYTES);
-    const lines = this.linesIn(await this.read(start, end - start), start);
-    // The first may have begun earlier.
-    return start === 0 ? lines : lines.slice(1);
-  }
-
-  /** Leaves out a last line that is still being written. */
-  private linesIn(bytes: Buffer, offset: number): ServiceLogLine[] {
-    const lines: ServiceLogLine[] = [];
-    for (let start = 0; ; ) {
-      const piece = bytes.subarray(start, start + LINE_BYTES_MAX);
-      const length = piece.indexOf(NEWLINE);
-      if (length < 0 && piece.length < LINE_BYTES_MAX) return lines;
-      lines.push({ id: `${this.generation}-${offset + start}`, text: piece.toString('utf8', 0, length < 0 ? undefined : length) });
-      start += length < 0 ? LINE_BYTES_MAX : length + 1;
-    }
-  }
-
-  private async read(position: number, length: number): Promise<Buffer> {
-    if (!existsSync(this.path)) return Buffer.alloc(0);
-    const file = await open(this.path);
-    try {
-      const { buffer, bytesRead } = await file.read(Buffer.alloc(length), 0, length, position);
-      return buffer.subarray(0, bytesRead);
-    } finally {
-      await file.close();
-    }
   }
 }

@@ -42,6 +42,7 @@ export const PERMISSIONS = {
   'POST /v1/clusters/{cluster}/statements': 'query.run',
   'GET /v1/clusters/{cluster}/metrics': 'cluster.metrics',
   'GET /v1/clusters/{cluster}/nodes/{node}/metrics': 'cluster.metrics',
+  'GET /v1/clusters/{cluster}/logs': 'cluster.logs',
   'GET /v1/clusters/{cluster}/nodes/{node}/logs': 'cluster.logs',
   /** Needs more unless the installation waives it: see docs/explanation/security.md. */
   'GET /v1/clusters/{cluster}/nodes/{node}/terminal': 'node.terminal',

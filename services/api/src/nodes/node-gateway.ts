@@ -1,7 +1,6 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import {
-  nextPasswordReference, unfinishedRotationId,
-  allNodesOf, checkPasswordReference, SHOWN_LOGINS, findNode, loginOf, presentLog, SecretNotFound, secretReference,
+  allNodesOf, findNode, passwordsToMask, presentLog,
   type ClusterNode, type ExistingCluster, type LogLine, type LogPlace, type NodeSample,
 } from '@holdfast/domain';
 import { NoAnswer } from '@holdfast/infra/networks';
@@ -63,7 +62,7 @@ export class NodeGateway {
 
   /** Returns a function that reads the node's log, as it may be shown. */
   async logOf(found: FoundNode): Promise<(place: LogPlace) => Promise<LogLine[]>> {
-    const passwords = await this.passwordsOf(found.cluster);
+    const passwords = await passwordsToMask(found.cluster, this.dependencies.secrets);
     return async (place) => presentLog(await this.call(found, 'readLog', { clusterId: found.cluster.id, nodeId: found.node.id, place }), passwords);
   }
 
@@ -93,23 +92,5 @@ export class NodeGateway {
       }
     }
     this.followers.delete(clusterId);
-  }
-
-  private async passwordsOf(cluster: ExistingCluster): Promise<string[]> {
-    const ofClients = SHOWN_LOGINS.map((kind) => loginOf(cluster, kind)).flatMap(({ reference, former }) =>
-      former === undefined ? [reference] : [reference, former.reference],
-    );
-    const references = [secretReference(cluster.id, 'superuser'), secretReference(cluster.id, 'replication'), checkPasswordReference(cluster.id), ...ofClients];
-    const rotationId = unfinishedRotationId(cluster);
-    if (rotationId !== undefined) for (const login of ['superuser', 'replication'] as const) references.push(nextPasswordReference(cluster.id, rotationId, login));
-    const passwords: string[] = [];
-    for (const reference of references) {
-      try {
-        passwords.push(await this.dependencies.secrets.get(reference));
-      } catch (error) {
-        if (!(error instanceof SecretNotFound)) throw error;
-      }
-    }
-    return passwords;
   }
 }

@@ -14,9 +14,11 @@ import { ClustersModule } from '../clusters/clusters.module.js';
 import { Answers, Context, flag, instant, wholeNumber, type RequestContext } from '../http/requests.js';
 import { malformed } from '../problems/problem.js';
 import { CaptureController } from './capture.controller.js';
+import { ClusterLogsController } from './cluster-logs.controller.js';
 import { ExtensionsController } from './extensions.controller.js';
 import { TuningController } from './tuning.controller.js';
 import { LocalesController } from './locales.controller.js';
+import { FOLLOW_INTERVAL_MS, FOLLOW_MS_MAX, LINES_DEFAULT, LINES_MAX, SEARCH_MS_MAX } from './log-limits.js';
 import { NodeGateway, type FoundNode } from './node-gateway.js';
 import { SecurityController } from './security.controller.js';
 import { Terminals } from './terminals.js';
@@ -49,13 +51,7 @@ const metricsView = z
   .meta({ id: 'NodeMetrics' });
 type MetricsView = z.infer<typeof metricsView>;
 
-export const LINES_MAX = 5_000;
-export const LINES_DEFAULT = 200;
-/** A request ends after this, and says where to go on. */
-const SEARCH_MS_MAX = 1_500;
 const FEW_LINES = 50;
-const FOLLOW_INTERVAL_MS = 500;
-const FOLLOW_MS_MAX = 5_000;
 
 const lineId = z.string().regex(/^[\w=;-]{1,300}$/, 'It is not the id of a line.');
 const logQuery = z
@@ -182,7 +178,7 @@ class NodesController {
 
 @Module({
   imports: [ClustersModule],
-  controllers: [NodesController, LocalesController, CaptureController, ExtensionsController, TuningController, SecurityController],
+  controllers: [NodesController, ClusterLogsController, LocalesController, CaptureController, ExtensionsController, TuningController, SecurityController],
   providers: [NodeGateway, Logs, Terminals],
   exports: [NodeGateway],
 })

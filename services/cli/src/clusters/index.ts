@@ -25,6 +25,7 @@ import { showRehearsal } from './rehearsal.js';
 import { upgradeLines } from './upgrade-lines.js';
 import { autoGrow, growthText } from './auto-grow.js';
 import { addScheduleCommands, scheduleLines } from './schedule.js';
+import { showClusterLogs } from './logs.js';
 import { maxLag } from './max-lag.js';
 import { pendingRestartLines } from './pending-restarts.js';
 import { hostColumnsOf, placementLines } from './placement-lines.js';
@@ -37,6 +38,7 @@ export const addClusterCommands = (program: Command, running: Running, verb?: st
   addLeaf(noun, running, showTuning);
   addLeaf(noun, running, showRehearsal);
   addLeaf(noun, running, listFindings);
+  addLeaf(noun, running, showClusterLogs);
   return addWithOperations(noun, running, verb, [
     exportClusters, showSchema, listClusters, showCluster, showCredentials('connect <cluster>', 'clusters connect'), supportLevel, protectCluster,
     autoFailover, autoReplace, maxLag, autoGrow, showFailoverReport, alternativeNames, labelCluster, maintainCluster,

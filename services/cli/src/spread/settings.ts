@@ -41,7 +41,7 @@ const NOT_FOR_MEMBERS = [
   /^HOLDFAST_(API_\w+|TEST_\w+|\w+_PORT)$/,
 ];
 
-const isForMembers = (name: string): boolean => /^(HOLDFAST|TEMPORAL)_\w+$/.test(name) && !NOT_FOR_MEMBERS.some((pattern) => pattern.test(name));
+const isForMembers = (name: string): boolean => /^(HOLDFAST|TEMPORAL|OTEL)_\w+$/.test(name) && !NOT_FOR_MEMBERS.some((pattern) => pattern.test(name));
 
 const forMembers = (env: NodeJS.ProcessEnv): Record<string, string> =>
   Object.fromEntries(Object.entries(env).flatMap(([name, value]) => (value && value !== 'embedded' && isForMembers(name) ? [[name, value]] : [])));
@@ -71,7 +71,7 @@ export const pathsOf = ({ backups, environment }: Settings): string[] => [
   ...Object.entries(environment).flatMap(([name, path]) => (PATH_VARIABLE.test(name) ? [path] : [])),
 ];
 
-const PATH_VARIABLE = /^HOLDFAST_(DNS_HOOK|AUDIT_CHECKPOINTS|ACME_\w+_FILE)$|^TEMPORAL_\w+_PATH$/;
+const PATH_VARIABLE = /^HOLDFAST_(DNS_HOOK|AUDIT_CHECKPOINTS|ACME_\w+_FILE)$|^TEMPORAL_\w+_PATH$|^OTEL_\w+_(CERTIFICATE|CLIENT_KEY)$/;
 
 const changedSchedule = (before: Schedule, options: SettingOptions): Schedule => {
   const { recipient = before.recipient, backupFolder: to = before.to, every: everyMs = before.everyMs, keep = before.keep } = options;

@@ -205,10 +205,10 @@ const quote = (text: string): string => `"${text.replace(/[\\"]/g, '\\$&').repla
 /** In a command line, `$` begins a variable too; see systemd.service(5). */
 const argument = (text: string): string => quote(text).replaceAll('$', '$$$$');
 
-/** The caller's Holdfast and Temporal variables, in the form of systemd.exec(5)'s EnvironmentFile. */
+/** The caller's Holdfast, Temporal and OpenTelemetry variables, in the form of systemd.exec(5)'s EnvironmentFile. */
 const environmentOf = (env: NodeJS.ProcessEnv): string =>
   Object.entries(env)
-    .filter(([name]) => /^(HOLDFAST|TEMPORAL)_/.test(name) && !['HOLDFAST_HOME', 'HOLDFAST_TOOLS', 'HOLDFAST_SERVICE'].includes(name))
+    .filter(([name]) => /^(HOLDFAST|TEMPORAL|OTEL)_/.test(name) && !['HOLDFAST_HOME', 'HOLDFAST_TOOLS', 'HOLDFAST_SERVICE'].includes(name))
     .map(([name, value]) => `${name}="${(value ?? '').replace(/[\\"$`]/g, '\\$&')}"\n`)
     .join('');
 

@@ -8,6 +8,7 @@ import { answer, api, saveFile, type Cluster, type ClusterNode, type Schemas } f
 import { showMachine } from '../clouds/cost.js';
 import { engineTitle, NodeState, useClusterQuery } from '../clusters/cluster.js';
 import { NodeActions } from '../clusters/nodes.tab.js';
+import { LEVEL_OPTIONS, LINE_COLOURS } from '../logs/levels.js';
 import { ActionButton, useRefusal } from '../parts/controls.js';
 import { inWords, plural, Time } from '../parts/format.js';
 import { Empty, Link, Loaded, Page, Problem, Section, useParameter, useUrlState } from '../parts/page.js';
@@ -28,7 +29,11 @@ export const NodePage = (): ReactNode => {
       {(cluster) => {
         const node = cluster.nodes.find(({ id, name }) => name === nodeName || id === nodeName);
         if (node !== undefined) return <NodeViews key={node.id} cluster={cluster} node={node} />;
-        return <Empty title={`Cluster ${cluster.name} has no node ${nodeName}.`} action={<Link to={`/clusters/${cluster.name}/nodes`}>Go to its nodes</Link>} />;
+        return (
+          <Empty title={`Cluster ${cluster.name} has no node ${nodeName}.`} action={<Link to={`/clusters/${cluster.name}/nodes`}>Go to its nodes</Link>}>
+            If it was removed, <Link to={`/clusters/${cluster.name}/logs`} search={{ node: nodeName }} underline="always">its log</Link> may still be kept.
+          </Empty>
+        );
       }}
     </Loaded>
   );
@@ -123,8 +128,6 @@ const useLog = (path: NodePath, linked: string | undefined, isFollowing: boolean
   return { log, error, isLoading, loadEarlier: () => void loadEarlier().catch(setError).finally(() => setLoading(false)) };
 };
 
-const LEVELS = { info: 'All levels', warning: 'Warnings and errors', error: 'Errors' };
-const LINE_COLOURS = { info: undefined, warning: 'var(--mantine-color-orange-text)', error: 'var(--mantine-color-error)' };
 const LINE_HEIGHT = 24;
 
 const Log = ({ path, name, linked }: { path: NodePath; name: string; linked: string | undefined }): ReactNode => {
@@ -151,7 +154,7 @@ const Log = ({ path, name, linked }: { path: NodePath; name: string; linked: str
     <Section title="Log" actions={actions} description={log === undefined ? 'Loading …' : `${lines.length.toLocaleString('en')} of ${plural(log.lines.length, 'line')} loaded${log.previous === undefined ? '' : '; there may be earlier ones'}.`}>
       <Group gap="xs">
         <TextInput type="search" flex="1 1 12rem" aria-label="Search the loaded lines" placeholder="Search the loaded lines" value={text} onChange={({ target: { value } }) => (setText(value), change({ contains: value }))} />
-        <NativeSelect aria-label="Level" value={level} data={Object.entries(LEVELS).map(([value, label]) => ({ value, label }))} onChange={({ target: { value } }) => change({ level: value })} />
+        <NativeSelect aria-label="Level" value={level} data={LEVEL_OPTIONS} onChange={({ target: { value } }) => change({ level: value })} />
       </Group>
       <Problem error={error} />
       <Box ref={scroller} role="region" aria-label="Lines" aria-busy={log === undefined && error === undefined} tabIndex={0} h="60vh" ff="monospace" fz="xs" bg="var(--page)" style={{ overflow: 'auto' }} onWheel={({ deltaY }) => deltaY < 0 && setFollowing(false)}>

@@ -88,7 +88,7 @@ export class NodeAccess {
     return {
       ...sqlHandlers(this.parts, ifWatched),
       nextSamples: ({ clusterId }) => this.parts.sampler.next(clusterId),
-      readLog: (request) => ifWatched(request.clusterId, (cluster) => this.readLog(cluster, request)),
+      readLog: (request) => ifWatched(request.clusterId, async (cluster) => (await this.readLog(cluster, request)).map(({ id, text }) => ({ id, text }))),
       readLocales: (request) => ifWatched(request.clusterId, (cluster) => this.readLocales(cluster, request)),
       readCapture: (request) => ifWatched(request.clusterId, (cluster) => captures.read(cluster, request.nodeId)),
       readExposure: ({ clusterId, nodeId }) =>
@@ -105,7 +105,7 @@ export class NodeAccess {
   }
 
   /** Reads one at a time on each machine, so that readers cannot crowd out the commands of an operation. */
-  private async readLog(cluster: ExistingCluster, { nodeId, place }: RequestOf<'readLog'>): Promise<readonly ServiceLogLine[]> {
+  async readLog(cluster: ExistingCluster, { nodeId, place }: Omit<RequestOf<'readLog'>, 'clusterId'>): Promise<readonly ServiceLogLine[]> {
     if (this.logReads.lengthOf(nodeId) >= LOG_READERS_PER_NODE_MAX) throw new Error('Too many requests are waiting for its log. Try again.');
     const service = findDriver(this.parts.engines, cluster)?.monitor?.service ?? '';
     return this.logReads.run(nodeId, async () => (await this.machineOf(cluster, nodeId)).readServiceLog(service, place));
