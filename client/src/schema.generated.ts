@@ -843,6 +843,23 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/v1/clusters/{cluster}/changes": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Lists the operations, failovers and changed settings of a period, newest first. */
+        get: operations["load.changes"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/v1/clusters/{cluster}/clones": {
         parameters: {
             query?: never;
@@ -1093,6 +1110,23 @@ export interface paths {
         };
         /** Lists the trouble that the latest checks have found in a cluster’s databases, the most severe first. It asks no server. */
         get: operations["findings.list"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/clusters/{cluster}/load": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Returns the history of statements, waits or sizes, from the last 30 days. */
+        get: operations["load.load"];
         put?: never;
         post?: never;
         delete?: never;
@@ -4639,6 +4673,25 @@ export interface components {
             window?: components["schemas"]["MaintenanceWindow"];
             /** @description The minimum number of zones that its nodes must span. */
             zones?: number;
+        };
+        ClusterChanges: {
+            /** @description Only the newest 500 are listed. */
+            hasMore: boolean;
+            items: {
+                actor: string;
+                /** Format: date-time */
+                at: string;
+                /** @description A sentence for each setting or role that changed. */
+                details: string[];
+                /** @description Absent for a change that needed no operation. */
+                operation?: {
+                    /** Format: date-time */
+                    endedAt?: string;
+                    id: string;
+                    kind: string;
+                    state: string;
+                };
+            }[];
         };
         /** @description A cluster as it should be. A field that is left out is left alone. */
         ClusterDocument: {
@@ -8258,6 +8311,47 @@ export interface components {
             startedAt: string;
             userAgent: string;
         };
+        LoadHistory: {
+            /** @description The largest first, and `other` last. */
+            items: {
+                /** @description The size at the end of the range. Absent if it is gone, or no longer among the largest. */
+                bytes?: number;
+                /** @description Of a statement, in the range. */
+                calls?: number;
+                database?: string;
+                /** @description Since the first step that has its size. */
+                growthBytes?: number;
+                /** @description The same in every range. `other` is the sum of everything that is not listed. */
+                id: string;
+                /** @description Of a statement’s calls. */
+                meanMs?: number;
+                /** @description Of a wait, in the range. */
+                meanSessions?: number;
+                /** @description Of a wait, database or table. */
+                name?: string;
+                /** @description Returned or changed by a statement, in the range. */
+                rows?: number;
+                /** @description The average of each step (for sizes, the last value); null if unknown. */
+                series: (number | null)[];
+                /** @description A statement’s first 2000 characters, up to a password. Only with the permission `query.text`. */
+                text?: string;
+                /** @description Of a statement, in the range. */
+                totalMs?: number;
+                user?: string;
+            }[];
+            /** @enum {string} */
+            metric: "time" | "calls" | "latency" | "waits" | "databases" | "tables";
+            /** @description What was missing at the end of the range and why, such as a server that keeps no statistics. */
+            notes: string[];
+            stepSeconds: number;
+            /** @description The beginning of each step. */
+            times: string[];
+            /**
+             * @description Of `series`. `sessions` is the average number that ran the statement or waited: seconds per second.
+             * @enum {string}
+             */
+            unit: "sessions" | "calls/s" | "ms" | "bytes";
+        };
         LogLine: {
             id: string;
             /** @enum {string} */
@@ -8603,7 +8697,7 @@ export interface components {
                 };
             }[];
             /** @description Metrics that cover the whole host, which the node shares with others. */
-            ofComputer: ("cpuPercent" | "memoryUsedBytes" | "memoryTotalBytes" | "diskUsedBytes" | "diskTotalBytes" | "networkInBytesPerSecond" | "networkOutBytesPerSecond" | "connections" | "connectionsMax" | "writesPerSecond" | "lagBytes" | "lagSeconds" | "lagTransactions")[];
+            ofComputer: ("cpuPercent" | "memoryUsedBytes" | "memoryTotalBytes" | "diskUsedBytes" | "diskTotalBytes" | "networkInBytesPerSecond" | "networkOutBytesPerSecond" | "connections" | "connectionsMax" | "writesPerSecond" | "lagBytes" | "lagSeconds" | "lagTransactions" | "diskReadBytesPerSecond" | "diskWriteBytesPerSecond" | "diskOperationsPerSecond" | "diskBusyPercent")[];
             stepSeconds: number;
             /** @description The beginning of each step. */
             times: string[];
@@ -15013,6 +15107,44 @@ export interface operations {
             };
         };
     };
+    "load.changes": {
+        parameters: {
+            query?: {
+                /** @description Default: an hour before `to`. */
+                from?: string;
+                /** @description Waits up to 2 s until the list includes this event; otherwise 503. */
+                minPosition?: string;
+                /** @description Default: now. */
+                to?: string;
+            };
+            header?: never;
+            path: {
+                cluster: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Lists the operations, failovers and changed settings of a period, newest first. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["ClusterChanges"];
+                };
+            };
+            /** @description A problem. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
     "clonecluster.request": {
         parameters: {
             query?: never;
@@ -15687,6 +15819,50 @@ export interface operations {
                 };
                 content: {
                     "application/json": components["schemas"]["Findings"];
+                };
+            };
+            /** @description A problem. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    "load.load": {
+        parameters: {
+            query?: {
+                /** @description Default: an hour before `to`. */
+                from?: string;
+                /** @description Items besides `other`: 1 to 50. Default: 10. */
+                limit?: string;
+                /** @description Statements by their total `time` (the default) or their `calls`; the `latency` of those that took the most time; the `waits` of sessions; or the sizes of `databases` or `tables`. */
+                metric?: "time" | "calls" | "latency" | "waits" | "databases" | "tables";
+                /** @description Id or name. Default: all nodes, also former ones. Sizes are always the primary’s. */
+                node?: string;
+                /** @description Maximum number of steps: 1 to 1000. Default: 180. */
+                points?: string;
+                /** @description Default: now. */
+                to?: string;
+            };
+            header?: never;
+            path: {
+                cluster: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Returns the history of statements, waits or sizes, from the last 30 days. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["LoadHistory"];
                 };
             };
             /** @description A problem. */

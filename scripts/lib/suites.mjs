@@ -49,6 +49,7 @@ const CHOICES = {
   'contract/major-upgrade-timescaledb': { setting: 'HOLDFAST_TEST_VARIANT', usual: ['packaged'] },
   'contract/engine-redis': { setting: 'HOLDFAST_TEST_REDIS', usual: ['valkey-9', 'redis-7'], further: ['valkey-8', 'redis-8'] },
   'contract/engine-redis.sharded': { setting: 'HOLDFAST_TEST_REDIS', usual: ['valkey-9'], further: ['redis-7', 'valkey-8', 'redis-8'] },
+  'contract/load-collector': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['postgresql', 'mariadb'], further: ['postgresql-14', 'mysql'] },
   'contract/node-samples': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['postgresql'], further: ['valkey', 'mariadb', 'mysql'] },
   'contract/engine-mysql.mysql': { setting: 'HOLDFAST_TEST_MYSQL', usual: [UNSET], further: ['8.4', '8.0'] },
   'contract/engine-mysql.mariadb': { setting: 'HOLDFAST_TEST_MARIADB', usual: [UNSET], further: ['11.8'] },

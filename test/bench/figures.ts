@@ -59,7 +59,7 @@ export const renderTable = (figures: readonly Figure[]): string => {
       figure.what,
       round(figure.ours),
       figure.raw === undefined ? '-' : round(figure.raw),
-      figure.ratio === undefined ? '-' : figure.ratio.toFixed(2),
+      figure.ratio === undefined ? '-' : figure.ratio.toFixed(figure.unit === 'tps' ? 3 : 2),
       figure.unit,
       String(figure.runs),
       figure.goal ?? '-',

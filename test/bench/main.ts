@@ -15,6 +15,7 @@ import { archivePeers, backupPeers } from './backup-peers.js';
 import { backupLatency, backups } from './backups.js';
 import { removeAll, type Benchmark } from './benchmark.js';
 import { clustersList } from './clusters-list.js';
+import { collecting } from './collecting.js';
 import { compare } from './compare.js';
 import { dashboard } from './dashboard.js';
 import { deploy } from './deploy.js';
@@ -24,6 +25,7 @@ import { renderTable, type Figure } from './figures.js';
 import { docker } from './docker.js';
 import { fleet } from './fleet.js';
 import { leases } from './leases.js';
+import { loadStorage } from './load-storage.js';
 import { longHistory } from './long-history.js';
 import { describeMachine, machineFacts, type MachineFacts } from './machine-facts.js';
 import { PUBLISHED_RUNS } from './published.js';
@@ -54,6 +56,8 @@ const BENCHMARKS: readonly Benchmark[] = [
   peers,
   threeServers,
   sites,
+  collecting,
+  loadStorage,
 ];
 
 interface Outcome {

@@ -33,4 +33,6 @@ export const PUBLISHED_RUNS: Readonly<Record<string, number | undefined>> = {
   dashboard: 3,
   package: 1,
   fleet: 1,
+  collecting: undefined,
+  'load-storage': 1,
 };

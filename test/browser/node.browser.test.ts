@@ -45,7 +45,7 @@ describe('metrics', () => {
     faults.push(...(await checkScreen(page, 'node-table')));
     await page.getByRole('link', { name: replica.name }).click();
     await page.getByRole('group', { name: 'CPU' }).getByText(/%$/).waitFor();
-    await holdsSoon(async () => expect(await page.locator('canvas').count()).toBe(8));
+    await holdsSoon(async () => expect(await page.locator('canvas').count()).toBe(11));
     expect([...faults, ...(await checkScreen(page, 'node'))]).toEqual([]);
 
     const picture = (of = page): Promise<string> => of.evaluate('document.querySelectorAll("canvas")[1].toDataURL()');
@@ -64,7 +64,7 @@ describe('metrics', () => {
   });
 
   it('are printed by the command line', async () => {
-    await holdsSoon(async () => expect((await stack.cli('nodes', 'metrics', replica.name, '--points', '1')).stdout).toMatch(/^\S+Z(\t[\d.]+){9}\t-\n$/), 90_000);
+    await holdsSoon(async () => expect((await stack.cli('nodes', 'metrics', replica.name, '--points', '1')).stdout).toMatch(/^\S+Z(\t[\d.]+){9}\t-(\t[\d.]+){4}\n$/), 90_000);
   });
 });
 

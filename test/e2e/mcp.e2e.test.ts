@@ -109,6 +109,7 @@ describe('an agent reads', () => {
       expect(nodes?.[0]?.['latest']?.['diskUsedBytes']).toBeGreaterThan(1_000_000);
     }, PATIENCE_MS);
     expect((await agent.call('get_metrics', { cluster }))['nodes']).toHaveLength(2);
+    expect(await agent.call('get_load_history', { cluster })).toMatchObject({ unit: 'sessions', changes: expect.arrayContaining([expect.anything()]) });
     expect(await agent.call('list_findings', { cluster })).toMatchObject({ items: [], omitted: 0 });
   });
 

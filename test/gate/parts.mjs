@@ -26,6 +26,8 @@ export const GATE = {
     ...of('contract', 'major-upgrade-postgresql 14-18', 'major-upgrade-in-place postgresql-14-18', 'postgresql-privileges', 'postgresql-subnets'),
     ...of('contract', 'repositories local', 'repositories s3', 'repositories borg', 'postgresql-restored-jobs'),
     ...of('contract', 'postgresql-trial', 'postgresql-libraries', 'postgresql-promotions', 'migration-postgresql-cron'),
+    ...of('contract', 'load-history', 'load-collector postgresql', 'load-collector mariadb'),
+    'browser/load',
     ...['e2e/restrict-access', 'chaos/failover', 'e2e/sql-console postgresql'],
     ...of('contract', 'findings-postgresql postgresql-18', 'findings-mysql mariadb-10.11', 'findings-redis valkey-9'),
   ],

@@ -1,12 +1,17 @@
 import { describe, expect, it } from '@jest/globals';
 import { lagBehind, machineValues, serverValues, type LogMark } from './samples.js';
 
-const usage = { atMs: 0, cpuSeconds: 10, cpuCount: 4, memoryUsedBytes: 3, memoryTotalBytes: 8, diskFreeBytes: 70, diskTotalBytes: 100, receivedBytes: 1000, sentBytes: 0 };
+const disk = { diskReadBytes: 0, diskWrittenBytes: 0, diskOperations: 0, diskBusySeconds: 0 };
+const usage = { ...disk, atMs: 0, cpuSeconds: 10, cpuCount: 4, memoryUsedBytes: 3, memoryTotalBytes: 8, diskFreeBytes: 70, diskTotalBytes: 100, receivedBytes: 1000, sentBytes: 0 };
 const levels = { memoryUsedBytes: 3, memoryTotalBytes: 8, diskUsedBytes: 30, diskTotalBytes: 100 };
 
 describe('rates', () => {
   it('come from two readings', () => {
-    expect(machineValues({ ...usage, atMs: 10_000, cpuSeconds: 20, receivedBytes: 6000 }, usage)).toEqual({ ...levels, cpuPercent: 25, networkInBytesPerSecond: 500, networkOutBytesPerSecond: 0 });
+    const later = { atMs: 10_000, cpuSeconds: 20, receivedBytes: 6000, diskReadBytes: 10, diskWrittenBytes: 20, diskOperations: 30, diskBusySeconds: 4 };
+    expect(machineValues({ ...usage, ...later }, usage)).toEqual({
+      ...{ ...levels, cpuPercent: 25, networkInBytesPerSecond: 500, networkOutBytesPerSecond: 0 },
+      ...{ diskReadBytesPerSecond: 1, diskWriteBytesPerSecond: 2, diskOperationsPerSecond: 3, diskBusyPercent: 40 },
+    });
   });
   it('are unknown, and not 0, at first and after a long gap', () => {
     expect(machineValues(usage, undefined)).toStrictEqual(levels);

@@ -1,6 +1,7 @@
 import type { WeakAccounts } from '../security/exposure.js';
 import type { DatabaseLocale } from '../cluster/locale.js';
 import type { EngineCredentials, NodeProbe, ServerAddress } from '../ports/engine.js';
+import type { LoadReader } from '../ports/load-reader.js';
 import type { MachineUsage } from '../ports/machine.js';
 
 /** What is measured of each node. docs/how-to/monitor.md says what each means for each engine and provider. */
@@ -18,6 +19,10 @@ export const NODE_METRICS = [
   'lagBytes',
   'lagSeconds',
   'lagTransactions',
+  'diskReadBytesPerSecond',
+  'diskWriteBytesPerSecond',
+  'diskOperationsPerSecond',
+  'diskBusyPercent',
 ] as const;
 
 export type NodeMetric = (typeof NODE_METRICS)[number];
@@ -49,6 +54,8 @@ export interface ServerActivity {
   readonly appliedBytes?: number;
   /** Only where the server measures its lag itself. */
   readonly lag?: Pick<MetricValues, 'lagBytes' | 'lagSeconds' | 'lagTransactions'>;
+  /** Only where the engine has a history of load: the number of clients' sessions that are at work, by what they wait for. */
+  readonly waits?: Readonly<Record<string, number>>;
 }
 
 /** Observes the servers of one engine, in any mode. Changes nothing. */
@@ -56,6 +63,8 @@ export interface EngineMonitor {
   /** The name of the server's service on its machine. */
   readonly service: string;
   probe(node: ServerAddress, superuser: EngineCredentials['superuser']): NodeProbe<ServerActivity | { readonly reachable: false }>;
+  /** Absent where the engine has no history of load. */
+  readonly load?: LoadReader;
   /** The locales of the users' databases. Absent where databases have none. */
   readonly locales?: (node: ServerAddress, superuser: EngineCredentials['superuser']) => Promise<readonly DatabaseLocale[]>;
   /** Absent where a server admits only TLS and passwords, whatever its accounts. */
@@ -82,6 +91,7 @@ const known = (values: { readonly [Metric in NodeMetric]?: number | undefined })
 
 export const machineValues = (now: Timed<MachineUsage>, before: Timed<MachineUsage> | undefined): MetricValues => {
   const busyCpus = rateOf('cpuSeconds', now, before);
+  const diskBusy = rateOf('diskBusySeconds', now, before);
   return known({
     cpuPercent: busyCpus === undefined ? undefined : Math.min(100, (100 * busyCpus) / now.cpuCount),
     memoryUsedBytes: now.memoryUsedBytes,
@@ -90,6 +100,10 @@ export const machineValues = (now: Timed<MachineUsage>, before: Timed<MachineUsa
     diskTotalBytes: now.diskTotalBytes,
     networkInBytesPerSecond: rateOf('receivedBytes', now, before),
     networkOutBytesPerSecond: rateOf('sentBytes', now, before),
+    diskReadBytesPerSecond: rateOf('diskReadBytes', now, before),
+    diskWriteBytesPerSecond: rateOf('diskWrittenBytes', now, before),
+    diskOperationsPerSecond: rateOf('diskOperations', now, before),
+    diskBusyPercent: diskBusy === undefined ? undefined : Math.min(100, 100 * diskBusy),
   });
 };
 

@@ -74,12 +74,17 @@ export interface MachineMetrics {
   readonly loadAverage1m: number;
 }
 
-/** What a node uses of its machine. Seconds and network bytes are counters, which may start again from zero. NaN stands for unknown. */
+/** What a node uses of its machine. Seconds and traffic are counters, which may start again from zero. NaN stands for unknown. */
 export interface MachineUsage extends Pick<MachineMetrics, 'diskTotalBytes' | 'diskFreeBytes' | 'memoryTotalBytes' | 'cpuCount'> {
   readonly cpuSeconds: number;
   readonly memoryUsedBytes: number;
   readonly receivedBytes: number;
   readonly sentBytes: number;
+  /** These four are of the device that holds the data. */
+  readonly diskReadBytes: number;
+  readonly diskWrittenBytes: number;
+  readonly diskOperations: number;
+  readonly diskBusySeconds: number;
 }
 
 /** The addresses of a machine. Usually identical, but they often differ on a cloud server. */

@@ -16,7 +16,7 @@ import { MARIADB } from './mariadb.dialect.js';
 import { MysqlEngine } from './mysql.adapter.js';
 import { MYSQL } from './mysql.dialect.js';
 import { mysqlStandby } from './standby/index.js';
-import { mysqlMonitor } from './state.js';
+import { mysqlMonitor } from './monitor.js';
 import { mysqlPlanner } from './statement-planner.js';
 import { mysqlTerminal } from './terminal.js';
 import { mysqlTuning } from './tuning.js';

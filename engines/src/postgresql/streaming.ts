@@ -5,6 +5,7 @@ import {
 import { KeptProbe, PROBE_CONNECT_MS, unreachable } from '../kit/kept-probe.js';
 import { NodeNotAnswering, WrongNodeState } from '../kit/node-errors.js';
 import { waitFor } from '@holdfast/infra/waiting';
+import { POSTGRESQL_LOAD, WAITS } from './administration/load.js';
 import { stopAwaiting, synchronizesSlots } from './change-capture/awaited-replicas.js';
 import { CAPTURE_ROLES } from './change-capture/consumers.js';
 import { withKeptSession } from './kept-session.js';
@@ -248,11 +249,12 @@ const ACTIVITY = `
   select (select count(*) from pg_stat_activity where backend_type = 'client backend')::float8 as connections,
          current_setting('max_connections')::float8 - current_setting('superuser_reserved_connections')::float8
            - coalesce(current_setting('reserved_connections', true)::float8, 0) as "connectionsMax",
-         pg_snapshot_xmax(pg_current_snapshot())::text::float8 as writes, current_setting('server_version') as version,
+         pg_snapshot_xmax(pg_current_snapshot())::text::float8 as writes, current_setting('server_version') as version, ${WAITS} as waits,
          ((case when pg_is_in_recovery() then coalesce(pg_last_wal_replay_lsn(), '0/0') else pg_current_wal_flush_lsn() end) - '0/0')::float8 as "appliedBytes"`;
 
 export const POSTGRESQL_MONITOR: EngineMonitor = {
   service: SERVICE,
+  load: POSTGRESQL_LOAD,
   weakAccounts: (node, superuser) => withSession(node, superuser, readWeakAccounts, PROBE),
   locales: (node, superuser) => withSession(node, superuser, readLocales, PROBE),
   probe: (node, superuser) => new KeptProbe((work) => withSession(node, superuser, work, PROBE), (session: Session) => oneRow<ServerActivity & Record<string, unknown>>(session, ACTIVITY)),

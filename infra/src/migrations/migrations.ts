@@ -376,4 +376,23 @@ export const MIGRATIONS: readonly Migration[] = [
       ) with (autovacuum_vacuum_scale_factor = 0.05);
       create index if not exists log_lines_by_time on node_health.log_lines (cluster_id, at, id)`,
   },
+  // Disk I/O of nodes, and the history of load: see infra/src/read-models/load-history.ts.
+  {
+    breaksOlderPrograms: false,
+    sql: `
+      alter table node_health.samples
+        add column if not exists disk_read_bytes_per_second float8, add column if not exists disk_write_bytes_per_second float8,
+        add column if not exists disk_operations_per_second float8, add column if not exists disk_busy_percent float8;
+      create table if not exists node_health.load_steps (
+        cluster_id text not null, kind text not null, node_id text not null, step_seconds int not null, at timestamptz not null,
+        seconds float8 not null, ids bigint[] not null, amounts float8[] not null, notes text[] not null,
+        primary key (cluster_id, kind, node_id, step_seconds, at)
+      );
+      create index if not exists load_steps_by_age on node_health.load_steps (step_seconds, at);
+      create table if not exists node_health.load_subjects (
+        cluster_id text not null, kind text not null, id bigint not null, alias text not null default left(md5(random()::text), 12),
+        subject jsonb not null, weight float8 not null, seen_at timestamptz not null,
+        primary key (cluster_id, kind, id)
+      )`,
+  },
 ];

@@ -7,6 +7,8 @@ export * from './node-log-outbox.js';
 export * from './node-log-search.js';
 export * from './node-readings.js';
 export * from './node-samples.js';
+export * from './load-history.js';
+export * from './cluster-changes.js';
 export * from './worker-readings.js';
 export * from './audit-trail.js';
 export * from './update-reports.js';

@@ -36,6 +36,15 @@ export interface SampleRange {
   readonly points: number;
 }
 
+/** Divides a range into steps that are multiples of the stored ones, and returns the beginning of each. */
+export const stepsOf = ({ from, to, points }: SampleRange, storedSeconds: number): { stepSeconds: number; times: Date[] } => {
+  const stepSeconds = storedSeconds * Math.max(1, Math.ceil((to.getTime() - from.getTime()) / 1000 / points / storedSeconds));
+  const stepMs = stepSeconds * 1000;
+  const last = Math.ceil(to.getTime() / stepMs) - 1;
+  const first = Math.max(Math.floor(from.getTime() / stepMs), last - points + 1);
+  return { stepSeconds, times: Array.from({ length: last - first + 1 }, (_, at) => new Date((first + at) * stepMs)) };
+};
+
 /** Samples at equal distances. */
 export interface SampleSeries {
   readonly stepSeconds: number;
@@ -67,15 +76,11 @@ export class NodeSamples {
   /** Reads from the finest resolution that reaches back to the beginning of the range. */
   async series(nodeIds: readonly string[], { from, to, points }: SampleRange, now = new Date()): Promise<SampleSeries> {
     const stored = (RESOLUTIONS.find(({ keptSeconds }) => now.getTime() - from.getTime() <= keptSeconds * 1000) ?? COARSEST).stepSeconds;
-    const stepSeconds = stored * Math.max(1, Math.ceil((to.getTime() - from.getTime()) / 1000 / points / stored));
-    const stepMs = stepSeconds * 1000;
-    const last = Math.ceil(to.getTime() / stepMs) - 1;
-    const first = Math.max(Math.floor(from.getTime() / stepMs), last - points + 1);
-    const times = Array.from({ length: last - first + 1 }, (_, at) => new Date((first + at) * stepMs));
+    const { stepSeconds, times } = stepsOf({ from, to, points }, stored);
     const { rows } = await this.pool.query<Row>(
       `select node_id, ${stepOf('at', '$2::int')} as at, ${COMBINED} from node_health.samples
        where node_id = any($1) and step_seconds = $3 and at >= $4 and at < $5 group by 1, 2`,
-      [nodeIds, stepSeconds, stored, new Date(first * stepMs), to],
+      [nodeIds, stepSeconds, stored, times[0], to],
     );
     const found = new Map(rows.map((row) => [`${row.node_id} ${row.at.getTime()}`, valuesIn(row)]));
     return { stepSeconds, times, nodes: new Map(nodeIds.map((id) => [id, times.map((time) => found.get(`${id} ${time.getTime()}`) ?? {})])) };

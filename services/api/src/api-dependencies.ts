@@ -9,7 +9,7 @@ import type { OidcSettings } from '@holdfast/infra/configuration';
 import type { ProjectChannels } from '@holdfast/infra/notifiers';
 import type { CloudInventory } from '@holdfast/infra/providers/cloud';
 import type { AlertTables, AuditTrail, OperationCount, ReadModelName, NodeSamples } from '@holdfast/infra/read-models';
-import type { NodeLogSearch } from '@holdfast/infra/read-models';
+import type { ClusterChanges, LoadHistory, NodeLogSearch } from '@holdfast/infra/read-models';
 import type { RelayCaller } from '@holdfast/infra/relay';
 import type { Logger } from 'pino';
 import type { SupplySource, VersionSource } from './catalogue/offers.js';
@@ -65,6 +65,7 @@ export interface ApiDependencies {
   readonly migrations: Pick<MigrationReadings, 'read' | 'messages'>;
   /** By the provider's id. */
   readonly versionSources: Readonly<Record<string, VersionSource>>;
+  readonly load: { readonly history: Pick<LoadHistory, 'series'>; readonly changes: ClusterChanges };
   /** By the provider's id; only providers with a limited number of machines. */
   readonly supplies?: Readonly<Record<string, SupplySource>>;
   /** The providers that new clusters may use; by default all. */

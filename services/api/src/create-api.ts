@@ -356,6 +356,7 @@ export const describeApi = async (): Promise<OpenAPIObject> => {
     responses: new RecordedResponses(storage),
     secrets: { get: nothing, put: nothing, ensure: nothing },
     alerts: {} as ApiDependencies['alerts'],
+    load: {} as ApiDependencies['load'],
     migrations: {} as ApiDependencies['migrations'],
     backups: {} as ApiDependencies['backups'],
     nodes: {} as ApiDependencies['nodes'],

@@ -17,7 +17,9 @@ import { SshHostAddresses, SshHosts, SshProvider } from '@holdfast/infra/provide
 import { readLastCheckpoint } from '@holdfast/infra/audit';
 import { NodeLogSearch } from '@holdfast/infra/read-models';
 import { RelayCaller } from '@holdfast/infra/relay';
-import { AlertTables, AuditTrail, NodeSamples, PostgresBackupReadings, PostgresMigrationReadings, PostgresReadModels } from '@holdfast/infra/read-models';
+import {
+  AlertTables, AuditTrail, ClusterChanges, LoadHistory, NodeSamples, PostgresBackupReadings, PostgresMigrationReadings, PostgresReadModels,
+} from '@holdfast/infra/read-models';
 import { createBackupRepositories } from '@holdfast/infra/repositories';
 import { holdMasterKeys, MasterKeyMissing, MasterKeys, PostgresSecrets } from '@holdfast/infra/secrets';
 import { openStorage } from '@holdfast/infra/storage';
@@ -107,6 +109,7 @@ function dependenciesOf({ tools, home, backupsDirectory, temporal: { ui } }: Con
     oidc: configuration.oidc,
     addressNetworks: configuration.addressNetworks,
     dnsSuffixes: configuration.dns?.suffixes,
+    load: { history: new LoadHistory(pool), changes: new ClusterChanges(pool) },
     hostAddresses: new SshHostAddresses(registry),
     controlPlane: openControlPlane(process.env, store, registry),
     clouds,

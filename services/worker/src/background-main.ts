@@ -4,7 +4,7 @@ import { fileURLToPath } from 'node:url';
 import { readConfiguration } from '@holdfast/infra/configuration';
 import { stopOnSignals } from '@holdfast/infra/monitoring';
 import { notifiersFor, ProjectChannels } from '@holdfast/infra/notifiers';
-import { CheckReports, NodeSamples, UpdateReports } from '@holdfast/infra/read-models';
+import { CheckReports, LoadHistory, NodeSamples, UpdateReports } from '@holdfast/infra/read-models';
 import { keepHoldingMasterKeys, MasterKeys } from '@holdfast/infra/secrets';
 import { pino } from 'pino';
 import { Alerting } from './background/alerts/alerting.js';
@@ -15,6 +15,7 @@ import { keepLogs } from './background/logs/keep-logs.js';
 import { observeMigrations } from './background/migration-observer.js';
 import { NodeAccess } from './background/nodes/node-access.js';
 import { Notifications } from './background/alerts/notifications.js';
+import { LoadCollector } from './background/nodes/load-collector.js';
 import { Sampler } from './background/nodes/sampler.js';
 import { TroubleWatch } from './background/nodes/trouble-watch.js';
 import { UpdateWatch } from './background/nodes/update-watch.js';
@@ -36,7 +37,8 @@ const alerting = new Alerting(storage, ports.clock, logger, configuration.backsU
 const auditing = new Auditing(storage, configuration, logger, masterKeys);
 const { clusters, idle } = linkToWorker({ alerts: async () => alerting.check(), audit: async () => auditing.check() }, activities, logger);
 const observing = { clusters, secrets, engines: ports.drivers.engines, providers: ports.drivers.providers, logger };
-const sampler = new Sampler({ ...observing, samples: new NodeSamples(pool) });
+const load = new LoadCollector({ ...observing, history: new LoadHistory(pool) });
+const sampler = new Sampler({ ...observing, samples: new NodeSamples(pool), onWaits: load.countWaits });
 const access = new NodeAccess({ ...observing, store, pool, sampler });
 const channels = new ProjectChannels(secrets, configuration.notifications.channelNetworks);
 
@@ -46,6 +48,7 @@ await Promise.all([
   alerting.run(stopping),
   auditing.run(stopping),
   new TroubleWatch({ ...observing, reports: new CheckReports(pool), clock: ports.clock }).run(stopping),
+  load.run(stopping),
   sampler.run(stopping),
   new UpdateWatch({ ...observing, reports: new UpdateReports(pool), clock: ports.clock }).run(stopping),
   access.run(() => masterKeys.inUse(), stopping),

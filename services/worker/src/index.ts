@@ -5,6 +5,7 @@ export { Reconciler } from './main/operations/reconciler.js';
 export { installRuntime, runTemporalWorker, type TemporalWorkerParts } from './main/operations/temporal-worker.js';
 export { wire, type Wiring } from './wiring.js';
 export { Watcher, type WatcherParts } from './main/watcher/watcher.js';
+export { LoadCollector } from './background/nodes/load-collector.js';
 export { Sampler } from './background/nodes/sampler.js';
 export { NodeAccess, type NodeAccessParts } from './background/nodes/node-access.js';
 export { keepLogs } from './background/logs/keep-logs.js';

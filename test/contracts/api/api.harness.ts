@@ -8,7 +8,9 @@ import { readLastCheckpoint } from '@holdfast/infra/audit';
 import { CallFailed } from '@holdfast/infra/relay';
 import { ProjectChannels } from '@holdfast/infra/notifiers';
 import { CloudInventory } from '@holdfast/infra/providers/cloud';
-import { AlertTables, AuditTrail, NodeLogSearch, NodeSamples, PostgresMigrationReadings, PostgresReadModels } from '@holdfast/infra/read-models';
+import {
+  AlertTables, AuditTrail, ClusterChanges, LoadHistory, NodeLogSearch, NodeSamples, PostgresMigrationReadings, PostgresReadModels,
+} from '@holdfast/infra/read-models';
 import { PostgresSecrets } from '@holdfast/infra/secrets';
 import { checkTables } from '@holdfast/infra/migrations';
 import { runProjector } from '@holdfast/projector';
@@ -174,6 +176,7 @@ const closedOutside = (store: PostgresEventStore, tokens: ApiTokens): Omit<ApiDe
       return PASSWORD;
     },
   },
+  load: { history: new LoadHistory(store.pool), changes: new ClusterChanges(store.pool) },
   alerts: { tables: new AlertTables(store.pool), channels: new ProjectChannels(new PostgresSecrets(store.pool, SECRETS_KEY), ['127.0.0.1']) },
   backups: NO_REPOSITORIES,
   nodes: { logs: new NodeLogSearch(store.pool), samples: new NodeSamples(store.pool), workers: { call: () => Promise.reject(new CallFailed('There is no worker.')), close: async () => undefined }, terminals: { providers: ['docker', 'ssh'], forOperators: false } },

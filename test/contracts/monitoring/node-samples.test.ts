@@ -155,7 +155,8 @@ describe.each(ENGINES.filter(({ id }) => chosen.includes(id)))('the sampler and 
 
   it('measures machines and servers, and stores the samples', async () => {
     const number = expect.any(Number);
-    const all = { cpuPercent: number, memoryUsedBytes: number, memoryTotalBytes: number, diskUsedBytes: number, diskTotalBytes: number, networkInBytesPerSecond: number, networkOutBytesPerSecond: number, connections: number, connectionsMax: number, writesPerSecond: number };
+    const io = { diskReadBytesPerSecond: number, diskWriteBytesPerSecond: number, diskOperationsPerSecond: number, diskBusyPercent: number };
+    const all = { ...io, cpuPercent: number, memoryUsedBytes: number, memoryTotalBytes: number, diskUsedBytes: number, diskTotalBytes: number, networkInBytesPerSecond: number, networkOutBytesPerSecond: number, connections: number, connectionsMax: number, writesPerSecond: number };
     await holdsSoon(async () => expect([...(await next()), warnings]).toEqual([all, { ...all, lagBytes: 0, lagSeconds: 0 }, []]), PATIENCE_MS);
     await holdsSoon(async () => expect((await samples.latest([scene.clusterId])).map(({ values }) => values.memoryUsedBytes! > 1e5 && values.connections! >= 1)).toEqual([true, true]), PATIENCE_MS);
   }, TEST_MS);

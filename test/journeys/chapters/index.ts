@@ -4,6 +4,7 @@ import { BACKUPS } from './backups.js';
 import { BEGINNING } from './beginning.js';
 import { END } from './end.js';
 import { FINDINGS } from './findings.js';
+import { LOAD } from './load.js';
 import { LOSSES } from './losses.js';
 import { MIGRATION } from './migration.js';
 import { NODES } from './nodes.js';
@@ -17,7 +18,7 @@ import { UPKEEP } from './upkeep.js';
 /** In the order of a cluster's life. */
 export const CHAPTERS: readonly Chapter[] = [
   ...[BEGINNING, MIGRATION, SETTINGS, PASSWORDS, SECRETS, NODES, FINDINGS],
-  ...[LOSSES, UPKEEP, BACKUPS, UPGRADES, STANDBY, END],
+  ...[LOSSES, LOAD, UPKEEP, BACKUPS, UPGRADES, STANDBY, END],
 ].flat();
 
 /** The journey's chapters, or only those that are wanted. Throws if it lacks one of these. */

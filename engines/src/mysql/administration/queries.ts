@@ -9,7 +9,7 @@ import { errorCode, withSession, type Row, type Session } from '../session.js';
 /** Shorter than the API waits for a worker. */
 export const REPORT = { timeoutMs: 5_000 } as const;
 
-const OF_CLIENTS = `COMMAND IN ('Query', 'Execute') AND INFO IS NOT NULL AND BINARY USER NOT IN (${SERVERS_OWN.map((name) => escape(name)).join()})
+export const OF_CLIENTS = `COMMAND IN ('Query', 'Execute') AND INFO IS NOT NULL AND BINARY USER NOT IN (${SERVERS_OWN.map((name) => escape(name)).join()})
   AND USER NOT LIKE '${LOGINS.superuser.user}%' AND USER NOT LIKE '${REPLICA_PREFIX}%'`;
 
 /**
@@ -58,7 +58,7 @@ const cancel = async (session: Session, superuser: PasswordLogin, queryId: strin
 const NO_SUCH_QUERY = 1957;
 
 const COLUMNS: Readonly<Record<StatementOrder, string>> = { total: 'SUM_TIMER_WAIT', mean: 'AVG_TIMER_WAIT', calls: 'COUNT_STAR' };
-const PICOSECONDS_PER_MS = 1e9;
+export const PICOSECONDS_PER_MS = 1e9;
 
 /** The summary has no users. Holdfast's own sessions are left out by having no default database. */
 const statements = (order: StatementOrder): string => `
@@ -66,7 +66,7 @@ const statements = (order: StatementOrder): string => `
     SUM_ROWS_SENT + SUM_ROWS_AFFECTED AS row_count, LEFT(DIGEST_TEXT, ${QUERY_CHARACTERS_MAX}) AS text
   FROM performance_schema.events_statements_summary_by_digest WHERE SCHEMA_NAME IS NOT NULL ORDER BY ${COLUMNS[order]} DESC LIMIT ?`;
 
-const HOW_TO_ENABLE: Readonly<Record<Dialect['software'], string>> = {
+export const HOW_TO_ENABLE: Readonly<Record<Dialect['software'], string>> = {
   mariadb:
     'performance_schema is off. It needs about 100 MB of memory and a restart. To turn it on, run: ' +
     './holdfast clusters configure CLUSTER --set performance_schema=ON and then ./holdfast nodes reboot NODE',

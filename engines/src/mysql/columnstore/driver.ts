@@ -2,7 +2,7 @@ import type { EngineDrivers } from '@holdfast/domain';
 import { surveyOf } from '../../kit/disk-survey.js';
 import { MARIADB } from '../mariadb.dialect.js';
 import { MysqlEngine } from '../mysql.adapter.js';
-import { mysqlMonitor } from '../state.js';
+import { mysqlMonitor } from '../monitor.js';
 import { mysqlTerminal } from '../terminal.js';
 import { BACKUPS } from './backups.js';
 import { COLUMNSTORE_SERVER } from './columnstore.adapter.js';

@@ -12,7 +12,7 @@ export const withReportSession: typeof withSession = (server, login, work) =>
     return work(session);
   });
 
-const OF_CLIENTS = `backend_type = 'client backend' and usename !~* '^${LOGINS.superuser.user}'`;
+export const OF_CLIENTS = `backend_type = 'client backend' and usename !~* '^${LOGINS.superuser.user}'`;
 /** A process id is used again, but never with the same start of a query, which is counted in microseconds. */
 const QUERY_ID = `pid || '-' || (extract(epoch from query_start) * 1000000)::bigint`;
 
@@ -27,7 +27,7 @@ const RUNNING = `
 const COLUMNS: Readonly<Record<StatementOrder, string>> = { total: '"totalMs"', mean: '"meanMs"', calls: 'calls' };
 
 /** Clients can create nothing in the database `postgres`. In any other, its owner could replace the view with code that the superuser would run. */
-const HOW_TO_ENABLE = 'The database postgres lacks the extension pg_stat_statements. To create it, run: ./holdfast clusters configure CLUSTER';
+export const HOW_TO_ENABLE = 'The database postgres lacks the extension pg_stat_statements. To create it, run: ./holdfast clusters configure CLUSTER';
 
 const statementsIn = (schema: string, order: StatementOrder): string => `
   select concat_ws('-', dbid, userid, queryid) as id, coalesce(datname::text, '(dropped)') as database, coalesce(rolname::text, '(dropped)') as user,

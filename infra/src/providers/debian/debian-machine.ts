@@ -18,6 +18,7 @@ import {
 } from '@holdfast/domain';
 import { readScript } from '../../scripts/index.js';
 import { DebianAddress } from './debian-address.js';
+import { diskTrafficIn } from './disk-traffic.js';
 import { DebianFirewall } from './debian-firewall.js';
 import { DebianFiles } from './debian-files.js';
 import { DebianLeases } from './debian-leases.js';
@@ -229,7 +230,8 @@ export const withoutReserve = (metrics: MachineMetrics, reservedBytes: number): 
 export const usageFrom = (output: string): MachineUsage => {
   const lines = output.trim().split('\n');
   const metrics = metricsFrom(lines);
-  return { ...metrics, memoryUsedBytes: metrics.memoryTotalBytes - metrics.memoryAvailableBytes, cpuSeconds: Number(lines[10]), ...networkBytesIn(output, (name) => name !== 'lo') };
+  const traffic = { ...networkBytesIn(output, (name) => name !== 'lo'), ...diskTrafficIn(output, Number(lines[11])) };
+  return { ...metrics, memoryUsedBytes: metrics.memoryTotalBytes - metrics.memoryAvailableBytes, cpuSeconds: Number(lines[10]), ...traffic };
 };
 
 /** Sums the counters of /proc/net/dev over the chosen interfaces. */

@@ -1,5 +1,5 @@
 import { randomBytes } from 'node:crypto';
-import { constants } from 'node:fs';
+import { constants, existsSync } from 'node:fs';
 import { open, readFile, readlink, realpath, rename, rm, stat, statfs, type FileHandle } from 'node:fs/promises';
 import { createConnection } from 'node:net';
 import { availableParallelism, loadavg } from 'node:os';
@@ -13,6 +13,7 @@ import { readProc } from '../../processes/index.js';
 import { CondaSeries } from '../../toolchain/conda-updates.js';
 import type { LocalSoftware } from '../../toolchain/local-software.js';
 import { networkBytesIn } from '../debian/debian-machine.js';
+import { diskTrafficIn } from '../debian/disk-traffic.js';
 import { endOrphanedCommands, Fence } from './fencing.js';
 import { LocalBuilds } from './local-builds.js';
 import { LocalServices } from './local-services.js';
@@ -143,8 +144,9 @@ export class LocalMachine implements Machine {
 
   async usage(service: string): Promise<MachineUsage> {
     const [metrics, network] = await Promise.all([this.metrics(), readFile('/proc/net/dev', 'utf8')]);
+    const disk = diskTrafficIn(existsSync(DISKSTATS) ? await readFile(DISKSTATS, 'utf8') : '', (await stat(this.dataDirectory)).dev);
     // Local machines talk over the loopback interface.
-    return { ...metrics, ...networkBytesIn(network, () => true), ...(await usageOfProcesses(this.services.status(service).pid)) };
+    return { ...metrics, ...disk, ...networkBytesIn(network, () => true), ...(await usageOfProcesses(this.services.status(service).pid)) };
   }
 
   /** Kills the commands of workers that have died or have an older fencing token. */
@@ -174,6 +176,9 @@ const memoryField = (text: string, name: string): number => {
   if (kibibytes === undefined) throw new Error(`/proc/meminfo has no ${name}.`);
   return Number(kibibytes) * 1024;
 };
+
+/** Some sandboxes lack it. */
+const DISKSTATS = '/proc/diskstats';
 
 /** The unit of times in /proc, USER_HZ. */
 const TICKS_PER_SECOND = 100;

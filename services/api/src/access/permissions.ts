@@ -35,6 +35,7 @@ export const PERMISSIONS = {
   /** The texts need SEE_QUERY_TEXTS. */
   'GET /v1/clusters/{cluster}/queries': 'query.read',
   'GET /v1/clusters/{cluster}/queries/top': 'query.read',
+  'GET /v1/clusters/{cluster}/load': 'query.read',
   'GET /v1/clusters/{cluster}/upgrade/rehearsal': 'query.read',
   'GET /v1/clusters/{cluster}/findings': 'query.read',
   'POST /v1/clusters/{cluster}/queries/cancel': 'query.cancel',
@@ -50,6 +51,7 @@ export const PERMISSIONS = {
   'PUT /v1/clusters/{cluster}/settings': 'cluster.read',
   'PUT /v1/clusters/{cluster}/maintenance': 'cluster.maintain',
   'GET /v1/clusters/{cluster}/schedule': 'operation.read',
+  'GET /v1/clusters/{cluster}/changes': 'operation.read',
   /** These three need the permissions of the operations that they move, cancel or bring forward, too. */
   'PUT /v1/clusters/{cluster}/window': 'cluster.maintain',
   'POST /v1/clusters/{cluster}/schedule/{operation}/cancel': 'operation.answer',

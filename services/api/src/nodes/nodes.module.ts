@@ -26,7 +26,7 @@ import { Terminals } from './terminals.js';
 const POINTS_MAX = 1_000;
 const POINTS_DEFAULT = 360;
 /** What a node of provider `local` shares with everything else on its computer. */
-const OF_THE_COMPUTER: NodeMetric[] = ['memoryTotalBytes', 'diskUsedBytes', 'diskTotalBytes', 'networkInBytesPerSecond', 'networkOutBytesPerSecond'];
+const OF_THE_COMPUTER = NODE_METRICS.filter((name) => /^(?:memoryTotal|disk|network)/.test(name));
 
 const since1970 = instant.refine((time) => time.getTime() >= 0, 'Expected a time after 1970.');
 const metricsQuery = z.strictObject({

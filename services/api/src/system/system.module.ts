@@ -116,6 +116,10 @@ const NODE_GAUGES: Readonly<Record<NodeMetric, readonly [string, string]>> = {
   lagBytes: ['lag_bytes', 'Log that a replica has not applied.'],
   lagSeconds: ['lag_seconds', 'How far a replica is behind its primary.'],
   lagTransactions: ['lag_transactions', 'Transactions that a member of a group has not applied.'],
+  diskReadBytesPerSecond: ['disk_read_bytes_per_second', 'Reads from the device that holds the data.'],
+  diskWriteBytesPerSecond: ['disk_write_bytes_per_second', 'Writes to the device that holds the data.'],
+  diskOperationsPerSecond: ['disk_operations_per_second', 'Read and write requests that the data’s device completes.'],
+  diskBusyPercent: ['disk_busy_percent', 'Share of the time in which the data’s device has requests in progress.'],
 };
 
 /** Clusters in two projects can have the same name, so those outside the default project get the label `project`. */

@@ -1,4 +1,5 @@
 // Tools that read what has happened.
+import { LOAD_METRICS } from '@holdfast/domain';
 import { z } from 'zod';
 import { fittingPage, PAGE, pageOf } from './bounds.js';
 import { CLUSTER, identifier, time, tool, type Tool } from './tool.js';
@@ -73,4 +74,31 @@ const searchAudit = tool({
     }),
 });
 
-export const HISTORY_TOOLS: readonly Tool[] = [listOperations, getOperation, getFailoverReport, getRehearsalReport, searchAudit];
+const CHANGES_MAX = 30;
+
+const getLoadHistory = tool({
+  name: 'get_load_history',
+  description:
+    'Returns the load of a PostgreSQL, MySQL or MariaDB cluster in the last 30 days, the largest items first, and the operations and changed settings ' +
+    'of the same period, to trace a slowdown to a change. The unit `sessions` is the average number at work; null is unknown. ' +
+    'Statements’ texts are withheld: a person finds them by id with ./holdfast queries history. For disk I/O, call get_metrics.',
+  input: z.strictObject({
+    cluster: CLUSTER,
+    metric: z.enum(LOAD_METRICS).default('time').describe('Statements by total time, calls or mean time (latency); waits; or sizes of databases or tables.'),
+    node: identifier('Only this node, by name or id.').optional(),
+    from: time('Default: an hour before `to`.'),
+    to: time('Default: now.'),
+    points: z.int().min(1).max(120).default(12).describe('The most steps of a series.'),
+    limit: z.int().min(1).max(20).default(5).describe('The most items besides `other`.'),
+  }),
+  run: async ({ api }, { cluster, metric, node, from, to, points, limit }) => {
+    const path = { cluster };
+    const [history, changes] = await Promise.all([
+      api.GET('/v1/clusters/{cluster}/load', { params: { path, query: { metric, node, from, to, points: String(points), limit: String(limit) } } }),
+      api.GET('/v1/clusters/{cluster}/changes', { params: { path, query: { from, to } } }),
+    ]);
+    return { ...history, changes: changes.items.slice(0, CHANGES_MAX), hasEarlierChanges: changes.items.length > CHANGES_MAX };
+  },
+});
+
+export const HISTORY_TOOLS: readonly Tool[] = [listOperations, getOperation, getFailoverReport, getRehearsalReport, searchAudit, getLoadHistory];

@@ -26,11 +26,15 @@ const COLUMNS: readonly (readonly [header: string, metric: Metric, show: (value:
   ['lag', 'lagSeconds', (seconds) => showDuration(seconds * 1000)],
   ['lag size', 'lagBytes', inBytes],
   ['queued', 'lagTransactions', (count) => count.toFixed(0)],
+  ['read/s', 'diskReadBytesPerSecond', inBytes],
+  ['written/s', 'diskWriteBytesPerSecond', inBytes],
+  ['iops', 'diskOperationsPerSecond', (count) => count.toFixed(0)],
+  ['busy', 'diskBusyPercent', (percent) => `${percent.toFixed(0)} %`],
 ];
 
 export const showMetrics: Leaf<{ from: string; to?: string; points: string }> = {
   usage: 'metrics <node>',
-  summary: 'Show the CPU, memory, disk, network, connections and lag of a node',
+  summary: 'Show the CPU, memory, disk, disk I/O, network, connections and lag of a node',
   examples: ['./holdfast nodes metrics shop-2', './holdfast nodes metrics shop-2 --from 7d --points 28', './holdfast nodes metrics shop-2 --json'],
   options: [
     new Option('--from <time>', 'a time, or how long ago: 30m, 2h, 7d').argParser(pastTime).default(pastTime('15m'), '15m'),

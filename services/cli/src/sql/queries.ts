@@ -1,25 +1,15 @@
 import { Option, type Command } from 'commander';
 import { HoldfastApi } from '../client/holdfast-api.js';
 import { addLeaf, reasonOption, type Leaf, type Running } from '../leaf.js';
-import { escapeLine, showDuration } from '../output/format.js';
+import { escapeLine } from '../output/format.js';
+import { showHistory } from './history.js';
 import { runStatement } from './run-statement.js';
+import { shortText, showMs } from './statement-text.js';
 
 interface ListOptions {
   readonly node?: string;
   readonly limit?: string;
 }
-
-/** `--json` has the whole text. */
-const SHOWN_CHARACTERS_MAX = 120;
-
-const shortText = (text: string | undefined): string => {
-  if (text === undefined) return '(needs the permission query.text)';
-  const characters = Array.from(text.replaceAll(/\s+/g, ' ').trim());
-  return `${characters.slice(0, SHOWN_CHARACTERS_MAX).join('')}${characters.length > SHOWN_CHARACTERS_MAX ? '…' : ''}`;
-};
-
-/** Most statements take less than a millisecond. */
-const showMs = (ms: number): string => (ms < 1_000 ? `${Number(ms.toPrecision(3))} ms` : showDuration(ms));
 
 const listQueries: Leaf<ListOptions> = {
   usage: 'list <cluster>',
@@ -91,10 +81,11 @@ const cancelQuery: Leaf<{ readonly reason?: string }> = {
 };
 
 export const addQueriesCommands = (program: Command, running: Running): void => {
-  const summary = 'Running queries and expensive statements: list, top, cancel';
+  const summary = 'Running queries, expensive statements and load: list, top, history, cancel';
   const noun = program.command('queries').summary(summary).description(`${summary}.`);
   addLeaf(noun, running, listQueries);
   addLeaf(noun, running, topStatements);
+  addLeaf(noun, running, showHistory);
   addLeaf(noun, running, cancelQuery);
   addLeaf(noun, running, runStatement);
 };

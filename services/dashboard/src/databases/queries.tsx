@@ -15,7 +15,7 @@ type Order = 'total' | 'mean' | 'calls';
 const ONE_LINE = { whiteSpace: 'nowrap' } as const;
 
 /** Most statements take less than a millisecond. */
-const showMs = (ms: number): string => (ms < 1_000 ? `${Number(ms.toPrecision(3))} ms` : showDuration(ms));
+export const showMs = (ms: number): string => (ms < 1_000 ? `${Number(ms.toPrecision(3))} ms` : showDuration(ms));
 
 const NodeChoice = ({
   cluster,
@@ -158,7 +158,7 @@ export const ExpensiveStatements = ({ cluster }: { cluster: Cluster }): ReactNod
 };
 
 /** The commands after "run:" are offered for copying. */
-const Advice = ({ text }: { text: string }): ReactNode => {
+export const Advice = ({ text }: { text: string }): ReactNode => {
   const [sentence, commands] = text.split(/(?<=run:) /);
   return (
     <Stack gap="xs">

@@ -8,33 +8,45 @@ import type { Cluster, ClusterNode } from '../api/client.js';
 import { useRefusal, useSession } from '../parts/controls.js';
 import { showBytes, showTime } from '../parts/format.js';
 import { DataTable, Loaded, Section, useUrlState } from '../parts/page.js';
+import { ChangeMarks, MARK_SIZE, useChanges, type Changes } from './change-marks.js';
 import { LIVE_RANGE_MS, showPercent, showSeconds, useSamples, type Metric, type Round, type Samples } from './samples.js';
 
-const RANGES: Readonly<Record<string, readonly [label: string, ms: number]>> = {
+export const RANGES: Readonly<Record<string, readonly [label: string, ms: number]>> = {
   '15m': ['15 minutes', LIVE_RANGE_MS], '1h': ['1 hour', HOUR_MS], '6h': ['6 hours', 6 * HOUR_MS], '24h': ['24 hours', 24 * HOUR_MS], '7d': ['7 days', 168 * HOUR_MS], '30d': ['30 days', 720 * HOUR_MS],
 };
 
-interface ChartKind {
+interface ChartLook {
   readonly title: string;
+  readonly show: (value: number) => string;
+  readonly isBytes?: boolean;
+}
+
+interface ChartKind extends ChartLook {
   /** With a word for each if there are several. */
   readonly metrics: readonly (readonly [Metric, string?])[];
   readonly limit?: Metric;
-  readonly show: (value: number) => string;
   /** Which nodes have it; by default all. */
   readonly roles?: RegExp;
   readonly isOnOverview?: true;
 }
 
-const showCount = (count: number): string => count.toLocaleString('en', { notation: 'compact', maximumFractionDigits: 1 });
+export const showCount = (count: number): string => count.toLocaleString('en', { notation: 'compact', maximumFractionDigits: 1 });
+const showRate = (bytes: number): string => `${showBytes(bytes)}/s`;
+const DISK_CHARTS: readonly ChartKind[] = [
+  { title: 'Disk I/O', metrics: [['diskReadBytesPerSecond', 'read'], ['diskWriteBytesPerSecond', 'written']], show: showRate, isBytes: true },
+  { title: 'Disk operations per second', metrics: [['diskOperationsPerSecond']], show: showCount },
+  { title: 'Disk busy', metrics: [['diskBusyPercent']], show: showPercent },
+];
 const CHARTS: readonly ChartKind[] = [
   { title: 'CPU', metrics: [['cpuPercent']], show: showPercent },
-  { title: 'Memory', metrics: [['memoryUsedBytes']], limit: 'memoryTotalBytes', show: showBytes },
-  { title: 'Disk', metrics: [['diskUsedBytes']], limit: 'diskTotalBytes', show: showBytes, isOnOverview: true },
-  { title: 'Network', metrics: [['networkInBytesPerSecond', 'in'], ['networkOutBytesPerSecond', 'out']], show: (bytes) => `${showBytes(bytes)}/s` },
+  { title: 'Memory', metrics: [['memoryUsedBytes']], limit: 'memoryTotalBytes', show: showBytes, isBytes: true },
+  { title: 'Disk', metrics: [['diskUsedBytes']], limit: 'diskTotalBytes', show: showBytes, isBytes: true, isOnOverview: true },
+  ...DISK_CHARTS,
+  { title: 'Network', metrics: [['networkInBytesPerSecond', 'in'], ['networkOutBytesPerSecond', 'out']], show: showRate, isBytes: true },
   { title: 'Connections', metrics: [['connections']], limit: 'connectionsMax', show: showCount, isOnOverview: true },
   { title: 'Writes per second', metrics: [['writesPerSecond']], show: showCount, isOnOverview: true },
   { title: 'Replication lag', metrics: [['lagSeconds']], show: showSeconds, roles: /replica/, isOnOverview: true },
-  { title: 'Replication lag in bytes', metrics: [['lagBytes']], show: showBytes, roles: /replica/ },
+  { title: 'Replication lag in bytes', metrics: [['lagBytes']], show: showBytes, isBytes: true, roles: /replica/ },
   { title: 'Transactions to apply', metrics: [['lagTransactions']], show: showCount, roles: /member/, isOnOverview: true },
 ];
 
@@ -42,29 +54,53 @@ const CHARTS: readonly ChartKind[] = [
 interface Series {
   readonly label: string;
   readonly values: (number | null)[];
-  readonly now: string;
+  /** Without it, the line is in the chart's legend only while it is pointed at. */
+  readonly now?: string;
   /** Chooses the colour and the dashes. */
   readonly look: number;
 }
+
+const seriesOf = ({ metrics, limit, show, roles }: ChartKind, nodes: readonly ClusterNode[], { rounds, latest }: Samples): Series[] =>
+  nodes.flatMap(({ id, name, role }, place) => (roles?.test(role) === false ? [] : metrics).map(([metric, word], index) => {
+    const [value, most] = [latest[id]?.[metric], limit && latest[id]?.[limit]];
+    const now = value == null ? 'unknown' : `${show(value)}${most == null ? '' : ` of ${show(most)}`}`;
+    const label = word !== undefined && nodes.length > 1 ? `${name} ${word}` : (word ?? name);
+    return { label, look: place * metrics.length + index, now, values: rounds.map((round) => round.nodes[id]?.[metric] ?? null) };
+  }));
+
+/** The disk I/O of all nodes, or of the one with this name. */
+export const DiskCharts = (props: { cluster: Cluster; node: string | undefined; to: string | undefined; rangeMs: number; changes: Changes }): ReactNode => {
+  const { cluster, node, to, rangeMs, changes } = props;
+  const samples = useSamples(cluster, to, rangeMs);
+  const nodes = cluster.nodes.filter(({ name }) => name === (node ?? name));
+  return (
+    <Loaded query={samples.query}>
+      {({ ofComputer }) => (
+        <Stack gap="xs">
+          <SimpleGrid cols={{ base: 1, lg: 3 }} spacing="lg">
+            {DISK_CHARTS.map((kind) => <Chart key={kind.title} series={seriesOf(kind, nodes, samples)} rounds={samples.rounds} {...{ kind, rangeMs, changes }} />)}
+          </SimpleGrid>
+          {ofComputer.length > 0 && <Text size="xs" c="dimmed">Local nodes share one host: disk I/O is the host’s.</Text>}
+        </Stack>
+      )}
+    </Loaded>
+  );
+};
 
 /** The charts of one node, or the most telling ones of all nodes. */
 export const Charts = ({ cluster, node }: { cluster: Cluster; node?: ClusterNode }): ReactNode => {
   const [{ at, range = '15m', as }, change] = useUrlState();
   const rangeMs = RANGES[range]?.[1] ?? LIVE_RANGE_MS;
   const current = useSamples(cluster, at, rangeMs);
+  const changes = useChanges(cluster, at, rangeMs);
   const [paused, setPaused] = useState<Samples>();
   const [refusal, { permissions }] = [useRefusal('cluster.metrics'), useSession()];
   if (!permissions.includes('cluster.metrics')) return <Section title="Metrics" description={refusal} />;
-  const { query, rounds, latest } = paused ?? current;
-  const seriesOf = ({ metrics, limit, show, roles }: ChartKind): Series[] =>
-    (node ? [node] : cluster.nodes).flatMap(({ id, name, role }, place) => (roles?.test(role) === false ? [] : metrics).map(([metric, word], index) => {
-      const [value, most] = [latest[id]?.[metric], limit && latest[id]?.[limit]];
-      const now = value == null ? 'unknown' : `${show(value)}${most == null ? '' : ` of ${show(most)}`}`;
-      return { label: word ?? name, look: place + index, now, values: rounds.map(({ nodes }) => nodes[id]?.[metric] ?? null) };
-    }));
+  const samples = paused ?? current;
+  const { query, rounds } = samples;
   // The charts for some roles are those of lag, which peers do not measure.
   const kinds = CHARTS.filter(({ isOnOverview, roles }) => (node ?? isOnOverview) && !(roles && cluster.peers));
-  const charts = kinds.map((kind) => ({ kind, series: seriesOf(kind) })).filter(({ series }) => series.length > 0);
+  const charts = kinds.map((kind) => ({ kind, series: seriesOf(kind, node ? [node] : cluster.nodes, samples) })).filter(({ series }) => series.length > 0);
   const actions = (
     <>
       <NativeSelect size="xs" aria-label="Range" value={range} data={Object.entries(RANGES).map(([value, [label]]) => ({ value, label }))} onChange={({ target }) => (setPaused(undefined), change({ range: target.value }))} />
@@ -77,15 +113,16 @@ export const Charts = ({ cluster, node }: { cluster: Cluster; node?: ClusterNode
       <Loaded query={query}>
         {() => as === 'table' ? <Figures charts={charts} /> : (
           <SimpleGrid cols={{ base: 1, sm: 2, lg: node ? 2 : Math.min(4, charts.length) }} spacing="lg">
-            {charts.map(({ kind, series }) => <Chart key={kind.title} kind={kind} series={series} rounds={rounds} rangeMs={rangeMs} />)}
+            {charts.map(({ kind, series }) => <Chart key={kind.title} kind={kind} series={series} rounds={rounds} rangeMs={rangeMs} changes={changes} />)}
           </SimpleGrid>
         )}
       </Loaded>
+      {changes.problem !== undefined && <Text size="xs" c="dimmed">{changes.problem}</Text>}
     </Section>
   );
 };
 
-const figuresOf = ({ show }: ChartKind, { values }: Series): Record<'Lowest' | 'Average' | 'Highest', string> => {
+const figuresOf = ({ show }: ChartLook, { values }: Series): Record<'Lowest' | 'Average' | 'Highest', string> => {
   const known = values.filter((value) => value !== null);
   const shown = (value: number): string => (known.length === 0 ? 'unknown' : show(value));
   return { Lowest: shown(Math.min(...known)), Average: shown(known.reduce((sum, value) => sum + value, 0) / known.length), Highest: shown(Math.max(...known)) };
@@ -105,9 +142,14 @@ const COLOURS = { light: ['#3b5bdb', '#c25e00', '#087f5b', '#ae3ec9', '#c92a2a',
 /** Lines differ in more than their colour. */
 const DASHES = [[], [6, 3], [2, 3], [8, 3, 2, 3]];
 const HEIGHT = 150;
+/** Around the plot. They are fixed, so that marks can be laid over it. */
+const MARGIN = { top: 6, right: 16, bottom: 26, left: 76 };
 /** Distances between the marks of an axis. */
 const BYTE_STEPS = Array.from({ length: 50 }, (_, power) => 2 ** power);
-const STEPS = Array.from({ length: 12 }, (_, power) => [1, 2, 5].map((digit) => (digit * 10 ** power) / 10)).flat();
+const STEPS = Array.from({ length: 16 }, (_, power) => [1, 2, 5].map((digit) => (digit * 10 ** power) / 1e5)).flat();
+
+/** Counts are shown with one decimal, so finer marks would repeat. */
+const stepsOf = ({ isBytes, show }: ChartLook): number[] => (isBytes ? BYTE_STEPS : STEPS.filter((step) => /[1-9]/.test(show(step)) && show(2 * step) !== show(step)));
 
 /** A value between two gaps has no line, so it is drawn as a point. */
 const lonely = ({ data }: uPlot, series: number): number[] => {
@@ -115,13 +157,31 @@ const lonely = ({ data }: uPlot, series: number): number[] => {
   return [...values.keys()].filter((at) => values[at] != null && values[at - 1] == null && values[at + 1] == null);
 };
 
-const Chart = ({ kind, series, rounds, rangeMs }: { kind: ChartKind; series: readonly Series[]; rounds: readonly Round[]; rangeMs: number }): ReactNode => {
+const strokeOf = (scheme: keyof typeof COLOURS, look: number) => ({ stroke: COLOURS[scheme][look % COLOURS[scheme].length], dash: DASHES[look % DASHES.length] });
+
+/** A piece of a line, for a legend. */
+export const Stroke = ({ look }: { look: number }): ReactNode => {
+  const { stroke, dash } = strokeOf(useComputedColorScheme(), look);
+  return <svg aria-hidden width={22} height={8}><path d="M0 4H18" strokeWidth={2} stroke={stroke} strokeDasharray={dash?.join()} /></svg>;
+};
+
+interface ChartProps {
+  readonly kind: ChartLook;
+  readonly series: readonly Series[];
+  readonly rounds: readonly Pick<Round, 'atMs'>[];
+  readonly rangeMs: number;
+  /** The right edge; by default the last round. */
+  readonly endMs?: number;
+  readonly changes: Changes;
+}
+
+export const Chart = ({ kind, series, rounds, rangeMs, endMs = rounds.at(-1)?.atMs ?? 0, changes }: ChartProps): ReactNode => {
   const { ref, width } = useElementSize<HTMLDivElement>();
   const place = useRef<HTMLDivElement>(null);
   const scheme = useComputedColorScheme();
   const plot = useRef<uPlot>(undefined);
   const [cursor, setCursor] = useState<number | null>();
-  const strokeOf = (look: number) => ({ stroke: COLOURS[scheme][look % COLOURS[scheme].length], dash: DASHES[look % DASHES.length] });
+  const timesOf = useEffectEvent((): uPlot.Range.MinMax => [(endMs - rangeMs) / 1000, endMs / 1000]);
   const dataOf = useEffectEvent((): uPlot.AlignedData => [rounds.map(({ atMs }) => atMs / 1000), ...series.map(({ values }) => values)]);
   const optionsOf = useEffectEvent((): uPlot.Options => {
     const colour = (name: string): string => getComputedStyle(document.body).getPropertyValue(name);
@@ -130,11 +190,12 @@ const Chart = ({ kind, series, rounds, rangeMs }: { kind: ChartKind; series: rea
     return {
       width,
       height: HEIGHT,
+      padding: [MARGIN.top, MARGIN.right, 0, 0],
       legend: { show: false },
       cursor: { sync: { key: 'metrics' }, y: false, drag: { x: false } },
-      scales: { x: { range: (_, __, end) => [end - rangeMs / 1000, end] }, y: { range: (_, __, most) => [0, most * 1.1 || 1] } },
-      axes: [{ ...axis, size: 26, space: 80, values: (_, times) => times.map((time) => format.format(time * 1000)) }, { ...axis, size: 76, incrs: kind.metrics[0]?.[0].includes('Bytes') ? BYTE_STEPS : STEPS, values: (_, values) => values.map(kind.show) }],
-      series: [{}, ...series.map(({ look }) => ({ ...strokeOf(look), width: 1.5, points: { show: false, size: 4, filter: lonely } }))],
+      scales: { x: { range: () => timesOf() }, y: { range: (_, __, most) => [0, most * 1.1 || 1] } },
+      axes: [{ ...axis, size: MARGIN.bottom, space: 80, values: (_, times) => times.map((time) => format.format(time * 1000)) }, { ...axis, size: MARGIN.left, incrs: stepsOf(kind), values: (_, values) => values.map(kind.show) }],
+      series: [{}, ...series.map(({ look }) => ({ ...strokeOf(scheme, look), width: 1.5, points: { show: false, size: 4, filter: lonely } }))],
       hooks: { setCursor: [(own) => setCursor(own.cursor.idx)] },
     };
   });
@@ -149,19 +210,23 @@ const Chart = ({ kind, series, rounds, rangeMs }: { kind: ChartKind; series: rea
   }, [width, scheme, looks, rangeMs]);
   useEffect(() => plot.current?.setData(dataOf()), [rounds]);
   const pointed = cursor == null ? undefined : rounds[cursor];
-  const valueOf = ({ values, now }: Series): string => (pointed === undefined ? now : values[cursor ?? 0] == null ? 'unknown' : kind.show(values[cursor ?? 0] ?? 0));
+  const valueOf = ({ values, now }: Series): string | undefined => (pointed === undefined ? now : values[cursor ?? 0] == null ? 'unknown' : kind.show(values[cursor ?? 0] ?? 0));
   const summary = series.map((one) => `${one.label}: ${Object.entries(figuresOf(kind, one)).map(([name, value]) => `${name.toLowerCase()} ${value}`).join(', ')}`).join('; ');
+  const area = { left: MARGIN.left, width: width - MARGIN.left - MARGIN.right, height: HEIGHT - MARGIN.top - MARGIN.bottom, endMs, rangeMs };
   return (
     <Stack ref={ref} gap={4} miw={0} role="group" aria-label={kind.title}>
       <Group justify="space-between" gap="xs">
         <Title order={3}>{kind.title}</Title>
         {pointed && <Text size="xs" c="dimmed">{showTime(pointed.atMs)}</Text>}
       </Group>
-      <Box ref={place} h={HEIGHT} role="img" aria-label={summary} style={{ overflow: 'hidden' }} />
-      <Group gap="md" style={{ rowGap: 0 }}>
-        {series.map((one) => (
+      <Box pos="relative" pt={MARK_SIZE - MARGIN.top}>
+        <Box ref={place} h={HEIGHT} role="img" aria-label={summary || 'No data'} style={{ overflow: 'hidden' }} />
+        {width > 0 && <ChangeMarks changes={changes} area={area} />}
+      </Box>
+      <Group gap="md" mih="1lh" style={{ rowGap: 0 }}>
+        {series.filter((one) => valueOf(one) !== undefined).map((one) => (
           <Text key={one.label} size="xs">
-            <svg aria-hidden width={22} height={8}><path d="M0 4H18" strokeWidth={2} stroke={strokeOf(one.look).stroke} strokeDasharray={strokeOf(one.look).dash?.join()} /></svg>
+            <Stroke look={one.look} />
             {one.label} <b>{valueOf(one)}</b>
           </Text>
         ))}

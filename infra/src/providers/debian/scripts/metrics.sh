@@ -19,8 +19,10 @@ echo "$quota $period"
 cut -d ' ' -f 1 /proc/loadavg || exit
 # The memory that is set aside for a member of the control plane on this server.
 [ "${2:-}" = usage ] || { cat /opt/holdfastcp/reserved-memory 2> /dev/null || echo 0; exit 0; }
-# The processor seconds of the control group or else of the computer, then the counters of the network interfaces.
+# The processor seconds of the control group or else of the computer, the number of the data's device, and the counters of disks and network interfaces.
 if [ -r "$g/cpuacct$(of '[^:]*cpuacct[^:]*')/cpuacct.usage" ]; then awk '{ printf "%.3f\n", $1 / 1e9 }' "$g/cpuacct$(of '[^:]*cpuacct[^:]*')/cpuacct.usage"
 elif [ -r "$g$v2/cpu.stat" ]; then awk '/^usage_usec/ { printf "%.3f\n", $2 / 1e6 }' "$g$v2/cpu.stat"
 else awk '/^cpu / { printf "%.3f\n", ($2 + $3 + $4 + $7 + $8) / 100 }' /proc/stat; fi
+stat -L -c %d "$1"
+cat /proc/diskstats 2> /dev/null
 cat /proc/net/dev

@@ -24,6 +24,8 @@ export interface SamplerParts {
   readonly engines: EngineRegistry;
   readonly providers: ProviderRegistry;
   readonly logger: Pick<Logger, 'warn'>;
+  /** Gets the waits of each reading that has them. Must return at once. */
+  readonly onWaits?: (clusterId: string, nodeId: string, waits: NonNullable<ServerActivity['waits']>) => void;
 }
 
 /**
@@ -160,6 +162,7 @@ class NodeSampler {
     const before = this.activity;
     const now = (this.activity = await this.askServer(cluster, node));
     if (now === undefined) return { values: {} };
+    if (now.waits !== undefined) this.parts.onWaits?.(cluster.id, node.id, now.waits);
     const mark = now.appliedBytes === undefined ? undefined : { atMs: now.atMs, appliedBytes: now.appliedBytes };
     const lag = primary && mark && lagBehind(primary, mark, this.pending);
     this.pending = lag?.pending ?? this.pending;
