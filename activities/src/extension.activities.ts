@@ -10,9 +10,10 @@ export class ExtensionActivitiesOnDriver implements ExtensionActivities {
     await partOf(open, 'extensions').download(await engineNode(open, nodeId), names);
   }
 
-  async installExtensions(context: StepContext, nodeId: string, names: readonly string[]): Promise<void> {
+  async installExtensions(context: StepContext, nodeId: string, names: readonly string[]): Promise<{ notice: string } | undefined> {
     const open = await this.clusters.open(context);
-    await partOf(open, 'extensions').install(await engineNode(open, nodeId), names, await this.clusters.credentials(context));
+    const notice = await partOf(open, 'extensions').install(await engineNode(open, nodeId), names, await this.clusters.credentials(context));
+    return notice === undefined ? undefined : { notice };
   }
 
   async applyExtensions(context: StepContext, nodeId: string): Promise<{ notice?: string }> {

@@ -182,7 +182,7 @@ export class FollowingActivities implements FollowingCalls {
     const [open, credentials] = [await this.clusters.open(context), await this.clusters.credentials(context)];
     const added = extensions.filter((name) => open.cluster.extensions?.includes(name) !== true);
     if (added.length === 0) return [];
-    return problemsOn(open, open.cluster.nodes.filter(hasServed), (node) => partOf(open, 'extensions').install(node, added, credentials));
+    return problemsOn(open, open.cluster.nodes.filter(hasServed), async (node) => void (await partOf(open, 'extensions').install(node, added, credentials)));
   }
 
   /** Lets the servers reach the stop, and stops the replay of those that have missed the stop. One that is past it cannot take over. */

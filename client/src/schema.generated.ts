@@ -3523,6 +3523,11 @@ export interface components {
              */
             allowDataLoss?: true;
             /**
+             * @description Consent to extensions that may let their users become superusers. Needs the permission extension.allow-superuser.
+             * @enum {boolean}
+             */
+            allowSuperuser?: true;
+            /**
              * @description See `./holdfast clusters extensions list`.
              * @example postgis
              */
@@ -4973,9 +4978,19 @@ export interface components {
         ClusterExtensions: {
             items: {
                 description: string;
+                /** @description Whether a node’s package lists have it. Otherwise hosts may still get it from the source of the engine’s makers. Absent while no node answers. */
+                isInSources?: boolean;
                 name: string;
+                /** @description Adding it needs `allowSuperuser`. */
+                needsConsent: boolean;
                 /** @description Adding it restarts the servers. */
                 needsRestart: boolean;
+                /** @description The package that holds it, if the nodes’ sources have one. */
+                package?: string;
+                /** @description The extensions that are added with it. */
+                requires?: string[];
+                /** @description Why it may let its users become superusers. */
+                risk?: string;
                 /**
                  * @description `included`: it came with the server’s programs, and can be created without being added. `available`: it can be added if the nodes’ sources have it.
                  * @enum {string}
@@ -5395,6 +5410,11 @@ export interface components {
                  * @enum {boolean}
                  */
                 allowDataLoss?: true;
+                /**
+                 * @description Consent to extensions that may let their users become superusers. Needs the permission extension.allow-superuser.
+                 * @enum {boolean}
+                 */
+                allowSuperuser?: true;
                 /**
                  * @description See `./holdfast clusters extensions list`.
                  * @example postgis
@@ -6572,7 +6592,7 @@ export interface components {
              * @description With the code `consent-required`: what `allow` lacks.
              * @enum {string}
              */
-            consent?: "downtime" | "data-loss" | "lockout" | "preview";
+            consent?: "downtime" | "data-loss" | "lockout" | "preview" | "superuser";
             detail: string;
             /** @description The path in the document. */
             field: string;
@@ -6831,7 +6851,7 @@ export interface components {
             whyNoPassword?: string;
         };
         /** @enum {string} */
-        Consent: "downtime" | "data-loss" | "lockout" | "preview";
+        Consent: "downtime" | "data-loss" | "lockout" | "preview" | "superuser";
         ControlPlane: {
             /** @description Empty unless Holdfast was spread over three servers. */
             members: {
@@ -7248,6 +7268,11 @@ export interface components {
              */
             allowLockout?: true;
             /**
+             * @description Consent to extensions that may let their users become superusers. Needs the permission extension.allow-superuser.
+             * @enum {boolean}
+             */
+            allowSuperuser?: true;
+            /**
              * @description An additional hostname or address that clients connect to. It is added to the certificates.
              * @example db.example.com
              */
@@ -7382,6 +7407,11 @@ export interface components {
                  * @enum {boolean}
                  */
                 allowLockout?: true;
+                /**
+                 * @description Consent to extensions that may let their users become superusers. Needs the permission extension.allow-superuser.
+                 * @enum {boolean}
+                 */
+                allowSuperuser?: true;
                 /**
                  * @description An additional hostname or address that clients connect to. It is added to the certificates.
                  * @example db.example.com
@@ -9193,6 +9223,11 @@ export interface components {
                  */
                 allowLockout?: true;
                 /**
+                 * @description Consent to extensions that may let their users become superusers. Needs the permission extension.allow-superuser.
+                 * @enum {boolean}
+                 */
+                allowSuperuser?: true;
+                /**
                  * @description An additional hostname or address that clients connect to. It is added to the certificates.
                  * @example db.example.com
                  */
@@ -9873,6 +9908,11 @@ export interface components {
                  * @enum {boolean}
                  */
                 allowDataLoss?: true;
+                /**
+                 * @description Consent to extensions that may let their users become superusers. Needs the permission extension.allow-superuser.
+                 * @enum {boolean}
+                 */
+                allowSuperuser?: true;
                 /**
                  * @description See `./holdfast clusters extensions list`.
                  * @example postgis
@@ -12696,7 +12736,7 @@ export interface components {
             /** @description Events identify the actor as `token:NAME`. A name cannot be reused, even after the token is revoked. */
             name: string;
             /** @description Defaults to, and cannot exceed, the permissions of the creating token. */
-            permissions?: ("access.write" | "account.delete-resource" | "account.inspect" | "account.read" | "account.write" | "acme.disable" | "acme.enable" | "alert.answer" | "alert.configure" | "alert.read" | "audit.export" | "audit.read" | "backup.configure" | "backup.create" | "backup.delete" | "backup.destroy" | "backup.download" | "backup.end-inspection" | "backup.import" | "backup.inspect" | "backup.key" | "backup.read" | "backup.restore" | "backup.rotate-key" | "backup.verify" | "ca.retire" | "ca.rotate" | "catalogue.read" | "cdc.disable" | "cdc.drop-slot" | "cdc.enable" | "cluster.certify" | "cluster.clone" | "cluster.configure" | "cluster.create" | "cluster.delete" | "cluster.fail-over" | "cluster.logs" | "cluster.maintain" | "cluster.metrics" | "cluster.plan" | "cluster.read" | "cluster.reboot" | "cluster.release" | "cluster.repair" | "cluster.resize" | "cluster.resync" | "cluster.retune" | "cluster.set-replication" | "cluster.start" | "cluster.stop" | "cluster.undelete" | "cluster.update" | "cluster.upgrade" | "codec.decode" | "credentials.administrator" | "credentials.read" | "credentials.retire" | "credentials.rotate" | "database.create" | "database.drop" | "database.read" | "endpoint.move" | "endpoint.replace" | "extension.add" | "host.read" | "host.write" | "keys.rotate" | "machine.read" | "machine.write" | "member.read" | "member.write" | "metrics.read" | "migration.cancel" | "migration.compare" | "migration.configure" | "migration.cut-over" | "migration.finish" | "migration.logs" | "migration.roll-back" | "migration.start" | "migration.validate" | "node.add" | "node.drain" | "node.end-inspection" | "node.inspect" | "node.promote" | "node.reboot" | "node.remove" | "node.set-priority" | "node.terminal" | "node.undrain" | "notifier.write" | "operation.answer" | "operation.override" | "operation.read" | "passwords.rotate" | "pool.disable" | "pool.enable" | "project.cost-limit" | "project.four-eyes" | "project.manage" | "proposal.create" | "proposal.decide" | "proposal.read" | "query.cancel" | "query.read" | "query.run" | "query.text" | "query.write" | "restore.accept" | "restore.replace" | "restore.revert" | "settings.protect" | "standby.configure" | "standby.create" | "standby.detach" | "standby.switch" | "token.read" | "token.write" | "upgrade.finish" | "upgrade.rehearse" | "upgrade.roll-back" | "user.create" | "user.drop" | "user.reset-password")[];
+            permissions?: ("access.write" | "account.delete-resource" | "account.inspect" | "account.read" | "account.write" | "acme.disable" | "acme.enable" | "alert.answer" | "alert.configure" | "alert.read" | "audit.export" | "audit.read" | "backup.configure" | "backup.create" | "backup.delete" | "backup.destroy" | "backup.download" | "backup.end-inspection" | "backup.import" | "backup.inspect" | "backup.key" | "backup.read" | "backup.restore" | "backup.rotate-key" | "backup.verify" | "ca.retire" | "ca.rotate" | "catalogue.read" | "cdc.disable" | "cdc.drop-slot" | "cdc.enable" | "cluster.certify" | "cluster.clone" | "cluster.configure" | "cluster.create" | "cluster.delete" | "cluster.fail-over" | "cluster.logs" | "cluster.maintain" | "cluster.metrics" | "cluster.plan" | "cluster.read" | "cluster.reboot" | "cluster.release" | "cluster.repair" | "cluster.resize" | "cluster.resync" | "cluster.retune" | "cluster.set-replication" | "cluster.start" | "cluster.stop" | "cluster.undelete" | "cluster.update" | "cluster.upgrade" | "codec.decode" | "credentials.administrator" | "credentials.read" | "credentials.retire" | "credentials.rotate" | "database.create" | "database.drop" | "database.read" | "endpoint.move" | "endpoint.replace" | "extension.add" | "extension.allow-superuser" | "host.read" | "host.write" | "keys.rotate" | "machine.read" | "machine.write" | "member.read" | "member.write" | "metrics.read" | "migration.cancel" | "migration.compare" | "migration.configure" | "migration.cut-over" | "migration.finish" | "migration.logs" | "migration.roll-back" | "migration.start" | "migration.validate" | "node.add" | "node.drain" | "node.end-inspection" | "node.inspect" | "node.promote" | "node.reboot" | "node.remove" | "node.set-priority" | "node.terminal" | "node.undrain" | "notifier.write" | "operation.answer" | "operation.override" | "operation.read" | "passwords.rotate" | "pool.disable" | "pool.enable" | "project.cost-limit" | "project.four-eyes" | "project.manage" | "proposal.create" | "proposal.decide" | "proposal.read" | "query.cancel" | "query.read" | "query.run" | "query.text" | "query.write" | "restore.accept" | "restore.replace" | "restore.revert" | "settings.protect" | "standby.configure" | "standby.create" | "standby.detach" | "standby.switch" | "token.read" | "token.write" | "upgrade.finish" | "upgrade.rehearse" | "upgrade.roll-back" | "user.create" | "user.drop" | "user.reset-password")[];
             /** @description The reason, recorded in the events. */
             reason?: string;
             /** @description Id or name of the service account that owns the token; needs the permission `member.write`. By default the token is yours. */

@@ -5,7 +5,6 @@ import { OPENSEARCH_RECIPES } from './opensearch/packages.js';
 import { INFLUXDB_RECIPES } from './influxdb/packages.js';
 import { CLICKHOUSE_RECIPES } from './clickhouse/packages.js';
 import { MYSQL_RECIPES } from './mysql/packages.js';
-import { EXTENSION_RECIPES } from './postgresql/spec/extension-packages.js';
 import { POSTGRESQL_RECIPES } from './postgresql/packages.js';
 import { POOL_RECIPE } from './postgresql/spec/pool-packages.js';
 import { REDIS_RECIPES } from './redis/packages.js';
@@ -13,7 +12,6 @@ import { findEngine } from './specs.js';
 
 const RECIPES = [
   ...POSTGRESQL_RECIPES,
-  ...EXTENSION_RECIPES,
   ...REDIS_RECIPES,
   ...MYSQL_RECIPES,
   ...CLICKHOUSE_RECIPES,

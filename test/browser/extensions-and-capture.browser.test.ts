@@ -17,6 +17,11 @@ const CAPTURE: CaptureStatus = {
     { ...SLOT, name: 'warehouse', isActive: false, retainedBytes: 0, isLost: true, survivesFailover: false, problem: 'It was lost with its primary.' },
   ],
 };
+const PACKAGES = [
+  { name: 'pg_cron', package: 'postgresql-18-cron', description: 'Runs statements on a schedule, on the primary.' },
+  { name: 'pg_repack', package: 'postgresql-18-repack', description: 'Rebuilds bloated tables and indexes without long locks.' },
+  { name: 'squeeze', package: 'postgresql-18-squeeze', description: 'Automatic <b>bloat</b> cleanup' },
+];
 
 let api: ApiHarness;
 let browser: DashboardBrowser;
@@ -27,7 +32,7 @@ beforeAll(async () => {
   api = await ApiHarness.open({ secrets: { put: async () => undefined, get: async () => PASSWORD, ensure: async () => PASSWORD } });
   const { workers } = api.dependencies.nodes;
   const withoutWorker = workers.call;
-  const answers: Record<string, unknown> = { readCapture: CAPTURE, readExtensions: { vector: '0.8.1' } };
+  const answers: Record<string, unknown> = { readCapture: CAPTURE, readExtensions: { vector: '0.8.1' }, readExtensionPackages: PACKAGES };
   jest.spyOn(workers, 'call').mockImplementation(async (name, request, timeoutMs) => (answers[name] as never) ?? withoutWorker(name, request, timeoutMs));
   api.project();
   origin = await listen(api);
@@ -62,6 +67,24 @@ it('adds an extension after showing its plan', async () => {
   await page.locator('[role=slider]:not([aria-valuenow="0"])').press('ArrowLeft');
   await page.waitForURL(/[?&]at=/);
   await holdsSoon(async () => expect(await headings.allInnerTexts()).toEqual(['Danger zone']));
+});
+
+it('finds an extension by its purpose, and asks for the consent that it needs', async () => {
+  const { page } = await settingsOfNewCluster('stock');
+  const [rows, dialog] = [page.getByRole('table', { name: 'Extensions' }).locator('tbody tr'), page.getByRole('dialog')];
+  await page.getByRole('button', { name: /^Show all/ }).scrollIntoViewIfNeeded();
+  const faults = await checkScreen(page, 'extensions');
+  await page.getByRole('searchbox', { name: 'Search extensions' }).fill('bloat');
+  await holdsSoon(async () => expect(await rows.allInnerTexts()).toEqual([expect.stringContaining('pg_repack'), expect.stringContaining('<b>bloat</b>')]));
+  await button(page, 'Add pg_repack').click();
+  await dialog.getByText('an administrator must consent').waitFor();
+  faults.push(...(await checkScreen(page, 'extension-without-consent')));
+  await dialog.getByLabel('Allow its users to become superusers').check();
+  await dialog.getByText('You consent that').waitFor();
+  faults.push(...(await checkScreen(page, 'extension-with-consent')));
+  await confirm(page, 'stock');
+  expect(api.started.at(-1)).toMatchObject({ input: { extensions: ['pg_repack'], allowSuperuser: true } });
+  expect(faults).toEqual([]);
 });
 
 it('enables capture, shows its slots and login, and drops a slot', async () => {

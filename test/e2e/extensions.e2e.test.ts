@@ -34,7 +34,7 @@ beforeAll(async () => {
 afterAll(() => stack.stop(), PATIENCE_MS);
 
 it('refuses an unknown name, and a parameter of an extension that is not added', async () => {
-  expect((await stack.cli('clusters', 'extensions', 'add', NAME, 'postgres_gis', '--yes')).stderr).toContain('pg_cron, pgaudit, postgis, vector');
+  expect((await stack.cli('clusters', 'extensions', 'add', NAME, 'postgres_gis', '--yes')).stderr).toContain('postgres_gis is not among the extensions');
   expect((await stack.cli('clusters', 'configure', NAME, '--set', 'cron.log_run=off', '--yes')).stderr).toContain('extensions add');
 });
 

@@ -23,6 +23,7 @@ export const GATE = {
     'journey/postgresql',
     ...of('contract', 'engine-postgresql 18', 'backups-postgresql postgresql-18', 'migration-postgresql 14-postgresql-18', 'pool', 'endpoint'),
     ...of('contract', 'change-capture-postgresql postgresql-18', 'postgresql-extensions postgresql-18', 'parameters-postgresql', 'tuning postgresql-18'),
+    ...of('contract', 'postgresql-packages'),
     ...of('contract', 'major-upgrade-postgresql 14-18', 'major-upgrade-in-place postgresql-14-18', 'postgresql-privileges', 'postgresql-subnets'),
     ...of('contract', 'repositories local', 'repositories s3', 'repositories borg', 'postgresql-restored-jobs'),
     ...of('contract', 'postgresql-trial', 'postgresql-libraries', 'postgresql-promotions', 'migration-postgresql-cron'),

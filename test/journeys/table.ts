@@ -13,6 +13,8 @@ export interface Journey {
   readonly repository: 'local' | 's3' | 'borg';
   /** The first is installed with the deployment, and the others are added later. */
   readonly extensions?: readonly string[];
+  /** Further extensions of the deployment, with an administrator's consent. The inventory puts them to use. */
+  readonly packaged?: readonly string[];
   /** The chapters in which the worker is killed. Journeys of one topology share them, since a kill costs several seconds. */
   readonly kills: readonly string[] | 'all';
 }
@@ -61,6 +63,7 @@ export const JOURNEYS: readonly Journey[] = [
     endpoint: 'floating-address',
     repository: 's3',
     extensions: ['auto_explain', 'pg_cron'],
+    packaged: ['hypopg', 'pg_partman', 'pg_repack'],
     kills: ['move-endpoint', 'lose-endpoint', 'retune', 'access', 'acme', 'release'],
   },
   {

@@ -3,6 +3,7 @@ import { expect, it } from '@jest/globals';
 import { MARKER_PATH, SHARED_ACCOUNT } from '@holdfast/domain';
 import { readScript } from '@holdfast/infra/scripts';
 import { NO_PRIVATE_ADDRESS } from '../../infra/src/providers/cloud/machine-boot.js';
+import { PLAN_FORBIDDEN } from '../../infra/src/providers/debian/add-ons.js';
 import { ADDRESS_EXIT_CODES } from '../../infra/src/providers/debian/debian-address.js';
 import { CONTROLLERS, NFT_MISSING, RULES, TABLE } from '../../infra/src/providers/debian/debian-firewall.js';
 import { LEASE_PORT, LEASE_TIMES } from '../../infra/src/providers/debian/debian-leases.js';
@@ -28,7 +29,7 @@ const SHARED = {
   'debian/scripts/services.sh': [`still_running=${SERVICE_EXIT_CODES.stillRunning} not_running=${SERVICE_EXIT_CODES.notRunning}\n`, `=${WANTED_DIRECTORY}/`],
   'debian/scripts/prepare.sh': [`chown ${ACCOUNT}:${ACCOUNT} ${DATA_DIRECTORY}\n`, `${WANTED_DIRECTORY}\n`, `*${PID_FILES_PATH}*`],
   'debian/scripts/firewall.sh': [`nft_missing=${NFT_MISSING}\n`, `rules=${RULES} controllers=${CONTROLLERS}\n`, `table ${TABLE}\n`],
-  'debian/scripts/install.sh': [`would_remove_owners=${WOULD_REMOVE_OWNERS}\n`, APT],
+  'debian/scripts/install.sh': [`is_forbidden=${PLAN_FORBIDDEN} would_remove_owners=${WOULD_REMOVE_OWNERS}\n`, APT],
   'debian/scripts/add-source.sh': [`key_refused=${KEY_REFUSED}\n`],
   'debian/scripts/install-updates.sh': [`> ${UPDATE_LOG} `],
   'ssh/scripts/installed-by-holdfast.pl': [`"${APT}"`],

@@ -107,6 +107,8 @@ export interface EngineTraits {
   readonly backupsTakeLocks: boolean;
   /** What can be added to its clusters. Absent if it has no extensions. */
   readonly extensions?: readonly ExtensionSpec[];
+  /** Describes an extension that `extensions` does not list, but the nodes' package sources may have. Undefined if the name cannot be one. */
+  readonly otherExtension?: (name: string) => ExtensionSpec | undefined;
   /** Whether a deployment chooses a locale and an encoding. */
   readonly hasLocales: boolean;
   /** Whether a user can have two passwords at once. If not, a rotation with a grace period alternates between two users. */
@@ -174,6 +176,10 @@ export interface ExtensionSpec {
   readonly usage: string;
   /** The first parts of its parameters' names, such as `hnsw`. */
   readonly parameterPrefixes: readonly string[];
+  /** The extensions that are added with it. */
+  readonly requires?: readonly string[];
+  /** Why it may let a user become a superuser, as the end of a sentence that begins with its name. Adding it then needs an administrator's consent. */
+  readonly risk?: string;
 }
 
 /** An engine's answer for two of its versions, of which `to` is newer. `through` is a version that must not be skipped. */

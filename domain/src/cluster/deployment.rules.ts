@@ -46,6 +46,8 @@ export interface DeployClusterInput extends BucketChoice, LocaleChoice, Endpoint
   readonly alternativeNames?: readonly string[];
   /** Names of the extensions that its nodes get. */
   readonly extensions?: readonly string[];
+  /** An administrator consents to those of them that may let a user become a superuser. */
+  readonly allowSuperuser?: true;
   /** The API fills it in, unless the request has decided it. */
   readonly defaultBackups?: DefaultBackups;
   readonly clonedFrom?: { readonly id: string; readonly name: string };

@@ -6,7 +6,7 @@ import { nextPasswordReference, unfinishedRotationId } from '../cluster/internal
 import { checkPasswordReference, loginOf, secretReference, SHOWN_LOGINS } from '../cluster/logins.js';
 import { SecretNotFound, type Secrets } from '../ports/secrets.js';
 import type { DatabaseLocale } from '../cluster/locale.js';
-import type { ExtensionVersions } from '../catalogue/extensions.js';
+import type { ExtensionPackage, ExtensionVersions } from '../catalogue/extensions.js';
 import type { MachineSize } from '../catalogue/tuning-spec.js';
 import type { ConsoleCalls, NamePage, RunningQuery, SqlDatabase, SqlUser, StatementOrder, TopStatements } from '../ports/sql-administration.js';
 import type { MachineExposure } from '../security/exposure.js';
@@ -32,6 +32,7 @@ export interface NodeCalls extends SqlNodeCalls {
   /** Also takes the id of the endpoint's machine. */
   readExposure: [NodeAddress, MachineExposure];
   readExtensions: [NodeAddress, ExtensionVersions];
+  readExtensionPackages: [NodeAddress, readonly ExtensionPackage[]];
   openTerminal: [NodeAddress & TerminalKey & { actor: string; size: TerminalSize }, null];
   /** Waits a few seconds for output after this many characters. */
   readTerminal: [TerminalKey & { offset: number }, TerminalOutput];

@@ -63,6 +63,8 @@ export interface PackageRecipe {
   readonly software: string;
   /** One that is installed stays. Otherwise the first that has the requested version is used. */
   readonly packagings: readonly Packaging[];
+  /** The packages that can be installed as an `AddOn` to it, and no others. `#` stands for its version, and `*` for any further part of a name. */
+  readonly addOns?: readonly string[];
   /** Owners install it for their own purposes too. A released host loses it only if Holdfast installed it and nothing depends on it. */
   readonly isGeneral?: true;
   /** In place of packages. */
@@ -112,8 +114,12 @@ export interface MakerSourcePolicy {
 export interface AddOn {
   /** The folder of those programs. The add-on must come from the same source as they did. */
   readonly to: string;
-  /** Its apt packages; `#` stands for the version. */
-  readonly apt: readonly string[];
+  /** The software of those programs. */
+  readonly of: string;
+  /** Its apt packages; `#` stands for the version. The first packaging that the sources have is used. */
+  readonly apt: readonly Packaging[];
+  /** Those programs are running, so their packages must not be upgraded for it. */
+  readonly isBesideRunning?: true;
   /** Its package on conda-forge, and the versions for which that exists. */
   readonly conda?: { readonly name: string; readonly versions: readonly string[] };
   /** Installs nothing into the machine's system. The returned folder may then lack the add-on. */

@@ -29,6 +29,7 @@ export const POSTGRESQL_RECIPES: readonly PackageRecipe[] = [
     ...LAYOUT,
     software: 'postgresql',
     packagings: [{ leading: 'postgresql-#', companions: [] }],
+    addOns: ['postgresql-#-*', 'postgresql-plperl-#', 'postgresql-plpython3-#', 'postgresql-pltcl-#'],
     pidFiles: POSTGRESQL_PID_FILES,
     cached: { release: ['postgresql-15'] },
     inDebian: { bookworm: ['15'], trixie: ['17'] },

@@ -76,7 +76,7 @@ const isNewForNextStart = async (node: EngineNode, session: Session, name: strin
     throw new ParameterRefused(node.name, `it has not loaded the extension of ${name} yet. First run ./holdfast clusters configure CLUSTER --restart`);
   }
   if (!found) throw new ParameterRefused(node.name, `PostgreSQL ${majorOf(node.engineVersion)} has no parameter ${name}.`);
-  const isOpen = OPEN_CATEGORIES.test(found.category) || FURTHER_OPEN_PARAMETERS.test(found.name) || extensionOfParameter(found.name) !== undefined;
+  const isOpen = OPEN_CATEGORIES.test(found.category) || FURTHER_OPEN_PARAMETERS.test(found.name) || extensionOfParameter(found.name, node.extensions) !== undefined;
   const why = whyClosed(found.name, value) ?? (isOpen || value === null ? undefined : `${name} is managed by Holdfast and cannot be changed.`);
   if (why !== undefined) throw new ParameterRefused(node.name, why);
   return value !== null && found.context === 'postmaster' && found.before !== value;

@@ -3,7 +3,8 @@ import { CHANGE_CAPTURE } from './spec/change-capture.js';
 import { POSTGRESQL_CHECK } from './spec/check.js';
 import { CLIENT } from './spec/client.js';
 import { CONTENTS } from './spec/contents.js';
-import { EXTENSIONS } from './spec/extensions.js';
+import { EXTENSIONS } from './spec/extension-table.js';
+import { extensionNamed } from './spec/extensions.js';
 import { HYDRA, HYDRA_CAPTURE, NO_MIGRATION } from './spec/hydra.js';
 import { PARAMETERS } from './spec/parameters.js';
 import { POSTGRESQL_TESTED, TIMESCALEDB_TESTED } from './spec/tested.js';
@@ -23,6 +24,7 @@ const POSTGRESQL_TRAITS: EngineTraits = {
   parameters: PARAMETERS,
   tuning: TUNING,
   extensions: EXTENSIONS,
+  otherExtension: extensionNamed,
   migration: { protocol: 'postgresql', hasTables: true, copiesFiles: true, isFenceReplicated: true, wayBackTrustsSource: true },
   changeCapture: CHANGE_CAPTURE,
   upgrade: UPGRADE,

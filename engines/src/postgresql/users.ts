@@ -1,6 +1,7 @@
 import { createHash, createHmac, pbkdf2Sync, randomBytes, randomUUID, timingSafeEqual } from 'node:crypto';
 import { passwordsOf, type EngineCredentials, type LoginWithOwnPassword, type PasswordLogin } from '@holdfast/domain';
 import { POSTGRESQL_CHECK } from './spec/check.js';
+import { ADMINISTRATOR_EXTENSIONS } from './spec/extensions.js';
 import { shareAlternateSessions } from './alternate-role.js';
 import { errorCode, quoteIdentifier, quoteLiteral, type Session, SQLSTATE } from './sql.js';
 
@@ -49,9 +50,6 @@ const GRANTS_PARAMETERS_SINCE = 15;
 const HAS_TRANSACTION_TIMEOUT_SINCE = 17;
 /** Before this version, CREATEROLE can grant any non-superuser role, including those that run programs on the machine. */
 export const SAFE_CREATEROLE_SINCE = 16;
-
-/** Extensions of PostgreSQL that are not marked as trusted, and give no way out of the database. */
-export const ADMINISTRATOR_EXTENSIONS = ['amcheck', 'pg_buffercache', 'pg_freespacemap', 'pg_prewarm', 'pg_stat_statements', 'pg_visibility', 'pgrowlocks', 'pgstattuple', 'postgres_fdw'];
 
 /**
  * Creates the cluster's missing users on a primary. Resets the passwords of Holdfast's own users if they differ; those of the application

@@ -49,6 +49,17 @@ export const unpackPackages = async (names: readonly string[], folder: string, s
 export const unpackMissing = async (names: readonly string[], folder: string, scratch: string, report: Report): Promise<readonly string[]> =>
   unpack(names, { folder, scratch, report, status: await readFile(DPKG_STATUS, 'utf8') });
 
+/** Returns how to ask for a package without upgrading the package `kept`: by its name, or as `NAME=VERSION` if only an older version fits. */
+export const versionBeside = async (name: string, kept: string): Promise<string | undefined> => {
+  const asking = { timeoutMs: ASK_MS, env: { LC_ALL: 'C' } };
+  const versions = [...(await readProgram(['apt-cache', 'madison', name], asking)).matchAll(/\| +(\S+) \|.* Packages$/gm)];
+  for (const wanted of [name, ...versions.slice(1).map(([, version]) => `${name}=${version}`)]) {
+    const { exitCode, text } = await runProgram(['apt-get', '-s', '--no-install-recommends', 'install', wanted], asking);
+    if (exitCode === 0 && !installedBySimulation(text).includes(kept)) return wanted;
+  }
+  return undefined;
+};
+
 /** Like `unpackPackages`, but without dependencies. */
 export const unpackWithoutNeeds = (names: readonly string[], folder: string, scratch: string, report: Report): Promise<readonly string[]> =>
   unpack(names, { folder, scratch, report, status: '', withoutNeeds: true });
@@ -82,7 +93,8 @@ const unpack = async (names: readonly string[], unpacking: Unpacking): Promise<r
   const debs = await mkdtemp(join(scratch, 'debs-'));
   await runWithRetries(['apt-get', ...options, 'update', '-q'], { timeoutMs: UPDATE_MS }, report);
   // Unpack the named packages even if they are installed: the caller did not find their programs.
-  const packages = [...new Set([...names, ...(unpacking.withoutNeeds === true ? [] : await needsOf(names, options, report))])];
+  const needs = unpacking.withoutNeeds === true ? [] : await needsOf(names, options, report);
+  const packages = [...new Set([...names, ...needs.filter((need) => !names.some((name) => name.startsWith(`${need}=`)))])];
   await runWithRetries(['apt-get', ...options, 'download', '-q', ...packages], { timeoutMs: INSTALL_MS, cwd: debs }, report);
   for (const deb of await readdir(debs)) {
     await runWithRetries(['dpkg', '-x', join(debs, deb), folder], { timeoutMs: 60_000 }, report);

@@ -178,7 +178,7 @@ func (r clusterResource) Schema(_ context.Context, _ resource.SchemaRequest, res
 	resp.Schema.Attributes = attributes{
 		"id":    schema.StringAttribute{Computed: true, Description: "The cluster's id."},
 		"name":  schema.StringAttribute{Required: true, Description: "The cluster's name. It cannot change."},
-		"allow": plain.list("What changes may cause: `downtime`, `data-loss`, `lockout`, `preview`."),
+		"allow": plain.list("What changes may cause: `downtime`, `data-loss`, `lockout`, `preview`, `superuser`."),
 		"planned_changes": schema.ListAttribute{
 			Computed: true, ElementType: types.StringType, Description: "The changes of the plan, in order. No others are applied. The next run empties it.",
 		},

@@ -106,9 +106,9 @@ it('extensions are listed while the primary or every node is away', async () => 
   const { nodes } = await scene.deploy('extended');
   const vector = async () => (await api.get('/clusters/extended/extensions')).body.items?.find(({ name }) => name === 'vector');
   expect(await vector()).toMatchObject({ status: 'available' });
-  jest.spyOn(api.dependencies.nodes.workers, 'call').mockImplementation(async (_, { nodeId }) => {
+  jest.spyOn(api.dependencies.nodes.workers, 'call').mockImplementation(async (name, { nodeId }) => {
     if (nodeId === nodes[0].id) throw new CallFailed('It is away.');
-    return { vector: '0.8.0' };
+    return name === 'readExtensions' ? { vector: '0.8.0' } : [];
   });
   expect(await vector()).toMatchObject({ status: 'included', version: '0.8.0' });
 });

@@ -14,9 +14,10 @@ const HOUR_MS = 3_600_000;
 export const BEGINNING: readonly Chapter[] = [{ name: 'deploy', operations: ['deploy-cluster'], needs: 'nothing', run: (life) => deploy(life) }];
 
 export const deploy = async (life: Life): Promise<void> => {
-  const { engine, versions, mode, replication, provider, extensions } = life.journey;
+  const { engine, versions, mode, replication, provider, extensions, packaged } = life.journey;
   const size = hasShards(life.journey) ? { shards: 3, replicasPerShard: 1 } : { nodes: mode === 'single' ? 1 : 3 };
-  const software = { engine, version: versions[0], extensions: extensions?.slice(0, 1), preview: true };
+  const added = { extensions: extensions && [...extensions.slice(0, 1), ...(packaged ?? [])], ...(packaged && { allowSuperuser: true }) };
+  const software = { engine, version: versions[0], ...added, preview: true };
   await life.operator.run('deploy-cluster', { name: NAME, ...software, mode, replication, ...size, provider, ...life.site.placement, supportLevel: 3 });
   await life.settle();
   life.stage = 'empty';

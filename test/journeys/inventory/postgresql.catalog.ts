@@ -191,3 +191,9 @@ export const OF_DATABASE: readonly string[] = [
 
 export const CRON_JOBS = `
   select concat_ws('/', 'job', database, username, coalesce(jobname::text, jobid::text)), ${columns('j', 'schedule command active')} from cron.job j`;
+
+/** pg_partman's configuration, and calls that need the libraries of the other two. */
+export const OF_PACKAGED = `
+  select 'partitioning/' || parent_table, ${columns('p', 'control partition_interval premake template_table')} from partman.part_config p
+  union all select 'library/pg_repack', repack.version()
+  union all select 'library/hypopg', count(*)::text from public.hypopg()`;

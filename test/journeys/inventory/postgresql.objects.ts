@@ -92,3 +92,10 @@ export const SECOND_DATABASE_OBJECTS = `
   alter role current_user in database ${SECOND_DATABASE} set search_path = books, "$user", public`;
 
 export const CRON_JOB = `set local role app; create extension if not exists pg_cron; select cron.schedule('inv_yearly', '0 3 1 6 *', 'analyze inv.orders')`;
+
+export const PACKAGED_OBJECTS = `
+  create schema partman;
+  create extension pg_partman schema partman; create extension pg_repack; create extension hypopg;
+  create table inv.periods (id bigint primary key) partition by range (id);
+  create table partman.inv_template (like inv.periods including all);
+  select partman.create_parent('inv.periods', 'id', 'native', '1000', p_premake => 1, p_template_table => 'partman.inv_template')`;

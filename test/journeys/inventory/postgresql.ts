@@ -1,7 +1,7 @@
 import { Client, DatabaseError } from 'pg';
 import { readEach, tryLogins, type EngineInventory, type Entry, type Login } from './inventory.js';
-import { CRON_JOBS, OF_CLUSTER, OF_DATABASE, SERVER_SETTINGS } from './postgresql.catalog.js';
-import { administration, APPLICATION_OBJECTS, CRON_JOB, SECOND_DATABASE, SECOND_DATABASE_OBJECTS } from './postgresql.objects.js';
+import { CRON_JOBS, OF_CLUSTER, OF_DATABASE, OF_PACKAGED, SERVER_SETTINGS } from './postgresql.catalog.js';
+import { administration, APPLICATION_OBJECTS, CRON_JOB, PACKAGED_OBJECTS, SECOND_DATABASE, SECOND_DATABASE_OBJECTS } from './postgresql.objects.js';
 import { ANSWER_MS, newLogin, type Account, type Server, type Servers } from './servers.js';
 
 /** A wrong password, a role that may not log in, no CONNECT privilege, and no such database. */
@@ -44,6 +44,7 @@ const furnish = async (servers: Servers): Promise<Login[]> => {
   await connected(servers.writer, await servers.credentials('application'), async (client) => {
     await client.query(APPLICATION_OBJECTS);
     if (await finds(client, `pg_available_extensions where name = 'citext'`)) await client.query('create extension if not exists citext');
+    if (servers.cluster.extensions?.includes('pg_partman') === true) await client.query(PACKAGED_OBJECTS);
   });
   await connected(servers.writer, administrator, async (client) => {
     const createsRoles = await finds(client, 'pg_roles where rolname = current_user and rolcreaterole');
@@ -69,7 +70,8 @@ const readCatalogs = ({ writer, superuser }: Servers): Promise<Entry[]> =>
 const readDatabase = async (client: Client): Promise<Entry[]> => {
   await client.query(NEUTRAL_OUTPUT);
   const hasCron = await finds(client, `pg_extension where extname = 'pg_cron'`);
-  return entriesOf(client, hasCron ? [...OF_DATABASE, CRON_JOBS] : OF_DATABASE);
+  const hasPackaged = await finds(client, `pg_extension where extname = 'pg_partman'`);
+  return entriesOf(client, [...OF_DATABASE, ...(hasCron ? [CRON_JOBS] : []), ...(hasPackaged ? [OF_PACKAGED] : [])]);
 };
 
 const isRefusal = (error: unknown): boolean => error instanceof DatabaseError && REFUSALS.includes(error.code ?? '');

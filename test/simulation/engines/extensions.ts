@@ -1,4 +1,4 @@
-import { extensionsOf, type EngineExtensions } from '@holdfast/domain';
+import { findExtension, type EngineExtensions } from '@holdfast/domain';
 import { specOf } from '@holdfast/engines/specs';
 import type { World } from '../world/world.js';
 
@@ -6,8 +6,7 @@ import type { World } from '../world/world.js';
 export const EXTENSIONS_FILE = 'extensions.conf';
 
 export const engineExtensions = (world: World, engine: string): EngineExtensions => {
-  const preloaded = (names: readonly string[]): string =>
-    names.filter((name) => extensionsOf(specOf(engine)).some((each) => each.name === name && each.isPreloaded)).join();
+  const preloaded = (names: readonly string[]): string => names.filter((name) => findExtension(specOf(engine), name)?.isPreloaded).join();
   return {
     async download({ machine }) {
       await world.spend(500);
@@ -17,6 +16,7 @@ export const engineExtensions = (world: World, engine: string): EngineExtensions
     async install({ machine }, names) {
       await world.spend(500);
       for (const name of names) world.command(machine).files.set(`extension/${name}`, '1.0');
+      return undefined;
     },
 
     async apply(node) {
@@ -30,5 +30,7 @@ export const engineExtensions = (world: World, engine: string): EngineExtensions
       const installed = [...world.command(machine).files].filter(([path]) => path.startsWith('extension/'));
       return Object.fromEntries(installed.map(([path, version]) => [path.slice('extension/'.length), version]));
     },
+
+    packagesOn: async () => [],
   };
 };

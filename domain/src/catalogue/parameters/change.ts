@@ -1,6 +1,7 @@
 import type { ClusterShape, ServerParameters } from '../../cluster/cluster.shape.js';
 import type { EngineSpec } from '../engine-traits.js';
-import { whyExtensionIsNeeded } from '../extensions.js';
+import { isOfOtherExtension, whyExtensionIsNeeded } from '../extensions.js';
+import { anyText } from './value-rules.js';
 
 type Subject = Pick<ClusterShape, 'version' | 'parameters' | 'extensions'>;
 
@@ -17,7 +18,7 @@ export const readParameter = (
   text: string,
 ): { readonly value: string } | { readonly refusal: string } => {
   const { parameters } = spec.traits;
-  const rule = whyExtensionIsNeeded(spec, extensions, name) ?? parameters.ruleOf(name, version);
+  const rule = isOfOtherExtension(spec, extensions, name) ? anyText : (whyExtensionIsNeeded(spec, extensions, name) ?? parameters.ruleOf(name, version));
   if (typeof rule === 'string') return { refusal: rule };
   // Values are often copied from a configuration file, with their quotes.
   const read = rule(text.trim().replace(new RegExp(`^([${parameters.quotes}])([^${parameters.quotes}]*)\\1$`), '$2'));

@@ -1,44 +1,52 @@
 import type { EngineCredentials, EngineExtensions, EngineNode } from '@holdfast/domain';
-import { EngineNodeError } from '../../kit/node-errors.js';
 import { LAYOUT } from '../layout.js';
 import { isInRecovery, type Server, STARTER_SCRIPT } from '../server.js';
 import { reloadAndWait } from '../settings.js';
 import { extensionsNamed } from '../spec/extensions.js';
 import { isConnectionProblem, quoteLiteral, withSession } from '../sql.js';
-import { OVERLAY } from './overlay-script.js';
-import { findBeside, obtain, refreshOverlay, versionsOn } from './overlay.js';
+import { OVERLAY, type Located } from './overlay-script.js';
+import { creatableOn, refreshOverlay, versionsOn } from './overlay.js';
 import { protectSuperuser } from './settings.js';
+import { ExtensionRefused, findBeside, obtain, packagesOn } from './sources.js';
 
-class ExtensionRefused extends EngineNodeError {
-  override readonly name = 'ExtensionRefused';
-}
+/** How a library objects to being loaded late. It has been linked and has run by then. */
+const WANTS_PRELOADING = /shared_preload_libraries|after startup|outside shmem_request_hook/;
 
 export const postgresqlExtensions = (server: Server): EngineExtensions => ({
   download: async (node, names) => {
     const build = await server.install(node);
-    for (const extension of extensionsNamed(names)) await obtain(node, build, extension, { onlyDownload: true });
+    for (const extension of extensionsNamed(names)) await obtain(node, build, extension, { onlyDownload: true, isBesideRunning: true });
   },
   install: async (node, names, credentials) => {
-    const build = await server.install(node);
-    for (const extension of extensionsNamed(names)) {
-      const { binDirectory } = await obtain(node, build, extension);
+    const [build, added] = [await server.install(node), [] as Located[]];
+    for (const extension of extensionsNamed(names)) added.push(await obtain(node, build, extension, { isBesideRunning: true }));
+    const creatable = [...Object.keys(await creatableOn(node.machine)), ...added.flatMap(({ extension }) => extension.creatable)];
+    for (const { extension, binDirectory, missing = [] } of added) {
+      const lacking = missing.filter((name) => !creatable.includes(name)).join(', ');
+      if (lacking !== '') throw new ExtensionRefused(node.name, `${extension.name} requires ${lacking}, which its package does not bring. Add that with it.`);
       if (extension.isPreloaded) await requireLoadable(node, binDirectory, `${extension.library}.so`, credentials);
     }
+    const contents = added.flatMap(({ extension: { name, isUnlisted, creatable: names } }) =>
+      isUnlisted && names.join() !== name ? `${name} brings ${names.length === 0 ? 'only a library' : `the extensions ${names.join(', ')}`}.` : [],
+    );
+    return contents.join(' ') || undefined;
   },
   apply: (node, credentials) => apply(server, node, credentials),
   versionsOn,
+  packagesOn,
 });
 
-/** A server does not start if it cannot load a preloaded library. One that objects to being loaded late has been linked and has run. */
+/** A server does not start if it cannot load a preloaded library. */
 const requireLoadable = async (node: EngineNode, binDirectory: string, file: string, { superuser }: EngineCredentials): Promise<void> => {
   const path = await findBeside(node, binDirectory, file);
-  if (path === undefined) throw new ExtensionRefused(node.name, `the library ${file} is missing near ${binDirectory}. Reinstall its package.`);
+  if (path === undefined)
+    throw new ExtensionRefused(node.name, `the library ${file} is missing near ${binDirectory}. Name the extension as its library is named.`);
   await withSession(node, superuser, async (session) => {
     try {
       await session.query(`load ${quoteLiteral(path)}`);
     } catch (error) {
+      if (error instanceof Error && WANTS_PRELOADING.test(error.message)) return;
       if (isConnectionProblem(error) || !(error instanceof Error)) throw error;
-      if (error.message.includes('shared_preload_libraries')) return;
       throw new ExtensionRefused(node.name, `its server cannot load ${file}: ${error.message}. Update PostgreSQL's packages on the node, and restart it.`);
     }
   });

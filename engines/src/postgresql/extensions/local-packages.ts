@@ -2,7 +2,7 @@
 import { existsSync } from 'node:fs';
 import { mkdir, writeFile } from 'node:fs/promises';
 import { join, relative } from 'node:path';
-import { SoftwareNotAvailable, type AddOn } from '@holdfast/domain';
+import { AddOnRefused, SoftwareNotAvailable, type AddOn } from '@holdfast/domain';
 import {
   aptPolicy,
   candidateIn,
@@ -15,6 +15,7 @@ import {
   PACKAGES_FOLDER,
   unpackMissing,
   unpackPackages,
+  versionBeside,
   type InstalledSoftware,
   type OfferedSoftware,
 } from '@holdfast/infra/toolchain';
@@ -57,17 +58,28 @@ const packaged = async (software: string, version: string, apt: AddOn['apt'], to
   const found = { version, binDirectory: join(folder, 'bin') };
   if (existsSync(join(folder, MARKER))) return found;
   if (!hasApt()) return undefined;
-  const packages = apt.map((name) => name.replace('#', version));
-  const policy = await aptPolicy(packages);
-  if (packages.some((name) => candidateIn(policy, name) === undefined)) return undefined;
+  const choices = apt.map(({ leading, companions }) => [leading, ...companions].map((name) => name.replace('#', version)));
+  const policy = await aptPolicy(choices.flat());
+  const packages = choices.find((names) => names.every((name) => candidateIn(policy, name) !== undefined));
+  if (packages === undefined) return undefined;
   return {
     ...found,
     fetch: (report) =>
       installFolder(folder, MARKER, async (made, scratch) => {
         // The system's server has loaded the system's libraries, so the add-on must use those too.
-        await (isOfSystem ? unpackMissing : unpackPackages)(packages, made, join(scratch, 'apt'), report);
-        await mkdir(join(made, 'bin'), { recursive: true });
+        if (isOfSystem) await unpackMissing(await fittingSystem(packages, version), made, join(scratch, 'apt'), report);
+        else await unpackPackages(packages, made, join(scratch, 'apt'), report);
+        // A package may hold only a library, and locate.sh knows a layout by its folder of extensions.
+        for (const path of ['bin', `usr/share/postgresql/${version}/extension`]) await mkdir(join(made, path), { recursive: true });
         await writeFile(join(made, MARKER), '');
       }),
   };
+};
+
+/** A package that was rebuilt for a newer minor version may call functions that the system's server lacks. */
+const fittingSystem = async ([leading = '', ...companions]: readonly string[], version: string): Promise<string[]> => {
+  const server = `postgresql-${version}`;
+  const fitting = await versionBeside(leading, server);
+  if (fitting === undefined) throw new AddOnRefused(leading, version, `${leading} does not fit this computer's ${server}. Update that with apt.`);
+  return [fitting, ...companions];
 };

@@ -1,7 +1,8 @@
 // The files of overlay.sh on a node, and its arguments. They are bound to the script, since the machine runs it at each start of a server.
 import { readScript, withArguments } from '@holdfast/infra/scripts';
-import type { PostgresqlExtension } from '../spec/extensions.js';
-import { afterScript, beforeScript } from './script-guard.js';
+import { ALL_GRANTS } from '../spec/extension-grants.js';
+import type { PostgresqlExtension } from '../spec/extension-table.js';
+import { afterScript, beforeScript, granting } from './script-guard.js';
 
 const FOLDER = 'extensions';
 
@@ -12,7 +13,8 @@ export const OVERLAY = {
   /** What the script was last run for. */
   order: `${FOLDER}/order`,
   config: `${FOLDER}/current/server.conf`,
-  /** Lines of a name and a version. */
+  /** Lines of a name and a version: of what CREATE EXTENSION accepts, and of the cluster's extensions. */
+  creatable: `${FOLDER}/current/creatable`,
   versions: `${FOLDER}/current/versions`,
   /** Present if a server finds the extensions only when the script has started it. */
   needsScript: `${FOLDER}/current/needs-script`,
@@ -23,16 +25,25 @@ export const OVERLAY = {
 const SCRIPT = readScript(import.meta.url, 'overlay.sh');
 const PROGRAMS = [readScript(import.meta.url, 'wrap-scripts.awk'), readScript(import.meta.url, 'relocate.pl')];
 
-/** The arguments of the script's function `fill`. */
-const wordsFor = ({ extension: { name, creatable, grants }, binDirectory }: Located): string[] => [
-  ...[binDirectory, name, String(creatable.length)],
-  ...creatable.flatMap((each, at) => [each, beforeScript(each), afterScript(each, at === 0 ? grants : '')]),
-];
+/** With consent, a script runs as its authors have tested it: the guard would protect nothing, and not every script works in an empty schema. */
+const wrappersOf = (name: string, { risk, creatable, grants = '' }: PostgresqlExtension): [before: string, after: string] => {
+  const own = name === creatable[0] ? grants : '';
+  return risk === undefined ? [beforeScript(name), afterScript(name) + granting(name, own)] : ['', granting(name, ALL_GRANTS + own)];
+};
+
+/** The arguments of the script's function `fill`. What an unlisted extension requires may be offered by an earlier one. */
+const wordsFor = ({ extension, binDirectory }: Located, at: number, all: readonly Located[]): string[] => {
+  const taken = all.slice(0, at).flatMap((earlier) => (earlier.binDirectory === '' ? [] : earlier.extension.creatable));
+  const creatable = extension.creatable.filter((name) => !taken.includes(name));
+  return [binDirectory, extension.name, String(creatable.length), ...creatable.flatMap((name) => [name, ...wrappersOf(name, extension)])];
+};
 
 /** An extension, and the folder of the programs that it lies beside. */
 export interface Located {
   readonly extension: PostgresqlExtension;
   readonly binDirectory: string;
+  /** Extensions that it requires, and that neither its package nor the build has. */
+  readonly missing?: readonly string[];
 }
 
 /**

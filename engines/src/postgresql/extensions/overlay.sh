@@ -7,31 +7,34 @@ wrap_scripts=$1 relocate=$2 major=$3 added=$4 extensions=("${@:6:$5}") here=$(di
 shift $((5 + $5))
 . ./locate.sh
 
-# offer NAME: copies the control file, marked as trusted, and wraps the scripts in NAME.before and NAME.after.
+# offer NAME: copies the control files, marked as trusted, and wraps the scripts in NAME.before and NAME.after.
 # Scripts that adopt existing objects ("unpackaged") are left out.
 offer() {
-  local control scripts script real
-  # shellcheck disable=SC2012 # The names are those of known extensions.
-  control=$(ls "$share/extension/$1.control" "$share/extension/$1"-[0-9].control 2> /dev/null | head -n 1)
-  [ -n "$control" ] || { echo "The extension $1 is missing in $share/extension." >&2; return 1; }
+  local control folder scripts script real
+  control=$(control_of "$1" "$share" "$own_share") || { echo "The extension $1 is missing in $share/extension." >&2; return 1; }
   { grep -vE '^ *(trusted|directory)\b' "$control"; printf "\ntrusted = true\ndirectory = '%s'\n" "$here/current/scripts"; } > "$new/share/extension/$1.control"
-  echo "$1 $(sed -n "s/^default_version *= *'\(.*\)'.*/\1/p" "$control")" >> "$new/versions"
-  scripts=$(find "$share/extension" -maxdepth 1 -name "$1--*.sql" ! -name '*unpackaged*' -printf '%f %l\n')
+  echo "$1 $(setting_of default_version "$control")" >> "$new/creatable"
+  # Such a script runs with its caller's rights.
+  [[ ! $(setting_of superuser "$control") =~ ^(false|off|no)$ ]] || truncate -s 0 "$new/$1.before" "$new/$1.after"
+  folder=$(setting_of directory "$control")
+  folder=${control%/extension/*}/${folder:-extension}
+  for script in "$folder/$1"--*.control; do [ ! -e "$script" ] || sed '/^ *trusted\b/d' "$script" > "$new/scripts/${script##*/}"; done
+  scripts=$(find "$folder/" -maxdepth 1 -name "$1--*.sql" ! -name '*unpackaged*' -printf '%f %l\n')
   while read -r script real; do
     case $real in
-      "$1"--*.sql) if [[ $real != *unpackaged* ]]; then ln -s "$real" "$new/scripts/$script"; fi ;;
+      "$1"--*.sql) if [[ $real != *unpackaged* ]]; then ln -sf "$real" "$new/scripts/$script"; fi ;;
       *) echo "$script" ;;
     esac
   done <<< "$scripts" > "$new/$1.scripts"
-  guard=$new/$1 from=$share/extension to=$new/scripts LC_ALL=C awk "$wrap_scripts" "$new/$1.scripts"
+  guard=$new/$1 from=$folder to=$new/scripts LC_ALL=C awk "$wrap_scripts" "$new/$1.scripts"
 }
 is_own_build() {
   [[ $share != /usr/share/* ]] && [[ $major -ge 18 || $share = */share/postgresql/$major || -d $bin/../conda-meta ]]
 }
-# Links the libraries of an add-on that lies outside the build.
+# Links the libraries of an add-on that lies outside the build. Its folder may also have those of another minor version of the server.
 borrow() {
   [ "$lib" != "$own_lib" ] || return 0
-  find "$lib" -maxdepth 1 -name '*.so*' -exec ln -sf -t "$new/lib" {} +
+  for file in "$lib"/*.so*; do [ ! -e "$file" ] || [ -e "$own_lib/${file##*/}" ] || ln -sf -t "$new/lib" "$file"; done
   [ ! -d "$bin/../usr/lib" ] || find "$(realpath "$bin/../usr/lib")" -maxdepth 3 -name 'lib*.so*' -exec ln -sf -t "$new/libraries" {} +
   for folder in "$bin/../usr/share/proj" "$bin/../share/proj"; do
     if [ -d "$folder" ]; then ln -sfn "$(realpath "$folder")" "$new/proj"; : > "$new/needs-script"; fi
@@ -41,7 +44,7 @@ borrow() {
 # For each extension: BIN NAME COUNT, and COUNT times CREATABLE BEFORE AFTER. With an empty BIN, it is offered only if the build has it.
 fill() {
   while (($# > 0)); do
-    local beside=$1 name=$2 count=$3
+    local beside=$1 name=$2 count=$3 first=${4:-}
     shift 3
     if [ -n "$beside" ]; then
       locate "$beside" "$major"
@@ -50,13 +53,14 @@ fill() {
       shift $((3 * count))
       continue
     fi
-    ((count > 0)) || echo "$name $major" >> "$new/versions"
+    ((count > 0)) || first=
     for ((; count > 0; count--)); do
       printf %s "$2" > "$new/$1.before"
       printf '\n;%s' "$3" > "$new/$1.after"
       offer "$1"
       shift 3
     done
+    echo "$name $(awk -v name="$first" -v version="$major" '$1 == name { version = $2 } END { print version }' "$new/creatable")" >> "$new/versions"
   done
 }
 
@@ -101,9 +105,9 @@ refresh() {
   new=$here/files-$stamp
   rm -rf "$new"
   mkdir -p "$new/share/extension" "$new/scripts" "$new/lib" "$new/libraries"
-  touch "$new/versions" "$new/server.conf"
+  touch "$new/versions" "$new/creatable" "$new/server.conf"
   fill "${extensions[@]}"
-  [ -z "$(ls "$new/share/extension")" ] || connect
+  [ -z "$(find "$new/share/extension" "$new/lib" -mindepth 1)" ] || connect
   find "$new" -type f -exec sync -d {} +
   ln -sfn "files-$stamp" "$here/next"
   mv -T "$here/next" "$here/current"

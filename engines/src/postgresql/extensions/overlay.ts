@@ -1,42 +1,12 @@
-// Installs a node's extensions, and keeps its files for them up to date.
+// Keeps a node's files for its extensions up to date.
 import { createHash } from 'node:crypto';
-import { SoftwareNotAvailable, type AddOn, type EngineNode, type ExtensionVersions, type Machine } from '@holdfast/domain';
+import type { EngineNode, ExtensionVersions, Machine } from '@holdfast/domain';
 import { readIfThere } from '@holdfast/infra/machine-files';
-import { readScript } from '@holdfast/infra/scripts';
 import { majorOf, pathOn } from '../layout.js';
-import { EXTENSIONS, extensionsNamed, softwareOf, type PostgresqlExtension } from '../spec/extensions.js';
+import { EXTENSIONS } from '../spec/extension-table.js';
+import { extensionNamed, extensionsNamed } from '../spec/extensions.js';
 import { OVERLAY, overlayScript, type Located } from './overlay-script.js';
-
-const FIND_IN_BUILD = readScript(import.meta.url, 'find-in-build.sh');
-const SCRIPT_TIMEOUT_MS = 120_000;
-
-class ExtensionNotAvailable extends SoftwareNotAvailable {
-  constructor(node: EngineNode, name: string, available: readonly string[]) {
-    super(name, node.engineVersion, available);
-    const advice = available.length === 0 ? 'No other version has it either.' : `It is available there for PostgreSQL ${available.join(', ')}.`;
-    const source = `the package source for PostgreSQL ${majorOf(node.engineVersion)} has no such package`;
-    this.message = `${node.name} cannot install the extension ${name}: ${source}. ${advice} See docs/reference/engines/postgresql.md#sources.`;
-  }
-}
-
-/** Returns the path of a library or a control file, or undefined if the programs in the folder lack it. */
-export const findBeside = async (node: EngineNode, binDirectory: string, file: string): Promise<string | undefined> => {
-  const argv = ['bash', '-c', FIND_IN_BUILD, 'bash', String(majorOf(node.engineVersion)), binDirectory, file] as const;
-  return (await node.machine.run({ argv, timeoutMs: SCRIPT_TIMEOUT_MS })).stdout.trim() || undefined;
-};
-
-/** Installs the extension unless the server's build has it. @param build the folder of the server's programs */
-export const obtain = async (node: EngineNode, build: string, extension: PostgresqlExtension, how: Pick<AddOn, 'onlyDownload'> = {}): Promise<Located> => {
-  const { name, source, creatable, library } = extension;
-  if (await findBeside(node, build, creatable.length === 0 ? `${library}.so` : `${name}.control`)) return { extension, binDirectory: build };
-  if (source === undefined) throw new ExtensionNotAvailable(node, name, []);
-  try {
-    const addOn = { ...source, ...how, to: build };
-    return { extension, ...(await node.machine.ensureSoftware(softwareOf(extension), String(majorOf(node.engineVersion)), addOn)) };
-  } catch (error) {
-    throw error instanceof SoftwareNotAvailable ? new ExtensionNotAvailable(node, name, error.available) : error;
-  }
-};
+import { obtain, SCRIPT_TIMEOUT_MS } from './sources.js';
 
 /** Makes the node offer exactly `node.extensions`, and those that come with its build. If it does already, this reads one file and asks no package source. */
 export const ensureOverlay = async (node: EngineNode, postgres: string): Promise<void> => {
@@ -68,7 +38,15 @@ export const refreshOverlay = async (node: EngineNode, postgres: string): Promis
 export const withExtensions = async (node: EngineNode, postgres: string): Promise<[string, ...string[]]> =>
   node.isOtherVersion !== true && (await node.machine.fileExists(OVERLAY.script)) ? ['bash', pathOn(node, OVERLAY.script), 'run', postgres] : [postgres];
 
-export const versionsOn = async (machine: Machine): Promise<ExtensionVersions> => {
-  const lines = ((await readIfThere(machine, OVERLAY.versions)) ?? '').split('\n').map((line) => line.split(' '));
-  return Object.fromEntries(lines.flatMap(([name, version]) => (EXTENSIONS.some((each) => each.name === name) && version ? [[name as string, version]] : [])));
+const readVersions = async (machine: Machine, path: string): Promise<[name: string, version: string][] | undefined> => {
+  const text = await readIfThere(machine, path);
+  return text === undefined ? undefined : [...text.matchAll(/^([\w:]+) (\S+)$/gm)].map(([, name = '', version = '']) => [name, version]);
 };
+
+/** Files of earlier releases also name postgis_raster, which is only an alias. */
+export const versionsOn = async (machine: Machine): Promise<ExtensionVersions> =>
+  Object.fromEntries((await readVersions(machine, OVERLAY.versions))?.filter(([name]) => extensionNamed(name)?.name === name) ?? []);
+
+/** What owners can create through the node's own files. Debian's builds before 18 do not list that in pg_available_extensions. */
+export const creatableOn = async (machine: Machine): Promise<ExtensionVersions> =>
+  Object.fromEntries((await readVersions(machine, OVERLAY.creatable)) ?? (await readVersions(machine, OVERLAY.versions)) ?? []);

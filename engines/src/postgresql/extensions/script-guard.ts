@@ -77,16 +77,26 @@ export const beforeScript = (name: string): string =>
   end loop;`,
   );
 
-/** Moves the extension into the real schemas, and gives them their names back. @param grants see `PostgresqlExtension` */
-export const afterScript = (name: string, grants = ''): string =>
+/** Moves the extension into the real schemas, and gives them their names back. */
+export const afterScript = (name: string): string =>
   block(
-    'owner pg_catalog.regrole; home pg_catalog.regnamespace;',
+    '',
     `for source in ${SCHEMAS} loop
     target := ${HIDDEN('source')};
     ${moveMembers(name)}
     execute format('drop schema %I', source);
     execute format('alter schema %I rename to %I', target, source);
-  end loop;
-  select extowner, extnamespace into owner, home from pg_extension where extname = ${quoteLiteral(name)};
+  end loop;`,
+  );
+
+/**
+ * Comes last. A migration's role, which creates extensions and is then dropped, is left out of `owners`.
+ * @param grants see `PostgresqlExtension`
+ */
+export const granting = (name: string, grants: string): string =>
+  block(
+    'owner pg_catalog.regrole; home pg_catalog.regnamespace; owners pg_catalog.text; catalog pg_catalog.oid; id pg_catalog.oid;',
+    `select extowner, extnamespace, tableoid, oid into owner, home, catalog, id from pg_extension where extname = ${quoteLiteral(name)};
+  owners := 'pg_database_owner' || case when pg_has_role(owner, 'pg_database_owner', 'usage') or owner::text ~ '^holdfast_' then '' else ', ' || owner end;
   ${grants}`,
   );

@@ -1,8 +1,10 @@
 // What extensions need in a server's configuration and catalogs.
 import type { EngineCredentials, EngineNode, ExtensionVersions } from '@holdfast/domain';
 import { extensionOfParameter, extensionsNamed } from '../spec/extensions.js';
-import { inEachDatabase, quoteIdentifier, quoteLiteral, type Session } from '../sql.js';
+import { errorCode, inEachDatabase, quoteIdentifier, quoteLiteral, type Session } from '../sql.js';
 import { versionsOn } from './overlay.js';
+
+const UNDEFINED_FILE = '58P01';
 
 export const preloadedFor = (node: EngineNode): string[] =>
   extensionsNamed(node.extensions).flatMap(({ isPreloaded, library }) => (isPreloaded && library) || []);
@@ -11,7 +13,7 @@ export const settingsFor = (node: EngineNode, { application }: EngineCredentials
   Object.fromEntries(
     extensionsNamed(node.extensions)
       .flatMap(({ settings = {} }) => Object.entries(settings))
-      .map(([name, value]) => [name, value.replace('{database}', application.database)]),
+      .map(([name, value]) => [name, value.replace('{database}', application.database).replace('{user}', application.user)]),
   );
 
 /** On a primary, before it starts with the extensions. */
@@ -23,9 +25,13 @@ export const protectSuperuser = async (session: Session, node: EngineNode, { sup
 
 /** A session knows the parameters of an extension that is not preloaded only once it has loaded its library. */
 export const loadLibrariesOf = async (session: Session, node: EngineNode, parameters: readonly string[]): Promise<void> => {
-  for (const extension of extensionsNamed(node.extensions)) {
-    const { isPreloaded, library } = extension;
-    if (!isPreloaded && library && parameters.some((name) => extensionOfParameter(name) === extension)) await session.query(`load ${quoteLiteral(library)}`);
+  for (const parameter of parameters) {
+    const { name = '', isPreloaded, isUnlisted, library } = extensionOfParameter(parameter, node.extensions) ?? {};
+    if (isPreloaded || library === undefined || node.extensions?.includes(name) !== true) continue;
+    await session.query(`load ${quoteLiteral(isUnlisted ? parameter.replace(/\..*/, '') : library)}`).catch((error: unknown) => {
+      // That name was a guess. The caller reports that the server has no such parameter.
+      if (!isUnlisted || errorCode(error) !== UNDEFINED_FILE) throw error;
+    });
   }
 };
 

@@ -1,13 +1,13 @@
 // What pg_upgrade would drop or break without failing.
 import type { InPlaceJob, Precheck } from '@holdfast/domain';
 import { newNode, oldNode, UpgradeRefused } from '../../kit/in-place.js';
-import { findBeside } from '../extensions/overlay.js';
+import { findBeside } from '../extensions/sources.js';
 import { majorOf } from '../layout.js';
 import type { Server } from '../server.js';
-import { extensionsNamed } from '../spec/extensions.js';
 import { inEachDatabase, withSession } from '../sql.js';
 import { ownSite, tryUpgrade } from '../trial/index.js';
 import { checkSearchPaths } from '../trial/routines.js';
+import { installVersion } from './set-up.js';
 
 const OBSTACLES = `
   select format('Drop the logical replication slot %s, and let its consumer take a new snapshot afterwards.', slot_name) as fix
@@ -34,10 +34,10 @@ export const usedExtensions = async ({ node, credentials }: InPlaceJob): Promise
 
 export const refuseObstacles = async (server: Server, job: InPlaceJob): Promise<void> => {
   const node = newNode(job);
-  const build = await server.install(node);
+  const { build, added: located } = await installVersion(server, node);
   const fixes = (await withSession(node, job.credentials.superuser, (session) => session.query<{ fix: string }>(OBSTACLES))).map(({ fix }) => fix);
   if (!(await node.machine.fileExists(`${build}/pg_upgrade`))) fixes.push(`Install a build that has pg_upgrade: ${build} lacks it.`);
-  const added = extensionsNamed(node.extensions).flatMap(({ creatable }) => creatable);
+  const added = located.flatMap(({ extension }) => extension.creatable);
   const used = await usedExtensions(job);
   for (const extension of new Set(used.map(({ name }) => name))) {
     if (added.includes(extension) || (await findBeside(node, build, `${extension}.control`)) !== undefined) continue;

@@ -5,7 +5,7 @@ import { STALL_MS } from '@holdfast/infra/waiting';
 import { newNode, oldNode } from '../../kit/in-place.js';
 import { quoteSetting } from '../configuration.js';
 import { overlayScript, type Located } from '../extensions/overlay-script.js';
-import { findBeside, obtain } from '../extensions/overlay.js';
+import { obtain } from '../extensions/sources.js';
 import { LAYOUT, majorOf, pathOn } from '../layout.js';
 import { completeLocale } from '../locale.js';
 import { TOOL_TIMEOUT_MS, type Server } from '../server.js';
@@ -44,9 +44,8 @@ const WITHOUT_LIBDIR = `update pg_proc set probin = substr(probin, length('$libd
  * For the old server both names mean the same file, so nothing has to be undone.
  */
 const shortenLibraryNames = async (server: Server, job: InPlaceJob): Promise<void> => {
-  const [node, outside] = [newNode(job), [] as string[]];
-  const build = await server.install(node);
-  for (const { name, creatable } of extensionsNamed(node.extensions)) if (!(await findBeside(node, build, `${name}.control`))) outside.push(...creatable);
+  const { build, added } = await installVersion(server, newNode(job));
+  const outside = added.flatMap(({ extension, binDirectory }) => (binDirectory === build ? [] : extension.creatable));
   if (outside.length > 0) await inEachDatabase(job.node, job.credentials.superuser, async (session) => void (await session.query(WITHOUT_LIBDIR, [outside])));
 };
 

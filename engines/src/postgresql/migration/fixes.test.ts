@@ -1,11 +1,19 @@
 import { describe, expect, it } from '@jest/globals';
-import { dropExtensions, endTransactions, renameRoles, statementsOf } from './fixes.js';
+import { addExtensions, dropExtensions, endTransactions, renameRoles, statementsOf } from './fixes.js';
 
 describe('the statements of a fix', () => {
   it('are whole and within the recorded length, however many objects there are', () => {
     const fix = statementsOf([['Run:', Array.from({ length: 500 }, (_, at) => `ALTER TABLE t${at} SET LOGGED;`)]]);
     expect(fix).toMatch(/^Run:( ALTER TABLE t\d+ SET LOGGED;)+ Validate again for the rest\.$/);
     expect(fix.length).toBeLessThan(1_600);
+  });
+
+  it('name the extensions that can be added, with their packages', () => {
+    expect(addExtensions(['pg_partman 5.2.4 (not installed)', 'pg_repack 1.5.2 (only for superusers)', 'hll 9 (the cluster has 2)'], '17')).toBe(
+      'Add them to the cluster first: ./holdfast clusters extensions add CLUSTER pg_partman pg_repack --allow-superuser. ' +
+        'Its nodes need postgresql-17-partman, postgresql-17-repack. ',
+    );
+    expect(addExtensions(['timescaledb 2.19.3 (not installed)'], '17')).toBe('');
   });
 
   it('name only the databases that need them', () => {

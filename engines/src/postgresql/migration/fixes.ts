@@ -1,4 +1,6 @@
 // The statements in the prechecks' fixes. Each is complete, so that it can be pasted into psql.
+import { majorOf } from '../layout.js';
+import { extensionNamed } from '../spec/extensions.js';
 import { quoteIdentifier } from '../sql.js';
 
 /** A fix is cut off at 2,000 characters when it is recorded, which must not happen within a statement. */
@@ -35,6 +37,17 @@ interface Listing {
 /** The statements for the entries of one list, under the name of the database that they must be run in. */
 export const perDatabase = (databases: readonly Listing[], list: string, statement: (entry: string) => string | readonly string[]): string =>
   statementsOf(databases.map(({ name, lists }) => [`In database ${quoteIdentifier(name)}:`, (lists[list] ?? []).flatMap(statement)]));
+
+/** Names those of the refused extensions that the cluster can get, with their packages. Empty, or ends with a space. */
+export const addExtensions = (refused: readonly string[], engineVersion: string): string => {
+  const addable = refused.flatMap((each) => (each.includes('(the cluster has') ? [] : (extensionNamed(each.replace(/ .*/s, '')) ?? [])));
+  const wanted = addable.filter(({ name }) => name !== 'timescaledb');
+  if (wanted.length === 0) return '';
+  const packages = wanted.flatMap(({ source, isUnlisted }) => (isUnlisted ? [] : (source?.apt[0]?.leading.replace('#', String(majorOf(engineVersion))) ?? [])));
+  const words = [...new Set(wanted.map(({ name }) => name)), ...(wanted.some(({ risk }) => risk !== undefined) ? ['--allow-superuser'] : [])];
+  const needs = packages.length === 0 ? '' : ` Its nodes need ${[...new Set(packages)].join(', ')}.`;
+  return `Add them to the cluster first: ./holdfast clusters extensions add CLUSTER ${words.join(' ')}.${needs} `;
+};
 
 /** @param refused each begins with an extension's name and version */
 export const dropExtensions = (databases: readonly Listing[], refused: readonly string[]): string => {

@@ -2,6 +2,7 @@
 import { z } from 'zod';
 import { MIB, type MigrationMethod, type Precheck, type Validation } from '@holdfast/domain';
 import { counted } from '@holdfast/domain/grammar';
+import { creatableOn } from '../extensions/overlay.js';
 import { majorOf } from '../layout.js';
 import { loadedFunctions } from '../loaded-functions.js';
 import { type Server, TOOL_TIMEOUT_MS } from '../server.js';
@@ -10,7 +11,7 @@ import { inWords, NAME, RELATIONS } from './catalog.js';
 import { check, noneOf } from './checks.js';
 import { differenceChecks, lostByRoles } from './difference-checks.js';
 import { clientSessions, IS_CLOSED } from './fence.js';
-import { described, dropExtensions, endTransactions, perDatabase, renameRoles, statementsOf } from './fixes.js';
+import { addExtensions, described, dropExtensions, endTransactions, perDatabase, renameRoles, statementsOf } from './fixes.js';
 import { databaseOn, type Job, type Link, nameOf, onSource, onTarget, SideFailed, sourceConninfo, textArray, withLink, withLinks } from './links.js';
 import { inventory, objectChecks } from './object-checks.js';
 import { databasesInUse, HARMLESS_ROLES, localeFor, reservedRoles, UNTRUSTED_EXTENSIONS, verifiersOf } from './target.js';
@@ -312,7 +313,7 @@ const roleChecks = async (job: Job, source: Link, target: Link, databases: reado
 
 const targetChecks = async (server: Server, job: Job, target: Link, databases: readonly Database[], source: { sizeBytes: number; system: string | null }): Promise<Precheck[]> => {
   const nodes = [job.target, ...job.replicas];
-  const [metrics, dump, used, { system, ownBytes, collations }, offered] = await Promise.all([
+  const [metrics, dump, used, { system, ownBytes, collations }, inBuild] = await Promise.all([
     Promise.all(nodes.map(({ machine }) => machine.metrics())),
     job.target.machine.run({ argv: [await server.program(job.target, 'pg_restore'), '--version'], timeoutMs: TOOL_TIMEOUT_MS }),
     databasesInUse(job, target),
@@ -325,6 +326,8 @@ const targetChecks = async (server: Server, job: Job, target: Link, databases: r
       { name: z.string(), version: z.string(), isTrusted: z.boolean() },
     ),
   ]);
+  const added = Object.entries(await creatableOn(job.target.machine)).map(([name, version]) => ({ name, version, isTrusted: true }));
+  const offered = [...added, ...inBuild];
   const extensions = [...new Set(listed(databases, 'extensions'))].flatMap((extension) => {
     const [name = '', version = ''] = extension.split(' ');
     const ours = offered.find((each) => each.name === name);
@@ -341,7 +344,7 @@ const targetChecks = async (server: Server, job: Job, target: Link, databases: r
   const tools = Number(/\d+/.exec(dump.stdout)?.[0]);
   return [
     check('same-server', redUnless(system !== source.system), `The source has the system identifier ${source.system ?? '(hidden)'}, and the cluster ${system}.`, 'Migrate into a cluster that is neither the source nor a copy of it.'),
-    noneOf('extensions', 'red', 'Extensions that cannot be created in the cluster', extensions, dropExtensions(databases, extensions)),
+    noneOf('extensions', 'red', 'Extensions that cannot be created in the cluster', extensions, addExtensions(extensions, job.target.engineVersion) + dropExtensions(databases, extensions)),
     check('extension-versions', 'green', `Extensions that a logical copy creates in another version: ${inWords(updated) || 'none'}.`, ''),
     noneOf('collations', 'red', "Collations of columns that the cluster's machine lacks", [...new Set(listed(databases, 'collations'))].filter((name) => !collations.includes(name)), "Install their locales on the cluster's machines before you deploy, or give the columns other collations."),
     check('disk-space', redUnless(Math.min(...freeBytes) >= neededBytes), `The source has ${size(source.sizeBytes)}. Each node needs ${size(Math.max(neededBytes, 0))}, and the fullest has ${size(Math.min(...freeBytes))} free.`, 'Use larger machines, or exclude tables.', nodes.flatMap(({ name }, at) => ((freeBytes[at] ?? 0) < neededBytes ? name : []))),

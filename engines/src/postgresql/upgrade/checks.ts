@@ -2,7 +2,7 @@
 import { z } from 'zod';
 import type { Precheck, UpgradeFindings } from '@holdfast/domain';
 import { bytesInWords } from '@holdfast/domain';
-import { versionsOn } from '../extensions/overlay.js';
+import { creatableOn } from '../extensions/overlay.js';
 import { warnOfLoadedFunctions } from '../loaded-functions.js';
 import { belongsToExtension, FUNCTIONS, relations } from '../migration/catalog.js';
 import { check, noneOf } from '../migration/checks.js';
@@ -10,10 +10,10 @@ import { onSource, SideFailed, sourceConninfo, withLink } from '../migration/lin
 import { objectChecks } from '../migration/object-checks.js';
 import { localeFor } from '../migration/target.js';
 import type { Server } from '../server.js';
-import { extensionsNamed } from '../spec/extensions.js';
 import { isGarbled, TAKES_CONNECTIONS } from '../sql.js';
 import { tryUpgrade } from '../trial/index.js';
 import { checkSearchPaths } from '../trial/routines.js';
+import { unconvertedExtensions } from './extension-data.js';
 import { inDatabase, type Upgrade, withServers } from './job.js';
 import { USER_DATABASES } from './state.js';
 
@@ -184,13 +184,13 @@ export const checkNew = async (server: Server, job: Upgrade): Promise<Precheck[]
 const checkEquipment = (job: Upgrade): Promise<Precheck[]> =>
   withServers(job, 'source', async ({ writer, reader }) => {
     const databases = await writer.texts(`select datname from ${USER_DATABASES}`);
-    // Debian's builds do not list the extensions that Holdfast has added.
-    const added = extensionsNamed(Object.keys(await versionsOn(job.target.machine))).flatMap(({ creatable }) => creatable);
-    const available = [...added, ...(await reader.texts('select name from pg_available_extensions'))];
-    const [extensions, locales] = [[] as string[], [] as string[]];
+    const added = await creatableOn(job.target.machine);
+    const available = [...Object.keys(added), ...(await reader.texts('select name from pg_available_extensions'))];
+    const [extensions, unconverted, locales] = [[] as string[], [] as string[], [] as string[]];
     for (const name of databases) {
       await inDatabase(job, 'source', name, async (source) => {
         for (const used of await source.texts('select extname from pg_extension')) if (!available.includes(used)) extensions.push(`${name}: ${used}`);
+        unconverted.push(...(await unconvertedExtensions(source, added)).map((extension) => `${name}: ${extension}`));
         const { isSame, wanted } = await localeFor(job, source, reader);
         if (!isSame) locales.push(`${name}: ${wanted}`);
       });
@@ -202,6 +202,7 @@ const checkEquipment = (job: Upgrade): Promise<Precheck[]> =>
     return [
       await checkConnection(job),
       noneOf('extensions', 'red', 'Extensions that the new version lacks', extensions, 'Drop them, or choose a version that has them.'),
+      noneOf('extension-data', 'red', 'Extensions whose data does not fit their new major version', unconverted, orOffline('Update them first')),
       noneOf('locales', 'red', 'Locales that the new machines lack', locales, orOffline('Install them there')),
       noneOf('removed-settings', 'amber', 'Settings of roles and databases that the new version lacks', removed, 'Reset them.'),
       noneOf('new-replication-settings', 'red', 'Settings that replication needs on the new nodes', low, SET_PARAMETERS),

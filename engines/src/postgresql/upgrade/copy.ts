@@ -14,7 +14,8 @@ import { APPLY_SETTINGS, localeFor, refuseUnlessEmpty, setLoadSettings, setSubsc
 import { restorePoolLookup } from '../passwords.js';
 import type { Server } from '../server.js';
 import { quoteIdentifier, quoteLiteral, withSession } from '../sql.js';
-import { ADMINISTRATOR_EXTENSIONS, ensureAdministratorFunctions, scramVerifier, userOf } from '../users.js';
+import { ADMINISTRATOR_EXTENSIONS } from '../spec/extensions.js';
+import { ensureAdministratorFunctions, scramVerifier, userOf } from '../users.js';
 import { ORDINARY_ROLES } from './checks.js';
 import { carryExtensionData, carrySearchPaths, EXTENSION_DATA, refuseIfDifferent } from './contents.js';
 import { carryGlobals, sessionOf } from './globals.js';

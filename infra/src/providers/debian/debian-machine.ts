@@ -161,7 +161,7 @@ export class DebianMachine implements Machine {
   }
 
   async ensureSoftware(software: string, version: string, addOn?: AddOn): Promise<{ binDirectory: string }> {
-    if (addOn?.onlyDownload === true) return this.software.download(software, version).then(() => ({ binDirectory: addOn.to }));
+    if (addOn !== undefined) return { binDirectory: await this.software.ensureAddOn(software, version, addOn) };
     return { binDirectory: (await this.pinned.ensure(software, version)) ?? (await this.software.ensure(software, version)) };
   }
 

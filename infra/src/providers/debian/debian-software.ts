@@ -1,5 +1,6 @@
-import { CommandFailed, SoftwareNotAvailable, type AptSource, type PackageRecipe, type Packaging } from '@holdfast/domain';
+import { CommandFailed, SoftwareNotAvailable, type AddOn, type AptSource, type PackageRecipe, type Packaging } from '@holdfast/domain';
 import { readScript } from '../../scripts/index.js';
+import { addOnRecipe, forbiddenBeside, PLAN_FORBIDDEN, wouldChangeServer } from './add-ons.js';
 import { packagePolicy, type PackageVersion } from './apt-policy.js';
 import { ensureCurrentRclone } from './current-rclone.js';
 import { capture, type MachineRunner } from './machine-runner.js';
@@ -44,11 +45,15 @@ export class DebianSoftware {
   /** Newer than `offers` once this machine's lists were updated. */
   private latestPolicy = '';
 
-  /** @param offers package versions cached for similar machines; used until this machine's package lists are updated */
+  /**
+   * @param offers package versions cached for similar machines; used until this machine's package lists are updated
+   * @param forbidden see INSTALL
+   */
   constructor(
     private readonly runner: MachineRunner,
     readonly settings: PackageSettings,
     private readonly offers = new PackageOffers(),
+    private readonly forbidden = '',
   ) {}
 
   /**
@@ -75,6 +80,14 @@ export class DebianSoftware {
     const directory = await this.binDirectory(entry, offered.version);
     this.present.set(key, directory);
     return directory;
+  }
+
+  /** Installs or downloads an add-on from the sources of the software that it extends. Returns the folder of that software's programs. */
+  async ensureAddOn(software: string, version: string, addOn: AddOn): Promise<string> {
+    const { recipes } = this.settings;
+    const { recipe, server } = addOnRecipe(recipes, software, version, addOn);
+    const own = new DebianSoftware(this.runner, { ...this.settings, recipes: [recipe, ...recipes] }, undefined, forbiddenBeside(server, version, addOn));
+    return addOn.onlyDownload ? own.download(software, version).then(() => addOn.to) : own.ensure(software, version);
   }
 
   private async pinSeries(recipe: PackageRecipe, version: string): Promise<void> {
@@ -258,11 +271,12 @@ export class DebianSoftware {
     for (let attempt = 1; ; attempt++) {
       try {
         const args = [entry.units.join(' '), offered.from?.suite ?? '-', [...options, ...askedFor(offered)].join(' ')];
-        return { offered, said: await this.asRoot(INSTALL, args, INSTALL_MS, [this.serversPattern()]) };
+        return { offered, said: await this.asRoot(INSTALL, args, INSTALL_MS, [this.serversPattern(), this.forbidden]) };
       } catch (problem) {
         if (problem instanceof CommandFailed && problem.exitCode === WOULD_REMOVE_OWNERS) {
           throw wouldHarm(entry, version, problem.outputTail.split('\n').at(-1) ?? '', 'remove');
         }
+        if (problem instanceof CommandFailed && problem.exitCode === PLAN_FORBIDDEN) throw wouldChangeServer(offered.packageName, version, problem.outputTail);
         if (attempt === TRIES || !(problem instanceof CommandFailed) || DISK_FULL.test(problem.outputTail)) throw problem;
         // The mirror may have replaced a package since the lists were read.
         offered = await this.findAfterUpdate(entry, version);

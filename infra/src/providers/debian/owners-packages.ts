@@ -14,5 +14,8 @@ export const serversIn = (recipes: readonly PackageRecipe[]): string[] => [
   ...new Set(recipes.flatMap(({ packagings }) => packagings.map(({ leading }) => leading))),
 ];
 
-/** An extended regular expression for names of packages. */
-export const patternOf = (names: readonly string[]): string => names.join('|').replaceAll('.', '\\.').replaceAll('#', '[0-9]+');
+/** An extended regular expression for names of packages. `*` stands for words that are joined by hyphens. */
+export const patternOf = (names: readonly string[]): string =>
+  names.join('|').replaceAll('.', '\\.').replaceAll('#', '[0-9]+').replaceAll('*', '[a-z0-9]+(-[a-z0-9]+)*');
+
+export const isNamed = (name: string, patterns: readonly string[]): boolean => new RegExp(`^(?:${patternOf(patterns)})$`).test(name);

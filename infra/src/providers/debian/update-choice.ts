@@ -1,5 +1,6 @@
 // Chooses the packages to update, from what dpkg and apt say of a machine.
 import type { PackageRecipe, PackageUpdate, PendingUpdates } from '@holdfast/domain';
+import { isNamed } from './owners-packages.js';
 import { fixedPartsOf, withTools } from './package-recipes.js';
 
 export interface UpdateChoice extends Pick<PendingUpdates, 'packages' | 'unfinished' | 'leftOut'> {
@@ -49,8 +50,6 @@ const offersIn = (stanza: string): Offer[] => {
 /** With the epoch, which tells Debian's Redis 7.0 from the maker's 7.4. A new host gets the first, and could not load the other's data or backups. */
 const seriesOf = (version: string, parts: number): string => version.split(/[^\d:]+/, parts).join('.');
 
-const isNamed = (name: string, pattern: string): boolean => new RegExp(`^${pattern.replace('#', '\\d+')}$`).test(name);
-
 /** The sources of the packages that Holdfast runs, each with the number of leading parts of its version that must stay. */
 const ownSources = (installed: readonly Installed[], recipes: readonly PackageRecipe[]): Map<string, number> => {
   const sources = new Map<string, number>();
@@ -58,9 +57,9 @@ const ownSources = (installed: readonly Installed[], recipes: readonly PackageRe
   const servers = withTools(recipes).filter((recipe) => recipes.includes(recipe) || recipe.units.length > 0);
   for (const recipe of servers) {
     for (const { leading, companions } of recipe.packagings) {
-      const leaders = installed.filter(({ name }) => isNamed(name, leading));
+      const leaders = installed.filter(({ name }) => isNamed(name, [leading]));
       for (const { source } of leaders) sources.set(source, fixedPartsOf(recipe));
-      const others = leaders.length === 0 ? [] : installed.filter(({ name }) => companions.some((companion) => isNamed(name, companion)));
+      const others = leaders.length === 0 ? [] : installed.filter(({ name }) => isNamed(name, [...companions, ...(recipe.addOns ?? [])]));
       for (const { source } of others) if (!sources.has(source)) sources.set(source, 0);
     }
   }

@@ -19,4 +19,4 @@ export const givingBack = (recipes: readonly PackageRecipe[]): { script: string;
 };
 
 const packagesIn = (recipes: readonly PackageRecipe[]): string =>
-  patternOf(recipes.flatMap(({ packagings }) => packagings.flatMap(({ leading, companions }) => [leading, ...companions])));
+  patternOf(recipes.flatMap(({ packagings, addOns = [] }) => [...packagings.flatMap(({ leading, companions }) => [leading, ...companions]), ...addOns]));

@@ -1,4 +1,4 @@
-import { isAtLeast, type ClusterSettings, type RecordedFact, type Role } from '@holdfast/domain';
+import { ALLOW_SUPERUSER, isAtLeast, type ClusterSettings, type RecordedFact, type Role } from '@holdfast/domain';
 import type { AuthenticatedToken } from '@holdfast/infra/access';
 import { OPERATIONS } from '@holdfast/workflows/operations';
 import { Problem } from '../problems/problem.js';
@@ -225,7 +225,9 @@ export const SETTINGS = {
 
 const TABLE: ReadonlyMap<string, string> = new Map([...Object.entries(PERMISSIONS), ...OPERATIONS.map(({ route, permission }): [string, string] => [route, permission])]);
 
-export const ALL_PERMISSIONS: readonly string[] = [...new Set([...TABLE.values(), ...Object.values(SETTINGS), SEE_ADMINISTRATOR, SEE_QUERY_TEXTS, WRITE_IN_CONSOLE])]
+export const ALL_PERMISSIONS: readonly string[] = [
+  ...new Set([...TABLE.values(), ...Object.values(SETTINGS), ALLOW_SUPERUSER, SEE_ADMINISTRATOR, SEE_QUERY_TEXTS, WRITE_IN_CONSOLE]),
+]
   .filter((name) => name !== 'public' && name !== 'signed-in')
   .sort();
 
@@ -259,7 +261,7 @@ export const LOWEST_ROLES: Readonly<Record<Role | 'installation', readonly strin
     ...['backup.configure', 'backup.download', 'backup.key', 'backup.delete', 'backup.restore', 'restore.replace', 'restore.accept', 'restore.revert'],
     'keys.rotate',
     ...['cdc.enable', 'cdc.disable', 'cluster.clone', 'upgrade.rehearse', 'standby.create', 'standby.detach'],
-    'cluster.set-replication',
+    ...['cluster.set-replication', ALLOW_SUPERUSER],
     ...['cluster.upgrade', 'upgrade.finish'],
     ...['database.create', 'database.drop', 'user.create', 'user.drop', 'user.reset-password', 'query.write'],
     ...['migration.configure', 'migration.validate', 'migration.finish', 'migration.cancel'],

@@ -281,8 +281,10 @@ const unreadableFields = ({ token }: RequestContext, wanted: ClusterDocument): D
 
 /** No refusal: a caller who may only plan can still propose, or pass the file on. */
 const permissionNotes = ({ token }: RequestContext, changes: readonly PlannedChange[]): string[] => {
-  const needed = changes.map(({ call, field }) =>
-    'route' in call ? (SETTINGS[field as keyof typeof SETTINGS] ?? permissionOf(call.route)) : call.operation.permission,
+  const needed = changes.flatMap(({ call, field }) =>
+    'route' in call
+      ? (SETTINGS[field as keyof typeof SETTINGS] ?? permissionOf(call.route))
+      : [call.operation.permission, call.operation.furtherPermission?.(call.input as never) ?? []].flat(),
   );
   const lacking = [...new Set(needed)].filter((permission) => !allows(token, permission));
   return lacking.length === 0 ? [] : [`The token cannot carry out all of these changes: it lacks ${lacking.join(', ')}.`];

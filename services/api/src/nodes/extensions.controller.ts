@@ -1,5 +1,6 @@
-import { extensionsOf, type ClusterNode, type ExistingCluster } from '@holdfast/domain';
+import { extensionsOf, findExtensions, type ClusterNode, type ExistingCluster, type ExtensionPackage, type ExtensionVersions } from '@holdfast/domain';
 import { specOf } from '@holdfast/engines/specs';
+import type { AnswerOf } from '@holdfast/infra/relay';
 import { Controller, Get, Inject, Param } from '@nestjs/common';
 import { ApiTags } from '@nestjs/swagger';
 import { z } from 'zod';
@@ -11,6 +12,8 @@ import { NodeGateway } from './node-gateway.js';
 
 const STATUS =
   '`included`: it came with the server’s programs, and can be created without being added. `available`: it can be added if the nodes’ sources have it.';
+const IN_SOURCES =
+  'Whether a node’s package lists have it. Otherwise hosts may still get it from the source of the engine’s makers. Absent while no node answers.';
 
 const extensionsView = z
   .object({
@@ -22,6 +25,11 @@ const extensionsView = z
         version: z.string().optional().meta({ description: 'As installed on the primary, or else a replica. Absent while no node answers.' }),
         needsRestart: z.boolean().meta({ description: 'Adding it restarts the servers.' }),
         usage: z.string().meta({ description: 'How to use it once it is added.' }),
+        package: z.string().optional().meta({ description: 'The package that holds it, if the nodes’ sources have one.' }),
+        isInSources: z.boolean().optional().meta({ description: IN_SOURCES }),
+        needsConsent: z.boolean().meta({ description: 'Adding it needs `allowSuperuser`.' }),
+        risk: z.string().optional().meta({ description: 'Why it may let its users become superusers.' }),
+        requires: z.array(z.string()).optional().meta({ description: 'The extensions that are added with it.' }),
       }),
     ),
   })
@@ -40,32 +48,50 @@ export class ExtensionsController {
   @Answers(200, 'Lists the extensions that the cluster has and those that can be added. Empty for an engine without extensions.', extensionsView)
   async extensions(@Context() context: RequestContext, @Param('cluster') given: string): Promise<z.infer<typeof extensionsView>> {
     const { cluster } = await this.locator.findOr404(context, given);
-    const known = extensionsOf(specOf(cluster.engine));
-    const versions = known.length > 0 && cluster.status === 'running' ? await this.versionsOf(cluster) : {};
+    const [spec, added] = [specOf(cluster.engine), cluster.extensions ?? []];
+    const listed = extensionsOf(spec);
+    const { versions = {}, packages } = listed.length > 0 && cluster.status === 'running' ? await this.askNodes(cluster) : {};
+    const all = findExtensions(spec, [...added, ...[...listed, ...(packages ?? [])].map(({ name }) => name)]);
     return {
-      items: known.map(({ name, description, isPreloaded, usage }) => ({
-        name,
-        description,
-        status: cluster.extensions?.includes(name) === true ? 'added' : name in versions ? 'included' : 'available',
-        ...(name in versions && { version: versions[name] }),
-        needsRestart: isPreloaded,
-        usage: usage.replace('CLUSTER', cluster.name),
-      })),
+      items: all.map(({ name, description, isPreloaded, usage, risk, requires }) => {
+        const found = packages?.find((each) => each.name === name);
+        const version = Object.hasOwn(versions, name) ? versions[name] : undefined;
+        return {
+          name,
+          description: found?.description ?? description,
+          status: added.includes(name) ? 'added' : version === undefined ? 'available' : 'included',
+          version,
+          needsRestart: isPreloaded,
+          usage: usage.replace('CLUSTER', cluster.name),
+          package: found?.package,
+          isInSources: packages && (found !== undefined || version !== undefined),
+          needsConsent: findExtensions(spec, [name]).some((each) => each.risk !== undefined && !added.includes(each.name)),
+          risk: risk && `${name} ${risk}.`,
+          requires: requires && [...requires],
+        };
+      }),
     };
   }
 
   /** Asks all nodes at once, since each that is lost takes seconds to fail. Prefers the primary's answer, unless it is known to be unreachable. */
-  private async versionsOf(cluster: ExistingCluster): Promise<Readonly<Record<string, string>>> {
+  private async askNodes(cluster: ExistingCluster): Promise<{ versions?: ExtensionVersions; packages?: readonly ExtensionPackage[] | undefined }> {
     const readings = (await this.readModels.readingsOf(cluster.id)).nodes;
     const rank = ({ id, role }: ClusterNode): number =>
       readings.some(({ nodeId, condition }) => nodeId === id && condition === 'unreachable') ? 2 : Number(role !== 'primary');
     const nodes = cluster.nodes.filter(({ status }) => status === 'active').toSorted((one, other) => rank(one) - rank(other));
-    const calls = nodes.map((node) => Promise.allSettled([this.gateway.call({ cluster, node }, 'readExtensions', { clusterId: cluster.id, nodeId: node.id })]));
-    for (const call of calls) {
-      const [answer] = await call;
-      if (answer.status === 'fulfilled') return answer.value;
-      if (!(answer.reason instanceof Problem)) throw answer.reason;
+    const ask = <Name extends 'readExtensions' | 'readExtensionPackages'>(node: ClusterNode, name: Name): Promise<[PromiseSettledResult<AnswerOf<Name>>]> =>
+      Promise.allSettled([this.gateway.call({ cluster, node }, name, { clusterId: cluster.id, nodeId: node.id })]);
+    for (const { node, call } of nodes.map((each) => ({ node: each, call: ask(each, 'readExtensions') }))) {
+      const versions = unlessProblem(await call);
+      if (versions !== undefined) return { versions, packages: unlessProblem(await ask(node, 'readExtensionPackages')) };
     }
     return {};
   }
 }
+
+/** A node that does not answer leaves fields out of the list, as their descriptions say. */
+const unlessProblem = <Answer>([answer]: [PromiseSettledResult<Answer>]): Answer | undefined => {
+  if (answer.status === 'fulfilled') return answer.value;
+  if (answer.reason instanceof Problem) return undefined;
+  throw answer.reason;
+};

@@ -14,6 +14,7 @@ export const CONSENT_FLAGS: Readonly<Record<Consent, string>> = {
   'data-loss': '--allow-data-loss',
   lockout: '--allow-lockout',
   preview: '--preview',
+  superuser: '--allow-superuser',
 };
 
 export interface Compared {

@@ -23,15 +23,19 @@ interface Options {
   readonly allowDowntime?: boolean;
   readonly allowDataLoss?: boolean;
   readonly allowLockout?: boolean;
+  readonly allowSuperuser?: boolean;
   readonly preview?: boolean;
   readonly timeout?: number;
   readonly reason?: string;
 }
 
-const CONSENTS = { allowDowntime: 'downtime', allowDataLoss: 'data-loss', allowLockout: 'lockout', preview: 'preview' } as const satisfies Record<
-  string,
-  Consent
->;
+const CONSENTS = {
+  allowDowntime: 'downtime',
+  allowDataLoss: 'data-loss',
+  allowLockout: 'lockout',
+  allowSuperuser: 'superuser',
+  preview: 'preview',
+} as const satisfies Record<string, Consent>;
 
 const repeatable = (text: string, before: readonly string[] = []): string[] => [...before, text];
 
@@ -55,6 +59,7 @@ export const applyCommand: Leaf<Options> = {
     new Option('--allow-downtime', 'accept changes during which a cluster does not serve'),
     new Option('--allow-data-loss', 'accept changes that can lose data'),
     new Option('--allow-lockout', 'accept an allowlist that excludes your own address'),
+    new Option('--allow-superuser', 'accept extensions that may let their users become superusers; needs the role admin'),
     new Option('--preview', 'accept a mode or replication that was not tested on this version'),
     new Option('--timeout <seconds>', 'stop after waiting this long in total, such as 90 or 5m; a running operation continues').argParser(secondsOf),
     reasonOption(),

@@ -1,23 +1,26 @@
-import type { Command } from 'commander';
+import { Option, type Command } from 'commander';
 import { HoldfastApi } from '../client/holdfast-api.js';
 import { addLeaf, type Leaf, type Running } from '../leaf.js';
 
-const listExtensions: Leaf<object> = {
+const listExtensions: Leaf<{ readonly search?: string }> = {
   usage: 'list <cluster>',
   summary: 'List the extensions that a cluster has, and those that can be added',
-  examples: ['./holdfast clusters extensions list shop', './holdfast clusters extensions list shop --json'],
-  run: async (context, [cluster = '']) => {
+  examples: ['./holdfast clusters extensions list shop', './holdfast clusters extensions list shop --search partition --json'],
+  options: [new Option('--search <text>', 'only those with this text in their name, package or description')],
+  run: async (context, [cluster = ''], { search = '' }) => {
     const answer = await new HoldfastApi(context).GET('/v1/clusters/{cluster}/extensions', { params: { path: { cluster } } });
+    const items = answer.items.filter((row) => [row.name, row.package, row.description].join(' ').toLowerCase().includes(search.toLowerCase()));
     context.rows(
-      answer.items,
+      items,
       [
         { header: 'name', cell: (row) => row.name },
-        { header: 'status', cell: (row) => row.status },
+        { header: 'status', cell: (row) => (row.status === 'available' && row.isInSources === false ? 'not in sources' : row.status) },
         { header: 'version', cell: (row) => row.version },
         { header: 'restart', cell: (row) => (row.needsRestart ? 'yes' : 'no') },
+        { header: 'consent', cell: (row) => (row.risk === undefined ? 'no' : row.needsConsent ? 'needed' : 'given') },
         { header: 'description', cell: (row) => row.description },
       ],
-      answer,
+      { ...answer, items },
     );
   },
 };

@@ -33,4 +33,10 @@ export const CATALOGUE_SCENES: readonly Scene[] = [
     fields: CRON,
     isDone: (cluster, { world }) => activeServers(world, cluster).some(({ host }) => host.files.get(EXTENSIONS_FILE) === 'pg_cron'),
   }),
+  // The library is recorded before the switchover, and the extension that it requires after it.
+  ...scenes('add-extensions', ['replicas'], {
+    suffix: 'unlisted',
+    fields: { extensions: ['pg_squeeze:preload'], allowSuperuser: true },
+    isDone: ({ extensions }) => extensions?.join() === 'pg_squeeze,pg_squeeze:preload',
+  }),
 ];

@@ -2,10 +2,12 @@ import {
   byTopology, DEFAULT_PROVIDER, shapeOfPeers, allowlistFaults, canonicalEndpointChoice, canonicalLocaleChoice, DEFAULT_PLAN, defaultVersionOf, DEPLOYMENT,
   deploymentFaults, defaultPlanFor, findProvider, isSingleNode, MEMBERS_MIN, SHARDS_MIN, topologyOf, extensionNames, previewFaults, supportWarnings,
   type ClusterNode, type ClusterShape, type DeployClusterInput, type Fault, bucketChoiceOf, internetWarnings, privateAllowlist,
+  consentFaults, consentWarnings,
 } from '@holdfast/domain';
 import { ENGINES, findEngine, specOf } from '@holdfast/engines/specs';
 import { BUCKET_FIELDS, bucketWarningsOf, requireWholeKey } from '../shared/fields/bucket-fields.js';
 import { CLOUD_FIELDS, cloudChoiceOf } from '../shared/fields/cloud-fields.js';
+import { SUPERUSER_CONSENT, SUPERUSER_FIELD } from '../shared/fields/superuser-consent.js';
 import { backupWarningsOf, DECLINED, NO_BACKUPS_FIELD } from '../shared/default-backups.js';
 import { ENDPOINT_FIELDS, endpointDemand, endpointWarnings } from '../shared/fields/endpoint-choice.js';
 import { operation, type InputOf, type RunbookGiven, type RunbookSummary } from '../../lib/operation.js';
@@ -36,6 +38,7 @@ const INPUT = {
   locale: { type: 'text', description: 'PostgreSQL: C.UTF-8 (the default) sorts by code point; a language such as en-US sorts by its rules.' },
   encoding: { type: 'text', description: 'PostgreSQL: the encoding of new databases, such as LATIN1. Default: UTF8.' },
   extensions: { type: 'texts', option: '--extension <name>', description: 'PostgreSQL: an extension to install, such as postgis.' },
+  allowSuperuser: SUPERUSER_FIELD,
   alternativeNames: { type: 'texts', option: '--alternative-name <name>', description: 'An additional hostname or address that clients connect to. It is added to the certificates.', example: 'db.example.com' },
   supportLevel: { type: 'choice', of: [1, 2, 3], description: 'The preset for how long backups are kept: 7, 14 or 30 days.', option: '--support <level>' },
   noBackups: NO_BACKUPS_FIELD,
@@ -47,6 +50,7 @@ export const deployCluster = operation<typeof INPUT, DeployClusterInput>({
   summary: 'Deploys a new cluster.',
   route: 'POST /v1/clusters',
   permission: 'cluster.create',
+  ...SUPERUSER_CONSENT,
   command: 'clusters deploy <name>',
   examples: [
     'shop --engine postgresql --nodes 3',
@@ -80,6 +84,7 @@ export const deployCluster = operation<typeof INPUT, DeployClusterInput>({
       ...(input.allowLockout === undefined ? {} : { allowLockout: input.allowLockout }),
       ...(input.alternativeNames === undefined ? {} : { alternativeNames: input.alternativeNames }),
       ...(input.extensions !== undefined && { extensions: extensionNames(engine, input.extensions) }),
+      ...(input.allowSuperuser && { allowSuperuser: true }),
       ...canonicalLocaleChoice(input),
       ...canonicalEndpointChoice(input),
       ...placementOf(input),
@@ -90,7 +95,7 @@ export const deployCluster = operation<typeof INPUT, DeployClusterInput>({
   refuse: ({ input, offer, caller }) => {
     const faults = [...deploymentFaults(ENGINES, input, offer), ...allowlistFaults(input.allowlist ?? [], input, input.private ? undefined : caller)];
     // Asked last: consent would not help a request that is wrong.
-    if (faults.length === 0) faults.push(...previewFaults(specOf(input.engine), input));
+    if (faults.length === 0) faults.push(...previewFaults(specOf(input.engine), input), ...consentFaults(specOf(input.engine), input));
     return faults.length === 0 ? undefined : invalid(...(faults as [Fault, ...Fault[]]));
   },
   runbook: (given) => {
@@ -98,7 +103,7 @@ export const deployCluster = operation<typeof INPUT, DeployClusterInput>({
     const deploy = byTopology(cluster, { 'primary-replica': deployReplicated, group: deployGroup, slots: deployShards, peers: deployPeers });
     const { warnings = [], ...summary } = deploy(given);
     const engine = findEngine(cluster.engine);
-    const support = engine === undefined ? [] : [...supportWarnings(engine, given.input), ...bucketWarningsOf(given.input)];
+    const support = engine === undefined ? [] : [...consentWarnings(engine, given.input), ...supportWarnings(engine, given.input), ...bucketWarningsOf(given.input)];
     const enforcement = [...internetWarnings(given.input), ...(cluster.restricted === true ? enforcementOf(cluster) : [])];
     return { ...summary, warnings: [...support, ...warnings, ...endpointWarnings(cluster), ...enforcement, ...backupWarningsOf(given.input)] };
   },

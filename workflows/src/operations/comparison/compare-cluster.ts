@@ -113,6 +113,8 @@ const ASKED_CONSENTS: Readonly<Record<string, Asked>> = {
   'no-other-node': { consent: 'downtime', flag: 'allowDowntime', why: firstSentence },
   'locks-you-out': { consent: 'lockout', flag: 'allowLockout', why: firstSentence },
   'preview-required': { consent: 'preview', flag: 'preview', why: (detail) => detail.replace(/ To \w+ it anyway.*/s, '') },
+  'superuser-consent-required': { consent: 'superuser', flag: 'allowSuperuser', why: firstSentence },
+  'unknown-extension': { consent: 'superuser', flag: 'allowSuperuser', why: firstSentence },
 };
 
 /** The operations' names of fields that the document calls otherwise. */

@@ -98,7 +98,7 @@ export interface WantedWindow extends Partial<Omit<MaintenanceWindow, 'lengthMs'
 }
 
 /** What a caller may agree to beforehand. */
-export const CONSENTS = ['downtime', 'data-loss', 'lockout', 'preview'] as const;
+export const CONSENTS = ['downtime', 'data-loss', 'lockout', 'preview', 'superuser'] as const;
 export type Consent = (typeof CONSENTS)[number];
 
 /** Of the users, and of the databases, of one document. */

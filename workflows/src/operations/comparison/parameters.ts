@@ -1,5 +1,5 @@
 // Server parameters and extensions. A change includes the restart that puts it into effect, and is a difference until that has succeeded.
-import { byTopology, extensionNames, extensionsOf, loweredLimits, parameterNameOf, primaryOf, readParameter } from '@holdfast/domain';
+import { byTopology, extensionNames, findExtensions, loweredLimits, parameterNameOf, primaryOf, readParameter } from '@holdfast/domain';
 import type { ExistingCluster, OperationRecord, ServerParameters } from '@holdfast/domain';
 import { readDuration, readSize, switchOf } from '@holdfast/domain/grammar';
 import { specOf, traitsOf } from '@holdfast/engines/specs';
@@ -153,7 +153,7 @@ export const extensions: Aspect = ({ extensions: typed }, { cluster }) => {
     const more = present.filter((name) => !wanted.includes(name));
     return more.length === 0 ? [] : [{ note: `Cluster ${cluster.name} also has ${more.join(', ')}. Extensions are never removed.` }];
   }
-  const preloaded = extensionsOf(spec).flatMap(({ name, isPreloaded }) => (isPreloaded && added.includes(name) ? [name] : []));
+  const preloaded = findExtensions(spec, added).flatMap(({ name, isPreloaded }) => (isPreloaded && added.includes(name) ? [name] : []));
   const outage = preloaded.length === 0 ? undefined : outageOf(cluster, canSwitchOver(cluster));
   const step: Step = {
     key: `extensions:${added.join(',')}`,

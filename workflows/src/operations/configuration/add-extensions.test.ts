@@ -39,10 +39,25 @@ const calls = async (input: object, names: readonly string[], part: 'do' | 'undo
 describe('add-extensions', () => {
   it.each([
     ['no-extension-named', [], {}],
-    ['unknown-extension', ['vector', 'plpython3u'], {}],
+    ['unknown-extension', ['vector', 'pg_squeeze'], {}],
+    ['unknown-extension', ['hypopg:preload'], {}],
+    ['superuser-consent-required', ['vector', 'plpython3u'], {}],
     ['no-extensions', ['vector'], { engine: 'mariadb', version: '10.11' }],
   ])('refuses with %s', (code, extensions, shape) => {
     expect(JSON.stringify(plan({ extensions }, shape))).toContain(`"${code}"`);
+  });
+
+  it.each(['citext', 'pg_stat_statements', 'a b', 'a-', 'a.*', '../a', 'a=1', 'a/sid', 'cron_dbgsym', 'a:b', ':preload', 'a'.repeat(64)])(
+    'refuses the name %j even with consent',
+    (name) => expect(JSON.stringify(plan({ extensions: [name], allowSuperuser: true }))).toContain('There is no extension'),
+  );
+
+  it('records a preloaded library before the extension that it requires', async () => {
+    const input = { extensions: ['pg_squeeze:preload', 'pg_partman_bgw'], allowSuperuser: true };
+    expect((await calls(input, ['preload-extensions', 'publish'])).filter((call) => call.startsWith('record'))).toEqual([
+      'record pg_partman_bgw,pg_squeeze:preload',
+      'record pg_partman,pg_partman_bgw,pg_squeeze,pg_squeeze:preload',
+    ]);
   });
 
   it('adds nothing new while a restore in place can be reverted, since the nodes aside would lack it', () => {

@@ -1,9 +1,11 @@
-import { asideServedUntil, extensionFaults, extensionNames, extensionsOf, previewWarnings, replicasOf, servingPrimaryOf, topologyOf } from '@holdfast/domain';
-import type { ClusterNode, ClusterShape, ExtensionSpec } from '@holdfast/domain';
+import { asideServedUntil, consentFaults, consentWarnings, extensionFaults, extensionNames, findExtensions } from '@holdfast/domain';
+import { previewWarnings, replicasOf, servingPrimaryOf, topologyOf } from '@holdfast/domain';
+import type { ClusterNode, ClusterShape, ExtensionSpec, Fault } from '@holdfast/domain';
 import { specOf } from '@holdfast/engines/specs';
 import { operation, type InputOf, type RunbookGiven, type StepTools } from '../../lib/operation.js';
 import { conflict, invalid } from '../../lib/plan-operation.js';
 import { PROMOTION_INPUT, refuseInspected } from '../nodes/promote-node.js';
+import { SUPERUSER_CONSENT, SUPERUSER_FIELD } from '../shared/fields/superuser-consent.js';
 import { oneAtATime, restartReplicas } from '../shared/rolling/restart-steps.js';
 import { checkNodes, checkRolling, rollNodes, type RollingChange } from '../shared/rolling/rolling-change.js';
 import { turnsOf } from '../shared/rolling/rolling-order.js';
@@ -11,6 +13,7 @@ import { commitsWait } from '../shared/rolling/rolling-topologies.js';
 
 const INPUT = {
   extensions: { type: 'texts', required: true, option: '<extension...>', description: 'See `./holdfast clusters extensions list`.', example: 'postgis' },
+  allowSuperuser: SUPERUSER_FIELD,
   restart: { type: 'flag', description: 'If an extension must be preloaded, restart the primary instead of switching over to a replica.' },
   ...PROMOTION_INPUT,
 } as const;
@@ -27,14 +30,15 @@ export const addExtensions = operation({
   summary: 'Installs extensions on every node, with a rolling restart if one must be preloaded.',
   route: 'POST /v1/clusters/{cluster}/extensions',
   permission: 'extension.add',
+  ...SUPERUSER_CONSENT,
   command: 'clusters extensions add <cluster>',
-  examples: ['shop pgvector postgis --wait', 'shop pg_cron --plan-only', 'shop auto_explain --restart'],
+  examples: ['shop pgvector postgis --wait', 'shop pg_cron --plan-only', 'shop auto_explain --restart', 'shop pg_repack --allow-superuser'],
   confirm: false,
   duringMigration: 'never',
   input: INPUT,
   refuse: ({ cluster, input }) => {
     if (input.extensions.length === 0) return invalid({ field: 'extensions', code: 'no-extension-named', detail: 'Name at least one extension.' });
-    const [fault, ...others] = extensionFaults(specOf(cluster.engine), input.extensions);
+    const [fault, ...others] = faultsOf(cluster, input);
     if (fault !== undefined) return invalid(fault, ...others);
     if (!topologyOf(cluster).hasOnePrimary) return conflict('no-extensions', `Holdfast cannot add extensions in mode ${cluster.mode}.`);
     if (asideServedUntil(cluster) !== undefined && withAdded(cluster, input.extensions).length > withAdded(cluster, []).length) {
@@ -64,6 +68,7 @@ export const addExtensions = operation({
       nodesTouched: cluster.nodes,
       whenLate: 'undo',
       warnings: [
+        ...consentWarnings(specOf(cluster.engine), input, cluster.extensions),
         ...(restartsReplicas ? [`Replicas are restarted: their clients must reconnect${commits}.`] : []),
         ...rolled.warnings,
         ...previewWarnings(specOf(cluster.engine), cluster.version, ['extensions']),
@@ -73,8 +78,13 @@ export const addExtensions = operation({
   },
 });
 
-const askedFor = ({ engine }: ClusterShape, { extensions }: Input): ExtensionSpec[] =>
-  extensionsOf(specOf(engine)).filter(({ name }) => extensionNames(specOf(engine), extensions).includes(name));
+/** Consent is asked for last: it would not help a request that is wrong. */
+const faultsOf = (cluster: ClusterShape, input: Input): Fault[] => {
+  const faults = extensionFaults(specOf(cluster.engine), withAdded(cluster, input.extensions));
+  return faults.length > 0 ? faults : consentFaults(specOf(cluster.engine), input, cluster.extensions);
+};
+
+const askedFor = ({ engine }: ClusterShape, { extensions }: Input): ExtensionSpec[] => findExtensions(specOf(engine), extensions);
 
 const newlyPreloaded = (cluster: ClusterShape, input: Input): string[] =>
   askedFor(cluster, input).flatMap(({ name, isPreloaded }) => (isPreloaded && cluster.extensions?.includes(name) !== true ? [name] : []));
@@ -107,7 +117,7 @@ const install = ({ cluster: { nodes }, step }: Given, asked: readonly ExtensionS
     title: 'Install the packages on every node.',
     nodes,
     deadline: '30m',
-    do: ({ engine, each }) => each(nodes, ({ id }) => engine.installExtensions(id, names)),
+    do: async ({ engine, each }) => (await each(nodes, ({ id }) => engine.installExtensions(id, names)))[0],
     noUndo: 'No server uses the files yet.',
   });
 };
@@ -127,7 +137,8 @@ const preload = ({ cluster, step }: Given, names: readonly string[]): void => {
     nodes: cluster.nodes,
     deadline: '30m',
     do: async (tools) => {
-      await changeTo(tools, withAdded(cluster, names));
+      // Without what they require, which users could create at once.
+      await changeTo(tools, [...withAdded(cluster, []), ...names].sort());
       await oneAtATime(tools, replicas, (replica) => restartReplicas(tools, primary, [replica]));
     },
     // A node that is skipped drops the library at the next repair.
@@ -148,7 +159,8 @@ const offer = ({ cluster, forwardStep }: Given, primary: ClusterNode, asked: rea
     deadline: '10m',
     do: async ({ engine, each }) => {
       const found = [...(await each(others, ({ id }) => engine.applyExtensions(id))), await engine.applyExtensions(primary.id)];
-      const usages = asked.map(({ name, usage }) => `To use ${name}: ${usage.replace('CLUSTER', cluster.name)}`);
+      const distinct = asked.filter(({ usage }, at) => asked.findIndex((other) => other.usage === usage) === at);
+      const usages = distinct.map(({ name, usage }) => `To use ${name}: ${usage.replace('CLUSTER', cluster.name)}`);
       return { notice: [...found.flatMap(({ notice }) => notice ?? []), ...usages].join('. ') };
     },
     skippable: 'by-watcher',

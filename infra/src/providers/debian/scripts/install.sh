@@ -2,13 +2,14 @@
 # Installs packages. Keeps new services from starting, by masking their units beforehand and by a temporary policy-rc.d;
 # an existing policy is left unchanged. Running services may restart: an upgraded sshd rejects logins until it does.
 # Completes an interrupted installation first. Removes none of the owner's servers. Prints what apt has planned.
-# As root: sh install.sh UNITS SUITE|- PACKAGES SERVERS-PATTERN
+# As root: sh install.sh UNITS SUITE|- PACKAGES SERVERS-PATTERN [FORBIDDEN]
+# FORBIDDEN is a Perl expression for the lines of apt's plan that must not happen.
 . ./apt.sh
 . ./bridge.sh
 . ./packages.sh
 owners=$(owners_matching "$4")
 set -eu
-units=$1 suite=$2 packages=$3 would_remove_owners=66
+units=$1 suite=$2 packages=$3 is_forbidden=67 would_remove_owners=66
 policy=/usr/sbin/policy-rc.d
 if [ ! -e $policy ] || grep -q '^# holdfast' $policy; then
   trap 'rm -f $policy' EXIT
@@ -39,6 +40,7 @@ plan=$(apt_get $target $packages --no-download-only --simulate) || { echo "$plan
 for name in $owners; do
   case $plan in *"Remv $name "*) echo "$name" >&2; exit $would_remove_owners ;; esac
 done
+if [ -n "${5:-}" ] && echo "$plan" | grep -m 1 -P "$5" >&2; then exit $is_forbidden; fi
 # shellcheck disable=SC2086 # A list of words.
 apt_get $target $packages
 echo "$plan"

@@ -112,7 +112,12 @@ export const CLUSTER_FORMS: Readonly<Record<string, Form>> = {
   },
   'clusters extensions add': {
     intro: 'Installs the extension on every node. One that must be preloaded needs a rolling restart.',
-    fields: { extensions: { label: 'Extensions', hint: 'One name per line.' }, restart: RESTART_PRIMARY, allowDataLoss: SWITCHOVER_LOSS },
+    fields: {
+      extensions: { label: 'Extensions', hint: 'One name per line. NAME:preload also loads its library at each start.' },
+      allowSuperuser: { label: 'Allow its users to become superusers', hint: 'Only an administrator can consent. It cannot be taken back.' },
+      restart: RESTART_PRIMARY,
+      allowDataLoss: SWITCHOVER_LOSS,
+    },
   },
   'access allow': {
     intro: 'Changes which IP addresses can connect. With an empty allowlist, every address can.',

@@ -46,6 +46,8 @@ export class NodeAccess {
   private readonly localeReads = new SharedRuns();
   /** By machine id. */
   private readonly exposureReads = new SharedRuns();
+  /** By node id. */
+  private readonly packageReads = new SharedRuns();
 
   constructor(private readonly parts: NodeAccessParts) {}
 
@@ -95,6 +97,11 @@ export class NodeAccess {
         ifWatched(clusterId, (cluster) => this.exposureReads.run(nodeId, async () => readExposure(this.parts, cluster, await this.machineOf(cluster, nodeId)))),
       readExtensions: ({ clusterId, nodeId }) =>
         ifWatched(clusterId, async (cluster) => findDriver(this.parts.engines, cluster)?.extensions?.versionsOn(await this.machineOf(cluster, nodeId)) ?? {}),
+      readExtensionPackages: ({ clusterId, nodeId }) =>
+        ifWatched(clusterId, async (cluster) => {
+          const [extensions, machine] = [findDriver(this.parts.engines, cluster)?.extensions, await this.machineOf(cluster, nodeId)];
+          return extensions === undefined ? [] : this.packageReads.run(nodeId, () => extensions.packagesOn(machine, cluster.version));
+        }),
       readMachineSize: ({ clusterId, nodeId }) =>
         ifWatched(clusterId, async (cluster) => machineSizeOf(await (await this.machineOf(cluster, nodeId)).metrics())),
       openTerminal: (request) => ifWatched(request.clusterId, (cluster) => this.open(cluster, request)),

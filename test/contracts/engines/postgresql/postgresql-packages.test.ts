@@ -1,0 +1,157 @@
+// Any extension of Debian 12's packages, on real servers. The tests build on each other.
+import { afterAll, beforeAll, describe, expect, it, jest } from '@jest/globals';
+import type { EngineNode, UpgradeJob } from '@holdfast/domain';
+import { eventually } from '../../../support/api-client.js';
+import { BackupScene } from '../../backups/backups-engines.scene.js';
+import { never, PATIENCE_MS } from '../engine.harness.js';
+import { POSTGRESQL_CREDENTIALS as credentials } from './engine-postgresql.harness.js';
+import { addEvent, createThree, expectHypotheticalIndex, expectThreeToWork, partitionCount, THREE } from './postgresql-extensions.uses.js';
+import { admin, app, engine, run, superuser } from './postgresql-ordinary.scene.js';
+
+jest.setTimeout(300_000);
+
+const { extensions, upgrader } = engine;
+const scene = new BackupScene(engine, '15', [5432], credentials);
+let primary: EngineNode;
+
+const add = async (...names: string[]): Promise<string | undefined> => {
+  await extensions.download(primary, names);
+  const notice = await extensions.install(primary, names, credentials);
+  primary = { ...primary, extensions: [...(primary.extensions ?? []), ...names] };
+  await extensions.apply(primary, credentials);
+  return notice;
+};
+const joining = async (name: string): Promise<EngineNode> => {
+  const node = { ...(await scene.installed(name)), extensions: primary.extensions ?? [] };
+  await engine.install(node);
+  return node;
+};
+
+beforeAll(async () => {
+  await scene.open();
+  primary = await scene.installed('packages-1');
+  await engine.startAsPrimary(primary, credentials);
+});
+afterAll(() => scene.close());
+
+it('lists the packages of the server’s version under the names that add them', async () => {
+  const found = await extensions.packagesOn(primary.machine, '15');
+  const packages = Object.fromEntries(found.map((each) => [each.name, each.package]));
+  expect(packages).toMatchObject({ pg_partman: 'postgresql-15-partman', plperl: 'postgresql-plperl-15', dirtyread: 'postgresql-15-dirtyread' });
+  expect(Object.keys(packages).filter((name) => /vector|scripts|doc$|^partman/.test(name))).toEqual([]);
+});
+
+describe('pg_partman, pg_repack and HypoPG', () => {
+  it('work for the application’s user', async () => {
+    await expect(run(primary, app, 'create extension hypopg')).rejects.toThrow(/not available|permission denied/);
+    await add(...THREE);
+    await createThree(primary);
+    await expectThreeToWork(primary);
+  });
+
+  it('run nothing as the superuser, except pg_repack for the owner', async () => {
+    const definers = `select array(select distinct pronamespace::regnamespace::text from pg_proc where prosecdef and pronamespace <> 'holdfast'::regnamespace)`;
+    expect(await run(primary, app, definers)).toEqual([['repack']]);
+    const trigger = 'create trigger own before update on partman.part_config for each row execute function suppress_redundant_updates_trigger()';
+    await expect(run(primary, app, trigger)).rejects.toThrow('permission denied');
+    await run(primary, admin, `select holdfast.create_user('reader', 'reader-secret')`);
+    await expect(run(primary, { user: 'reader', password: 'reader-secret' }, `select repack.repack_swap(0)`)).rejects.toThrow('permission denied');
+  });
+
+  it('work on a new node, also after its promotion', async () => {
+    const replica = await joining('packages-2');
+    await engine.reserveReplica(primary, replica.name, credentials);
+    await engine.cloneFrom(replica, primary, credentials, never());
+    await engine.followUpstream(replica, primary, credentials);
+    await engine.waitUntilCaughtUp(replica, primary, credentials, never());
+    await expectHypotheticalIndex(replica);
+    await engine.promote(replica, credentials);
+    await scene.remove(primary);
+    primary = replica;
+    await expectThreeToWork(primary);
+  });
+
+  it('work after a restore', async () => {
+    const backup = await scene.take(primary);
+    expect(Object.keys(backup.extensions ?? {}).sort()).toEqual(THREE);
+    const restored = await joining('packages-3');
+    await scene.restore(restored, backup, { credentials });
+    await engine.startAsPrimary(restored, credentials);
+    await expectThreeToWork(restored);
+    await scene.remove(restored);
+  });
+
+  it('end an upgrade to a version that lacks them, which names the package', async () => {
+    const refusal = /cannot install the extension pg_partman: .* no package postgresql-18-partman\. It is available there for PostgreSQL 15/;
+    await expect(engine.inPlace.prepare({ node: primary, from: '15', to: '18', credentials, signal: never() })).rejects.toThrow(refusal);
+  });
+
+  // Debian 12 has only one version. extensions.ssh checks an upgrade to that of Debian 13.
+  it('pass the checks of a live upgrade, and work on its new node', async () => {
+    const fresh = await joining('packages-4');
+    await engine.startAsPrimary(fresh, credentials);
+    await run(primary, app, 'alter table events_default replica identity full');
+    const sides = { old: { primary, replicas: [] }, new: { primary: fresh, replicas: [] } };
+    const job: UpgradeJob = { id: '0123456789ab', credentials, signal: never(), log: () => undefined, ...sides };
+    const [version] = (await run(primary, app, `select extversion from pg_extension where extname = 'pg_partman'`)) as [string];
+    const pretend = (other: string): Promise<unknown> =>
+      run(primary, superuser, `update pg_extension set extversion = '${other}' where extname = 'pg_partman'`);
+    await pretend('3.2.1');
+    expect(await upgrader.checkNewNodes(job)).toContainEqual(expect.objectContaining({ level: 'red', objects: [`app: pg_partman 3.2.1 (${version})`] }));
+    await pretend(version);
+    const checks = [...(await upgrader.check(job, job.old, '15')).checks, ...(await upgrader.checkNewNodes(job))];
+    expect(checks.filter(({ level }) => level !== 'green')).toEqual([]);
+    const oneWay = { reverse: false, timeoutMs: PATIENCE_MS };
+    await upgrader.copy(job, () => undefined);
+    await upgrader.prepare(job, 'old', oneWay);
+    await upgrader.handOver(job, 'old', oneWay);
+    await upgrader.open(job, 'new', job.new);
+    await upgrader.cleanUp(job, 'new', job.new);
+    await scene.remove(primary);
+    primary = fresh;
+    await expectThreeToWork(primary);
+  });
+});
+
+describe('other extensions', () => {
+  it('are found by their own name or that of their package, which tells what it holds', async () => {
+    expect(await add('pg_similarity', 'tablelog', 'pgfincore', 'wal2json')).toBe('tablelog brings the extensions table_log. wal2json brings only a library.');
+    await run(primary, app, 'create extension pg_similarity; create extension table_log; create extension pgfincore');
+    expect(await run(primary, app, `select lev('kitten', 'kitten')`)).toEqual([1]);
+    await engine.configure(primary, { parameters: { 'pg_similarity.levenshtein_threshold': '0.5' } }, credentials);
+    expect(await run(primary, app, `select lev('a', 'b'); show pg_similarity.levenshtein_threshold`)).toEqual(['0.5']);
+    await expect(engine.configure(primary, { parameters: { 'tablelog.nothing': 'on' } }, credentials)).rejects.toThrow('has no parameter');
+  });
+
+  it('bring what they require, also in a schema of their own', async () => {
+    await add('pgq_node');
+    await run(primary, app, 'create extension pgq_node cascade');
+    expect(await run(primary, app, `select pgq.create_queue('jobs')`)).toEqual([1]);
+  });
+
+  it('can be languages', async () => {
+    await add('plsh');
+    await run(primary, app, `create extension plsh; create function greet() returns text language plsh as E'#!/bin/sh\\necho hello'`);
+    expect(await run(primary, app, 'select greet()')).toEqual(['hello']);
+    expect(await run(primary, app, `select has_language_privilege('reader', 'plsh', 'usage')`)).toEqual([false]);
+  });
+
+  it('are refused without a package, or with one that holds none', async () => {
+    await expect(add('pg_nothing')).rejects.toThrow('no package postgresql-15-pg-nothing or postgresql-15-nothing or postgresql-15-pgnothing');
+    await expect(add('pg_catcheck')).rejects.toThrow('holds neither an extension nor a library');
+  });
+
+  it('can be preloaded, and pg_partman’s worker runs as the application’s user', async () => {
+    await add('pg_qualstats', 'pg_qualstats:preload', 'pg_partman_bgw');
+    const partitions = Number(await partitionCount(primary));
+    await addEvent(primary);
+    await engine.stop(primary, credentials, PATIENCE_MS);
+    await engine.start(primary, credentials);
+    await engine.configure(primary, { parameters: { 'pg_qualstats.sample_rate': '1', 'pg_partman_bgw.interval': '1' } }, credentials);
+    await run(primary, app, 'create extension pg_qualstats; select from orders where customer = 7');
+    expect(await run(primary, app, `select count(*) > 0 from pg_qualstats where lrelid = 'orders'::regclass`)).toEqual([true]);
+    await eventually('the worker has made a partition', PATIENCE_MS, async () => (await partitionCount(primary)) === partitions + 1 || undefined);
+    expect(await run(primary, admin, 'show pg_partman_bgw.role')).toEqual([app.user]);
+    await expect(engine.configure(primary, { parameters: { 'pg_partman_bgw.role': 'postgres' } }, credentials)).rejects.toThrow('cannot be set');
+  });
+});
