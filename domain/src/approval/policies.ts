@@ -10,10 +10,10 @@ import type { DeployClusterInput } from '../cluster/deployment.rules.js';
 import { isWideOpen } from '../cluster/needed-allowlist.js';
 import { makesCluster, REHEARSAL, SITE_SWITCH, type OperationRequest } from '../cluster/operation.decide.js';
 import { isSingleNode, topologyOf } from '../cluster/topology.js';
+import { POLICIES } from '../grammar/terms.js';
 import { refuse, type Refusal } from '../kernel/decision.js';
 
-/** No cluster can break approve-settings: see held-requests.ts. */
-export const POLICIES = ['require-allowlist', 'require-backups', 'require-sync', 'approve-settings', 'require-confined-nodes'] as const;
+export { POLICIES };
 export type Policy = (typeof POLICIES)[number];
 
 /** What an operation sets, if it changes a setting of its cluster. */

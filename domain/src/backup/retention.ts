@@ -10,7 +10,7 @@ import type { Backup, ClusterBackups, Repository, RetentionPolicy } from './back
 export const RETENTION = { 1: { days: 7, snapshots: 0 }, 2: { days: 14, snapshots: 2 }, 3: { days: 30, snapshots: 4 } } as const;
 /** How long all backups of a deleted cluster are kept. */
 export const DELETED_DAYS = 15;
-export const POLICY_MAX: RetentionPolicy = { days: 366, daily: 366, weekly: 260, monthly: 240, yearly: 100 };
+export { POLICY_MAX } from '../grammar/terms.js';
 /** Of one repository, within the days of a policy. Each is part of the state that workers read every few seconds. */
 export const RECENT_BACKUPS_MAX = 1000;
 

@@ -1,4 +1,5 @@
 import { cloudOfOrder } from '../cloud/cloud-machine.js';
+import { makesCluster } from '../grammar/terms.js';
 import { accept, refuse, type Decision, type Fault, type Refusal } from '../kernel/decision.js';
 import type { FactMetadata, NewFact } from '../kernel/fact.js';
 import type { OperationPlan } from '../operation/operation.state.js';
@@ -49,12 +50,7 @@ export const STANDBY_CREATION = 'create-standby';
 export const SITE_SWITCH = 'switch-site';
 /** These replace or end the log that a standby follows. */
 export const NOT_WITH_STANDBYS: readonly string[] = [DELETION, RELEASE, ...UPGRADE_OPERATIONS, ...RESTORE_SWAPS, 'start-migration'];
-/** Their steps take no writes only because a standby takes none. */
-export const BESIDE_SOURCE: readonly string[] = ['configure-standby', 'detach-standby'];
-
-/** Whether the operation makes its cluster; its input is then a DeployClusterInput. */
-export const makesCluster = (kind: string): boolean =>
-  [DEPLOYMENT, 'restore-backup', 'clone-cluster', REHEARSAL, 'undelete-cluster', STANDBY_CREATION].includes(kind);
+export { BESIDE_SOURCE, makesCluster } from '../grammar/terms.js';
 
 /** Returns an id such as `promote-node.shop.9b0e6f2b8f8e7a11`. @param uuid random, or derived from the request so that a retry gets the same id */
 export const operationIdOf = (kind: string, clusterName: string, uuid: string): string => `${kind}.${clusterName}.${uuid.replaceAll('-', '').slice(-16)}`;

@@ -11,6 +11,7 @@ export * from './quantities.js';
 export * from './reading.js';
 export * from './s3-location.js';
 export * from './shell.js';
+export * from './terms.js';
 export * from './text-file.js';
 export * from './time.js';
 export * from './money.js';

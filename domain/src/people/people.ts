@@ -1,12 +1,12 @@
 // Projects, their members and their roles. The permissions of each role are in the API's table of permissions.
+import { ROLES } from '../grammar/terms.js';
 import { accept, refuse, type Decision } from '../kernel/decision.js';
 import type { RecordedFact } from '../kernel/fact.js';
 
 /** Holds everything that was made without a project. It always exists. */
 export const DEFAULT_PROJECT = 'default';
 
-/** Each role has the permissions of those before it. */
-export const ROLES = ['viewer', 'operator', 'admin', 'owner'] as const;
+export { ROLES };
 export type Role = (typeof ROLES)[number];
 
 export type MemberKind = 'person' | 'service-account';

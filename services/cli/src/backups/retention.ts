@@ -1,6 +1,7 @@
 import { InvalidArgumentError, Option } from 'commander';
 import type { components } from '@holdfast/client';
-import { POLICY_MAX, type Tier } from '@holdfast/domain';
+import type { Tier } from '@holdfast/domain';
+import { POLICY_MAX } from '@holdfast/domain/grammar';
 import { HoldfastApi } from '../client/holdfast-api.js';
 import { insist, type CliContext } from '../context.js';
 import { reasonOption, type Leaf } from '../leaf.js';

@@ -1,4 +1,5 @@
-import { BESIDE_SOURCE, makesCluster, type OperationPlan, type PlannedStep } from '@holdfast/domain';
+import type { OperationPlan, PlannedStep } from '@holdfast/domain';
+import { BESIDE_SOURCE, makesCluster } from '@holdfast/domain/grammar';
 import type { OperationView, PlanAnswer, StepView } from '../client/holdfast-api.js';
 import type { CliContext } from '../context.js';
 import { escapeLine, escapeLines, escapeMessage, showBytes, showDuration, showTime } from './format.js';

@@ -1,4 +1,5 @@
-import { ROLES, type Role } from '@holdfast/domain';
+import type { Role } from '@holdfast/domain';
+import { ROLES } from '@holdfast/domain/grammar';
 import { Option, type Command } from 'commander';
 import type { components } from '@holdfast/client';
 import { HoldfastApi } from '../client/holdfast-api.js';

@@ -1,4 +1,4 @@
-import { POLICIES } from '@holdfast/domain';
+import { POLICIES } from '@holdfast/domain/grammar';
 import { Argument, type Command } from 'commander';
 import type { components } from '@holdfast/client';
 import { HoldfastApi } from '../client/holdfast-api.js';

@@ -1,4 +1,3 @@
-import { PROPOSE_ONLY } from '@holdfast/domain';
 import { Option, type Command } from 'commander';
 import type { components } from '@holdfast/client';
 import { futureTime } from '../client/arguments.js';
@@ -26,7 +25,7 @@ const createToken: Leaf<{ permission?: Permission[]; proposeOnly?: true; agent?:
     reasonOption(),
   ],
   run: async (context, [name = ''], { agent, proposeOnly, permission, serviceAccount, expires: expiresAt, reason }) => {
-    const permissions = permission ?? (proposeOnly && [...PROPOSE_ONLY]);
+    const permissions = permission ?? (proposeOnly && [...(await import('@holdfast/domain')).PROPOSE_ONLY]);
     const api = new HoldfastApi(context);
     const body = { name, serviceAccount, agent, permissions, expiresAt, reason };
     const created = await api.POST('/v1/tokens', { body });

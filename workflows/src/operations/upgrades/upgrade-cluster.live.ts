@@ -59,7 +59,7 @@ export const upgradeLive = ({ cluster, input, step, forwardStep }: Given, { noWa
       ...caveats,
       ...summary.warnings,
       'While the copy is built, a lost primary cancels the upgrade, and a lost replica is not repaired.',
-      `The old nodes (${namesOf(old).join(', ')}) keep running${cluster.cloud ? ' and are billed' : ''}, and most operations are refused, ` +
+      `The old version keeps running on ${namesOf(old).join(', ')}${cluster.cloud ? ' and is billed' : ''}, and most operations are refused, ` +
         `until ./holdfast clusters upgrade ${name} --finish.`,
     ],
   });

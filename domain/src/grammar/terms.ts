@@ -1,0 +1,17 @@
+// Names and limits that the command line needs in order to start. They are here so that its list commands need not load the whole domain.
+
+/** Each role has the permissions of those before it. */
+export const ROLES = ['viewer', 'operator', 'admin', 'owner'] as const;
+
+/** No cluster can break approve-settings: see approval/held-requests.ts. */
+export const POLICIES = ['require-allowlist', 'require-backups', 'require-sync', 'approve-settings', 'require-confined-nodes'] as const;
+
+/** The longest retention of backups. */
+export const POLICY_MAX = { days: 366, daily: 366, weekly: 260, monthly: 240, yearly: 100 };
+
+/** Their steps take no writes only because a standby takes none. */
+export const BESIDE_SOURCE: readonly string[] = ['configure-standby', 'detach-standby'];
+
+/** Whether the operation makes its cluster; its input is then a DeployClusterInput. */
+export const makesCluster = (kind: string): boolean =>
+  ['deploy-cluster', 'restore-backup', 'clone-cluster', 'rehearse-upgrade', 'undelete-cluster', 'create-standby'].includes(kind);
