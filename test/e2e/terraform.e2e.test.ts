@@ -85,6 +85,15 @@ describe('a cluster under OpenTofu', () => {
     await stack.api.request('PUT', '/clusters/shop/window', { autoReboot: 'off' });
   });
 
+  it('sets labels, and removes them', async () => {
+    shop.write(EXAMPLE.replace('nodes   = 2', 'nodes   = 2\n  labels = { cost_centre = "42" }'));
+    await shop.converge();
+    expect((await get())['labels']).toEqual({ cost_centre: '42' });
+    shop.edit('cost_centre = "42"', '');
+    await shop.converge();
+    expect({ ...(await get())['labels'] }).toEqual({});
+  });
+
   it('sets priorities, undoes their drift, and says that one which is taken out stays', async () => {
     shop.write(EXAMPLE.replace('nodes   = 2', 'nodes   = 2\n  priorities = { shop-2 = "never" }'));
     await shop.converge();

@@ -77,6 +77,7 @@ var documentAttributes = attributes{
 	"bucket_key_id":      kept.text("The id of the bucket's access key. Used only to create the cluster."),
 	"locale":             kept.text("PostgreSQL: how text is sorted. It cannot change."),
 	"encoding":           kept.text("PostgreSQL: the encoding of new databases. It cannot change."),
+	"labels":             kept.pairs("All its labels. Others are removed."),
 	"parameters":         kept.pairs("All parameters that users have set. Others are reset."),
 	"extensions":         kept.list("PostgreSQL: the extensions to install."),
 	"allowlist":          kept.list("All addresses and ranges that may connect. `[]` allows any."),
