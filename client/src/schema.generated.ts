@@ -1595,6 +1595,23 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/v1/clusters/{cluster}/parameters": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Lists the server parameters that can be set, with their values and defaults, and whether a change needs a restart. */
+        get: operations["parameters.parameters"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/v1/clusters/{cluster}/plans": {
         parameters: {
             query?: never;
@@ -3456,8 +3473,14 @@ export type webhooks = Record<string, never>;
 export interface components {
     schemas: {
         AcceptedOperation: {
+            /** @description The values that change. */
+            changes?: components["schemas"]["ValueChange"][];
             /** @description Clouds: the change in cost, as in the plan. */
             cost?: components["schemas"]["Cost"];
+            /** @description The warnings about lost data, no way back, clients that stay shut out, or wider access. */
+            dangers?: string[];
+            /** @description The other warnings, as far as they apply to this cluster. */
+            notes?: string[];
             operation: {
                 cluster: {
                     id: string;
@@ -4189,7 +4212,13 @@ export interface components {
             reason?: string;
         };
         Change: {
+            /** @description The values that change. */
+            changes?: components["schemas"]["ValueChange"][];
             cost?: components["schemas"]["Cost"];
+            /** @description The warnings about lost data, no way back, clients that stay shut out, or wider access. */
+            dangers?: string[];
+            /** @description Of an operation. */
+            dataAtRisk?: string;
             /** @description What is irreversibly removed, such as `the database shop with all its data`. */
             destroys?: string;
             expectedWritePauseMs: number;
@@ -4202,6 +4231,13 @@ export interface components {
             isEstimate?: true;
             /** @description Names what is done. It stays the same while earlier changes are carried out. */
             key: string;
+            /** @description The other warnings, as far as they apply to this cluster. */
+            notes?: string[];
+            /**
+             * @description It removes the allowlist, so that any address can connect.
+             * @enum {boolean}
+             */
+            opensCluster?: true;
             /** @description Absent if the change takes effect at once. */
             operation?: components["schemas"]["OperationKind"];
             /** @description Only of the first change. */
@@ -4216,6 +4252,8 @@ export interface components {
                 file?: string;
             }[];
             summary: string;
+            /** @description How to undo the operation. */
+            undo?: string;
             warnings: string[];
         };
         ChangeCapture: {
@@ -4584,6 +4622,12 @@ export interface components {
             /** @enum {string} */
             mode: "single" | "primary-replica" | "multi-primary" | "sharded";
             name: string;
+            /** @description The engine’s newer major versions, newest first. Absent if there is none, and during an upgrade. */
+            newerVersions?: {
+                version: string;
+                /** @description Why the cluster cannot be upgraded to it directly. */
+                whyNot?: string;
+            }[];
             /** @description While the CA is being replaced: the CA that clients must trust too. The fingerprint is SHA-256. */
             nextCa?: {
                 expiresAt: string;
@@ -4720,15 +4764,15 @@ export interface components {
             /** @description How long scheduled backups are kept, or `preset` for the support level’s days. Shortening it deletes backups. */
             backupRetention?: {
                 /** @description The first scheduled backup of each of the last so many days is kept, without log. 0 keeps none. */
-                daily?: number;
+                daily?: number | string;
                 /** @description For so many days, every scheduled backup and the log are kept. */
-                days?: number;
+                days?: number | string;
                 /** @description The first scheduled backup of each of the last so many months is kept, without log. 0 keeps none. */
-                monthly?: number;
+                monthly?: number | string;
                 /** @description The first scheduled backup of each of the last so many weeks is kept, without log. 0 keeps none. */
-                weekly?: number;
+                weekly?: number | string;
                 /** @description The first scheduled backup of each of the last so many years is kept, without log. 0 keeps none. */
-                yearly?: number;
+                yearly?: number | string;
             } | string;
             /** @description Where and when the cluster is backed up. No backup is ever deleted. */
             backups?: {
@@ -4837,7 +4881,7 @@ export interface components {
             /** @description PostgreSQL: extensions to install, such as `postgis`. None is ever removed. */
             extensions?: string[] | string;
             /** @description After so many within an hour, automatic failover is turned off. */
-            failoversPerHour?: number;
+            failoversPerHour?: number | string;
             /** @description Provider ssh: labels that the hosts must have. */
             hostLabels?: {
                 [key: string]: string | number | boolean;
@@ -4862,7 +4906,7 @@ export interface components {
             /** @description Identifies the cluster. Another name is another cluster. */
             name: string;
             /** @description Number of nodes, including the primary. */
-            nodes?: number;
+            nodes?: number | string;
             /** @description All server parameters that differ from Holdfast’s defaults. Others are reset. */
             parameters?: {
                 [key: string]: string | number | boolean;
@@ -4873,7 +4917,7 @@ export interface components {
             pool?: boolean | string;
             /** @description By node name. Nodes that are not listed are left alone. */
             priorities?: {
-                [key: string]: "preferred" | "normal" | "never";
+                [key: string]: string;
             };
             /** @description Clouds: clients connect only in the cloud’s private network. */
             private?: boolean | string;
@@ -4884,7 +4928,7 @@ export interface components {
             /** @description A node is replaced when it has been unreachable for this long, such as `30m`; 0: never. */
             replaceAfterMs?: number | string | false;
             /** @description Mode `sharded`: replicas of each shard. */
-            replicasPerShard?: number;
+            replicasPerShard?: number | string;
             /**
              * @description With `sync`, commits wait for one replica.
              * @example async
@@ -4928,16 +4972,13 @@ export interface components {
                 url?: string;
             } | (false | string);
             /** @description Mode `sharded`: number of shards. */
-            shards?: number;
+            shards?: number | string;
             /** @description Clouds: the machine type. Default: the cheapest that fits the plan, or that of the existing nodes. */
             size?: string;
             /** @description Creates the cluster as a standby of this one. It never switches sites or detaches a standby. */
             standbyOf?: string;
-            /**
-             * @description Without `backupRetention`: keeps backups for 7, 14 or 30 days. Changed once a month at most.
-             * @enum {number}
-             */
-            supportLevel?: 1 | 2 | 3;
+            /** @description Without `backupRetention`: keeps backups for 7, 14 or 30 days. Changed once a month at most. */
+            supportLevel?: (1 | 2 | 3) | string;
             /** @description Refuses to delete the cluster or drop a database. */
             terminationProtection?: boolean | string;
             /** @description Database users. Those that are not listed are left alone. */
@@ -4960,14 +5001,14 @@ export interface components {
                 /** @description Default: `2h`. */
                 length?: number | string | false;
                 /** @description Default: 1. */
-                rebootWeeks?: number;
+                rebootWeeks?: number | string;
                 /** @description When it opens, in its time zone. */
                 time?: string;
                 /** @description An IANA name. Default: UTC. */
                 timeZone?: string;
             } | (false | string);
             /** @description Provider ssh: the minimum number of zones that the nodes must span, even after later changes. */
-            zones?: number;
+            zones?: number | string;
         };
         ClusterExport: {
             document: components["schemas"]["ClusterDocument"];
@@ -5065,6 +5106,14 @@ export interface components {
             /** @description The name of the node. */
             node: string;
             text: string;
+        };
+        ClusterParameters: {
+            /** @description Those that users have set come first, then those that Holdfast tunes. */
+            items: components["schemas"]["Parameter"][];
+            /** @description The node that the values were read from. */
+            node?: string;
+            /** @description Why no server was read. Only the values that Holdfast has recorded are listed then. */
+            notRead?: string;
         };
         ClusterPlanBody: {
             input?: {
@@ -6596,6 +6645,11 @@ export interface components {
             detail: string;
             /** @description The path in the document. */
             field: string;
+            /**
+             * @description A node, worker or cloud did not answer. The same comparison may succeed later.
+             * @enum {boolean}
+             */
+            retryable?: true;
         };
         ConfigureClusterBody: {
             /**
@@ -8808,6 +8862,8 @@ export interface components {
             nextCursor?: string;
         };
         OperationPlan: {
+            /** @description The values that change. */
+            changes?: components["schemas"]["ValueChange"][];
             /** @description Clouds: the change in cost. */
             cost?: components["schemas"]["Cost"];
             /** @description Millionths of a US dollar. Zero if `cost` is unknown or in another currency. */
@@ -8815,6 +8871,8 @@ export interface components {
                 perHourMicroUsd: number;
                 perMonthMicroUsd: number;
             };
+            /** @description The warnings about lost data, no way back, clients that stay shut out, or wider access. */
+            dangers?: string[];
             dataAtRisk: string;
             expectedWritePauseMs: number;
             /** @description Provider ssh: the host of each new node, and of the machine named `endpoint`. */
@@ -8833,10 +8891,13 @@ export interface components {
              */
             mode?: "multi-primary" | "sharded";
             nodesTouched: string[];
+            /** @description The other warnings, as far as they apply to this cluster. */
+            notes?: string[];
             steps: components["schemas"]["PlannedStep"][];
             /** @description Every node of the cluster and those that are created, by ordinal. */
             subjects: components["schemas"]["PlanSubject"][];
             undo: string;
+            /** @description All remarks on the plan, whatever their weight. See `dangers` and `notes`. */
             warnings: string[];
         };
         OperationRow: {
@@ -8868,6 +8929,19 @@ export interface components {
              * @enum {boolean}
              */
             isPublic?: true;
+        };
+        Parameter: {
+            /** @description What a reset gives: Holdfast’s value, or the server’s own. Absent if that is unknown. */
+            default?: string;
+            /** @description From the server. */
+            description?: string;
+            name: string;
+            /** @description Whether a new value may take effect only after a restart. */
+            needsRestart: boolean;
+            /** @description The value that a user has set. */
+            setTo?: string;
+            /** @description What the server runs with; if it was not asked, the recorded value. Absent if that is unknown. */
+            value?: string;
         };
         PartialDeleteBackupBody: {
             /**
@@ -9154,6 +9228,11 @@ export interface components {
                 planHash?: string;
                 reason?: string;
             };
+            /** @description The input in words. */
+            details: {
+                label: string;
+                values: string[];
+            }[];
             /** Format: date-time */
             expiresAt: string;
             id: string;
@@ -9193,6 +9272,8 @@ export interface components {
              * @enum {string}
              */
             state: "open" | "approved" | "rejected" | "withdrawn" | "expired" | "interrupted";
+            /** @example Create user reports in shop */
+            title: string;
             /** @description Why the caller cannot approve the open proposal now. */
             whyNot?: string;
         };
@@ -11498,6 +11579,8 @@ export interface components {
              * @enum {string}
              */
             state: "open" | "approved" | "rejected" | "withdrawn" | "expired" | "interrupted";
+            /** @example Create user reports in shop */
+            title: string;
         };
         ProviderList: {
             items: {
@@ -12975,6 +13058,12 @@ export interface components {
             planHash?: string;
             /** @description The reason, recorded in the events. */
             reason?: string;
+        };
+        /** @description The values are in words. */
+        ValueChange: {
+            from: string;
+            name: string;
+            to: string;
         };
         VerifyBackupBody: {
             /** @description The backup’s id. Default: the latest backup. */
@@ -17034,6 +17123,37 @@ export interface operations {
                 };
                 content: {
                     "application/json": components["schemas"]["AcceptedOperation"];
+                };
+            };
+            /** @description A problem. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    "parameters.parameters": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                cluster: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Lists the server parameters that can be set, with their values and defaults, and whether a change needs a restart. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["ClusterParameters"];
                 };
             };
             /** @description A problem. */

@@ -69,7 +69,7 @@ describe('approvals', () => {
     await page.getByRole('cell', { name: MARKUP }).waitFor();
     await page.getByRole('cell', { name: 'token:agent (an agent)' }).waitFor();
     const faults = await checkScreen(page, 'approvals');
-    await page.getByRole('link', { name: 'Stop cluster: idle' }).press('Enter');
+    await page.getByRole('link', { name: 'Stop cluster idle' }).press('Enter');
     await page.getByLabel('Type idle to confirm').fill('idle');
     const otherTab = await page.context().newPage();
     await otherTab.goto(page.url());

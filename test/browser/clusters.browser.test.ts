@@ -186,7 +186,7 @@ describe('a cluster in the dashboard', () => {
       if (tab === '') await page.locator('.topology text').filter({ hasText: /\d/ }).nth(1).waitFor();
       faults.push(...(await checkScreen(page, tab || 'overview')));
     }
-    for (const name of ['Change preset', 'Edit labels', 'Set parameters', 'Delete cluster']) {
+    for (const name of ['Change preset', 'Edit labels', 'Reapply', 'Delete cluster']) {
       await button(page, name).click();
       await page.getByRole('dialog').locator('form').waitFor();
       faults.push(...(await checkScreen(page, name.toLowerCase().replace(' ', '-'))));

@@ -183,7 +183,6 @@ it('rehearses an upgrade, and shows the report when it arrives', async () => {
   await recordBackup(api, (await deploy('tried')).clusterId, '15');
   await open('tried');
   await press('Rehearse');
-  await dialog.getByLabel('New major version').fill('18');
   await agree('None: it runs on a copy', { kind: 'rehearse-upgrade', input: { source: { rehearsal: { version: '18', method: 'live' } } } });
   await page.waitForURL(/\/operations\//);
   await page.goBack();
@@ -194,13 +193,12 @@ it('rehearses an upgrade, and shows the report when it arrives', async () => {
   expect(await checkScreen(page, 'rehearsal')).toEqual([]);
 });
 
-it('refuses a downgrade, upgrades, rolls back and finishes', async () => {
+it('offers only newer versions, upgrades, rolls back and finishes', async () => {
   const { clusterId, nodes } = await deploy('major');
   await open('major');
   await press('Upgrade');
-  await dialog.getByLabel('New major version').fill('14');
-  await dialog.getByText((await api.post('/clusters/major/upgrade', { version: '14', confirm: 'major' })).body.detail.slice(0, 30)).waitFor();
-  await dialog.getByLabel('New major version').fill('18');
+  await dialog.getByText('version: 15 → 18').waitFor();
+  expect(await dialog.getByLabel('New major version').locator('option').allTextContents()).not.toContain('14');
   await agree('route both addresses to version 18', { kind: 'upgrade-cluster', input: { version: '18' } }, 'major');
   await recordSwitch(api, '18');
   await page.getByText(`${nodes.map(({ name }) => name).join(', ')}. They follow the serving nodes`).waitFor();
@@ -212,5 +210,5 @@ it('refuses a downgrade, upgrades, rolls back and finishes', async () => {
   await press('Finish');
   await agree('the cluster stays on version 15', { kind: 'finish-upgrade' }, 'major');
   await api.facts.succeeded(clusterId, { type: 'UpgradeEnded', data: { clusterId } });
-  await page.getByText('It runs version 15.').waitFor();
+  await page.getByText('It runs version 15,').waitFor();
 });

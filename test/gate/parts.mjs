@@ -108,6 +108,7 @@ export const GATE = {
     'browser/members',
     'browser/connect',
     'browser/findings',
+    'browser/plans',
     ...of('browser', 'screens', 'clusters', 'people', 'input', 'databases', 'device-login', 'endpoint', 'export', 'extensions-and-capture', 'migration'),
     'browser/labels',
   ],

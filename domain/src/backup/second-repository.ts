@@ -129,7 +129,14 @@ export interface RestoreChoice {
   readonly at?: string;
   readonly fromSecond?: true;
   readonly warnings: readonly string[];
+  /** Those of `warnings` that are dangers, if any. */
+  readonly dangers?: readonly string[];
 }
+
+const told = (notes: readonly string[], dangers: readonly string[]): Pick<RestoreChoice, 'warnings' | 'dangers'> => ({
+  warnings: [...notes, ...dangers],
+  ...(dangers.length > 0 && { dangers }),
+});
 
 /**
  * As `chooseRestorePoint`, among the copies if that is asked for. While the first repository is away, a copy is used unasked only if it gives
@@ -144,7 +151,7 @@ export const chooseRestoreSource = (
   const [first, copied, awayIds] = [chooseRestorePoint(spec, subject, asked), asCopied(subject), reading.awayIds ?? []];
   const hasCopies = copied.backups.backups.length > 0;
   const isAway = 'refusal' in first ? awayIds.length > 0 : awayIds.includes(first.backup.repositoryId);
-  if (!fromSecond && !(isAway && hasCopies)) return 'refusal' in first ? first : { ...first, warnings: suspectWarnings(subject, first.backup) };
+  if (!fromSecond && !(isAway && hasCopies)) return 'refusal' in first ? first : { ...first, ...told([], suspectWarnings(subject, first.backup)) };
   if (!hasCopies) {
     return refuse('conflict', 'no-copy', `No second repository has a backup of ${cluster.name}. See ./holdfast backups show ${cluster.name}.`);
   }
@@ -157,8 +164,7 @@ export const chooseRestoreSource = (
   if (!fromSecond && !isExact) {
     return refuse('conflict', 'first-repository-away', `${why}The second has ${gives}, and may lack later writes. To restore that, add --from-second.`);
   }
-  const warnings = [`${why}The second repository, ${url}, gives ${gives}.`, ...suspectWarnings(copied, point.backup)];
-  return { ...point, fromSecond: true, warnings };
+  return { ...point, fromSecond: true, ...told([`${why}The second repository, ${url}, gives ${gives}.`], suspectWarnings(copied, point.backup)) };
 };
 
 /** The repositories of a recovery file. The second ones are listed apart, since they need another login and an import needs only one of the two. */

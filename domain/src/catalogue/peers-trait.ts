@@ -1,4 +1,5 @@
 import type { ClusterMode } from './capabilities.js';
+import type { Warning } from '../operation/operation.state.js';
 
 /** A change of the members of a cluster of peers. */
 export type PeerChange = 'add' | 'remove' | 'drain' | 'replace';
@@ -19,7 +20,7 @@ export interface PeersMode {
   /** What the engine cannot do in this mode, each with sentences that say why and what to do instead. */
   readonly refusals?: Readonly<Partial<Record<PeerChange, string>>>;
   /** Sentences for the plans of these changes. `rebalance` is for those that rebalance without a new node. */
-  readonly warnings?: Readonly<Partial<Record<PeerChange | 'deploy' | 'rebalance' | 'restart' | 'passwords', string>>>;
+  readonly warnings?: Readonly<Partial<Record<PeerChange | 'deploy' | 'rebalance' | 'restart' | 'passwords', Warning>>>;
 }
 
 export interface PeersTrait {

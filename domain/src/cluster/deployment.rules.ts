@@ -73,6 +73,8 @@ export interface RestoreSource {
   readonly inherited?: Inheritance;
   readonly withoutJobs?: true;
   readonly warnings?: readonly string[];
+  /** See `RestoreChoice`. */
+  readonly dangers?: readonly string[];
   /** See `RestoreJob`. */
   readonly locksUsers?: true;
   /** The new cluster also gets the credentials and backup schedules of the source. */

@@ -7,7 +7,7 @@ const COMMAND = /(?<![\w./-])\.\/holdfast(?![\w/-]|\.\w)/g;
 
 /** The fields in which Holdfast's own sentences suggest commands. */
 const OWN_TEXT = new Set([
-  ...['advice', 'command', 'detail', 'found', 'how', 'next', 'notice', 'notices', 'warnings', 'why'],
+  ...['advice', 'command', 'dangers', 'detail', 'found', 'how', 'next', 'notice', 'notices', 'warnings', 'why'],
   ...['dataAtRisk', 'downtime', 'undo', 'stillBilled', 'removes', 'summary', 'notes', 'evidence', 'problem', 'checkProblem', 'fix', 'remedy', 'howToEnable'],
 ]);
 /** The fields that hold stored facts, or what users gave, under keys of any name. */

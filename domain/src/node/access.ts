@@ -9,6 +9,7 @@ import type { DatabaseLocale } from '../cluster/locale.js';
 import type { ExtensionPackage, ExtensionVersions } from '../catalogue/extensions.js';
 import type { MachineSize } from '../catalogue/tuning-spec.js';
 import type { ConsoleCalls, NamePage, RunningQuery, SqlDatabase, SqlUser, StatementOrder, TopStatements } from '../ports/sql-administration.js';
+import type { ParameterReading } from '../ports/tuning.js';
 import type { MachineExposure } from '../security/exposure.js';
 import type { NodeSample } from './samples.js';
 
@@ -29,6 +30,7 @@ export interface NodeCalls extends SqlNodeCalls {
   readLocales: [NodeAddress, readonly DatabaseLocale[]];
   readCapture: [NodeAddress, CaptureStatus];
   readMachineSize: [NodeAddress, MachineSize];
+  readParameters: [NodeAddress, readonly ParameterReading[]];
   /** Also takes the id of the endpoint's machine. */
   readExposure: [NodeAddress, MachineExposure];
   readExtensions: [NodeAddress, ExtensionVersions];

@@ -1,3 +1,5 @@
+import type { Warning } from '../operation/operation.state.js';
+
 /**
  * `live`: on new nodes that follow the old ones. `rolling`: on the same machines, one node at a time.
  * `offline`: on the same machines, while the cluster is down.
@@ -16,7 +18,7 @@ export interface UpgradePath {
   /** Why the old nodes cannot follow the new ones after a `live` upgrade, as a sentence. Absent if they can. */
   readonly noWayBack?: string;
   /** Sentences for the plan of a `live` upgrade. */
-  readonly caveats?: readonly string[];
+  readonly caveats?: readonly Warning[];
   /** Sentences for the plan of an upgrade on the same machines. */
-  readonly inPlaceCaveats?: readonly string[];
+  readonly inPlaceCaveats?: readonly Warning[];
 }

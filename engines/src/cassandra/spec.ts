@@ -25,7 +25,9 @@ const PEERS: PeersTrait = {
       warnings: {
         add,
         remove: 'Once the node has begun to hand over its data, cancelling does not stop it.',
-        replace: 'The new node copies each range from one replica. Until its repair ends, reads at QUORUM can miss a write that this replica lacked.',
+        replace: {
+          danger: 'The new node copies each range from one replica. Until its repair ends, reads at QUORUM can miss a write that this replica lacked.',
+        },
       },
     },
   },

@@ -21,7 +21,9 @@ const PEERS: PeersTrait = {
       ...WITHOUT_COPIES,
       warnings: {
         deploy: `If the only node is lost, so are the messages since the last backup. ${NO_AUTO_CREATION}`,
-        add: 'Existing topics keep one replica, so losing any node loses messages. With three nodes, restart the cluster so that new topics get three.',
+        add: {
+          danger: 'Existing topics keep one replica, so losing any node loses messages. With three nodes, restart the cluster so that new topics get three.',
+        },
       },
     },
     'multi-primary': {

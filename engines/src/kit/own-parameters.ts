@@ -1,4 +1,4 @@
-import { type EngineNode, messageOf, type ParameterSpec, type ServerParameters } from '@holdfast/domain';
+import { type EngineNode, messageOf, type ParameterReading, type ParameterSpec, type ServerParameters } from '@holdfast/domain';
 import { ParameterRefused } from './node-errors.js';
 import { readIfThere } from '@holdfast/infra/machine-files';
 
@@ -70,7 +70,13 @@ const valuesOf = (known: ReadonlyMap<string, OwnParameter>): (readonly [string, 
 export const peoplesParametersOf = async (node: EngineNode, path: string): Promise<ServerParameters> =>
   Object.fromEntries([...(await ownParametersOf(node, path))].map(([name, { value }]) => [name, value ?? null]));
 
-const ownParametersOf = async ({ machine }: EngineNode, path: string): Promise<Map<string, OwnParameter>> => {
+/** Adds to a server's values what each was before a user changed it. */
+export const withDefaults = async (node: Pick<EngineNode, 'machine'>, path: string, values: ReadonlyMap<string, string>): Promise<ParameterReading[]> => {
+  const own = await ownParametersOf(node, path);
+  return [...values].map(([name, value]) => ({ name, value, default: own.get(name)?.value === undefined ? value : (own.get(name)?.before ?? value) }));
+};
+
+const ownParametersOf = async ({ machine }: Pick<EngineNode, 'machine'>, path: string): Promise<Map<string, OwnParameter>> => {
   const [first = ''] = ((await readIfThere(machine, path)) ?? '').split('\n', 1);
   return new Map(first.startsWith(MARK) ? Object.entries(JSON.parse(first.slice(MARK.length)) as Record<string, OwnParameter>) : []);
 };

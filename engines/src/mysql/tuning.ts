@@ -1,6 +1,6 @@
 import type { EngineCredentials, EngineNode, EngineTuning, Topology } from '@holdfast/domain';
 import { WrongNodeState } from '../kit/node-errors.js';
-import { peoplesParametersOf } from '../kit/own-parameters.js';
+import { peoplesParametersOf, withDefaults } from '../kit/own-parameters.js';
 import type { Dialect } from './dialect.js';
 import { membershipOf as galeraMembershipOf } from './galera/configuration.js';
 import { MemberServer as GaleraServer } from './galera/member-server.js';
@@ -11,6 +11,9 @@ import { Server } from './server.js';
 import { withSession } from './session.js';
 import { numberOf, tunedVariables } from './sizes.js';
 import { mysqlBytesOf } from './spec/variables.js';
+
+/** MariaDB before 11.1 has only the older name. */
+const recordedNameOf = (variable: string): string => (variable === 'tx_isolation' ? 'transaction_isolation' : variable);
 
 const known = <Saved>(node: EngineNode, saved: Saved | undefined): Saved => {
   if (saved === undefined) throw new WrongNodeState(node.name, 'it has no data yet.');
@@ -26,6 +29,11 @@ const writeConfiguration = async (server: Server, topology: Topology, node: Engi
 
 /** Nothing is set on the running server: the threads of replication and the instances of the buffer pool need a restart in any case. */
 export const mysqlTuning = (dialect: Dialect, topology: Topology): EngineTuning => ({
+  read: async (node, login) => {
+    const rows = await withSession(dialect, node, login, (session) => session.query('SHOW GLOBAL VARIABLES'));
+    const values = rows.map((row) => [recordedNameOf(row['Variable_name'] ?? ''), row['Value'] ?? ''] as const);
+    return withDefaults(node, LAYOUT.parameters, new Map(values));
+  },
   apply: async (node, credentials) => {
     const server = new Server(dialect);
     await writeConfiguration(server, topology, node, credentials);

@@ -1,6 +1,6 @@
 import { bytesInWords, type EngineNode, type EngineTuning, type ServerParameters } from '@holdfast/domain';
 import { ParameterRefused } from '../kit/node-errors.js';
-import { peoplesParametersOf } from '../kit/own-parameters.js';
+import { peoplesParametersOf, withDefaults } from '../kit/own-parameters.js';
 import { parseInfo } from './info.js';
 import { LAYOUT, SERVICE } from './layout.js';
 import { withSession, type Session } from './session.js';
@@ -45,6 +45,11 @@ const writeSettings = async (node: EngineNode): Promise<void> => {
 };
 
 export const REDIS_TUNING: EngineTuning = {
+  read: async (node, login) => {
+    const words = (await withSession(node, login, (session) => session.ask('CONFIG', 'GET', '*'))) as (string | null)[];
+    const values = words.flatMap((name, at) => (at % 2 === 0 ? [[String(name), words[at + 1] ?? ''] as const] : []));
+    return withDefaults(node, LAYOUT.parameters, new Map(values));
+  },
   apply: async (node, { superuser }) => {
     if ((await node.machine.serviceStatus(SERVICE)).state === 'running') {
       const set = await peoplesParametersOf(node, LAYOUT.parameters);

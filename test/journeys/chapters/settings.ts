@@ -46,6 +46,7 @@ export const SETTINGS: readonly Chapter[] = [
       const operation = await life.operator.run('configure-cluster', { set: { [name]: changed }, ...how });
       await life.compare(operation, [new RegExp(`${name}$|^cluster/parameters$`), new RegExp(name)]);
       expect(Object.entries(life.inventory)).toContainEqual([expect.stringMatching(`^setting/.*${name}$`), expect.stringContaining(changed)]);
+      expect((await life.operator.get('/parameters')).items).toContainEqual(expect.objectContaining({ name, value: changed, setTo: changed }));
     },
   },
   {

@@ -1,5 +1,6 @@
 import type {
-  BackupSubject, Caller, ClusterBackups, ClusterEvent, ClusterNode, ClusterShape, Fault, NodeReading, Offer, OperationPlan, Refusal, Setting,
+  BackupSubject, Caller, ClusterBackups, ClusterEvent, ClusterNode, ClusterShape, Fault, NodeReading, Offer, OperationPlan, Refusal, Setting, ValueChange,
+  Warning,
 } from '@holdfast/domain';
 import type { PeersActivities } from '../contracts/peers-activities.js';
 import type { RehearsalActivities } from '../contracts/rehearsal-activities.js';
@@ -76,6 +77,8 @@ export interface Operation<F extends Fields = Fields, I extends object = object>
   readonly refuse?: (given: Given<I> & { readonly offer: Offer; readonly caller: Caller | undefined }) => Refusal | undefined;
   /** Predicts from the watcher's readings why the first step would fail. Shown with a plan, but not checked on acceptance, since readings are seconds old. */
   readonly whyNotNow?: (given: Pick<Given<I>, 'cluster' | 'input'>, seen: readonly NodeReading[]) => string | undefined;
+  /** The values that it changes, for the plan. Those that stay the same are dropped, and the number of nodes is added. */
+  readonly changes?: (given: Given<I>) => readonly ValueChange[];
   readonly runbook: (given: RunbookGiven<I>) => RunbookSummary;
 }
 
@@ -211,7 +214,7 @@ export interface RunbookSummary {
   readonly writes?: 'none';
   readonly writePauseMs?: number;
   readonly dataAtRisk: string;
-  readonly warnings?: readonly string[];
+  readonly warnings?: readonly Warning[];
   /** How to reverse the completed operation. */
   readonly undo: string;
   /** Nodes whose machines are made, or destroyed. */

@@ -13,7 +13,9 @@ import {
   type OperationPlan,
   type OperationRequest,
   type PlannedStep,
+  type PlanReview,
   type Refusal,
+  type Warning,
 } from '@holdfast/domain';
 import type { Duration, ForwardStep, Given, Operation, RunbookSummary, StepResult, StepUndo } from './operation.js';
 import { rotationRefusal } from './during-rotation.js';
@@ -21,9 +23,12 @@ import { upgradeRefusal } from './during-upgrade.js';
 import { cloudFieldFault, withCosts } from './plan-costs.js';
 import { standbyRefusal, standbyWarnings } from './with-standbys.js';
 import { planHosts } from './plan-hosts.js';
+import { asDanger, reviewOf, sentenceOf } from './plan-review.js';
 
 /** What an operation would do, or why it cannot be done now. */
-export type PlanResult = { readonly planned: true; readonly plan: OperationPlan } | { readonly planned: false; readonly refusal: Refusal };
+export type PlanResult =
+  | { readonly planned: true; readonly plan: OperationPlan; readonly review: PlanReview }
+  | { readonly planned: false; readonly refusal: Refusal };
 
 /** Makes the plan of an operation on the cluster as it is now. Takes no lock and changes nothing. */
 export const makePlan = (operation: Operation, cluster: Cluster, request: OperationRequest, context: OperationContext): PlanResult => {
@@ -34,7 +39,7 @@ export const makePlan = (operation: Operation, cluster: Cluster, request: Operat
     standbyRefusal(operation.name, given.cluster) ?? rotationRefusal(operation.name, given.cluster) ??
     operation.refuse?.(Object.assign(givenOf(operation, given.cluster, request.input), { offer: context.offer, caller: context.caller })) ?? nameRefusal(operation, cluster);
   if (refusal !== undefined) return { planned: false, refusal };
-  const { steps, summary } = readRunbook(operation, given);
+  const { steps, summary, marked } = readRunbook(operation, given);
   const { makes = [], borrows = [], makesEndpoint = false } = summary;
   const misplaced = makes.length === 0 ? undefined : cloudFieldFault(given.cluster, request.input);
   if (misplaced !== undefined) return { planned: false, refusal: invalid(misplaced) };
@@ -43,8 +48,10 @@ export const makePlan = (operation: Operation, cluster: Cluster, request: Operat
   if (!('addTo' in hosts)) return { planned: false, refusal: 'faults' in hosts ? invalid(...hosts.faults) : withAlternative(hosts.refusal, summary) };
   const missing = machines === undefined ? undefined : supplyRefusal({ nodes: makes.length - borrows.length, endpoint: makesEndpoint }, machines);
   if (missing !== undefined) return { planned: false, refusal: withAlternative(missing, summary) };
-  const warnings = [...(summary.warnings ?? []), ...standbyWarnings(operation.name, given.cluster)];
-  return { planned: true, plan: withCosts(hosts.addTo(planOf(operation, steps.map((step) => step.planned), { ...summary, warnings })), given.cluster, request.input, summary) };
+  const warnings = [...marked, ...standbyWarnings(operation.name, given.cluster).map(asDanger), ...hosts.warnings];
+  const onHosts = hosts.addTo(planOf(operation, steps.map((step) => step.planned), { ...summary, warnings }));
+  const plan = withCosts(onHosts, given.cluster, request.input, summary);
+  return { planned: true, plan, review: reviewOf(operation, given, { ...summary, warnings }, plan) };
 };
 
 const withAlternative = (refusal: Refusal, { ifTooFewMachines }: RunbookSummary): Refusal =>
@@ -82,11 +89,18 @@ export interface ListedStep {
   readonly undo?: StepUndo;
 }
 
+export interface ReadRunbook {
+  readonly steps: readonly ListedStep[];
+  readonly summary: Omit<RunbookSummary, 'warnings'> & { readonly warnings?: readonly string[] };
+  /** The summary's warnings, as the runbook has marked them. */
+  readonly marked: readonly Warning[];
+}
+
 /**
  * Reads a runbook: calls it once and collects the steps that it lists.
  * @param results of steps that were done, by name; filled while the operation runs
  */
-export const readRunbook = (operation: Operation, given: Given, results: ReadonlyMap<string, unknown> = new Map()): { readonly steps: readonly ListedStep[]; readonly summary: RunbookSummary } => {
+export const readRunbook = (operation: Operation, given: Given, results: ReadonlyMap<string, unknown> = new Map()): ReadRunbook => {
   const listed: { name: string; step: ForwardStep<unknown>; undo?: StepUndo; noUndo?: string }[] = [];
   const list = <R>(name: string, step: ForwardStep<R>, undo: { undo?: StepUndo; noUndo?: string }): StepResult<R> => {
     if (listed.some((other) => other.name === name)) throw new Error(`${operation.name} lists ${name} twice.`);
@@ -101,7 +115,7 @@ export const readRunbook = (operation: Operation, given: Given, results: Readonl
       },
     };
   };
-  const summary = operation.runbook({
+  const { warnings, ...summary } = operation.runbook({
     cluster: given.cluster,
     input: given.input,
     plan: given.plan,
@@ -136,7 +150,7 @@ export const readRunbook = (operation: Operation, given: Given, results: Readonl
       },
     };
   });
-  return { steps, summary };
+  return { steps, summary: { ...summary, ...(warnings && { warnings: warnings.map(sentenceOf) }) }, marked: warnings ?? [] };
 };
 
 const isForward = ({ undo, noUndo }: { readonly undo?: StepUndo | undefined; readonly noUndo?: string | undefined }): boolean => undo === undefined && noUndo === undefined;
@@ -148,7 +162,7 @@ const planOf = ({ name }: Operation, steps: readonly PlannedStep[], summary: Run
   expectedWritePauseMs: summary.writePauseMs ?? 0,
   dataAtRisk: summary.dataAtRisk,
   costChange: { perHourMicroUsd: 0, perMonthMicroUsd: 0 },
-  warnings: summary.warnings ?? [],
+  warnings: (summary.warnings ?? []).map(sentenceOf),
   undo: summary.undo,
 });
 

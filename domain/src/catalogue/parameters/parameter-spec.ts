@@ -2,6 +2,8 @@ import type { ValueRule } from './value-rules.js';
 
 /** The server parameters that users of an engine may set. */
 export interface ParameterSpec {
+  /** Those of all versions, without the parameters of extensions. */
+  readonly names: readonly string[];
   /** The name under which a parameter is recorded, for any spelling of it in lower case. */
   nameOf(name: string): string;
   /** Returns the rule for a parameter's values, or why it cannot be set. */

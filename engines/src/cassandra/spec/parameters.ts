@@ -46,6 +46,7 @@ const RULES: Readonly<Record<string, ValueRule>> = {
 export const LIVE_DEFAULTS = { repair_interval: '3d', compaction_throughput: '64MiB/s', stream_throughput_outbound: '24MiB/s' } as const;
 
 export const PARAMETERS: ParameterSpec = {
+  names: Object.keys(RULES),
   nameOf: (name) => name.replaceAll('-', '_'),
   ruleOf: ruleAmong(RULES),
   whyClosed: (name) => whyNotOpen(name, Object.keys(RULES)),

@@ -33,6 +33,7 @@ export const QUERY_SETTINGS: Readonly<Record<string, ValueRule>> = {
 };
 
 export const PARAMETERS: ParameterSpec = {
+  names: Object.keys(QUERY_SETTINGS),
   nameOf: (name) => name.replaceAll('-', '_'),
   ruleOf: ruleAmong(QUERY_SETTINGS),
   whyClosed: (name) => whyNotOpen(name, Object.keys(QUERY_SETTINGS)),

@@ -73,6 +73,7 @@ const PREFIXES: Readonly<Record<string, string>> = {
 export const serverNameOf = (name: string, version: string): string => (version === '1' ? name : `${PREFIXES[name] ?? ''}${name}`);
 
 export const PARAMETERS: ParameterSpec = {
+  names: Object.keys(RULES),
   nameOf: (name) => name.replaceAll('_', '-').replace(/^(?:storage-retention|storage|influxql)-/, ''),
   ruleOf: (name, version) => whyNotOpen(name, Object.keys(version === '1' ? RULES : PREFIXES)) ?? ruleAmong(RULES)(name),
   whyClosed: (name) => whyNotOpen(name, Object.keys(RULES)),

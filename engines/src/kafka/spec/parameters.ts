@@ -58,6 +58,7 @@ const whatMayBeDeleted: NonNullable<ParameterSpec['whatMayBeDeleted']> = (name, 
 };
 
 export const PARAMETERS: ParameterSpec = {
+  names: Object.keys(RULES),
   nameOf: (name) => name.replaceAll(/[_-]/g, '.'),
   ruleOf: ruleAmong(RULES),
   whyClosed: (name) => whyNotOpen(name, Object.keys(RULES)),

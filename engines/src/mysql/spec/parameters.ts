@@ -11,6 +11,7 @@ const ALIASES = new Map([
 export const whyClosed = (name: string): string | undefined => whyNotOpen(name, MYSQL_OPEN);
 
 export const parametersOf = (variables: Readonly<Record<string, ValueRule>>): ParameterSpec => ({
+  names: Object.keys(variables),
   nameOf: (name) => ALIASES.get(name.replaceAll('-', '_')) ?? name.replaceAll('-', '_'),
   ruleOf: ruleAmong(variables),
   whyClosed,

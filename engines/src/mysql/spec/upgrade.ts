@@ -27,7 +27,11 @@ export const MYSQL_UPGRADE: UpgradeTrait = ({ from, to, mode }) => {
   if (from === '8.0' && to !== '8.4') return { through: '8.4' };
   const changes = CHANGES[to] ?? [];
   // In a group of mixed versions, the newer members would be read-only.
-  return { methods: mode === 'multi-primary' ? ['offline'] : ['live', 'offline'], caveats: [WAY_BACK, ...changes], inPlaceCaveats: [LATE_CHECKS, ...changes] };
+  return {
+    methods: mode === 'multi-primary' ? ['offline'] : ['live', 'offline'],
+    caveats: [WAY_BACK, ...changes],
+    inPlaceCaveats: [{ danger: LATE_CHECKS }, ...changes],
+  };
 };
 
 export const MARIADB_UPGRADE: UpgradeTrait = ({ to, mode }) => {

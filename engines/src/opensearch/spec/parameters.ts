@@ -26,6 +26,7 @@ const RULES: Readonly<Record<string, ValueRule>> = {
 };
 
 export const PARAMETERS: ParameterSpec = {
+  names: Object.keys(RULES),
   nameOf: (name) => name,
   ruleOf: ruleAmong(RULES),
   whyClosed: (name) => whyNotOpen(name, Object.keys(RULES)),

@@ -11,6 +11,7 @@ export const whyClosed = (name: string, value: string | null): string | undefine
   value === null ? undefined : POSTGRESQL_CLOSED.includes(name) ? `${name} is managed by Holdfast and cannot be changed.` : whyClosedInExtension(name);
 
 export const PARAMETERS: ParameterSpec = {
+  names: Object.keys(POSTGRESQL_PARAMETERS),
   nameOf: (name) => name,
   ruleOf: (name, version) => {
     if (isOfOtherVersions(name, version)) return `PostgreSQL ${version} has no parameter ${name}.`;

@@ -2,10 +2,11 @@ import type { UpgradeTrait } from '@holdfast/domain';
 
 const CAVEATS = [
   'Schema changes are refused from the start of the copy until the upgrade is finished. Temporary tables keep working.',
-  'Materialized views are computed again before each switch.',
+  // The switch says this if there are any.
+  { omitted: 'Materialized views are computed again before each switch.' },
   'Until the upgrade is finished, functions that tables call may run with the rights of any of your roles. Trust all who can create them.',
 ];
-const AS_SUPERUSER = 'pg_upgrade may call users’ functions as the superuser, who can run programs on the node. Trust all who can create them.';
+const AS_SUPERUSER = { danger: 'pg_upgrade may call users’ functions as the superuser, who can run programs on the node. Trust all who can create them.' };
 const CREATE_ROLE = 'The administrator gets CREATE ROLE in place of holdfast.create_user, holdfast.set_password and holdfast.drop_user.';
 
 const REBUILDS = 'Indexes are rebuilt during the pause if the new version sorts or folds their text by other rules. --check-only names those for text search.';

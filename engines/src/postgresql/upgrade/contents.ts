@@ -66,7 +66,9 @@ export const withoutValues = (message: string): string => {
 
 /** The server computes each as its owner. A view that cannot be computed keeps its earlier rows, and must not prevent a roll-back. */
 export const refreshViews = async ({ job, database, writer, reader }: Pair): Promise<void> => {
-  for (const view of await writer.texts(FILLED_VIEWS)) {
+  const views = await writer.texts(FILLED_VIEWS);
+  if (views.length > 0) job.log({ side: reader.side, level: 'warning', text: 'Materialized views are computed again before each switch.' });
+  for (const view of views) {
     await reader.run(`refresh materialized view ${view}; analyze ${view}`).catch((error: unknown) => {
       if (!(error instanceof SideFailed) || !/^(?:2|42|P0)/.test(error.sqlState)) throw error;
       const why = error.sqlState.startsWith('P0') ? 'a function has raised an error' : withoutValues(error.reason);

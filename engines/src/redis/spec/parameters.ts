@@ -13,6 +13,7 @@ const whatMayBeDeleted: NonNullable<ParameterSpec['whatMayBeDeleted']> = (name, 
 };
 
 export const PARAMETERS: ParameterSpec = {
+  names: Object.keys(REDIS_SETTINGS),
   nameOf: (name) => name.replaceAll('_', '-'),
   ruleOf: ruleAmong(REDIS_SETTINGS),
   whyClosed,
@@ -24,6 +25,7 @@ export const PARAMETERS: ParameterSpec = {
 
 export const KEYDB_PARAMETERS: ParameterSpec = {
   ...PARAMETERS,
+  names: Object.keys(KEYDB_SETTINGS),
   ruleOf: ruleAmong(KEYDB_SETTINGS),
   whyClosed: (name) => whyNotOpen(name, Object.keys(KEYDB_SETTINGS)),
 };

@@ -27,6 +27,7 @@ export const PERMISSIONS = {
   'GET /v1/clusters/{cluster}/cdc': 'cluster.metrics',
   'GET /v1/clusters/{cluster}/extensions': 'cluster.read',
   'GET /v1/clusters/{cluster}/tuning': 'cluster.metrics',
+  'GET /v1/clusters/{cluster}/parameters': 'cluster.metrics',
   'GET /v1/clusters/{cluster}/locales': 'cluster.metrics',
   'GET /v1/clusters/{cluster}/security': 'cluster.logs',
   'GET /v1/clusters/{cluster}/databases': 'database.read',

@@ -1,6 +1,6 @@
 import { expect, it } from '@jest/globals';
 import { RETENTION, type DeployClusterInput } from '@holdfast/domain';
-import { backupWarningsOf } from '@holdfast/workflows/operations';
+import { backupWarningsOf, sentenceOf } from '@holdfast/workflows/operations';
 import type { ApiDependencies } from '../api-dependencies.js';
 import { defaultBackupsOn } from './new-clusters.js';
 
@@ -14,5 +14,6 @@ it.each([
   const ports = { backsUpByDefault: true, backups: {}, store, secrets: { get: async () => JSON.stringify(login) } } as unknown as ApiDependencies;
   const defaultBackups = await defaultBackupsOn(ports, 'default', provider);
   expect(defaultBackups.outcome).toBe(outcome);
-  expect(backupWarningsOf({ name: 'shop', supportLevel: Object.keys(RETENTION)[0], defaultBackups } as DeployClusterInput).join()).toContain(warning);
+  const warnings = backupWarningsOf({ name: 'shop', supportLevel: Object.keys(RETENTION)[0], defaultBackups } as DeployClusterInput);
+  expect(warnings.map(sentenceOf).join()).toContain(warning);
 });

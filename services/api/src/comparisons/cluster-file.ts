@@ -27,7 +27,7 @@ import { fieldsOf as requestFieldsOf, networks } from '../operations/operation-r
 import { Problem } from '../problems/problem.js';
 import { readLocalTime } from '../schedule/schedule.module.js';
 import { addFault, between, distinctList, duration, fieldsOf, filled, offOr, onOrOff, readAs } from './file-values.js';
-import { isRecord, secretSource, size, wordOf, wordOr, wordOrSwitch } from './file-values.js';
+import { isRecord, secretSource, size, wholeNumber, wholeNumbers, wordOf, wordOr, wordOrSwitch } from './file-values.js';
 
 export const DOCUMENTS_MAX = 1000;
 const PARAMETERS_MAX = 200;
@@ -49,7 +49,7 @@ const ofDeployment = (...names: string[]): Shape => taken(requestFieldsOf(deploy
 
 const text = z.string().max(1000);
 const scalar = z.union([text, z.number(), z.boolean()], { error: 'Expected a text, a number or a boolean.' });
-const count = (least: number): z.ZodType => z.int().min(least).max(NODES_MAX);
+const count = (least: number): z.ZodType => wholeNumber(z.int().min(least).max(NODES_MAX));
 
 /** A list, or one text with commas. */
 const wordList = (list: z.ZodType<unknown, string[]>): z.ZodType =>
@@ -134,7 +134,7 @@ const window = fieldsOf(
     }),
     autoUpdate: wordOrSwitch(AUTO_UPDATES, 'on').meta({ description: 'Whether pending updates are installed in each window. Default: `off`.' }),
     autoReboot: wordOrSwitch(AUTO_UPDATES, 'on').meta({ description: 'Whether all nodes are rebooted in turn, every `rebootWeeks`. Default: `off`.' }),
-    rebootWeeks: z.int().min(1, REBOOT_WEEKS_RULE).max(REBOOT_WEEKS_MAX, REBOOT_WEEKS_RULE).meta({ description: 'Default: 1.' }),
+    rebootWeeks: wholeNumber(z.int().min(1, REBOOT_WEEKS_RULE).max(REBOOT_WEEKS_MAX, REBOOT_WEEKS_RULE)).meta({ description: 'Default: 1.' }),
   },
 );
 
@@ -157,10 +157,14 @@ const unlimited = (): undefined => undefined;
 
 const SETTINGS: Shape = {
   terminationProtection: onOrOff.meta({ description: 'Refuses to delete the cluster or drop a database.' }),
-  supportLevel: z.literal([1, 2, 3]).meta({ description: 'Without `backupRetention`: keeps backups for 7, 14 or 30 days. Changed once a month at most.' }),
+  supportLevel: wholeNumber(z.literal([1, 2, 3])).meta({
+    description: 'Without `backupRetention`: keeps backups for 7, 14 or 30 days. Changed once a month at most.',
+  }),
   autoFailover: onOrOff.meta({ description: 'Lets a replica take over automatically from a lost primary.' }),
   maxLossBytes: size(unlimited).meta({ description: 'The most log that an automatic failover may lose, such as `16MB`.' }),
-  failoversPerHour: z.int().min(1).max(FAILOVERS_PER_HOUR_MAX).meta({ description: 'After so many within an hour, automatic failover is turned off.' }),
+  failoversPerHour: wholeNumber(z.int().min(1).max(FAILOVERS_PER_HOUR_MAX)).meta({
+    description: 'After so many within an hour, automatic failover is turned off.',
+  }),
   replaceAfterMs: duration(unlimited, 1).meta({ description: 'A node is replaced when it has been unreachable for this long, such as `30m`; 0: never.' }),
   maxLagMs: duration(between(MAX_LAG_RANGE_MS.min, MAX_LAG_RANGE_MS.max, 'The lag limit must be between 1 second and 7 days.'), 1).meta({
     description: 'A replica that is further behind leaves the read-only address.',
@@ -207,10 +211,12 @@ export const clusterDocument = fieldsOf(
     private: onOrOff.meta({ description: 'Clouds: clients connect only in the cloud’s private network.' }),
     endpoint: wordOf(['nodes', 'machine']).meta({ description: 'Where the proxy runs.' }),
     addressOn: wordOf(['primary', 'replica']).meta({ description: 'Whether an endpoint on nodes follows the primary, or stays in a switchover.' }),
-    ...ofDeployment('address', 'dnsName', 'hosts', 'zones', 'bucket', 'bucketEndpoint', 'bucketRegion', 'bucketKeyId', 'locale', 'encoding'),
+    ...ofDeployment('address', 'dnsName', 'hosts'),
+    ...wholeNumbers(ofDeployment('zones') as Record<string, z.ZodNumber>),
+    ...ofDeployment('bucket', 'bucketEndpoint', 'bucketRegion', 'bucketKeyId', 'locale', 'encoding'),
     labels: pairs(scalar.transform(String), 100).meta({ description: 'All labels of the cluster. Others are removed.' }),
     hostLabels: pairs(scalar.transform(String), 100).meta({ description: 'Provider ssh: labels that the hosts must have.' }),
-    priorities: pairs(z.enum(['preferred', 'normal', 'never']), 100).meta({ description: 'By node name. Nodes that are not listed are left alone.' }),
+    priorities: pairs(wordOf(['preferred', 'normal', 'never']), 100).meta({ description: 'By node name. Nodes that are not listed are left alone.' }),
     bucketSecret: secretSource,
     parameters: pairs(scalar, PARAMETERS_MAX).meta({ description: 'All server parameters that differ from Holdfast’s defaults. Others are reset.' }),
     extensions: wordList(z.array(text).max(100)).meta({ description: 'PostgreSQL: extensions to install, such as `postgis`. None is ever removed.' }),
@@ -228,7 +234,7 @@ export const clusterDocument = fieldsOf(
       },
       {},
     ).meta({ description: 'Where and when the cluster is backed up. No backup is ever deleted.' }),
-    backupRetention: wordOr('preset', fieldsOf({}, RETENTION_FIELDS), 'Expected preset, or days and counts of backups.').meta({
+    backupRetention: wordOr('preset', fieldsOf({}, wholeNumbers(RETENTION_FIELDS)), 'Expected preset, or days and counts of backups.').meta({
       description: 'How long scheduled backups are kept, or `preset` for the support level’s days. Shortening it deletes backups.',
     }),
     secondRepository: offOr(secondRepository, 'Expected off, or a repository with its kind and url.').meta({

@@ -1,10 +1,10 @@
 import { withoutPriceDate } from '@holdfast/domain';
 import { digestOf } from '@holdfast/infra/digest';
-import { CONSENTS, type ClusterComparison, type PlannedChange } from '@holdfast/workflows/operations';
+import { CONSENTS, sentenceOf, sorted, type ClusterComparison, type PlannedChange } from '@holdfast/workflows/operations';
 import { z } from 'zod';
 import { operationKind } from '../operations/operation-request.js';
 import { costView } from '../views/cost.view.js';
-import { operationPlan } from '../views/operation.view.js';
+import { operationPlan, reviewFields } from '../views/operation.view.js';
 
 /** A schema that the API describes as a request's. Converted again for a response, it would replace that description. */
 const describedAs = (id: string): z.ZodType<object> => z.custom<object>().meta({ $ref: `#/components/schemas/${id}` });
@@ -26,7 +26,11 @@ const change = z
     operation: operationKind.optional().meta({ description: 'Absent if the change takes effect at once.' }),
     expectedWritePauseMs: z.int(),
     cost: costView.optional(),
+    dataAtRisk: z.string().optional().meta({ description: 'Of an operation.' }),
+    undo: z.string().optional().meta({ description: 'How to undo the operation.' }),
+    opensCluster: z.literal(true).optional().meta({ description: 'It removes the allowlist, so that any address can connect.' }),
     warnings: z.array(z.string()),
+    ...reviewFields,
     isEstimate: z.literal(true).optional().meta({ description: 'It was planned for a state that does not exist yet.' }),
     plan: operationPlan.optional().meta({ description: 'Only of the first change.' }),
     destroys: z.string().optional().meta({ description: 'What is irreversibly removed, such as `the database shop with all its data`.' }),
@@ -46,6 +50,7 @@ const refusal = z
     code: z.string(),
     detail: z.string(),
     consent: z.enum(CONSENTS).optional().meta({ description: 'With the code `consent-required`: what `allow` lacks.' }),
+    retryable: z.literal(true).optional().meta({ description: 'A node, worker or cloud did not answer. The same comparison may succeed later.' }),
   })
   .meta({ id: 'ComparisonRefusal' });
 
@@ -88,11 +93,19 @@ export const viewComparison = (compared: Compared): Comparison => {
     secrets,
     planned && withoutPriceDate(planned.plan).cost,
   ]);
-  return { name, id, result, changes, refusals: [...refusals], notes: [...notes], busyWith, hash: digestOf([precondition, result, agreed]) };
+  return { name, id, result, changes, refusals: refusals.map(withRetryable), notes: [...notes], busyWith, hash: digestOf([precondition, result, agreed]) };
 };
 
+/** Problems with these codes say nothing about the document. */
+const UNANSWERED = ['node-not-available', 'no-worker', 'provider-unavailable', 'cloud-unavailable'];
+
+const withRetryable = (refused: Compared['refusals'][number]): Comparison['refusals'][number] =>
+  UNANSWERED.includes(refused.code) ? { ...refused, retryable: true } : refused;
+
 const viewChange = (planned: PlannedChange, { name, id, precondition }: Compared, isReady: boolean): Change => {
-  const { key, field, summary, destroys, call, secrets = [], warnings = [] } = planned;
+  const { key, field, summary, destroys, call, secrets = [], warnings: marked = [], changes = [], opensCluster } = planned;
+  const warnings = marked.map(sentenceOf);
+  const { dangers, notes } = sorted(warnings, marked);
   const other = 'on' in call ? call.on?.cluster.id : undefined;
   // A standby's source need not be as it was: the plan's hash covers what matters of it, and a name that is no longer free is refused.
   const [target, headers] = other === undefined ? [id ?? name, precondition] : [other, {}];
@@ -100,8 +113,12 @@ const viewChange = (planned: PlannedChange, { name, id, precondition }: Compared
     const [method, path = ''] = route.split(' ');
     return { method: method as 'POST', path: path.replace('{cluster}', target).replace('{node}', nodeId), headers, body: { ...body } };
   };
-  const common = { key, field, summary, destroys, ...(!isReady && { isEstimate: true as const }), ...(secrets.length > 0 && { secrets: [...secrets] }) };
-  if ('route' in call) return { ...common, expectedWritePauseMs: 0, warnings: [...warnings], request: requestTo(call.route, call.body) };
+  const estimated = !isReady && { isEstimate: true as const };
+  const common = { key, field, summary, destroys, opensCluster, ...estimated, ...(secrets.length > 0 && { secrets: [...secrets] }) };
+  if ('route' in call) {
+    const review = { changes: [...changes], dangers: [...dangers], notes: [...notes] };
+    return { ...common, expectedWritePauseMs: 0, warnings, ...review, request: requestTo(call.route, call.body) };
+  }
 
   const { operation, input, nodeId } = call;
   const { plan, planHash, input: completed } = planned.planned as NonNullable<PlannedChange['planned']>;
@@ -115,6 +132,11 @@ const viewChange = (planned: PlannedChange, { name, id, precondition }: Compared
     expectedWritePauseMs: plan.expectedWritePauseMs,
     cost: plan.cost,
     warnings: [...warnings, ...plan.warnings, ...atRisk],
+    dataAtRisk: plan.dataAtRisk,
+    undo: plan.undo,
+    changes: [...(plan.changes ?? [])],
+    dangers: [...dangers, ...(plan.dangers ?? plan.warnings)],
+    notes: [...notes, ...(plan.notes ?? [])],
     ...(isReady && { plan: plan as Change['plan'] }),
     request: requestTo(operation.route, { ...input, ...(confirm !== undefined && { confirm }), ...agreement }, nodeId),
     ...(secrets.length === 0 && { proposal: { operation: operation.name, ...cluster, input: { ...input, ...(nodeId && { node: nodeId }) }, ...agreement } }),

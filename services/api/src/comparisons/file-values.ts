@@ -130,6 +130,26 @@ const objectOr = (object: z.ZodType, others: readonly z.ZodType[], error: string
     z.union([object, ...others], { error }),
   );
 
+/** A whole number, also in quotes, as templates write it. */
+export const wholeNumber = (number: z.ZodType<number, number>): z.ZodType => {
+  const error = 'Expected a whole number.';
+  const digits = z.string().regex(/^\s*[+-]?\d{1,15}(?:\.0+)?\s*$/, error);
+  return z.preprocess(
+    (given, context) => {
+      const value = digits.safeParse(given).success ? Number(given) : given;
+      if (typeof value !== 'number') addFault(context, 'wrong-type', error);
+      // A union alone would hide which limit the number breaks.
+      else for (const issue of number.safeParse(value).error?.issues ?? []) context.addIssue({ ...issue });
+      return value;
+    },
+    z.union([number, digits], { error }),
+  );
+};
+
+/** Takes each number of a request's fields as `wholeNumber` does. */
+export const wholeNumbers = (shape: Readonly<Record<string, z.ZodType<number, number>>>): Record<string, z.ZodType> =>
+  Object.fromEntries(Object.entries(shape).map(([name, number]) => [name, wholeNumber(number).meta({ description: number.description })]));
+
 type Limit = (value: number) => string | undefined;
 
 const quantity = (read: (text: string) => Reading<number>, error: string, limit: Limit): z.ZodType =>

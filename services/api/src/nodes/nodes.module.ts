@@ -16,6 +16,7 @@ import { malformed } from '../problems/problem.js';
 import { CaptureController } from './capture.controller.js';
 import { ClusterLogsController } from './cluster-logs.controller.js';
 import { ExtensionsController } from './extensions.controller.js';
+import { ParametersController } from './parameters.controller.js';
 import { TuningController } from './tuning.controller.js';
 import { LocalesController } from './locales.controller.js';
 import { FOLLOW_INTERVAL_MS, FOLLOW_MS_MAX, LINES_DEFAULT, LINES_MAX, SEARCH_MS_MAX } from './log-limits.js';
@@ -178,7 +179,10 @@ class NodesController {
 
 @Module({
   imports: [ClustersModule],
-  controllers: [NodesController, ClusterLogsController, LocalesController, CaptureController, ExtensionsController, TuningController, SecurityController],
+  controllers: [
+    NodesController, ClusterLogsController, LocalesController, CaptureController, ExtensionsController, TuningController, ParametersController,
+    SecurityController,
+  ],
   providers: [NodeGateway, Logs, Terminals],
   exports: [NodeGateway],
 })

@@ -10,7 +10,6 @@ import { HostTaken, withHostsReserved } from '@holdfast/infra/hosts';
 import { operationNamed, planOperation, type NeededPermission, type Operation } from '@holdfast/workflows/operations';
 import { Inject, Injectable } from '@nestjs/common';
 import { v4, v5 } from 'uuid';
-import { z } from 'zod';
 import { allows } from '../access/permissions.js';
 import { READ_MODELS, TEMPORAL_GATEWAY, type ReadModels } from '../api-dependencies.js';
 import type { ScheduledWork } from '../backups/give-way.js';
@@ -23,26 +22,12 @@ import { CostReservations } from '../costs/monthly-limits.js';
 import type { InProject, RequestContext } from '../http/requests.js';
 import { Problem, refused, unavailable } from '../problems/problem.js';
 import { AnswerRefused, TemporalUnavailable, type OperationStarter, type TemporalGateway } from '../temporal/temporal-gateway.js';
-import { costView } from '../views/cost.view.js';
+import { answerOf, type AcceptedOperation } from './accepted-answer.js';
 import { reserveDnsName } from './dns-reservation.js';
 import { clearWayForFailover } from './failover-request.js';
-import { operationKind } from './operation-request.js';
 import { withSubjects } from './plan-subjects.js';
 import { scopeOfBackup } from './supply-scope.js';
 import { OperationReader, stateOf, type OperationHistory } from './view-operation.js';
-
-/** The body of a 202 response. It is built only from the acceptance facts, so a retry always gets the same response. */
-export const acceptedOperation = z
-  .object({
-    operation: z.object({ id: z.string(), kind: operationKind, state: z.literal('accepted'), cluster: z.object({ id: z.string(), name: z.string() }), planHash: z.string() }),
-    position: z.string().meta({ description: 'The event’s position; use it as `minPosition` in lists.' }),
-    scheduledFor: z.iso.datetime().optional().meta({ description: 'With `inWindow`: its earliest start. Until then it is only in the cluster’s schedule.' }),
-    removes: z.string().optional().meta({ description: 'What the operation removes or replaces without the request naming it, as in its plan.' }),
-    warnings: z.array(z.string()).optional().meta({ description: 'The plan’s warnings. Absent if there are none.' }),
-    cost: costView.optional().meta({ description: 'Clouds: the change in cost, as in the plan.' }),
-  })
-  .meta({ id: 'AcceptedOperation' });
-export type AcceptedOperation = z.infer<typeof acceptedOperation>;
 
 /** A request that has not been accepted or refused yet. */
 export interface OperationOrder {
@@ -120,7 +105,7 @@ export class OperationPlanner {
     const caller = aboutAddresses ? await callerAt(address, addressToReach(cluster, request)) : undefined;
     const planned = planOperation(cluster, request, { ...place.context, ...(caller === undefined ? {} : { caller }) });
     if (!planned.planned) throw refused(planned.refusal);
-    const plan = withSubjects({ ...request, plan: planned.plan, cluster: clusterToPlan(cluster, request, place.context) });
+    const plan = withSubjects({ ...request, plan: { ...planned.plan, ...planned.review }, cluster: clusterToPlan(cluster, request, place.context) });
     return { cluster, request, ...place, plan, planHash: digestOf(withoutPriceDate(planned.plan)), needs };
   }
 
@@ -310,14 +295,6 @@ export const requireAgreedPlan = (order: OperationOrder, { plan, planHash }: Pla
 };
 
 type AcceptedEvent = Extract<ClusterEvent, { type: 'OperationAccepted' }>;
-
-const answerOf = (data: AcceptedEvent['data'], clusterName: string, position: string): AcceptedOperation => ({
-  operation: { id: data.operationId, kind: data.kind, state: 'accepted', cluster: { id: data.clusterId, name: clusterName }, planHash: data.planHash },
-  position,
-  removes: data.cluster && operationNamed(data.kind).removes?.({ cluster: data.cluster, input: data.input }),
-  ...(data.plan.warnings.length === 0 ? {} : { warnings: [...data.plan.warnings] }),
-  ...(data.plan.cost && { cost: data.plan.cost }),
-});
 
 interface OperationIdentity {
   readonly operationId: string;

@@ -1,12 +1,12 @@
 import { hasFourEyes, stateOfProposal, type Proposal } from '@holdfast/domain';
-import { nameToConfirm, OPERATIONS } from '@holdfast/workflows/operations';
+import { nameToConfirm, OPERATIONS, detailsOfProposal, titleOfProposal } from '@holdfast/workflows/operations';
 import { Body, Controller, Get, Inject, Module, Param, Post, Put, Query } from '@nestjs/common';
 import { ApiBody, ApiTags } from '@nestjs/swagger';
 import { z } from 'zod';
 import { requirePermission } from '../access/permissions.js';
 import { ClustersModule } from '../clusters/clusters.module.js';
 import { Answers, Context, reason, type RequestContext } from '../http/requests.js';
-import { acceptedOperation, type AcceptedOperation } from '../operations/accept-operation.js';
+import { acceptedOperation, type AcceptedOperation } from '../operations/accepted-answer.js';
 import { AGREEMENT, planOrderOf, windowFieldOf } from '../operations/operation-request.js';
 import { OperationsModule } from '../operations/operations.module.js';
 import { Problem } from '../problems/problem.js';
@@ -39,6 +39,7 @@ const proposalRow = z
     id: z.string(),
     state: proposalState,
     kind: z.string(),
+    title: z.string().meta({ example: 'Create user reports in shop' }),
     cluster: z.object({ id: z.string().optional().meta({ description: 'Absent for a deployment.' }), name: z.string() }),
     node: z.string().optional().meta({ description: 'Name.' }),
     actor: z.string(),
@@ -60,6 +61,7 @@ type ProposalRow = z.infer<typeof proposalRow>;
 const proposalView = proposalRow
   .extend({
     input: z.record(z.string(), z.unknown()),
+    details: z.array(z.object({ label: z.string(), values: z.array(z.string()) })).meta({ description: 'The input in words.' }),
     plan: operationPlan,
     newPlan: z.object({ plan: operationPlan, planHash: z.string() }).optional().meta({ description: 'The plan as it would be now, if it differs. It can be approved instead.' }),
     nameToType: z.string().optional().meta({ description: 'An approval needs it as `confirm`.' }),
@@ -108,7 +110,7 @@ class ProposalsController {
     const proposal = findProposal(current, id);
     const row = await this.rowOf(context, proposal, current);
     const plan = withSubjects(proposal) as ProposalView['plan'];
-    const view = { ...row, input: proposal.input, plan, isYours: mayWithdraw(context.token, proposal) };
+    const view = { ...row, input: proposal.input, details: detailsOfProposal(proposal), plan, isYours: mayWithdraw(context.token, proposal) };
     if (row.state !== 'open') return view;
     const found: Partial<ProposalView> = {};
     try {
@@ -182,7 +184,7 @@ class ProposalsController {
     const decided = decision && { actor: decision.actor, at: decision.at, reason: decision.reason, planHash: decision.planHash, operationId: isInterrupted ? undefined : decision.operationId };
     const state = isInterrupted ? 'interrupted' : stateOfProposal(proposal, now);
     const request = proposal.request && { summary: proposal.request.summary, usedAt: proposal.usedAt };
-    const subject = { cluster: { id: clusterId, name: clusterName }, node, request };
+    const subject = { title: titleOfProposal(proposal), cluster: { id: clusterId, name: clusterName }, node, request };
     return { id, state, kind, ...subject, inWindow, actor, byAgent: proposal.proposer.isAgent, reason: because, proposedAt, expiresAt, planHash, decision: decided };
   }
 }

@@ -28,10 +28,10 @@ import {
   requireAgreedPlan,
   requireNeeds,
   uniqueIn,
-  type AcceptedOperation,
   type OperationOrder,
   type PlannedOperation,
 } from '../operations/accept-operation.js';
+import type { AcceptedOperation } from '../operations/accepted-answer.js';
 import { withExactTimes } from '../operations/clean-input.js';
 import { Problem, refused } from '../problems/problem.js';
 import { viewScheduled } from '../views/schedule.view.js';

@@ -10,7 +10,7 @@ import type { ExistingHistory } from '../clusters/cluster-locator.js';
 import { operationKind } from '../operations/operation-request.js';
 import { cloudMachineView, costView, viewCloudMachine } from './cost.view.js';
 import { endpointView, viewEndpoint } from './endpoint.view.js';
-import { upgradeView, viewUpgrade } from './upgrade.view.js';
+import { newerVersionsField, upgradeView, viewUpgrade } from './upgrade.view.js';
 import { operationState, stepProblem } from './operation.view.js';
 import { safetyView, viewSafety } from './safety.view.js';
 import { scheduleFields, viewScheduleFields } from './schedule.view.js';
@@ -151,6 +151,7 @@ export const clusterView = z
       .object({ nodes: z.array(z.string()), servedUntil: z.iso.datetime().optional() })
       .optional()
       .meta({ description: 'Names of the nodes that a restore in place builds, or, with `servedUntil`, has replaced and keeps until it is accepted.' }),
+    newerVersions: newerVersionsField,
     upgrade: upgradeView.optional().meta({ description: 'A live upgrade, until it is finished. The nodes of the other version are in `aside`.' }),
     migration: z.object({ phase: z.enum(MIGRATION_PHASES), next: z.string() }).optional().meta({ description: 'From its start until it is finished or cancelled.' }),
     endpoint: endpointView.optional().meta({ description: 'Absent for shards and peers: see seeds.' }),

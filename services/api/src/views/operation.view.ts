@@ -31,6 +31,15 @@ const planSubject = z
   })
   .meta({ id: 'PlanSubject' });
 
+const valueChange = z.object({ name: z.string(), from: z.string(), to: z.string() }).meta({ id: 'ValueChange', description: 'The values are in words.' });
+
+/** What people are shown in place of `warnings`. No hash covers these fields, and what an earlier release has stored lacks them. */
+export const reviewFields = {
+  changes: z.array(valueChange).optional().meta({ description: 'The values that change.' }),
+  dangers: z.array(z.string()).optional().meta({ description: 'The warnings about lost data, no way back, clients that stay shut out, or wider access.' }),
+  notes: z.array(z.string()).optional().meta({ description: 'The other warnings, as far as they apply to this cluster.' }),
+};
+
 export const operationPlan = z
   .object({
     kind: operationKind,
@@ -49,7 +58,8 @@ export const operationPlan = z
     costChange: z
       .object({ perHourMicroUsd: z.int(), perMonthMicroUsd: z.int() })
       .meta({ description: 'Millionths of a US dollar. Zero if `cost` is unknown or in another currency.' }),
-    warnings: z.array(z.string()),
+    warnings: z.array(z.string()).meta({ description: 'All remarks on the plan, whatever their weight. See `dangers` and `notes`.' }),
+    ...reviewFields,
     undo: z.string(),
   })
   .meta({ id: 'OperationPlan' });

@@ -1,4 +1,5 @@
 import { nextUpgradeStep, servingSideOf, UPGRADE_PHASES, type ExistingCluster, type MigrationReading } from '@holdfast/domain';
+import { newerVersionsOf } from '@holdfast/workflows/operations';
 import { z } from 'zod';
 
 /** Workers observe every 2 s, and give up on a server after 30 s. */
@@ -25,9 +26,20 @@ export const upgradeView = z.object({
   next: z.string(),
 });
 
+export const newerVersionsField = z
+  .array(z.object({ version: z.string(), whyNot: z.string().optional().meta({ description: 'Why the cluster cannot be upgraded to it directly.' }) }))
+  .optional()
+  .meta({ description: 'The engine’s newer major versions, newest first. Absent if there is none, and during an upgrade.' });
+
+type Shown = { upgrade?: z.infer<typeof upgradeView>; newerVersions?: z.infer<typeof newerVersionsField> };
+
 /** @param showsProblem a server's message may quote the row that failed */
-export const viewUpgrade = (cluster: ExistingCluster, seen?: MigrationReading['upgrade'], showsProblem = false): { upgrade?: z.infer<typeof upgradeView> } => {
-  if (cluster.upgrade === undefined || cluster.status === 'deleted') return {};
+export const viewUpgrade = (cluster: ExistingCluster, seen?: MigrationReading['upgrade'], showsProblem = false): Shown => {
+  if (cluster.status === 'deleted') return {};
+  if (cluster.upgrade === undefined) {
+    const newerVersions = newerVersionsOf(cluster);
+    return newerVersions.length === 0 ? {} : { newerVersions };
+  }
   const { from, to, phase, since, cause } = cluster.upgrade;
   const isCurrent = phase === 'following' && seen !== undefined && Date.parse(seen.at) > Math.max(Date.parse(since), Date.now() - READING_MS_MAX);
   const replication = isCurrent ? { ...seen, ...(seen.problem !== undefined && !showsProblem && { problem: WITHHELD }) } : undefined;

@@ -8,9 +8,10 @@ import { isRoutine, whenIdle, withoutUnrelated, type Watching } from './busy-clu
 import type { WantedCluster } from './cluster-files.js';
 import { compare, digestOf, refusalsOf, type Change, type Compared, type Comparison } from './compare.js';
 import { refusedFor } from './file-faults.js';
-import type { ChangeReport, ClusterReport } from './report.js';
+import { headingOf, type ChangeReport, type ClusterReport } from './report.js';
 import { bodyOf, type SecretValues } from './secrets.js';
 import { REPEAT } from './waiting.js';
+import { reviewOf } from '../output/render-operation.js';
 
 export interface Run extends Watching {
   readonly context: CliContext;
@@ -116,7 +117,7 @@ const attempt = async (run: Run, wanted: WantedCluster, name: string, change: Ch
 
 /** Returns false if the change needs approval. */
 const perform = async (run: Run, wanted: WantedCluster, name: string, change: Change, entry: ChangeReport): Promise<boolean> => {
-  run.context.say(escapeLine(`${name}: ${change.summary}`));
+  run.context.say(escapeLine(`${name}: ${headingOf(change)}`));
   let answer: Partial<AcceptedOperation> | undefined;
   try {
     answer = await send(run, name, change, change.request, bodyOf(wanted, change, run.secrets));
@@ -128,7 +129,7 @@ const perform = async (run: Run, wanted: WantedCluster, name: string, change: Ch
   if (change.operation !== undefined && answer?.operation !== undefined) {
     entry.status = 'started';
     entry.operationId = answer.operation.id;
-    for (const warning of answer.warnings ?? []) if (!entry.warnings.includes(warning)) run.context.say(`  Warning: ${escapeLine(warning)}`);
+    for (const [label, text] of reviewOf({ ...answer, changes: [] })) if (!entry.warnings.includes(text)) run.context.say(`  ${label}: ${escapeLine(text)}`);
     stopIfInterrupted(run);
     await run.waiting.forSuccess(answer.operation.id);
   }

@@ -82,9 +82,9 @@ const faultsOf = ({ problem }: CliFailure, batch: readonly WantedCluster[]): Fil
   });
 
 export const refusalsOf = ({ wanted, comparison }: Compared): FileFault[] =>
-  comparison.refusals.map(({ field, code, detail, consent }) => {
+  comparison.refusals.map(({ field, code, detail, consent, retryable }) => {
     const flag = consent && CONSENT_FLAGS[consent];
-    return faultAt(wanted, { field, code, detail: flag === undefined ? detail : `${detail} Add: ${flag}` });
+    return { ...faultAt(wanted, { field, code, detail: flag === undefined ? detail : `${detail} Add: ${flag}` }), ...(retryable && { retryable }) };
   });
 
 /** Covers the clusters' order, which is the order of their changes. Not the files' names, comments or layout, nor what happens to an unchanged cluster. */

@@ -13,6 +13,8 @@ export interface FileFault extends Place {
   readonly field?: string;
   readonly code: string;
   readonly detail: string;
+  /** A node, worker or cloud did not answer, so the file may be right. */
+  readonly retryable?: true;
 }
 
 /** As many as the API reports for one request. */
@@ -29,8 +31,13 @@ export const showFault = (fault: Partial<Place> & { readonly field?: string; rea
 export const invalidFiles = (faults: readonly FileFault[]): CliFailure =>
   refusedFor('invalid-file', 'The cluster file is invalid, so nothing was done', faults);
 
+export const areRetryable = (faults: readonly FileFault[]): boolean => faults.length > 0 && faults.every(({ retryable }) => retryable);
+
+const RETRY = 'The file was not found to be wrong. Repeat the command later.';
+
 export const refusedFor = (code: string, title: string, faults: readonly FileFault[]): CliFailure => {
   const errors = faults.slice(0, FAULTS_MAX);
   const more = faults.length > errors.length ? `Only the first ${errors.length} of ${faults.length} errors are shown.` : undefined;
-  return new CliFailure(EXIT.refused, { title, code, detail: errors.map(showFault).join('\n'), errors }, more);
+  const problem = { title, code, detail: errors.map(showFault).join('\n'), errors };
+  return areRetryable(faults) ? new CliFailure(EXIT.refused, { ...problem, retryable: true }, RETRY) : new CliFailure(EXIT.refused, problem, more);
 };

@@ -26,6 +26,7 @@ interface Options {
   readonly allowSuperuser?: boolean;
   readonly preview?: boolean;
   readonly timeout?: number;
+  readonly retryExitCode?: boolean;
   readonly reason?: string;
 }
 
@@ -62,6 +63,7 @@ export const applyCommand: Leaf<Options> = {
     new Option('--allow-superuser', 'accept extensions that may let their users become superusers; needs the role admin'),
     new Option('--preview', 'accept a mode or replication that was not tested on this version'),
     new Option('--timeout <seconds>', 'stop after waiting this long in total, such as 90 or 5m; a running operation continues').argParser(secondsOf),
+    new Option('--retry-exit-code', 'exit with 4 instead of 2 if only a node, worker or cloud that did not answer is in the way'),
     reasonOption(),
   ],
   run: async (context, _args, options) => {
@@ -76,7 +78,9 @@ export const applyCommand: Leaf<Options> = {
       context.document(report);
       return exitCode;
     } catch (failure) {
-      throw failure instanceof CliFailure ? new CliFailure(failure.exitCode, { ...failure.problem, ...report }, failure.next) : failure;
+      if (!(failure instanceof CliFailure)) throw failure;
+      const exitCode = options.retryExitCode === true && failure.problem['retryable'] === true ? EXIT.unreachable : failure.exitCode;
+      throw new CliFailure(exitCode, { ...failure.problem, ...report }, failure.next);
     }
   },
 };

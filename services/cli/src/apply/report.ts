@@ -2,7 +2,8 @@
 import { escapeLine, showDuration } from '../output/format.js';
 import { showCost } from '../output/render-cost.js';
 import { planHashOf, refusalsOf, type Change, type Compared, type Comparison } from './compare.js';
-import type { FileFault } from './file-faults.js';
+import { areRetryable, type FileFault } from './file-faults.js';
+import { reviewOf } from '../output/render-operation.js';
 
 /** `done-elsewhere`: the difference went away without a request of this run. `started`: the run ended before the outcome was known. */
 export type ChangeStatus = 'pending' | 'started' | 'done' | 'done-elsewhere' | 'proposed' | 'failed' | 'stuck';
@@ -34,7 +35,9 @@ export const reportOf = (compared: readonly Compared[]): Report => ({
 
 const changeReportOf = (change: Change): ChangeReport => {
   const { key, field, summary, operation, expectedWritePauseMs, cost, warnings, destroys, secrets, isEstimate, plan } = change;
-  return { key, field, summary, operation, expectedWritePauseMs, cost, warnings, destroys, secrets, isEstimate, plan, status: 'pending' };
+  const { dataAtRisk, undo, opensCluster, changes, dangers, notes } = change;
+  const review = { dataAtRisk, undo, opensCluster, changes, dangers, notes };
+  return { key, field, summary, operation, expectedWritePauseMs, cost, warnings, ...review, destroys, secrets, isEstimate, plan, status: 'pending' };
 };
 
 /** A cluster whose operation the run would wait for cannot be called the same as its file. */
@@ -54,7 +57,8 @@ export const renderPlan = ({ planHash, clusters }: Report): string => {
   const totals = [
     ...tally('to create', ({ result }) => result === 'create'),
     ...tally('to change', ({ result }) => result === 'change'),
-    ...tally('refused', ({ result }) => result === 'refused'),
+    ...tally('refused', (cluster) => stateOf(cluster) === 'refused'),
+    ...tally('not compared', (cluster) => stateOf(cluster) === 'not compared'),
     ...tally('busy', (cluster) => cluster.result === 'unchanged' && differs(cluster)),
     ...tally('unchanged', (cluster) => !differs(cluster)),
   ];
@@ -62,11 +66,22 @@ export const renderPlan = ({ planHash, clusters }: Report): string => {
     ? `${count(clusters.length, 'cluster')}: ${totals.join(', ')}.`
     : `Nothing differs in ${count(clusters.length, 'cluster')}.`;
   const hash = clusters.some(({ result }) => result === 'refused') ? [] : [`Plan hash: ${planHash}`];
-  return asText([...shown.flatMap(clusterLines), total, ...hash]);
+  return asText([...shown.flatMap(openingLines), ...shown.flatMap(clusterLines), total, ...hash]);
 };
 
-const clusterLines = ({ name, result, changes, notes, busyWith }: ClusterReport): string[] => [
-  `${name}: ${result === 'unchanged' && busyWith !== undefined ? 'busy' : result}`,
+/** An export of an open cluster has an empty list, so this change is easily made by accident. */
+const openingLines = ({ name, changes }: ClusterReport): string[] =>
+  changes.some(({ opensCluster }) => opensCluster)
+    ? [`WARNING: This opens ${name} to any address, since the file has an empty allowlist. To keep the present list, remove that field.`]
+    : [];
+
+const stateOf = ({ result, busyWith, refusals }: Pick<ClusterReport, 'result' | 'busyWith' | 'refusals'>): string => {
+  if (result === 'refused') return areRetryable(refusals) ? 'not compared' : result;
+  return result === 'unchanged' && busyWith !== undefined ? 'busy' : result;
+};
+
+const clusterLines = ({ name, changes, notes, busyWith, ...rest }: ClusterReport): string[] => [
+  `${name}: ${stateOf({ ...rest, busyWith })}`,
   ...(busyWith === undefined ? [] : [`  The operation ${busyWith} is changing it. The plan may be different afterwards.`]),
   ...changes.flatMap(changeLines),
   ...notes.map((note) => `  Note: ${note}`),
@@ -74,17 +89,23 @@ const clusterLines = ({ name, result, changes, notes, busyWith }: ClusterReport)
 ];
 
 const changeLines = (change: ChangeReport, index: number): string[] => {
-  const { summary, operation, expectedWritePauseMs, cost, warnings, destroys, secrets = [], isEstimate } = change;
+  const { operation, expectedWritePauseMs, cost, dataAtRisk, undo, destroys, secrets = [], isEstimate } = change;
   const estimated = isEstimate === true ? ' (estimate)' : '';
   return [
-    `  ${index + 1}. ${summary}${operation === undefined ? '' : ` [${operation}]`}`,
+    `  ${index + 1}. ${headingOf(change)}${operation === undefined ? '' : ` [${operation}]`}`,
     `     Write pause  ${expectedWritePauseMs === 0 ? 'none' : `about ${showDuration(expectedWritePauseMs)}`}${estimated}`,
+    ...(destroys === undefined ? [] : [`     DESTROYS     ${destroys}`]),
+    ...(dataAtRisk === undefined || destroys !== undefined ? [] : [`     Data at risk ${dataAtRisk}`]),
+    ...(undo === undefined ? [] : [`     How to undo  ${undo}`]),
     ...(cost === undefined || cost.items.length === 0 ? [] : [`     Cost change  ${showCost(cost)}${estimated}`]),
     ...secrets.map(({ field, env, file }) => `     Sends        ${env === undefined ? `the file ${file}` : `the variable ${env}`} as ${field}`),
-    ...warnings.map((warning) => `     Warning      ${warning}`),
-    ...(destroys === undefined ? [] : [`     DESTROYS     ${destroys}`]),
+    ...reviewOf(change).map(([label, text]) => `     ${label.padEnd(13)}${text}`),
   ];
 };
+
+/** The summary of parameters joins their values with commas, which values can contain. Each gets a line instead. */
+export const headingOf = ({ field, summary, changes = [] }: Pick<Change, 'field' | 'summary' | 'changes'>): string =>
+  field === 'parameters' && changes.length > 1 ? `Change ${count(changes.length, 'parameter')}.` : summary;
 
 const WORDS: Readonly<Record<ChangeStatus, string>> = {
   pending: 'not done',
@@ -99,9 +120,9 @@ const WORDS: Readonly<Record<ChangeStatus, string>> = {
 /** What was and was not done. */
 export const renderOutcome = ({ clusters }: Report): string => {
   const changes = clusters.flatMap(({ name, changes }) => changes.map((change) => ({ name, ...change })));
-  const lines = changes.map(({ name, summary, status, operationId, proposalId }) => {
+  const lines = changes.map(({ name, status, operationId, proposalId, ...change }) => {
     const id = proposalId ?? operationId;
-    return `${WORDS[status].padEnd(16)}${name}: ${summary}${id === undefined ? '' : ` (${id})`}`;
+    return `${WORDS[status].padEnd(16)}${name}: ${headingOf(change)}${id === undefined ? '' : ` (${id})`}`;
   });
   const done = changes.filter(({ status }) => status === 'done' || status === 'done-elsewhere');
   return asText([...lines, `Done: ${done.length} of ${count(changes.length, 'change')}.`]);

@@ -3,7 +3,7 @@ import { confirmName, type CliContext } from '../context.js';
 import { reasonOption } from '../leaf.js';
 import { escapeLine, escapeMessage, showDuration, showTime } from '../output/format.js';
 import { showCost } from '../output/render-cost.js';
-import { paintState, progressText, renderOperation, renderPlan } from '../output/render-operation.js';
+import { paintState, progressText, renderOperation, renderPlan, reviewOf } from '../output/render-operation.js';
 import { CliFailure, EXIT, malformed, type ExitCode } from '../problem.js';
 import { commandName } from '../system/command-name.js';
 import { secondsOf } from './arguments.js';
@@ -88,7 +88,7 @@ export const reportAccepted = async (
   context.say(`${kind} of ${escapeLine(cluster.name)} ${outcome}: ${id}`);
   if (accepted.removes !== undefined) context.say(escapeLine(accepted.removes));
   if (accepted.cost !== undefined && accepted.cost.items.length > 0) context.say(`Cost change: ${showCost(accepted.cost)}`);
-  for (const warning of accepted.warnings ?? []) if (options.warned?.includes(warning) !== true) context.say(`Warning: ${escapeLine(warning)}`);
+  for (const [label, text] of reviewOf(accepted)) if (options.warned?.includes(text) !== true) context.say(`${label}: ${escapeLine(text)}`);
   if (scheduledFor === undefined && (options.wait ?? context.atTerminal)) return awaitOperation(context, api, id, options.timeout);
   context.document(accepted);
   context.print(`${id}\n`);
@@ -100,7 +100,7 @@ export const reportAccepted = async (
 interface Confirmed {
   readonly confirm: string;
   readonly planHash?: string;
-  /** The warnings that were shown already. */
+  /** The warnings, changes and notes that were shown already. */
   readonly warned?: readonly string[] | undefined;
 }
 
@@ -113,16 +113,17 @@ const confirmed = async (context: CliContext, { dangerous, plan }: OperationRequ
   }
   const shown = await plan();
   context.streams.err.write(commandName.inText(renderPlan(shown)));
-  return { confirm: await confirmName(context, dangerous.what, dangerous.name, undefined), planHash: options.planHash ?? shown.planHash };
+  const warned = reviewOf(shown.plan).map(([, text]) => text);
+  return { confirm: await confirmName(context, dangerous.what, dangerous.name, undefined), planHash: options.planHash ?? shown.planHash, warned };
 };
 
-/** Prints the plan's risks, and returns its warnings. */
+/** Prints the plan's risks, and returns the texts of its review. */
 const tellRisks = async (context: CliContext, plan: OperationRequest['plan']): Promise<readonly string[]> => {
   try {
-    const { dataAtRisk, warnings } = (await plan()).plan;
-    context.say(`Data at risk: ${escapeLine(dataAtRisk)}`);
-    for (const warning of warnings) context.say(`Warning: ${escapeLine(warning)}`);
-    return warnings;
+    const shown = (await plan()).plan;
+    context.say(`Data at risk: ${escapeLine(shown.dataAtRisk)}`);
+    for (const [label, text] of reviewOf(shown)) context.say(`${label}: ${escapeLine(text)}`);
+    return reviewOf(shown).map(([, text]) => text);
   } catch (error) {
     // The request reports its own refusal. It may succeed all the same: as a repeat, or with a token that may not plan.
     if (error instanceof CliFailure) return [];

@@ -19,6 +19,7 @@ import { addExtensionCommands } from './extensions.js';
 import { showFailoverReport } from './failover-report.js';
 import { listFindings } from './findings.js';
 import { labelCluster, labelFilter } from './labels.js';
+import { listParameters } from './parameters.js';
 import { showTuning } from './tuning.js';
 import { updateLines } from './update-lines.js';
 import { showRehearsal } from './rehearsal.js';
@@ -35,6 +36,7 @@ export const addClusterCommands = (program: Command, running: Running, verb?: st
   addCaptureCommands(noun, running);
   addExtensionCommands(noun, running);
   addScheduleCommands(noun, running);
+  addLeaf(noun, running, listParameters);
   addLeaf(noun, running, showTuning);
   addLeaf(noun, running, showRehearsal);
   addLeaf(noun, running, listFindings);

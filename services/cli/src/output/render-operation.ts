@@ -1,4 +1,4 @@
-import type { OperationPlan, PlannedStep } from '@holdfast/domain';
+import type { OperationPlan, PlannedStep, PlanReview } from '@holdfast/domain';
 import { BESIDE_SOURCE, makesCluster } from '@holdfast/domain/grammar';
 import type { OperationView, PlanAnswer, StepView } from '../client/holdfast-api.js';
 import type { CliContext } from '../context.js';
@@ -54,23 +54,33 @@ const renderTrouble = (operation: OperationView): string => {
 const whereToLook = (kind: string, name: string): string =>
   kind.endsWith('-migration') ? `./holdfast migrations show ${name} says where the migration stands` : `./holdfast clusters show ${name} says what is wrong with the cluster now`;
 
-/** A plan as text: whether it can be done now, steps, cost, risks and undo. */
+/** A plan as text: whether it can be done now, its impact, what it changes, and its steps. */
 export const renderPlan = ({ plan, planHash, whyNotNow }: Omit<PlanAnswer, 'cluster'>): string => {
   const turn = plan.steps.findIndex((step) => step.afterPointOfNoReturn);
   const lines = [
     `Plan for ${plan.kind}`,
     ...(whyNotNow === undefined ? [] : [`Cannot run now   ${whyNotNow}`]),
-    ...plan.steps.flatMap((step, index) => [...(index === turn ? ['  -- point of no return --'] : []), renderPlannedStep(step, index + 1)]),
-    `Affected nodes   ${plan.nodesTouched.length === 0 ? 'none' : plan.nodesTouched.join(', ')}`,
     `Write pause      ${writePauseOf(plan)}`,
     `Data at risk     ${plan.dataAtRisk}`,
-    ...costLines(plan),
-    ...plan.warnings.map((warning) => `Warning          ${warning}`),
     `How to undo      ${plan.undo}`,
+    ...costLines(plan),
+    ...reviewOf(plan).map(([label, text]) => `${label.padEnd(17)}${text}`),
+    `Affected nodes   ${plan.nodesTouched.length === 0 ? 'none' : plan.nodesTouched.join(', ')}`,
+    'Steps',
+    ...plan.steps.flatMap((step, index) => [...(index === turn ? ['  -- point of no return --'] : []), renderPlannedStep(step, index + 1)]),
     `Hash             ${planHash}`,
   ];
   return `${lines.map(escapeLine).join('\n')}\n`;
 };
+
+type Reviewed = { readonly [Field in keyof PlanReview | 'warnings']?: OperationPlan[Field] | undefined };
+
+/** Dangers, changed values and notes, each with its label. In a plan of an earlier release, every warning counts as a danger. */
+export const reviewOf = ({ warnings = [], dangers = warnings, changes = [], notes = [] }: Reviewed): (readonly [label: string, text: string])[] => [
+  ...dangers.map((danger) => ['Warning', danger] as const),
+  ...changes.map(({ name, from, to }) => ['Change', `${name}: ${from} → ${to}`] as const),
+  ...notes.map((note) => ['Note', note] as const),
+];
 
 const writePauseOf = ({ kind, steps, expectedWritePauseMs }: OperationPlan): string => {
   if (makesCluster(kind)) return 'none: a new cluster has no clients';

@@ -4,7 +4,7 @@ import { HoldfastApi, type PlanAnswer } from '../client/holdfast-api.js';
 import { reportAccepted, type OperationOptions } from '../client/operation-command.js';
 import { confirmName, insist, type CliContext } from '../context.js';
 import { addLeaf, reasonOption, type Leaf, type Running } from '../leaf.js';
-import { escapeLine, showTime, toSafeJsonLine } from '../output/format.js';
+import { escapeLine, showTime } from '../output/format.js';
 import { renderPlan } from '../output/render-operation.js';
 import { CliFailure, EXIT } from '../problem.js';
 
@@ -32,6 +32,7 @@ const listProposals: Leaf<{ state?: Proposal['state'] }> = {
         { header: 'decided by', cell: (row) => row.decision?.actor },
         { header: 'reason', cell: (row) => row.reason },
         { header: 'agent', cell: (row) => (row.byAgent ? 'yes' : undefined) },
+        { header: 'title', cell: (row) => row.title },
       ],
       page,
       state === undefined ? 'There are no proposals.' : `No proposals are ${state}.`,
@@ -51,11 +52,11 @@ const showProposal: Leaf<object> = {
 };
 
 const renderProposal = (proposal: Proposal): string => {
-  const { id, state, kind, actor, reason, input, proposedAt, expiresAt, decision, newPlan, whyNot, request } = proposal;
+  const { id, state, title, actor, reason, details, proposedAt, expiresAt, decision, newPlan, whyNot, request } = proposal;
   const head = [
-    `Proposal ${id} is ${state}${state === 'open' ? ` until ${expiresAt}` : ''}: ${kind} of ${subjectOf(proposal)}`,
+    `Proposal ${id} is ${state}${state === 'open' ? ` until ${expiresAt}` : ''}: ${title}`,
     `Proposed by ${actor}${proposal.byAgent ? ' (an agent)' : ''} at ${proposedAt}${reason === undefined ? '' : `: ${reason}`}`,
-    `Input: ${toSafeJsonLine(input)}`,
+    ...details.flatMap(({ label, values }) => values.map((value) => `  ${label}: ${value}`)),
     request?.summary,
     request && (request.usedAt ? `Its sender used it at ${request.usedAt}.` : `Once approved, its sender can repeat it once, before ${expiresAt}.`),
     proposal.inWindow && 'Once approved, it waits for the maintenance window.',

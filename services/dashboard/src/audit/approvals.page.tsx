@@ -3,11 +3,10 @@ import { useNavigate } from '@tanstack/react-router';
 import { useState, type ReactNode } from 'react';
 import { answer, api, hasCode, type Fact, type Schemas } from '../api/client.js';
 import { aboutCluster, queryClient, useChange, useLive } from '../api/live.js';
-import { titleOfKind } from '../operations/declarations.js';
 import { TypedName } from '../operations/plan-dialog.js';
 import { PlanComparison, PlanView, Warning } from '../operations/plan-view.js';
 import { ActionButton, Copyable } from '../parts/controls.js';
-import { State, Time, useNow, type Look } from '../parts/format.js';
+import { Sentence, State, Time, useNow, type Look } from '../parts/format.js';
 import { DataTable, Empty, Facts, Link, Loaded, Page, Problem, Row, Section, useParameter } from '../parts/page.js';
 import { Policies } from './policies.js';
 
@@ -17,7 +16,6 @@ type ProposalRow = Schemas['ProposalRow'];
 const LOOKS: Readonly<Record<Proposal['state'], Look>> = { open: 'waiting', approved: 'good', rejected: 'bad', withdrawn: 'cancelled', expired: 'cancelled', interrupted: 'warning' };
 
 const aboutProposals = ({ stream }: Fact): boolean => stream.startsWith('proposals-');
-const titleOf = ({ kind, node, cluster }: ProposalRow): string => `${titleOfKind(kind)}: ${node === undefined ? '' : `${node} of `}${cluster.name}`;
 const proposerOf = ({ actor, byAgent }: ProposalRow): string => (byAgent ? `${actor} (an agent)` : actor);
 /** No fact says that a proposal has expired. */
 const stateAt = ({ state, expiresAt }: ProposalRow, now: number): Proposal['state'] => (state === 'open' && Date.parse(expiresAt) <= now ? 'expired' : state);
@@ -30,7 +28,7 @@ const ProposalState = ({ proposal }: { proposal: ProposalRow }): ReactNode => {
 export const ApprovalsPage = (): ReactNode => {
   const proposals = useLive({ key: ['proposals'], load: () => answer(api.GET('/v1/proposals')), follows: aboutProposals });
   const common = {
-    Proposal: (row: ProposalRow) => <Link to={`/approvals/${row.id}`}>{titleOf(row)}</Link>,
+    Proposal: (row: ProposalRow) => <Link to={`/approvals/${row.id}`}>{row.title}</Link>,
     State: (row: ProposalRow) => <ProposalState proposal={row} />,
     By: proposerOf,
   };
@@ -90,14 +88,14 @@ export const ProposalPage = (): ReactNode => {
   });
   const { data } = proposal;
   return (
-    <Page title={data === undefined ? 'Proposal' : titleOf(data)} trail={[['Approvals', '/approvals']]} state={data && <ProposalState proposal={data} />}>
+    <Page title={data?.title ?? 'Proposal'} trail={[['Approvals', '/approvals']]} state={data && <ProposalState proposal={data} />}>
       <Loaded query={proposal}>{(loaded) => <Details key={id} proposal={loaded} />}</Loaded>
     </Page>
   );
 };
 
 const Details = ({ proposal }: { proposal: Proposal }): ReactNode => {
-  const { state, reason, cluster, input, proposedAt, expiresAt, plan, planHash, newPlan, decision, request } = proposal;
+  const { state, reason, cluster, details, proposedAt, expiresAt, plan, planHash, newPlan, decision, request } = proposal;
   const isOtherApproved = decision?.planHash !== undefined && decision.planHash !== planHash;
   return (
     <>
@@ -110,7 +108,7 @@ const Details = ({ proposal }: { proposal: Proposal }): ReactNode => {
             'Proposed by': <>{proposerOf(proposal)}, <Time at={proposedAt} /></>,
             Why: reason,
             Starts: proposal.inWindow && <Link to={`/clusters/${cluster.id}/maintenance`}>In the maintenance window after its approval</Link>,
-            Input: Object.keys(input).length > 0 && <Code block style={{ whiteSpace: 'pre-wrap', overflowWrap: 'anywhere' }}>{JSON.stringify(input, undefined, 2)}</Code>,
+            Input: details.length > 0 && <Input details={details} />,
             Expires: decision === undefined && <Time at={expiresAt} exact />,
             'Decided by': decision && <>{decision.actor}, <Time at={decision.at} />{decision.reason !== undefined && `: ${decision.reason}`}</>,
             Used: request && state === 'approved' && (request.usedAt ? <Time at={request.usedAt} /> : 'Not yet: its sender must repeat the request.'),
@@ -128,6 +126,12 @@ const Details = ({ proposal }: { proposal: Proposal }): ReactNode => {
     </>
   );
 };
+
+const Input = ({ details }: Pick<Proposal, 'details'>): ReactNode => (
+  <Stack component="ul" aria-label="Input" gap={2} m={0} p={0} style={{ listStyle: 'none', overflowWrap: 'anywhere' }}>
+    {details.flatMap(({ label, values }) => values.map((value, at) => <li key={`${label} ${at}`}>{label}: <Code>{value}</Code></li>))}
+  </Stack>
+);
 
 /** The page follows the facts, so the plan can change while it is read. The button stays bound to the plan that the reader has acknowledged. */
 const Decide = ({ proposal }: { proposal: Proposal }): ReactNode => {
@@ -154,7 +158,7 @@ const Decide = ({ proposal }: { proposal: Proposal }): ReactNode => {
   const refusal = whyNot ?? (isUnread ? 'Read the changed plan first.' : nameToType !== undefined && typed.trim() !== nameToType ? `Type ${nameToType} first.` : undefined);
   return (
     <Section title="Decision" description={`If you approve, ${proposal.request ? 'its sender can repeat the request once' : start}.`}>
-      {whyNot !== undefined && <Warning title="You cannot approve it now">{whyNot}</Warning>}
+      {whyNot !== undefined && <Alert color="gray" title="You cannot approve it now"><Sentence>{whyNot}</Sentence></Alert>}
       {isUnread && whyNot === undefined && (
         <Alert color="orange" title="The plan has changed while this page was open">
           <Button size="compact-sm" variant="default" onClick={() => acknowledge(planHash)}>I have read the changed plan</Button>

@@ -1,5 +1,5 @@
 import { MIB, MINUTE_MS } from '@holdfast/domain/grammar';
-import { Code, NumberInput, Text, TextInput } from '@mantine/core';
+import { NumberInput, TextInput } from '@mantine/core';
 import type { ReactNode } from 'react';
 import type { Cluster, Schemas } from '../api/client.js';
 import { isCloud, providerHas } from '../clouds/providers.js';
@@ -9,14 +9,14 @@ import { OperationButton } from '../operations/operation-controls.js';
 import { FormButton } from '../parts/form-button.js';
 import { plural, showDuration } from '../parts/format.js';
 import { readDuration, readSize, valueOrText } from '../parts/grammar.js';
-import { DataTable, Row, Section, useUrlState } from '../parts/page.js';
+import { Row, Section, useUrlState } from '../parts/page.js';
 import { ChangeCapture } from './change-capture.js';
 import { lossLimitOf, useCluster, useEngines } from './cluster.js';
 import { Extensions } from './extensions.js';
 import { LabelsRow } from './labels-row.js';
 import { LagLimit } from './lag-limit.js';
 import { modeOf } from './modes.js';
-import { PendingRestarts } from './pending-restarts.js';
+import { Parameters, PastParameters } from './parameters.js';
 import { DefaultUserRow } from './default-user-row.js';
 import { AutoFailoverRow, ProtectionRow, RetentionLevelRow, useSettings } from './settings-rows.js';
 import { Tuning } from './tuning.js';
@@ -58,7 +58,7 @@ export const SettingsTab = (): ReactNode => {
           <RetentionLevelRow />
         </div>
       </Section>
-      <Parameters cluster={cluster} />
+      {at === undefined ? <Parameters cluster={cluster} /> : <PastParameters cluster={cluster} />}
       {/* These are read from the primary, which knows only the present. */}
       {at === undefined && <Tuning cluster={cluster} />}
       {at === undefined && <ChangeCapture cluster={cluster} />}
@@ -139,25 +139,5 @@ const Pool = ({ cluster }: { cluster: Cluster }): ReactNode => {
         </>
       )}
     </Row>
-  );
-};
-
-const Parameters = ({ cluster }: { cluster: Cluster }): ReactNode => {
-  const wish = { command: 'clusters configure', title: `Configure ${cluster.name}`, cluster, omit: ['resetPassword'] } as const;
-  const rows = Object.entries(cluster.parameters);
-  return (
-    <Section title="Server parameters" description="They apply to every node, including future ones." actions={<OperationButton wish={{ ...wish, verb: 'Set parameters', ask: ['set'] }} />}>
-      <PendingRestarts cluster={cluster} />
-      {rows.length === 0 ? (
-        <Text c="dimmed">All parameters have Holdfast’s defaults.</Text>
-      ) : (
-        <DataTable
-          label="Server parameters"
-          rows={rows}
-          keyOf={([name]) => name}
-          columns={{ Name: ([name]) => <Code>{name}</Code>, Value: ([, value]) => value, Actions: ([name]) => <OperationButton size="xs" aria-label={`Reset ${name}`} wish={{ ...wish, verb: 'Reset', input: { unset: [name] } }} /> }}
-        />
-      )}
-    </Section>
   );
 };

@@ -18,16 +18,7 @@ const PHASES = {
 export const Upgrade = ({ cluster }: { cluster: Cluster }): ReactNode => {
   const { name, version, upgrade, aside } = cluster;
   const start = { command: 'clusters upgrade', verb: 'Upgrade', cluster } as const;
-  if (upgrade === undefined) {
-    const rehearse = { command: 'clusters upgrade --rehearse', verb: 'Rehearse', title: `Rehearse an upgrade of ${name}`, cluster } as const;
-    const actions = (
-      <>
-        <OperationButton wish={rehearse} />
-        <OperationButton wish={start} />
-      </>
-    );
-    return <Section title="Major version" description={`It runs version ${version}. Rehearse an upgrade on a copy first.`} actions={actions} />;
-  }
+  if (upgrade === undefined) return <MajorVersion cluster={cluster} />;
   const { from, to, phase, since, cause, canRollBack, replication, next } = upgrade;
   const { at, lagMs, lagBytes, retention, problem = cause } = replication ?? {};
   const lag = lagMs === undefined ? lagBytes !== undefined && showBytes(lagBytes) : showDuration(lagMs);
@@ -64,6 +55,24 @@ export const Upgrade = ({ cluster }: { cluster: Cluster }): ReactNode => {
       </Facts>
     </Section>
   );
+};
+
+const MajorVersion = ({ cluster }: { cluster: Cluster }): ReactNode => {
+  const { name, version, newerVersions = [] } = cluster;
+  const versions = newerVersions.filter(({ whyNot }) => whyNot === undefined).map((each) => each.version);
+  if (versions.length === 0) {
+    const why = newerVersions.at(-1)?.whyNot ?? 'This is the newest version.';
+    return <Section title="Major version" description={<Sentence>{`It runs version ${version}. ${why}`}</Sentence>} />;
+  }
+  const choice = { cluster, input: { version: versions[0] }, ask: ['version'], choices: { version: versions } };
+  const actions = (
+    <>
+      <OperationButton wish={{ ...choice, command: 'clusters upgrade --rehearse', verb: 'Rehearse', title: `Rehearse an upgrade of ${name}` }} />
+      <OperationButton wish={{ ...choice, command: 'clusters upgrade', verb: 'Upgrade' }} />
+    </>
+  );
+  const description = `It runs version ${version}, and can be upgraded to ${versions.toReversed().join(' or ')}. Rehearse that on a copy first.`;
+  return <Section title="Major version" description={description} actions={actions} />;
 };
 
 export const RehearsalReport = ({ cluster: { id } }: { cluster: Cluster }): ReactNode => {

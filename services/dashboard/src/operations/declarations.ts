@@ -70,6 +70,8 @@ export interface OperationWish {
   readonly input?: Input;
   /** Fields that are shown at once, like the required ones. The others are under "More options". */
   readonly ask?: readonly string[];
+  /** By field: the only values that are offered. */
+  readonly choices?: Readonly<Record<string, readonly string[]>>;
   /** Fields that make no sense for this control. Those of other engines and modes are left out by the form. */
   readonly omit?: readonly string[];
   /** Asks for the name although the API does not. */

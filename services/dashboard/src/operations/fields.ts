@@ -65,11 +65,14 @@ export const formOf = (wish: OperationWish, entered: Input): ShownForm => {
   const needed = applying.filter(({ name }) => form?.needsOneOf?.includes(name));
   const isAsked = (name: string): boolean => wish.ask?.includes(name) === true;
   const isDecided = (name: string): boolean => name in (wish.input ?? {});
+  const choicesOf = ({ name, choices }: ShownField): ShownField['choices'] =>
+    wish.choices?.[name] === undefined ? choices : Object.fromEntries(wish.choices[name].map((each) => [each, each]));
   return {
     intro: form === undefined || situation === undefined ? summary : resolve(form.intro, situation),
     fields: applying
       .filter(({ name }) => isAsked(name) || !(isDecided(name) || wish.omit?.includes(name) === true))
       .map((field) => (needed.length === 1 && field === needed[0] ? { ...field, declared: { ...field.declared, required: true } } : field))
+      .map((field) => ({ ...field, choices: choicesOf(field) }))
       .map((field) => ({ ...field, isMain: field.isMain || field.declared.required === true || isAsked(field.name) })),
     input: Object.fromEntries(Object.entries(entered).filter(([name]) => isDecided(name) || applying.some((field) => field.name === name))),
   };

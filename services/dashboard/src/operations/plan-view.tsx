@@ -20,7 +20,15 @@ const pauseOf = ({ kind, expectedWritePauseMs, steps }: Plan): string => {
 };
 
 /** What a person must know before agreeing to a plan, by heading. */
-export const promisesOf = (plan: Plan): Record<string, string> => ({ 'Write pause': pauseOf(plan), Cost: costOf(plan), 'Data at risk': plan.dataAtRisk, 'How to undo': plan.undo });
+export const promisesOf = (plan: Plan): Record<string, string> => ({
+  'Write pause': pauseOf(plan),
+  'Data at risk': plan.dataAtRisk,
+  'How to undo': plan.undo,
+  Cost: costOf(plan),
+});
+
+/** In a plan of an earlier release, every warning counts as a danger. */
+const dangersOf = ({ warnings, dangers = warnings }: Plan): readonly string[] => dangers;
 
 export const Warning = ({ title, children }: { title?: string; children: string }): ReactNode => (
   <Alert color="orange" title={title} icon={<IconAlertTriangle />} py="xs"><Sentence>{children}</Sentence></Alert>
@@ -32,10 +40,31 @@ export const WritesBadge = ({ writes }: { writes: Schemas['PlannedStep']['writes
 
 export const PointOfNoReturn = (): ReactNode => <Divider label="Point of no return: later steps cannot be undone" labelPosition="left" variant="dashed" my={4} styles={{ label: { color: 'var(--mantine-color-dimmed)' } }} />;
 
-/** A plan: its warnings, what it promises, and its steps. */
+const Heading = ({ children }: { children: string }): ReactNode => <Text size="xs" fw={600} c="dimmed" mb={2}>{children}</Text>;
+
+const Changes = ({ plan: { changes = [] } }: { plan: Plan }): ReactNode =>
+  changes.length > 0 && (
+    <div>
+      <Heading>Changes</Heading>
+      <Stack component="ul" aria-label="Changes" gap={2} m={0} p={0} style={{ listStyle: 'none', overflowWrap: 'anywhere' }}>
+        {changes.map(({ name, from, to }) => <li key={name}>{name}: {from} → <b>{to}</b></li>)}
+      </Stack>
+    </div>
+  );
+
+const Notes = ({ plan: { notes = [] } }: { plan: Plan }): ReactNode =>
+  notes.length > 0 && (
+    <div>
+      <Heading>Notes</Heading>
+      <Box component="ul" aria-label="Notes" m={0} pl="lg" fz="sm">
+        {notes.map((note) => <li key={note}><Sentence>{note}</Sentence></li>)}
+      </Box>
+    </div>
+  );
+
+/** A plan: its impact and dangers, then what it changes, its notes and its steps. */
 export const PlanView = ({ plan }: { plan: Plan }): ReactNode => (
   <Stack gap="sm">
-    {plan.warnings.map((warning) => <Warning key={warning}>{warning}</Warning>)}
     <SimpleGrid component="dl" cols={{ base: 1, xs: 2 }} spacing="xs" m={0}>
       {Object.entries(promisesOf(plan)).map(([name, text]) => (
         <Paper key={name} bg="var(--page)" px="sm" py={8}>
@@ -44,7 +73,11 @@ export const PlanView = ({ plan }: { plan: Plan }): ReactNode => (
         </Paper>
       ))}
     </SimpleGrid>
+    {dangersOf(plan).map((danger) => <Warning key={danger}>{danger}</Warning>)}
+    <Changes plan={plan} />
     {plan.cost && <CostItems cost={plan.cost} />}
+    <Notes plan={plan} />
+    <Box mb={-12}><Heading>Steps</Heading></Box>
     <Stack component="ol" aria-label="Steps" gap={4} m={0} p={0} style={{ listStyle: 'none' }}>
       {plan.steps.map((step, index) => (
         <li key={step.name}>

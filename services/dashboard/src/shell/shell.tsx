@@ -6,6 +6,7 @@ import { Link as RouterLink, Outlet, useLocation } from '@tanstack/react-router'
 import type { ReactNode } from 'react';
 import { answer, api } from '../api/client.js';
 import { useConnection, useLive } from '../api/live.js';
+import { OpenApprovals } from '../audit/open-approvals.js';
 import { OperationDialogs } from '../operations/operation-controls.js';
 import { useSession } from '../parts/controls.js';
 import { useNow } from '../parts/format.js';
@@ -65,7 +66,7 @@ const Navigation = ({ pages, close }: { pages: readonly PageRoute[]; close: () =
         <Stack key={section} gap={2}>
           <Text size="xs" fw={600} c="dimmed" px="sm" py={4}>{section}</Text>
           {pages.map(({ path, navigation }) => navigation !== undefined && navigation.section === section && (
-            <NavLink key={path} component={RouterLink} to={path} label={navigation.label} leftSection={<navigation.icon size={18} />} rightSection={path === '/alerts' && <FiringCount />} active={isAt(path)} onClick={close} bdrs="md" fw={500} />
+            <NavLink key={path} component={RouterLink} to={path} label={navigation.label} leftSection={<navigation.icon size={18} />} rightSection={path === '/alerts' ? <FiringCount /> : path === '/approvals' && <OpenApprovals />} active={isAt(path)} onClick={close} bdrs="md" fw={500} />
           ))}
         </Stack>
       ))}

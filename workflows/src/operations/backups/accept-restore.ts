@@ -38,7 +38,7 @@ export const acceptRestore = operation<Record<never, never>, { readonly restorab
       nodesTouched: nodes,
       destroys: nodes,
       dataAtRisk: `All data on ${namesOf(nodes).join(', ')}, which ${until === undefined ? 'no client has used' : `was served until ${until}. ${backedUp}`}.`,
-      warnings: [...(isBackedUp === true ? [] : ['The current data has no backup yet.']), ...returnWarnings(given.cluster)],
+      warnings: [...(isBackedUp === true ? [] : [{ danger: 'The current data has no backup yet.' }]), ...returnWarnings(given.cluster)],
       undo: 'None. Its backups stay until they expire.',
     };
   },

@@ -16,6 +16,7 @@ import { lockingFaults, withInheritance } from '../shared/copies/inheritance.js'
 import { refuseGrowth } from '../shared/peers-rules.js';
 import { inheritedPlacement, PLACEMENT_FIELDS, placementOf } from '../shared/fields/placement-fields.js';
 import { refuseWiderCopy, STRICTER_FIELDS, stricterChoiceOf } from '../shared/fields/stricter-copy.js';
+import { withDangers } from '../../lib/plan-review.js';
 
 export const FROM_SECOND = {
   fromSecond: { type: 'flag', description: 'Read from the second repository, which may lack the newest data.' },
@@ -64,7 +65,7 @@ export const restoreBackup = operation<typeof RESTORE_INPUT, DeployClusterInput>
   refuse: refuseDeployment,
   runbook: (given) => {
     const { warnings = [], ...summary } = deployCluster.runbook(given);
-    return { ...summary, warnings: [...warnings, ...(given.input.source?.warnings ?? [])] };
+    return { ...summary, warnings: [...warnings, ...withDangers(given.input.source?.warnings ?? [], given.input.source?.dangers)] };
   },
 });
 

@@ -19,12 +19,14 @@ import { MOVE_PAUSE_MS } from '../shared/endpoint-steps.js';
 import { HOST_FIELDS } from '../shared/fields/placement-fields.js';
 import { RESTORE_POINT } from './restore-backup.js';
 import { refuseWhileInspected } from '../clusters/stop-cluster.js';
+import { withDangers } from '../../lib/plan-review.js';
 
 const INPUT = { ...RESTORE_POINT, ...BORROW_FIELDS, ...HOST_FIELDS, ...SIZE_FIELDS } as const;
 
 /** `version` is the backup's, if the cluster has another by now. */
 type Input = CloudChoice & BorrowChoice & {
   readonly backup: string; readonly backupAt: string; readonly at?: string; readonly version?: string; readonly warnings?: readonly string[];
+  readonly dangers?: readonly string[];
   readonly fromSecond?: true;
 };
 
@@ -63,6 +65,7 @@ export const restoreInPlace = operation<typeof INPUT, Input>({
       `./holdfast backups accept ${name} destroys the data that is set aside; to keep that data instead, first run ./holdfast backups revert ${name}.`;
     return conflict('restore-not-accepted', `Cluster ${name} has a restore in place that is not accepted. ${advice}`);
   },
+  changes: ({ cluster: { version }, input }) => [{ name: 'version', from: version, to: input.version ?? version }],
   runbook: (given) => {
     const { cluster, input: { backup: backupId, backupAt, at, fromSecond, cloudOrder, version = cluster.version }, step, forwardStep } = given;
     const lenders = lendersOf(cluster, given.input);
@@ -82,7 +85,8 @@ export const restoreInPlace = operation<typeof INPUT, Input>({
       nodesTouched: nodes,
       makes: nodes,
       setsAside: cluster.nodes,
-      warnings: [...summary.warnings, ...(given.input.warnings ?? transferWarnings(specOf(cluster.engine), 'restoreInPlace', cluster)),
+      warnings: [...summary.warnings,
+        ...withDangers(given.input.warnings ?? transferWarnings(specOf(cluster.engine), 'restoreInPlace', cluster), given.input.dangers),
         topologyOf(cluster).startsTogether
           ? 'While the copy is built, a group that goes down is not repaired until you cancel the restore.'
           : 'While the copy is built, a lost primary cancels the restore, and a lost replica is not repaired.'],

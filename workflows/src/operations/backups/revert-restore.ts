@@ -60,7 +60,7 @@ export const revertRestore = operation({
       nodesTouched: nodes,
       dataAtRisk: `Clients lose everything that was written after ${asideServedUntil(cluster)}. It stays on ${keeping} until this is accepted.`,
       warnings: [...warnings, ...changes,
-        ...(refusesClear(cluster) && !refusesClear(aside.cluster) ? ['These nodes still accept plaintext connections. Afterwards, renew the certificates with --refuse-clear.'] : [])],
+        ...(refusesClear(cluster) && !refusesClear(aside.cluster) ? [{ danger: 'These nodes still accept plaintext connections. Afterwards, renew the certificates with --refuse-clear.' }] : [])],
     };
   },
 });

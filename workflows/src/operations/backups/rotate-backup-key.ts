@@ -35,7 +35,7 @@ export const rotateBackupKey = operation({
       nodesTouched: [],
       dataAtRisk: 'Nothing: no backup is changed.',
       warnings: [
-        `Your recovery file will open no later backup. Save a new one afterwards: ./holdfast backups recovery-file ${name} FILE`,
+        { danger: `Your recovery file will open no later backup. Save a new one afterwards: ./holdfast backups recovery-file ${name} FILE` },
         'Existing backups still open with the former key, until they expire or you delete them.',
       ],
       undo: 'None is needed: Holdfast keeps a former key as long as a backup needs it.',

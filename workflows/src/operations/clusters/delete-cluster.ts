@@ -93,11 +93,11 @@ export const deleteCluster = operation<typeof INPUT, Input>({
       destroys: nodes,
       dataAtRisk: dataAtRisk(cluster, input),
       warnings: [
-        input.noBackup === true ? `All data of ${name} is destroyed, and all its backups.` : fateOfBackups(name, input),
+        { danger: input.noBackup === true ? `All data of ${name} is destroyed, and all its backups.` : fateOfBackups(name, input) },
         ...(input.noBackup === true ? [] : restoreWarnings(cluster)),
         ...(cluster.aside && !cluster.upgrade
-          ? [`The data that a restore in place has set aside on ${namesOf(cluster.aside.nodes).join(', ')} is destroyed without a last backup.`] : []),
-        ...(rescue === undefined ? [] : [rescue]),
+          ? [{ danger: `The data that a restore in place has set aside on ${namesOf(cluster.aside.nodes).join(', ')} is destroyed without a last backup.` }] : []),
+        ...(rescue === undefined ? [] : [{ danger: rescue }]),
         ...(cluster.settingsChanged?.terminationProtection === undefined ? [] : [`Its termination protection was switched off${protectedBy(cluster)}.`]),
       ],
       undo: input.noBackup === true ? 'None once the machines are destroyed.' : `./holdfast clusters undelete ${name}, as long as a backup exists.`,
@@ -223,8 +223,8 @@ const forgetCluster = (given: RunbookGiven<Input>): RunbookSummary => {
     destroys: nodes,
     dataAtRisk: `All data of ${name} that is not in an earlier backup.`,
     warnings: [
-      `Nothing is stopped: if the host is still running without Holdfast, clients can write to ${name}, and those writes are lost.`,
-      `If Holdfast runs on that host again, it stops ${left.join(', ')}, and removes them with their data 72 hours later.`,
+      { danger: `Nothing is stopped: if the host is still running without Holdfast, clients can write to ${name}, and those writes are lost.` },
+      { danger: `If Holdfast runs on that host again, it stops ${left.join(', ')}, and removes them with their data 72 hours later.` },
     ],
     undo: `./holdfast clusters undelete ${name}, if a backup is stored outside that host.`,
   };

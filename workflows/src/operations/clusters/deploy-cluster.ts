@@ -3,6 +3,7 @@ import {
   deploymentFaults, defaultPlanFor, findProvider, isSingleNode, MEMBERS_MIN, SHARDS_MIN, topologyOf, extensionNames, previewFaults, supportWarnings,
   type ClusterNode, type ClusterShape, type DeployClusterInput, type Fault, bucketChoiceOf, internetWarnings, privateAllowlist,
   consentFaults, consentWarnings,
+  unmaintainedNoticeOf, type CatalogueEngine, type Warning,
 } from '@holdfast/domain';
 import { ENGINES, findEngine, specOf } from '@holdfast/engines/specs';
 import { BUCKET_FIELDS, bucketWarningsOf, requireWholeKey } from '../shared/fields/bucket-fields.js';
@@ -16,6 +17,7 @@ import { evenGroupWarnings, GOES_WITH_THE_MACHINE, makeNodes, NEW_CLUSTER, newNo
 import { deployPeers } from '../shared/peers-steps.js';
 import { PLACEMENT_FIELDS, placementOf } from '../shared/fields/placement-fields.js';
 import { ALLOW_LOCKOUT, enforcementOf } from '../security/restrict-access.js';
+import { asDanger, dangerIf } from '../../lib/plan-review.js';
 
 const INPUT = {
   name: { type: 'text', required: true, description: '3 to 63 lower-case letters, digits and hyphens.', example: 'orders' },
@@ -103,13 +105,18 @@ export const deployCluster = operation<typeof INPUT, DeployClusterInput>({
     const deploy = byTopology(cluster, { 'primary-replica': deployReplicated, group: deployGroup, slots: deployShards, peers: deployPeers });
     const { warnings = [], ...summary } = deploy(given);
     const engine = findEngine(cluster.engine);
-    const support = engine === undefined ? [] : [...consentWarnings(engine, given.input), ...supportWarnings(engine, given.input), ...bucketWarningsOf(given.input)];
-    const enforcement = [...internetWarnings(given.input), ...(cluster.restricted === true ? enforcementOf(cluster) : [])];
+    const support = engine === undefined
+      ? []
+      : [...consentWarnings(engine, given.input).map(asDanger), ...supportOf(engine, given.input), ...bucketWarningsOf(given.input)];
+    const enforcement = [...internetWarnings(given.input).map(asDanger), ...(cluster.restricted === true ? enforcementOf(cluster) : [])];
     return { ...summary, warnings: [...support, ...warnings, ...endpointWarnings(cluster), ...enforcement, ...backupWarningsOf(given.input)] };
   },
 });
 
 /** Derives the shard count and the node count from each other. Validation rejects inconsistent values. */
+const supportOf = (engine: CatalogueEngine, input: DeployClusterInput): Warning[] =>
+  supportWarnings(engine, input).map((sentence) => dangerIf(sentence === unmaintainedNoticeOf(engine, input.version), sentence));
+
 const shapeOf = (input: InputOf<typeof INPUT>): Pick<DeployClusterInput, 'mode' | 'nodes' | 'shards' | 'replicasPerShard'> => {
   const { engine, nodes, shards, replicasPerShard } = input;
   const peers = findEngine(engine)?.traits?.peers;
@@ -265,7 +272,7 @@ const deployShards = (given: RunbookGiven<DeployClusterInput>): RunbookSummary =
   return { ...NEW_CLUSTER, nodesTouched: nodes, makes: nodes, warnings: warningsOf(cluster) };
 };
 
-const warningsOf = ({ replicasPerShard, replication }: ClusterShape): string[] => {
-  if (replicasPerShard === 0) return ['No replicas: if a node is lost, its shard’s data is lost too.'];
+const warningsOf = ({ replicasPerShard, replication }: ClusterShape): Warning[] => {
+  if (replicasPerShard === 0) return [{ danger: 'No replicas: if a node is lost, its shard’s data is lost too.' }];
   return replication === 'sync' && replicasPerShard === 1 ? ['Synchronous with one replica per shard: a shard refuses writes while either node is unreachable. Two replicas avoid this.'] : [];
 };

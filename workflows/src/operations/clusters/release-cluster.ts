@@ -11,6 +11,7 @@ import {
   traitsOfProvider,
   type ClusterShape,
   type ReleasedServer,
+  type Warning,
 } from '@holdfast/domain';
 import { operation } from '../../lib/operation.js';
 import { conflict } from '../../lib/plan-operation.js';
@@ -141,15 +142,17 @@ const serversOf = (cluster: ClusterShape): ReleasedServer[] => {
   return [...nodes.map(({ id, name, address = '' }) => ({ id, name, address })), ...own];
 };
 
-const warningsOf = (cluster: ClusterShape): string[] => {
+const warningsOf = (cluster: ClusterShape): Warning[] => {
   const { nodes, pool, restricted, changeCapture } = cluster;
   const [expiry] = [...nodes, pool].flatMap((each) => each?.certificate?.expiresAt ?? []).sort();
   const { hasEndpoint, startsTogether } = topologyOf(cluster);
   return [
-    `You need root on the servers: afterwards only ${OWNER_FOLDER} has the passwords and the backups’ key. Read ${RELEASE_GUIDE} first.`,
-    `There will be no ${hasManagedFailover(cluster) ? 'failover, ' : ''}backup, repair, update or alert. Backups stay, but their object locks run out.`,
+    { danger: `You need root on the servers: afterwards only ${OWNER_FOLDER} has the passwords and the backups’ key. Read ${RELEASE_GUIDE} first.` },
+    {
+      danger: `There will be no ${hasManagedFailover(cluster) ? 'failover, ' : ''}backup, repair, update or alert. Backups stay, but their object locks run out.`,
+    },
     'If Holdfast itself runs on these servers, it stays there with the keys of all clusters. Move it before you give anybody root.',
-    expiry !== undefined && `Renew the certificates before ${expiry.slice(0, 10)}, or clients and replicas can no longer connect.`,
+    expiry !== undefined && { danger: `Renew the certificates before ${expiry.slice(0, 10)}, or clients and replicas can no longer connect.` },
     pool?.publicCertificate !== undefined && `Renew the pool’s public certificate yourself before ${pool.publicCertificate.expiresAt.slice(0, 10)}.`,
     'The CA and the clients’ passwords stay, and are in earlier backups of Holdfast itself. The guide says how to replace them.',
     hasEndpoint && `The endpoint stays on ${holderOf(cluster)?.name ?? 'its host'}, and no longer moves.`,

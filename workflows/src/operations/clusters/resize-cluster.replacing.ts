@@ -93,7 +93,7 @@ export const replaceNodes = (given: Given, resizes: readonly NodeResize[]): Part
     warnings: [
       'The nodes are replaced: each new one gets a new name and a full copy. Data that was preserved on the old ones is destroyed with them.',
       ...(switched?.warnings ?? []),
-      ...(hasShardPrimaries || clientsListNodes(before) ? [NEW_ADDRESSES] : []),
+      ...(hasShardPrimaries || clientsListNodes(before) ? [{ danger: NEW_ADDRESSES }] : []),
     ],
     stillBilled: "Old and new machines are both billed while this runs; the plan's cost and the monthly limit leave that out.",
   };

@@ -65,6 +65,7 @@ export const resizeCluster = operation<typeof INPUT, Input>({
   measuresMachines: true,
   input: INPUT,
   refuse: ({ cluster, input }) => refuseInput({ cluster, input }) ?? refuseMisfit({ cluster, input }) ?? refuseNow({ cluster, input }),
+  changes: ({ cluster, input }) => resizesOf(cluster, input).map(({ node, to }) => ({ name: node.name, from: inWords(node), to: inWords(to) })),
   runbook: (given) => {
     const { cluster, input, forwardStep } = given;
     const resizes = resizesOf(cluster, input);
@@ -80,7 +81,7 @@ export const resizeCluster = operation<typeof INPUT, Input>({
       const title = 'Apply the settings that follow from the sizes of all nodes.';
       forwardStep('settle-tuning', { title, nodes: cluster.nodes, deadline: '10m', do: ({ machines }) => machines.settleTuning(), skippable: 'by-watcher' });
     }
-    const changes = resizes.map(({ node, to }) => `${node.name}: ${inWords(node)} → ${inWords(to)}.`);
+    const changes = resizes.map(({ node, to }) => ({ omitted: `${node.name}: ${inWords(node)} → ${inWords(to)}.` }));
     const evicted = resizes.map((resize) => dataAtRiskOfResize(specOf(cluster.engine), cluster, resize)).find(Boolean);
     return {
       nodesTouched: resizes.map(({ node }) => node),
@@ -218,6 +219,6 @@ const changeInPlace = (given: Given, resizes: readonly NodeResize[]): Partial<Ru
   return {
     ...rolled,
     resized: resizes.map(({ node, to }) => ({ ...node, ...to })),
-    warnings: [...(rolled?.warnings ?? []), ...(losesSeeds ? [NEW_ADDRESSES] : [])],
+    warnings: [...(rolled?.warnings ?? []), ...(losesSeeds ? [{ danger: NEW_ADDRESSES }] : [])],
   };
 };

@@ -51,7 +51,7 @@ export const stopCluster = operation({
       nodesTouched: nodes,
       writes: 'none',
       dataAtRisk: 'Nothing: every server flushes its data to disk before it stops.',
-      warnings: [`Clients of ${name} are refused until it is started. Its machines stay, at the same cost.`],
+      warnings: [{ danger: `Clients of ${name} are refused until it is started. Its machines stay, at the same cost.` }],
       stillBilled: 'The machines keep running, and are still billed in full. To stop paying, delete the cluster.',
       undo: `Start ${name}.`,
     };

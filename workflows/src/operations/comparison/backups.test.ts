@@ -28,7 +28,7 @@ describe('ending the last schedule', () => {
   ])('%s needs consent, and the plan says why', async (_, has, wanted) => {
     const why = expect.stringContaining('no scheduled backups and no point-in-time recovery');
     expect((await compare(has, wanted)).refusals).toMatchObject([{ field: 'backups.repositories.0.every', consent: 'data-loss', detail: why }]);
-    expect((await compare(has, wanted, ['data-loss'])).changes.at(-1)?.warnings).toEqual([why]);
+    expect((await compare(has, wanted, ['data-loss'])).changes.at(-1)?.warnings).toEqual([{ danger: why }]);
   });
 
   it('names no point-in-time recovery if the engine has none', async () => {

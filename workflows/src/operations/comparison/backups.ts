@@ -99,7 +99,7 @@ const withOutcome = (step: Omit<Step, 'after'>, { cluster, backups: before }: Cl
   return {
     step: {
       ...step,
-      warnings: [...(step.warnings ?? []), ...warnings, ...(dataLoss === undefined ? [] : [dataLoss])],
+      warnings: [...(step.warnings ?? []), ...warnings, ...(dataLoss === undefined ? [] : [{ danger: dataLoss }])],
       ...(dataLoss !== undefined && { dataLoss }),
       after: (state) => ({ ...state, backups: after }),
     },
@@ -230,6 +230,8 @@ export const scheduleOfNew = (
   return hasNoSnapshots && !keepsDays ? {} : { schedule: before?.schedule ?? DEFAULT_SCHEDULE, ...(keepsDays && { keepsDays }) };
 };
 
+const scheduleInWords = (everyMs: number, at: string): string => (everyMs === 0 ? 'off' : `every ${writeDuration(everyMs)} at ${at} UTC`);
+
 const schedule = (field: string, wanted: WantedRepository, repository: Repository, state: ClusterState): Finding[] => {
   if (wanted.every === undefined && wanted.at === undefined) return [];
   const { schedule: present, ...unscheduled } = repository;
@@ -242,6 +244,7 @@ const schedule = (field: string, wanted: WantedRepository, repository: Repositor
     summary: isOff
       ? `End the schedule of the ${wanted.kind} repository.`
       : `Back up to the ${wanted.kind} repository every ${writeDuration(everyMs)}, at ${at} UTC.`,
+    changes: [{ name: 'schedule', from: present ? scheduleInWords(present.everyMs, timeOfDay(present.offsetMs)) : 'off', to: scheduleInWords(everyMs, at) }],
     call: { route: `PUT ${ROUTE}/backup-schedule`, body: { kind, everyMs, ...(!isOff && { at }) } },
   };
   return [recording(step, state, isOff ? unscheduled : { ...unscheduled, schedule: { everyMs, offsetMs: Date.parse(`1970-01-01T${at}:00Z`) } }, true)];

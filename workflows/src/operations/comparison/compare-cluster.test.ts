@@ -358,7 +358,7 @@ describe('values', () => {
   });
   it('a lower support level warns of the shorter retention', async () => {
     const warnings = async (supportLevel: 1 | 3) => (await compare({ supportLevel }, serving({ supportLevel: 2 }))).changes[0]?.warnings;
-    expect([await warnings(1), await warnings(3)]).toEqual([[expect.stringContaining('7 days instead of 14')], []]);
+    expect([await warnings(1), await warnings(3)]).toEqual([[{ danger: expect.stringContaining('7 days instead of 14') }], []]);
   });
   it('the users are not searched for the owner of each database', async () => {
     let reads = 0;

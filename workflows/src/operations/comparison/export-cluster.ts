@@ -26,7 +26,7 @@ import { specOf } from '@holdfast/engines/specs';
 import { repositoriesOf, timeOfDay } from './backups.js';
 import { SQL_OBJECTS_MAX } from './document.js';
 import { defined, type ClusterState, type Surroundings } from './findings.js';
-import { poolOf } from './settings.js';
+import { poolOf } from '../endpoints/enable-pool.js';
 import { GIB } from './size.js';
 import { SOURCE_FIELDS } from './standby.js';
 

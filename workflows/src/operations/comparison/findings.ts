@@ -13,6 +13,8 @@ import {
   type Refusal,
   type SqlDatabase,
   type SqlUser,
+  type ValueChange,
+  type Warning,
 } from '@holdfast/domain';
 import type { Operation, RunbookSummary } from '../../lib/operation.js';
 import { isPrimary } from '../shared/rolling/rolling-order.js';
@@ -76,7 +78,11 @@ export interface Step {
   readonly summary: string;
   readonly call: OperationCall | RouteCall;
   readonly secrets?: readonly (SecretSource & { readonly field: string })[];
-  readonly warnings?: readonly string[];
+  readonly warnings?: readonly Warning[];
+  /** For a route. Those of an operation are in its plan. */
+  readonly changes?: readonly ValueChange[];
+  /** It removes the allowlist. */
+  readonly opensCluster?: true;
   readonly destroys?: string;
   /** Why it needs the consent `downtime`, where its operation would not ask for that. */
   readonly downtime?: string;

@@ -52,7 +52,7 @@ describe('a parameter that can delete data', () => {
   ])('needs consent, and the plan says why: %j from %j to %j', (shape, has, wanted, why) => {
     const { dataLoss, warnings } = stepOf({ parameters: wanted }, having(shape, has));
     expect(dataLoss).toContain(why);
-    expect(warnings).toContain(dataLoss);
+    expect(warnings).toContainEqual({ danger: dataLoss });
   });
 
   it.each<[Shape, ServerParameters, Wish['parameters']]>([

@@ -8,6 +8,7 @@ import { configureCluster } from '../configuration/configure-cluster.js';
 import { successorOf } from '../nodes/drain-node.js';
 import { turnsOf } from '../shared/rolling/rolling-order.js';
 import { withCluster, wrong, type Aspect, type Finding, type Step, type Surroundings } from './findings.js';
+import { asDanger } from '../../lib/plan-review.js';
 
 /** As many as one request takes. */
 const CHANGES_MAX = 100;
@@ -73,7 +74,7 @@ const configuring = (cluster: ExistingCluster, change: ServerParameters, unappli
       input: { ...(set.length > 0 && { set: Object.fromEntries(set) }), ...(unset.length > 0 && { unset }), ...(flag && { [flag]: true }) },
     },
     maySwitchOver: flag === 'switchover',
-    warnings: [...losses, ...(restarting.length === 0 ? [] : [`${needs}, which this change includes.`])],
+    warnings: [...losses.map(asDanger), ...(restarting.length === 0 ? [] : [`${needs}, which this change includes.`])],
     ...(outage !== undefined && { downtime: `${needs}. ${outage}` }),
     ...(losses.length > 0 && { dataLoss: losses.join(' ') }),
     after: (state) =>

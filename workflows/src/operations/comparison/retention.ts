@@ -1,7 +1,9 @@
 // How long backups are kept. It comes before the repositories, since it may be what allows a folder its schedule.
-import { evolveBackups, lostIdsOf, planRetention, policyInWords } from '@holdfast/domain';
+import { evolveBackups, lostIdsOf, planRetention, policyInWords, type RetentionPolicy } from '@holdfast/domain';
 import { specOf } from '@holdfast/engines/specs';
 import { refusedAt, type Aspect, type Step } from './findings.js';
+
+const inWords = (policy: RetentionPolicy | undefined): string => (policy === undefined ? 'preset' : policyInWords(policy));
 
 export const retention: Aspect = ({ backupRetention: wanted }, state, { now }) => {
   if (wanted === undefined) return [];
@@ -14,8 +16,9 @@ export const retention: Aspect = ({ backupRetention: wanted }, state, { now }) =
     key: 'retention',
     field: 'backupRetention',
     summary: policy === undefined ? 'Keep backups as the support level says.' : `Keep backups for ${policyInWords(policy)}.`,
+    changes: [{ name: 'backupRetention', from: inWords(state.backups.policy), to: inWords(policy) }],
     call: { route: 'PUT /v1/clusters/{cluster}/backup-retention', body: { ...(policy ?? { preset: true }), losing } },
-    warnings: [...warnings, ...(loss === undefined ? [] : [loss])],
+    warnings: [...warnings, ...(loss === undefined ? [] : [{ danger: loss }])],
     ...(loss !== undefined && { dataLoss: loss, destroys: `the backups, or the log after them, of ${losing.join(', ')}` }),
     after: (before) => ({ ...before, backups: events.reduce((backups, event) => evolveBackups(backups, event, ''), before.backups) }),
   };

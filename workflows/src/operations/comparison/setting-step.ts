@@ -1,5 +1,6 @@
-import { decideSettings, MAX_LAG_MS, REPLACE_AFTER_MS, showLabels, type ClusterSettings, type ExistingCluster } from '@holdfast/domain';
+import { decideSettings, MAX_LAG_MS, REPLACE_AFTER_MS, showLabels, type ClusterSettings, type ExistingCluster, type Warning } from '@holdfast/domain';
 import { isSameSet, refusedAt, withCluster, type Finding } from './findings.js';
+import { asDanger } from '../../lib/plan-review.js';
 
 /** The values that are in force while the state has none. */
 const UNSET: Partial<ClusterSettings> = { replaceAfterMs: REPLACE_AFTER_MS, maxLagMs: MAX_LAG_MS, diskLimitBytes: 0, alternativeNames: [] };
@@ -10,7 +11,7 @@ export const changeSetting = (
   value: ClusterSettings[typeof name],
   cluster: ExistingCluster,
   now: Date,
-  warnings: readonly string[] = [],
+  warnings: readonly Warning[] = [],
 ): Finding[] => {
   const has = cluster[name] ?? UNSET[name];
   if (value === undefined || (typeof value === 'object' ? isSameSet(value, has as string[]) : value === has)) return [];
@@ -27,7 +28,7 @@ export const changeSetting = (
         field: name,
         summary: `Change ${name} from ${inWords(has)} to ${inWords(value)}.`,
         call: { route: 'PUT /v1/clusters/{cluster}/settings', body },
-        warnings: [...warnings, ...overruled],
+        warnings: [...warnings, ...overruled.map(asDanger)],
         after: (state) => withCluster(state, body),
       },
     },

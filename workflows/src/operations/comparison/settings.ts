@@ -1,11 +1,10 @@
 // The allowlist, the pool, the maintenance window and the settings.
 import { daysOf, decideNoWindow, decideWindow, rebootsInWords, rebootsOf, scheduleOf, withAddressForPool } from '@holdfast/domain';
-import type { ExistingCluster, MaintenanceWindow } from '@holdfast/domain';
+import type { MaintenanceWindow } from '@holdfast/domain';
 import { HOUR_MS, writeDuration } from '@holdfast/domain/grammar';
 import { disablePool } from '../endpoints/disable-pool.js';
-import { enablePool } from '../endpoints/enable-pool.js';
+import { enablePool, poolOf } from '../endpoints/enable-pool.js';
 import { restrictAccess } from '../security/restrict-access.js';
-import type { ClusterDocument } from './document.js';
 import { defined, isSameSet, refusedAt, withCluster, withEvents, wrong, type Aspect, type Step } from './findings.js';
 import { changeLabels, changeSetting } from './setting-step.js';
 import { dropsDatabase } from './sql-objects.js';
@@ -19,7 +18,8 @@ export const protectionOff: Aspect = ({ terminationProtection }, { cluster }, { 
 /** It decides which schedules backups may have. */
 export const supportLevel: Aspect = ({ supportLevel: level }, { cluster, backups }, { now }) => {
   const [from, to] = [daysOf(backups, cluster), daysOf(backups, { supportLevel: level ?? cluster.supportLevel })];
-  const warnings = to < from ? [`New scheduled backups are kept for ${to} days instead of ${from}. The level can be changed only once a month.`] : [];
+  const warnings =
+    to < from ? [{ danger: `New scheduled backups are kept for ${to} days instead of ${from}. The level can be changed only once a month.` }] : [];
   return changeSetting('supportLevel', level, cluster, now, warnings);
 };
 
@@ -51,13 +51,12 @@ export const allowlist: Aspect = ({ allowlist: allow }, { cluster }) => {
     key: `allowlist:${digestOf(cluster.allowlist ?? [])}`,
     field: 'allowlist',
     summary: `Let ${whom} connect.`,
+    ...(allow.length === 0 && { opensCluster: true }),
     call: { operation: restrictAccess, input: { allow } },
     after: (state) => withEvents(state, [{ type: 'AllowlistChanged', data: { clusterId: cluster.id, allowlist: allow } }]),
   };
   return [{ step }];
 };
-
-export const poolOf = (cluster: ExistingCluster): NonNullable<ClusterDocument['pool']> => (cluster.pool ? (cluster.pool.mode ?? 'transaction') : 'off');
 
 export const pool: Aspect = ({ pool: mode }, { cluster }) => {
   if (mode === undefined || mode === poolOf(cluster)) return [];
@@ -90,10 +89,12 @@ export const window: Aspect = ({ window: wanted }, { cluster }) => {
   const decision = complete === undefined ? decideNoWindow(cluster) : decideWindow(cluster, complete);
   if (!decision.accepted) return [refusedAt('window', decision.refusal)];
   if (decision.events.length === 0) return [];
+  const present = scheduleOf(cluster).window;
   const step: Step = {
     key: complete === undefined ? 'window:off' : 'window',
     field: 'window',
     summary: complete === undefined ? 'Remove the maintenance window.' : `Set the maintenance window to ${windowInWords(complete)}.`,
+    changes: [{ name: 'window', from: present ? windowInWords(present) : 'none', to: complete ? windowInWords(complete) : 'none' }],
     call: { route: `${complete === undefined ? 'DELETE' : 'PUT'} ${WINDOW_ROUTE}`, body: { ...complete } },
     after: (state) => withEvents(state, decision.events),
   };
@@ -102,4 +103,4 @@ export const window: Aspect = ({ window: wanted }, { cluster }) => {
 
 const windowInWords = ({ day, time, timeZone, lengthMs, autoUpdate, ...rest }: MaintenanceWindow): string =>
   `${day} ${time} ${timeZone} for ${writeDuration(lengthMs)}, with automatic updates ${autoUpdate}` +
-  (rest.autoReboot === 'off' ? '' : ` and reboots ${rebootsInWords(rest)}`);
+  (rebootsOf(rest).autoReboot === 'off' ? '' : ` and reboots ${rebootsInWords(rest)}`);

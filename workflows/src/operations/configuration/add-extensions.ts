@@ -68,7 +68,7 @@ export const addExtensions = operation({
       nodesTouched: cluster.nodes,
       whenLate: 'undo',
       warnings: [
-        ...consentWarnings(specOf(cluster.engine), input, cluster.extensions),
+        ...consentWarnings(specOf(cluster.engine), input, cluster.extensions).map((danger) => ({ danger })),
         ...(restartsReplicas ? [`Replicas are restarted: their clients must reconnect${commits}.`] : []),
         ...rolled.warnings,
         ...previewWarnings(specOf(cluster.engine), cluster.version, ['extensions']),

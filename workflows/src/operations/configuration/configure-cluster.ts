@@ -2,6 +2,7 @@ import {
   byTopology, LOGINS, loweredLimits, PARAMETER_NAME, parameterNameOf, readParameter, replicasOf, servingPrimaryOf, topologyOf, whyParametersConflict,
   dataAtRiskOfParameters, whyParametersDoNotFit, writerOf, type ClusterNode, type ClusterShape, type Configured, type Fault, type Refusal,
   type ServerParameters,
+  type Warning,
 } from '@holdfast/domain';
 import { specOf, traitsOf } from '@holdfast/engines/specs';
 import { operation, type InputOf, type RunbookGiven, type RunbookSummary, type StepResult, type StepTools } from '../../lib/operation.js';
@@ -15,6 +16,7 @@ import { restartsOf, type Restarts } from '../shared/rolling/restart-steps.js';
 import { checkNodes, checkRolling, refuseRolling } from '../shared/rolling/rolling-change.js';
 import { RESTART_MS } from '../shared/rolling/rolling-summary.js';
 import { unfinishedRotation } from '../security/rotate-credentials.js';
+import { parameterChanges } from './configure-cluster.values.js';
 
 const INPUT = {
   set: { type: 'pairs', option: '--set <name=value>', description: 'Server parameters to set, using the engine’s own names.' },
@@ -52,6 +54,7 @@ export const configureCluster = operation({
     const refused = input.switchover === true ? refuseSwitchover(cluster, input) : undefined;
     return refused ?? (input.resetPassword === undefined ? undefined : unfinishedRotation(cluster, input.resetPassword));
   },
+  changes: ({ cluster, input }) => parameterChanges(cluster, changeOf(cluster, input)),
   runbook: (given) => configure(given),
 });
 
@@ -202,7 +205,7 @@ const configure = (given: RunbookGiven<Input>): RunbookSummary => {
     warnings: [
       ...(switched?.warnings ?? replicaWarnings(cluster, restarting)),
       ...(mayRestartPrimary ? [primaryWarning(given, change)] : []),
-      ...(resetPassword === undefined ? [] : [`Clients that log in as ${LOGINS[resetPassword].user} are refused until they have the new password, which \`clusters connect\` shows.`]),
+      ...(resetPassword === undefined ? [] : [passwordWarning(LOGINS[resetPassword].user)]),
     ],
     undo: names.length === 0 ? 'There is nothing to undo.' : 'Restore the previous values.',
   };
@@ -244,6 +247,10 @@ const needsRestart = (input: Input, { restartNeeded, stillHigher }: Restarts[str
   input.switchover === true
     ? restartNeeded.some((name) => stillHigher?.includes(name) !== true)
     : stillHigher !== undefined || (input.restart === true && restartNeeded.length > 0);
+
+const passwordWarning = (user: string): Warning => ({
+  danger: `Clients that log in as ${user} are refused until they have the new password, which \`clusters connect\` shows.`,
+});
 
 const replicaWarnings = ({ replication }: ClusterShape, { nodes }: Restarting): string[] => {
   const count = nodes.filter(({ role }) => role === 'replica').length;

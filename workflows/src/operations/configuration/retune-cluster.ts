@@ -1,4 +1,4 @@
-import { asideServedUntil, bytesInWords, hasOwnSizes, HOST_PLAN, retuningOf, servingPrimaryOf, topologyOf } from '@holdfast/domain';
+import { asideServedUntil, bytesInWords, hasOwnSizes, HOST_PLAN, retuningOf, servingPrimaryOf, topologyOf, type Warning } from '@holdfast/domain';
 import type { ClusterNode, ClusterShape, MachineSize, Retuning } from '@holdfast/domain';
 import { specOf, traitsOf } from '@holdfast/engines/specs';
 import { operation, type InputOf, type RunbookGiven, type RunbookSummary, type StepTools } from '../../lib/operation.js';
@@ -43,6 +43,10 @@ export const retuneCluster = operation<typeof INPUT, Input>({
     }
     return refuseInspected(nextPrimary(cluster, input));
   },
+  changes: ({ cluster, input }) =>
+    retunings(cluster, input).flatMap(({ node, changes }) =>
+      changes.map(({ name, before, after }) => ({ name: `${name} on ${node.name}`, from: before, to: after })),
+    ),
   runbook: (given) => {
     const { cluster, input } = given;
     const successor = plannedSuccessor(given, nextPrimary(cluster, input));
@@ -60,7 +64,7 @@ export const retuneCluster = operation<typeof INPUT, Input>({
       ...(!restartsPrimary && { dataAtRisk: atRisk }),
       ...(topologyOf(cluster).agreesOnCommits && { writePauseMs: traitsOf(cluster.engine).groupChangePauseMs ?? 0 }),
       nodesTouched: cluster.nodes,
-      warnings: [...retunings(cluster, input).map(inWords), ...restartWarnings(cluster, input), ...rolled.warnings],
+      warnings: [...retunings(cluster, input).map(noteOf), ...restartWarnings(cluster, input), ...rolled.warnings],
       undo: 'Restore the previous values with ./holdfast clusters configure.',
     } satisfies RunbookSummary;
   },
@@ -84,6 +88,9 @@ const nextPrimary = (cluster: ClusterShape, input: Input): ClusterNode | undefin
   const nodes = retunings(cluster, input).map(({ node, tunedFor }) => ({ ...node, tunedFor }));
   return successorOf({ ...cluster, nodes }, primary);
 };
+
+/** The plan lists changed settings one by one. */
+const noteOf = (retuning: Retuning): Warning => (retuning.changes.length === 0 ? inWords(retuning) : { omitted: inWords(retuning) });
 
 const inWords = ({ node, tunedFor: { memoryBytes, cpuCount, diskBytes }, changes }: Retuning): string => {
   const size = `${bytesInWords(memoryBytes)} of memory, ${cpuCount} ${cpuCount === 1 ? 'core' : 'cores'}, ${bytesInWords(diskBytes)} of disk`;

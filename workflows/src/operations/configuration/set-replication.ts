@@ -34,6 +34,7 @@ export const setReplication = operation({
     }
     return input.to === 'sync' ? refuseSync(cluster, input) : undefined;
   },
+  changes: ({ cluster, input }) => [{ name: 'replication', from: cluster.replication, to: input.to }],
   runbook: (given) => ({
     nodesTouched: given.cluster.nodes,
     ...(given.input.to === 'sync' ? makeSynchronous(given) : makeAsynchronous(given)),
@@ -89,7 +90,9 @@ const makeSynchronous = ({ cluster, step, forwardStep }: RunbookGiven<Input>): S
     dataAtRisk: 'Nothing: no server is restarted.',
     warnings: [
       ...[capabilitiesOf(spec, version).syncPromise ?? []].flat(),
-      ...(fewestReplicas(cluster) === 1 ? ['A primary with one replica completes no writes while that replica is down. A second replica avoids this.'] : []),
+      ...(fewestReplicas(cluster) === 1
+        ? [{ danger: 'A primary with one replica completes no writes while that replica is down. A second replica avoids this.' }]
+        : []),
       ...previewWarnings(spec, version, ['sync']),
     ],
   };

@@ -34,6 +34,7 @@ export const disableCdc = operation({
   confirm: true,
   input: {},
   refuse: ({ cluster }) => unlessCapturing(cluster),
+  changes: ({ cluster }) => [{ name: 'change data capture', from: cluster.changeCapture ? 'on' : 'off', to: 'off' }],
   runbook: (given) => {
     const { cluster } = given;
     const { user, reference, former } = loginOf(cluster, 'cdc');
@@ -60,7 +61,7 @@ export const disableCdc = operation({
       nodesTouched: [servingPrimaryOf(cluster)],
       whenLate: 'undo',
       dataAtRisk: 'Changes that consumers have not read yet. The data in the cluster stays.',
-      warnings: ['Capture tools are disconnected and refused.'],
+      warnings: [{ danger: 'Capture tools are disconnected and refused.' }],
       undo: 'Enable change data capture. The login gets a new password, and consumers may need a new snapshot.',
     };
   },

@@ -45,6 +45,7 @@ export const enableCdc = operation<typeof INPUT, Input>({
     const [fault, ...more] = support.source === 'slots' ? faultsOf(input) : faultsWithoutSlots(cluster, input);
     return fault === undefined ? tooMany(cluster, objectsOf(input)) : invalid(fault, ...more);
   },
+  changes: ({ cluster }) => [{ name: 'change data capture', from: cluster.changeCapture ? 'on' : 'off', to: 'on' }],
   runbook: ({ cluster, input, step, forwardStep }) => {
     const primary = servingPrimaryOf(cluster);
     const wanted = objectsOf(input);
@@ -82,7 +83,7 @@ export const enableCdc = operation<typeof INPUT, Input>({
       warnings: [
         `${user} can read all data of the cluster.`,
         ...(wanted.slots.length > 0 ? [NEW_SLOT] : []),
-        ...(wanted.publications.length > 0 ? [NEEDS_KEYS] : []),
+        ...(wanted.publications.length > 0 ? [{ danger: NEEDS_KEYS }] : []),
         ...caveats,
         ...previewWarnings(specOf(cluster.engine), cluster.version, ['changeCapture']),
       ],

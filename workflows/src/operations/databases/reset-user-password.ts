@@ -25,7 +25,7 @@ export const resetUserPassword = operation({
     return {
       ...summary,
       dataAtRisk: 'Nothing: open connections stay.',
-      warnings: [`New connections of ${name} are refused until its clients have the new password.`],
+      warnings: [{ danger: `New connections of ${name} are refused until its clients have the new password.` }],
       undo: 'It cannot be undone: give clients the new password.',
     };
   },

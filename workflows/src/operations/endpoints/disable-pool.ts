@@ -2,6 +2,7 @@ import { primaryOf, servingPrimaryOf } from '@holdfast/domain';
 import { operation } from '../../lib/operation.js';
 import { conflict } from '../../lib/plan-operation.js';
 import { destroyPublicKey } from '../shared/public-certificate-steps.js';
+import { poolOf } from './enable-pool.js';
 
 /** Removes the pooled address. Clients of the other addresses notice nothing. */
 export const disablePool = operation({
@@ -15,6 +16,7 @@ export const disablePool = operation({
   duringMigration: 'always',
   input: {},
   refuse: ({ cluster }) => (cluster.pool === undefined || primaryOf(cluster) === undefined ? conflict('no-pool', `Cluster ${cluster.name} has no pooled address.`) : undefined),
+  changes: ({ cluster }) => [{ name: 'pool', from: poolOf(cluster), to: 'off' }],
   runbook: ({ cluster, step, forwardStep }) => {
     const primary = servingPrimaryOf(cluster);
     step('close-pool', {
@@ -32,7 +34,7 @@ export const disablePool = operation({
       nodesTouched: [primary],
       whenLate: 'undo',
       dataAtRisk: 'Nothing that was committed.',
-      warnings: ['Clients of the pooled address are disconnected and refused. Move them to the read-write address first.'],
+      warnings: [{ danger: 'Clients of the pooled address are disconnected and refused. Move them to the read-write address first.' }],
       undo: isPublic ? 'Enable the pool, and then ACME, which orders a new certificate.' : 'Enable the pool.',
     };
   },

@@ -45,6 +45,7 @@ export const enablePool = operation({
     const notBuilt = conflict('no-pool', `Holdfast has no pool for ${cluster.engine}. Let clients reconnect: new connections wait during a switchover.`);
     return byTopology(cluster, { 'primary-replica': notBuilt, group: notBuilt, slots: notBuilt, peers: notNeeded });
   },
+  changes: ({ cluster, input }) => [{ name: 'pool', from: poolOf(cluster), to: input.mode ?? cluster.pool?.mode ?? 'transaction' }],
   runbook: ({ cluster, input, step, forwardStep }) => {
     const before = cluster.pool?.mode ?? 'transaction';
     const { mode = before } = input;
@@ -94,3 +95,5 @@ export const enablePool = operation({
     };
   },
 });
+
+export const poolOf = ({ pool }: ClusterShape): 'transaction' | 'session' | 'off' => (pool ? (pool.mode ?? 'transaction') : 'off');

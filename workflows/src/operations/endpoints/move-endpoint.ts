@@ -16,6 +16,7 @@ import {
   type EndpointOnNodes,
   type Fault,
   type Refusal,
+  type Warning,
 } from '@holdfast/domain';
 import { namesThat } from '@holdfast/domain/grammar';
 import { operation, type Given, type InputOf, type RunbookGiven, type StepUndo } from '../../lib/operation.js';
@@ -59,6 +60,7 @@ export const moveEndpoint = operation<typeof INPUT, Input>({
   input: INPUT,
   complete: (input) => ({ ...input, ...canonicalEndpointChoice(input) }),
   refuse: ({ cluster, input }) => refuseKind({ cluster, input }) ?? refuseChange({ cluster, input }) ?? refuseTarget({ cluster, input }),
+  changes: (given) => [{ name: 'endpoint', from: holderOf(given.cluster)?.name ?? 'its own machine', to: (targetOf(given) as ClusterNode).name }],
   runbook: (given) => {
     const { cluster } = given;
     const target = targetOf(given) as ClusterNode;
@@ -291,7 +293,7 @@ const prepare = (given: RunbookGiven<Input>, place: AddressPlace | undefined): v
   });
 };
 
-const warningsOf = (asked: Asked, target: ClusterNode): string[] => {
+const warningsOf = (asked: Asked, target: ClusterNode): Warning[] => {
   const { name, endpoint, nodes } = asked.cluster;
   const endpointOnNodes = { ...(wantedOf(asked).isFromCloud && { address: 'a new floating address' }), ...wantedOf(asked) };
   const isNew = isConversion(asked) ? !keepsAddress(asked) : changesAddress(asked);
@@ -302,9 +304,9 @@ const warningsOf = (asked: Asked, target: ClusterNode): string[] => {
   const isBetweenNodes = !isConversion(asked) && target !== holderOf(asked.cluster);
   return [
     ...(breaksConnections(asked, target) ? [whatClientsDo({ ...(isBetweenNodes && asked.cluster), endpointOnNodes })] : []),
-    ...(isNew ? [`${closed} Give clients the new URLs: ./holdfast clusters connect ${name}`] : []),
+    ...(isNew ? [{ danger: `${closed} Give clients the new URLs: ./holdfast clusters connect ${name}` }] : []),
     ...(keepsAddress(asked)
-      ? [`Leave that host alone until the step await-address, and never let it come back with ${endpoint?.address}. Then: ./holdfast hosts remove`]
+      ? [{ danger: `Leave that host alone until the step await-address, and never let it come back with ${endpoint?.address}. Then: ./holdfast hosts remove` }]
       : []),
     ...(place === 'primary' ? followingWarnings(asked.cluster) : []),
     ...(place === 'replica' && followsPrimary(asked.cluster)

@@ -11,6 +11,7 @@ import { conflict, invalid, namesOf, notFound } from '../../lib/plan-operation.j
 import { ONLY_READS } from '../shared/common-steps.js';
 import { settleUpgrade, standbyRescueAdvice } from '../shared/copies/upgrade-switch.js';
 import { slotWarnings } from '../../lib/slot-warnings.js';
+import { asDanger } from '../../lib/plan-review.js';
 
 const INPUT = {
   primaryIsOff: { type: 'flag', description: 'Confirm that the primary’s machine is powered off or cut off from all clients. Required if it is unreachable.' },
@@ -161,8 +162,8 @@ const replacePrimary = ({ cluster, input, step, forwardStep }: RunbookGiven<Inpu
     warnings: [
       `The cluster has one replica fewer. When the machine of ${old.name} is reachable again, a repair makes it a replica; ` +
         'if it is permanently lost, remove it and add a node.',
-      ...(isCloudProvider(cluster.provider) ? [replacementWarning(old)] : []),
-      ...slotWarnings(cluster, false),
+      ...(isCloudProvider(cluster.provider) ? [{ danger: replacementWarning(old) }] : []),
+      ...slotWarnings(cluster, false).map(asDanger),
     ],
     undo: `Promote ${old.name} again, once it is back as a replica.`,
   };

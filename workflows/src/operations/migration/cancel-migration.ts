@@ -72,9 +72,9 @@ export const cancelMigration = operation({
       whenLate: 'undo',
       dataAtRisk: wasStarted ? `Whatever was copied to ${cluster.name}. ${allowDataLoss ? 'It may be the only copy' : 'It is removed only if the source is reachable and has rows in the same tables'}.` : 'Nothing was copied.',
       warnings: [
-        ...(forwardsTo === undefined ? [] : [`The read-write address stops forwarding to the source. Point its clients to ${sourceOf(cluster)} first.`]),
-        ...(wasStarted && sourceIsGone ? [LEFT_ON_SOURCE] : []),
-        ...(guardsRows ? [compares ? `${LONG_COMPARISON} The source keeps its log meanwhile. --allow-data-loss leaves it out.` : NOT_COMPARED] : []),
+        ...(forwardsTo === undefined ? [] : [{ danger: `The read-write address stops forwarding to the source. Point its clients to ${sourceOf(cluster)} first.` }]),
+        ...(wasStarted && sourceIsGone ? [{ danger: LEFT_ON_SOURCE }] : []),
+        ...(guardsRows ? [compares ? `${LONG_COMPARISON} The source keeps its log meanwhile. --allow-data-loss leaves it out.` : { danger: NOT_COMPARED }] : []),
       ],
       undo: 'Configure and start a new migration.',
     };

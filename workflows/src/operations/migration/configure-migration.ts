@@ -4,6 +4,7 @@ import { isUrl, PROTOCOLS, readConnectionUrl, readHostAndPort } from '@holdfast/
 import { operation, type Expansion, type InputOf } from '../../lib/operation.js';
 import { conflict, invalid } from '../../lib/plan-operation.js';
 import { reportNextStep, unlessIn } from '../shared/copies/migration-steps.js';
+import { asDanger } from '../../lib/plan-review.js';
 
 const FIELDS = {
   host: {
@@ -59,7 +60,7 @@ export const configureMigration = operation({
     reportNextStep(given);
     const risks = { 'verify-full': [], require: ['A server that impersonates the source gets its password.'], disable: ['All data travels unencrypted.'] }[tls];
     const chosen = databases.length === 0 ? [] : [`Only these databases are migrated: ${databases.join(', ')}.`];
-    const warnings = [...[replacedSourceOf(cluster) ?? []].flat(), ...chosen, ...risks];
+    const warnings = [...[replacedSourceOf(cluster) ?? []].flat(), ...chosen, ...risks.map(asDanger)];
     return { nodesTouched: [], dataAtRisk: 'Nothing: no server is contacted.', warnings, undo: 'Configure another source, or cancel the migration.' };
   },
 });

@@ -1,4 +1,4 @@
-import { servingPrimaryOf, type ClusterShape, type Refusal } from '@holdfast/domain';
+import { servingPrimaryOf, type ClusterShape, type Refusal, type Warning } from '@holdfast/domain';
 import { traitsOf } from '@holdfast/engines/specs';
 import { operation, type RunbookGiven, type RunbookSummary } from '../../lib/operation.js';
 import { conflict } from '../../lib/plan-operation.js';
@@ -54,7 +54,7 @@ const whyNoWayBack = (cluster: ClusterShape): Refusal | undefined => {
 
 const isOffline = (cluster: ClusterShape): boolean => migrationOf(cluster).phase === 'waiting';
 
-type Summary = Pick<RunbookSummary, 'dataAtRisk' | 'undo' | 'writePauseMs'> & { readonly warnings: readonly string[] };
+type Summary = Pick<RunbookSummary, 'dataAtRisk' | 'undo' | 'writePauseMs'> & { readonly warnings: readonly Warning[] };
 const NO_WAY_BACK = 'None: writes to the cluster are not replicated to the source.';
 
 const live = (given: RunbookGiven, hasWayBack: boolean, accept: readonly string[]): Summary => {
@@ -65,9 +65,9 @@ const live = (given: RunbookGiven, hasWayBack: boolean, accept: readonly string[
     writePauseMs: 1_000,
     dataAtRisk: comparison?.differingTables === 0 ? `Nothing that is migrated: the rows were equal at ${comparison.at}.` : 'Whatever differs between the source and the cluster.',
     warnings: [
-      ...(comparison?.skipped ?? []).map((skipped) => `Not compared: ${skipped}`),
+      ...(comparison?.skipped ?? []).map((skipped) => ({ danger: `Not compared: ${skipped}` })),
       ...(hasWayBack && traitsOf(engine).migration.wayBackTrustsSource
-        ? [`Until the migration ends, the source's administrators can copy all of ${name} and pose as its replica. If you do not trust them, use --one-way.`]
+        ? [{ danger: `Until the migration ends, the source's administrators can copy all of ${name} and pose as its replica. If you do not trust them, use --one-way.` }]
         : []),
     ],
     undo: hasWayBack ? `./holdfast migrations roll-back ${name}, until the migration is finished or ${name} fails over.` : NO_WAY_BACK,
@@ -76,7 +76,7 @@ const live = (given: RunbookGiven, hasWayBack: boolean, accept: readonly string[
 
 const withoutSource = (given: RunbookGiven): Summary => {
   switchWrites(given, 'target', () => ({ type: 'MigrationCutOver', hasWayBack: false }));
-  return { dataAtRisk: 'All changes that the cluster has not applied yet. If replication had stopped, that is every write since then.', warnings: ['The source is not fenced. If it is alive or comes back, both sides accept writes.'], undo: NO_WAY_BACK };
+  return { dataAtRisk: 'All changes that the cluster has not applied yet. If replication had stopped, that is every write since then.', warnings: [{ danger: 'The source is not fenced. If it is alive or comes back, both sides accept writes.' }], undo: NO_WAY_BACK };
 };
 
 const offline = (given: RunbookGiven, accept: readonly string[]): Summary => {

@@ -38,7 +38,7 @@ export const finishMigration = operation({
     }
     forwardStep('record-end', { title: 'Mark the migration as finished, and destroy the stored source password.', deadline: '1m', do: ({ migration }) => migration.endMigration('finished') });
     reportNextStep(given);
-    const warnings = compares ? [LONG_COMPARISON] : [sourceIsGone ? LEFT_ON_SOURCE : NOT_COMPARED];
+    const warnings = compares ? [LONG_COMPARISON] : [{ danger: sourceIsGone ? LEFT_ON_SOURCE : NOT_COMPARED }];
     return { nodesTouched: nodes, dataAtRisk: 'Nothing, but the source gets no more changes.', warnings, undo: 'None: there is no roll-back afterwards.' };
   },
 });

@@ -73,7 +73,7 @@ export const startMigration = operation({
       nodesTouched: touched,
       dataAtRisk: isFast(cluster) ? `The roles and empty databases that were created in ${cluster.name}, even if the migration is cancelled. The source keeps serving.` : 'Nothing: the source keeps serving, and the cluster is empty.',
       warnings: [
-        ...checksAt(validation?.checks ?? [], 'amber').map(({ id, found }) => `${id}: ${found}`),
+        ...checksAt(validation?.checks ?? [], 'amber').map(({ id, found }) => ({ danger: `${id}: ${found}` })),
         `Until the cut-over, ${cluster.name} must not be written to by clients, is not backed up, and does not fail over automatically. Do not change the source's tables meanwhile.`,
         ...(forward ? [`Anyone who can connect to ${cluster.name} reaches the source, which presents its own certificate and requires its own passwords. The pooled address does not work meanwhile.`] : []),
         ...(forward && cluster.endpointOnNodes ? ['Any node may hold the endpoint, so the source must accept clients from all of them.'] : []),

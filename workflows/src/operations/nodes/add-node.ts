@@ -276,7 +276,7 @@ const addMember = (given: RunbookGiven, plan: string, lost?: ClusterNode): Runbo
     makes: [added],
     writePauseMs: traitsOf(cluster.engine).groupChangePauseMs ?? 0,
     dataAtRisk: 'Nothing: existing members are only read.',
-    warnings: [...evenGroupWarnings(cluster.nodes.length + 1), ...listWarnings(cluster, added), ...(lost ? [SPLIT_GROUP_WARNING] : [])],
+    warnings: [...evenGroupWarnings(cluster.nodes.length + 1), ...listWarnings(cluster, added), ...(lost ? [{ danger: SPLIT_GROUP_WARNING }] : [])],
     undo: `Remove ${added.name}.`,
   };
 };

@@ -11,6 +11,7 @@ import { preferenceWarnings, refuseNeverPromoted } from './set-priority.js';
 import { ONLY_READS, shardsOf } from '../shared/common-steps.js';
 import { isHolder, MOVE_PAUSE_MS } from '../shared/endpoint-steps.js';
 import { followingWarning, sendAddressAhead, settleAddress } from '../shared/following-address.js';
+import { dangerIf } from '../../lib/plan-review.js';
 
 /** Input shared by all operations that may switch the primary. */
 export const PROMOTION_INPUT = {
@@ -39,6 +40,8 @@ export const promoteNode = operation({
     return refuseNeverPromoted(node) ?? refuseInspected(node);
   },
   whyNotNow: whySlotsForbid,
+  changes: ({ cluster, node }) =>
+    cluster.nodes.filter((each) => each.role.endsWith('primary') && each.shard === node.shard).map(({ name }) => ({ name: 'primary', from: name, to: node.name })),
   runbook: (given) => {
     if (topologyOf(given.cluster).hasShardPrimaries) return takeShardOver(given);
     const old = servingPrimaryOf(given.cluster);
@@ -181,7 +184,7 @@ export const switchOver = ({ cluster, input, node: candidate, step, forwardStep 
       `Connections to ${old.name} are closed; clients reconnect through the read-write address.`,
       ...(movesAddress ? [followingWarning(cluster, candidate)] : pooledWarnings(cluster.pool)),
       ...(isHolder(cluster, candidate) && !movesAddress ? [holderWarning(cluster.name, candidate.name)] : []),
-      ...slotWarnings(cluster, !dataLoss),
+      ...slotWarnings(cluster, !dataLoss).map((sentence) => dangerIf(dataLoss, sentence)),
       ...preferenceWarnings(old, candidate),
     ],
     undo: `Promote ${old.name} again.`,

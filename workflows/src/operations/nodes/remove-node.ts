@@ -91,7 +91,7 @@ const removeReplica = ({ cluster, node, plan, step, forwardStep }: RunbookGiven,
     destroys: [node],
     dataAtRisk: `The copy on ${node.name}; the others keep theirs.`,
     warnings: [
-      ...(replicasLeft === 0 ? ['One node is left: if it is lost, its data is lost too.'] : []),
+      ...(replicasLeft === 0 ? [{ danger: 'One node is left: if it is lost, its data is lost too.' }] : []),
       ...(replicasLeft === 1 && cluster.replication === 'sync' ? ['One synchronous replica is left: while it is unreachable, commits wait.'] : []),
     ],
     undo: 'Add a node: it gets a new name and a fresh copy.',
@@ -249,9 +249,9 @@ const removeLostMember = (given: RunbookGiven): RunbookSummary => {
     destroys: [node],
     dataAtRisk: `Unacknowledged transactions that exist only on ${node.name}. The others keep their copies.`,
     warnings: [
-      `${node.name} is treated as lost. Make sure that its machine stays powered off: if it comes back, it is no longer a member, and the others reject it only as long as they recognize its address.`,
-      ...(rest.length < MEMBERS_MIN ? [`${counted(rest.length, 'member is', 'members are')} left: losing one more stops the group. Add a node now.`] : evenGroupWarnings(rest.length)),
-      SPLIT_GROUP_WARNING,
+      { danger: `${node.name} is treated as lost. Make sure that its machine stays powered off: if it comes back, it is no longer a member, and the others reject it only as long as they recognize its address.` },
+      ...(rest.length < MEMBERS_MIN ? [{ danger: `${counted(rest.length, 'member is', 'members are')} left: losing one more stops the group. Add a node now.` }] : evenGroupWarnings(rest.length)),
+      { danger: SPLIT_GROUP_WARNING },
     ],
     undo: 'Add a node: it gets a new name and a fresh copy.',
   };
@@ -349,7 +349,7 @@ const removeShard = (given: RunbookGiven): RunbookSummary => {
     nodesTouched: [...gone, ...shardPrimariesOf({ ...cluster, nodes: rest })],
     destroys: gone,
     dataAtRisk: 'Nothing: the shard is empty before its machines are destroyed.',
-    warnings: ['The other shards need enough free memory for this shard’s data.', 'While slots move, commands on the affected keys need an extra redirect, so they take longer.'],
+    warnings: [{ danger: 'The other shards need enough free memory for this shard’s data.' }, 'While slots move, commands on the affected keys need an extra redirect, so they take longer.'],
     undo: 'Add a new shard.',
   };
 };

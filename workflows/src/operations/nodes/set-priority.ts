@@ -31,6 +31,7 @@ export const setPriority = operation({
   evenWhenStopped: true,
   input: { to: { ...PRIORITY_FIELD, required: true, example: 'never' } },
   refuse: ({ cluster }) => refusePriorities(cluster),
+  changes: ({ node, input: { to } }) => [{ name: `priority of ${node.name}`, from: node.priority ?? 'normal', to }],
   runbook: ({ cluster, node, input: { to }, forwardStep }) => {
     forwardStep('publish', {
       title: `Record that the priority of ${node.name} is ${to}.`,
@@ -42,7 +43,7 @@ export const setPriority = operation({
     const warnings = {
       preferred: !isPrimary && `The primary does not change now. For that, run ./holdfast nodes promote ${node.name}`,
       normal: false as const,
-      never: isPrimary ? `${node.name} stays the primary until you promote another node.` : isLast && 'No replica will be left that can take over.',
+      never: isPrimary ? `${node.name} stays the primary until you promote another node.` : isLast && { danger: 'No replica will be left that can take over.' },
     }[to];
     return { nodesTouched: [node], dataAtRisk: 'Nothing.', warnings: warnings === false ? [] : [warnings], undo: 'Set the former priority again.' };
   },

@@ -26,7 +26,7 @@ export const disableAcme = operation({
       nodesTouched: [],
       whenLate: 'undo',
       dataAtRisk: 'Nothing: no server is restarted.',
-      warnings: [`When they reconnect, clients of the pooled address need the CA file of ./holdfast clusters connect ${name}.`],
+      warnings: [{ danger: `When they reconnect, clients of the pooled address need the CA file of ./holdfast clusters connect ${name}.` }],
       undo: `Run ./holdfast clusters enable-acme ${name}, which orders a new certificate.`,
     };
   },

@@ -28,7 +28,9 @@ export const enableAcme = operation({
       dataAtRisk: 'Nothing: no server is restarted.',
       warnings: isFirst
         ? [
-            `When they reconnect, clients of the pooled address must use ${name}, and trust the public CA. The other addresses keep the cluster’s CA.`,
+            {
+              danger: `When they reconnect, clients of the pooled address must use ${name}, and trust the public CA. The other addresses keep the cluster’s CA.`,
+            },
             `A public CA publishes ${name} in its certificate logs.`,
           ]
         : [],

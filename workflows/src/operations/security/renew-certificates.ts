@@ -118,8 +118,8 @@ export const renewCertificates = operation<typeof INPUT, InputOf<typeof INPUT>>(
       warnings: [
         ...(rolled?.warnings ?? []),
         ...(restarts ? ['A primary that has no certificate gets one as a replica: promote another node afterwards, then run this again.'] : []),
-        ...(cluster.pool !== undefined && cluster.pool.certificate === undefined ? ['The pooled address then accepts only TLS connections.'] : []),
-        ...(input.refuseClear === true ? ['Clients without TLS are refused when they reconnect.'] : []),
+        ...(cluster.pool !== undefined && cluster.pool.certificate === undefined ? [{ danger: 'The pooled address then accepts only TLS connections.' }] : []),
+        ...(input.refuseClear === true ? [{ danger: 'Clients without TLS are refused when they reconnect.' }] : []),
       ],
       undo: 'There is nothing to undo.',
       ...(interrupts && INTERRUPTED),

@@ -1,9 +1,11 @@
 import {
   ALLOWLIST_ENTRIES_MAX, allowlistFaults, openAccessFaults, privateAllowlistFaults, topologyOf, traitsOfProvider, type Caller, type ClusterShape, type Fault,
+  type Warning,
 } from '@holdfast/domain';
 import { findEngine } from '@holdfast/engines/specs';
 import { operation, type Allowlist, type Resolved } from '../../lib/operation.js';
 import { invalid } from '../../lib/plan-operation.js';
+import { dangerIf } from '../../lib/plan-review.js';
 
 export const ALLOW_LOCKOUT = { type: 'flag', description: 'Apply the list even if it locks out your own address.' } as const;
 
@@ -43,6 +45,7 @@ export const restrictAccess = operation<typeof INPUT, AllowlistOrder>({
     faults.push(...privateAllowlistFaults(cluster, input.allow));
     return faults.length === 0 ? undefined : invalid(...(faults as [Fault, ...Fault[]]));
   },
+  changes: ({ input: { before = listInWords([]), allow } }) => [{ name: 'allowlist', from: before, to: listInWords(allow) }],
   runbook: ({ cluster, input, step, forwardStep }) => {
     const { allow } = input;
     const isOpen = allow.length === 0;
@@ -75,8 +78,8 @@ export const restrictAccess = operation<typeof INPUT, AllowlistOrder>({
       whenLate: 'undo',
       dataAtRisk: 'Nothing: no server is restarted.',
       warnings: [
-        ...[lossOf(input) ?? []].flat(),
-        ...(isOpen ? ['The cluster is open: anyone with network access can try to log in.'] : ['Open connections from other addresses are closed.']),
+        ...lossWarnings(input),
+        isOpen ? dangerIf(cluster.restricted === true, IS_OPEN) : 'Open connections from other addresses are closed.',
         ...(isOpen ? [] : [...enforcementOf(cluster), ...poolWarnings(cluster)]),
       ],
       undo: 'Apply the previous list again.',
@@ -99,6 +102,8 @@ export interface AllowlistOrder extends AllowlistWish {
   readonly removed?: { readonly count: number; readonly entries: readonly string[] };
   /** The entries are added to a cluster that had no list. */
   readonly wasOpen?: true;
+  /** The present list, in words, if there is one. */
+  readonly before?: string;
 }
 
 /** A list may have thousands of entries, and a plan is stored in several events. */
@@ -124,6 +129,7 @@ const changeAllowlist = (wish: AllowlistWish, { entries, canonical }: Allowlist)
     input: {
       ...wish,
       allow,
+      ...(entries.length > 0 && { before: listInWords(entries) }),
       ...(gone.length > 0 && { removed: { count: gone.length, entries: gone.slice(0, NAMED_MAX) } }),
       ...(wish.allow === undefined && entries.length === 0 && { wasOpen: true }),
     },
@@ -152,6 +158,16 @@ const lossOf = ({ removed, wasOpen }: AllowlistOrder): string | undefined => {
   const more = removed.count - removed.entries.length;
   return `Removed from the allowlist: ${removed.entries.join(', ')}${more > 0 ? ` and ${more} more` : ''}.`;
 };
+
+/** Entries that the request removes by name are no surprise, and nobody loses access when the list is emptied. */
+const lossWarnings = (input: AllowlistOrder): Warning[] =>
+  [lossOf(input) ?? []].flat().map((loss) => dangerIf(input.allow.length > 0 && input.remove === undefined, loss));
+
+const IS_OPEN = 'The cluster is open: anyone with network access can try to log in.';
+const LISTED_MAX = 10;
+
+const listInWords = (entries: readonly string[]): string =>
+  entries.length > LISTED_MAX ? `${entries.length} addresses and ranges` : entries.join(', ') || 'any address';
 
 /** A change is judged by what it changes: a caller who cannot connect anyway is not locked out by it, and entries that stay are not checked again. */
 const faultsOf = (input: AllowlistOrder, caller: Caller | undefined): Fault[] => {

@@ -51,7 +51,7 @@ export const retireCa = operation({
       nodesTouched: nodes,
       // A node that is lost meanwhile must not block a failover.
       whenLate: 'undo',
-      warnings: ['Clients that do not trust the next CA are refused when they reconnect.', ...(changed.warnings ?? [])],
+      warnings: [{ danger: 'Clients that do not trust the next CA are refused when they reconnect.' }, ...(changed.warnings ?? [])],
       undo: 'It cannot be undone: give clients the new CA.',
     };
   },

@@ -41,7 +41,7 @@ export const retireCredentials = operation<typeof LOGIN_INPUT, InputOf<typeof LO
       nodesTouched: nodes,
       whenLate: 'undo',
       dataAtRisk: 'Nothing: no server is restarted, and existing connections stay open.',
-      warnings: ['Clients that connect with the old password are refused.', ...endingInspections(cluster)],
+      warnings: [{ danger: 'Clients that connect with the old password are refused.' }, ...endingInspections(cluster)],
       undo: 'It cannot be undone: give clients the new password.',
     };
   },

@@ -141,7 +141,7 @@ const revoke = ({ cluster, step, forwardStep }: RunbookGiven, login: ShownLogin)
     whenLate: 'undo',
     dataAtRisk: `Open transactions of the ${nounOf(login)} are rolled back.`,
     warnings: [
-      `Clients of the ${nounOf(login)} are disconnected, and refused until they have the new password, which \`credentials show\` gives.`,
+      { danger: `Clients of the ${nounOf(login)} are disconnected, and refused until they have the new password, which \`credentials show\` gives.` },
       ...pooled,
       ...endingInspections(cluster),
     ],

@@ -1,4 +1,4 @@
-import { RETENTION, type DeployClusterInput } from '@holdfast/domain';
+import { RETENTION, type DeployClusterInput, type Warning } from '@holdfast/domain';
 
 /** The field by which an operation that makes a cluster declines its backups. */
 export const NO_BACKUPS_FIELD = {
@@ -9,7 +9,7 @@ export const NO_BACKUPS_FIELD = {
 export const DECLINED = { defaultBackups: { outcome: 'declined' } } as const;
 
 /** What the plan of a new cluster says about its backups. */
-export const backupWarningsOf = ({ name, supportLevel, defaultBackups }: DeployClusterInput): string[] => {
+export const backupWarningsOf = ({ name, supportLevel, defaultBackups }: DeployClusterInput): Warning[] => {
   switch (defaultBackups?.outcome) {
     case 'scheduled': {
       const { scope, url } = defaultBackups;
@@ -21,12 +21,14 @@ export const backupWarningsOf = ({ name, supportLevel, defaultBackups }: DeployC
     }
     case 'no-repository': {
       const { cause = 'there is no default repository.' } = defaultBackups;
-      return [`No backups: ${cause} Run ./holdfast backups set-default first, or ./holdfast backups configure ${name} afterwards.`];
+      return [{ danger: `No backups: ${cause} Run ./holdfast backups set-default first, or ./holdfast backups configure ${name} afterwards.` }];
     }
     case 'declined':
-      return [`No backups, as requested. To start them later: ./holdfast backups use-default ${name}`];
+      return [{ danger: `No backups, as requested. To start them later: ./holdfast backups use-default ${name}` }];
     case 'off':
-      return [`No backups: this installation schedules none by default (HOLDFAST_DEFAULT_BACKUPS). To start them: ./holdfast backups use-default ${name}`];
+      return [
+        { danger: `No backups: this installation schedules none by default (HOLDFAST_DEFAULT_BACKUPS). To start them: ./holdfast backups use-default ${name}` },
+      ];
     default:
       return [];
   }

@@ -10,6 +10,7 @@ import {
   type ClusterShape,
   type EndpointChoice,
   type NodeCertificate,
+  type Warning,
 } from '@holdfast/domain';
 import type { RoutingChange } from '../../contracts/activity-context.js';
 import type { ClusterFact, RunbookGiven, StepTools } from '../../lib/operation.js';
@@ -66,7 +67,7 @@ export const FINISH_MOVE = {
 };
 
 /** Adds to a plan's summary what clients notice of `moveEndpointAway`. */
-export const withMove = <S extends { readonly writePauseMs?: number; readonly warnings?: readonly string[]; readonly movesAddress?: boolean }>(
+export const withMove = <S extends { readonly writePauseMs?: number; readonly warnings?: readonly Warning[]; readonly movesAddress?: boolean }>(
   cluster: ClusterShape,
   node: ClusterNode,
   summary: S,

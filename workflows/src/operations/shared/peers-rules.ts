@@ -15,9 +15,11 @@ import {
   type PeerChange,
   type PeersMode,
   type Refusal,
+  type Warning,
 } from '@holdfast/domain';
 import { findEngine, findTraits, specOf } from '@holdfast/engines/specs';
 import { conflict, invalid } from '../../lib/plan-operation.js';
+import { dangerIf } from '../../lib/plan-review.js';
 
 export const rulesOf = ({ engine, mode }: EngineAndMode): PeersMode | undefined => peersModeOf(findEngine(engine), mode);
 
@@ -103,8 +105,10 @@ export const refusePeerRemoval = (cluster: ClusterShape, node: ClusterNode, isLo
 };
 
 /** @param count of nodes after the change */
-export const peersWarnings = (cluster: EngineAndMode, change: PeerChange | 'deploy' | 'rebalance' | 'restart', count?: number): string[] =>
-  [count === undefined ? undefined : countWarning(cluster, count), rulesOf(cluster)?.warnings?.[change]].filter((warning) => warning !== undefined);
+export const peersWarnings = (cluster: EngineAndMode, change: PeerChange | 'deploy' | 'rebalance' | 'restart', count?: number): Warning[] => [
+  ...[count === undefined ? [] : (countWarning(cluster, count) ?? [])].flat().map((sentence) => dangerIf(change === 'remove' && Number(count) <= 2, sentence)),
+  ...[rulesOf(cluster)?.warnings?.[change] ?? []].flat(),
+];
 
 const countWarning = (cluster: EngineAndMode, count: number): string | undefined => {
   const rules = rulesOf(withCount(cluster, count));

@@ -4,6 +4,7 @@ import { operation, type InputOf } from '../../lib/operation.js';
 import { invalid } from '../../lib/plan-operation.js';
 import { DELAY_FIELD } from './create-standby.js';
 import { refuseUnlessStandby } from './switch-site.js';
+import { writeDuration } from '@holdfast/domain/grammar';
 
 const INPUT = {
   delayMs: { ...DELAY_FIELD, description: `${DELAY_FIELD.description} 0 ends the delay.` },
@@ -36,6 +37,13 @@ export const configureStandby = operation({
     const isOne = (stopAt === undefined || resume === undefined) && (delayMs ?? stopAt ?? resume) !== undefined;
     const detail = 'Give --delay, --stop-at or --resume, but not both of the last two.';
     return refuseUnlessStandby(cluster) ?? (isOne ? fault && invalid(fault) : invalid({ field: 'stopAt', code: 'contradicting-options', detail }));
+  },
+  changes: ({ cluster, input }) => {
+    const [before, after] = [cluster.standby as Standby, replayAfter(cluster.standby as Standby, input)];
+    return [
+      { name: 'delay', from: delayInWords(before), to: delayInWords(after) },
+      { name: 'stop at', from: before.stopAt ?? 'none', to: after.stopAt ?? 'none' },
+    ];
   },
   runbook: ({ cluster, input, forwardStep }) => {
     const standby = cluster.standby as Standby;
@@ -80,3 +88,5 @@ const replayAfter = (before: Standby, { delayMs = before.delayMs ?? 0, stopAt = 
   ...(delayMs !== 0 && { delayMs }),
   ...(stopAt !== undefined && resume !== true && { stopAt: new Date(stopAt).toISOString() }),
 });
+
+const delayInWords = ({ delayMs = 0 }: Pick<Standby, 'delayMs'>): string => (delayMs === 0 ? 'none' : writeDuration(delayMs));

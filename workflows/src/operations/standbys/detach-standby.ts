@@ -53,7 +53,7 @@ export const detachStandby = operation({
       dataAtRisk: `Nothing, but ${sourceName} loses this standby.`,
       warnings: [
         stopAt === undefined ? 'It applies all that it has received, whatever its delay.' : `It has the data from just before ${stopAt}.`,
-        `Both clusters then take writes and run their scheduled jobs. They share passwords and a CA until you rotate those of ${cluster.name}.`,
+        { danger: `Both clusters then take writes and run their scheduled jobs. They share passwords and a CA until you rotate those of ${cluster.name}.` },
       ],
       undo: 'None. Create another standby.',
     };

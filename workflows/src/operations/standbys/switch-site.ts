@@ -110,16 +110,16 @@ export const switchSite = operation<typeof INPUT, Input>({
       ].join(' '),
       warnings: [
         isForced
-          ? `${sourceName} is stopped as soon as it can be reached. Until then clients at its site may write to it, and those writes are lost too.`
+          ? { danger: `${sourceName} is stopped as soon as it can be reached. Until then clients at its site may write to it, and those writes are lost too.` }
           : `Connections to ${sourceName} are closed. Clients must know both sites, or use the DNS name.`,
-        ...(delayMs !== undefined && stopAt === undefined ? [`It applies all that it has delayed. To leave a mistake out, first run ${stop}`] : []),
+        ...(delayMs !== undefined && stopAt === undefined ? [{ danger: `It applies all that it has delayed. To leave a mistake out, first run ${stop}` }] : []),
         `${sourceName} becomes a standby. From then on the repositories, retention and allowlist of ${name} apply to the writes.`,
         `The time from now until the first backup of ${name} has ended can be restored at neither site.`,
         'Back up Holdfast afterwards: its earlier backups name the wrong site.',
-        ...(cluster.restricted === true ? [] : [`${name} has no allowlist.`]),
-        ...(input.endsCopies ? [`Unlike ${sourceName}, ${name} has no second repository, so new backups are not copied. To add one: ${copy}`] : []),
-        ...(input.endsCapture ? ['Change data capture is turned off, and its consumers need a new snapshot.'] : []),
-        ...(isSync === true && nodes.length === 1 ? [`${name} has one node, so commits are no longer synchronous.`] : []),
+        ...(cluster.restricted === true ? [] : [{ danger: `${name} has no allowlist.` }]),
+        ...(input.endsCopies ? [{ danger: `Unlike ${sourceName}, ${name} has no second repository, so new backups are not copied. To add one: ${copy}` }] : []),
+        ...(input.endsCapture ? [{ danger: 'Change data capture is turned off, and its consumers need a new snapshot.' }] : []),
+        ...(isSync === true && nodes.length === 1 ? [{ danger: `${name} has one node, so commits are no longer synchronous.` }] : []),
       ],
       undo: `Run ./holdfast standbys switch ${sourceName} once that follows.${isForced ? ' That does not bring the lost writes back.' : ''}`,
     };

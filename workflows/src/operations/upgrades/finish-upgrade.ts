@@ -54,7 +54,7 @@ export const finishUpgrade = operation<Record<never, never>, { readonly isBacked
       dataAtRisk: mayDiffer
         ? `Writes that a failover has lost, if ${namesOf(nodes).join(', ')} received them.`
         : 'Only what an accepted check left out of the copy.',
-      warnings: [...(input.isBackedUp === true ? [] : [`The data of version ${cluster.version} has no backup yet.`]), ...returnWarnings(cluster)],
+      warnings: [...(input.isBackedUp === true ? [] : [{ danger: `The data of version ${cluster.version} has no backup yet.` }]), ...returnWarnings(cluster)],
       undo: 'None. Backups of both versions stay until they expire.',
     };
     return holder === undefined ? summary : withMove(cluster, holder, summary);

@@ -10,6 +10,7 @@ import {
   type ClusterNode,
   type Refusal,
   type UpgradeMethod,
+  type Warning,
 } from '@holdfast/domain';
 import type { VersionStep } from '../../contracts/in-place-activities.js';
 import type { Given, InputOf, RunbookGiven, RunbookSummary } from '../../lib/operation.js';
@@ -65,7 +66,7 @@ const scopeOf = (given: Subject): Pick<RollingChange, 'nodes' | 'stops' | 'prima
   primary: 'change-before-rejoin',
 });
 
-export const upgradeInPlace = (given: RunbookGiven<InPlaceInput>, method: Method, caveats: readonly string[] = []): RunbookSummary => {
+export const upgradeInPlace = (given: RunbookGiven<InPlaceInput>, method: Method, caveats: readonly Warning[] = []): RunbookSummary => {
   const { cluster, input } = given;
   const versions = { from: cluster.version, to: input.version };
   checkData(given, versions);
@@ -74,7 +75,8 @@ export const upgradeInPlace = (given: RunbookGiven<InPlaceInput>, method: Method
   const warning = input.withoutBackup
     ? 'There is no roll-back, and you have declined a fresh backup.'
     : 'There is no roll-back other than a backup from before, which lacks all later writes.';
-  return { ...summary, warnings: [warning, ...(summary.warnings ?? []), ...caveats], undo: 'Restore a backup from before the upgrade as a new cluster.' };
+  const warnings = [{ danger: warning }, ...(summary.warnings ?? []), ...caveats];
+  return { ...summary, warnings, undo: 'Restore a backup from before the upgrade as a new cluster.' };
 };
 
 export type CheckStep = 'fetch-version' | 'check-data' | 'clean-up';

@@ -55,7 +55,7 @@ export const upgradeLive = ({ cluster, input, step, forwardStep }: Given, { noWa
     setsAside: cluster.nodes,
     undo: undo(given.cluster),
     warnings: [
-      ...(reverse ? [] : [`This upgrade cannot be rolled back. ${noWayBack ?? ''}`.trim()]),
+      ...(reverse ? [] : [{ danger: `This upgrade cannot be rolled back. ${noWayBack ?? ''}`.trim() }]),
       ...caveats,
       ...summary.warnings,
       'While the copy is built, a lost primary cancels the upgrade, and a lost replica is not repaired.',

@@ -13,7 +13,7 @@ import {
   type UpgradeMethod,
   type UpgradePath,
 } from '@holdfast/domain';
-import { specOf } from '@holdfast/engines/specs';
+import { findEngine, specOf } from '@holdfast/engines/specs';
 import { operation, type InputOf } from '../../lib/operation.js';
 import { conflict, invalid } from '../../lib/plan-operation.js';
 import { SIZE_FIELDS } from '../shared/fields/cloud-fields.js';
@@ -24,7 +24,7 @@ import { refuseWhileInspected } from '../clusters/stop-cluster.js';
 import { IN_PLACE_FIELDS, inPlaceWithBackups, refuseInPlace, upgradeInPlace } from './upgrade-cluster.in-place.js';
 import { upgradeLive } from './upgrade-cluster.live.js';
 import { BORROW_FIELDS, borrowingAdvice, refuseBorrowing, refuseSingleCopy } from '../shared/copies/borrowing.js';
-import { refuseUnlessFollowing } from '../shared/copies/upgrade-switch.js';
+import { forBackupState, refuseUnlessFollowing, withBackupState, type BackupState } from '../shared/copies/upgrade-switch.js';
 
 const FOR_NEW_NODES = { ...HOST_FIELDS, ...SIZE_FIELDS } as const;
 const FOR_SAME_NODES = { ...IN_PLACE_FIELDS, ...ROLLING_INPUT } as const;
@@ -39,7 +39,7 @@ const INPUT = {
   ...FOR_NEW_NODES,
 } as const;
 
-type Input = InputOf<typeof INPUT>;
+type Input = InputOf<typeof INPUT> & BackupState;
 type Choice = UpgradePath & { readonly method: UpgradeMethod };
 
 /** Chooses a method, and leaves the steps to `upgradeLive` or `upgradeInPlace`. */
@@ -56,7 +56,7 @@ export const upgradeCluster = operation<typeof INPUT, Input>({
   makesNodes: true,
   withBackups: (input, subject) => {
     const choice = choose(subject.cluster, input);
-    return 'refusal' in choice || choice.method === 'live' ? { input } : inPlaceWithBackups(input, subject);
+    return 'refusal' in choice || choice.method === 'live' ? withBackupState(input, subject) : inPlaceWithBackups(input, subject);
   },
   refuse: ({ cluster, input, offer }) => {
     const choice = choose(cluster, input);
@@ -67,9 +67,11 @@ export const upgradeCluster = operation<typeof INPUT, Input>({
     const unfit = common ?? refuseState(cluster) ?? parameterRefusal(specOf(cluster.engine), cluster, input.version);
     return unfit ?? (choice.method === 'live' ? refuseLive(cluster, input, choice, offer) : refuseInPlace({ cluster, input }, choice.method));
   },
+  changes: ({ cluster, input }) => (input.checkOnly ? [] : [{ name: 'version', from: cluster.version, to: input.version }]),
   runbook: (given) => {
     const choice = choose(given.cluster, given.input) as Choice;
-    const summary = choice.method === 'live' ? upgradeLive(given, choice) : upgradeInPlace(given, choice.method, choice.inPlaceCaveats);
+    const summary =
+      choice.method === 'live' ? forBackupState(given.input, upgradeLive(given, choice)) : upgradeInPlace(given, choice.method, choice.inPlaceCaveats);
     return { ...summary, warnings: [...(summary.warnings ?? []), ...transferWarnings(specOf(given.cluster.engine), 'upgrade', given.cluster)] };
   },
 });
@@ -94,6 +96,15 @@ export const choose = (cluster: ClusterShape, { version, offline }: Input): Choi
   const onlyOffline = [`Cluster ${name} can be upgraded only while it is down.`, path.whyOffline, 'Add --offline.'].filter(Boolean).join(' ');
   const detail = offline === true ? `Cluster ${name} has no offline upgrade. Leave out --offline.` : onlyOffline;
   return { refusal: conflict('upgrade-method-not-built', detail) };
+};
+
+/** The catalogue's newer major versions, newest first, with the reason if the cluster cannot be upgraded to one directly. */
+export const newerVersionsOf = (cluster: ClusterShape): { version: string; whyNot?: string }[] => {
+  const versions: readonly string[] = findEngine(cluster.engine)?.versions ?? [];
+  return versions.slice(0, Math.max(0, versions.indexOf(cluster.version))).map((version) => {
+    const [online, offline] = [choose(cluster, { version }), choose(cluster, { version, offline: true })];
+    return { version, ...('refusal' in online && 'refusal' in offline && { whyNot: online.refusal.detail }) };
+  });
 };
 
 const refuseUnused = ({ upgrade }: ClusterShape, input: Input, { method }: Choice): Refusal | undefined => {

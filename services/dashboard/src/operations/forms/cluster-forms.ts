@@ -100,7 +100,7 @@ export const CLUSTER_FORMS: Readonly<Record<string, Form>> = {
       switchover: {
         label: 'Switch over if needed',
         hint: 'A restarted replica takes over instead, which is a shorter pause.',
-        when: ({ engine }) => engine.hasRestartParameters,
+        when: ({ engine, cluster }) => engine.hasRestartParameters && cluster.nodes.length > 1,
       },
       allowDataLoss: SWITCHOVER_LOSS,
       resetPassword: { label: 'Reset a password', choices: { application: 'Application', administrator: 'Administrator' }, fallback: 'None' },

@@ -12,6 +12,7 @@ import { quoteForShell } from '@holdfast/infra/scripts';
 import type { Pool } from 'pg';
 import { CaptureReader } from './capture-reader.js';
 import { readExposure } from './exposure-reader.js';
+import { ParameterReader } from './parameter-reader.js';
 import { serverAndLogin } from '../../shared/node-probe.js';
 import { repeat } from '../../shared/repeat.js';
 import type { Sampler, SamplerParts } from './sampler.js';
@@ -87,6 +88,7 @@ export class NodeAccess {
       return cluster && work(cluster).catch((error: unknown) => Promise.reject(new Error(presentable(messageOf(error)))));
     };
     const captures = new CaptureReader(this.parts);
+    const parameters = new ParameterReader(this.parts);
     return {
       ...sqlHandlers(this.parts, ifWatched),
       nextSamples: ({ clusterId }) => this.parts.sampler.next(clusterId),
@@ -102,6 +104,8 @@ export class NodeAccess {
           const [extensions, machine] = [findDriver(this.parts.engines, cluster)?.extensions, await this.machineOf(cluster, nodeId)];
           return extensions === undefined ? [] : this.packageReads.run(nodeId, () => extensions.packagesOn(machine, cluster.version));
         }),
+      readParameters: ({ clusterId, nodeId }) =>
+        ifWatched(clusterId, async (cluster) => parameters.read(cluster, nodeId, await this.machineOf(cluster, nodeId))),
       readMachineSize: ({ clusterId, nodeId }) =>
         ifWatched(clusterId, async (cluster) => machineSizeOf(await (await this.machineOf(cluster, nodeId)).metrics())),
       openTerminal: (request) => ifWatched(request.clusterId, (cluster) => this.open(cluster, request)),

@@ -13,6 +13,7 @@ import {
   type ClusterShape,
   type PlacementRequest,
   type Refusal,
+  type Warning,
 } from '@holdfast/domain';
 import type { ActivityTools, RunbookGiven, RunbookSummary, StepResult, StepTools, StepUndo } from '../../../lib/operation.js';
 import { conflict, invalid, namesOf } from '../../../lib/plan-operation.js';
@@ -247,8 +248,8 @@ type Summary = Pick<RunbookSummary, 'warnings' | 'writePauseMs' | 'destroys'>;
 
 const COPY_TIME = 'That takes one copy of the data: at 1 Gbit/s, about 15 minutes for each 100 GB.';
 
-const keptDataWarnings = (nodes: readonly ClusterNode[]): string[] =>
-  nodes.flatMap(({ name, kept }) => (kept ? [`Data that was preserved on ${name} until ${kept.keptUntil} is erased, if it is still there.`] : []));
+const keptDataWarnings = (nodes: readonly ClusterNode[]): Warning[] =>
+  nodes.flatMap(({ name, kept }) => (kept ? [{ danger: `Data that was preserved on ${name} until ${kept.keptUntil} is erased, if it is still there.` }] : []));
 
 /** Adds what a swap on borrowed servers means. @param cluster as it is before the swap */
 export const withSurplus = <S extends Summary>(cluster: ClusterShape, rest: 'follows' | 'stops', summary: S): S => {
@@ -259,7 +260,7 @@ export const withSurplus = <S extends Summary>(cluster: ClusterShape, rest: 'fol
     `${listed(serving)} serves alone at first, until Holdfast has added a node after this operation. ${COPY_TIME} ` +
     'Until then no failover is possible, and commits are on one server: its loss loses them.';
   const warnings = [
-    ...(serving.length === 1 ? [alone] : []),
+    ...(serving.length === 1 ? [{ danger: alone }] : []),
     `The way back depends on ${listed(keptAfterSwap(cluster))}. To take it while a node is being added, cancel that operation first.`,
     ...(moves ? [`After the switch, the endpoint moves to the serving nodes, which also affects pooled clients. ${whatClientsDo(cluster)}`] : []),
     ...keptDataWarnings(surplus),

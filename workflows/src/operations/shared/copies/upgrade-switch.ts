@@ -9,6 +9,7 @@ import {
   type ClusterShape,
   type Refusal,
   type Upgrade,
+  type BackupSubject,
 } from '@holdfast/domain';
 import { NOBODY } from '../../../contracts/activity-context.js';
 import type { RunbookGiven, RunbookSummary } from '../../../lib/operation.js';
@@ -18,6 +19,21 @@ import { switchToCopy, type NamedSteps, type SwitchStep } from './switch-to-copy
 type Given = Pick<RunbookGiven, 'cluster' | 'step' | 'forwardStep'>;
 
 const PAUSE_MS = 1_000;
+const BACKUP_FOLLOWS = 'If the cluster has backups, a full one follows. Times between the switch and the end of that backup cannot be restored.';
+
+export interface BackupState {
+  readonly hasNoRepository?: true;
+}
+
+export const withBackupState = <I extends object>(input: I, { backups }: BackupSubject): { input: I & BackupState } => ({
+  input: { ...input, ...(backups.repositories.length === 0 && { hasNoRepository: true as const }) },
+});
+
+/** Omits what the plan of a switch says about backups, if the cluster has none. */
+export const forBackupState = ({ hasNoRepository }: BackupState, summary: RunbookSummary): RunbookSummary => ({
+  ...summary,
+  warnings: (summary.warnings ?? []).map((warning) => (hasNoRepository && warning === BACKUP_FOLLOWS ? { omitted: BACKUP_FOLLOWS } : warning)),
+});
 
 export const noUpgrade = ({ name }: ClusterShape): Refusal => conflict('no-upgrade', `Cluster ${name} has no unfinished live upgrade.`);
 
@@ -106,7 +122,7 @@ export const switchVersions = (given: Given, reverse: boolean): Omit<RunbookSumm
       ...(cluster.pool !== undefined && cluster.pool.mode === undefined
         ? [`Pooled clients stay connected. Their transactions get ${POOL_DRAIN_SECONDS} s to end.`]
         : []),
-      'If the cluster has backups, a full one follows. Times between the switch and the end of that backup cannot be restored.',
+      BACKUP_FOLLOWS,
     ],
   };
 };

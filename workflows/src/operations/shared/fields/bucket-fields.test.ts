@@ -20,6 +20,6 @@ it.each([
 
 it('warns a copy that gets its source’s key', () => {
   const copy = { ...deployInput(), engine: 'clickhouse-s3', source: { clusterId: 'c', backupId: 'b', backupAt: '' } };
-  expect(bucketWarningsOf(copy).join()).toContain('the source’s key');
-  expect(bucketWarningsOf({ ...copy, bucketKeyId: 'own' }).join()).not.toContain('the source’s key');
+  expect(bucketWarningsOf(copy)).toContainEqual({ danger: expect.stringContaining('the source’s key') });
+  expect(JSON.stringify(bucketWarningsOf({ ...copy, bucketKeyId: 'own' }))).not.toContain('the source’s key');
 });

@@ -1,4 +1,4 @@
-import { needsBucket, sharesBucketKey, type DeployClusterInput } from '@holdfast/domain';
+import { needsBucket, sharesBucketKey, type DeployClusterInput, type Warning } from '@holdfast/domain';
 import { findEngine } from '@holdfast/engines/specs';
 import type { Expansion } from '../../../lib/operation.js';
 
@@ -32,13 +32,15 @@ export const requireWholeKey = (input: object): Expansion => {
   return { faults: [{ field, code: 'bucket-key-incomplete', detail: 'Give both the id and the secret of the bucket’s access key.' }] };
 };
 
-export const bucketWarningsOf = ({ engine, bucket = 'the bucket of the source', bucketEndpoint, bucketKeyId, source }: DeployClusterInput): string[] => {
+export const bucketWarningsOf = ({ engine, bucket = 'the bucket of the source', bucketEndpoint, bucketKeyId, source }: DeployClusterInput): Warning[] => {
   if (!needsBucket(findEngine(engine))) return [];
   const sharesKey = sharesBucketKey(findEngine(engine), { bucketKeyId, ...(source && { source }) });
   return [
     `Each node keeps its data in a new folder of ${bucket}, which is emptied when the node is destroyed.`,
     'The bucket is no backup: its objects cannot be restored without the nodes’ disks.',
-    ...(sharesKey ? ['The new nodes get the source’s key, which can read and delete the source’s data. To avoid that, give --bucket and another key.'] : []),
-    ...(/^http:/i.test(bucketEndpoint ?? '') ? ['The bucket’s endpoint has no TLS, so all rows travel to it unencrypted.'] : []),
+    ...(sharesKey
+      ? [{ danger: 'The new nodes get the source’s key, which can read and delete the source’s data. To avoid that, give --bucket and another key.' }]
+      : []),
+    ...(/^http:/i.test(bucketEndpoint ?? '') ? [{ danger: 'The bucket’s endpoint has no TLS, so all rows travel to it unencrypted.' }] : []),
   ];
 };

@@ -16,7 +16,7 @@ const WORDS: Readonly<Record<string, string>> = { takeOutNode: 'stop', bringBack
 
 const fact = (type: 'NodeDrained' | 'NodeFenced', ordinal: number): ClusterEvent => ({ type, data: { clusterId: CLUSTER_ID, nodeId: node(ordinal).nodeId } });
 const plan = (kind: string, input: object, shape: Shape, more: readonly ClusterEvent[] = []): string =>
-  JSON.stringify(planOperation(existing(...servingCluster(shape), ...more), { kind, input }, CONTEXT));
+  JSON.stringify({ ...planOperation(existing(...servingCluster(shape), ...more), { kind, input }, CONTEXT), review: undefined });
 
 /** Runs all steps, and returns which servers were stopped, started and promoted. */
 const roll = async (shape: Shape, change: Partial<RollingChange> = {}, more: readonly ClusterEvent[] = []): Promise<string> => {

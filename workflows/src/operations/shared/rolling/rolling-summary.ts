@@ -1,4 +1,4 @@
-import { topologyOf, type ClusterShape } from '@holdfast/domain';
+import { topologyOf, type ClusterShape, type Warning, type ClusterNode } from '@holdfast/domain';
 import { traitsOf } from '@holdfast/engines/specs';
 import type { RunbookSummary } from '../../../lib/operation.js';
 import type { Switchover } from '../../nodes/promote-node.js';
@@ -54,7 +54,9 @@ const ofChosenTurns: Restarts = ({ cluster, turns }) =>
   turns[0] && {
     writePauseMs: turns[0].outage === undefined ? 0 : turns.length * RESTART_MS.machine,
     warnings: [
-      `While a node restarts, ${turns[0].outage ?? 'its clients must use another one, and data that has only one copy may be unavailable'}.`,
+      turns[0].outage === undefined
+        ? 'While a node restarts, its clients must use another one, and data that has only one copy may be unavailable.'
+        : { danger: `While a node restarts, ${turns[0].outage}.` },
       ...peersWarnings(cluster, 'restart'),
     ],
   };
@@ -71,21 +73,23 @@ const ofCure: Restarts = ({ cluster, turns }, { switched, writePauseMs, warnings
     dataAtRisk: switched?.dataAtRisk ?? `Nothing: ${node.name} is shut down cleanly.`,
     writePauseMs: node.role === 'member' ? (traitsOf(cluster.engine).groupChangePauseMs ?? 0) : writePauseMs,
     warnings: node.role === 'replica' && node.drained !== true ? [`Clients that read from ${node.name} must reconnect.`] : warnings,
-    ...(outage !== undefined && { writePauseMs: RESTART_MS.machine, warnings: [...warnings, `While ${node.name} restarts, ${outage}.`] }),
+    ...(outage !== undefined && { writePauseMs: RESTART_MS.machine, warnings: [...warnings, outageWarning(node, outage)] }),
   });
 };
 
 /** The switchover's warnings say what pooled clients see. */
 const unpooled = ({ pool }: ClusterShape): string => (pool === undefined ? '' : 'unpooled ');
 
+const outageWarning = ({ name }: ClusterNode, outage: string): Warning => ({ danger: `While ${name} restarts, ${outage}.` });
+
 const shardWarning = ({ replication }: ClusterShape): string =>
   `Each shard is switched over to a replica once${replication === 'sync' ? ', and then briefly refuses writes (NOREPLICAS)' : ''}.`;
 
-const warningsOf = (cluster: ClusterShape, { node, refuge, movesEndpoint, outage }: Turn, mayStay: boolean): string[] => {
+const warningsOf = (cluster: ClusterShape, { node, refuge, movesEndpoint, outage }: Turn, mayStay: boolean): Warning[] => {
   const condition = mayStay ? ', but only if more than the database server must restart there' : '';
   return [
     ...(movesEndpoint ? [`The endpoint moves from ${node.name} to ${refuge?.name}${condition}. ${whatClientsDo(cluster)}`] : []),
-    ...(outage === undefined ? [] : [`While ${node.name} restarts, ${outage}.`]),
+    ...(outage === undefined ? [] : [outageWarning(node, outage)]),
     ...(outage === undefined && node === writingMember(cluster) ? [`Writes move from ${node.name} to another member, and back.`] : []),
   ];
 };
