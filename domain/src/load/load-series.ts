@@ -57,11 +57,13 @@ export const loadLines = (metric: LoadMetric, steps: readonly (readonly LoadStep
   }
   const ranked = [...weights].filter(([id]) => id !== OTHER && isNamed(id)).sort(([, one], [, other]) => other - one);
   const shown = new Set(ranked.slice(0, limit).map(([id]) => id));
-  const folded = points.map(({ seconds, entries }) => ({
-    seconds,
-    entries: summed(entries.map((entry) => (shown.has(entry.id) ? entry : { ...entry, id: OTHER }))),
-  }));
-  const measured = folded.filter(({ seconds }) => seconds > 0);
+  const fold = (step: LoadStep): LoadStep => ({
+    ...step,
+    entries: summed(step.entries.map((entry) => (shown.has(entry.id) ? entry : { ...entry, id: OTHER }))),
+  });
+  const folded = points.map(fold);
+  // A point has only its last size, but growth counts from the first.
+  const measured = (isSize(kind) ? steps.flat().map(fold) : folded).filter(({ seconds }) => seconds > 0);
   const seconds = measured.reduce((sum, point) => sum + point.seconds, 0);
   return [...shown, ...(weights.size > shown.size ? [OTHER] : [])].map((id) => {
     const own = ({ entries }: { entries: readonly LoadEntry[] }): LoadEntry | undefined => entries.find((entry) => entry.id === id);

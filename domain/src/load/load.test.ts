@@ -79,6 +79,9 @@ describe('the lines of a chart', () => {
     expect(loadLines('latency', statements, 1, isNamed)[0]).toMatchObject({ id: 'a', series: [1000, null, null] });
     expect(loadLines('waits', [[step(60, { a: [120] })], [step(60, {})]], 5, isNamed)).toEqual([{ id: 'a', meanSessions: 1, series: [2, 0] }]);
   });
+  it('show the same growth however few the points are', () => {
+    expect(loadLines('tables', [[step(1, { a: [10] }), step(1, { a: [30] })]], 5, isNamed)).toEqual([{ id: 'a', bytes: 30, growthBytes: 20, series: [30] }]);
+  });
   it.each(['tables', 'databases'] as const)('show the growth of %s, and no size for one that is gone', (metric) => {
     expect(loadLines(metric, [[step(1, { a: [10], b: [50] })], [step(1, { a: [30] })]], 5, isNamed)).toEqual([
       { id: 'b', series: [50, null] },

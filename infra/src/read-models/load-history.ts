@@ -119,7 +119,8 @@ export class LoadHistory {
   async series(clusterId: string, nodeId: string, metric: LoadMetric, range: SampleRange & { readonly limit: number }, now = new Date()): Promise<LoadSeries> {
     const { kind } = LOAD_RULES[metric];
     const reaching = resolutionsOf(kind).filter(({ keptSeconds }) => now.getTime() - range.from.getTime() <= keptSeconds * 1000);
-    const wantedSeconds = (range.to.getTime() - range.from.getTime()) / 1000 / range.points;
+    // Growth needs the first size of the range, which a coarser step has lost.
+    const wantedSeconds = isSize(kind) ? 0 : (range.to.getTime() - range.from.getTime()) / 1000 / range.points;
     // A coarser resolution has fewer rows to read, but its first step may begin long before the range.
     const stored = (reaching.findLast(({ stepSeconds }) => stepSeconds <= wantedSeconds) ?? reaching[0] ?? COARSEST).stepSeconds;
     const { stepSeconds, times } = stepsOf(range, stored);
