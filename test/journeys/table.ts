@@ -88,7 +88,7 @@ export const JOURNEYS: readonly Journey[] = [
     ...GROUP,
     name: 'group-replication',
     engine: 'mysql',
-    versions: ['9.7'],
+    versions: ['8.4', '9.7'],
     repository: 'local',
     kills: ['users', 'credentials', 'ca', 'passwords', 'access', 'resync', 'stop', 'backup', 'inspect'],
   },

@@ -66,7 +66,7 @@ const MYSQL_CAPABILITIES: EngineCapabilities = {
   changeCapture: 'works',
 };
 
-/** Group Replication is tested only on 9.7. */
+/** Group Replication is not tested on 8.0, which is past its end of life. */
 const WITHOUT_GROUPS: Partial<EngineCapabilities> = {
   modes: { ...MYSQL_CAPABILITIES.modes, 'multi-primary': 'not-built' },
   encryption: { ...MYSQL_CAPABILITIES.encryption, 'multi-primary': 'not-built' },
@@ -83,7 +83,7 @@ export const MYSQL_FAMILY: readonly CatalogueEngine[] = [
     tested: MYSQL_TESTED,
     unmaintained: { versions: ['8.0'], reason: 'It reached its end of life in April 2026.', instead: 'MySQL 8.4' },
     capabilities: MYSQL_CAPABILITIES,
-    exceptions: { '8.4': WITHOUT_GROUPS, '8.0': WITHOUT_GROUPS },
+    exceptions: { '8.0': WITHOUT_GROUPS },
     traits: {
       ...MYSQL_TRAITS,
       groupChangePauseMs: 400,

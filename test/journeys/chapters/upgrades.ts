@@ -9,6 +9,9 @@ import { CAPTURE_ENDS } from './settings.js';
 
 const hasNewerVersion = ({ versions }: Journey): boolean => versions.length > 1;
 
+/** A group of MySQL has no other method. */
+const isOfflineOnly = (journey: Journey): boolean => journey.engine === 'mysql' && !hasOnePrimary(journey);
+
 export const UPGRADES: readonly Chapter[] = [
   {
     name: 'rehearse',
@@ -16,7 +19,7 @@ export const UPGRADES: readonly Chapter[] = [
     isIn: hasNewerVersion,
     run: async (life) => {
       const version = await nextVersion(life);
-      await life.operator.run('rehearse-upgrade', { version, backup: await backUp(life) });
+      await life.operator.run('rehearse-upgrade', { version, backup: await backUp(life), ...(isOfflineOnly(life.journey) && { offline: true }) });
       expect(await life.operator.get('/upgrade/rehearsal')).toMatchObject({ state: 'succeeded', to: version });
     },
   },
@@ -52,7 +55,8 @@ export const UPGRADES: readonly Chapter[] = [
       withoutCapture(life, async () => {
         const version = await nextVersion(life);
         await backUp(life);
-        const upgraded = await life.operator.run('upgrade-cluster', { version, ...(hasOnePrimary(life.journey) && { offline: true }) });
+        const offline = hasOnePrimary(life.journey) || isOfflineOnly(life.journey);
+        const upgraded = await life.operator.run('upgrade-cluster', { version, ...(offline && { offline }) });
         const rules: NamedChange[] = life.journey.engine === 'redis' ? [[/^right\/(app|admin|default)$/, /ACL rules of app and admin/]] : [];
         await life.compare(upgraded, newVersion(version), ...rules);
         expect((await life.cluster()).version).toBe(version);

@@ -10,6 +10,8 @@ export const MYSQL_TESTED: readonly Evidence[] = [
   { version: '9.7', suite: 'machines/cluster.docker mysql-group', provider: 'docker', shows: ['multi-primary'] },
   { version: '8.4', suite: 'contract/engine-mysql.mysql 8.4', shows: SHOWN_BY_CONTRACT.replicas },
   { version: '8.4', suite: 'contract/backups-mysql mysql-8.4', shows: ['pointInTimeRecovery'] },
+  { version: '8.4', suite: 'contract/engine-groups mysql-8.4', shows: SHOWN_BY_CONTRACT.group },
+  { version: '8.4', suite: 'contract/backups-mysql mysql-8.4-group', shows: ['pointInTimeRecovery'] },
   { version: '8.0', suite: 'contract/engine-mysql.mysql 8.0', shows: SHOWN_BY_CONTRACT.replicas },
   { version: '8.0', suite: 'contract/backups-mysql mysql-8.0', shows: ['pointInTimeRecovery'] },
 ];

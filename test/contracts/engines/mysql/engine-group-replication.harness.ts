@@ -14,7 +14,6 @@ import { multiPrimaryEngineContract } from '../multi-primary-engine.contract.js'
 import { TEST_TIMEOUT_MS, third, type GroupContext } from '../multi-primary-engine.contract-context.js';
 import type { GroupHarness } from '../multi-primary-engine.harness.js';
 
-const VERSION = '9.7';
 /** Small enough for four servers beside other tests. */
 const MEMORY_BYTES = 128 * 1024 * 1024;
 const PEER_PORTS = findEngine('mysql')?.traits?.peerPorts?.['multi-primary'] ?? [];
@@ -31,13 +30,13 @@ const tracesOf = async (gone: EngineNode, on: EngineNode): Promise<string[]> => 
   return lines.filter((line) => words.some((word) => word.test(line)));
 };
 
-export const onLocalMachines = async (): Promise<GroupHarness> => {
+export const onLocalMachines = async (version = '9.7'): Promise<GroupHarness> => {
   const local = await localHarness();
   return {
     engine: new GroupReplicationEngine(),
     credentials: MYSQL_CREDENTIALS,
     parameter: MYSQL_PARAMETER,
-    createNode: async (name) => ({ machine: await local.provider.create(request([PORT, ...PEER_PORTS], name)), name, port: PORT, engineVersion: VERSION, memoryBytes: MEMORY_BYTES }),
+    createNode: async (name) => ({ machine: await local.provider.create(request([PORT, ...PEER_PORTS], name)), name, port: PORT, engineVersion: version, memoryBytes: MEMORY_BYTES }),
     connect: async (node) => rowsOf(await connectTo(node.machine.address, node.port)),
     cutPower: (node) => cutPower(local, node),
     powerOn: ({ machine }) => local.provider.reboot(machine.id),
@@ -76,8 +75,8 @@ const beingBusy = (context: GroupContext): void => {
   }, TEST_TIMEOUT_MS);
 };
 
-export const describeGroupReplication = (): void =>
-  multiPrimaryEngineContract(`MySQL ${VERSION} with Group Replication`, onLocalMachines, (context) => {
+export const describeGroupReplication = (version: string): void =>
+  multiPrimaryEngineContract(`MySQL ${version} with Group Replication`, () => onLocalMachines(version), (context) => {
     admittingMembers(context);
     beingBusy(context);
     losingEachOther(context);

@@ -4,7 +4,8 @@ import { describeGroupReplication } from './engine-group-replication.harness.js'
 
 const GROUPS = [
   { name: 'mariadb', describeGroup: describeGalera },
-  { name: 'mysql', describeGroup: describeGroupReplication },
+  { name: 'mysql', describeGroup: () => describeGroupReplication('9.7') },
+  { name: 'mysql-8.4', describeGroup: () => describeGroupReplication('8.4') },
 ];
 
 // HOLDFAST_TEST_GROUPS names one; `./holdfast test --all` runs each by itself.
