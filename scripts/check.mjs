@@ -50,6 +50,8 @@ const PARTS = [
   },
   { name: 'compatibility', commands: [[node, 'scripts/check-compatibility.mjs']] },
   { name: 'scripts', commands: [[node, 'scripts/check-scripts.mjs']] },
+  // Loads every benchmark: nothing else notices an import that has gone.
+  { name: 'benchmarks', commands: [[node, 'scripts/bench.mjs', '--help']] },
   { name: 'format', commands: [[node, 'scripts/check-format.mjs']] },
   { name: 'gate', commands: [[node, 'scripts/check-gate.mjs']] },
   { name: 'generated-files', commands: [[node, 'scripts/check-generated.mjs']] },

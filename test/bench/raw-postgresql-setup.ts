@@ -2,7 +2,7 @@
 import { LOGINS, type EngineCredentials } from '@holdfast/domain';
 import type { Client } from 'pg';
 import { overlayScript } from '../../engines/src/postgresql/extensions/overlay-script.js';
-import { EXTENSIONS } from '../../engines/src/postgresql/spec/extensions.js';
+import { EXTENSIONS } from '../../engines/src/postgresql/spec/extension-table.js';
 import type { Session } from '../../engines/src/postgresql/sql.js';
 import { ensureAdministratorFunctions, ensureDatabase, ensureUsers } from '../../engines/src/postgresql/users.js';
 
