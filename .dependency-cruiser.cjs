@@ -114,7 +114,7 @@ module.exports = {
       comment: 'The API and the command line read the same files as the workflow: an operation imports domain, what declares and reads it, and nothing that runs it.',
       severity: 'error',
       from: { path: '^workflows/src/operations/', pathNot: TEST_FILE },
-      to: { pathNot: '^(domain/|engines/src/specs\\.ts|workflows/src/(operations/|contracts/(?!operation-start|index)|lib/(cloud-pace|operation|plan-costs|plan-operation|node-names|run-rules|runbook|slot-warnings|step-entries|step-rules|timeouts)\\.ts))' },
+      to: { pathNot: '^(domain/|engines/src/specs\\.ts|workflows/src/(operations/|contracts/(?!operation-start|index)|lib/(cloud-pace|operation|plan-costs|plan-operation|plan-review|node-names|run-rules|runbook|slot-warnings|step-entries|step-rules|timeouts)\\.ts))' },
     },
     {
       name: 'infra-knows-only-domain',

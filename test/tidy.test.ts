@@ -13,7 +13,12 @@ const RUNBOOK_LINES_MAX = 160;
 const functionLinesMax = (key: string): number => (key.startsWith('workflows/src/operations/') ? RUNBOOK_LINES_MAX : FUNCTION_LINES_MAX);
 
 /** A deployment makes its cluster, and a deletion shows as `deleting`. Nothing else may know an operation by its name. */
-const KNOWS_OPERATIONS: readonly string[] = ['domain/src/cluster/operation.decide.ts', 'domain/src/cluster/cluster.state.ts', 'domain/src/cluster/settings.decide.ts'];
+const KNOWS_OPERATIONS: readonly string[] = [
+  'domain/src/cluster/operation.decide.ts',
+  'domain/src/cluster/cluster.state.ts',
+  'domain/src/cluster/settings.decide.ts',
+  'domain/src/grammar/terms.ts',
+];
 /** A client of the API, whose routes are named like operations. */
 const CALLS_ROUTES = 'services/cli/src/selftest/checks.ts';
 

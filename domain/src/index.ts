@@ -44,6 +44,7 @@ export * from './cluster/tuning.js';
 export * from './ports/tuning.js';
 export * from './operation/notices.js';
 export * from './operation/operation.state.js';
+export * from './operation/plan-review.js';
 export * from './operation/remaining-time.js';
 export * from './cluster/cluster.shape.js';
 export * from './cluster/change-capture.js';

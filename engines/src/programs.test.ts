@@ -61,7 +61,7 @@ describe('conda-forge', () => {
     client('echo "Download error"; exit 1');
     const failure = await found().catch((problem: unknown) => problem);
     expect(failure).toBeInstanceOf(ToolInstallFailed);
-    expect(String(failure)).toMatch(/from conda-forge: \S+micromamba create[^]*Download error[^]*HOLDFAST_CONDA/);
+    expect(String(failure)).toMatch(/from conda-forge: micromamba create postgresql=14[^]*Download error[^]*HOLDFAST_CONDA/);
     expect(installedPrograms(tools).filter(({ path }) => path.startsWith(tools))).toEqual([]);
     client();
     expect(await found()).toBe(join(tools, CONDA));

@@ -153,6 +153,12 @@ const ROWS: Readonly<Record<string, readonly string[]>> = {
   ],
   'Log lines per request': [`${LINES_DEFAULT}, at most ${count(LINES_MAX)}`],
   Terminals: [`${TERMINALS_PER_NODE_MAX} per node`, `${domain.TERMINAL_IDLE_MS / 60_000} idle minutes`, hours(TERMINAL_MS_MAX)],
+  'SQL console': [
+    `${domain.CONSOLE_LIMITS.timeoutMs.usual / 1000} seconds`,
+    `${count(domain.CONSOLE_LIMITS.rows.usual)} rows`,
+    mib(domain.CONSOLE_LIMITS.resultBytes),
+    `${domain.CONSOLE_LIMITS.atOnce.perCluster} at once`,
+  ],
   'Disk warning': [percent(domain.FREE_DISK_SHARE_MIN), gib(domain.FREE_DISK_BYTES_ENOUGH)],
 
   'API port': [String(DEFAULT_PORTS.api)],

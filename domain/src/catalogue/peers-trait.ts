@@ -1,5 +1,5 @@
 import type { ClusterMode } from './capabilities.js';
-import type { Warning } from '../operation/operation.state.js';
+import type { Warning } from '../operation/plan-review.js';
 
 /** A change of the members of a cluster of peers. */
 export type PeerChange = 'add' | 'remove' | 'drain' | 'replace';

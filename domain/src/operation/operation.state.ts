@@ -1,6 +1,7 @@
 import type { CloudMachine } from '../cloud/cloud-machine.js';
 import type { Cost } from '../cloud/cost.js';
 import type { PlannedHost } from '../host/host-offer.js';
+import type { PlanReview } from './plan-review.js';
 
 /** How a step is undone, or why it need not be. */
 export type PlannedUndo = { readonly how: string } | { readonly none: string };
@@ -44,26 +45,6 @@ export interface OperationPlan extends Partial<PlanReview> {
   readonly warnings: readonly string[];
   /** How to reverse the completed operation. */
   readonly undo: string;
-}
-
-/**
- * A sentence for a plan's `warnings`. A plain one is shown as a note.
- * `danger`: data or a way back can be lost, clients stay shut out until somebody acts, or strangers get access.
- * `omitted`: it does not apply to this cluster, or another part of the plan says it. It stays in `warnings`, which agreed hashes cover.
- */
-export type Warning = string | { readonly danger: string } | { readonly omitted: string };
-
-export interface ValueChange {
-  readonly name: string;
-  readonly from: string;
-  readonly to: string;
-}
-
-/** What people are shown in place of a plan's `warnings`. The API adds it to a plan after hashing that. */
-export interface PlanReview {
-  readonly changes: readonly ValueChange[];
-  readonly dangers: readonly string[];
-  readonly notes: readonly string[];
 }
 
 /** Why a step failed: what was tried where, and the last lines that were printed. Never holds a secret. */

@@ -1,4 +1,4 @@
-import type { Warning } from '../operation/operation.state.js';
+import type { Warning } from '../operation/plan-review.js';
 
 /**
  * `live`: on new nodes that follow the old ones. `rolling`: on the same machines, one node at a time.

@@ -73,7 +73,7 @@ describe('a deployment', () => {
 
   it('has subjects in its plan, which leave the hash as it was without them', async () => {
     const { plan, planHash } = (await api.post('/plans', { operation: 'deploy-cluster', input: { name: 'subjects', ...DEPLOYMENT } })).body;
-    const { subjects, ...hashed } = plan;
+    const { subjects, changes, dangers, notes, ...hashed } = plan;
     expect(subjects).toMatchObject([{ ordinal: 1, role: 'primary', target: true }, { ordinal: 2 }, { ordinal: 3 }]);
     expect(planHash).toBe(digestOf(hashed));
     const { operation } = (await api.post('/clusters', { name: 'subjects', ...DEPLOYMENT, planHash })).body;
@@ -82,7 +82,8 @@ describe('a deployment', () => {
     // As a worker accepts an operation, and as release b7a1cc57 did.
     const operationId = 'deploy-cluster.subjects.0000000000000001';
     await api.facts.append(operation.cluster.id, { type: 'OperationAccepted', data: { ...data, operationId, plan: hashed } });
-    for (const id of [operation.id, operationId]) expect((await api.get(`/operations/${id}`)).body.plan).toEqual(plan);
+    expect((await api.get(`/operations/${operation.id}`)).body.plan).toEqual({ ...hashed, subjects, changes, dangers, notes });
+    expect((await api.get(`/operations/${operationId}`)).body.plan).toEqual({ ...hashed, subjects });
   });
 
   it('of a name in use is refused, with the operation that runs', async () => {
