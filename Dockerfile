@@ -1,6 +1,6 @@
 # One image for all of Holdfast's services and its command line; see docs/how-to/run-in-production.md.
 # A change of the sources repeats only the stage `build`, and `tools` if it touches what that stage copies.
-ARG BASE_IMAGE=node:24-bookworm-slim
+ARG BASE_IMAGE=node:26-bookworm-slim
 
 FROM ${BASE_IMAGE} AS system
 RUN apt-get -q -o Acquire::Retries=3 update \

@@ -14,14 +14,8 @@ function fail(sentence) {
   process.exit(1);
 }
 
-/** Node.js 20.19 and 22.12 are the first of their lines in which `require` loads ES modules, as some dependencies expect. */
-function isSupported(version) {
-  var parts = version.split('.').map(Number);
-  return parts[0] > 22 || (parts[0] === 22 && parts[1] >= 12) || (parts[0] === 20 && parts[1] >= 19);
-}
-
-if (!isSupported(process.versions.node)) {
-  fail('Node.js ' + process.versions.node + ' is too old: install 20.19, 22.12 or a later LTS version from https://nodejs.org/en/download.');
+if (parseInt(process.versions.node, 10) < 26) {
+  fail('Node.js ' + process.versions.node + ' is too old: install version 26 or later from https://nodejs.org/en/download.');
 }
 
 if (fs.existsSync(path.join(root, 'holdfast'))) {

@@ -3,7 +3,7 @@ import { describe, expect, it } from '@jest/globals';
 import { EMPTY_JOURNAL, type EventStore } from '@holdfast/domain';
 import { SEARCH_ATTRIBUTES, taskQueueOf, type OperationWorkflowInput } from '@holdfast/workflows/contracts';
 import { ApplicationFailure } from '@temporalio/common';
-import { tsToMs } from '@temporalio/common/lib/time.js';
+import { tsToMs } from '@temporalio/common/time';
 import { pino } from 'pino';
 import type { DispatchTable } from '../../services/worker/src/shared/dispatch-table.js';
 import { Reconciler } from '../../services/worker/src/main/operations/reconciler.js';

@@ -1,6 +1,6 @@
 import { describe, expect, it } from '@jest/globals';
 import { ApplicationFailure, defaultPayloadConverter, type Payload } from '@temporalio/common';
-import { decodeOptionalFailureToOptionalError, encodeErrorToFailure, loadDataConverter } from '@temporalio/common/lib/internal-non-workflow/index.js';
+import { decodeOptionalFailureToOptionalError, encodeErrorToFailure, loadDataConverter } from '@temporalio/common/internal/internal-non-workflow';
 import { CodecEndpoint, EncryptionCodec, FAILURE_CONVERTER_PATH, PayloadRefused } from './data-converter.js';
 import { parseCodecKeys } from './keys.js';
 

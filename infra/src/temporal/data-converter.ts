@@ -43,12 +43,12 @@ export class EncryptionCodec implements PayloadCodec {
   constructor(private readonly keys: CodecKeys) {}
 
   async encode(payloads: Payload[], context?: SerializationContext): Promise<Payload[]> {
-    return payloads.map((payload) => this.encrypt(payload, context?.workflowId));
+    return payloads.map((payload) => this.encrypt(payload, ownerOf(context)));
   }
 
   /** Throws PayloadRefused. Without a context, as in the codec endpoint, any owner is read. */
   async decode(payloads: Payload[], context?: SerializationContext): Promise<Payload[]> {
-    return payloads.map((payload) => (text(payload, 'encoding') === ENCRYPTED_ENCODING ? this.decrypt(payload, context?.workflowId) : payload));
+    return payloads.map((payload) => (text(payload, 'encoding') === ENCRYPTED_ENCODING ? this.decrypt(payload, ownerOf(context)) : payload));
   }
 
   private encrypt(payload: Payload, owner: string | undefined): Payload {
@@ -82,6 +82,12 @@ export class EncryptionCodec implements PayloadCodec {
     return key;
   }
 }
+
+/** A Nexus operation names no workflow, so its payloads could be replayed elsewhere. Holdfast uses none. */
+const ownerOf = (context: SerializationContext | undefined): string | undefined => {
+  if (context?.type === 'nexus') throw new PayloadRefused(`A payload belongs to the Nexus operation ${context.operation}, which Holdfast did not start.`);
+  return context?.workflowId;
+};
 
 const opened = (decipher: ReturnType<typeof createDecipheriv>, ciphertext: Uint8Array): Buffer => {
   try {
@@ -141,7 +147,7 @@ export class SigningCodec implements PayloadCodec {
   async decode(payloads: Payload[], context?: SerializationContext): Promise<Payload[]> {
     const [first] = payloads;
     if (first === undefined) return payloads;
-    const place = context?.workflowId === undefined ? '' : ` in ${context.workflowId}`;
+    const place = ownerOf(context) === undefined ? '' : ` in ${ownerOf(context)}`;
     const keyId = text(first, SIGNATURE_KEY_ID);
     // Dropped and not passed on, so that a stranger gains no more by sending it than by sending nothing.
     if (keyId === undefined && context?.type === 'activity' && NOT_STARTED.equals(Buffer.from(first.data ?? NOTHING))) return [];
@@ -160,7 +166,7 @@ export class SigningCodec implements PayloadCodec {
     const activity = context?.type === 'activity' ? [context.activityId ?? null] : [];
     const parts = payloads.map(({ metadata, data }) => [...Object.entries(metadata ?? {}).sort(([one], [other]) => (one < other ? -1 : 1)), ['', data ?? NOTHING] as const]);
     // With the length of each part, so that no two lists give the same bytes.
-    const hmac = createHmac('sha256', key).update(JSON.stringify([context?.workflowId ?? null, ...activity, parts.map((named) => named.map(([name, part]) => [name, part.length]))]));
+    const hmac = createHmac('sha256', key).update(JSON.stringify([ownerOf(context) ?? null, ...activity, parts.map((named) => named.map(([name, part]) => [name, part.length]))]));
     // Temporal's SDK gives an empty array for no bytes.
     for (const [, part] of parts.flat()) if (part.length > 0) hmac.update(part);
     return hmac.digest();

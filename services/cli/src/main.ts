@@ -15,8 +15,8 @@ const cacheDirectory = (): string => {
   return join(isAbsolute(named) ? named : (windows ?? join(homedir(), '.cache')), 'holdfast');
 };
 
-// Caches compiled code for the next command (Node 22.1 or later). Everything else is loaded after this.
-(module as Partial<typeof module>).enableCompileCache?.(cacheDirectory());
+// Caches compiled code for the next command. Everything else is loaded after this.
+module.enableCompileCache(cacheDirectory());
 const { run } = await import('./run.js');
 
 // The reader closed the pipe (`| head`).

@@ -99,20 +99,20 @@ describe('./holdfast', () => {
     chmodSync(join(root, 'bin/node'), 0o755);
     const ended = await start(['up'], { PATH: `${join(root, 'bin')}:${process.env['PATH']}` });
     expect(ended).toMatchObject({ code: 1, stdout: '' });
-    expect(ended.stderr).toMatch(/^holdfast: .*v18\.20\.0.* 20\.19 .*nodejs\.org.*\n$/);
+    expect(ended.stderr).toMatch(/^holdfast: .*v18\.20\.0.* 26 .*nodejs\.org.*\n$/);
   });
 
   it("names a Node that is too old for the package's command", async () => {
-    file('old.cjs', "Object.defineProperty(process.versions, 'node', { value: '22.11.0' });");
+    file('old.cjs', "Object.defineProperty(process.versions, 'node', { value: '24.21.0' });");
     const ended = await start(['--require', join(root, 'old.cjs'), join(REPOSITORY, 'bin/holdfast.cjs'), '--version'], {}, process.execPath);
-    const stderr = 'holdfast: Node.js 22.11.0 is too old: install 20.19, 22.12 or a later LTS version from https://nodejs.org/en/download.\n';
+    const stderr = 'holdfast: Node.js 24.21.0 is too old: install version 26 or later from https://nodejs.org/en/download.\n';
     expect(ended).toEqual({ code: 1, stdout: '', stderr });
   });
 
   it('names a checkout that cannot be written', () => {
     // Root can write anywhere, so it runs the script as nobody, who may be unable to reach the real node and npm.
     mkdirSync(join(root, 'bin'));
-    for (const name of ['node', 'npm']) writeFileSync(join(root, 'bin', name), '#!/bin/sh\necho v22.12.0\n', { mode: 0o755 });
+    for (const name of ['node', 'npm']) writeFileSync(join(root, 'bin', name), '#!/bin/sh\necho v26.0.0\n', { mode: 0o755 });
     chmodSync(root, 0o555);
     const user = process.getuid?.() === 0 ? { uid: 65534, gid: 65534 } : {};
     const { status, stderr } = spawnSync(join(root, 'holdfast'), ['up'], { ...user, cwd: root, env: { PATH: `${root}/bin:/usr/bin:/bin` }, encoding: 'utf8' });

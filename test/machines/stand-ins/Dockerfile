@@ -8,7 +8,7 @@ COPY debian/ /
 RUN echo force-unsafe-io > /etc/dpkg/dpkg.cfg.d/stand-in && printf '#!/bin/sh\nexit 101\n' > /usr/sbin/policy-rc.d && chmod +x /usr/sbin/policy-rc.d
 ENV NODE_EXTRA_CA_CERTS=/etc/host-authorities.crt PIP_CERT=/etc/host-authorities.crt
 
-# node:24-bookworm-slim
+# node:26-bookworm-slim
 FROM debian AS node
 COPY node/ /usr/local/
 RUN useradd --uid 1000 --create-home node && ln -s ../lib/node_modules/npm/bin/npm-cli.js /usr/local/bin/npm

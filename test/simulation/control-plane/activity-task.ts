@@ -2,7 +2,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { activityInterceptors, ownCallsOnly } from '@holdfast/activities';
 import { asyncLocalStorage, type Context } from '@temporalio/activity';
 import { ActivityFailure, ApplicationFailure, CancelledFailure, msToNumber, TimeoutFailure, type Duration } from '@temporalio/common';
-import { optionalTsToMs } from '@temporalio/common/lib/time.js';
+import { optionalTsToMs } from '@temporalio/common/time';
 import type { coresdk } from '@temporalio/proto';
 import { OUTSIDE, type Process } from '../kernel/scheduler.js';
 

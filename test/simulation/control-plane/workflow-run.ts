@@ -1,11 +1,11 @@
 import { randomUUID } from 'node:crypto';
 import { WorkflowNotFoundError, WorkflowUpdateFailedError } from '@temporalio/client';
 import { TypedSearchAttributes, type Payload, type PayloadConverter, type Workflow } from '@temporalio/common';
-import { tsToMs } from '@temporalio/common/lib/time.js';
+import { tsToMs } from '@temporalio/common/time';
 import type { coresdk } from '@temporalio/proto';
-import { setActivator } from '@temporalio/workflow/lib/global-attributes.js';
-import { Activator } from '@temporalio/workflow/lib/internals.js';
-import { tryUnblockConditions } from '@temporalio/workflow/lib/worker-interface.js';
+import { setActivator } from '@temporalio/workflow/lib/global-attributes';
+import { Activator } from '@temporalio/workflow/lib/internals';
+import { tryUnblockConditions } from '@temporalio/workflow/lib/worker-interface';
 import operationWorkflow from '../../../workflows/src/index.js';
 import { OUTSIDE } from '../kernel/scheduler.js';
 import { ActivityTask, type ActivityOrder, type Pollers } from './activity-task.js';

@@ -1,7 +1,7 @@
 import { ensureSearchAttributes, GRPC, hasStatus, PayloadRefused, startAgain, startInstead, startOnce, withinCallTimeout, type StartOrder, type WantedAttributes } from '@holdfast/infra/temporal';
 import { ANSWER_UPDATE, operationStart, SEARCH_ATTRIBUTES, workflowIdOf, type OperationWorkflowInput, type SignedAnswer } from '@holdfast/workflows/contracts';
 import { isGrpcServiceError, ServiceError, type Client } from '@temporalio/client';
-import { decodeOptionalFailureToOptionalError, loadDataConverter } from '@temporalio/common/lib/internal-non-workflow/index.js';
+import { decodeOptionalFailureToOptionalError, loadDataConverter } from '@temporalio/common/internal/internal-non-workflow';
 import proto from '@temporalio/proto';
 
 /** Search attributes that must exist in Temporal's namespace before a workflow starts. */
