@@ -1,7 +1,7 @@
 // The keeper's index of the archived log, and a restore's listing, against the drivers' answers for the whole listing.
 import { describe, expect, it } from '@jest/globals';
 import type { Backup, ListPage } from '@holdfast/domain';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { ArchiveIndex, type ArchiveLimits, type CheckedArchive } from '../activities/src/lib/backups/archive-index.js';
 import { ArchivedLog, inEra } from '../activities/src/lib/backups/archived-log.js';
 import { planReplay } from '../engines/src/postgresql/archived-log.js';
@@ -80,7 +80,7 @@ describe.each([POSTGRESQL, MYSQL])('the index of $name', (engine) => {
   it(
     'gives the times and the expiry of the whole listing, through failovers, gaps and late segments',
     async () => {
-      const property = fc.asyncProperty(history, fc.nat(1), async (events, era) => {
+      const property = fc.property(history, fc.nat(1), async (events, era) => {
         const scene = new Scene(engine, SMALL);
         const check = async (): Promise<void> => {
           const times = scene.timesIn(scene.whole());
@@ -210,7 +210,7 @@ describe('WAL', () => {
   it(
     'is replayed from a partial listing as from the whole',
     async () => {
-      const property = fc.asyncProperty(history, fc.nat(), fc.nat(300), async (events, chosen, steps) => {
+      const property = fc.property(history, fc.nat(), fc.nat(300), async (events, chosen, steps) => {
         const scene = new Scene(POSTGRESQL);
         await live(scene, POSTGRESQL, events, 0, async () => undefined);
         const backup = (scene.backups[chosen % scene.backups.length] as Backup).parts[0];

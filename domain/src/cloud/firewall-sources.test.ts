@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { firewallSources, isWithin } from './firewall-sources.js';
 import { PRIVATE_RANGES } from './private-cluster.js';
 
@@ -18,9 +18,9 @@ it('merges the nearest entries, and no more than it must', () => {
   });
 });
 
-it('holds every client and worker within any limit', () => {
+it('holds every client and worker within any limit', async () => {
   const addresses = fc.array(fc.ipV4(), { maxLength: 200, size: 'max' });
-  fc.assert(
+  await fc.assert(
     fc.property(addresses, addresses, fc.integer({ min: 4, max: 30 }), (clients, workers, max) => {
       const { sources } = firewallSources(clients, workers, max);
       return sources.length <= max && [...clients, ...workers].every((address) => isWithin(sources, address));
@@ -28,10 +28,10 @@ it('holds every client and worker within any limit', () => {
   );
 });
 
-it('never widens private ranges to a public address', () => {
+it('never widens private ranges to a public address', async () => {
   const byte = fc.integer({ min: 0, max: 255 });
   const address = fc.tuple(fc.constantFrom('10.0', '10.255', '172.16', '172.31', '192.168'), byte, byte).map((parts) => parts.join('.'));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(address, { maxLength: 100, size: 'max' }), (clients) =>
       firewallSources(clients, [WORKER], 4).sources.every((source) => source === `${WORKER}/32` || isWithin(PRIVATE_RANGES, source)),
     ),

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { MachineSupply } from '../ports/provider.js';
 import { deployInput } from './cluster.test-support.js';
 import { CLUSTER_NAME_PATTERN, NODES_MAX, planFaults, supplyRefusal, type DeployClusterInput } from './deployment.rules.js';
@@ -75,8 +75,8 @@ describe('a deployment', () => {
     expect(deploymentFaults(deployInput({ engine: 'scylladb' }), OFFER)[0]?.detail).toMatch(/^ScyllaDB cannot be deployed: .* Deployable: postgresql, /);
     expect(deploymentFaults(deployInput({ engine: 'keydb', version: '6' }), OFFER)[0]?.detail).toMatch(/^KeyDB 6 is not .* none\. .* HOLDFAST_KEYDB to its folder\.$/);
   });
-  it('never passes a name that is no DNS label', () => {
-    fc.assert(
+  it('never passes a name that is no DNS label', async () => {
+    await fc.assert(
       fc.property(fc.string({ maxLength: 70 }), (name) => {
         if (CLUSTER_NAME_PATTERN.test(name)) expect(name).toMatch(/^[a-z][a-z0-9-]*[a-z0-9]$/);
         else expect(faultsOf({ name })).toEqual([['name', 'invalid-name']]);

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { tokenStream } from '../fact-types.js';
 import { credentialsStream, type ClusterEvent } from './cluster.events.js';
 import { ABSENT_CLUSTER } from './cluster.state.js';
@@ -31,8 +31,8 @@ describe('ids and names of nodes', () => {
       { nodeId: 'c-orders-1-n2', name: nodeNameFor('postgresql', 'c-orders-1-n2'), ordinal: 2 },
     ]);
   });
-  it('always has six hex digits, and no name twice in one cluster', () => {
-    fc.assert(
+  it('always has six hex digits, and no name twice in one cluster', async () => {
+    await fc.assert(
       fc.property(fc.string({ minLength: 1, maxLength: 40 }), fc.integer({ min: 0, max: 1000 }), fc.integer({ min: 1, max: 16 }), (id, reserved, count) => {
         const names = nextNodes({ id, engine: 'postgresql', nodesEverReserved: reserved, nodes: [] }, count).map((node) => node.name);
         expect(new Set(names).size).toBe(count);
@@ -51,9 +51,9 @@ describe('a numbered name', () => {
     expect(numberedNodeName({ id: 'a', name: 'customer-orders-production' }, 12, 24)).toBe('customer-order-e40c29-12');
     expect(numberedNodeName({ id: 'a', name: 'customer-order-production' }, 2, 24)).toBe('customer-order-e40c29-2');
   });
-  it('fits the limit, ends in its number, and never looks like a name of an earlier release', () => {
+  it('fits the limit, ends in its number, and never looks like a name of an earlier release', async () => {
     expect(isDigestName('pg-123456')).toBe(true);
-    fc.assert(
+    await fc.assert(
       fc.property(fc.stringMatching(CLUSTER_NAME_PATTERN), fc.integer({ min: 1, max: 999_999 }), (name, ordinal) => {
         const named = numberedNodeName({ id: 'a', name }, ordinal, 24);
         expect([named.length <= 24, named.endsWith(`-${ordinal}`), isDigestName(named)]).toEqual([true, true, false]);

@@ -1,6 +1,6 @@
 // No grammar throws or hangs, whatever it is given. HOLDFAST_TEST_SEED gives other examples.
 import { ENGINES } from '@holdfast/engines/specs';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import * as grammar from './index.js';
 
 const LOCAL: grammar.TimeContext = { nowMs: 1_798_270_818_000, direction: 'past', offsetAt: () => 60 };
@@ -32,8 +32,8 @@ const PIECES = [
 const texts = fc.oneof({ weight: 5, arbitrary: fc.string({ unit: fc.constantFrom(...PIECES) }) }, fc.string({ unit: 'binary' }));
 
 describe.each(Object.entries(READERS))('the grammar of a %s', (_, read) => {
-  it('gives a value or a sentence', () => {
-    fc.assert(
+  it('gives a value or a sentence', async () => {
+    await fc.assert(
       fc.property(texts, (text) => {
         const { value, problem } = read(text);
         return problem === undefined ? value !== undefined && !Number.isNaN(value) : /\.$/.test(problem) && !/undefined|NaN/.test(problem);
@@ -51,8 +51,8 @@ describe.each(Object.entries(READERS))('the grammar of a %s', (_, read) => {
   });
 });
 
-it('a time that was read is clean: reading it again changes nothing', () => {
-  fc.assert(
+it('a time that was read is clean: reading it again changes nothing', async () => {
+  await fc.assert(
     fc.property(texts, (text) => {
       const { value } = grammar.readTime(text, LOCAL);
       return value === undefined || grammar.readTime(value, LOCAL).value === value;

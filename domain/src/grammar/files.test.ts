@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { isNestedTooDeeply, JSON_DEPTH_MAX } from './json-depth.js';
 import { cleanPem, readTextFile, secretOf } from './text-file.js';
 
@@ -11,9 +11,9 @@ const utf16 = (text: string, isLittleEndian: boolean): Uint8Array => {
 const PEM = '-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n';
 
 describe('a text file', () => {
-  it('is the same in UTF-8 and UTF-16, with any line ends, with and without a byte order mark', () => {
+  it('is the same in UTF-8 and UTF-16, with any line ends, with and without a byte order mark', async () => {
     const lines = fc.array(fc.string({ unit: 'grapheme' }).filter((line) => !line.includes('\ufffd')));
-    fc.assert(
+    await fc.assert(
       fc.property(lines, fc.constantFrom('\n', '\r\n', '\r'), fc.constantFrom('', '\ufeff'), (rest, end, mark) => {
         const saved = mark + ['{', ...rest].join(end);
         for (const bytes of [utf8(saved), utf16(saved, true), utf16(saved, false)]) expect(readTextFile(bytes)).toEqual({ value: ['{', ...rest].join('\n') });
@@ -36,12 +36,12 @@ describe('a text file', () => {
   });
 });
 
-it('JSON is too deep exactly when its value is, whatever its strings hold', () => {
+it('JSON is too deep exactly when its value is, whatever its strings hold', async () => {
   const depthOf = (value: unknown): number => (typeof value === 'object' && value !== null ? 1 + Math.max(0, ...Object.values(value).map(depthOf)) : 0);
   const check = (value: unknown, levels: number): void => {
     const json = `${'['.repeat(levels)}${JSON.stringify(value)}${']'.repeat(levels)}`;
     expect(isNestedTooDeeply(json)).toBe(levels + depthOf(value) > JSON_DEPTH_MAX);
   };
-  fc.assert(fc.property(fc.jsonValue(), fc.integer({ min: JSON_DEPTH_MAX - 3, max: JSON_DEPTH_MAX + 1 }), check));
+  await fc.assert(fc.property(fc.jsonValue(), fc.integer({ min: JSON_DEPTH_MAX - 3, max: JSON_DEPTH_MAX + 1 }), check));
   check({ '\\"[[': ['{{\\'], other: {} }, JSON_DEPTH_MAX - 2);
 });

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { inLocalZone, readTime, readTimeOfDay, type TimeContext } from './time.js';
 
 const nowMs = Date.parse('2026-12-26T08:00:00Z');
@@ -102,9 +102,9 @@ describe('a time', () => {
     expect(readTime('90d', { nowMs, direction: 'future' })).toEqual({ value: '2027-03-26T08:00:00.000Z' });
   });
 
-  it('is read back from the forms that programs print, in any zone', () => {
+  it('is read back from the forms that programs print, in any zone', async () => {
     const instants = fc.date({ min: new Date('2002-01-01T00:00:00Z'), max: new Date('2200-01-01T00:00:00Z'), noInvalidDate: true });
-    fc.assert(
+    await fc.assert(
       fc.property(instants, fc.integer({ min: 0, max: 14 }), (date, hours) => {
         const second = new Date(date.getTime() - date.getUTCMilliseconds()).toISOString();
         const psql = `${new Date(date.getTime() + hours * 3_600_000).toISOString().replace('T', ' ').slice(0, -1)}+${String(hours).padStart(2, '0')}`;

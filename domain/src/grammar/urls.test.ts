@@ -1,10 +1,11 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { mayHoldPassword, readConnectionUrl, readHostAndPort, readS3Location, splitList, splitLists } from './index.js';
 
 describe('a list', () => {
-  it('is read back with any separator', () => {
+  it('is read back with any separator', async () => {
     const entries = fc.array(fc.oneof(fc.ipV4(), fc.ipV6()));
-    fc.assert(fc.property(entries, fc.constantFrom(',', ', ', ';', ' ', '\r\n'), (list, separator) => expect(splitList(list.join(separator))).toEqual(list)));
+    const separators = fc.constantFrom(',', ', ', ';', ' ', '\r\n');
+    await fc.assert(fc.property(entries, separators, (list, separator) => expect(splitList(list.join(separator))).toEqual(list)));
   });
 
   it('does not become empty through a blank entry', () => expect(splitLists(['a,b,', '', ' , '])).toEqual(['a', 'b', '', ' , ']));
@@ -56,9 +57,9 @@ describe('the URL of a database', () => {
     expect(readConnectionUrl(text).problem).not.toContain('secret');
   });
 
-  it('gives back every user, password and database that was encoded', () => {
+  it('gives back every user, password and database that was encoded', async () => {
     const part = fc.string({ unit: 'grapheme', minLength: 1, maxLength: 10 });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.record({ user: part, password: part, database: part.filter((name) => !name.endsWith('/')) }), (parts) => {
         const [user, password, database] = [parts.user, parts.password, parts.database].map(encodeURIComponent);
         expect(readConnectionUrl(`mysql://${user}:${password}@[::1]:3307/${database}`).value).toMatchObject({ ...parts, host: '::1', port: 3307 });

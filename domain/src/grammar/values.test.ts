@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { cleanName, cleanPlan, switchOf } from './names.js';
 import { cleanEngine, cleanVersion } from '../rules-with-specs.test-support.js';
 import { readDuration, readNumber, readSize, writeDuration } from './quantities.js';
@@ -45,9 +45,9 @@ describe('a size', () => {
     for (const text of ['much', '-1', '16 Mbit', '']) expect(readSize(text).problem).toContain('such as 64MiB');
   });
 
-  it('is its number times its unit', () => {
+  it('is its number times its unit', async () => {
     const units = ['B', 'KiB', 'MB', 'G', 'tb'];
-    fc.assert(fc.property(fc.nat(8000), fc.nat(4), (count, power) => readSize(`${count} ${units[power]}`).value === count * 1024 ** power));
+    await fc.assert(fc.property(fc.nat(8000), fc.nat(4), (count, power) => readSize(`${count} ${units[power]}`).value === count * 1024 ** power));
   });
 });
 
@@ -72,8 +72,9 @@ describe('a name', () => {
     expect(['ON', 'false', 'maybe'].map(switchOf)).toEqual([true, false, undefined]);
   });
 
-  it('is clean after one cleaning, and no other letter turns into an ASCII one', () => {
+  it('is clean after one cleaning, and no other letter turns into an ASCII one', async () => {
     expect([' Alice@Example.ORG ', '\u212Aim'].map(cleanName)).toEqual(['alice@example.org', '\u212Aim']);
-    fc.assert(fc.property(fc.string({ unit: 'binary' }), (text) => [cleanName, cleanEngine, cleanPlan].every((clean) => clean(clean(text)) === clean(text))));
+    const texts = fc.string({ unit: 'binary' });
+    await fc.assert(fc.property(texts, (text) => [cleanName, cleanEngine, cleanPlan].every((clean) => clean(clean(text)) === clean(text))));
   });
 });

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { majorOf, slotNameOf } from './layout.js';
 
 describe('the slot of a node', () => {
@@ -6,8 +6,8 @@ describe('the slot of a node', () => {
 
   it('is not taken for one of Holdfast’s own', () => expect(slotNameOf('holdfast-2')).toBe('_holdfast_2'));
 
-  it('is always a name that PostgreSQL takes', () => {
-    fc.assert(fc.property(fc.string({ minLength: 1 }), (name) => /^[a-z0-9_]{1,63}$/.test(slotNameOf(name))));
+  it('is always a name that PostgreSQL takes', async () => {
+    await fc.assert(fc.property(fc.string({ minLength: 1 }), (name) => /^[a-z0-9_]{1,63}$/.test(slotNameOf(name))));
   });
 
   it('is never shared by two nodes', () => {

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   compareLsn,
   type ControlData,
@@ -28,8 +28,8 @@ describe('a log sequence number', () => {
     expect(parseLsn('FFFFFFFF/FFFFFFFF')).toBe(18_446_744_073_709_551_615n);
   });
 
-  it('survives being written and read again', () => {
-    fc.assert(fc.property(fc.bigInt(0n, 2n ** 64n - 1n), (offset) => parseLsn(formatLsn(offset)) === offset));
+  it('survives being written and read again', async () => {
+    await fc.assert(fc.property(fc.bigInt(0n, 2n ** 64n - 1n), (offset) => parseLsn(formatLsn(offset)) === offset));
   });
 
   it('is ordered by offset, not by text', () => {

@@ -1,7 +1,7 @@
 // HOLDFAST_TEST_RUNS gives each property more examples, and HOLDFAST_TEST_SEED others.
 import { describe, expect, it } from '@jest/globals';
 import type { ServerBackup } from '@holdfast/domain';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { newestArchivedMs, obsolete, planReplay, restorableUntil, SEGMENT_BYTES } from './archived-log.js';
 import {
   compareLsn,
@@ -42,8 +42,8 @@ const outcomeOf = <T>(parse: () => T, refusal: new (text: string) => Error): T |
 };
 
 describe('log positions', () => {
-  it('are read as they were printed, in either case, and ordered as their offsets', () => {
-    fc.assert(
+  it('are read as they were printed, in either case, and ordered as their offsets', async () => {
+    await fc.assert(
       fc.property(offset, offset, (one, other) => {
         const [a, b] = [formatLsn(one), formatLsn(other).toLowerCase()];
         expect([parseLsn(a), parseLsn(b), compareLsn(a, b), lagBytes(a, b)]).toEqual([
@@ -57,8 +57,8 @@ describe('log positions', () => {
     );
   });
 
-  it('are refused when damaged, unless the whole text is another position', () => {
-    fc.assert(
+  it('are refused when damaged, unless the whole text is another position', async () => {
+    await fc.assert(
       fc.property(damaged(offset.map(formatLsn)), (text) => {
         const read = outcomeOf(() => formatLsn(parseLsn(text)), NotAnLsn);
         expect([undefined, text.toUpperCase().replace(/(^|\/)0+(?=\w)/g, '$1')]).toContain(read);
@@ -67,9 +67,9 @@ describe('log positions', () => {
     );
   });
 
-  it('are read from a timeline history, whatever reasons and comments it has', () => {
+  it('are read from a timeline history, whatever reasons and comments it has', async () => {
     const line = fc.record({ timeline: fc.integer({ min: 1 }), switchedAt: offset.map(formatLsn), reason: fc.string() });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(line), (lines) => {
         const text = lines.map(({ timeline, switchedAt, reason }) => `${timeline}\t${switchedAt}\t${reason}\n\n # ${reason}\n`).join('');
         expect(parseTimelineHistory(text)).toEqual(lines.map(({ timeline, switchedAt }) => ({ timeline, switchedAt })));
@@ -78,10 +78,10 @@ describe('log positions', () => {
     );
   });
 
-  it('come from damaged output of pg_controldata only with numbers that are numbers', () => {
+  it('come from damaged output of pg_controldata only with numbers that are numbers', async () => {
     const output = `Database cluster state: shut down\nDatabase system identifier: 7\nLatest checkpoint location: 0/28\nLatest checkpoint's TimeLineID: 3
 Minimum recovery ending location: 0/0\nMin recovery ending loc's timeline: 0\nBytes per WAL segment: 16777216\n`;
-    fc.assert(
+    await fc.assert(
       fc.property(damaged(fc.constant(output)), (text) => {
         const control = outcomeOf(() => parseControlData(text), UnreadableControlData);
         if (control) expect([control.timeline, control.minRecoveryTimeline, control.segmentBytes].every(Number.isSafeInteger)).toBe(true);
@@ -123,9 +123,9 @@ describe('names of archived logs', () => {
   );
   const listing = fc.uniqueArray(fc.oneof({ weight: 5, arbitrary: name }, { weight: 1, arbitrary: damaged(name) }), { maxLength: 80, size: 'max' });
 
-  it('lead as far as the first gap, at every position and in every order', () => {
+  it('lead as far as the first gap, at every position and in every order', async () => {
     const end = fc.bigInt({ min: 0n, max: 2n ** 63n });
-    fc.assert(
+    await fc.assert(
       fc.property(end, fc.shuffledSubarray([0, 1, 2, 3, 4, 5]), (from, present) => {
         const nameOf = (at: number): string => segmentName(FIRST, from + BigInt(at) * SEGMENT, `a-${20 + at}.wal`);
         const count = [0, 1, 2, 3, 4, 5, 6].findIndex((at) => !present.includes(at));
@@ -136,8 +136,8 @@ describe('names of archived logs', () => {
     );
   });
 
-  it('never give a replay with a gap, with an unlisted or obsolete file, or beyond their newest time', () => {
-    fc.assert(
+  it('never give a replay with a gap, with an unlisted or obsolete file, or beyond their newest time', async () => {
+    await fc.assert(
       fc.property(listing, fc.nat(2), fc.nat(70), (names, first, atMs) => {
         const backup = backupAt(BigInt(first) * SEGMENT + 40n);
         const { segments, histories, untilMs } = planReplay(backup, names, atMs);

@@ -1,5 +1,5 @@
 import { describe, expect, it } from '@jest/globals';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { parseClusterNodes, rangesOf, SLOT_COUNT } from './cluster-view.js';
 import { parseClients, parseInfo } from './info.js';
 import { sideStateIn } from './migration/sides.js';

@@ -1,5 +1,5 @@
 import { describe, expect, it } from '@jest/globals';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { parseClusterNodes, rangesOf } from './cluster-view.js';
 import { batchesOf, evenShares, planMoves } from './slot-moves.js';
 
@@ -35,8 +35,8 @@ describe('the plan of moves', () => {
     expect(planMoves([range(0, 9), range(10, 19)], [false, true])).toHaveLength(10);
     expect(() => evenShares([3], [false])).toThrow('No primary is left');
   });
-  it('ends at even shares, to one slot, whatever it began with', () => {
-    fc.assert(
+  it('ends at even shares, to one slot, whatever it began with', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.nat(60), { minLength: 1, maxLength: 6 }), (counts) => {
         let next = 0;
         const slots = counts.map((count) => range(next, (next += count) - 1));
@@ -54,8 +54,8 @@ describe('the plan of moves', () => {
 });
 
 describe('moves that go together', () => {
-  it('are in pieces of the same ends, and none is left out or comes twice', () => {
-    fc.assert(
+  it('are in pieces of the same ends, and none is left out or comes twice', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.nat(60), { minLength: 2, maxLength: 6 }), fc.integer({ min: 1, max: 9 }), (counts, max) => {
         let next = 0;
         const moves = planMoves(counts.map((count) => range(next, (next += count) - 1)));

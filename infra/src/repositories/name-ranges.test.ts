@@ -1,16 +1,16 @@
 import { expect, it } from '@jest/globals';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { patternOf, rangeOf, skippedBy } from './name-ranges.js';
 
 const name = fc.string({ unit: fc.constantFrom('0', '1', '9', 'A', 'a', 'z', '.', '-', '_', '/'), maxLength: 4 }).map((rest) => `l${rest}`);
 
-it('the pattern of skipped ranges matches no name outside them', () => {
+it('the pattern of skipped ranges matches no name outside them', async () => {
   const property = fc.property(fc.array(fc.record({ from: name, to: name })), fc.option(name, { nil: undefined }), fc.array(name), (skip, after, names) => {
     const ranges = skippedBy({ skip: skip.slice(0, 3), after });
     const pattern = new RegExp(patternOf(ranges));
     expect([...names, ...ranges.map(({ to }) => to)].filter((each) => pattern.test(each) && rangeOf(each, ranges) === undefined)).toEqual([]);
   });
-  fc.assert(property, { numRuns: 1000 });
+  await fc.assert(property, { numRuns: 1000 });
 });
 
 it('the pattern leaves only the edges of a run', () => {

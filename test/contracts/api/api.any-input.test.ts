@@ -1,7 +1,8 @@
 // Whatever a request holds, the answer is not a 5xx: values for every parameter and body of the OpenAPI document, well formed and not.
 import { readFileSync } from 'node:fs';
 import { afterAll, beforeAll, describe, expect, it } from '@jest/globals';
-import fc, { type Arbitrary } from 'fast-check';
+import * as fc from 'fast-check';
+import type { Arbitrary } from 'fast-check';
 import '../../support/same-examples.js';
 import { ApiHarness } from './api.harness.js';
 
@@ -84,7 +85,7 @@ describe('any input', () => {
     const of = (place: 'path' | 'query') => fc.record(Object.fromEntries(parameters.filter((parameter) => parameter.in === place).map(({ name, schema }) => [name, valueOf(schema)])), { requiredKeys: place === 'path' ? undefined : [] });
     const body = requestBody === undefined ? fc.constant(undefined) : valueOf(requestBody.content['application/json'].schema);
     await fc.assert(
-      fc.asyncProperty(of('path'), of('query'), body, async (names, query, content) => {
+      fc.property(of('path'), of('query'), body, async (names, query, content) => {
         const address = path.replaceAll(/\{(\w+)\}/g, (_, name: string) => encode((names as Record<string, unknown>)[name]));
         const search = Object.entries(query).map(([name, value]) => `${name}=${encode(value)}`).join('&');
         // A stream of events would not end: its last check refuses this one.

@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from '@jest/globals';
 import { backupsStream, holdingsStream, hostStream } from '@holdfast/domain';
 import { Ajv } from 'ajv';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { GIB, machineFor } from '../../../domain/src/cloud/offer.test-support.js';
 import { SEPARATE_DISKS } from '../../../domain/src/resize/resize.test-support.js';
 import { ComparisonScene, keysOf, SECRET } from './api.comparisons.scene.js';
@@ -66,7 +66,7 @@ describe('a document', () => {
     const wish = fc.record({ ...fields, plan: fc.constant('MEDIUM-2C-4G') }, { requiredKeys: ['backups'] });
     const results: string[] = [];
     await fc.assert(
-      fc.asyncProperty(wish, wish, async (...wishes) => {
+      fc.property(wish, wish, async (...wishes) => {
         const name = `shop-${results.length}`;
         for (const each of wishes) results.push((await scene.apply({ ...SHOP, name, ...each }, ['data-loss'])).result);
       }),

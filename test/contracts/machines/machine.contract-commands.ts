@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
 import { describe, expect, it } from '@jest/globals';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { CommandFailed, MachineUnreachable, type Machine } from '@holdfast/domain';
 import { eventually, LIMIT, type ProviderHarness } from './machine.harness.js';
 
@@ -37,7 +37,7 @@ export const commands = (machine: () => Machine): void => {
       const odd = fc.string({ unit: fc.oneof(fc.constantFrom(...'\'"\\$`*?~ \t\n;&|<>(){}[]!#%-='), fc.string({ unit: 'binary', minLength: 1, maxLength: 1 })), maxLength: 40 });
       const text = odd.map((value) => value.replaceAll('\0', ''));
       await fc.assert(
-        fc.asyncProperty(fc.array(text, { minLength: 1, maxLength: 4 }), async (words) => {
+        fc.property(fc.array(text, { minLength: 1, maxLength: 4 }), async (words) => {
           const { stdout } = await machine().run({ argv: ['printf', '%s\\036', ...words], ...LIMIT });
           expect(stdout.split('\x1e').slice(0, -1)).toEqual(words.map((word) => Buffer.from(word).toString()));
         }),

@@ -1,6 +1,6 @@
 import { EMPTY_JOURNAL, evolveJournal, SUCCESSOR_GONE } from '@holdfast/domain';
 import { describe, expect, it } from '@jest/globals';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { PRIMARY_LOST } from '../contracts/activity-context.js';
 import { StepEntries } from './step-entries.js';
 import * as rules from './step-rules.js';

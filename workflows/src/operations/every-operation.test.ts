@@ -1,5 +1,5 @@
 import { ABSENT_CLUSTER, makesCluster, type DeployClusterInput, type MachineSupply, type OperationPlan, type OperationRequest } from '@holdfast/domain';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { CLUSTER_ID, clusterFor, deployInput, existing, newClusterInput, node, requiredOf, servingCluster } from '../../../domain/src/cluster/cluster.test-support.js';
 import { isAboutNode } from '../lib/plan-operation.js';
 import { OPERATIONS, operationNamed, planOperation } from './index.js';
@@ -36,7 +36,8 @@ const knownPlansFor = (shape: Partial<DeployClusterInput>): OperationPlan[] => {
   const key = JSON.stringify(shape);
   return known.get(key) ?? (known.set(key, plansFor(shape)).get(key) as OperationPlan[]);
 };
-const everyPlan = (check: (plan: OperationPlan) => void): void => [...new Set(fc.sample(shapes, 60).map(knownPlansFor))].flat().forEach(check);
+const sampled = await fc.sample(shapes, { numRuns: 60 });
+const everyPlan = (check: (plan: OperationPlan) => void): void => [...new Set(sampled.map(knownPlansFor))].flat().forEach(check);
 
 describe('every operation', () => {
   it.each(OPERATIONS.map((operation) => [operation.name, operation] as const))('%s is declared whole', (_, operation) => {
@@ -93,8 +94,8 @@ describe('every plan', () => {
       for (const name of plan.nodesTouched) expect(name).toMatch(/^(?:pg-[0-9a-f]{6}|orders-\d+)$/);
     });
   });
-  it('is the same for the same cluster, so that its hash can be agreed to', () => {
-    fc.assert(fc.property(shapes, (shape) => expect(JSON.stringify(knownPlansFor(shape))).toBe(JSON.stringify(plansFor(shape)))), { numRuns: 20 });
+  it('is the same for the same cluster, so that its hash can be agreed to', async () => {
+    await fc.assert(fc.property(shapes, (shape) => expect(JSON.stringify(knownPlansFor(shape))).toBe(JSON.stringify(plansFor(shape)))), { numRuns: 20 });
   });
 });
 

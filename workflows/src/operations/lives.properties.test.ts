@@ -13,7 +13,7 @@ import {
   type ExistingCluster,
   type OperationRequest,
 } from '@holdfast/domain';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { CLUSTER_ID, deployInput } from '../../../domain/src/cluster/cluster.test-support.js';
 import { planOperation } from './index.js';
 
@@ -119,16 +119,16 @@ const run = (tries: readonly Attempt[], look: (after: ExistingCluster, events: r
 const RUNS = { numRuns: 500 };
 
 describe('whatever is asked for, in any order,', () => {
-  it('there are never two primaries', () => {
-    fc.assert(
+  it('there are never two primaries', async () => {
+    await fc.assert(
       fc.property(attempts, (tries) => {
         run(tries, (cluster) => expect(cluster.nodes.filter((node) => node.role === 'primary').length).toBeLessThanOrEqual(1));
       }),
       RUNS,
     );
   });
-  it('names, ids and ordinals of nodes are unique, and ordinals never come back', () => {
-    fc.assert(
+  it('names, ids and ordinals of nodes are unique, and ordinals never come back', async () => {
+    await fc.assert(
       fc.property(attempts, (tries) => {
         run(tries, (cluster) => {
           for (const key of ['id', 'name', 'ordinal'] as const) {
@@ -140,8 +140,8 @@ describe('whatever is asked for, in any order,', () => {
       RUNS,
     );
   });
-  it('at most one operation runs, and it is the one that holds the lock', () => {
-    fc.assert(
+  it('at most one operation runs, and it is the one that holds the lock', async () => {
+    await fc.assert(
       fc.property(attempts, (tries) => {
         run(tries, (cluster) => {
           const running = Object.values(cluster.operations).filter((operation) => operation.outcome === 'running');
@@ -151,8 +151,8 @@ describe('whatever is asked for, in any order,', () => {
       RUNS,
     );
   });
-  it('the word for the state agrees with the lock', () => {
-    fc.assert(
+  it('the word for the state agrees with the lock', async () => {
+    await fc.assert(
       fc.property(attempts, (tries) => {
         run(tries, (cluster) => {
           const word = statusWord(cluster);
@@ -164,9 +164,9 @@ describe('whatever is asked for, in any order,', () => {
       RUNS,
     );
   });
-  it('what was recorded once is not recorded twice', () => {
+  it('what was recorded once is not recorded twice', async () => {
     const idempotent = new Set<ClusterEvent['type']>(['NodeReserved', 'NodeReleased', 'NodeRemoved', 'NodeProvisioned', 'NodePromoted', 'EndpointRouted']);
-    fc.assert(
+    await fc.assert(
       fc.property(attempts, (tries) => {
         run(tries, (cluster, events) => {
           const [event] = events;
@@ -177,8 +177,8 @@ describe('whatever is asked for, in any order,', () => {
       RUNS,
     );
   });
-  it('folding the history gives the state that the decisions saw', () => {
-    fc.assert(
+  it('folding the history gives the state that the decisions saw', async () => {
+    await fc.assert(
       fc.property(attempts, (tries) => {
         let last: Cluster = ABSENT_CLUSTER;
         const history = run(tries, (cluster) => {
@@ -189,8 +189,8 @@ describe('whatever is asked for, in any order,', () => {
       RUNS,
     );
   });
-  it('the attempts are not idle: many are accepted', () => {
-    const lengths = fc.sample(attempts, { numRuns: 300, seed: 7 }).map((tries) => run(tries, () => undefined).length);
+  it('the attempts are not idle: many are accepted', async () => {
+    const lengths = (await fc.sample(attempts, { numRuns: 300, seed: 7 })).map((tries) => run(tries, () => undefined).length);
     expect(Math.max(...lengths)).toBeGreaterThan(8);
   });
 });

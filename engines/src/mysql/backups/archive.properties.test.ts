@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, describe, expect, it } from '@jest/globals';
 import type { ServerBackup } from '@holdfast/domain';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { obsolete, parseArchive, planReplay, restorableUntil, timelineAt } from './archive.js';
 import { FIND_RANGE } from './sandbox.js';
 
@@ -30,9 +30,9 @@ const backup = fc.tuple(timeline, small, small).map(([line, timeMs, at]): Server
 describe('the names of archived binary logs', () => {
   it(
     'are read back as the archiver writes them',
-    () => {
+    async () => {
       const [time, position] = [fc.integer({ min: 0, max: 10 ** 13 - 1 }), fc.maxSafeNat()];
-      fc.assert(
+      await fc.assert(
         fc.property(time, time, position, position, (line, timeMs, from, to) => {
           const name = nameOf(line, timeMs, from, to);
           expect(parseArchive([name, `${name}.tmp`, `x/${name}`]).segments).toEqual([{ name, timeline: line, timeMs, from, to }]);
@@ -44,8 +44,8 @@ describe('the names of archived binary logs', () => {
 
   it(
     'give a replay without a gap for each restorable time and for no other, whatever else the repository holds',
-    () => {
-      fc.assert(
+    async () => {
+      await fc.assert(
         fc.property(backup, names, small, (one, all, atMs) => {
           const steps = planReplay(one, all, atMs);
           expect(steps !== undefined).toBe(atMs >= Date.parse(one.consistentAt) && atMs <= Date.parse(restorableUntil(one, all)));
@@ -66,8 +66,8 @@ describe('the names of archived binary logs', () => {
 
   it(
     'are obsolete only if no replay of a kept backup reads them',
-    () => {
-      fc.assert(
+    async () => {
+      await fc.assert(
         fc.property(fc.array(backup, { minLength: 1, maxLength: 3 }), names, small, (backups, all, atMs) => {
           const read = backups.flatMap((one) => planReplay(one, all, atMs) ?? []).map((step) => step.segment.name);
           expect(obsolete(backups, all).filter((name) => read.includes(name))).toEqual([]);
@@ -100,8 +100,8 @@ describe('the search for the transactions to replay', () => {
 
   it(
     'finds the bytes of those after a position, up to another position or a time',
-    () => {
-      fc.assert(
+    async () => {
+      await fc.assert(
         fc.property(fc.array(fc.uint8Array()), small, small, fc.integer({ min: 1, max: 12 }), (bodies, reached, until, seconds) => {
           const transactions = bodies.map((body, at) =>
             Buffer.concat([event(162, at, new Uint8Array(new BigUint64Array([BigInt(at + 1)]).buffer)), event(23, at, body)]),
@@ -120,12 +120,12 @@ describe('the search for the transactions to replay', () => {
 
   it(
     'stays inside any file',
-    () => {
+    async () => {
       const any = fc.oneof(
         fc.tuple(fc.constantFrom(2, 33, 42, 162), small, fc.uint8Array({ maxLength: 70, size: 'max' })).map((parts) => event(...parts)),
         fc.uint8Array().map((it) => Buffer.from(it)),
       );
-      fc.assert(
+      await fc.assert(
         fc.property(fc.array(any), small, (events, until) => {
           const [start = NaN, stop = NaN, position] = search(events, 0, until, 5_000);
           expect([start <= stop, stop <= 4 + Buffer.concat(events).length, Number(position) <= until]).toEqual([true, true, true]);

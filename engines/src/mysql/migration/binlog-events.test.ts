@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, describe, expect, it } from '@jest/globals';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { readScript } from '@holdfast/infra/scripts';
 import { bytes, counted, event, logOf, type Piece, query, squeezed, zeros } from '../binlog.test-support.js';
 
@@ -130,8 +130,8 @@ const many = <T>(arbitrary: fc.Arbitrary<T>): fc.Arbitrary<T[]> => fc.array(arbi
 describe('the events of a binary log', () => {
   it(
     'give the follower the committed rows of the migrated tables, once and in order',
-    () => {
-      fc.assert(
+    async () => {
+      await fc.assert(
         fc.property(many(history), (histories) => {
           const written = histories.map(write);
           const applied = apply(written.map(({ log }) => log)).map(({ statements, problem }) => ({ problem, rows: rowsAfter(statements) }));
@@ -145,7 +145,7 @@ describe('the events of a binary log', () => {
 
   it(
     'that are damaged stop replication with a reason, or lead only to the usual statements',
-    () => {
+    async () => {
       const damage = fc.array(fc.tuple(fc.nat(), fc.oneof(fc.nat(255), fc.constantFrom(0, 19, 40, 165, 255))), { minLength: 1, maxLength: 6 });
       const damaged = fc.tuple(history, damage).map(([one, changes]) => {
         const { log } = write(one);
@@ -155,7 +155,7 @@ describe('the events of a binary log', () => {
       const type = fc.oneof(fc.nat(255), fc.constantFrom(2, 15, 18, 19, 23, 38, 40, 162, 165, 167, 169));
       const body = fc.array(fc.oneof(fc.nat(255), fc.nat(3)), { maxLength: 60, size: 'max' });
       const arbitrary = fc.array(fc.tuple(type, body), { maxLength: 3 }).map((events) => logOf(events.map((parts) => event(...parts))));
-      fc.assert(fc.property(many(fc.oneof(damaged, arbitrary)), expectHarmless), RUNS);
+      await fc.assert(fc.property(many(fc.oneof(damaged, arbitrary)), expectHarmless), RUNS);
     },
     TEST_MS,
   );
@@ -164,7 +164,7 @@ describe('the events of a binary log', () => {
 describe('a logged statement', () => {
   it(
     'is never run as it is, whatever its text',
-    () => {
+    async () => {
       const starts = [
         'TRUNCATE ',
         'ALTER TABLE ',
@@ -183,17 +183,17 @@ describe('a logged statement', () => {
         fc.constantFrom(...words).map((word) => word.repeat(40_000)),
       );
       const text = fc.tuple(fc.constantFrom(...starts), fc.array(piece, { maxLength: 8 })).map(([start, rest]) => alone(bytes(start, ...rest)));
-      fc.assert(fc.property(many(text), expectHarmless), RUNS);
+      await fc.assert(fc.property(many(text), expectHarmless), RUNS);
     },
     TEST_MS,
   );
 
   it(
     'that truncates a table does so with any name, quotes and comments',
-    () => {
+    async () => {
       const gap = fc.constantFrom(' ', '\n\t', ' /* `a`; */ ', " -- it's\n", ' # "\n');
       const name = fc.string({ unit: fc.constantFrom(...'a.`"\'\\/*-; é表'), minLength: 1 });
-      fc.assert(
+      await fc.assert(
         fc.property(many(fc.tuple(name, fc.constantFrom('`', '"'), gap, gap)), (cases) => {
           const quoted = (text: string, quote: string): string => `${quote}${text.replaceAll(quote, quote + quote)}${quote}`;
           const outcomes = apply(cases.map(([table, quote, one, two]) => alone(`${one}truncate${two}shop.${quoted(table, quote)}${one}`, 'other')));

@@ -2,7 +2,7 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { createInterface } from 'node:readline';
 import { afterAll, describe, expect, it } from '@jest/globals';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { renderProgram } from './node-program.js';
 
 /** HOLDFAST_TEST_RUNS makes each property try more examples. */
@@ -108,13 +108,13 @@ const commandsIn = (stream: string): string[][] => {
 describe("the relay's parser of the replication stream", () => {
   it('passes writes on byte for byte, however the stream is split', () =>
     fc.assert(
-      fc.asyncProperty(writes, cuts, async (stream, at) => expect(await parse('pass_commands', stream, at)).toEqual({ out: stream, error: 'ended\n' })),
+      fc.property(writes, cuts, async (stream, at) => expect(await parse('pass_commands', stream, at)).toEqual({ out: stream, error: 'ended\n' })),
       RUNS,
     ));
 
   it('stops before any other command, and names it', () =>
     fc.assert(
-      fc.asyncProperty(
+      fc.property(
         writes,
         fc.constantFrom('ACL', 'XGROUP', 'HSETEX', 'EVAL'),
         fc.array(fc.oneof(bytes, fc.constant('k'.repeat(100)))),
@@ -129,7 +129,7 @@ describe("the relay's parser of the replication stream", () => {
 
   it('turns the HSETEX of HINCRBYFLOAT into an HSET of the same length, for a server without expiring fields', () =>
     fc.assert(
-      fc.asyncProperty(bytes, bytes, bytes, cuts, async (key, field, value, at) => {
+      fc.property(bytes, bytes, bytes, cuts, async (key, field, value, at) => {
         const stream = encode(['HSETEX', key, 'KEEPTTL', 'FIELDS', '1', field, value]) + encode(['MULTI']);
         const { out } = await parse('pass_commands', stream, at);
         expect([out.length, commandsIn(out)]).toEqual([stream.length, [['HSET', key, field, value], ['MULTI']]]);
@@ -139,7 +139,7 @@ describe("the relay's parser of the replication stream", () => {
 
   it('lets nothing but allowed commands out of a damaged stream, whatever lengths it declares', () =>
     fc.assert(
-      fc.asyncProperty(writes, fc.nat(), garbage, fc.nat(9), cuts, async (valid, place, damage, dropped, at) => {
+      fc.property(writes, fc.nat(), garbage, fc.nat(9), cuts, async (valid, place, damage, dropped, at) => {
         const where = place % (valid.length + 1);
         const stream = valid.slice(0, where) + damage + valid.slice(where + dropped);
         const { out, error } = await parse('pass_commands', stream, at);
@@ -152,7 +152,7 @@ describe("the relay's parser of the replication stream", () => {
 
   it('passes a snapshot on up to its end and no further, by its length or by its mark', () =>
     fc.assert(
-      fc.asyncProperty(bytes, fc.boolean(), fc.nat(39), writes, cuts, async (content, hasMark, partOfMark, after, at) => {
+      fc.property(bytes, fc.boolean(), fc.nat(39), writes, cuts, async (content, hasMark, partOfMark, after, at) => {
         const mark = '0123456789abcdef0123'.repeat(2);
         const data = `REDIS${mark.slice(0, partOfMark)}!${content}`;
         const snapshot = hasMark ? `\n$EOF:${mark}\r\n${data}${mark}` : `\n$${data.length}\r\n${data}`;
@@ -163,7 +163,7 @@ describe("the relay's parser of the replication stream", () => {
 
   it('admits no replica by garbage', () =>
     fc.assert(
-      fc.asyncProperty(garbage, cuts, async (stream, at) => expect((await parse('greet', stream + encode(['PSYNC', '?', '-1']), at)).out).toBe('')),
+      fc.property(garbage, cuts, async (stream, at) => expect((await parse('greet', stream + encode(['PSYNC', '?', '-1']), at)).out).toBe('')),
       RUNS,
     ));
 });
@@ -178,7 +178,7 @@ const encodeReply = (value: Reply): string =>
 describe("the parser of the source's replies", () => {
   it('reads any reply, however it is split', () =>
     fc.assert(
-      fc.asyncProperty(reply, cuts, async (value, at) => expect(JSON.parse((await parse('reply', encodeReply(value), at)).out)).toEqual(value)),
+      fc.property(reply, cuts, async (value, at) => expect(JSON.parse((await parse('reply', encodeReply(value), at)).out)).toEqual(value)),
       RUNS,
     ));
 
@@ -189,7 +189,7 @@ describe("the parser of the source's replies", () => {
 
   it('gives JSON or an error of its own for garbage, and takes no memory for what is only declared', () =>
     fc.assert(
-      fc.asyncProperty(garbage, cuts, async (stream, at) => {
+      fc.property(garbage, cuts, async (stream, at) => {
         const { out, error } = await parse('reply', stream, at);
         if (error === '') expect(() => void JSON.parse(out)).not.toThrow();
         else expect(error).toMatch(OWN_ERROR);

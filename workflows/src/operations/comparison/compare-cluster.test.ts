@@ -2,7 +2,7 @@ import { clusterRequested, clusterToPlan, decideNoWindow, decideSettings, decide
 import type { Cluster, ClusterEvent, DeployClusterInput, ExistingCluster, MaintenanceWindow } from '@holdfast/domain';
 import { specOf } from '@holdfast/engines/specs';
 import { afterEach, describe, expect, it, jest } from '@jest/globals';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { acceptedOperation, CLUSTER_ID, existing, MIGRATION, node, requestedCluster } from '../../../../domain/src/cluster/cluster.test-support.js';
 import { reserved, servingCluster } from '../../../../domain/src/cluster/cluster.test-support.js';
 import { peersShape } from '../../../../domain/src/cluster/peers.test-support.js';
@@ -141,7 +141,7 @@ describe('carrying out one change at a time ends unchanged, with the keys that w
       let changed = 0;
       const wishes = fc.array(fc.record({ ...common, ...fields }, { requiredKeys: [] }), { minLength: 3, maxLength: 3 });
       await fc.assert(
-        fc.asyncProperty(wishes, async (list) => {
+        fc.property(wishes, async (list) => {
           let state: ClusterState | undefined;
           for (const wish of list) {
             const next = await apply({ ...(state === undefined && first), ...wish }, state);
