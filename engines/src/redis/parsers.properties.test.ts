@@ -18,7 +18,7 @@ describe('the parsers of what servers say as text', () => {
   it('read every field of INFO, also with colons in its value', () =>
     fc.assert(
       fc.property(fc.dictionary(name, fc.string()), (fields) => {
-        const lines = Object.entries(fields).map(([field, value]) => `${field}:${value}\r\n`);
+        const lines = Object.entries(fields).map(([field, value]) => `${field}:${String(value)}\r\n`);
         expect([...parseInfo(`# Section: one\r\n${lines.join('')}`)]).toEqual(Object.entries(fields));
       }),
       RUNS,

@@ -49,7 +49,7 @@ export const deployByHand = async (folder: string, toolsDirectory: string): Prom
     await influx.createDatabase('app');
     for (const user of ['app', 'admin']) {
       await influx.createUser(user, randomUUID());
-      await influx.grantPrivilege(user, 'ALL' as 'WRITE', 'app');
+      await influx.grantPrivilege(user, 'ALL', 'app');
     }
   } catch (error) {
     await stop();

@@ -101,6 +101,6 @@ describe('add-extensions', () => {
 
   it('can be named at deployment', () => {
     const request = { name: 'shop', engine: 'postgresql', extensions: ['pgvector'] };
-    expect(operationNamed('deploy-cluster').complete?.(request as never)).toMatchObject({ extensions: ['vector'] });
+    expect(operationNamed('deploy-cluster').complete?.(request)).toMatchObject({ extensions: ['vector'] });
   });
 });

@@ -29,6 +29,6 @@ describe('a new password', () => {
     expect(await resetting(3)).toEqual(['configure', 'configure', 'configure']);
   });
   it("needs a permission of its own where it is the administrator's", () => {
-    expect([{}, { resetPassword: 'application' }, { resetPassword: 'administrator' }].map((input) => configureCluster.furtherPermission?.(input as never))).toEqual([undefined, undefined, 'credentials.administrator']);
+    expect([{}, { resetPassword: 'application' }, { resetPassword: 'administrator' }].map((input) => configureCluster.furtherPermission?.(input))).toEqual([undefined, undefined, 'credentials.administrator']);
   });
 });
