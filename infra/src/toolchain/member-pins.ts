@@ -37,7 +37,7 @@ export const GO_MODULES: readonly GoModule[] = [
 
 /** The store's server, and Python with the libraries that Patroni needs. */
 export const CONDA_PACKAGES: readonly string[] = [
-  ...['postgresql>=18.6,<19', 'python=3.13', 'pip', 'setuptools'],
+  ...['postgresql>=18.6,<19', 'python=3.14', 'pip', 'setuptools'],
   ...['psycopg2=2.9', 'psutil=7', 'pyyaml=6', 'urllib3=2', 'dnspython=2', 'python-dateutil=2', 'click=8', 'prettytable=3'],
 ];
 

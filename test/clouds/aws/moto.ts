@@ -8,7 +8,7 @@ import { fileURLToPath } from 'node:url';
 import { pythonWith } from '../server/python.js';
 import { ServiceModel } from './service-model.js';
 
-export const awsPython = (): Promise<string> => pythonWith(['moto[ec2]==5.2.7', 'boto3==1.45.9', 'botocore==1.45.9', 'flask==3.1.3', 'flask-cors==6.0.2']);
+export const awsPython = (): Promise<string> => pythonWith(['moto[ec2]==5.2.7', 'boto3==1.45.15', 'botocore==1.45.15', 'flask==3.1.3', 'flask-cors==6.1.0']);
 
 /** All that Python's AWS libraries get: no proxy, no real credentials and no metadata service. */
 export const PYTHON_ENV = {

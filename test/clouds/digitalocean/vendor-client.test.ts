@@ -7,7 +7,7 @@ import { startTestCloud } from '../server/index.js';
 import { pythonWith } from '../server/python.js';
 
 it("DigitalOcean's own library runs a Droplet's life against the front", async () => {
-  const python = await pythonWith(['pydo==0.44.0']);
+  const python = await pythonWith(['pydo==0.49.0']);
   const cloud = await startTestCloud('digitalocean', { machines: 'records', speed: 20 });
   try {
     // Nothing is inherited: no proxy, and no real token.

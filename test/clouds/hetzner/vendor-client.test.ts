@@ -7,7 +7,7 @@ import { startTestCloud } from '../server/index.js';
 import { pythonWith } from '../server/python.js';
 
 it("Hetzner's own library runs a server's life against the front", async () => {
-  const python = await pythonWith(['hcloud==2.27.0']);
+  const python = await pythonWith(['hcloud==2.28.0']);
   const cloud = await startTestCloud('hetzner', { machines: 'records', speed: 20 });
   try {
     // Nothing is inherited: no proxy, and no real token.
