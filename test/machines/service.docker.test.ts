@@ -52,6 +52,7 @@ describe('the service on a server with systemd', () => {
     const mounts = ['-v', `${REPOSITORY_ROOT}:/opt/holdfast:ro`, '-v', `${await portableWheels()}:/opt/tools/python:ro`];
     await docker('run', '--detach', '--name', name, ...FLAGS, ...mounts, image);
     await eventually('systemd has started', WAIT_MS, async () => ((await run('sh', '-c', 'systemctl is-system-running || :')) === 'starting' ? undefined : true));
+    await run('sh', '-c', 'apt-get -q update && apt-get -q -y install libatomic1');
   }, TEST_MS);
   afterAll(async () => {
     await docker('rm', '--force', '--volumes', name);

@@ -1,7 +1,7 @@
 // Holdfast on three containers, made by `control-plane spread` from a package of the last build. Needs root, and not jest.
 import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { chmodSync, copyFileSync, existsSync, mkdirSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
+import { chmodSync, existsSync, mkdirSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { basename, dirname, join } from 'node:path';
@@ -9,7 +9,7 @@ import { getCACertificates, setDefaultCACertificates } from 'node:tls';
 import { promisify } from 'node:util';
 import { releaseOf } from '@holdfast/infra/configuration';
 import { MEMBER, MEMBER_PORTS, type MemberStatus } from '@holdfast/infra/member';
-import { ensureMemberPrograms } from '@holdfast/infra/toolchain';
+import { copyNode, ensureMemberPrograms } from '@holdfast/infra/toolchain';
 import { allEnded, waitFor } from '@holdfast/infra/waiting';
 import { readContexts } from '../../services/cli/src/login/contexts-file.js';
 import { releaseName } from '../../services/cli/src/spread/software.js';
@@ -91,7 +91,7 @@ export class ThreeServers {
       scene.programs = await ensureMemberPrograms(toolsDirectory(), console.error);
       if (!existsSync(join(REPOSITORY_ROOT, 'services/dashboard/dist/index.html'))) await run(process.execPath, 'scripts/build-dashboard.mjs');
       await run(process.execPath, '--input-type=module', '--eval', ASSEMBLE, scene.program);
-      copyFileSync(process.execPath, join(dirname(scene.program), 'node'));
+      await copyNode(dirname(scene.program), join(folder, 'scratch'), console.error);
       writeFileSync(scene.keyFile, scene.containers.privateKey, { mode: 0o600 });
       scene.recipient = await run('sh', '-c', '"$0" -o "$1" && "$0" -y "$1"', join(scene.programs, 'bin/age-keygen'), scene.identityFile);
     });

@@ -7,6 +7,7 @@ export * from './local-software.js';
 export * from './maven.js';
 export * from './member-pins.js';
 export * from './member-programs.js';
+export * from './portable-node.js';
 export * from './origins.js';
 export * from './pinned-programs.js';
 export * from './postgres-server.js';

@@ -10,6 +10,7 @@ ENV NODE_EXTRA_CA_CERTS=/etc/host-authorities.crt PIP_CERT=/etc/host-authorities
 
 # node:26-bookworm-slim
 FROM debian AS node
+RUN apt-get -q update && apt-get -q -y install --no-install-recommends libatomic1 && rm -rf /var/lib/apt/lists/*
 COPY node/ /usr/local/
 RUN useradd --uid 1000 --create-home node && ln -s ../lib/node_modules/npm/bin/npm-cli.js /usr/local/bin/npm
 

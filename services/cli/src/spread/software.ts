@@ -8,7 +8,7 @@ import { pipeline } from 'node:stream/promises';
 import { HOUR_MS } from '@holdfast/domain';
 import { isInstalledPackage, releaseOf, type Release } from '@holdfast/infra/configuration';
 import { MEMBER, MEMBER_MAIN, MEMBER_PROGRAMS } from '@holdfast/infra/member';
-import { ensureMemberPrograms, runProgram, type RunAs } from '@holdfast/infra/toolchain';
+import { copyNode, ensureMemberPrograms, runProgram, type RunAs } from '@holdfast/infra/toolchain';
 import { allEnded } from '@holdfast/infra/waiting';
 import type { CliContext } from '../context.js';
 import { ownerOfTools } from '../stack/service.js';
@@ -68,10 +68,9 @@ export const uploadSoftware = async (context: CliContext, { release, programs }:
     await allEnded(lacking.map((server) => server.run('The upload', ['unpack', folder, READABLE], createReadStream(file))));
   };
   try {
-    symlinkSync(process.execPath, join(work, 'node'));
     symlinkSync(packageOf(context), join(work, 'program'));
     await upload(programs, async () => ['-C', await ensureMemberPrograms(ownerOfTools(places) === undefined ? places.tools : ROOTS_TOOLS, context.say), '.']);
-    await upload(release, async () => ['--dereference', '-C', work, 'node', 'program']);
+    await upload(release, async () => ['--dereference', '-C', work, ...(await copyNode(work, work, context.say)), 'program']);
   } finally {
     rmSync(work, { recursive: true, force: true });
   }
