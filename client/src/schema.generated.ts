@@ -3575,7 +3575,7 @@ export interface components {
             allowDataLoss?: true;
             /** @description Clouds: the disk size, such as 200GB or 1TB. Where the disk comes with the machine type, it is a minimum. */
             disk?: string;
-            /** @description Provider ssh: a label that the hosts must have. Default: the cluster’s labels. */
+            /** @description Provider ssh: a label that the hosts must have. Default: those that the cluster asks of its hosts. */
             hostLabels?: {
                 [key: string]: string;
             };
@@ -5124,7 +5124,7 @@ export interface components {
                 allowDataLoss?: true;
                 /** @description Clouds: the disk size, such as 200GB or 1TB. Where the disk comes with the machine type, it is a minimum. */
                 disk?: string;
-                /** @description Provider ssh: a label that the hosts must have. Default: the cluster’s labels. */
+                /** @description Provider ssh: a label that the hosts must have. Default: those that the cluster asks of its hosts. */
                 hostLabels?: {
                     [key: string]: string;
                 };
@@ -5640,7 +5640,7 @@ export interface components {
                 checkOnly?: true;
                 /** @description Clouds: the disk size, such as 200GB or 1TB. Where the disk comes with the machine type, it is a minimum. */
                 disk?: string;
-                /** @description Provider ssh: a label that the hosts must have. Default: the cluster’s labels. */
+                /** @description Provider ssh: a label that the hosts must have. Default: those that the cluster asks of its hosts. */
                 hostLabels?: {
                     [key: string]: string;
                 };
@@ -5711,7 +5711,7 @@ export interface components {
                  * @enum {boolean}
                  */
                 fromSecond?: true;
-                /** @description Provider ssh: a label that the hosts must have. Default: the cluster’s labels. */
+                /** @description Provider ssh: a label that the hosts must have. Default: those that the cluster asks of its hosts. */
                 hostLabels?: {
                     [key: string]: string;
                 };
@@ -6350,7 +6350,7 @@ export interface components {
                 backup?: string;
                 /** @description Clouds: the disk size, such as 200GB or 1TB. Where the disk comes with the machine type, it is a minimum. */
                 disk?: string;
-                /** @description Provider ssh: a label that the hosts must have. Default: the cluster’s labels. */
+                /** @description Provider ssh: a label that the hosts must have. Default: those that the cluster asks of its hosts. */
                 hostLabels?: {
                     [key: string]: string;
                 };
@@ -7371,6 +7371,10 @@ export interface components {
             };
             /** @description Provider ssh: the host of each new node, starting with the primary, then the endpoint’s host. Holdfast chooses the rest. */
             hosts?: string[];
+            /** @description A label of the cluster, by which it can be listed, such as env=prod. */
+            labels?: {
+                [key: string]: string;
+            };
             /** @description PostgreSQL: C.UTF-8 (the default) sorts by code point; a language such as en-US sorts by its rules. */
             locale?: string;
             /**
@@ -7511,6 +7515,10 @@ export interface components {
                 };
                 /** @description Provider ssh: the host of each new node, starting with the primary, then the endpoint’s host. Holdfast chooses the rest. */
                 hosts?: string[];
+                /** @description A label of the cluster, by which it can be listed, such as env=prod. */
+                labels?: {
+                    [key: string]: string;
+                };
                 /** @description PostgreSQL: C.UTF-8 (the default) sorts by code point; a language such as en-US sorts by its rules. */
                 locale?: string;
                 /**
@@ -9353,6 +9361,10 @@ export interface components {
                 };
                 /** @description Provider ssh: the host of each new node, starting with the primary, then the endpoint’s host. Holdfast chooses the rest. */
                 hosts?: string[];
+                /** @description A label of the cluster, by which it can be listed, such as env=prod. */
+                labels?: {
+                    [key: string]: string;
+                };
                 /** @description PostgreSQL: C.UTF-8 (the default) sorts by code point; a language such as en-US sorts by its rules. */
                 locale?: string;
                 /**
@@ -9434,7 +9446,7 @@ export interface components {
                 allowDataLoss?: true;
                 /** @description Clouds: the disk size, such as 200GB or 1TB. Where the disk comes with the machine type, it is a minimum. */
                 disk?: string;
-                /** @description Provider ssh: a label that the hosts must have. Default: the cluster’s labels. */
+                /** @description Provider ssh: a label that the hosts must have. Default: those that the cluster asks of its hosts. */
                 hostLabels?: {
                     [key: string]: string;
                 };
@@ -10260,7 +10272,7 @@ export interface components {
                 checkOnly?: true;
                 /** @description Clouds: the disk size, such as 200GB or 1TB. Where the disk comes with the machine type, it is a minimum. */
                 disk?: string;
-                /** @description Provider ssh: a label that the hosts must have. Default: the cluster’s labels. */
+                /** @description Provider ssh: a label that the hosts must have. Default: those that the cluster asks of its hosts. */
                 hostLabels?: {
                     [key: string]: string;
                 };
@@ -10361,7 +10373,7 @@ export interface components {
                  * @enum {boolean}
                  */
                 fromSecond?: true;
-                /** @description Provider ssh: a label that the hosts must have. Default: the cluster’s labels. */
+                /** @description Provider ssh: a label that the hosts must have. Default: those that the cluster asks of its hosts. */
                 hostLabels?: {
                     [key: string]: string;
                 };
@@ -11300,7 +11312,7 @@ export interface components {
                 backup?: string;
                 /** @description Clouds: the disk size, such as 200GB or 1TB. Where the disk comes with the machine type, it is a minimum. */
                 disk?: string;
-                /** @description Provider ssh: a label that the hosts must have. Default: the cluster’s labels. */
+                /** @description Provider ssh: a label that the hosts must have. Default: those that the cluster asks of its hosts. */
                 hostLabels?: {
                     [key: string]: string;
                 };
@@ -11820,7 +11832,7 @@ export interface components {
             backup?: string;
             /** @description Clouds: the disk size, such as 200GB or 1TB. Where the disk comes with the machine type, it is a minimum. */
             disk?: string;
-            /** @description Provider ssh: a label that the hosts must have. Default: the cluster’s labels. */
+            /** @description Provider ssh: a label that the hosts must have. Default: those that the cluster asks of its hosts. */
             hostLabels?: {
                 [key: string]: string;
             };
@@ -12093,7 +12105,7 @@ export interface components {
              * @enum {boolean}
              */
             fromSecond?: true;
-            /** @description Provider ssh: a label that the hosts must have. Default: the cluster’s labels. */
+            /** @description Provider ssh: a label that the hosts must have. Default: those that the cluster asks of its hosts. */
             hostLabels?: {
                 [key: string]: string;
             };
@@ -12999,7 +13011,7 @@ export interface components {
             confirm: string;
             /** @description Clouds: the disk size, such as 200GB or 1TB. Where the disk comes with the machine type, it is a minimum. */
             disk?: string;
-            /** @description Provider ssh: a label that the hosts must have. Default: the cluster’s labels. */
+            /** @description Provider ssh: a label that the hosts must have. Default: those that the cluster asks of its hosts. */
             hostLabels?: {
                 [key: string]: string;
             };
@@ -13083,6 +13095,8 @@ export interface components {
         VersionSupport: {
             /** @description A deployment with one of these modes, or with `sync`, needs `preview`. */
             needsPreview: ("single" | "primary-replica" | "multi-primary" | "sharded" | "sync")[];
+            /** @description What the tests ran on, if none ran on the real server. */
+            standIn?: string;
             /** @description The providers on which tests have passed. */
             testedOn: string[];
             /** @description Present if its vendor no longer maintains this version. */

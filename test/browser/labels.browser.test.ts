@@ -49,6 +49,15 @@ it('edits labels, and finds the clusters that have one', async () => {
   expect(faults).toEqual([]);
 });
 
+it('gives a new cluster its labels in the wizard', async () => {
+  const page = await browser.open(origin, '/deploy?step=configure&engine=postgresql&name=fresh', api.token);
+  await page.getByLabel('Labels', { exact: true }).fill('env');
+  await page.getByText('is not a label').waitFor();
+  await page.getByLabel('Labels', { exact: true }).fill('env=dev, team=a');
+  await page.locator('button:not([aria-disabled])', { hasText: 'Review the plan' }).click();
+  await page.getByText('--cluster-label env=dev --cluster-label team=a').waitFor();
+});
+
 it('begins with the addresses, has a button for the command that an advice names, and has each control where its task is', async () => {
   const { clusterId, nodes } = await deploy('placed');
   await api.store.pool.query(`insert into node_health.leases (cluster_id, worker, until) values ($1, 'test', now() + interval '1 hour')`, [clusterId]);

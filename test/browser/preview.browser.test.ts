@@ -65,7 +65,9 @@ it('orders engines by use, gives each its own icon and its standing, and shows t
   const cards = await page.getByRole('button').filter({ has: icons }).allInnerTexts();
   expect(cards.slice(0, 2)).toEqual([expect.stringMatching(/^PostgreSQL/), expect.stringMatching(/^MySQL\s+Tested/)]);
   expect(cards.at(-1)).toMatch(/^Hydra[^]*No longer maintained/);
-  expect(cards.filter((text) => !/Tested|[pP]review|No longer maintained/.test(text))).toEqual([]);
+  expect(cards.filter((text) => !/Tested|[pP]review|maintained/.test(text))).toEqual([]);
+  expect(cards).toContainEqual(expect.stringMatching(/^ClickHouse\s+Preview/));
+  expect(cards).toContainEqual(expect.stringMatching(/^InfluxDB\s+Version 1 is unmaintained/));
   const drawings = await Promise.all((await icons.locator('path').all()).map((path) => path.getAttribute('d')));
   expect(new Set(drawings).size).toBe(cards.length);
   const faults = await checkScreen(page, 'deploy-engines');

@@ -52,6 +52,7 @@ export type ClusterLifeEvent =
         allowlist?: readonly string[];
         /** As in SettingsChanged. */
         alternativeNames?: readonly string[];
+        labels?: ClusterShape['labels'];
         /** These two as in LocaleChoice. */
         locale?: string;
         encoding?: string;

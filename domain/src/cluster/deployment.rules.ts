@@ -6,6 +6,7 @@ import type { CloudChoice } from '../cloud/cloud-machine.js';
 import { refuse, type Fault, type Refusal } from '../kernel/decision.js';
 import type { DefaultBackups } from '../backup/backup-choice.js';
 import type { PlacementRequest } from '../host/host-offer.js';
+import { labelFaults } from '../host/host-place.js';
 import type { MachineSupply } from '../ports/provider.js';
 import type { Standby } from '../standby/standby.shape.js';
 import type { Rehearsal } from '../upgrade/rehearsal.js';
@@ -44,6 +45,7 @@ export interface DeployClusterInput extends BucketChoice, LocaleChoice, Endpoint
   readonly preview?: true;
   /** Names for the certificates, besides the machines' addresses. */
   readonly alternativeNames?: readonly string[];
+  readonly labels?: Readonly<Record<string, string>>;
   /** Names of the extensions that its nodes get. */
   readonly extensions?: readonly string[];
   /** An administrator consents to those of them that may let a user become a superuser. */
@@ -121,6 +123,7 @@ export const deploymentFaults = (engines: readonly CatalogueEngine[], input: Dep
   ...bucketFaults(engines.find(({ id }) => id === input.engine), input, input.source !== undefined),
   ...extensionFaults(engines.find(({ id }) => id === input.engine), input.extensions),
   ...[alternativeNamesFault(input.alternativeNames ?? [])].filter((found) => found !== undefined),
+  ...labelFaults('labels', { ...input.labels }),
 ];
 
 const fault = (field: string, code: string, detail: string): Fault => ({ field, code, detail });

@@ -120,6 +120,7 @@ describe('the placement fields of a request', () => {
   it('are checked', () => {
     expect(codes({}, false)).toEqual([]);
     expect(codes({ zones: 2 }, false)).toEqual(['provider-without-hosts']);
+    expect(placementFaults(orderOf({ request: { hostLabels: { env: 'prod' } } }), false)[0]?.detail).toContain('--cluster-label');
     for (const zones of [0, 1.5, 4]) expect(codes({ zones })).toEqual(['invalid-zone-count']);
     expect(codes({ zones: 3, hosts: ['a', 'b', 'c', 'd'] }, true, 'e')).toEqual([]);
     expect(codes({ hosts: ['a', 'b', 'c', 'd'], hostLabels: { 'a b': 'c' } })).toEqual(['invalid-label', 'too-many-hosts']);

@@ -35,7 +35,9 @@ export const placementFaults = ({ nodes, endpointId, request }: PlacementOrder, 
   const given = Object.entries({ hosts: hosts.length > 0, hostLabels: Object.keys(hostLabels).length > 0, zones: zones !== undefined });
   const [field] = given.find(([, isGiven]) => isGiven) ?? [];
   if (field === undefined) return [];
-  if (!hasHosts) return [{ field, code: 'provider-without-hosts', detail: 'Hosts, labels and zones can be chosen only with the provider ssh.' }];
+  const ownLabels = field === 'hostLabels' ? ' To label a new cluster itself, use --cluster-label.' : '';
+  if (!hasHosts)
+    return [{ field, code: 'provider-without-hosts', detail: `Hosts, their labels and zones can be chosen only with the provider ssh.${ownLabels}` }];
   const faults = labelFaults('hostLabels', hostLabels);
   if (zones !== undefined && !(Number.isInteger(zones) && zones >= 1 && zones <= nodes.length)) {
     faults.push({

@@ -28,6 +28,15 @@ it('lists the clusters that have all given labels', async () => {
   for (const wrong of ['env', 'env=', 'env=a%00', 'env=a,env=b']) expect((await scene.get(`/clusters?labels=${wrong}`)).status).toBe(400);
 }, 60_000);
 
+it('takes labels with a deployment, which a file then needs no second change for', async () => {
+  const deploy = (labels: object): Promise<Reply> =>
+    scene.api.request('POST', '/clusters', { name: 'shop', engine: 'postgresql', version: '18', labels }, inProject(scene.project));
+  expect((await deploy({ env: '<b>' })).body.errors).toMatchObject([{ field: 'labels', code: 'invalid-label' }]);
+  expect((await deploy({ env: 'prod' })).status).toBe(202);
+  await holdsSoon(async () => expect(await found('env=prod')).toEqual(['shop']));
+  expect((await scene.compare({ name: 'blog', engine: 'postgresql', version: 18, labels: { env: 'prod' } })).changes).toHaveLength(1);
+}, 60_000);
+
 it('changes only the labels that a request names, and all that a file has', async () => {
   await create('shop', { env: 'prod', team: 'checkout' });
   expect((await label({ team: null, tier: '1' })).body.labels).toEqual({ env: 'prod', tier: '1' });

@@ -6,6 +6,7 @@ export const versionSupport = z
     untested: z.array(z.string()).meta({ description: 'The capabilities that are previews, in words.' }),
     needsPreview: z.array(z.enum([...CLUSTER_MODES, 'sync'])).meta({ description: 'A deployment with one of these modes, or with `sync`, needs `preview`.' }),
     testedOn: z.array(z.string()).meta({ description: 'The providers on which tests have passed.' }),
+    standIn: z.string().optional().meta({ description: 'What the tests ran on, if none ran on the real server.' }),
     unmaintained: z
       .object({ reason: z.string(), instead: z.string().meta({ description: 'What to use instead.' }) })
       .optional()
@@ -17,10 +18,13 @@ type VersionSupport = z.infer<typeof versionSupport>;
 
 const viewVersion = (engine: CatalogueEngine, version: string): VersionSupport => {
   const unmaintained = unmaintainedOf(engine, version);
+  const tested = engine.tested?.filter((evidence) => evidence.version === version) ?? [];
+  const standIn = tested.every((evidence) => evidence.standIn !== undefined) ? tested[0]?.standIn : undefined;
   return {
     untested: previewsOf(engine, version).map((feature) => FEATURE_TITLES[feature]),
     needsPreview: choicesNeedingPreview(engine, version),
-    testedOn: [...new Set(engine.tested?.filter((evidence) => evidence.version === version).map(providerOf))],
+    testedOn: [...new Set(tested.map(providerOf))],
+    ...(standIn !== undefined && { standIn }),
     ...(unmaintained && { unmaintained: { reason: unmaintained.reason, instead: unmaintained.instead } }),
   };
 };

@@ -49,6 +49,10 @@ describe('a file as people save it', () => {
     ]);
   });
 
+  it('keeps the text of labels', async () => {
+    expect(await documentsOf('name: a\nlabels: { release: 1.10, team: 007 }')).toEqual([{ name: 'a', labels: { release: '1.10', team: '007' } }]);
+  });
+
   it('keeps the name of a slot’s database as it keeps the database’s own', async () => {
     expect(await documentsOf('name: a\ncdc: { slots: [{ database: 2024 }] }')).toEqual([{ name: 'a', cdc: { slots: [{ database: '2024' }] } }]);
   });

@@ -63,7 +63,7 @@ const listedIn = (document: Tree, placeOf: ParsedFile['placeOf']): readonly Tree
 };
 
 /** Texts that YAML would take for a number or a boolean: `version: 8.0` is not version 8. */
-const AS_TYPED = /^\.(?:parameters|hostLabels|hosts)\.|\.(?:version|name|database|owner|account|region|size|bucket\w*|externalId|time|at|env|file)$/;
+const AS_TYPED = /^\.(?:parameters|labels|hostLabels|hosts)\.|\.(?:version|name|database|owner|account|region|size|bucket\w*|externalId|time|at|env|file)$/;
 
 const plain = (tree: Tree, path: string): unknown => {
   if (tree.kind === 'list') return tree.items.map((item, index) => plain(item, `${path}.${index}`));

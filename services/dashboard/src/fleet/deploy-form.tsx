@@ -15,7 +15,7 @@ import { CloudChoice, cloudChoiceOf } from './cloud-choice.js';
 import { EndpointChoice, endpointChoiceOf } from './endpoint-choice.js';
 import { modeOf, MODES } from '../clusters/modes.js';
 import { isBuilt, needsPreview, SupportNotice } from './engine-support.js';
-import { HostChoice, placementOf } from './host-place.js';
+import { HostChoice, labelsIn, placementOf } from './host-place.js';
 
 export type Engine = Schemas['EngineList']['items'][number];
 
@@ -64,6 +64,7 @@ export const deploymentOf = (choices: UrlState, { engine, providers, plans, acco
     ...(choices['supportLevel'] !== undefined && { supportLevel: count('supportLevel', 1) as 1 | 2 | 3 }),
     ...(hasLocale(engine) && { locale: choices['locale']?.trim() || undefined, encoding: choices['encoding']?.trim() || undefined }),
     ...(providerHas(provider?.id, 'hasHosts') && placementOf(choices)),
+    ...(splitList(choices['labels'] ?? '').length > 0 && { labels: labelsIn(choices['labels'] ?? '') }),
     ...(choices['noBackups'] !== undefined && { noBackups: true }),
     ...(allow.length > 0 && { allow, ...(choices['allowLockout'] !== undefined && { allowLockout: true }) }),
   };
@@ -71,7 +72,7 @@ export const deploymentOf = (choices: UrlState, { engine, providers, plans, acco
 
 /** The fields whose errors the form shows at their inputs. The others have an input only in some cases. */
 export const fieldsWithErrors = (input: Deployment): string[] => [
-  ...['name', 'version', 'mode', 'provider', 'supportLevel', 'allow', 'preview', 'private', ...BUCKET_CHOICES],
+  ...['name', 'labels', 'version', 'mode', 'provider', 'supportLevel', 'allow', 'preview', 'private', ...BUCKET_CHOICES],
   ...(isCloud(input.provider) ? CLOUD_CHOICES : ['plan']),
   ...(modeOf(input).isSingleNode ? [] : ['nodes']),
   ...(['shards', 'replicasPerShard', 'locale', 'encoding', 'hosts', 'hostLabels', 'zones', 'endpoint', 'address', 'dnsName', 'addressOn'] as const).filter(
@@ -88,7 +89,7 @@ interface FormProps {
 
 export const DeployForm = ({ isTaken, bucket, ...props }: FormProps & { isTaken: boolean; bucket?: ReactNode }): ReactNode => {
   const { catalogue: { engine }, input, error } = props;
-  const [, change] = useUrlState();
+  const [choices, change] = useUrlState();
   const count = (name: 'nodes' | 'shards' | 'replicasPerShard', label: string, min: number): ReactNode =>
     input[name] !== undefined && (
       <NumberInput
@@ -139,6 +140,15 @@ export const DeployForm = ({ isTaken, bucket, ...props }: FormProps & { isTaken:
         )}
         <SupportNotice engine={engine} input={input} error={error} />
         {hasLocale(engine) && <Locale {...props} />}
+        <TextInput
+          label="Labels"
+          description="Optional, separated by commas. Clusters can be searched by them."
+          placeholder="env=prod, team=checkout"
+          spellCheck={false}
+          defaultValue={choices['labels']}
+          error={faultOf(error, 'labels')}
+          onChange={(event) => change({ labels: event.target.value })}
+        />
       </Section>
       <Machines {...props} />
       {bucket}

@@ -44,6 +44,11 @@ export const EngineDetails = ({ engine, choose }: { engine: Engine; choose: (ver
           {support.unmaintained.reason} Use {support.unmaintained.instead} instead.
         </Alert>
       )}
+      {support?.standIn !== undefined && (
+        <Alert color="yellow" title="Preview">
+          What is marked as tested ran on {support.standIn}.
+        </Alert>
+      )}
       <Facts>
         {{
           Category: inWords(engine.category),

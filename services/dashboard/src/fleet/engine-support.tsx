@@ -14,13 +14,14 @@ export const isBuilt = (standing: Schemas['Standing'] | undefined): boolean => s
 export const needsPreview = ({ support }: Engine, { version, mode, replication }: Choice): boolean =>
   support?.[version]?.needsPreview.some((choice) => choice === mode || choice === replication) === true;
 
-export const isUnmaintained = ({ support, defaultVersion }: Engine): boolean => support?.[defaultVersion]?.unmaintained !== undefined;
+export const isUnmaintained = ({ support, versions }: Engine): boolean => versions.every((version) => support?.[version]?.unmaintained !== undefined);
 
 /** For the card of an engine, which stands for its default version. */
 export const SupportBadges = ({ engine }: { engine: Engine }): ReactNode => {
-  const isPartly = (engine.support?.[engine.defaultVersion]?.untested.length ?? 0) > 0;
-  const standing = engine.modes.length === 0 ? 'Preview' : isPartly ? 'Partly preview' : TESTED;
-  const labels = isUnmaintained(engine) ? [...(standing === TESTED ? [] : [standing]), 'No longer maintained'] : [standing];
+  const { untested = [], standIn, unmaintained } = engine.support?.[engine.defaultVersion] ?? {};
+  const standing = engine.modes.length === 0 || standIn !== undefined ? 'Preview' : untested.length > 0 ? 'Partly preview' : TESTED;
+  const outdated = isUnmaintained(engine) ? 'No longer maintained' : `Version ${engine.defaultVersion} is unmaintained`;
+  const labels = unmaintained === undefined ? [standing] : [...(standing === TESTED ? [] : [standing]), outdated];
   return labels.map((label) => (
     <Badge component="span" key={label} color={label === TESTED ? 'green' : 'yellow'} style={{ cursor: 'inherit' }}>
       {label}
@@ -30,7 +31,7 @@ export const SupportBadges = ({ engine }: { engine: Engine }): ReactNode => {
 
 export const SupportNotice = ({ engine, input, error }: { engine: Engine; input: Choice; error: unknown }): ReactNode => {
   const [, change] = useUrlState();
-  const { unmaintained, untested = [] } = engine.support?.[input.version] ?? {};
+  const { unmaintained, untested = [], standIn } = engine.support?.[input.version] ?? {};
   const name = `${engine.title} ${input.version}`;
   return (
     <>
@@ -38,6 +39,11 @@ export const SupportNotice = ({ engine, input, error }: { engine: Engine; input:
         <Alert color="yellow" title={`${name} is no longer maintained`}>
           {unmaintained.reason} Use {unmaintained.instead} instead.
         </Alert>
+      )}
+      {standIn !== undefined && (
+        <Text size="xs" c="dimmed">
+          {name} was tested on {standIn}.
+        </Text>
       )}
       {untested.length > 0 && (
         <Text size="xs" c="dimmed">

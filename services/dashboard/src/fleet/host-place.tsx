@@ -82,7 +82,7 @@ export const HostChoice = ({ error }: { error: unknown }): ReactNode => {
   return (
     <SimpleGrid cols={{ base: 1, xs: 3 }}>
       {field('hosts', 'Hosts', 'Optional. List the primary first')}
-      {field('hostLabels', 'Labels', 'Optional, such as disk=nvme')}
+      {field('hostLabels', 'Host labels', 'Optional, such as disk=nvme')}
       <NumberInput
         label="Zones"
         description="The minimum number"

@@ -42,6 +42,7 @@ const INPUT = {
   extensions: { type: 'texts', option: '--extension <name>', description: 'PostgreSQL: an extension to install, such as postgis.' },
   allowSuperuser: SUPERUSER_FIELD,
   alternativeNames: { type: 'texts', option: '--alternative-name <name>', description: 'An additional hostname or address that clients connect to. It is added to the certificates.', example: 'db.example.com' },
+  labels: { type: 'pairs', option: '--cluster-label <name=value>', description: 'A label of the cluster, by which it can be listed, such as env=prod.' },
   supportLevel: { type: 'choice', of: [1, 2, 3], description: 'The preset for how long backups are kept: 7, 14 or 30 days.', option: '--support <level>' },
   noBackups: NO_BACKUPS_FIELD,
   preview: { type: 'flag', description: 'Accept a mode or replication that was not tested on this version of the engine. The plan lists what is untested.' },
@@ -85,6 +86,7 @@ export const deployCluster = operation<typeof INPUT, DeployClusterInput>({
       ...(input.allow === undefined || input.allow.length === 0 ? {} : { allowlist: input.allow }),
       ...(input.allowLockout === undefined ? {} : { allowLockout: input.allowLockout }),
       ...(input.alternativeNames === undefined ? {} : { alternativeNames: input.alternativeNames }),
+      ...(Object.keys({ ...input.labels }).length > 0 && { labels: { ...input.labels } }),
       ...(input.extensions !== undefined && { extensions: extensionNames(engine, input.extensions) }),
       ...(input.allowSuperuser && { allowSuperuser: true }),
       ...canonicalLocaleChoice(input),
@@ -113,10 +115,10 @@ export const deployCluster = operation<typeof INPUT, DeployClusterInput>({
   },
 });
 
-/** Derives the shard count and the node count from each other. Validation rejects inconsistent values. */
 const supportOf = (engine: CatalogueEngine, input: DeployClusterInput): Warning[] =>
   supportWarnings(engine, input).map((sentence) => dangerIf(sentence === unmaintainedNoticeOf(engine, input.version), sentence));
 
+/** Derives the shard count and the node count from each other. Validation rejects inconsistent values. */
 const shapeOf = (input: InputOf<typeof INPUT>): Pick<DeployClusterInput, 'mode' | 'nodes' | 'shards' | 'replicasPerShard'> => {
   const { engine, nodes, shards, replicasPerShard } = input;
   const peers = findEngine(engine)?.traits?.peers;

@@ -10,7 +10,7 @@ export const HOST_FIELDS = {
   hostLabels: {
     type: 'pairs',
     option: '--label <name=value>',
-    description: 'Provider ssh: a label that the hosts must have. Default: the cluster’s labels.',
+    description: 'Provider ssh: a label that the hosts must have. Default: those that the cluster asks of its hosts.',
   },
 } as const;
 
