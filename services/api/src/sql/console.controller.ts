@@ -109,7 +109,7 @@ export class ConsoleController {
     if (who.kind === 'cdc') throw new Problem(422, 'protected-user', `The user ${who.user} is only for capture tools. Choose another.`);
     if (mayWrite) await this.admitWrite(context, cluster, text, syntax);
     const whyNot = mayWrite ? undefined : whyNotReadOnly({ text, explain }, syntax);
-    if (whyNot !== undefined) throw new Problem(422, 'not-read-only', `${whyNot} To run this one, allow writes.`);
+    if (whyNot !== undefined) throw new Problem(422, 'not-read-only', `${whyNot} To run this one, allow writes (on the command line: --write).`);
 
     const password = await passwordOf(this.secrets, cluster, who);
     const node = await this.nodeOf(cluster, body.node);

@@ -23,6 +23,10 @@ describe('amounts for people', () => {
   });
 });
 
+it('keeps the case of a result’s column', () => {
+  expect(renderTable([1], [{ header: 'userId', cell: (row) => row }], { terminal: true, headers: true, keepsCase: true })).toBe('userId\n1\n');
+});
+
 const HOSTILE = 'a\u001b]0;owned\u0007b\u001b[2Jc\rd\u009bHe\u202ef\n';
 
 describe('what strangers wrote', () => {

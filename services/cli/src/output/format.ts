@@ -12,6 +12,8 @@ export interface TableStyle {
   /** Aligned columns for a terminal, tab-separated values otherwise. */
   readonly terminal: boolean;
   readonly headers: boolean;
+  /** For headers that are names in a database. */
+  readonly keepsCase?: true;
 }
 
 const GAP = '  ';
@@ -20,7 +22,7 @@ const GAP = '  ';
 export const renderTable = <Row>(rows: readonly Row[], columns: readonly Column<Row>[], style: TableStyle): string => {
   const cells = rows.map((row) => columns.map((column) => textOf(column.cell(row))));
   if (!style.terminal) return cells.map((line) => `${line.join('\t')}\n`).join('');
-  const header = columns.map((column) => column.header.toUpperCase());
+  const header = columns.map(({ header: name }) => (style.keepsCase ? name : name.toUpperCase()));
   const widths = columns.map((_, index) => Math.max(0, ...(style.headers ? [header, ...cells] : cells).map((line) => width(line[index] ?? ''))));
   const padded = (line: readonly string[]): string[] => line.map((cell, index) => pad(cell, widths[index] ?? 0));
   const body = cells.map((line, row) => padded(line).map((cell, index) => columns[index]?.paint?.(cell, rows[row] as Row) ?? cell));

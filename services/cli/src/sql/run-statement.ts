@@ -51,7 +51,7 @@ const printResult = (context: CliContext, result: Schemas['StatementResult'], is
   const terminal = context.atTerminal;
   const cells = columns.map((name, at) => ({ header: escapeLine(name), cell: (row: (string | null)[]) => (row[at] === '' ? "''" : (row[at] ?? 'NULL')) }));
   if (isPlan && columns.length === 1) context.printData(rows.map(([line]) => `${escapeLines(line ?? '')}\n`).join(''));
-  else if (columns.length > 0) context.printData(renderTable(rows, cells, { terminal, headers: context.options.headers !== false }));
+  else if (columns.length > 0) context.printData(renderTable(rows, cells, { terminal, headers: context.options.headers !== false, keepsCase: true }));
   for (const notice of notices) context.say(escapeLine(notice));
   if (cutAt !== undefined) context.say(`Further rows are left out: ${cutAt === 'rows' ? 'raise --limit' : 'a result has at most 1 MiB'}.`);
   if (cutValues > 0) context.say(`Long values are cut: ${cutValues}.`);
