@@ -119,7 +119,7 @@ it('plans a resize only once a size is chosen', async () => {
   expect(asked).toEqual([]);
   expect(await dialog.getByLabel('Node size').locator('option:checked').textContent()).toBe('Choose one');
   await dialog.getByLabel('Node size').selectOption('SMALL-1C-2G');
-  await agree('SMALL-1C-1G → SMALL-1C-2G.', { kind: 'resize-cluster', input: { plan: 'SMALL-1C-2G' } });
+  await agree('SMALL-1C-1G → SMALL-1C-2G', { kind: 'resize-cluster', input: { plan: 'SMALL-1C-2G' } });
 });
 
 it('on a cloud, limits the growth of disks and grows them', async () => {

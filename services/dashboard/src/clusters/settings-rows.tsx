@@ -40,9 +40,9 @@ export const AutoFailoverRow = (): ReactNode =>
 
 /** By `supportLevel`, which is the name of the preset in the API, the command line and cluster files. */
 export const RETENTION_PRESETS: Readonly<Record<string, { readonly title: string; readonly text: string }>> = {
-  1: { title: '7 days', text: 'No local snapshots. Support level 1.' },
-  2: { title: '14 days', text: '2 local snapshots. Support level 2.' },
-  3: { title: '30 days', text: '4 local snapshots. Support level 3.' },
+  1: { title: '7 days', text: 'No local snapshots.' },
+  2: { title: '14 days', text: '2 local snapshots.' },
+  3: { title: '30 days', text: '4 local snapshots.' },
 };
 
 export const RetentionLevelRow = (): ReactNode => {

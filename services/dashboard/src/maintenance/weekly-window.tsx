@@ -57,7 +57,7 @@ export const WeeklyWindow = ({ cluster }: { cluster: Cluster }): ReactNode => {
         </Facts>
       )}
       <Loaded query={schedule} lines={1}>
-        {({ items }) => (items.length === 0 ? <Text c="dimmed">Nothing is scheduled.</Text> : <Scheduled clusterId={id} items={items} />)}
+        {({ items }) => (items.length === 0 ? <Text c="dimmed">No operation is waiting for a window.</Text> : <Scheduled clusterId={id} items={items} />)}
       </Loaded>
     </Section>
   );
