@@ -112,6 +112,16 @@ describe('setting up the default', () => {
     expect(installation.streams.size).toBe(0);
   });
 
+  it('gives superusers the installation’s login only if their deployment has named it', async () => {
+    const installation = new Installation();
+    installation.setDefault(undefined, 's3://all');
+    const countFor = async (scope: 'project' | 'installation'): Promise<number> => {
+      const risky = { ...clusterWith({ ...SCHEDULED, scope }), extensions: ['plsh'] };
+      return (await domain.setUpPendingDefault(installation.ports, risky, installation.recording)).repositories.length;
+    };
+    expect([await countFor('project'), await countFor('installation')]).toEqual([0, 1]);
+  });
+
   it('keeps the key and the backups of a cluster that has used the folder by hand', async () => {
     const installation = new Installation();
     installation.stored.set(domain.backupKeyReference(CLUSTER_ID), 'former key');

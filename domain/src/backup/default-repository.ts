@@ -1,5 +1,6 @@
 // The repository that a cluster is backed up to until a user configures one. See docs/explanation/backups.md.
 import type { EngineSpec } from '../catalogue/engine-traits.js';
+import { risksIn } from '../catalogue/extensions.js';
 import { traitsOfProvider } from '../catalogue/providers.js';
 import type { ClusterShape } from '../cluster/cluster.shape.js';
 import type { FactMetadata } from '../kernel/fact.js';
@@ -84,7 +85,12 @@ export interface Recording {
  * The keeper calls it, and so does whatever needs the repository sooner. Throws RepositoryFailed.
  */
 export const setUpPendingDefault = (spec: EngineSpec, ports: DefaultRepositoryPorts, cluster: ClusterShape, recording: Recording): Promise<ClusterBackups> =>
-  adoptDefault(spec, ports, cluster, recording, async (state) => (isDefaultPending(cluster, state) ? findDefaultRepository(ports, cluster) : undefined));
+  adoptDefault(spec, ports, cluster, recording, async (state) => {
+    const found = isDefaultPending(cluster, state) ? await findDefaultRepository(ports, cluster) : undefined;
+    // If the project's default is removed meanwhile, superusers must not get the login that all projects share.
+    const isUnplanned = found?.scope === 'installation' && (cluster.defaultBackups as { scope: DefaultScope }).scope !== 'installation';
+    return isUnplanned && risksIn(spec, cluster.extensions).length > 0 ? undefined : found;
+  });
 
 /** Gives the cluster a folder, a key and a daily schedule of its own in the repository that `choose` returns. Can be repeated. Throws RepositoryFailed. */
 export const adoptDefault = (

@@ -50,7 +50,7 @@ export const extensionFaults = (engine: Engine | undefined, typed: readonly stri
 };
 
 /** Those that need an administrator's consent, and that the cluster does not have yet. */
-const risksIn = (engine: Engine | undefined, typed: readonly string[], added: readonly string[]): ExtensionSpec[] =>
+export const risksIn = (engine: Engine | undefined, typed: readonly string[] = [], added: readonly string[] = []): ExtensionSpec[] =>
   findExtensions(engine, typed).filter(({ name, risk }) => risk !== undefined && !added.includes(name));
 
 interface ExtensionChoice {

@@ -90,6 +90,7 @@ export { activityTools } from '../lib/timeouts.js';
 export { backUpCluster } from './backups/back-up-cluster.js';
 export { backupWarningsOf } from './shared/default-backups.js';
 export { deployCluster } from './clusters/deploy-cluster.js';
+export { addExtensions } from './configuration/add-extensions.js';
 export { rebootCluster } from './clusters/reboot-cluster.js';
 export { updateCluster } from './clusters/update-cluster.js';
 export { verifyBackup } from './backups/verify-backup.js';

@@ -9,6 +9,7 @@ import {
   readBackups,
   readDefaultRepository,
   repositoryLoginReference,
+  risksIn,
   SecretNotFound,
   type DeployClusterInput,
   type EventStore,
@@ -16,6 +17,8 @@ import {
   type RepositoryLogin,
   type Secrets,
 } from '@holdfast/domain';
+import { findEngine } from '@holdfast/engines/specs';
+import { addExtensions } from '@holdfast/workflows/operations';
 import type { RequestContext } from '../http/requests.js';
 import { Problem } from '../problems/problem.js';
 
@@ -35,11 +38,9 @@ export const refuseShellWithSharedLogin = async (ports: Ports, { token }: Reques
 };
 
 const refuseShellOn = async (ports: Ports, cluster: ExistingCluster): Promise<void> => {
-  const { defaultBackups, name } = cluster;
-  // Read first: the default may be set up between the two checks.
-  const isPending = isDefaultPending(cluster, await readBackups(ports.store, cluster.id));
-  const wasDeployedThere = defaultBackups?.outcome === 'scheduled' && defaultBackups.scope === 'installation';
-  if (wasDeployedThere || (await hasHadSharedLogin(ports, cluster.id)) || (await wasRestoredWithSharedLogin(ports, cluster))) {
+  const { name } = cluster;
+  const login = await sharedLoginOn(ports, cluster);
+  if (login === 'held') {
     throw new Problem(
       403,
       'forbidden',
@@ -48,9 +49,19 @@ const refuseShellOn = async (ports: Ports, cluster: ExistingCluster): Promise<vo
         'Clusters that are deployed after the project has a default repository with a login of its own are not affected.',
     );
   }
-  if (isPending && (await mayDefaultBeShared(ports, cluster))) {
+  if (login === 'pending') {
     throw new Problem(403, 'forbidden', `A terminal on ${name} is possible once its backup repository is set up. See ./holdfast backups show ${name}.`);
   }
+};
+
+/** `pending`: the cluster's default repository is not set up yet, and may turn out to be a shared one. */
+export const sharedLoginOn = async (ports: Ports, cluster: ExistingCluster): Promise<'held' | 'pending' | undefined> => {
+  const { defaultBackups } = cluster;
+  // Read first: the default may be set up between the two checks.
+  const isPending = isDefaultPending(cluster, await readBackups(ports.store, cluster.id));
+  const wasDeployedThere = defaultBackups?.outcome === 'scheduled' && defaultBackups.scope === 'installation';
+  if (wasDeployedThere || (await hasHadSharedLogin(ports, cluster.id)) || (await wasRestoredWithSharedLogin(ports, cluster))) return 'held';
+  return isPending && (await mayDefaultBeShared(ports, cluster)) ? 'pending' : undefined;
 };
 
 const hasHadSharedLogin = async (ports: Ports, clusterId: string): Promise<boolean> => {
@@ -61,9 +72,11 @@ const hasHadSharedLogin = async (ports: Ports, clusterId: string): Promise<boole
 };
 
 /** The installation's default takes the place of the project's if that is removed meanwhile. */
-const mayDefaultBeShared = async (ports: Ports, cluster: ExistingCluster): Promise<boolean> => {
-  if ((await readDefaultRepository(ports.store, undefined)) !== undefined) return true;
-  const reference = (await readDefaultRepository(ports.store, projectOfCluster(cluster)))?.loginReference;
+const mayDefaultBeShared = async (ports: Ports, cluster: ExistingCluster): Promise<boolean> =>
+  (await readDefaultRepository(ports.store, undefined)) !== undefined || isDefaultMachineRole(ports, projectOfCluster(cluster));
+
+export const isDefaultMachineRole = async (ports: Ports, project: string): Promise<boolean> => {
+  const reference = (await readDefaultRepository(ports.store, project))?.loginReference;
   return reference !== undefined && isMachineRole(ports, reference);
 };
 
@@ -90,7 +103,7 @@ const wasRestoredWithSharedLogin = async (ports: Ports, { id }: ExistingCluster)
 };
 
 /** The cluster, its source and their standbys. A standby that was detached still counts its first source. */
-const sitesOf = async (store: Store, { id }: { readonly id: string }): Promise<ExistingCluster[]> => {
+export const sitesOf = async (store: Store, { id }: { readonly id: string }): Promise<ExistingCluster[]> => {
   const [ids, sites] = [new Set([id]), [] as ExistingCluster[]];
   for (const each of ids) {
     const site = (await store.readState(clusterStream(each), CLUSTER_FOLD))?.state;
@@ -105,12 +118,13 @@ const sitesOf = async (store: Store, { id }: { readonly id: string }): Promise<E
 /** Throws if a member would bring a shared login to nodes on which there has been a shell. That may have left a program behind. */
 export const refuseSharedLoginAfterShell = async (store: Store, { token }: RequestContext, cluster: { readonly id: string }): Promise<void> => {
   if (token.role === undefined) return;
-  for (const { id, name } of await sitesOf(store, cluster)) {
-    if (!(await hasHadShell(store, id))) continue;
+  for (const site of await sitesOf(store, cluster)) {
+    const shell = await shellOn(store, site);
+    if (shell === undefined) continue;
     throw new Problem(
       403,
       'forbidden',
-      `A terminal has been opened on ${name}, and other projects use the login of its default repository too, ` +
+      `${shell}, and other projects use the login of its default repository too, ` +
         'so this needs an installation token. Or give the project a default with a login of its own: ./holdfast backups set-default.',
     );
   }
@@ -121,6 +135,14 @@ export const refuseStandbyAfterShell = async (store: Store, context: RequestCont
   const { standby, defaultBackups } = input as Partial<DeployClusterInput>;
   if (standby === undefined || defaultBackups?.outcome !== 'scheduled' || defaultBackups.scope !== 'installation') return;
   await refuseSharedLoginAfterShell(store, context, { id: standby.sourceId });
+};
+
+/** Says how members may have run programs on the cluster's nodes. */
+const shellOn = async (store: Store, { id, name, engine, extensions, busyWith }: ExistingCluster): Promise<string | undefined> => {
+  const [risky] = risksIn(findEngine(engine), extensions);
+  if (risky !== undefined) return `The extension ${risky.name} may let the users of ${name} become superusers`;
+  if (busyWith?.kind === addExtensions.name) return `Extensions that are being added to ${name} may let its users become superusers`;
+  return (await hasHadShell(store, id)) ? `A terminal has been opened on ${name}` : undefined;
 };
 
 const hasHadShell = async (store: Store, clusterId: string): Promise<boolean> => {
