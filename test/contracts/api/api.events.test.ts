@@ -1,3 +1,4 @@
+import { randomUUID } from 'node:crypto';
 import { afterAll, beforeAll, describe, expect, it } from '@jest/globals';
 import { EventFeed, eventStream } from '@holdfast/api';
 import { eventually } from '../../support/api-client.js';
@@ -112,6 +113,24 @@ describe('the stream of facts', () => {
     const audited = (await auditor.take(5)).map(({ type, data }) => [type, JSON.parse(data).stream]);
     expect(audited).toEqual([['ClusterRequested', `cluster-${id}`], ['OperationAccepted', `cluster-${id}`], ['TokenCreated', `token-${other.id}`], ['CredentialsRevealed', `cluster-${id}`], ['SettingsChanged', `cluster-${id}`]]);
     await Promise.all([reader.close(), auditor.close()]);
+  });
+
+  it('has the statements of the console only with query.text, as have the audit and the list of a stream', async () => {
+    api.project();
+    const { id } = await deploy('queried');
+    const permissions = ['cluster.read', 'audit.read', 'audit.export'];
+    const tokens = [await api.newToken({ permissions }), await api.newToken({ permissions: [...permissions, 'query.text'] })].map(bearer);
+    const readers = await Promise.all(tokens.map((headers) => follow('?types=StatementSubmitted', headers)));
+    const data = { clusterId: id, nodeId: 'n', user: 'reports', database: 'app', mayWrite: false, statement: 'select salary' };
+    const submitted = { id: randomUUID(), type: 'StatementSubmitted', schemaVersion: 1, data, meta: { actor: 'test', correlationId: 'test' } };
+    const { position } = await api.store.append(`credentials-${id}`, 'any', [submitted]);
+    const paths = [`facts/credentials-${id}`, ...['audit?', 'audit/export?format=csv&'].map((path) => `${path}cluster=${id}&minPosition=${position}`)];
+    for (const [at, headers] of tokens.entries()) {
+      const answers = await Promise.all(paths.map(async (path) => (await fetch(`${url}/v1/${path}`, { headers })).text()));
+      const texts = [...answers, JSON.stringify(await readers[at]?.take(1))];
+      expect(texts.map((text) => [text.includes('reports'), text.includes('salary')])).toEqual(Array(4).fill([true, at === 1]));
+    }
+    await Promise.all(readers.map((reader) => reader.close()));
   });
 
   it('of one stream is refused to a token that may not read it, and so is a type that does not exist', async () => {

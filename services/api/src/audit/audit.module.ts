@@ -6,7 +6,7 @@ import { Controller, Get, Inject, Module, Query, Res } from '@nestjs/common';
 import { ApiOperation, ApiProduces, ApiResponse, ApiTags } from '@nestjs/swagger';
 import type { FastifyReply } from 'fastify';
 import { z } from 'zod';
-import { hiddenStreams } from '../access/permissions.js';
+import { allows, hiddenStreams, SEE_QUERY_TEXTS } from '../access/permissions.js';
 import { API_DEPENDENCIES, EVENT_STORE, READ_MODELS, type ApiDependencies, type Page, type PageRequest, type ReadModels } from '../api-dependencies.js';
 import { ClusterLocator } from '../clusters/cluster-locator.js';
 import { ClustersModule } from '../clusters/clusters.module.js';
@@ -14,7 +14,7 @@ import { factTypes } from '../facts/facts.module.js';
 import { waitFor } from '../facts/wait-for-position.js';
 import { Answers, Context, factOf, instant, listOf, pageFields, pageOf, type RequestContext } from '../http/requests.js';
 import { notFound, unavailable } from '../problems/problem.js';
-import { factView } from '../views/fact.view.js';
+import { factView, withTextsIf } from '../views/fact.view.js';
 
 const filterFields = {
   cluster: z.string().max(200).optional().meta({ description: 'Id or name.' }),
@@ -92,7 +92,7 @@ class AuditController {
   @Get()
   @Answers(200, 'Lists who did what, when and why, newest first. Covers the events that the token may read.', listOf('AuditList', auditEntry))
   async list(@Context() context: RequestContext, @Query({ schema: listQuery }) query: z.infer<typeof listQuery>): Promise<Page<AuditEntry>> {
-    return this.page({ ...(await this.filterOf(context, query)), ...pageOf(query) });
+    return this.page(context, { ...(await this.filterOf(context, query)), ...pageOf(query) });
   }
 
   @Get('export')
@@ -102,16 +102,16 @@ class AuditController {
   async export(@Context() context: RequestContext, @Query({ schema: exportQuery }) query: z.infer<typeof exportQuery>, @Res() reply: FastifyReply): Promise<void> {
     const { format, minPosition: _, ...asked } = query;
     const filter = { ...(await this.filterOf(context, query)), limit: EXPORT_PAGE };
-    const { trail } = this.ports.audit;
+    const pageAt = (cursor?: string): Promise<Page<AuditEntry>> => this.page(context, { ...filter, cursor });
     const { type, head, line } = FORMATS[format];
     // The first page is read before the answer begins, so that its failure is a problem document.
-    let page = await this.page(filter);
+    let page = await pageAt();
     await this.store.append(auditStream(context.project), 'any', [factOf({ type: 'AuditExported', data: { project: context.project, format, filter: asked } }, context)]);
     async function* chunks(): AsyncIterable<string> {
       yield head + page.items.map(line).join('');
       while (page.nextCursor !== undefined) {
         if ((await reply.request.isStillValid?.()) !== true) throw new Error('The token was revoked during an audit export.');
-        page = await trail.list({ ...filter, cursor: page.nextCursor });
+        page = await pageAt(page.nextCursor);
         yield page.items.map(line).join('');
       }
     }
@@ -130,10 +130,11 @@ class AuditController {
   }
 
   /** After an upgrade the tables are those of the former version, until the projector has rebuilt them. */
-  private async page(filter: AuditFilter & PageRequest): Promise<Page<AuditEntry>> {
+  private async page({ token }: RequestContext, filter: AuditFilter & PageRequest): Promise<Page<AuditEntry>> {
     const { trail } = this.ports.audit;
     try {
-      return await trail.list(filter);
+      const page = await trail.list(filter);
+      return { ...page, items: page.items.map((entry) => withTextsIf(allows(token, SEE_QUERY_TEXTS), entry)) };
     } catch (error) {
       if (isDatabaseUnavailable(error) || (await trail.position()) !== undefined) throw error;
       throw unavailable(

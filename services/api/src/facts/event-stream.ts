@@ -3,7 +3,7 @@ import { Inject, Injectable, Logger } from '@nestjs/common';
 import { EventStoreUnavailable, PositionLost, type EventStore, type FactPage, type Position, type RecordedFact } from '@holdfast/domain';
 import { isDatabaseUnavailable } from '@holdfast/infra/access';
 import { API_DEPENDENCIES, type ApiDependencies } from '../api-dependencies.js';
-import { viewFact } from '../views/fact.view.js';
+import { viewFact, withTextsIf } from '../views/fact.view.js';
 
 export const HEARTBEAT_MS = 15_000;
 const PAGE = 200;
@@ -25,6 +25,8 @@ export interface Watcher {
   /** Called before each page of facts, and whenever anybody's rights change. The stream ends if it returns false. */
   isStillValid(): Promise<boolean>;
   maySee(fact: RecordedFact): boolean | Promise<boolean>;
+  /** Whether it may see the texts of queries. */
+  readonly seesTexts?: boolean;
 }
 
 /**
@@ -55,7 +57,7 @@ export async function* eventStream(store: EventStore, feed: EventFeed, filter: E
     // A page that ends before the position comes from a restored store.
     const hasMore = page !== undefined && (page.facts.length === PAGE || page.next < position);
     if (page !== undefined) {
-      for (const fact of page.visible) yield format(fact);
+      for (const fact of page.visible) yield format(withTextsIf(watcher.seesTexts === true, fact));
       if (page.visible.length > 0) heartbeatAt = performance.now() + heartbeatMs;
       position = page.next;
       revocations = mark.revocations;

@@ -5,7 +5,7 @@ import { Controller, Get, Headers, Inject, Injectable, Module, Param, Query, Req
 import { ApiHeader, ApiOperation, ApiProduces, ApiResponse, ApiTags } from '@nestjs/swagger';
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { z } from 'zod';
-import { allows, maySee, requireStream, STREAM_NAMES } from '../access/permissions.js';
+import { allows, maySee, requireStream, SEE_QUERY_TEXTS, STREAM_NAMES } from '../access/permissions.js';
 import { EVENT_STORE, type Page } from '../api-dependencies.js';
 import { ClusterLocator } from '../clusters/cluster-locator.js';
 import { ClustersModule } from '../clusters/clusters.module.js';
@@ -13,7 +13,7 @@ import { Answers, commaList, Context, flag, listOf, pageFields, pageOf, type Req
 import { NodeGateway } from '../nodes/node-gateway.js';
 import { NodesModule } from '../nodes/nodes.module.js';
 import { malformed, notFound, Problem } from '../problems/problem.js';
-import { factView, viewFact, type FactView } from '../views/fact.view.js';
+import { factView, viewFact, withTextsIf, type FactView } from '../views/fact.view.js';
 import { EventFeed, eventStream, HealthEvents } from './event-stream.js';
 
 /** Bounds the memory of FactScope. */
@@ -67,7 +67,8 @@ class FactsService {
       if (cursor === undefined) throw notFound('unknown-stream', `There is no stream or cluster ${stream}. Streams: ${STREAM_NAMES}.`);
     }
     const next = facts.length === 0 ? undefined : read[limit];
-    return { items: facts.filter((fact) => fact !== next).map(viewFact), ...(next === undefined ? {} : { nextCursor: String(next.version) }) };
+    const items = facts.filter((fact) => fact !== next).map((fact) => viewFact(withTextsIf(allows(token, SEE_QUERY_TEXTS), fact)));
+    return { items, ...(next === undefined ? {} : { nextCursor: String(next.version) }) };
   }
 }
 
@@ -146,6 +147,7 @@ class FactsController {
       signal: gone,
       isStillValid: () => request.isStillValid?.() ?? Promise.resolve(false),
       maySee: (fact) => this.scope.shows(token, fact),
+      seesTexts: allows(token, SEE_QUERY_TEXTS),
     }));
     const body = new PassThrough({ highWaterMark: BUFFER_BYTES });
     // Samples have no id, and a client that is behind gets none.

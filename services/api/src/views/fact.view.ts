@@ -22,6 +22,10 @@ export const factView = z
   .meta({ id: 'Fact' });
 export type FactView = z.infer<typeof factView>;
 
+/** @param seesTexts whether the caller may see the texts of queries */
+export const withTextsIf = <Fact extends Pick<RecordedFact, 'type' | 'data'>>(seesTexts: boolean, fact: Fact): Fact =>
+  seesTexts || fact.type !== 'StatementSubmitted' ? fact : { ...fact, data: { ...fact.data, statement: undefined } };
+
 export const viewFact = (fact: RecordedFact): FactView => ({
   id: fact.id,
   type: fact.type,
