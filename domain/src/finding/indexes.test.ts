@@ -24,6 +24,13 @@ it('calls no index a duplicate that does something of its own', () => {
   expect(pairs(index('x', 'a', UNIQUE), index('y', 'a', { isRequired: true }))).toEqual([]);
 });
 
+it('compares an index with a bounded number of others, since any user can create thousands', () => {
+  let reads = 0;
+  const counting = (at: number): SeenIndex => Object.defineProperty(index(`x${at}`, ''), 'columns', { get: () => (reads++, ['a', String(at)]) });
+  expect(duplicatesAmong(Array.from({ length: 3_000 }, (_, at) => counting(at)))).toEqual([]);
+  expect(reads / 3_000).toBeLessThan(500);
+});
+
 it('says how a duplicate is covered', () => {
   const found = duplicatesAmong([index('x', 'ab'), index('y', 'ab', { bytes: MIB }), index('z', 'a')]).map((each) => duplicateFinding(each, remedy).evidence);
   expect(found).toEqual(['x of t has the same columns. It takes 1 MiB and slows writes.', 'x of t begins with the same columns. It slows writes.']);

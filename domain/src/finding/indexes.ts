@@ -8,6 +8,9 @@ export interface DuplicateIndex {
   readonly keeper: SeenIndex;
 }
 
+/** Of a table's indexes that begin with the same column. Without it, thousands of them would stall the worker. */
+const COMPARED_MAX = 100;
+
 /** Returns the indexes that can go, each with one that does its work and stays. */
 export const duplicatesAmong = (indexes: readonly SeenIndex[]): DuplicateIndex[] => {
   const kept = new Map<string, SeenIndex[]>();
@@ -23,7 +26,7 @@ export const duplicatesAmong = (indexes: readonly SeenIndex[]): DuplicateIndex[]
     const others = kept.get(group) ?? [];
     const keeper = index.isRequired ? undefined : others.find((other) => covers(other, index));
     if (keeper !== undefined) return [{ index, keeper }];
-    kept.set(group, [...others, index]);
+    if (others.length < COMPARED_MAX) kept.set(group, [...others, index]);
     return [];
   });
 };
