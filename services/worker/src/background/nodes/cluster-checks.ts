@@ -41,6 +41,23 @@ export interface CheckParts {
 
 type Outcome = Omit<CheckOutcome, 'scope' | 'name' | 'at'> & Pick<CheckReport, 'databases'> & { readonly memory?: unknown };
 
+/** Far above any name, query text or statement of a real server's findings. */
+const TEXT_CHARACTERS_MAX = 10_000;
+const COUNTER_MAX = 2n ** 65n;
+const PLAIN_WORDS = /^[\w ./:=,-]*$/;
+
+/** Nodes are not trusted. What they send is stored, becomes part of alerts, and is copied into people's shells. */
+const isPlausible = (value: unknown, field = ''): boolean => {
+  if (typeof value === 'string') return value.length <= TEXT_CHARACTERS_MAX && (field !== 'command' || PLAIN_WORDS.test(value));
+  if (typeof value === 'bigint') return value > -COUNTER_MAX && value < COUNTER_MAX;
+  return typeof value !== 'object' || value === null || Object.entries(value).every(([name, each]) => isPlausible(each, name));
+};
+
+const requirePlausible = (outcome: Outcome): Outcome => {
+  if (isPlausible({ ...outcome, skipped: [] })) return outcome;
+  throw new Error('The answer has a name or a number that no real server sends. Check what runs on the node.');
+};
+
 const isReplica = ({ role }: ClusterNode): boolean => role.endsWith('replica');
 
 /** Runs the checks of one cluster, one connection at a time, and stores their reports. A check that fails is stored as skipped. */
@@ -130,11 +147,13 @@ export class ClusterChecks {
   private async record(scope: CheckReport['scope'], name: string, check: (memory: unknown) => Promise<Outcome>): Promise<void> {
     const { reports, clock, limits } = this.parts;
     const before = await reports.last(this.cluster.id, { scope, name });
-    const outcome = await check(before?.memory).catch((error: unknown): Outcome => ({
-      observations: [],
-      skipped: [{ kinds: [], reason: messageOf(error) }],
-      databases: before?.report.databases,
-    }));
+    const outcome = await check(before?.memory)
+      .then(requirePlausible)
+      .catch((error: unknown): Outcome => ({
+        observations: [],
+        skipped: [{ kinds: [], reason: messageOf(error) }],
+        databases: before?.report.databases,
+      }));
     const skipped = outcome.skipped.map(({ kinds, reason }) => ({ kinds, reason: asEvidence(reason) }));
     const report = reportOf({ ...outcome, skipped, scope, name, at: clock.now().toISOString() }, before?.report.gauges ?? [], limits);
     await reports.save(this.cluster.id, { ...report, databases: outcome.databases }, outcome.memory);
