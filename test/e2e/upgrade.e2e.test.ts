@@ -13,7 +13,7 @@ import { isolatedEnvironment } from '../../services/cli/src/stack/stack-places.j
 import { Stack } from '../../services/cli/src/stack/stack.js';
 import { eventually } from '../support/api-client.js';
 import { backupsOf, provenBackups, run } from '../support/backups.js';
-import { addFormerPackages, checkOut, requireCommit, SHARE_PACKAGES } from '../support/earlier-release.js';
+import { checkOut, requireCommit } from '../support/earlier-release.js';
 import { toolsDirectory } from '../support/event-store-server.js';
 import { freePorts } from '../support/free-ports.js';
 import { REPOSITORY_ROOT } from '../support/repository-root.js';
@@ -26,6 +26,7 @@ const LIMIT_MS = 600_000;
 const WITH_BUILD_MS = 2 * LIMIT_MS;
 const [GROWING, SWITCHING] = ['upgraded-growing', 'upgraded-switching'];
 
+const CHECKOUT = { SOURCE: REPOSITORY_ROOT, npm_config_prefer_offline: 'true' };
 const COMMIT = requireCommit(FROM);
 const had = (path: string): boolean => spawnSync('git', ['cat-file', '-e', `${COMMIT}:${path}`], { cwd: REPOSITORY_ROOT }).status === 0;
 /** Histories with unsigned payloads are refused, and their operations go on from their journals. */
@@ -48,7 +49,7 @@ describe(`an installation of ${FROM}`, () => {
   let proposalId: string;
 
   const shell = async (script: string, { places }: Stack = parts): Promise<string> =>
-    (await promisify(execFile)('sh', ['-ec', script], { cwd: clone, env: { ...places.env, SOURCE: REPOSITORY_ROOT } })).stdout.trim();
+    (await promisify(execFile)('sh', ['-ec', script], { cwd: clone, env: { ...places.env, ...CHECKOUT } })).stdout.trim();
   const pidOf = async (name: string, node: ClusterNode, query: string): Promise<number | undefined> =>
     onNode(stack, await readCluster(stack, name), node, async (client) => (await client.query<{ pid: number }>(query)).rows[0]?.pid);
   const freeze = (pid: number | undefined): void => {
@@ -127,7 +128,7 @@ describe(`an installation of ${FROM}`, () => {
     chmodSync(clone, 0o755);
     const [api = 0, temporal = 0, temporalUi = 0, eventStore = 0] = await freePorts(4);
     parts = new Stack({ ...isolatedEnvironment(home, { api, temporal, temporalUi, eventStore }), HOLDFAST_TOOLS: toolsDirectory() }, clone);
-    await shell(`${SHARE_PACKAGES}${checkOut(COMMIT)}${addFormerPackages(COMMIT)}\n./holdfast up --yes`);
+    await shell(`${checkOut(COMMIT)}\n./holdfast up --yes`);
     stack = TestStack.attach(parts);
     const saving = HAS_BACKUPS && backUpAndDelete().then((result) => (saved = result));
     const archiving = HAS_BACKUPS && archiveBinaryLog().then((time) => (binloggedUntil = time));

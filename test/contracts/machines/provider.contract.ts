@@ -118,7 +118,7 @@ const creating = (harness: () => ProviderHarness): void => {
         const refusal = await harness().provider.create(request([PORT, port])).catch((problem: unknown) => problem);
         await holder.close();
         expect(refusal).toBeInstanceOf(PortTaken);
-        expect(refusal).toMatchObject({ port, holder: expect.stringMatching(new RegExp(`^(node|MainThread) \\(pid ${holder.pid}\\)$`)) });
+        expect(refusal).toMatchObject({ port, holder: expect.stringMatching(new RegExp(`^node-MainThread \\(pid ${holder.pid}\\)$`)) });
       }
     }, 120_000);
     it('asks for an id that is one', async () => {

@@ -161,7 +161,7 @@ describe('hosts over real sshd', () => {
     const provider = new SshProvider({ recipes: PACKAGE_RECIPES, registry: registry.registry, limits: LIMITS });
     const host = await hostOn(well);
     await hosts.check(host);
-    const who = new RegExp(`^Port ${port} of 127\\.0\\.0\\.1 is taken by (node|MainThread) \\(pid ${process.pid}\\)\\.$`);
+    const who = new RegExp(`^Port ${port} of 127\\.0\\.0\\.1 is taken by node-MainThread \\(pid ${process.pid}\\)\\.$`);
     try {
       await expect(provider.create(request([1, port]))).rejects.toMatchObject({ name: 'PortTaken', port, message: expect.stringMatching(who) });
       expect(await provider.supply([1, port])).toMatchObject({ free: 0, inUse: 0, unusable: [{ id: host.id, reason: expect.stringMatching(who) }] });

@@ -177,11 +177,11 @@ const isOurAddress = (local: string): boolean => {
 
 const holdsSocket = (pid: number, inodes: readonly string[]): boolean => openFiles(pid).some((path) => inodes.some((inode) => path === `socket:[${inode}]`));
 
-/** Node names its first thread `MainThread`; the program's file says more. */
+/** Node names its first thread `node-MainThread`, or `MainThread` up to version 24; the program's file says more. */
 const programName = (pid: number): string => {
   const name = readProc(pid, 'comm').trim();
   if (name === '') return 'a process that has since exited';
-  return name === 'MainThread' ? basename(readProcLink(pid, 'exe')) : name;
+  return name.endsWith('MainThread') ? basename(readProcLink(pid, 'exe')) : name;
 };
 
 const RETRY_MS = 100;
