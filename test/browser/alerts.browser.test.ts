@@ -2,6 +2,7 @@
 import { afterAll, afterEach, beforeAll, expect, it, jest } from '@jest/globals';
 import { AlertScene, receiveWebhooks } from '../contracts/monitoring/alerts.scene.js';
 import { ApiHarness } from '../contracts/api/api.harness.js';
+import { inProject } from '../contracts/api/api.people-support.js';
 import { button as buttonOf, checkScreen, DashboardBrowser, LAUNCH_MS, listen } from './browser.js';
 
 jest.setTimeout(240_000);
@@ -37,6 +38,8 @@ it('shows and counts alerts as they come, answers them, changes a rule, and test
   await page.getByRole('link', { name: /^Alerts 2 ?firing/ }).waitFor();
   await page.getByText('91 % against a limit of 85 %').waitFor();
   await page.getByText('<b>unreachable</b>').waitFor();
+  expect(await page.getByRole('link', { name: 'The charts of' }).getAttribute('href')).toBe(`/clusters/shop/nodes/${shop.nodes[0]!.name}`);
+  expect(await page.getByRole('main').innerText()).not.toMatch(/holdfast (?:clusters show|nodes metrics)/);
   const faults = await checkScreen(page, 'alerts');
   await page.getByRole('article', { name: 'is down' }).getByRole('button', { name: 'Acknowledge' }).press('Enter');
   await page.getByRole('link', { name: /^Alerts 1 ?firing/ }).waitFor();
@@ -76,6 +79,20 @@ it('shows and counts alerts as they come, answers them, changes a rule, and test
   await view('Resolved');
   await page.getByText('The condition has ended.').waitFor();
   expect([faults, hooks.accepted('/pager')]).toMatchObject([[], [{ type: 'test' }]]);
+});
+
+it('has a button for the command that an alert advises, also in another project', async () => {
+  const scene = new AlertScene(api);
+  await api.post('/projects', { name: 'other' });
+  await scene.see(await scene.deploy('away', inProject('other')), 'down', 'down', 'down');
+  await scene.pass(2);
+  const page = await browser.open(origin, '/alerts', api.token);
+  await page.request.put('/v1/session', { data: { project: 'other' }, headers: { origin } });
+  await page.reload();
+  await buttonOf(page.getByRole('article'), 'Repair').waitFor();
+  expect(await page.getByRole('main').innerText()).not.toContain('holdfast');
+  await buttonOf(page.getByRole('article'), 'Repair').click();
+  await page.getByRole('dialog', { name: 'Repair away' }).waitFor();
 });
 
 it('promises no more than the engine keeps, and guards choices that lose data', async () => {

@@ -3,10 +3,11 @@ import { useState, type ReactNode } from 'react';
 import { answer, api, type Schemas } from '../api/client.js';
 import { useChange, useLive } from '../api/live.js';
 import { Dialog } from '../operations/operation-controls.js';
-import { ActionButton, Copyable } from '../parts/controls.js';
-import { inWords, Sentence, showTime, State, Time, type Look } from '../parts/format.js';
+import { ActionButton } from '../parts/controls.js';
+import { inWords, showTime, State, Time, type Look } from '../parts/format.js';
 import { Empty, Facts, Link, Loaded, Page, Problem, Section, useUrlState } from '../parts/page.js';
 import { Channels, Rules } from './alert-settings.js';
+import { AlertAdvice, nextStepOf } from './next-step.js';
 
 type Alert = Schemas['Alert'];
 
@@ -80,8 +81,7 @@ const AlertRow = ({ alert, mute }: { alert: Alert; mute: () => void }): ReactNod
           Operations: operationIds.length > 0 && <Group gap="xs">{operationIds.map((each) => <Link key={each} to={`/operations/${each}`}>{each}</Link>)}</Group>,
           'Acknowledged by': acknowledgedBy,
           ...(resolved === undefined
-            ? { 'Muted until': mutedUntil && showTime(mutedUntil), 'What to do': <Sentence>{alert.advice}</Sentence>,
-                Command: <Copyable text={alert.command} what="the command" /> }
+            ? { 'Muted until': mutedUntil && showTime(mutedUntil), 'What to do': <AlertAdvice alert={alert} />, ...nextStepOf(alert) }
             : { Ended: <><Time at={resolved.at} /> · {resolved.because}</> }),
         }}
       </Facts>

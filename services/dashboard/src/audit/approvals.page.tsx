@@ -1,9 +1,9 @@
-import { Alert, Button, Code, Group, SimpleGrid, Stack, Text, TextInput } from '@mantine/core';
+import { Alert, Button, Code, Group, SimpleGrid, Stack, TextInput } from '@mantine/core';
 import { useNavigate } from '@tanstack/react-router';
 import { useState, type ReactNode } from 'react';
 import { answer, api, hasCode, type Fact, type Schemas } from '../api/client.js';
 import { aboutCluster, queryClient, useChange, useLive } from '../api/live.js';
-import { TypedName } from '../operations/plan-dialog.js';
+import { Disclosure, TypedName } from '../operations/plan-dialog.js';
 import { PlanComparison, PlanView, Warning } from '../operations/plan-view.js';
 import { ActionButton, Copyable } from '../parts/controls.js';
 import { Sentence, State, Time, useNow, type Look } from '../parts/format.js';
@@ -41,7 +41,7 @@ export const ApprovalsPage = (): ReactNode => {
             <>
               <Section title="Waiting">
                 {open.length === 0
-                  ? <Empty title="No proposals are waiting" command="./holdfast tokens create NAME --agent">An agent can only read and propose.</Empty>
+                  ? <Empty title="No proposals are waiting">An agent can only read and propose. <Link to="/tokens" underline="always">Create its token</Link>.</Empty>
                   : <DataTable label="Waiting" rows={open} keyOf={({ id }) => id} columns={{ ...common, Why: ({ reason }) => reason ?? '–', Expires: ({ expiresAt }) => <Time at={expiresAt} /> }} />}
               </Section>
               {closed.length > 0 && (
@@ -173,10 +173,9 @@ const Decide = ({ proposal }: { proposal: Proposal }): ReactNode => {
         <ActionButton permission="proposal.decide" whyNot={refusal} loading={decide.isPending} onClick={() => decide.mutate(approval)}>{newPlan === undefined ? 'Approve' : 'Approve the new plan'}</ActionButton>
         <ActionButton permission={isYours ? 'proposal.create' : 'proposal.decide'} variant="default" disabled={decide.isPending} onClick={() => decide.mutate(isYours ? 'withdraw' : 'reject')}>{isYours ? 'Withdraw' : 'Reject'}</ActionButton>
       </Group>
-      <Stack gap={2}>
-        <Text size="xs" c="dimmed">Equivalent command</Text>
+      <Disclosure title="Equivalent command">
         <Copyable text={`./holdfast proposals approve ${id} --plan-hash ${planHash}`} what="the command" />
-      </Stack>
+      </Disclosure>
     </Section>
   );
 };

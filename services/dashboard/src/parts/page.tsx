@@ -5,7 +5,7 @@ import type { UseQueryResult } from '@tanstack/react-query';
 import { Link as RouterLink, useNavigate, useParams, useSearch } from '@tanstack/react-router';
 import { Fragment, useId, type ReactNode } from 'react';
 import { ApiProblem, isApiAway } from '../api/client.js';
-import { Copyable, CopyButton } from './controls.js';
+import { CopyButton } from './controls.js';
 import { Sentence } from './format.js';
 
 export type UrlState = Readonly<Record<string, string | undefined>>;
@@ -172,12 +172,11 @@ export const Problem = ({ error, retry }: { error: unknown; retry?: () => void }
   );
 };
 
-/** An empty list: one sentence and one button. `command` is only for what no button of the screen does. */
-export const Empty = ({ title, action, command, children }: { title: string; action?: ReactNode; command?: string; children?: ReactNode }): ReactNode => (
+/** An empty list: one sentence and one button. */
+export const Empty = ({ title, action, children }: { title: string; action?: ReactNode; children?: ReactNode }): ReactNode => (
   <Stack align="center" ta="center" gap="sm" py="xl">
     <Text fw={600} size="md">{title}</Text>
     {children !== undefined && <Text c="dimmed" maw={520}>{children}</Text>}
     {action}
-    {command !== undefined && <Copyable text={command} what="the command" />}
   </Stack>
 );
