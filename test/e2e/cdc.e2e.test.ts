@@ -23,7 +23,7 @@ const shownPassword = async (): Promise<string> => decodeURIComponent(new URL(aw
 
 const listLogs = async (cluster: string, withPassword: string): Promise<unknown> => {
   const { address: host, readWritePort: port } = (await readCluster(stack, cluster)).endpoint!;
-  const connection = await createConnection({ host, port, user: 'holdfast_cdc', password: withPassword });
+  const connection = await createConnection({ host, port, user: 'holdfast_cdc', password: withPassword, allowPublicKeyRetrieval: true });
   return (await connection.query('SHOW BINARY LOGS').finally(() => connection.destroy()))[0];
 };
 

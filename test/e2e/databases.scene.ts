@@ -32,7 +32,7 @@ export const connect = async (stack: TestStack, login: Login, address: 'readWrit
     await client.on('error', () => undefined).connect();
     return { query: async (sql) => (await client.query(sql)).rows, close: () => client.end() };
   }
-  const connection = (await createConnection(target)).on('error', () => undefined);
+  const connection = (await createConnection({ ...target, allowPublicKeyRetrieval: true })).on('error', () => undefined);
   return { query: async (sql) => (await connection.query(sql))[0] as Record<string, unknown>[], close: async () => connection.destroy() };
 };
 

@@ -53,7 +53,7 @@ describe(`a failover of ${engine} that loses writes`, () => {
   const direct = async ({ address: host, port }: ClusterNode, statements: readonly string[], login?: typeof LEAVER): Promise<void> => {
     const password = await stack.secrets.get(secretReference((await readCluster(stack, NAME)).id, 'superuser'));
     const options = { host, port, ...(login ?? { ...LOGINS.superuser, password }) };
-    const client = isPostgresql ? new pg.Client({ ...options, database: 'postgres' }) : await createConnection(options);
+    const client = isPostgresql ? new pg.Client({ ...options, database: 'postgres' }) : await createConnection({ ...options, allowPublicKeyRetrieval: true });
     try {
       if (client instanceof pg.Client) await client.connect();
       for (const sql of statements) await (client instanceof pg.Client ? client.query(sql) : client.query(sql));

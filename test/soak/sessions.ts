@@ -60,7 +60,7 @@ const postgresql = (url: string, localAddress: string): Session => {
 const mysql = (url: string, localAddress: string): Session => {
   const { hostname, port } = new URL(url);
   const socket = socketFrom(localAddress).connect(Number(port), hostname);
-  const connecting = createConnection({ ...through(url), stream: socket, connectTimeout: 0 });
+  const connecting = createConnection({ ...through(url), stream: socket, connectTimeout: 0, allowPublicKeyRetrieval: true });
   const query = async (sql: string): Promise<RowDataPacket[]> => (await (await connecting).query<RowDataPacket[]>(sql))[0];
   const column = async (sql: string): Promise<unknown[]> => (await query(sql)).map((row) => row['value'] as unknown);
   return {

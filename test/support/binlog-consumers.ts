@@ -102,7 +102,7 @@ const littleEndian = (value: number, bytes: number): Buffer => {
 /** Asks for the log and reads none of it. The commands are COM_REGISTER_SLAVE and COM_BINLOG_DUMP. */
 export const stalledReader = async ({ host, port, ...login }: BinlogSource, { file, registersAs, acknowledges = false }: StalledReader): Promise<Socket> => {
   const socket = connect(port, host);
-  const connection = await createConnection({ ...login, stream: socket });
+  const connection = await createConnection({ ...login, stream: socket, allowPublicKeyRetrieval: true });
   connection.on('error', () => undefined); // The server ends it.
   const checksum = '@master_binlog_checksum = @@global.binlog_checksum, @source_binlog_checksum = @@global.binlog_checksum';
   await connection.query(`SET ${checksum}, @mariadb_slave_capability = 4, net_write_timeout = 3600`);

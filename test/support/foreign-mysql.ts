@@ -47,7 +47,7 @@ const SHOP_DATABASE = [
 ];
 
 const open = async ({ host, port, user, password }: Login) => {
-  const connection = await createConnection({ host, port, user, password, connectTimeout: 30_000 });
+  const connection = await createConnection({ host, port, user, password, connectTimeout: 30_000, allowPublicKeyRetrieval: true });
   connection.on('error', () => undefined); // The next query reports it.
   return connection;
 };

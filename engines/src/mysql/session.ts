@@ -95,10 +95,13 @@ const connect = async ({ host, port }: Address, login: PasswordLogin, connectTim
   }
 };
 
-/** The client does not tell Node which address it checks the certificate for; Node then asks the socket. */
-const encrypted = (host: string, at: Address, authority: string | undefined): Pick<ConnectionOptions, 'ssl' | 'stream'> =>
+/**
+ * The client does not tell Node which address it checks the certificate for; Node then asks the socket.
+ * Without TLS, MySQL takes an account's first login after a start only if the password is encrypted with a key that it sends.
+ */
+const encrypted = (host: string, at: Address, authority: string | undefined): Pick<ConnectionOptions, 'ssl' | 'stream' | 'allowPublicKeyRetrieval'> =>
   authority === undefined
-    ? {}
+    ? { allowPublicKeyRetrieval: true }
     : { ssl: { ca: authority, verifyIdentity: true }, stream: () => Object.assign(createSocket(at.port, at.host).setNoDelay(), { _host: host }) };
 
 /** Returns values as text: the server's numbers may exceed JavaScript's precision. */

@@ -24,6 +24,7 @@ export const connected = async <T>(
     user,
     password,
     connectTimeout: ANSWER_MS,
+    allowPublicKeyRetrieval: true,
     dateStrings: true,
     charset: 'utf8mb4_general_ci',
     ...(database !== undefined && { database }),

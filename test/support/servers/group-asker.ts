@@ -30,7 +30,7 @@ const doorOf = ({ members }: ServerTarget, letsIn: readonly string[]): Pick<Memb
 });
 
 const ask = async (options: Parameters<typeof createConnection>[0], statements: readonly string[]): Promise<Record<string, unknown>[][]> => {
-  const connection = await createConnection({ connectTimeout: ANSWER_MS, ...(options as object) });
+  const connection = await createConnection({ connectTimeout: ANSWER_MS, allowPublicKeyRetrieval: true, ...(options as object) });
   connection.on('error', () => undefined); // The query says it.
   try {
     const answers: Record<string, unknown>[][] = [];

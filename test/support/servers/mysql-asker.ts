@@ -8,7 +8,7 @@ import { addressOf, WRITE_MS, type ServerAsker, type ServerSays, type ServerTarg
 const ANSWER_MS = 2_000;
 
 const open = async (options: ConnectionOptions): Promise<Connection> => {
-  const connection = await createConnection({ connectTimeout: ANSWER_MS, ...options });
+  const connection = await createConnection({ connectTimeout: ANSWER_MS, allowPublicKeyRetrieval: true, ...options });
   connection.on('error', () => undefined); // The query says it.
   return connection;
 };

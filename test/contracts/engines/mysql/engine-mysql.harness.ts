@@ -25,7 +25,7 @@ export interface Client {
 export const connectTo = async (host: string, port: number, login: { user: string; password: string; database?: string } = MYSQL_CREDENTIALS.application, from?: string): Promise<Client> => {
   const { user, password, database } = login;
   const source = from === undefined ? {} : { stream: () => connect({ host, port, localAddress: from }) };
-  const connection = await createConnection({ host, port, ...source, user, password, ...(database === undefined ? {} : { database }), connectTimeout: 30_000 });
+  const connection = await createConnection({ host, port, ...source, user, password, database, connectTimeout: 30_000, allowPublicKeyRetrieval: true });
   connection.on('error', () => undefined);
   return {
     query: async (sql, values = []) => {
