@@ -1,4 +1,4 @@
-import { DELETION, type ExistingCluster } from '../cluster/cluster.state.js';
+import { BACKUP, DELETION, type ExistingCluster } from '../cluster/cluster.state.js';
 import { maintenanceOf } from '../cluster/settings.decide.js';
 import { DAY_MS, MINUTE_MS } from '../grammar/quantities.js';
 import type { NodeReading } from '../health/node-reading.js';
@@ -152,8 +152,9 @@ export const nextAutoRebootMs = (cluster: ExistingCluster, now: Date): number =>
   return occurrenceAt(window, Math.max(earliestMs, now.getTime() + LEAD_MS)).startMs;
 };
 
-/** Nobody watches a recurring reboot, so it waits until the watcher finds nothing wrong. */
-export const whyNotRebooted = ({ name, nodes }: ExistingCluster, seen: readonly NodeReading[]): string | undefined => {
+/** Nobody watches a recurring reboot, so it waits until the watcher finds nothing wrong. Each node's reboot could cost a backup one of its three attempts. */
+export const whyNotRebooted = ({ name, nodes, backupWork }: ExistingCluster, seen: readonly NodeReading[]): string | undefined => {
+  if (backupWork?.kind === BACKUP) return `A backup of ${name} is running, and would have to start again.`;
   const unwell = seen.find(({ condition }) => condition !== 'healthy');
   return unwell && `${nodes.find(({ id }) => id === unwell.nodeId)?.name ?? `The endpoint of ${name}`} is not healthy (${unwell.condition}).`;
 };

@@ -199,4 +199,9 @@ describe('recurring reboots', () => {
       expect.stringContaining('endpoint'),
     ]);
   });
+
+  it('wait for a backup, but not for its verification', () => {
+    const why = (kind: string): unknown => whyNotRebooted({ ...cluster, backupWork: { operationId: 'op', kind } }, []);
+    expect([why('back-up-cluster'), why('verify-backup')]).toEqual([expect.stringContaining('backup'), undefined]);
+  });
 });
