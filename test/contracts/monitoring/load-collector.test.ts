@@ -228,6 +228,18 @@ describe.each(ENGINES.filter(({ id }) => chosen.includes(id)))('the load of $id'
     expect(JSON.stringify((await store.pool.query('select subject from node_health.load_subjects')).rows)).not.toContain('top-secret');
   });
 
+  if (engine.engine === 'postgresql') {
+    it('does not make the server load a file of texts that could exhaust its memory', async () => {
+      const huge = Array.from({ length: 8 }, (_, at) => `select ${'id, '.repeat(at)}/* ${'x'.repeat(10_000_000)} */ id from row_written`);
+      await run(primary, huge);
+      const step = await collect();
+      expect([step.notes, step.lines.length]).toEqual([[expect.stringContaining('too much text')], 1]);
+      const top = await ENGINE_DRIVERS['postgresql'][0].sql?.statements(primary, harness.credentials.superuser, 'total', 1);
+      expect(top?.items).toMatchObject([{ text: expect.stringContaining('too much text') }]);
+      await run(primary, [engine.reset], 'superuser');
+    });
+  }
+
   it('goes on with the other nodes while one is frozen, and has no spike after its restart', async () => {
     await count(replica, 300);
     await collect();

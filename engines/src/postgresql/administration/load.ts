@@ -1,6 +1,6 @@
 import { COUNTERS_MAX, LOAD_TOP, LOGINS, messageOf, QUERY_CHARACTERS_MAX, type LoadReader, type Sizes, type StatementCounter } from '@holdfast/domain';
 import { errorCode, isGarbled, oneRow, quoteIdentifier, SQLSTATE, TAKES_CONNECTIONS, withSession, type Row, type Session } from '../sql.js';
-import { HOW_TO_ENABLE, OF_CLIENTS } from './queries.js';
+import { hasTooManyTexts, HOW_TO_ENABLE, OF_CLIENTS, TOO_MANY_TEXTS } from './queries.js';
 
 /** An expression: the number of clients' processes that are at work, by what they wait for. */
 export const WAITS = `(
@@ -106,6 +106,7 @@ export const POSTGRESQL_LOAD: LoadReader = {
     }),
   texts: (server, superuser, keys) =>
     withLimits(server, superuser, async (session) => {
+      if (await hasTooManyTexts(session)) throw new Error(TOO_MANY_TEXTS);
       const extension = await findExtension(session);
       const rows = extension && (await session.query<{ key: string; name: string; database: string; user: string }>(textsIn(extension.schema), [keys]));
       return new Map(rows?.map(({ key, ...subject }) => [key, subject]));

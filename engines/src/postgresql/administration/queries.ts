@@ -1,6 +1,6 @@
 import { createHmac } from 'node:crypto';
 import { LOGINS, QUERY_CHARACTERS_MAX, type RunningQuery, type SqlAdministration, type StatementOrder, type StatementTotals } from '@holdfast/domain';
-import { quoteIdentifier, withSession, type Row } from '../sql.js';
+import { quoteIdentifier, withSession, type Row, type Session } from '../sql.js';
 
 /** Shorter than the API waits for a worker. */
 const READ_MS = 5_000;
@@ -29,11 +29,20 @@ const COLUMNS: Readonly<Record<StatementOrder, string>> = { total: '"totalMs"', 
 /** Clients can create nothing in the database `postgres`. In any other, its owner could replace the view with code that the superuser would run. */
 export const HOW_TO_ENABLE = 'The database postgres lacks the extension pg_stat_statements. To create it, run: ./holdfast clusters configure CLUSTER';
 
-const statementsIn = (schema: string, order: StatementOrder): string => `
+export const TOO_MANY_TEXTS = 'the server has too much text to load. To forget it, set pg_stat_statements.save=off and reboot the node.';
+
+/** To show any text, the server reads the file of all texts into the session's memory. If it runs out of memory, it ends all sessions. */
+export const hasTooManyTexts = async (session: Session): Promise<boolean> => {
+  const sql = `select from pg_stat_file('pg_stat_tmp/pgss_query_texts.stat', true)
+    where size > least(pg_size_bytes(current_setting('shared_buffers')), pg_size_bytes('256 MB'))`;
+  return (await session.query(sql)).length > 0;
+};
+
+const statementsIn = (schema: string, order: StatementOrder, withTexts: boolean): string => `
   select concat_ws('-', dbid, userid, queryid) as id, coalesce(datname::text, '(dropped)') as database, coalesce(rolname::text, '(dropped)') as user,
     sum(calls)::float8 as calls, sum(total_exec_time) as "totalMs", sum(total_exec_time) / sum(calls)::float8 as "meanMs", sum(rows)::float8 as rows,
-    coalesce(min(left(query, ${QUERY_CHARACTERS_MAX})), '') as text
-  from ${quoteIdentifier(schema)}.pg_stat_statements left join pg_database on pg_database.oid = dbid left join pg_roles on pg_roles.oid = userid
+    coalesce(min(left(query, ${QUERY_CHARACTERS_MAX})), '${withTexts ? '' : `-- Not shown: ${TOO_MANY_TEXTS}`}') as text
+  from ${quoteIdentifier(schema)}.pg_stat_statements(${withTexts}) left join pg_database on pg_database.oid = dbid left join pg_roles on pg_roles.oid = userid
   where calls > 0 and coalesce(rolname, '') !~* '^${LOGINS.superuser.user}' group by 1, 2, 3 order by ${COLUMNS[order]} desc limit $1`;
 
 export const POSTGRESQL_QUERIES: Pick<SqlAdministration, 'queries' | 'statements' | 'cancel'> = {
@@ -44,7 +53,7 @@ export const POSTGRESQL_QUERIES: Pick<SqlAdministration, 'queries' | 'statements
         `select nspname as schema from pg_extension join pg_namespace on pg_namespace.oid = extnamespace where extname = 'pg_stat_statements'`,
       );
       if (!found) return { items: [], howToEnable: HOW_TO_ENABLE };
-      const rows = await session.query<Row & StatementTotals>(statementsIn(found.schema, order), [limit]);
+      const rows = await session.query<Row & StatementTotals>(statementsIn(found.schema, order, !(await hasTooManyTexts(session))), [limit]);
       // Keyed, since ids are also shown to those who may not see the text: the queryid of ALTER ROLE … PASSWORD is a hash that covers the password.
       return { items: rows.map((row) => ({ ...row, id: createHmac('sha256', superuser.password).update(row.id).digest('hex').slice(0, 16) })) };
     }),
