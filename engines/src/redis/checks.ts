@@ -1,5 +1,5 @@
 // Looks for evictions, slow commands, big keys and a lack of connections.
-import { FINDING_LIMITS, HOUR_MS, type CheckedServer, type Checker, type Observation } from '@holdfast/domain';
+import { FINDING_LIMITS, HOUR_MS, type Checker, type Observation } from '@holdfast/domain';
 import { CHECK_MS, CHECKED_MAX, runChecks } from '../kit/checks.js';
 import { parseInfo } from './info.js';
 import { errorCode, withSession, type Session } from './session.js';
@@ -21,7 +21,7 @@ export const REDIS_CHECKER: Checker = {
         const info = parseInfo(await session.text('INFO', 'default'));
         const nowMs = Number(info.get('server_time_usec')) / 1000;
         memory.evictions = countEvictions(info, nowMs, memory.evictions);
-        const evictions = evictionsOf(info, nowMs, memory.evictions, at);
+        const evictions = evictionsOf(info, nowMs, memory.evictions);
         const observed = await runChecks([
           [['slow-command'], (skip) => readSlowLog(session, nowMs, skip)],
           [['connections'], () => readConnections(session, info)],
@@ -59,12 +59,12 @@ const countEvictions = (info: Info, nowMs: number, before: Evictions | undefined
   };
 };
 
-const evictionsOf = (info: Info, nowMs: number, { keys, sinceMs }: Evictions, { clusterName }: CheckedServer): Observation => ({
+const evictionsOf = (info: Info, nowMs: number, { keys, sinceMs }: Evictions): Observation => ({
   ...{ type: 'evictions', keys, withinMs: nowMs - sinceMs, policy: info.get('maxmemory_policy') ?? '', limitBytes: Number(info.get('maxmemory')) },
   remedy: {
     advice:
-      'That is normal for a cache. Otherwise data is being lost: delete or expire keys, or resize the cluster. With this command, a full server refuses writes instead.',
-    command: `./holdfast clusters configure ${clusterName} --set maxmemory-policy=noeviction`,
+      'That is normal for a cache. Otherwise data is being lost: delete or expire keys, or resize the cluster. ' +
+      'Set maxmemory-policy=noeviction only once there is room, since a full server then refuses writes.',
   },
 });
 
@@ -167,6 +167,6 @@ const sweepOn = async (session: Session, info: Info, before: Sweep): Promise<Swe
 const bigKeyOf = ({ database, name, isCut, type, bytes }: LargeKey): Observation => {
   const key = quoted(Buffer.from(name, 'base64'));
   const advice = 'Split it into smaller keys, or trim it. If it is not needed, delete it with UNLINK, which frees it in the background.';
-  const remedy = { advice, statement: isCut ? undefined : `UNLINK ${key}` };
+  const remedy = { advice, statement: isCut ? undefined : `MEMORY USAGE ${key}` };
   return { type: 'key-size', database: String(database), key: isCut ? `${key}…` : key, keyType: type, bytes, remedy };
 };

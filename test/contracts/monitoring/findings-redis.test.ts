@@ -33,7 +33,7 @@ it('finds a big key in any database, a bounded number of keys at a time, and sho
   await script(`redis.call('SELECT', 3) redis.call('SETRANGE', 'private "\\0\\255', ${11 * MIB}, 'x')`);
   expect([await scene.found('big-key'), scene.unchecked]).toEqual([[], [expect.stringMatching(/first scan has measured 2\d{3} keys/)]]);
   const key = String.raw`"private \"\x00\xff"`;
-  expect(await scene.soon('big-key', 1)).toMatchObject([{ node: primary.name, database: '3', text: key, statement: `UNLINK ${key}` }]);
+  expect(await scene.soon('big-key', 1)).toMatchObject([{ node: primary.name, database: '3', text: key, statement: `MEMORY USAGE ${key}` }]);
   expect([scene.unchecked, await scene.withoutData()]).toEqual([[], expect.not.stringContaining('private')]);
   await script(`redis.call('SELECT', 3) redis.call('UNLINK', 'private "\\0\\255')`);
   expect(await scene.found('big-key')).toEqual([]);
@@ -66,7 +66,10 @@ it('counts evictions, also through a reset of the statistics', async () => {
   await ask(primary, ['CONFIG', 'SET', 'maxmemory-policy', 'allkeys-random', 'maxmemory', '1']);
   await holdsSoon(async () => expect(await ask(primary, ['DBSIZE'])).toBe(0));
   const evicted = [{ evidence: expect.stringMatching(/evicted 5,000 keys.*allkeys-random/) }];
-  expect(await scene.found('evictions')).toMatchObject(evicted);
+  const found = await scene.found('evictions');
+  expect(found).toMatchObject(evicted);
+  // The server is full, so that policy would stop its writes at once.
+  expect(String(found[0].command)).not.toContain('noeviction');
   await ask(primary, ['CONFIG', 'RESETSTAT']);
   expect(await scene.found('evictions')).toMatchObject(evicted);
 });

@@ -32,7 +32,7 @@ export const FINDINGS: Chapter = {
       const items: { checkedAt: string; node?: string }[] = (await life.operator.get('/findings')).items;
       expect(JSON.stringify(items.filter(({ node, checkedAt }) => (node === undefined ? checkedAt >= since : node === name)))).toContain('nearly_full');
     }, PATIENCE_MS);
-    expect(await run(life.stack, `clusters findings ${NAME}`)).toMatch(/Statement +(?:ALTER TABLE|UNLINK) \S*nearly_full/);
+    expect(await run(life.stack, `clusters findings ${NAME}`)).toMatch(/Statement +(?:ALTER TABLE|MEMORY USAGE) \S*nearly_full/);
     await onPrimary(life, end);
   },
 };
