@@ -53,6 +53,14 @@ groups:
         for: 2m
         labels: { severity: critical }
         annotations: { summary: 'A forced switch to {{ $labels.cluster }} would lose more than a minute of writes.' }
+      - alert: HoldfastWraparound
+        expr: max by (project, cluster) (holdfast_exhaustion_percent{kind="wraparound"}) >= 50
+        labels: { severity: critical }
+        annotations: { summary: '{{ $labels.cluster }} will refuse writes unless old rows are vacuumed. See its findings.' }
+      - alert: HoldfastKeyExhaustion
+        expr: max by (project, cluster) (holdfast_exhaustion_percent{kind="key-exhaustion"}) >= 75
+        labels: { severity: critical }
+        annotations: { summary: 'A sequence or key of {{ $labels.cluster }} is running out of values. See its findings.' }
       - alert: HoldfastDiskFilling
         expr: max by (project, cluster, node) (predict_linear(holdfast_node_disk_used_bytes[1h], 12 * 3600) - holdfast_node_disk_total_bytes) > 0
         for: 30m

@@ -125,6 +125,7 @@ export * from './finding/check-report.js';
 export * from './finding/finding.js';
 export * from './finding/indexes.js';
 export * from './finding/judge.js';
+export { currentGauges } from './alert/finding-alerts.js';
 export * from './ports/sql-administration.js';
 export * from './ports/disk-keeper.js';
 export * from './ports/slot-keeper.js';

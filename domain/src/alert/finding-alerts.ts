@@ -1,6 +1,6 @@
 import type { ExistingCluster } from '../cluster/cluster.state.js';
 import type { CheckReport } from '../finding/check-report.js';
-import { GAUGED_KINDS } from '../finding/judge.js';
+import { GAUGED_KINDS, type Gauge } from '../finding/judge.js';
 import { ruleIn, type AlertSettings } from './alert-settings.js';
 import type { AlertDescription } from './alerts.state.js';
 
@@ -20,12 +20,16 @@ const TEXTS = {
   },
 } as const;
 
-/** The fullest counter of each kind, from its rule's limit on. A former primary's last report does not count. */
-export const exhaustionsOf = ({ cluster, settings, gauges = [] }: Subject): (AlertDescription & { readonly cause: string })[] => {
-  const fullestFirst = gauges
-    .filter(({ scope, name }) => scope !== 'node' || cluster.nodes.some((node) => node.name === name && node.role !== 'replica'))
+/** The fullest first. A former primary's last report does not count. */
+export const currentGauges = ({ nodes }: ExistingCluster, reports: readonly GaugeReport[]): Gauge[] =>
+  reports
+    .filter(({ scope, name }) => scope !== 'node' || nodes.some((node) => node.name === name && node.role !== 'replica'))
     .flatMap((report) => report.gauges)
     .sort((one, other) => other.percent - one.percent);
+
+/** The fullest counter of each kind, from its rule's limit on. */
+export const exhaustionsOf = ({ cluster, settings, gauges = [] }: Subject): (AlertDescription & { readonly cause: string })[] => {
+  const fullestFirst = currentGauges(cluster, gauges);
   return GAUGED_KINDS.flatMap((rule) => {
     const limit = Number(ruleIn(settings, rule).limit);
     const gauge = fullestFirst.find(({ kind, percent }) => kind === rule && percent >= limit);

@@ -28,6 +28,12 @@ it('keeps a counter while its check fails, and only then', () => {
   expect([after([]), after(['key-exhaustion']), after(['bloat'])]).toEqual([1, 1, 0]);
 });
 
+it('lets a widened key end its alert, although another table can never be read', () => {
+  const skipped: SkippedCheck[] = [{ kinds: ['key-exhaustion'], reason: 'A table is damaged.' }];
+  const before = report('database', 'app', { observations: [key(90)], skipped });
+  expect(report('database', 'app', { observations: [key(1)], skipped }, before).gauges).toMatchObject([{ percent: 1 }]);
+});
+
 it('lists the findings of present nodes and databases, the most severe first', () => {
   const many = { observations: Array.from({ length: 21 }, () => key(80)) };
   const reports = [...SOUND, report('node', primary, { observations: [age(30)] }), report('node', 'gone', many), report('database', 'dropped', many)];

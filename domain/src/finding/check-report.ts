@@ -32,13 +32,15 @@ export interface CheckOutcome extends Observed, Pick<CheckReport, 'scope' | 'nam
   readonly perKindMax?: number;
 }
 
-/** @param before the gauges of the last report. A check that fails keeps them, so that it ends no alert. */
+/** @param before the gauges of the last report. A check that fails keeps those that it has not read, so that it ends no alert. */
 export const reportOf = (outcome: CheckOutcome, before: readonly Gauge[], limits: FindingLimits): CheckReport => {
   const { scope, name, at, observations, skipped, findings = [], perKindMax = FINDINGS_PER_KIND_MAX } = outcome;
   const all = [...observations.flatMap((seen) => judgeObservation(seen, limits)), ...findings];
   const worst = worstOf(all, perKindMax).map(withVisibleNames);
-  const kept = before.filter(({ kind }) => skipped.some(({ kinds }) => kinds.length === 0 || kinds.includes(kind)));
-  const fullestFirst = [...observations.flatMap(gaugesOf), ...kept].sort((one, other) => other.percent - one.percent);
+  const read = observations.flatMap(gaugesOf);
+  const unread = before.filter((gauge) => !read.some((each) => each.name === gauge.name));
+  const kept = unread.filter(({ kind }) => skipped.some(({ kinds, isLasting }) => !isLasting && (kinds.length === 0 || kinds.includes(kind))));
+  const fullestFirst = [...read, ...kept].sort((one, other) => other.percent - one.percent);
   const gauges = GAUGED_KINDS.flatMap((wanted) => fullestFirst.find(({ kind }) => kind === wanted) ?? []);
   return { scope, name, at, findings: worst, omitted: all.length - worst.length, skipped, gauges };
 };

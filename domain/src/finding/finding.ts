@@ -26,7 +26,10 @@ export const FINDING_LIMITS = {
   idleMs: MINUTE_MS,
   transactionMs: 5 * MINUTE_MS,
   heldTransactions: 10_000_000,
+  unfrozenTransactions: 200_000_000,
   unpurgedTransactions: 1_000_000,
+  /** A busy server always has an open transaction. A younger one is not blamed for the purge. */
+  holdingMs: MINUTE_MS,
   wastedBytes: 64 * MIB,
   wastedPercent: 50,
   unusedMs: 7 * DAY_MS,

@@ -14,7 +14,7 @@ it.each<[string, object, string, number, number]>([
   ['cleanup-held', { type: 'horizon', holder: 'A slot' }, 'transactions', 9_999_999, 10_000_000],
   ['cleanup-held', { type: 'horizon', holder: 'A prepared transaction' }, 'forMs', 299_999, 300_000],
   ['cleanup-held', { type: 'purge' }, 'transactions', 999_999, 1_000_000],
-  ['cleanup-held', { type: 'purge', oldestSessionId: '7' }, 'transactions', 0, 1_000_000],
+  ['cleanup-held', { type: 'unfrozen', name: 't' }, 'transactions', 199_999_999, 200_000_000],
   ['connections', { type: 'connections', most: 100 }, 'used', 79, 80],
   ['bloat', { type: 'space', name: 't', bytes: 100 * MIB }, 'wastedBytes', 63 * MIB, 64 * MIB],
   ['bloat', { type: 'space', name: 't', bytes: 1000 * MIB }, 'wastedBytes', 499 * MIB, 500 * MIB],
@@ -44,6 +44,12 @@ it('keeps users’ data apart from the rest, and passwords out of it', () => {
   expect(big).toMatchObject({ statement: undefined, data: { text: 'private', statement: 'FIX' } });
   const [long] = judged({ type: 'transaction', session: session('1', { transactionMs: HOUR_MS, text: "alter role a password 'b'" }) });
   expect(long?.data).toEqual({ text: 'alter role a password [hidden]' });
+});
+
+it('blames a session for the purge only if its transaction is old', () => {
+  const advice = (transactionMs: number): unknown =>
+    judged({ type: 'purge', transactions: 1_000_000, oldest: session('1', { transactionMs, remedy: { advice: 'End it.' } }) })[0]?.advice;
+  expect([advice(MINUTE_MS - 1), advice(MINUTE_MS)]).toEqual(['Fix it.', 'End it.']);
 });
 
 it('tells an idle transaction from a long one', () => {

@@ -12,6 +12,8 @@ export const GAUGED_KINDS = ['wraparound', 'key-exhaustion'] as const;
 /** How far a counter is used up. It is kept below a finding's limit too, since a project may set its alert lower. */
 export interface Gauge {
   readonly kind: (typeof GAUGED_KINDS)[number];
+  /** Of the counter or the key. */
+  readonly name: string;
   readonly percent: number;
   readonly evidence: string;
 }
@@ -25,12 +27,13 @@ const gaugeOf = (seen: Of<'wraparound' | 'key'>): Gauge => {
   if (seen.type === 'wraparound') {
     const percent = percentOf(seen.used, seen.most);
     const left = `The server refuses writes after ${countText(Math.max(0, seen.most - seen.used))} more.`;
-    return { kind: 'wraparound', percent, evidence: visibleText(`${percent} % of the ${seen.counter} are used up${where}. ${left}`) };
+    return { kind: 'wraparound', name: seen.counter, percent, evidence: visibleText(`${percent} % of the ${seen.counter} are used up${where}. ${left}`) };
   }
   const direction = seen.last < seen.first ? -1n : 1n;
   const percent = percentOf(Number(direction * (seen.value - seen.first)), Number(direction * (seen.last - seen.first)));
   const end = `It ends at ${countText(seen.last)}, the limit of ${seen.limitedBy}; then inserts fail.`;
-  return { kind: 'key-exhaustion', percent, evidence: visibleText(`${seen.name}${where} is at ${countText(seen.value)} (${percent} %). ${end}`) };
+  const evidence = visibleText(`${seen.name}${where} is at ${countText(seen.value)} (${percent} %). ${end}`);
+  return { kind: 'key-exhaustion', name: seen.name, percent, evidence };
 };
 
 /** Returns the findings that follow from one measurement. */
@@ -64,12 +67,20 @@ const described = (seen: Exclude<Observation, Of<'transaction' | 'locks'>>, limi
         },
       ];
     }
+    case 'unfrozen': {
+      const { name, transactions: weight, holder = 'A session' } = seen;
+      const evidence = `${holder} has kept it for ${counted(weight, 'transaction')}. No other session can vacuum it, so it brings wraparound nearer.`;
+      const title = `The temporary table ${name} holds back the freezing of old rows`;
+      return [weight >= limits.unfrozenTransactions, { kind: 'cleanup-held', severity: 'warning', title, evidence, weight }];
+    }
     case 'purge': {
-      const oldest = seen.oldestSessionId === undefined ? 'No transaction is open.' : `The oldest open transaction is that of session ${seen.oldestSessionId}.`;
-      const evidence = `The history list has ${counted(seen.transactions, 'transaction')}, which slows reads and takes disk space. ${oldest}`;
+      const { transactions: weight, oldest } = seen;
+      const holder = oldest !== undefined && oldest.transactionMs >= limits.holdingMs ? oldest : undefined;
+      const why = holder === undefined ? 'No session has had a transaction open for long.' : sessionInWords(holder);
+      const evidence = `The history list has ${counted(weight, 'transaction')}, which slows reads and takes disk space. ${why}`;
       return [
-        seen.transactions >= limits.unpurgedTransactions,
-        { kind: 'cleanup-held', severity: 'warning', title: 'The purge of old rows is behind', evidence, weight: seen.transactions },
+        weight >= limits.unpurgedTransactions,
+        { ...holder?.remedy, kind: 'cleanup-held', severity: 'warning', title: 'The purge of old rows is behind', evidence, weight },
       ];
     }
     case 'connections': {

@@ -57,7 +57,10 @@ export type Observation =
       | { readonly type: 'wraparound'; readonly counter: string; readonly used: number; readonly most: number }
       /** `holder` keeps the row versions of the last `transactions`. `forMs` is only of what is forgotten if it lasts, such as a prepared transaction. */
       | { readonly type: 'horizon'; readonly holder: string; readonly transactions?: number; readonly forMs?: number }
-      | { readonly type: 'purge'; readonly transactions: number; readonly oldestSessionId?: string | undefined }
+      /** A temporary table, which only its session can vacuum. `holder` is that session, if the server tells. */
+      | { readonly type: 'unfrozen'; readonly name: string; readonly transactions: number; readonly holder?: string | undefined }
+      /** `oldest`: the session with the oldest open transaction. `remedy` applies unless that is to blame. */
+      | { readonly type: 'purge'; readonly transactions: number; readonly oldest?: SeenSession | undefined }
       | { readonly type: 'connections'; readonly used: number; readonly most: number; readonly idle?: number; readonly topUser?: string }
       /** It counts from `first` towards `last`, which `limitedBy` sets. */
       | { readonly type: 'key'; readonly name: string; readonly first: bigint; readonly value: bigint; readonly last: bigint; readonly limitedBy: string }
@@ -73,6 +76,8 @@ export type Observation =
 export interface SkippedCheck {
   readonly kinds: readonly FindingKind[];
   readonly reason: string;
+  /** A limit and no failure: later checks will leave out the same. */
+  readonly isLasting?: boolean;
 }
 
 export interface Observed {

@@ -32,7 +32,7 @@ const driversOf = (dialect: Dialect, group: GaleraEngine | GroupReplicationEngin
     inPlace: mysqlInPlace(dialect, replicated.backups.log),
     planner: mysqlPlanner(dialect),
     sql: mysqlSqlAdministration(dialect),
-    checker: mysqlChecker(dialect),
+    checker: mysqlChecker(dialect, 'primary-replica'),
     terminal: mysqlTerminal(dialect),
   };
   const changeCapture = mysqlChangeCapture(dialect, replicated.passwords);
@@ -49,6 +49,7 @@ const driversOf = (dialect: Dialect, group: GaleraEngine | GroupReplicationEngin
       server: group,
       backups: group.backups,
       tuning: mysqlTuning(dialect, 'group'),
+      checker: mysqlChecker(dialect, 'group'),
       handOver: groupHandOver(dialect),
       internalPasswords: groupPasswords(dialect),
       ...groupJobs,

@@ -108,6 +108,10 @@ export class PostgresReadModels {
     return new CheckReports(this.pool).of(clusterId);
   }
 
+  gaugesOf(clusterIds: readonly string[]): ReturnType<CheckReports['gaugesOf']> {
+    return new CheckReports(this.pool).gaugesOf(clusterIds);
+  }
+
   updatesOf(clusterId: string): Promise<UpdateReport[]> {
     return new UpdateReports(this.pool).of([clusterId]);
   }

@@ -130,6 +130,7 @@ export interface ReadModels {
   readingsOf(clusterId: string): Promise<ClusterReadings>;
   updatesOf(clusterId: string): Promise<UpdateReport[]>;
   checksOf(clusterId: string): Promise<CheckReport[]>;
+  gaugesOf(clusterIds: readonly string[]): Promise<(Pick<CheckReport, 'scope' | 'name' | 'gauges'> & { clusterId: string })[]>;
   /** By the id of each of the project's clusters whose health is not plain and old: a text that changes with it. */
   healthDigests(project: string): Promise<ReadonlyMap<string, string>>;
   clusters(filter: ListRequest & Pick<ClusterRow, 'labels'> & { readonly ids?: readonly string[] | undefined; readonly status?: string; readonly deleted: boolean }): Promise<Page<ClusterRow>>;

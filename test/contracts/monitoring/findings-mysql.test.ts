@@ -1,6 +1,6 @@
 // Provokes each finding on real servers, and runs its remedy. HOLDFAST_TEST_ENGINES chooses the server: mariadb-10.11 (the default), mysql-8.4.
 import { afterAll, afterEach, beforeAll, expect, it, jest } from '@jest/globals';
-import { GIB, MIB, type EngineNode } from '@holdfast/domain';
+import { GIB, HOUR_MS, MIB, type EngineNode } from '@holdfast/domain';
 import { holdsSoon } from '../../support/holds-soon.js';
 import { deployEmpty, join, never, PATIENCE_MS, type EngineHarness } from '../engines/engine.harness.js';
 import { ask, connectTo, MYSQL_CREDENTIALS as credentials, mysqlHarness, type Client } from '../engines/mysql/engine-mysql.harness.js';
@@ -52,12 +52,20 @@ it('finds nothing in a sound cluster, which may have a broken view', async () =>
   expect([await scene.check(), scene.unchecked]).toEqual([[], []]);
 });
 
+it('reaches a server without TLS, also when that has no login in its cache', async () => {
+  await ask(primary, 'FLUSH LOCAL PRIVILEGES');
+  const server = { ...primary, authority: undefined } as unknown as EngineNode;
+  expect(await harness.engine.health(server, credentials)).toMatchObject({ reachable: true });
+});
+
 it('finds idle and long transactions, and the purge that they hold back', async () => {
   const { id, client } = await session(['BEGIN', 'SELECT * FROM t']);
   await sql(...Array.from({ length: 300 }, () => 'UPDATE t SET n = n + 1'));
   expect(await scene.check()).toEqual([]);
   expect(await scene.soon('idle-transaction', 1, { idleMs: 1 })).toMatchObject([{ title: `Session ${id} is idle in a transaction`, node: primary.name }]);
-  expect(await scene.found('cleanup-held', { unpurgedTransactions: 300 })).toContainEqual(expect.objectContaining({ statement: ending(id) }));
+  const purge = async (holdingMs: number): Promise<unknown> =>
+    (await scene.found('cleanup-held', { unpurgedTransactions: 300, holdingMs })).filter(({ node }) => node === primary.name).map(({ statement }) => statement);
+  expect([await purge(1), await purge(HOUR_MS)]).toEqual([[ending(id)], [undefined]]);
   const ended = expect(client.query(`SELECT SLEEP(600), 'private' FROM t`)).rejects.toThrow();
   await holdsSoon(async () =>
     expect(await scene.found('long-transaction', { transactionMs: 1 })).toMatchObject([{ text: expect.stringContaining('private') }]),
@@ -97,6 +105,16 @@ it('names the blocker of a change of a table, or the likely one, and is not bloc
   await altered;
 });
 
+it('names no session whose lock on the table is in nobody’s way', async () => {
+  await session(['BEGIN', 'SELECT * FROM t']);
+  const { id, client } = await session(['LOCK TABLES t READ']);
+  const updated = (await session([])).client.query('UPDATE t SET n = 3');
+  const found = await scene.soon('lock-queue', 1, { lockWaitMs: 1 });
+  expect(found).toMatchObject([{ title: `${isMariadb ? 'A lock' : `Session ${id}`} blocks 1 session` }]);
+  await client.query('UNLOCK TABLES');
+  await updated;
+});
+
 it('finds connections running out', async () => {
   await ask(primary, 'SET GLOBAL max_connections = 30');
   while (clients.length < 24) await session([]);
@@ -123,6 +141,7 @@ it('finds keys near their end, and alerts', async () => {
     ...(isMariadb ? ['(55.8 %) the int column narrow.id', '(51.5 %) the sequence'] : []),
   ]);
   expect(await scene.firing('key-exhaustion')).toEqual([found[0].evidence]);
+  if (isMariadb) expect((await scene.check({}, 'group'))[0].advice).toContain('every table');
   await sql(...found.map(({ statement }) => statement));
   expect([await scene.check(), await scene.firing('key-exhaustion')]).toEqual([[], []]);
   expect(JSON.stringify(await ask(primary, "SHOW FULL COLUMNS FROM app.`o'd``d`"))).toMatch(/bigint.*auto_increment.*it's/);
@@ -139,9 +158,35 @@ it('finds a table that is mostly free space', async () => {
     await sql('ANALYZE TABLE big');
     expect(await scene.found('bloat', limits)).toMatchObject([{ title: 'The table big is bloated' }]);
   }, PATIENCE_MS);
+  if (isMariadb) expect(await scene.check(limits, 'group')).toEqual([expect.not.objectContaining({ statement: expect.anything() })]);
   await sql((await scene.found('bloat', limits))[0].statement);
   expect(await scene.found('bloat', limits)).toEqual([]);
 });
+
+it('does not take the extents that each partition keeps in reserve for bloat', async () => {
+  const doubling = Array.from({ length: 12 }, () => 'INSERT INTO parts (body) SELECT body FROM parts');
+  await sql('CREATE TABLE parts (id INT AUTO_INCREMENT PRIMARY KEY, body TEXT) PARTITION BY KEY () PARTITIONS 7');
+  await sql("INSERT INTO parts (body) VALUES (REPEAT('x', 3000))", ...doubling, 'ANALYZE TABLE parts');
+  expect(await scene.found('bloat', { wastedBytes: 16 * MIB })).toEqual([]);
+  await sql('DROP TABLE parts');
+});
+
+if (isMariadb) {
+  it('opens no more tables than the server can keep open, and still ends the alert of one that is dropped', async () => {
+    const names = Array.from({ length: 60 }, (_, at) => `many_${at}`);
+    await sql(...names.map((name) => `CREATE TABLE ${name} (id INT PRIMARY KEY)`));
+    await sql('CREATE TABLE a_full (id INT AUTO_INCREMENT PRIMARY KEY) AUTO_INCREMENT = 2000000000');
+    await ask(primary, 'SET GLOBAL table_open_cache = 20');
+    const opened = async (): Promise<number> => Number((await ask(primary, "SHOW GLOBAL STATUS LIKE 'Opened_tables'"))[0]['Value']);
+    const before = await opened();
+    expect([(await scene.found('key-exhaustion')).length, scene.unchecked]).toEqual([1, [expect.stringContaining('table_open_cache')]]);
+    expect((await opened()) - before).toBeLessThan(names.length);
+    await sql('DROP TABLE a_full');
+    expect([await scene.check(), await scene.firing('key-exhaustion')]).toEqual([[], []]);
+    await sql(`DROP TABLE ${names.join()}`);
+    await ask(primary, 'SET GLOBAL table_open_cache = 2000');
+  });
+}
 
 it('finds duplicate indexes, and no others', async () => {
   await sql(`CREATE TABLE d (id INT PRIMARY KEY, a INT, b VARCHAR(20), KEY ab (a, b), KEY \`a.a\` (a), UNIQUE again (id), UNIQUE b (b), KEY ba (b, a),

@@ -6,7 +6,7 @@ import { holdsSoon } from '../../support/holds-soon.js';
 import { never, PATIENCE_MS } from '../engines/engine.harness.js';
 import { connectTo, POSTGRESQL_CREDENTIALS as credentials } from '../engines/postgresql/engine-postgresql.harness.js';
 import { admin, app, engine, MAJOR, OrdinaryScene, run, superuser } from '../engines/postgresql/postgresql-ordinary.scene.js';
-import { FindingsScene, SOON_UNUSED } from './findings.scene.js';
+import { FindingsScene, SOON_UNUSED, type Finding } from './findings.scene.js';
 
 jest.setTimeout(180_000);
 
@@ -101,8 +101,22 @@ it('names each thing that holds vacuum back', async () => {
   const holders = found.map(({ title }) => title.replace(/ holds back.*/, '')).sort();
   const feedback = `The feedback of the replica ${replica.name.replaceAll('-', '_')}`;
   expect(holders).toEqual([`Session ${pid} of app`, expect.stringContaining(feedback), "The prepared transaction it's", 'The replication slot forgotten']);
-  await sql(found.find(({ title }) => title.includes('prepared'))!.statement);
+  // Whether it is to commit is not Holdfast's to guess.
+  expect(await sql(found.find(({ title }) => title.includes('prepared'))!.statement)).toContain("it's");
+  await sql(`rollback prepared 'it''s'`);
   await run(primary, superuser, `select pg_drop_replication_slot('forgotten')`);
+});
+
+it('names a session whose temporary table no vacuum can freeze', async () => {
+  const { pid } = await session('create temporary table kept (n int)');
+  await sql('do $$ begin for i in 1..200 loop perform pg_current_xact_id(); commit; end loop; end $$');
+  const held = async (): Promise<Finding[]> => (await scene.found('cleanup-held', { unfrozenTransactions: 200 })).filter(({ node }) => node === undefined);
+  const [finding] = await held();
+  expect(finding).toMatchObject({ database: 'app', title: expect.stringMatching(/temporary table pg_temp_\d+\.kept/) });
+  if (MAJOR < 16) return;
+  expect(finding.evidence).toContain(`Session ${pid} of app`);
+  await run(primary, admin, finding.statement);
+  await holdsSoon(async () => expect(await held()).toEqual([]));
 });
 
 it('finds keys near their end, by the narrowest column that gets their values, and alerts', async () => {
@@ -121,6 +135,7 @@ it('finds keys near their end, by the narrowest column that gets their values, a
     'warning (51.2 %) the sequence',
   ]);
   expect(await scene.firing('key-exhaustion')).toEqual([found[0].evidence]);
+  await holdsSoon(async () => expect((await scene.api.get('//metrics')).body).toMatch(/^holdfast_exhaustion_percent\{.*"key-exhaustion".*\} 93.1$/m));
 
   const { client } = await session(`begin; drop table "o'd""d"`);
   expect([(await scene.found('key-exhaustion')).length, scene.unchecked]).toEqual([3, [expect.stringContaining('A sequence is locked')]]);
@@ -144,6 +159,13 @@ it('finds bloat in a table and its index, also after a vacuum', async () => {
   await scene.soon('bloat', 0, limits);
 });
 
+it('does not judge a partial index by the rows that it leaves out', async () => {
+  await sql(`create table sparse as select case when n % 10 = 0 then repeat(md5(n::text), 4) end as token from generate_series(1, 200000) n;
+    create index on sparse (token) where token is not null; analyze sparse`);
+  expect(await scene.found('bloat', { wastedBytes: MIB })).toEqual([]);
+  await sql('drop table sparse');
+});
+
 it('finds invalid and duplicate indexes, and no others', async () => {
   await sql(`create table d (id int primary key, a int, b text); insert into d values (1, 1, 'x'), (2, 1, 'y');
     create index d_ab on d (a, b); create index "d A" on d (a); create unique index d_id on d (id);
@@ -160,6 +182,7 @@ it('finds invalid and duplicate indexes, and no others', async () => {
     'DROP INDEX public.p_b;',
     'REINDEX INDEX CONCURRENTLY public.d_broken;',
   ]);
+  expect(found.filter(({ advice }) => advice.includes('locks')).map(({ statement }) => statement)).toEqual(['DROP INDEX public.p_b;']);
   await sql('delete from d where id = 2');
   for (const { statement } of found) await sql(statement);
   expect(await scene.check()).toEqual([]);
@@ -172,7 +195,8 @@ it('calls an index unused only if no node uses it, and remembers uses through a 
     await holdsSoon(async () => expect(await sql(`select pg_stat_get_numscans('${index}'::regclass) > 0`, node)).toEqual([true]));
   };
   const unused = (...names: string[]): string[] => names.map((name) => `The index public.${name} is unused`);
-  await sql('create table u (a int, b int, c int unique); create index u_a on u (a); create index u_b on u (b)');
+  await sql(`create table u (a int, b int, c int unique, d int references t);
+    create index u_a on u (a); create index u_b on u (b); create index u_for_deletes_from_t on u (d)`);
   await caughtUp();
   await scene.check(SOON_UNUSED);
   expect(await scene.watchLonger()).toEqual([]);
@@ -221,6 +245,8 @@ it('foresees wraparound in a cluster that pg_resetwal has aged, until its remedy
     { severity: 'warning', evidence: expect.stringContaining('37.5 % of the multixact ids') },
   ]);
   expect(await scene.firing('wraparound')).toEqual([found[0].evidence]);
+  // FREEZE would rewrite young tables too.
+  expect(found[0].statement).not.toContain('FREEZE');
   for (const database of ['app', 'postgres', 'template1']) await run(primary, superuser, found[0].statement, database);
   expect((await scene.found('wraparound'))[0]).toMatchObject({ database: 'template0', advice: expect.stringContaining('takes no connections') });
   await run(primary, superuser, 'alter database template0 allow_connections true');

@@ -62,7 +62,7 @@ export class FindingsScene {
   }
 
   /** Checks everything once. Nothing is kept in memory between two calls, as if the worker had restarted. */
-  async check(limits: Partial<FindingLimits> = {}): Promise<Finding[]> {
+  async check(limits: Partial<FindingLimits> = {}, asIn: 'primary-replica' | 'group' = 'primary-replica'): Promise<Finding[]> {
     const nodes = this.servers.map(({ name, port, machine, authority }, at) => ({
       ...this.cluster.nodes.find((node) => node.name === name),
       ...{ port, address: machine.address, role: at === 0 ? 'primary' : 'replica', certificate: authority && {} },
@@ -70,7 +70,8 @@ export class FindingsScene {
     const get = async (reference: string): Promise<string> =>
       reference === authorityReference(this.cluster.id) ? String(this.servers[0].authority) : credentialsOf().superuser.password;
     const parts = { reports: new CheckReports(this.api.store.pool), secrets: { get }, clock: this.alerts.clock, limits: { ...FINDING_LIMITS, ...limits } };
-    const checks = new ClusterChecks(parts, { ...this.cluster, nodes } as ExistingCluster, ENGINE_DRIVERS[this.cluster.engine][0].checker as Checker);
+    const checker = ENGINE_DRIVERS[this.cluster.engine].find(({ topology }) => topology === asIn)?.checker as Checker;
+    const checks = new ClusterChecks(parts, { ...this.cluster, nodes } as ExistingCluster, checker);
     await checks.checkNodes();
     const databases = await checks.listDatabases();
     for (const database of databases) await checks.checkDatabase(database, databases.length);

@@ -2,32 +2,32 @@ import type { FindingRemedy, Observation, SeenIndex, UseMarks } from '@holdfast/
 import { CHECK_RARE_USES, CHECKED_MAX } from '../../kit/checks.js';
 import type { Dialect } from '../dialect.js';
 import type { Row, Session } from '../session.js';
-import { quotedName, readCatalogue } from './catalogue.js';
+import { quotedName, readCatalogue, WITHOUT_PARTITION, type Scope } from './catalogue.js';
 
 const COLUMNS_MAX = 2 * CHECKED_MAX.indexes;
 const HIDDEN = 'hidden';
 
-const columnsSql = ({ software }: Dialect): string => `
+const columnsSql = ({ software }: Dialect, where: string): string => `
   SELECT TABLE_NAME AS tbl, INDEX_NAME AS name, SEQ_IN_INDEX AS place, NON_UNIQUE AS repeats, INDEX_TYPE AS method, COMMENT AS state, COLUMN_NAME AS col,
     SUB_PART AS part, COLLATION AS direction, ${software === 'mariadb' ? "IGNORED = 'YES' AS hidden" : "IS_VISIBLE = 'NO' AS hidden, EXPRESSION AS expression"}
-  FROM information_schema.STATISTICS WHERE TABLE_SCHEMA = ? LIMIT ${COLUMNS_MAX + 1}`;
-const FOREIGN_KEYS = `SELECT TABLE_NAME AS tbl, COLUMN_NAME AS col, REFERENCED_TABLE_NAME AS other, REFERENCED_COLUMN_NAME AS other_col
-  FROM information_schema.KEY_COLUMN_USAGE WHERE TABLE_SCHEMA = ? AND REFERENCED_TABLE_NAME IS NOT NULL AND ORDINAL_POSITION = 1`;
-/** The partitions of a table are named `table#p#partition`. */
-const SIZES = `SELECT SUBSTRING_INDEX(REPLACE(table_name, '#P#', '#p#'), '#p#', 1) AS tbl, index_name AS name, SUM(stat_value) * @@innodb_page_size AS bytes
+  FROM information_schema.STATISTICS WHERE ${where} LIMIT ${COLUMNS_MAX + 1}`;
+const foreignKeysSql = (where: string): string => `
+  SELECT TABLE_NAME AS tbl, COLUMN_NAME AS col, REFERENCED_TABLE_NAME AS other, REFERENCED_COLUMN_NAME AS other_col
+  FROM information_schema.KEY_COLUMN_USAGE WHERE ${where} AND REFERENCED_TABLE_NAME IS NOT NULL AND ORDINAL_POSITION = 1`;
+const SIZES = `SELECT ${WITHOUT_PARTITION} AS tbl, index_name AS name, SUM(stat_value) * @@innodb_page_size AS bytes
   FROM mysql.innodb_index_stats WHERE database_name = ? AND stat_name = 'size' AND index_name <> 'PRIMARY' GROUP BY 1, 2`;
 
 const idOf = (...names: readonly (string | null | undefined)[]): string => JSON.stringify(names);
 
 export const readIndexes = async (
   session: Session,
-  database: string,
+  { database, where }: Scope,
   skip: (reason: string) => void,
 ): Promise<{ valid: SeenIndex[]; invalid: Observation[] }> => {
-  const rows = await readCatalogue(session, columnsSql(session.dialect), [database], skip);
+  const rows = await readCatalogue(session, columnsSql(session.dialect, where), skip);
   // An index with some of its columns would pass for a duplicate.
   if (rows.length > COLUMNS_MAX) throw new Error(`its indexes have more than ${COLUMNS_MAX} columns, which is more than Holdfast reads.`);
-  const foreignKeys = await readCatalogue(session, FOREIGN_KEYS, [database], skip);
+  const foreignKeys = await readCatalogue(session, foreignKeysSql(where), skip);
   const referring = new Set(foreignKeys.flatMap((row) => [idOf(row['tbl'], row['col']), idOf(row['other'], row['other_col'])]));
   const sizes = new Map((await session.query(SIZES, [database])).map(({ tbl, name, bytes }) => [idOf(tbl, name), Number(bytes)]));
   const byIndex = new Map<string, Row[]>();
@@ -63,7 +63,9 @@ export const droppingIndex = ({ software }: Dialect, database: string, { id, for
   const [table = '', name = ''] = JSON.parse(id) as string[];
   const [altering, index] = [`ALTER TABLE ${quotedName(database, table)}`, quotedName(name)];
   const statement = `${altering} DROP INDEX ${index};`;
-  if (why === 'duplicate') return { advice: 'Drop it, unless a query names it in a hint. Queries then use the other index.', statement };
+  // InnoDB ends each index with the primary key, so a longer index keeps equal values in another order.
+  const unless = 'unless a query names it in a hint, or the other index is longer and a query sorts its matches by the primary key';
+  if (why === 'duplicate') return { advice: `Drop it, ${unless}.`, statement };
   if (form.startsWith(HIDDEN)) return { advice: 'It is hidden from queries already. If none has become slower, drop it.', statement };
   return {
     advice: `${CHECK_RARE_USES} The server may not count searches that find no row, so hide the index first, which can be undone at once.`,

@@ -69,8 +69,8 @@ const HISTORY = {
 const readPurge = async (session: Session, oldest: SeenSession | undefined): Promise<Observation> => {
   const [row] = await session.query(HISTORY[session.dialect.software]);
   if (row === undefined) throw new Error('the length of the history list is not measured.');
-  const remedy = oldest?.remedy ?? { advice: 'The purge is slower than the writes, or is still catching up. Spread out large updates and deletes.' };
-  return { type: 'purge', transactions: Number(row['length']), oldestSessionId: oldest?.id, remedy };
+  const remedy = { advice: 'The purge is slower than the writes, or is still catching up. Spread out large updates and deletes.' };
+  return { type: 'purge', transactions: Number(row['length']), oldest, remedy };
 };
 
 const RECOVER = { mariadb: "XA RECOVER FORMAT = 'SQL'", mysql: 'XA RECOVER CONVERT XID' };
@@ -93,11 +93,20 @@ const ROW_BLOCKERS = {
     JOIN information_schema.INNODB_TRX w ON w.trx_id = REQUESTING_ENGINE_TRANSACTION_ID
     JOIN information_schema.INNODB_TRX b ON b.trx_id = BLOCKING_ENGINE_TRANSACTION_ID`,
 };
-/** Empty unless the performance schema and its instrument for these locks are on. */
+/**
+ * Empty unless the performance schema and its instrument for these locks are on. The locks of readers and writers are in the way of few others
+ * (sql/mdl.cc), and they queue behind a change of the table that itself waits.
+ */
 const TABLE_BLOCKERS = `SELECT DISTINCT wt.PROCESSLIST_ID AS waiter, bt.PROCESSLIST_ID AS blocker FROM performance_schema.metadata_locks w
   JOIN performance_schema.metadata_locks b ON b.OBJECT_TYPE = w.OBJECT_TYPE AND b.OBJECT_SCHEMA <=> w.OBJECT_SCHEMA AND b.OBJECT_NAME <=> w.OBJECT_NAME
   JOIN performance_schema.threads wt ON wt.THREAD_ID = w.OWNER_THREAD_ID JOIN performance_schema.threads bt ON bt.THREAD_ID = b.OWNER_THREAD_ID
-  WHERE w.LOCK_STATUS = 'PENDING' AND b.LOCK_STATUS = 'GRANTED' AND w.OWNER_THREAD_ID <> b.OWNER_THREAD_ID`;
+  WHERE w.LOCK_STATUS = 'PENDING' AND w.OWNER_THREAD_ID <> b.OWNER_THREAD_ID
+    AND (b.LOCK_STATUS = 'GRANTED' OR b.LOCK_STATUS = 'PENDING' AND b.LOCK_TYPE = 'EXCLUSIVE' AND w.LOCK_TYPE <> 'EXCLUSIVE')
+    AND CASE b.LOCK_TYPE
+      WHEN 'SHARED_READ' THEN w.LOCK_TYPE IN ('EXCLUSIVE', 'SHARED_NO_READ_WRITE')
+      WHEN 'SHARED_WRITE' THEN w.LOCK_TYPE IN ('EXCLUSIVE', 'SHARED_NO_READ_WRITE', 'SHARED_NO_WRITE', 'SHARED_READ_ONLY')
+      WHEN 'INTENTION_EXCLUSIVE' THEN w.LOCK_TYPE <> b.LOCK_TYPE
+      ELSE TRUE END`;
 
 const readLocks = async (session: Session, processes: readonly Process[], skip: (reason: string) => void): Promise<Observation[]> => {
   const waiting = processes.filter(({ rowWaitMs, tableWaitMs }) => (rowWaitMs ?? tableWaitMs ?? 0) > 0);

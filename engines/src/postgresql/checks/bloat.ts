@@ -4,7 +4,7 @@ import type { Session } from '../sql.js';
 
 /**
  * The largest tables and B-tree indexes, with the average width of a row as ANALYZE last saw it. Nothing is opened or locked.
- * Indexes on expressions keep their statistics under their own id.
+ * Indexes on expressions keep their statistics under their own id. A partial index often leaves out just the rows with nulls.
  */
 const LARGEST = `
   with largest as (
@@ -15,7 +15,8 @@ const LARGEST = `
   select oid::regclass::text as name, relkind = 'i' as "isIndex", relpages::float8 as pages, reltuples::float8 as rows, width, columns,
     current_setting('block_size')::int as "pageBytes", (select option_value from pg_options_to_table(reloptions) where option_name = 'fillfactor') as fill
   from largest left join pg_index on indexrelid = oid, lateral (
-    select case when count(*) = count(stawidth) then sum((1 - stanullfrac) * stawidth)::float8 end as width, count(*)::int as columns
+    select case when count(*) = count(stawidth) then sum(stawidth * case when indpred is null then 1 - stanullfrac else 1 end)::float8 end as width,
+      count(*)::int as columns
     from pg_attribute left join pg_statistic on not stainherit
       and starelid = case when indkey[attnum - 1] > 0 then indrelid else attrelid end and staattnum = coalesce(nullif(indkey[attnum - 1], 0), attnum)
     where attrelid = largest.oid and attnum > 0 and not attisdropped

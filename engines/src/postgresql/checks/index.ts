@@ -2,9 +2,9 @@ import type { CheckedServer, Checker, SeenIndex } from '@holdfast/domain';
 import { CHECK_MS, CHECK_RARE_USES, INDEX_KINDS, runChecks } from '../../kit/checks.js';
 import { TAKES_CONNECTIONS, withSession, type Session } from '../sql.js';
 import { readBloat } from './bloat.js';
-import { dropIndex, readIndexes, readUses } from './indexes.js';
+import { dropping, readIndexes, readUses } from './indexes.js';
 import { readSequences } from './sequences.js';
-import { serverChecks } from './server.js';
+import { readTemporaryTables, serverChecks } from './server.js';
 
 /**
  * The session has Holdfast's own `search_path`, and the checks read only the catalogue, with built-in functions: nothing that a database's owner
@@ -34,6 +34,7 @@ export const POSTGRESQL_CHECKER: Checker = {
         let indexes: readonly SeenIndex[] = [];
         const observed = await runChecks([
           [['key-exhaustion'], (skip) => readSequences(session, database, skip)],
+          [['cleanup-held'], () => readTemporaryTables(session, database)],
           [['bloat'], (skip) => readBloat(session, database, skip)],
           [
             INDEX_KINDS,
@@ -47,9 +48,6 @@ export const POSTGRESQL_CHECKER: Checker = {
         return { ...observed, indexes };
       }),
     uses: (at, database, ids) => checking(at, database, (session) => readUses(session, at.server.name, ids)),
-    dropping: (_database, index, why) => ({
-      advice: why === 'unused' ? `${CHECK_RARE_USES} Then drop it.` : 'Drop it. Queries then use the other index.',
-      statement: dropIndex(index),
-    }),
+    dropping: (_database, index, why) => dropping(index, why === 'unused' ? `${CHECK_RARE_USES} Then drop it.` : 'Drop it. Queries then use the other index.'),
   },
 };

@@ -8,7 +8,10 @@ const majorOf = async (session: Session): Promise<number> =>
 /** pg_get_indexdef would lock each table, so expressions are compared as stored, without their positions in the statement. */
 const hashOf = (tree: string): string => `coalesce(hashtextextended(regexp_replace(${tree}::text, ':location -?[0-9]+', '', 'g'), 0), 0)`;
 
-/** A partition's index counts as part of its parent's, with which alone it can be dropped. So do the indexes of TimescaleDB's chunks. */
+/**
+ * A partition's index counts as part of its parent's, with which alone it can be dropped. So do the indexes of TimescaleDB's chunks.
+ * The index of a foreign key may wait for months for the deletion of a referenced row, which without it would scan the whole table.
+ */
 const indexesSql = (major: number): string => `
   with parts as (
     select pg_partition_root(oid)::oid as root, sum(relpages) as pages from pg_class where relkind = 'i' and relispartition group by 1
@@ -19,7 +22,8 @@ const indexesSql = (major: number): string => `
     indkey::text as keys, indclass::text as classes, indcollation::text as collations, indoption::text as options,
     i.relam = (select oid from pg_am where amname = 'btree') as "servesPrefixes",
     indisreplident or indisclustered or i.relispartition or indexrelid in (select conindid from pg_constraint) as "isRequired",
-    t.relkind = 'r' and t.relhassubclass as "worksUncounted",
+    t.relkind = 'r' and t.relhassubclass
+      or (indrelid, indkey[0]) in (select conrelid, unnest(conkey) from pg_constraint where contype = 'f') as "worksUncounted",
     coalesce(parts.pages, i.relpages)::float8 * current_setting('block_size')::int as bytes
   from pg_index join pg_class i on i.oid = indexrelid join pg_class t on t.oid = indrelid left join parts on root = indexrelid
   where indexrelid >= 16384 and t.relkind in ('r', 'm', 'p') and t.relpersistence <> 't' and not (i.relispartition and indisvalid)
@@ -51,11 +55,16 @@ type Named = Pick<SeenIndex, 'name' | 'form'>;
 
 const isPartitioned = ({ form }: Named): boolean => form.startsWith('I');
 
-export const dropIndex = (index: Named): string => `DROP INDEX ${isPartitioned(index) ? '' : 'CONCURRENTLY '}${index.name};`;
+const BLOCKS = 'That locks every partition, and all queries queue behind it while it waits, so set lock_timeout first.';
+
+export const dropping = (index: Named, advice: string): FindingRemedy =>
+  isPartitioned(index)
+    ? { advice: `${advice} ${BLOCKS}`, statement: `DROP INDEX ${index.name};` }
+    : { advice, statement: `DROP INDEX CONCURRENTLY ${index.name};` };
 
 const repairing = (index: Named): FindingRemedy => {
   if (isPartitioned(index)) return { advice: 'A partition lacks its part. Create that, and add it with ALTER INDEX … ATTACH PARTITION.' };
-  if (/_cc(?:new|old)\d*"?$/.test(index.name)) return { advice: 'An interrupted REINDEX has left it behind. Drop it.', statement: dropIndex(index) };
+  if (/_cc(?:new|old)\d*"?$/.test(index.name)) return dropping(index, 'An interrupted REINDEX has left it behind. Drop it.');
   const advice = 'Its build failed or was interrupted. Remove the cause, such as duplicate values, and build it again; or drop it.';
   return { advice, statement: `REINDEX INDEX CONCURRENTLY ${index.name};` };
 };

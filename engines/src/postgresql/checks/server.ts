@@ -35,12 +35,13 @@ const AGES = `
 const readAges = async (session: Session): Promise<Observation[]> => {
   const rows = await session.query<{ counter: string; database: string; isOpen: boolean; used: number; most: number }>(AGES);
   const first = 'First end whatever holds back the cleanup of old rows; that is a finding of its own.';
-  const byHand = {
+  // A plain vacuum freezes the tables with old ids, and FREEZE would rewrite the others too. But members can run out while their ids are young.
+  const byHand = (counter: string): FindingRemedy => ({
     advice: `${first} Then vacuum this database as the administrator. Autovacuum does the tables that it may not, and the next oldest database is shown.`,
-    statement: 'VACUUM (FREEZE, INDEX_CLEANUP OFF);',
-  };
+    statement: `VACUUM (${counter === 'multixact members' ? 'FREEZE, ' : ''}INDEX_CLEANUP OFF);`,
+  });
   const byItself = { advice: `${first} This database takes no connections; autovacuum then freezes it by itself.` };
-  return rows.map(({ isOpen, ...row }) => ({ type: 'wraparound', ...row, remedy: isOpen ? byHand : byItself }));
+  return rows.map(({ isOpen, ...row }) => ({ type: 'wraparound', ...row, remedy: isOpen ? byHand(row.counter) : byItself }));
 };
 
 const msSince = (time: string): string => `greatest(0, round(extract(epoch from clock_timestamp() - ${time}) * 1000))::float8`;
@@ -63,8 +64,11 @@ type SessionRow = {
 };
 
 /** The statement ends nothing if the process has gone on to another transaction, or its id to another session. */
+const ending = (pid: number | null, since: 'xact_start' | 'backend_start', began: string): string =>
+  `SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE pid = ${pid} AND ${since} = '${began}';`;
+
 const sessionOf = ({ pid, user, database, isClient, transactionMs, idleMs, text, isInTransaction, began }: SessionRow): SeenSession => {
-  const statement = `SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE pid = ${pid} AND ${isInTransaction ? 'xact_start' : 'backend_start'} = '${began}';`;
+  const statement = ending(pid, isInTransaction ? 'xact_start' : 'backend_start', began);
   const common = { id: String(pid), user, database: database ?? undefined, transactionMs, idleMs: idleMs ?? undefined };
   return isClient ? { ...common, text: text ?? undefined, remedy: { advice: END_SESSION, statement } } : { ...common, remedy: OWN_SESSION };
 };
@@ -96,14 +100,14 @@ const readHorizons = async (session: Session, clusterName: string): Promise<Obse
   const sessions = await session.query<SessionRow & { transactions: number }>(HELD_BY_SESSIONS, limit);
   const prepared = await session.query<{ gid: string; database: string; transactions: number; forMs: number }>(HELD_BY_PREPARED, limit);
   const replication = await session.query<ReplicationRow>(HELD_BY_REPLICATION, limit);
-  const decide = 'Ask its transaction manager whether it was to commit, and use COMMIT PREPARED if so. Otherwise roll it back, as the user who prepared it.';
+  const decide = 'Ask its transaction manager what was decided, and end it with COMMIT PREPARED or ROLLBACK PREPARED, as the user who prepared it.';
   return [
     ...sessions.map((row): Observation => {
       const { id, user, database, remedy } = sessionOf(row);
       return { type: 'horizon', holder: `Session ${id} of ${user}`, database, transactions: row.transactions, remedy };
     }),
     ...prepared.map(({ gid, ...row }): Observation => {
-      const remedy = { advice: decide, statement: `ROLLBACK PREPARED ${quoteLiteral(gid).trim()};` };
+      const remedy = { advice: decide, statement: `SELECT * FROM pg_prepared_xacts WHERE gid = ${quoteLiteral(gid).trim()};` };
       return { type: 'horizon', holder: `The prepared transaction ${gid}`, ...row, remedy };
     }),
     ...replication.map(({ name, kind, database, transactions }): Observation => {
@@ -111,6 +115,24 @@ const readHorizons = async (session: Session, clusterName: string): Promise<Obse
       return { type: 'horizon', holder, database: database ?? undefined, transactions, remedy: releasing(kind, name, clusterName) };
     }),
   ];
+};
+
+/** From version 16 on, the number of a temporary schema is the id of its session's process. */
+const TEMPORARY = `
+  select c.oid::regclass::text as name, age(relfrozenxid) as transactions, pid, usename::text as user,
+    to_char(backend_start at time zone 'UTC', 'YYYY-MM-DD HH24:MI:SS.US+00') as began
+  from pg_class c left join pg_stat_activity on current_setting('server_version_num')::int >= 160000 and datname = current_database()
+    and pid = pg_stat_get_backend_pid(substring(relnamespace::regnamespace::text from '[0-9]+$')::int)
+  where relpersistence = 't' and relkind = 'r' order by transactions desc limit ${CHECKED_MAX.sessions}`;
+
+/** Unlike the other checks here, this one is for each database. */
+export const readTemporaryTables = async (session: Session, database: string): Promise<Observation[]> => {
+  const rows = await session.query<{ name: string; transactions: number; pid: number | null; user: string; began: string }>(TEMPORARY);
+  const advice = 'Have its client drop the table or reconnect, and limit how long pools keep a connection. Ending the session drops the table too.';
+  return rows.map(({ pid, user, began, ...table }) => {
+    const [common, statement] = [{ type: 'unfrozen', database, ...table } as const, ending(pid, 'backend_start', began)];
+    return pid === null ? { ...common, remedy: { advice } } : { ...common, holder: `Session ${pid} of ${user}`, remedy: { advice, statement } };
+  });
 };
 
 const releasing = (kind: ReplicationRow['kind'], slot: string, clusterName: string): FindingRemedy => {

@@ -1,4 +1,5 @@
-import { allNodesOf, CLUSTER_FOLD, clusterStream, currentRepository, readBackups, timeOf, type NodeMetric, type NodeSample } from '@holdfast/domain';
+import { allNodesOf, CLUSTER_FOLD, clusterStream, currentGauges, currentRepository, GAUGED_KINDS, readBackups, timeOf } from '@holdfast/domain';
+import type { NodeMetric, NodeSample } from '@holdfast/domain';
 import { createRegistry, runChecks, type Checks } from '@holdfast/infra/monitoring';
 import { within } from '@holdfast/infra/networks';
 import { OPERATIONS } from '@holdfast/workflows/operations';
@@ -129,6 +130,7 @@ const readClusters = async ({ store, readModels, nodes }: ApiDependencies, regis
   const newest = ofCluster('holdfast_backup_newest_timestamp_seconds', 'The time of the newest backup’s data; 0 with a repository and no backup.');
   const failing = ofCluster('holdfast_backup_failing', 'Whether backups, their verification or log archiving have a problem.');
   const loss = ofCluster('holdfast_standby_loss_seconds', 'For how long the source’s writes would be lost in a forced switch; +Inf if unknown.', 'source');
+  const used = ofCluster('holdfast_exhaustion_percent', 'How far the fullest counter of a kind is used up; 0 if none was found.', 'kind');
   const ofNodes = Object.entries(NODE_GAUGES).map(
     ([metric, [name, help]]) => [metric as NodeMetric, gauge(registry, `holdfast_node_${name}`, help, 'cluster', 'node', 'project')] as const,
   );
@@ -137,6 +139,7 @@ const readClusters = async ({ store, readModels, nodes }: ApiDependencies, regis
   let cursor: string | undefined;
   do {
     const page = await readModels.clusters({ project: undefined, limit: CLUSTERS_PER_PAGE, deleted: false, ...(cursor === undefined ? {} : { cursor }) });
+    const reports = Map.groupBy(await readModels.gaugesOf(page.items.map(({ id }) => id)), ({ clusterId }) => clusterId);
     // One after the other, which leaves the pool's connections to requests.
     for (const { id, name: cluster, health: word, standby } of page.items) {
       const found = (await store.readState(clusterStream(id), CLUSTER_FOLD))?.state;
@@ -146,6 +149,8 @@ const readClusters = async ({ store, readModels, nodes }: ApiDependencies, regis
         const values = samples.get(id)?.find((sample) => sample.nodeId === nodeId)?.values ?? {};
         for (const [metric, ofNode] of ofNodes) if (values[metric] !== undefined) ofNode.set({ cluster, node, ...inProject }, values[metric]);
       }
+      const gauges = currentGauges(found, reports.get(id) ?? []);
+      for (const kind of GAUGED_KINDS) used.set({ cluster, kind, ...inProject }, gauges.find((each) => each.kind === kind)?.percent ?? 0);
       if (word !== undefined) health.set({ cluster, health: word, ...inProject }, 1);
       if (standby !== undefined && found.status !== 'deploying') loss.set({ cluster, source: standby.source.name, ...inProject }, (standby.loss?.ms ?? Infinity) / 1000);
       const state = await readBackups(store, id);
