@@ -1,4 +1,5 @@
 // Extensions from Debian's own packages, on servers over SSH. The tests build on each other.
+import { execFileSync } from 'node:child_process';
 import { afterAll, beforeAll, expect, it, jest } from '@jest/globals';
 import type { EngineNode, Precheck, UpgradeJob } from '@holdfast/domain';
 import { PACKAGE_RECIPES } from '@holdfast/engines/packages';
@@ -95,15 +96,27 @@ package postgresql-16 'Section: database'
 package postgresql-15-newer 'Depends: postgresql-15 (>= 99)'
 package postgresql-15-foreign 'Depends: postgresql-16'
 package postgresql-15-rival 'Conflicts: postgresql-15'
+mkdir -p postgresql-15-fragile/usr/lib/postgresql/15/lib
+echo "$1" | base64 -d > postgresql-15-fragile/usr/lib/postgresql/15/lib/fragile.so
+package postgresql-15-fragile 'Section: database'
 echo 'deb [trusted=yes] file:/srv/odd ./' > /etc/apt/sources.list.d/odd.list`;
 
-it('refuses a package that would upgrade or remove the server, or bring another version', async () => {
-  await containers.inside(address, 'sh', '-ec', ODD_SOURCE);
+/** A library for PostgreSQL 15 that a session can load, and with which no server starts. */
+const FRAGILE = `
+  extern char process_shared_preload_libraries_in_progress;
+  static const struct { int numbers[6]; char abi[32]; } magic = { { sizeof magic, 1500, 100, 32, 64, 1 }, "PostgreSQL" };
+  const void *Pg_magic_func(void) { return &magic; }
+  void _PG_init(void) { if (process_shared_preload_libraries_in_progress) __builtin_trap(); }`;
+const COMPILE = 'file=$(mktemp) && cc -shared -fPIC -nostdlib -s -x c -o "$file" - && base64 "$file" && rm "$file"';
+
+it('refuses a package that would upgrade or remove the server, bring another version, or keep the server from starting', async () => {
+  await containers.inside(address, 'sh', '-ec', ODD_SOURCE, 'sh', execFileSync('sh', ['-c', COMPILE], { input: FRAGILE, encoding: 'utf8' }));
   const before = await packages();
   await expect(engine.extensions.download(node, ['newer'])).rejects.toThrow('would upgrade the running server, postgresql-15');
   await expect(engine.extensions.install(node, ['foreign'], credentials)).rejects.toThrow('would install postgresql-16');
   await expect(engine.extensions.install(node, ['rival'], credentials)).rejects.toThrow(/Installing postgresql-15-rival would remove postgresql-15/);
   expect(await packages()).toBe(before);
+  await expect(engine.extensions.install(node, ['fragile', 'fragile:preload'], credentials)).rejects.toThrow('did not start with fragile preloaded');
   await containers.inside(address, 'rm', '/etc/apt/sources.list.d/odd.list');
 });
 

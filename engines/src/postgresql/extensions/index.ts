@@ -1,16 +1,16 @@
 import type { EngineCredentials, EngineExtensions, EngineNode } from '@holdfast/domain';
-import { LAYOUT } from '../layout.js';
+import { readScript } from '@holdfast/infra/scripts';
+import { LAYOUT, pathOn } from '../layout.js';
 import { isInRecovery, type Server, STARTER_SCRIPT } from '../server.js';
 import { reloadAndWait } from '../settings.js';
 import { extensionsNamed } from '../spec/extensions.js';
-import { isConnectionProblem, quoteLiteral, withSession } from '../sql.js';
+import { withSession } from '../sql.js';
 import { OVERLAY, type Located } from './overlay-script.js';
-import { creatableOn, refreshOverlay, versionsOn } from './overlay.js';
-import { protectSuperuser } from './settings.js';
-import { ExtensionRefused, findBeside, obtain, packagesOn } from './sources.js';
+import { creatableOn, refreshOverlay, versionsOn, withExtensions } from './overlay.js';
+import { preloadedFor, protectSuperuser, settingsFor } from './settings.js';
+import { ExtensionRefused, findBeside, obtain, packagesOn, SCRIPT_TIMEOUT_MS } from './sources.js';
 
-/** How a library objects to being loaded late. It has been linked and has run by then. */
-const WANTS_PRELOADING = /shared_preload_libraries|after startup|outside shmem_request_hook/;
+const TRY_PRELOADING = readScript(import.meta.url, 'try-preloading.sh');
 
 export const postgresqlExtensions = (server: Server): EngineExtensions => ({
   download: async (node, names) => {
@@ -21,11 +21,11 @@ export const postgresqlExtensions = (server: Server): EngineExtensions => ({
     const [build, added] = [await server.install(node), [] as Located[]];
     for (const extension of extensionsNamed(names)) added.push(await obtain(node, build, extension, { isBesideRunning: true }));
     const creatable = [...Object.keys(await creatableOn(node.machine)), ...added.flatMap(({ extension }) => extension.creatable)];
-    for (const { extension, binDirectory, missing = [] } of added) {
+    for (const { extension, missing = [] } of added) {
       const lacking = missing.filter((name) => !creatable.includes(name)).join(', ');
       if (lacking !== '') throw new ExtensionRefused(node.name, `${extension.name} requires ${lacking}, which its package does not bring. Add that with it.`);
-      if (extension.isPreloaded) await requireLoadable(node, binDirectory, `${extension.library}.so`, credentials);
     }
+    await requirePreloadable(server, node, added, credentials);
     const contents = added.flatMap(({ extension: { name, isUnlisted, creatable: names } }) =>
       isUnlisted && names.join() !== name ? `${name} brings ${names.length === 0 ? 'only a library' : `the extensions ${names.join(', ')}`}.` : [],
     );
@@ -36,20 +36,33 @@ export const postgresqlExtensions = (server: Server): EngineExtensions => ({
   packagesOn,
 });
 
-/** A server does not start if it cannot load a preloaded library. */
-const requireLoadable = async (node: EngineNode, binDirectory: string, file: string, { superuser }: EngineCredentials): Promise<void> => {
-  const path = await findBeside(node, binDirectory, file);
-  if (path === undefined)
-    throw new ExtensionRefused(node.name, `the library ${file} is missing near ${binDirectory}. Name the extension as its library is named.`);
-  await withSession(node, superuser, async (session) => {
-    try {
-      await session.query(`load ${quoteLiteral(path)}`);
-    } catch (error) {
-      if (error instanceof Error && WANTS_PRELOADING.test(error.message)) return;
-      if (isConnectionProblem(error) || !(error instanceof Error)) throw error;
-      throw new ExtensionRefused(node.name, `its server cannot load ${file}: ${error.message}. Update PostgreSQL's packages on the node, and restart it.`);
-    }
+/**
+ * A server that cannot start with a library could not be told to drop it. The trial is not made in the running server, which a library can crash.
+ * @param added their libraries are not yet where the node's servers look
+ */
+const requirePreloadable = async (server: Server, node: EngineNode, added: readonly Located[], credentials: EngineCredentials): Promise<void> => {
+  const paths = new Map<string, string>();
+  for (const { extension, binDirectory } of added.filter((each) => each.extension.isPreloaded)) {
+    const path = await findBeside(node, binDirectory, `${extension.library}.so`);
+    const advice = 'Name the extension as its library is named.';
+    if (path === undefined) throw new ExtensionRefused(node.name, `the library ${extension.library}.so is missing near ${binDirectory}. ${advice}`);
+    paths.set(String(extension.library), path);
+  }
+  if (paths.size === 0) return;
+  const extended = { ...node, extensions: [...new Set([...(node.extensions ?? []), ...added.map(({ extension }) => extension.name)])].sort() };
+  const libraries = [...server.flavour.preloaded, ...preloadedFor(extended)].map((library) => `"${paths.get(library) ?? library}"`).join();
+  const settings = { ...server.flavour.settings, ...settingsFor(extended, credentials), shared_preload_libraries: libraries };
+  const { exitCode, stderr } = await node.machine.exec({
+    argv: [
+      ...(['bash', '-c', TRY_PRELOADING, 'bash', await server.program(node, 'initdb'), pathOn(node, OVERLAY.config)] as const),
+      ...(await withExtensions(node, await server.program(node, 'postgres'))),
+      ...Object.entries(settings).flatMap(([name, value]) => ['-c', `${name}=${value}`]),
+    ],
+    timeoutMs: SCRIPT_TIMEOUT_MS,
   });
+  if (exitCode === 0) return;
+  const advice = `Check the extension's manual, or update PostgreSQL's packages on the node.`;
+  throw new ExtensionRefused(node.name, `a trial server did not start with ${[...paths.keys()].join(', ')} preloaded: ${stderr.trim()} ${advice}`);
 };
 
 const apply = async (server: Server, node: EngineNode, credentials: EngineCredentials): Promise<string | undefined> => {
