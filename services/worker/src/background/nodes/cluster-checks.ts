@@ -154,7 +154,7 @@ export class ClusterChecks {
         skipped: [{ kinds: [], reason: messageOf(error) }],
         databases: before?.report.databases,
       }));
-    const skipped = outcome.skipped.map(({ kinds, reason }) => ({ kinds, reason: asEvidence(reason) }));
+    const skipped = outcome.skipped.map((each) => ({ ...each, reason: asEvidence(each.reason) }));
     const report = reportOf({ ...outcome, skipped, scope, name, at: clock.now().toISOString() }, before?.report.gauges ?? [], limits);
     await reports.save(this.cluster.id, { ...report, databases: outcome.databases }, outcome.memory);
   }
