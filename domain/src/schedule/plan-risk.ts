@@ -12,7 +12,7 @@ export interface PlanRisk {
 }
 
 /** Raise it when you add or reword a warning or the data at risk of a plan. Otherwise operations that are already scheduled are refused as riskier. */
-export const PLAN_WORDING = 6;
+export const PLAN_WORDING = 7;
 
 type Plan = Pick<OperationPlan, 'steps' | 'nodesTouched' | 'expectedWritePauseMs' | 'dataAtRisk' | 'warnings' | 'cost'>;
 type Nodes = Pick<ClusterShape, 'nodes'>;

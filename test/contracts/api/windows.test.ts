@@ -121,6 +121,25 @@ describe('a recurring reboot', () => {
     await inWindow(1, 1);
     expect([await kinds(), (await get('/clusters/shop')).window.nextRebootAt]).toEqual([['reboot-cluster'], at(5)]);
   });
+
+  it('keeps neither a request nor an update waiting while it waits itself', async () => {
+    await put('/clusters/shop/window', { autoReboot: 'on', autoUpdate: 'on' });
+    const readings = jest.spyOn(scene.api.dependencies.readModels, 'readingsOf');
+    readings.mockResolvedValue({ nodes: [{ nodeId: scene.nodes[1]!.id, condition: 'lagging', evidence: '', since: at(0) }] });
+    await inWindow();
+    await post('/clusters/shop/nodes', { inWindow: true });
+    await inWindow(2);
+    expect(await kinds()).toEqual(['add-node']);
+    await finish();
+    await inWindow(121);
+    readings.mockRestore();
+    const pending = { ...NOTHING_PENDING, needsReboot: true };
+    await new UpdateReports(scene.api.store.pool).save({ clusterId: scene.clusterId, machineId: scene.nodes[0]!.id, pending });
+    await inWindow(1, 1);
+    await finish();
+    await inWindow(2, 1);
+    expect(await kinds()).toEqual(['add-node', 'update-cluster', 'reboot-cluster']);
+  });
 });
 
 describe('a scheduled operation', () => {
@@ -245,7 +264,7 @@ describe('a scheduled operation', () => {
   it.each(['started', 'refused'])('that was agreed in another wording is %s, as its cluster is unchanged or not', async (state) => {
     const { api, clusterId, nodes } = scene;
     const append = api.store.append.bind(api.store);
-    const reworded = (key: string, value: object) => (key === 'risk' ? { ...value, wording: undefined, sentences: [] } : value);
+    const reworded = (key: string, value: object) => (key === 'risk' ? { ...value, wording: 6, sentences: [] } : value);
     jest.spyOn(api.store, 'append').mockImplementation((stream, version, facts) => append(stream, version, JSON.parse(JSON.stringify(facts, reworded))));
     await schedule(`nodes/${nodes[1]!.name}/promote`, { confirm: nodes[1]!.name });
     const capture = { clusterId, reference: 'capture', publications: [], slots: [] };

@@ -105,8 +105,8 @@ export class Scheduler {
     const events = await this.step(cluster, now, watched);
     const facts = events.map((event) => factOf(event, schedulerContext(cluster, `schedule.${cluster.id}`)));
     if (facts.length > 0) return void (await store.append(stream, known.last.version, facts));
-    const recurring = [nextAutoUpdateMs(cluster, now), nextAutoRebootMs(cluster, now)];
-    watched.wakeAtMs = Math.min(...recurring, ...waitingOf(cluster).map((entry) => dueOf(cluster, entry).startMs));
+    const startsMs = waitingOf(cluster).map((entry) => dueOf(cluster, entry).startMs);
+    watched.wakeAtMs = Math.min(nextAutoUpdateMs(cluster, now), nextAutoRebootMs(cluster, now), ...startsMs);
     if (watched.wakeAtMs > now.getTime()) watched.obstacle = undefined;
     if (watched.wakeAtMs === Infinity) this.watched.delete(stream);
   }
@@ -120,8 +120,14 @@ export class Scheduler {
     const waiting = waitingOf(cluster);
     const settled = (await Promise.all(waiting.map((entry) => this.settle(cluster, entry, now, watched)))).flat();
     if (settled.length > 0) return settled;
-    const entry = waiting.find((each) => dueOf(cluster, each).startMs <= now.getTime());
-    if (entry === undefined) return this.recurring(cluster, now);
+    const due = waiting.filter((each) => dueOf(cluster, each).startMs <= now.getTime());
+    // A recurring reboot comes last: it loads what an update has installed, and may wait for a cure that somebody has scheduled.
+    const other = due.find(({ origin }) => origin !== 'auto-reboot');
+    if (other === undefined && (await this.isUpdateDue(cluster, now))) return [recurring(cluster, updateCluster.name, 'auto-update')];
+    const entry = other ?? due[0];
+    if (entry === undefined) {
+      return cluster.status === 'running' && nextAutoRebootMs(cluster, now) <= now.getTime() ? [recurring(cluster, rebootCluster.name, 'auto-reboot')] : [];
+    }
     const about = aboutScheduled(cluster, entry);
     try {
       await this.starts.start(cluster, entry, now);
@@ -149,15 +155,13 @@ export class Scheduler {
     return (await this.ports.store.readOperationBounds(id)).length > 0;
   }
 
-  /** The update comes first, so that the reboot also loads what it has installed. */
-  private async recurring(cluster: ExistingCluster, now: Date): Promise<ScheduleEvent[]> {
-    if (cluster.status !== 'running') return [];
-    const scheduled = (kind: string, origin: 'auto-update' | 'auto-reboot'): ScheduleEvent[] => [
-      { type: 'OperationScheduled', data: { clusterId: cluster.id, order: { id: operationIdOf(kind, cluster.name, v4()), kind, origin } } },
-    ];
-    if (nextAutoUpdateMs(cluster, now) <= now.getTime() && pendingUpdatesOf(cluster, await this.ports.readModels.updatesOf(cluster.id)).length > 0) {
-      return scheduled(updateCluster.name, 'auto-update');
-    }
-    return nextAutoRebootMs(cluster, now) <= now.getTime() ? scheduled(rebootCluster.name, 'auto-reboot') : [];
+  private async isUpdateDue(cluster: ExistingCluster, now: Date): Promise<boolean> {
+    if (cluster.status !== 'running' || nextAutoUpdateMs(cluster, now) > now.getTime()) return false;
+    return pendingUpdatesOf(cluster, await this.ports.readModels.updatesOf(cluster.id)).length > 0;
   }
 }
+
+const recurring = ({ id: clusterId, name }: ExistingCluster, kind: string, origin: 'auto-update' | 'auto-reboot'): ScheduleEvent => ({
+  type: 'OperationScheduled',
+  data: { clusterId, order: { id: operationIdOf(kind, name, v4()), kind, origin } },
+});
