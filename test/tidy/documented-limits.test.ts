@@ -149,7 +149,7 @@ const ROWS: Readonly<Record<string, readonly string[]>> = {
     `${count(domain.COLLECTED_LOGS.lineCharacters)} characters`,
     `${mib(domain.COLLECTED_LOGS.burstBytes)} at once`,
     `${domain.COLLECTED_LOGS.nodeBytesPerSecond / 1024} KiB`,
-    `${domain.COLLECTED_LOGS.workerBytesPerSecond / 1024} KiB`,
+    `${domain.COLLECTED_LOGS.totalBytesPerSecond / 1024} KiB`,
   ],
   'Log lines per request': [`${LINES_DEFAULT}, at most ${count(LINES_MAX)}`],
   Terminals: [`${TERMINALS_PER_NODE_MAX} per node`, `${domain.TERMINAL_IDLE_MS / 60_000} idle minutes`, hours(TERMINAL_MS_MAX)],

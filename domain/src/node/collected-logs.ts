@@ -9,7 +9,8 @@ export const COLLECTED_LOGS = {
   /** A node may log this much at once, and then at the rate below. More is a flood. */
   burstBytes: 2 * 1024 ** 2,
   nodeBytesPerSecond: 16 * 1024,
-  workerBytesPerSecond: 512 * 1024,
+  /** Of all workers together, since they write to the database that a failover needs. */
+  totalBytesPerSecond: 512 * 1024,
 } as const;
 
 /** What a row and its index entries take besides the text. It also limits the number of empty lines. */

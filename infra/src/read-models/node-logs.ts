@@ -55,16 +55,23 @@ export class NodeLogs {
 
   /**
    * Removes some lines if the cluster, or without one the installation, has more than this. They are the oldest of the node that has the most,
-   * so that one node's flood leaves the logs of the others. Returns whether it has removed any.
+   * so that one node's flood leaves the logs of the others. It keeps its newer half for now: among many nodes, the excess can be more than any has.
+   * Returns whether it has removed any.
    */
   async trim(bytesMax: number, clusterId?: string): Promise<boolean> {
     const { rows } = await this.pool.query<{ nodeId: string; excess: number }>(
-      `select node_id as "nodeId", (sum(bytes) over () - $1)::float8 as excess from node_health.log_sources
+      `select node_id as "nodeId", least(sum(bytes) over () - $1, bytes - least(bytes / 2, $1))::float8 as excess from node_health.log_sources
        where $2::text is null or cluster_id = $2 order by bytes desc limit 1`,
       [bytesMax, clusterId],
     );
     const [largest] = rows;
     return largest !== undefined && largest.excess > 0 && this.removeOldest(largest.nodeId, 'bytes_before < $2', largest.excess);
+  }
+
+  /** How many workers may be writing. At least 1. */
+  async writers(): Promise<number> {
+    const { rows } = await this.pool.query<{ count: number }>('select count(*)::int from node_health.watchers where until > now()');
+    return Math.max(1, rows[0]?.count ?? 0);
   }
 
   /** The nodes that have lines that were stored before this time. */
@@ -82,11 +89,11 @@ export class NodeLogs {
     return this.removeOldest(nodeId, 'stored_at < $2', time);
   }
 
-  /** The clusters that no worker watches. All deleted ones are among them. */
-  async ofUnwatchedClusters(): Promise<LoggedCluster[]> {
+  /** The clusters that have a node without lines, and those that no worker watches. All deleted ones are among them. */
+  async clustersToSweep(): Promise<LoggedCluster[]> {
     const { rows } = await this.pool.query<LoggedCluster>(
       `select cluster_id as "clusterId", json_agg(json_build_object('nodeId', node_id, 'bytes', bytes)) as nodes from node_health.log_sources source
-       where not exists (select from node_health.leases where cluster_id = source.cluster_id and until > now()) group by cluster_id`,
+       group by cluster_id having min(bytes) = 0 or not exists (select from node_health.leases where cluster_id = source.cluster_id and until > now())`,
     );
     return rows;
   }

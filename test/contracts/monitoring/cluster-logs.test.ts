@@ -1,9 +1,13 @@
 // Collected logs, from the files of local machines through workers and the database to the API.
+import { spawn } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
-import { appendFileSync, copyFileSync, truncateSync } from 'node:fs';
+import { appendFileSync, copyFileSync, mkdtempSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { recordBackups, type BackupEvent } from '@holdfast/domain';
 import { afterAll, afterEach, beforeAll, expect, it, jest } from '@jest/globals';
 import { holdsSoon } from '../../support/holds-soon.js';
+import { REPOSITORY_ROOT } from '../../support/repository-root.js';
 import { expectProblem, PASSWORD } from '../api/api.harness.js';
 import { join as invite } from '../api/api.people-support.js';
 import { ERROR, LogScene, type LoggingNode } from './logs.scene.js';
@@ -101,6 +105,35 @@ it('searches all nodes in the order of time, also a removed one, and follows the
   );
 });
 
+it('the command line follows the nodes, and prints each line once when a worker hands over', async () => {
+  const [first, second] = await scene.deploy('followed', 2);
+  first!.write('line of before');
+  const stop = scene.startWorker();
+  await has('followed', ['line of before']);
+  const home = mkdtempSync(join(tmpdir(), 'holdfast-logs-'));
+  writeFileSync(join(home, 'admin-token'), scene.api.token);
+  await scene.api.app.listen(0, '127.0.0.1');
+  const env = { HOLDFAST_HOME: home, HOLDFAST_API_URL: await scene.api.app.getUrl() };
+  const argv = [join(REPOSITORY_ROOT, 'services/cli/dist/main.js'), ...'clusters logs followed --follow --contains line --json'.split(' ')];
+  const follower = spawn(process.execPath, argv, { env, stdio: ['ignore', 'pipe', 'inherit'] });
+  let out = '';
+  follower.stdout.on('data', (piece) => (out += String(piece)));
+  const texts = (): string[] => out.match(/.+\n/g)?.map((line) => JSON.parse(line).text) ?? [];
+  const prints = (expected: string[]): Promise<void> => holdsSoon(async () => expect(texts()).toEqual(['line of before', ...expected]));
+  try {
+    await prints([]);
+    second!.write('unwanted', ...numbered(0, 300));
+    await prints(numbered(0, 300));
+    scene.startWorker();
+    first!.write(...numbered(300, 600));
+    await stop();
+    await prints(numbered(0, 600));
+  } finally {
+    follower.kill();
+    rmSync(home, { recursive: true });
+  }
+});
+
 it('stores markup, control characters, invalid UTF-8 and a huge line as harmless text, and no password', async () => {
   const [node] = await scene.deploy('hostile');
   node!.write(`${ERROR}\u001b[2J<script>\0\u202e${PASSWORD} PASSWORD 'of-a-client'`);
@@ -174,6 +207,19 @@ it('removes lines after 30 days, and those of a deleted cluster with its backups
   await has('gone', []);
 });
 
+it('forgets a removed node with its last line, but not where the log of a silent node goes on', async () => {
+  const [silent, removed] = await scene.deploy('silent', 2);
+  for (const node of [silent, removed]) node!.write('long ago');
+  scene.startWorker();
+  await has('silent', ['long ago', 'long ago']);
+  await scene.removeNode('silent', removed!);
+  const { pool } = scene.api.store;
+  await pool.query(`insert into node_health.leases values ($1, 'worker', now() + interval '1 hour')`, [scene.watched.get('silent')!.id]);
+  await pool.query(`update node_health.log_lines set stored_at = now() - interval '31 days' where text = 'long ago'`);
+  const sources = `select node, bytes::int from node_health.log_sources where cluster = 'silent'`;
+  await holdsSoon(async () => expect((await pool.query(sources)).rows).toEqual([{ node: silent!.name, bytes: 0 }]));
+});
+
 it('refuses bad input, callers without the permission, and other projects', async () => {
   const { api } = scene;
   const times = 'since=2020-01-02T00:00:00Z&until=2020-01-01T00:00:00Z';
@@ -201,4 +247,41 @@ it('keeps the installation’s limit at the cost of the largest logs, and nothin
   await stop();
   scene.startWorker({ HOLDFAST_LOGS_PER_CLUSTER: '0' });
   await holdsSoon(async () => expect(await total()).toBe(0));
+});
+
+it('takes the installation’s excess from the old lines of several nodes, and removes expired lines although the excess never ends', async () => {
+  const [idle, ...nodes] = await scene.deploy('full', 5);
+  const haveNewest = async (): Promise<void> => expect(await scene.texts('full', 'contains=line+399')).toHaveLength(4);
+  idle!.write('expired');
+  for (const node of nodes) node.write('first');
+  const stop = scene.startWorker();
+  await holdsSoon(async () => expect(await scene.texts('full')).toHaveLength(5));
+  for (const node of nodes) node.write(...numbered(0, 400, 1000));
+  await holdsSoon(haveNewest);
+  await stop();
+  scene.startWorker({ HOLDFAST_LOGS_TOTAL: '1MiB' });
+  await holdsSoon(async () => expect(await storedBytes('full')).toBeLessThanOrEqual(1024 ** 2));
+  await haveNewest();
+
+  const writing = setInterval(() => nodes.forEach((node) => node.write('busy')), 20);
+  try {
+    await holdsSoon(async () => expect((await scene.texts('full', 'contains=busy')).length).toBeGreaterThan(200));
+    await scene.api.store.pool.query(`update node_health.log_lines set stored_at = now() - interval '31 days' where text = 'expired'`);
+    await has('full', [], 'contains=expired');
+  } finally {
+    clearInterval(writing);
+  }
+});
+
+it('shares the rate of writing among all workers', async () => {
+  const [node] = await scene.deploy('shared', 2);
+  const readsOn = (count: number, from = scene.reads): Promise<void> => holdsSoon(async () => expect(scene.reads).toBeGreaterThan(from + count));
+  await scene.api.store.pool.query(`insert into node_health.watchers select n::text, now() + interval '1 hour' from generate_series(1, 50000) n`);
+  scene.startWorker();
+  await readsOn(6);
+  node!.write('z'.repeat(3000));
+  await holdsSoon(async () => expect(await scene.texts('shared')).toHaveLength(1));
+  node!.write('beyond its share');
+  await readsOn(20);
+  expect(await scene.texts('shared')).toHaveLength(1);
 });

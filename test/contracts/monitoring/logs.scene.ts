@@ -23,6 +23,8 @@ export interface LoggingNode {
 export class LogScene {
   /** The clusters that its workers watch, by name. */
   readonly watched = new Map<string, ExistingCluster>();
+  /** How often its workers have read a log. */
+  reads = 0;
   private readonly workers = new Set<() => Promise<void>>();
 
   private constructor(
@@ -65,7 +67,8 @@ export class LogScene {
       ...{ clusters: () => [...this.watched.values()], secrets: { get: async () => PASSWORD }, logger: dependencies.logger },
       ...{ engines: ENGINE_DRIVERS, providers: { local: this.local.provider }, store, pool: store.pool },
     };
-    const access = new NodeAccess({ ...parts, sampler: { next: () => undefined } });
+    const nodes = new NodeAccess({ ...parts, sampler: { next: () => undefined } });
+    const access: Pick<NodeAccess, 'readLog'> = { readLog: (...asked) => nodes.readLog(...asked).finally(() => (this.reads += 1)) };
     const stopping = new AbortController();
     const configuration = readConfiguration({ HOLDFAST_HOME: '/nonexistent', ...env }, REPOSITORY_ROOT);
     const running = keepLogs({ ...parts, access, intervalMs: 100, sweepIntervalMs: 200, outageMs: 0 }, configuration, stopping.signal);

@@ -8,7 +8,7 @@ import { reportExport } from '../../shared/export-alert.js';
 import { repeat } from '../../shared/repeat.js';
 import { LogCollector, type LogCollectorParts } from './log-collector.js';
 import { exportLogs } from './log-export.js';
-import { sweepLogs } from './log-sweep.js';
+import { sweepLogs, untilDone } from './log-sweep.js';
 
 const SWEEP_INTERVAL_MS = 60_000;
 
@@ -24,10 +24,13 @@ export const keepLogs = async (parts: LogKeepingParts, { logLimits, otlp }: Pick
   const { store, pool, logger, outageMs, sweepIntervalMs = SWEEP_INTERVAL_MS } = parts;
   const logs = new NodeLogs(pool);
   const clusterBytes = Math.min(logLimits.clusterBytes, logLimits.totalBytes);
-  const sweep = (): Promise<void> => sweepLogs({ logs, store, totalBytes: clusterBytes === 0 ? 0 : logLimits.totalBytes }, new Date(), signal);
+  const totalBytes = clusterBytes === 0 ? 0 : logLimits.totalBytes;
+  const rhythm = { intervalMs: sweepIntervalMs, signal, logger };
   await Promise.all([
     clusterBytes > 0 && new LogCollector({ ...parts, logs, clusterBytes }).run(signal),
-    repeat({ name: 'Removing old logs', intervalMs: sweepIntervalMs, signal, logger }, sweep),
+    // Apart from the sweep, since busy nodes can keep it going for ever.
+    repeat({ name: 'Limiting the size of logs', ...rhythm }, () => untilDone(() => logs.trim(totalBytes), signal)),
+    repeat({ name: 'Removing old logs', ...rhythm }, () => sweepLogs(logs, store, new Date(), signal)),
     exportLogs(otlp.logs, new NodeLogOutbox(pool), { logger, outageMs, onOutage: reportExport(store, 'logs') }, signal),
   ]);
 };

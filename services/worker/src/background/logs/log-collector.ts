@@ -55,19 +55,24 @@ interface Reader {
 
 /**
  * Copies the logs of the watched clusters' nodes into Holdfast's database. A node that exceeds its own rate has lines dropped. If all together exceed
- * the worker's rate, they wait their turn, and their machines keep the lines meanwhile. Writes use one connection at a time.
+ * the worker's share, they wait their turn, and their machines keep the lines meanwhile. Writes use one connection at a time.
  */
 export class LogCollector {
   private readonly readers = new Map<string, Reader>();
   /** By cluster id. Former passwords stay, since a line may be collected after a rotation or a deletion has destroyed its password. */
   private readonly passwords = new Map<string, { readonly of: ExistingCluster; readonly values: readonly string[] }>();
   private readonly turns = new Queues();
+  /** They share the rate equally. */
+  private workers = 1;
 
   constructor(private readonly parts: LogCollectorParts) {}
 
   async run(signal: AbortSignal): Promise<void> {
-    const { logger, intervalMs = LOG_INTERVAL_MS } = this.parts;
-    await repeat({ name: 'Collecting logs', intervalMs: intervalMs / 20, signal, logger }, async () => this.tick(intervalMs, signal));
+    const { logs, logger, intervalMs = LOG_INTERVAL_MS } = this.parts;
+    await Promise.all([
+      repeat({ name: 'Counting the collectors of logs', intervalMs, signal, logger }, async () => void (this.workers = await logs.writers())),
+      repeat({ name: 'Collecting logs', intervalMs: intervalMs / 20, signal, logger }, async () => this.tick(intervalMs, signal)),
+    ]);
     // Waits for the write that is under way. Later ones see the signal.
     await this.inTurn(async () => undefined);
   }
@@ -120,9 +125,8 @@ export class LogCollector {
   private async write(cluster: ExistingCluster, node: ClusterNode, previous: LogCursor | undefined, batch: LogBatch, signal: AbortSignal): Promise<boolean> {
     const { logs, clusterBytes } = this.parts;
     if (!(await logs.append(cluster, node, previous, batch))) return false;
-    // One makes room for the batch. The second works off the excess after a limit was lowered.
-    if (await logs.trim(clusterBytes, cluster.id)) await logs.trim(clusterBytes, cluster.id);
-    await pause((1000 * costOfLines(batch.lines)) / COLLECTED_LOGS.workerBytesPerSecond, signal);
+    for (let isOver = true; isOver && !signal.aborted;) isOver = await logs.trim(clusterBytes, cluster.id);
+    await pause((1000 * this.workers * costOfLines(batch.lines)) / COLLECTED_LOGS.totalBytesPerSecond, signal);
     return true;
   }
 
