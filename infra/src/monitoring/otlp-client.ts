@@ -50,16 +50,19 @@ export const otlpTime = (ms: number): string => `${Math.round(ms)}000000`;
 
 export interface OutageParts {
   readonly logger: { warn(message: string): void; info(message: string): void };
-  /** Gets the problem once it has lasted, and undefined at the first success: also after a start, since an earlier process may have reported one. */
+  /**
+   * Gets each problem of an outage that has lasted, and undefined at the first success after a start or a failure. All workers share one alert,
+   * so another may have ended it too early, or have left it behind.
+   */
   readonly onOutage?: (problem: string | undefined) => Promise<void>;
   /** Defaults to OTLP_OUTAGE_MS. */
   readonly outageMs?: number | undefined;
 }
 
-/** Reports when sending begins to fail and when it works again, instead of each attempt. */
+/** Logs when sending begins to fail and when it works again, instead of each attempt. */
 export class ExportOutages {
   private failure: { readonly problem: string; readonly sinceMs: number } | undefined;
-  private reported: 'failing' | 'working' | undefined;
+  private isSuccessReported = false;
 
   constructor(
     private readonly signal: 'Logs' | 'Metrics',
@@ -72,11 +75,11 @@ export class ExportOutages {
     if (problem === undefined && this.failure !== undefined) logger.info(`${this.signal} are sent by OTLP again.`);
     if (problem !== undefined && problem !== this.failure?.problem) logger.warn(`${this.signal} cannot be sent by OTLP. ${problem}`);
     this.failure = problem === undefined ? undefined : { problem, sinceMs: this.failure?.sinceMs ?? performance.now() };
-    const state = this.failure === undefined ? 'working' : performance.now() - this.failure.sinceMs >= outageMs ? 'failing' : this.reported;
-    if (state === this.reported) return;
+    this.isSuccessReported &&= problem === undefined;
+    if (this.failure === undefined ? this.isSuccessReported : performance.now() - this.failure.sinceMs < outageMs) return;
     try {
       await onOutage?.(problem);
-      this.reported = state;
+      this.isSuccessReported = problem === undefined;
     } catch (error) {
       logger.warn(`The alert on sending by OTLP cannot be updated (${messageOf(error)}).`);
     }

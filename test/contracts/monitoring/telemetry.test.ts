@@ -81,6 +81,20 @@ it('reports a collector that hangs or refuses, goes on collecting, and sends the
   await alertsAre([]);
 });
 
+it('keeps its alert although another worker ends it, and a new worker ends it without a line to send', async () => {
+  const stop = scene.startWorker(env);
+  node.write('stuck');
+  await alertsAre([{ rule: 'otlp-export' }]);
+  const [{ id }] = (await scene.api.get('/alerts')).body.items;
+  await scene.startWorker()();
+  await alertsAre([{ rule: 'otlp-export', id: expect.not.stringContaining(id) }]);
+  await stop();
+  await scene.api.store.pool.query('update node_health.log_sources set sent_id = last_id');
+  await collector.start();
+  scene.startWorker(env);
+  await alertsAre([]);
+});
+
 it('says how many lines reached the limit of size while nothing was sent', async () => {
   const stop = scene.startWorker({ HOLDFAST_LOGS_PER_CLUSTER: '1MiB' });
   node.write(...Array.from({ length: 5000 }, (_, at) => `late ${at}`));
@@ -105,9 +119,9 @@ it('sends gauges, counters and histograms with their values, and reports when it
   const reporting = { logger: scene.api.dependencies.logger, outageMs: 0, onOutage: async (problem?: string) => void outages.push(problem) };
   const exporting = exportMetrics(otlp, { service: 'api', metrics: () => registers[0]!.metrics(), ...reporting }, stopping.signal);
   try {
-    await holdsSoon(async () => expect(outages).toEqual([expect.stringContaining('ECONNREFUSED')]));
+    await holdsSoon(async () => expect(outages[0]).toContain('ECONNREFUSED'));
     await collector.start();
-    await holdsSoon(async () => expect([outages.length, collector.metrics().length >= 4]).toEqual([2, true]));
+    await holdsSoon(async () => expect([outages.at(-1), collector.metrics().length >= 4]).toEqual([undefined, true]));
   } finally {
     stopping.abort();
     await exporting;

@@ -7,6 +7,7 @@ import { pause } from '../../shared/repeat.js';
 const IDLE_MS = 2_000;
 /** Between the batches of a backlog. */
 const BUSY_MS = 200;
+const RETRY_MS_MIN = 1_000;
 const RETRY_MS_MAX = 30_000;
 /** A reservation outlasts the request by this much. */
 const CLAIM_MARGIN_MS = 30_000;
@@ -32,7 +33,8 @@ export const exportLogs = async (target: OtlpTarget | undefined, outbox: NodeLog
     await outages.note(rejection);
     return true;
   };
-  for (let retryMs = 0; !signal.aborted;) {
+  // It begins as after a failure, since an earlier process may have left an alert.
+  for (let retryMs = RETRY_MS_MIN / 2; !signal.aborted;) {
     try {
       const hasSent = await sendBatch();
       // Another worker may have sent what this one could not. A request without records shows whether the collector is back.
@@ -42,7 +44,7 @@ export const exportLogs = async (target: OtlpTarget | undefined, outbox: NodeLog
     } catch (error) {
       if (signal.aborted) return;
       await outages.note(messageOf(error));
-      retryMs = Math.min(RETRY_MS_MAX, 2 * retryMs || 1_000);
+      retryMs = Math.min(RETRY_MS_MAX, 2 * retryMs || RETRY_MS_MIN);
       await pause(retryMs, signal);
     }
   }
