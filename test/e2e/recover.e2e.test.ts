@@ -52,6 +52,13 @@ const accessIn = (where: NodeJS.ProcessEnv): Promise<boolean[]> =>
   withStorage(stackPlaces(where, REPOSITORY), async (storage) =>
     [await new ApiTokens(storage).authenticate(token), await new Sessions(storage).authenticate(cookie)].map((caller) => caller !== undefined),
   );
+/** Those of the tables with users' data that have rows. */
+const COLLECTED = ['log_lines', 'log_sources', 'load_steps', 'checks'];
+const collectedIn = (where: NodeJS.ProcessEnv): Promise<string[]> =>
+  withStorage(stackPlaces(where, REPOSITORY), async ({ pool }) => {
+    const { rows } = await pool.query(COLLECTED.map((table) => `select '${table}' as name where exists (select from node_health.${table})`).join(' union all '));
+    return rows.map(({ name }) => name);
+  });
 const tokenFile = ({ id }: ClusterNode): string => join(former.configuration.machinesDirectory, 'machines', id, 'fencing-token');
 const tokens = (): string[] => [first, second].map((node) => readFileSync(tokenFile(node), 'utf8'));
 
@@ -84,6 +91,7 @@ describe("the control plane's backup", () => {
       if (holder === undefined) throw new Error('The new token is not valid.');
       return new Sessions(storage).start({ token: holder }, 'link', { address: '127.0.0.1', userAgent: 'test', correlationId: 'test' });
     });
+    await eventually('everything is collected', PATIENCE_MS, async () => (await collectedIn(former.env)).length === COLLECTED.length || undefined);
     await former.kill('worker');
     openOperation = await former.api.accepted('POST', '/clusters/rescued/nodes', {});
     backup = (await succeeds(former.env, 'control-plane', 'backup', ...target)).trim();
@@ -169,6 +177,7 @@ describe('a recovery from a backup that misses a new node and a switchover', () 
 
   it('takes over when confirmed, ends the open operation, and operates the cluster', async () => {
     expect(await accessIn(env)).toEqual([true, true]);
+    expect(await collectedIn(env)).toEqual([]);
     expect(JSON.parse(await succeeds(env, 'recover', '--confirm', confirmation, '--json'))).toMatchObject({ takeover: { epoch: 1, machines: 4, inMaintenance: ['rescued'] } });
     expect(await accessIn(env)).toEqual([true, false]);
     await succeeds(env, 'up');

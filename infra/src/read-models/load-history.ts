@@ -141,14 +141,14 @@ export class LoadHistory {
     return { stepSeconds, times, lines: shown, notes: rows.at(-1)?.notes ?? [] };
   }
 
-  /** Removes what is older than its resolution is kept, and everything of deleted clusters. */
+  /** Removes what is older than its resolution is kept, and everything of deleted clusters, also their findings. */
   async expire(now = new Date()): Promise<void> {
     const before = (seconds: number): Date => new Date(now.getTime() - seconds * 1000);
     for (const { stepSeconds, keptSeconds } of LOAD_RESOLUTIONS) {
       await this.remove('load_steps', 'step_seconds = $1 and at < $2', [stepSeconds, before(keptSeconds + stepSeconds)]);
     }
     await this.remove('load_subjects', 'seen_at < $1', [before(COARSEST.keptSeconds + COARSEST.stepSeconds)]);
-    for (const table of ['load_steps', 'load_subjects']) {
+    for (const table of ['load_steps', 'load_subjects', 'checks']) {
       const { rows } = await this.pool.query<{ id: string }>(
         `select id from ${LIVE_SCHEMA}.clusters, lateral (select from node_health.${table} where cluster_id = clusters.id limit 1) as kept
          where status = 'deleted'`,

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { AGENT_PERMISSIONS } from '@holdfast/domain';
 import { afterAll, beforeAll, describe, expect, it, jest } from '@jest/globals';
-import { LOAD_SUBJECTS_MAX, LoadHistory, WHOLE_CLUSTER } from '@holdfast/infra/read-models';
+import { CheckReports, LOAD_SUBJECTS_MAX, LoadHistory, WHOLE_CLUSTER } from '@holdfast/infra/read-models';
 import { holdsSoon } from '../../support/holds-soon.js';
 import { MCP_COMMAND, McpAgent } from '../../support/mcp-agent.js';
 import { ApiHarness, expectProblem } from '../api/api.harness.js';
@@ -142,14 +142,16 @@ describe('the routes', () => {
     }
   });
 
-  it('have nothing of a deleted cluster', async () => {
+  it('have nothing of a deleted cluster, nor have the findings', async () => {
+    const reports = new CheckReports(api.store.pool);
+    await reports.save(clusterId, { scope: 'node', name: 'shop-1', at: new Date().toISOString(), findings: [], omitted: 0, skipped: [], gauges: [] });
     await history.expire();
-    expect(await rowsOf('load_steps', clusterId)).toBe(5);
+    expect([await rowsOf('load_steps', clusterId), await rowsOf('checks', clusterId)]).toEqual([5, 1]);
     expect(await api.request('DELETE', '/clusters/shop', { confirm: 'shop', noBackup: true })).toMatchObject({ status: 202 });
     await api.facts.deleted(clusterId);
     await holdsSoon(async () => {
       await history.expire();
-      expect([await rowsOf('load_steps', clusterId), await rowsOf('load_subjects', clusterId)]).toEqual([0, 0]);
+      expect(await Promise.all(['load_steps', 'load_subjects', 'checks'].map((table) => rowsOf(table, clusterId)))).toEqual([0, 0, 0]);
     });
   });
 });

@@ -162,8 +162,8 @@ const backUp = async (places: StackPlaces, { to, recipient }: Target, origin: Or
       const [position, backupAt] = await withStorage(places, ({ store }) => Promise.all([store.head(), store.now()]));
       // The facts come first, so that the dump has every secret that they name.
       const isApart = await withStorage(places, (storage) => storage.exportFacts(join(work, FACTS_FILE)));
-      // Logs and the history of load are large, and may hold users' data, which must not outlive its cluster here.
-      const leftOut = ['node_health.log_*', 'node_health.load_*', ...(isApart ? ['event_store.events', 'kurrentdb.*'] : [])];
+      // Logs, findings and the history of load may hold users' data, which must not outlive its cluster here.
+      const leftOut = ['node_health.log_*', 'node_health.load_*', 'node_health.checks', ...(isApart ? ['event_store.events', 'kurrentdb.*'] : [])];
       const exclusion = leftOut.map((tables) => `--exclude-table-data=${tables}`).join(' ');
       await runScript(places, 'Dumping the event store', 'set -f; pg_dump --no-password --format=custom --exclude-table-data=node_health.samples $2 --dbname="$STORE" --file="$1/event-store.dump" && psql -XAtw -o "$1/next" -c "select pg_current_xact_id()" "$STORE"', work, exclusion);
       const dumps = await digestsOf(work, ['event-store.dump', ...(isApart ? [FACTS_FILE] : [])]);
