@@ -36,19 +36,47 @@ const GAP_MS_MAX = 300_000;
 /** Servers are not trusted. */
 export const isAmount = (value: number): boolean => value >= 0 && value <= Number.MAX_SAFE_INTEGER;
 
+/** A reading as a worker keeps it for each node until the next one. As objects, those of 1,000 clusters could take gigabytes. */
+export interface KeptCounters extends Timed<Pick<StatementCounters, 'run'>> {
+  /** For each statement: the hashes of `key` and `since`, `totalMs`, `calls` and `rows`. */
+  readonly numbers: Float64Array;
+}
+
+const KEPT_NUMBERS = 5;
+
+export const keptCounters = ({ run, atMs, counters }: Timed<StatementCounters>): KeptCounters => {
+  const numbers = new Float64Array(counters.length * KEPT_NUMBERS);
+  for (const [at, { key, since, totalMs, calls, rows }] of counters.entries())
+    numbers.set([hashOf(key), hashOf(since), totalMs, calls, rows], at * KEPT_NUMBERS);
+  return { run, atMs, numbers };
+};
+
+/** 53 bits, from two multiplicative hashes. */
+const hashOf = (text: string): number => {
+  let [low, high] = [0x811c9dc5, 0x41c6ce57];
+  for (let at = 0; at < text.length; at += 1) {
+    low = Math.imul(low ^ text.charCodeAt(at), 0x01000193);
+    high = Math.imul(high ^ text.charCodeAt(at), 0x9e3779b1);
+  }
+  return (high >>> 11) * 2 ** 32 + (low >>> 0);
+};
+
 /**
  * What the statements did between two readings of one server, with their keys as ids. Returns undefined if the readings cannot be compared.
  * Where counts are in doubt it counts too little, never too much.
  */
-export const countedBetween = (before: Timed<StatementCounters> | undefined, now: Timed<StatementCounters>): Omit<LoadStep, 'notes'> | undefined => {
+export const countedBetween = (before: KeptCounters | undefined, now: Timed<StatementCounters>): Omit<LoadStep, 'notes'> | undefined => {
   if (before?.run !== now.run || now.atMs <= before.atMs || now.atMs - before.atMs > GAP_MS_MAX) return undefined;
-  const earlier = new Map(before.counters.map((counter) => [counter.key, counter]));
+  const { numbers } = before;
+  const places = new Map<number | undefined, number>();
+  for (let at = 0; at < numbers.length; at += KEPT_NUMBERS) places.set(numbers[at], at);
   const entries = now.counters.flatMap(({ key, since, totalMs, calls, rows }): LoadEntry[] => {
-    const old = earlier.get(key);
+    const at = places.get(hashOf(key));
     // It may have been counted for a long time, beyond the end of the earlier reading.
-    if (old === undefined && before.counters.length >= COUNTERS_MAX) return [];
-    const isNew = old?.since !== since || calls < old.calls;
-    const amounts = isNew ? [totalMs, calls, rows] : [totalMs - old.totalMs, calls - old.calls, rows - old.rows];
+    if (at === undefined && numbers.length >= COUNTERS_MAX * KEPT_NUMBERS) return [];
+    const [oldSince, oldMs = 0, oldCalls = 0, oldRows = 0] = at === undefined ? [] : numbers.subarray(at + 1, at + KEPT_NUMBERS);
+    const isNew = oldSince !== hashOf(since) || calls < oldCalls;
+    const amounts = isNew ? [totalMs, calls, rows] : [totalMs - oldMs, calls - oldCalls, rows - oldRows];
     return amounts.every(isAmount) && amounts.some((amount) => amount > 0) ? [{ id: key, amounts }] : [];
   });
   return { seconds: (now.atMs - before.atMs) / 1000, entries };

@@ -1,7 +1,7 @@
 import { describe, expect, it } from '@jest/globals';
 import type { StatementCounter } from '../ports/load-reader.js';
 import { loadLines } from './load-series.js';
-import { acrossNodes, acrossTime, countedBetween, COUNTERS_MAX, OTHER, storableSubject, topOf, type LoadStep } from './load-steps.js';
+import { acrossNodes, acrossTime, countedBetween, COUNTERS_MAX, keptCounters, OTHER, storableSubject, topOf, type LoadStep } from './load-steps.js';
 
 const counter = (key: string, totalMs: number, calls: number, since = ''): StatementCounter => ({ key, since, totalMs, calls, rows: calls });
 const reading = (seconds: number, counters: StatementCounter[], run = 'first') => ({ atMs: seconds * 1000, run, counters });
@@ -12,7 +12,7 @@ const step = (seconds: number, amounts: Record<string, number[]>, ...notes: stri
 });
 
 describe('the difference of two readings', () => {
-  const before = reading(0, [counter('a', 9000, 900)]);
+  const before = keptCounters(reading(0, [counter('a', 9000, 900)]));
   const amountsAt = (now: StatementCounter[], earlier = before) => countedBetween(earlier, reading(60, now))?.entries.map(({ amounts }) => amounts);
 
   it('has what ran between them, and all of a new statement', () => {
@@ -31,10 +31,15 @@ describe('the difference of two readings', () => {
   });
   it('leaves out a statement that the earlier reading may have cut off', () => {
     const full = Array.from({ length: COUNTERS_MAX }, (_, at) => counter(String(at), 1, 1));
-    expect(amountsAt([counter('b', 1e9, 1e6)], reading(0, full))).toEqual([]);
+    expect(amountsAt([counter('b', 1e9, 1e6)], keptCounters(reading(0, full)))).toEqual([]);
+  });
+  it('keeps 40 bytes of a statement, and tells similar ones apart', () => {
+    const all = Array.from({ length: COUNTERS_MAX }, (_, at) => counter(`16384-10-${at}`, at, at, `1700000000.${at}`));
+    const kept = keptCounters(reading(0, all));
+    expect([kept.numbers.byteLength, amountsAt(all.toReversed(), kept)]).toEqual([40 * COUNTERS_MAX, []]);
   });
   it('is unknown at first, after a restart, after a long gap and when the clock went back', () => {
-    expect(countedBetween(undefined, before)).toBeUndefined();
+    expect(countedBetween(undefined, reading(60, []))).toBeUndefined();
     for (const now of [reading(60, [], 'second'), reading(301, []), reading(0, [])]) expect(countedBetween(before, now)).toBeUndefined();
   });
 });

@@ -1,18 +1,18 @@
 import {
   countedBetween,
   isAmount,
+  keptCounters,
   messageOf,
   OTHER,
   storable,
   storableSubject,
   topOf,
+  type KeptCounters,
   type LoadEntry,
   type LoadKind,
   type LoadReader,
   type LoadStep,
   type LoadSubject,
-  type StatementCounters,
-  type Timed,
 } from '@holdfast/domain';
 import { subjectId } from '@holdfast/infra/read-models';
 
@@ -33,7 +33,7 @@ const NOTE_CHARACTERS_MAX = 400;
 export class NodeLoad {
   /** Whether the server answered when it was last asked for its statements. */
   isAnswering = false;
-  private counters: Timed<StatementCounters> | undefined;
+  private counters: KeptCounters | undefined;
   /** By key, the most recently used last. */
   private readonly texts = new Map<string, LoadSubject>();
   private readonly waits = new Map<string, number>();
@@ -60,8 +60,9 @@ export class NodeLoad {
       this.counters = undefined;
       return this.stepOf('statements', 0, [], now.howToEnable.replace('CLUSTER', this.clusterName).replace('NODE', this.nodeName));
     }
-    this.counters = { ...now, atMs: at.getTime() };
-    const { seconds = 0, entries = [] } = countedBetween(before, this.counters) ?? {};
+    const reading = { ...now, atMs: at.getTime() };
+    this.counters = keptCounters(reading);
+    const { seconds = 0, entries = [] } = countedBetween(before, reading) ?? {};
     const top = topOf('statements', entries);
     const problem = await this.readTexts(login, top);
     const measured = top.map(({ id, amounts }): Measured => [this.texts.get(id), amounts]);
