@@ -15,7 +15,7 @@ import { readVaultSettings, type VaultSettings } from './vault.js';
 export * from './default-places.js';
 export * from './installed-package.js';
 export * from './key-file.js';
-export type { LogLimits, OtlpSettings, OtlpTarget } from './telemetry.js';
+export { isOtlpVariable, type LogLimits, type OtlpSettings, type OtlpTarget } from './telemetry.js';
 
 /** The configuration of every Holdfast process, read from the environment; see docs/reference/configuration.md. */
 export interface Configuration {

@@ -41,6 +41,11 @@ export interface OtlpTarget {
 
 type Signal = keyof OtlpSettings;
 
+/** Reports whether Holdfast reads this variable of OpenTelemetry. */
+export const isOtlpVariable = (name: string): boolean =>
+  /^OTEL_EXPORTER_OTLP_(LOGS_|METRICS_)?(ENDPOINT|PROTOCOL|HEADERS|TIMEOUT|COMPRESSION|CERTIFICATE|CLIENT_CERTIFICATE|CLIENT_KEY)$/.test(name) ||
+  ['OTEL_METRIC_EXPORT_INTERVAL', 'OTEL_RESOURCE_ATTRIBUTES'].includes(name);
+
 /** Reads OpenTelemetry's standard variables, but only for these signals: an environment may have them for other programs. */
 export const readOtlpSettings = (env: NodeJS.ProcessEnv, signals: readonly Signal[], Failure: Failure): OtlpSettings => ({
   ...(signals.includes('logs') && { logs: readTarget(env, 'logs', Failure) }),

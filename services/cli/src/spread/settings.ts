@@ -4,7 +4,7 @@ import { isIP } from 'node:net';
 import { createSecureContext } from 'node:tls';
 import { parseEnv } from 'node:util';
 import { HOST_ADDRESS, HOUR_MS, messageOf } from '@holdfast/domain';
-import { externalDatabaseUrl, readConfiguration } from '@holdfast/infra/configuration';
+import { externalDatabaseUrl, isOtlpVariable, readConfiguration } from '@holdfast/infra/configuration';
 import { textIn } from '../client/arguments.js';
 import { REPOSITORY } from '../context.js';
 import { isDocumentedVariable } from '../help-topics.js';
@@ -98,7 +98,7 @@ const readVariables = (file: string): NodeJS.ProcessEnv => {
   if (names.length === 0 || names.some((name) => !/^[A-Z_\d]+$/.test(name))) throw malformed(`${file} must have lines of NAME=VALUE.`);
   const others = names.filter((name) => !isForMembers(name));
   if (others.length > 0) throw malformed(`${others.join(', ')} cannot be set on members. Remove that from ${file}.`);
-  const unknown = names.filter((name) => variables[name] !== '' && !isDocumentedVariable(name));
+  const unknown = names.filter((name) => variables[name] !== '' && !isDocumentedVariable(name) && !isOtlpVariable(name));
   if (unknown.length > 0) throw malformed(`${file} has unknown settings: ${unknown.join(', ')}. For their names, see: ./holdfast help environment`);
   const barred = barredProvidersIn(variables['HOLDFAST_PROVIDERS']).join(' and ');
   if (barred !== '') {

@@ -101,8 +101,16 @@ describe('settings', () => {
     expect(pathsOf(settings)).toEqual(['/mnt/audit']);
   });
 
+  it('take those of OpenTelemetry, whose files every member must have', () => {
+    const env = { HOLDFAST_OTLP: 'logs', OTEL_EXPORTER_OTLP_ENDPOINT: 'https://collector.invalid', OTEL_EXPORTER_OTLP_CERTIFICATE: '/etc/ca.pem' };
+    const settings = change({ settings: fileWith('OTEL_EXPORTER_OTLP_LOGS_CLIENT_KEY=/etc/key.pem') }, env);
+    expect([settings.environment, pathsOf(settings)]).toMatchObject([env, ['/etc/ca.pem', '/etc/key.pem']]);
+  });
+
   it.each([
     ['HOLDFAST_HOME=/srv', 'cannot be set'],
+    ['OTEL_EXPORTER_OTLP_ENDPIONT=x', 'unknown settings'],
+    ['HOLDFAST_OTLP=logs', 'OTEL_EXPORTER_OTLP_ENDPOINT must be'],
     ['HOLDFAST_NOTIFY=everything', 'HOLDFAST_NOTIFY'],
     ['TEMPORAL_ADDRESS=localhost:7233', 'loopback'],
     ['HOLDFAST_DATABASE_URL=postgresql://db.invalid/holdfast', 'your own PostgreSQL'],

@@ -206,7 +206,7 @@ const quote = (text: string): string => `"${text.replace(/[\\"]/g, '\\$&').repla
 const argument = (text: string): string => quote(text).replaceAll('$', '$$$$');
 
 /** The caller's Holdfast, Temporal and OpenTelemetry variables, in the form of systemd.exec(5)'s EnvironmentFile. */
-const environmentOf = (env: NodeJS.ProcessEnv): string =>
+export const environmentOf = (env: NodeJS.ProcessEnv): string =>
   Object.entries(env)
     .filter(([name]) => /^(HOLDFAST|TEMPORAL|OTEL)_/.test(name) && !['HOLDFAST_HOME', 'HOLDFAST_TOOLS', 'HOLDFAST_SERVICE'].includes(name))
     .map(([name, value]) => `${name}="${(value ?? '').replace(/[\\"$`]/g, '\\$&')}"\n`)
