@@ -105,6 +105,10 @@ it('names each thing that holds vacuum back', async () => {
   expect(await sql(found.find(({ title }) => title.includes('prepared'))!.statement)).toContain("it's");
   await sql(`rollback prepared 'it''s'`);
   await run(primary, superuser, `select pg_drop_replication_slot('forgotten')`);
+  // Late feedback would keep the dead rows of later tests.
+  await run(replica, superuser, 'alter system reset hot_standby_feedback');
+  await run(replica, superuser, 'select pg_reload_conf()');
+  await holdsSoon(async () => expect(await sql('select count(xmin)::int from pg_replication_slots')).toEqual([0]));
 });
 
 it('names a session whose temporary table no vacuum can freeze', async () => {

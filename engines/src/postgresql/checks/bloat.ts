@@ -26,7 +26,7 @@ type Relation = { name: string; isIndex: boolean; pages: number; rows: number; w
 
 const TABLE_ADVICE =
   'New rows will reuse the space. To give it back, rewrite the table: this statement locks out even readers and needs room for a copy. ' +
-  'The extension pg_repack does it without that lock.';
+  'It frees nothing while the cleanup of old rows is held back. The extension pg_repack does it without that lock.';
 const INDEX_ADVICE = 'Build it anew. Reads and writes go on meanwhile.';
 
 const aligned = (bytes: number): number => Math.ceil(bytes / 8) * 8;
