@@ -50,5 +50,5 @@ const reachOfNew = async (ports: Ports, project: string, { provider, defaultBack
   if (ofProvider !== undefined || defaultBackups?.outcome !== 'scheduled') return ofProvider;
   const isShared = defaultBackups.scope === 'installation' || (await isDefaultMachineRole(ports, project));
   if (!isShared || (origin !== undefined && (await sharedLoginOn(ports, origin)) === 'held')) return undefined;
-  return 'They would get a login for backups that other projects use too. Or give the project a default with a login of its own: ./holdfast backups set-default.';
+  return 'They would get a login for backups that other projects use too. Or give the project a default with its own login: ./holdfast backups set-default.';
 };
