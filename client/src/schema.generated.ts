@@ -8038,6 +8038,8 @@ export interface components {
         Findings: {
             /** @description Of the newest check. */
             checkedAt?: string;
+            /** @description Of the oldest check of a database’s keys, bloat and indexes, which runs less often. */
+            databasesCheckedAt?: string;
             items: {
                 advice: string;
                 checkedAt: string;

@@ -35,10 +35,14 @@ it('shows what is not checked, and then findings with their evidence and remedy,
   const skipped = [{ kinds: ['bloat' as const], reason: 'public.events has no statistics yet.' }];
   const outcome: CheckOutcome = { scope: 'node', name: nodes[0].name, at: new Date().toISOString(), observations, skipped };
   await new CheckReports(api.store.pool).save(id, reportOf(outcome, [], FINDING_LIMITS));
+  const earlier = { at: new Date(Date.now() - 20 * 60_000).toISOString(), observations: [], skipped: [] };
+  await new CheckReports(api.store.pool).save(id, { ...reportOf({ ...earlier, scope: 'databases', name: '' }, [], FINDING_LIMITS), databases: ['app'] });
+  await new CheckReports(api.store.pool).save(id, reportOf({ ...earlier, scope: 'database', name: 'app' }, [], FINDING_LIMITS));
   const findings = page.getByRole('region', { name: 'Findings' });
   await findings.getByRole('button', { name: 'Refresh' }).click();
   for (const text of [remedy.statement, session.text, 'The index <b>1</b> is invalid', skipped[0].reason]) await findings.getByText(text).waitFor();
   expect(await findings.getByRole('article').first().innerText()).toMatch(/Critical[^]*93\.1 %/i);
+  expect(await findings.innerText()).toMatch(/Keys, bloat and indexes: \d\d min ago/);
   expect(await checkScreen(page, 'findings')).toEqual([]);
   await button(page, 'Show all 6').click();
   await findings.getByText('The index <b>4</b> is invalid').waitFor();

@@ -35,6 +35,7 @@ const findingsView = z
     omitted: z.number().meta({ description: `How many are left out. Of each kind, at most the ${FINDINGS_PER_KIND_MAX} worst are listed.` }),
     unchecked: z.array(z.string()).meta({ description: 'What was not checked, and why. No findings mean no trouble only if this is empty.' }),
     checkedAt: z.string().optional().meta({ description: 'Of the newest check.' }),
+    databasesCheckedAt: z.string().optional().meta({ description: 'Of the oldest check of a database’s keys, bloat and indexes, which runs less often.' }),
   })
   .meta({ id: 'Findings' });
 
@@ -54,12 +55,16 @@ export class FindingsController {
     @Query({ schema: findingsQuery }) { texts }: z.output<typeof findingsQuery>,
   ): Promise<z.infer<typeof findingsView>> {
     const { cluster } = await this.locator.findOr404(context, name);
-    const { items, unchecked, ...rest } = findingsOfCluster(cluster, await this.readModels.checksOf(cluster.id), new Date());
+    const reports = await this.readModels.checksOf(cluster.id);
+    const { items, unchecked, ...rest } = findingsOfCluster(cluster, reports, new Date());
+    const databases = new Set(reports.find(({ scope }) => scope === 'databases')?.databases);
+    const [databasesCheckedAt] = reports.flatMap(({ scope, name: each, at }) => (scope === 'database' && databases.has(each) ? at : [])).sort();
     const seesData = texts !== 'false' && allows(context.token, SEE_QUERY_TEXTS);
     return {
       items: items.map(({ data, weight: _, ...finding }) => ({ ...finding, ...(seesData && data), isTextHidden: data !== undefined && !seesData })),
       unchecked: [...unchecked],
       ...rest,
+      ...(rest.checkedAt !== undefined && { databasesCheckedAt }),
     };
   }
 }

@@ -23,7 +23,7 @@ export const listFindings: Leaf<object> = {
   examples: ['./holdfast clusters findings shop', './holdfast clusters findings shop --json'],
   run: async (context, [cluster = '']) => {
     const answer = await new HoldfastApi(context).GET('/v1/clusters/{cluster}/findings', { params: { path: { cluster } } });
-    const { items, omitted, unchecked, checkedAt } = answer;
+    const { items, omitted, unchecked, checkedAt, databasesCheckedAt } = answer;
     const lines = [
       ...items.flatMap(linesOf),
       ...(items.length === 0 && checkedAt !== undefined
@@ -32,6 +32,7 @@ export const listFindings: Leaf<object> = {
       ...(omitted > 0 ? [`Lesser findings that are left out: ${omitted}.`] : []),
       ...unchecked,
       ...(checkedAt === undefined ? [] : [`Last check: ${showTime(checkedAt, context.atTerminal)}`]),
+      ...(databasesCheckedAt === undefined ? [] : [`Keys, bloat and indexes: ${showTime(databasesCheckedAt, context.atTerminal)}`]),
     ];
     context.document(answer);
     context.print(lines.map((line) => `${escapeLine(line)}\n`).join(''));

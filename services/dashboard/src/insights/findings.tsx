@@ -28,13 +28,19 @@ export const Findings = ({ cluster }: { cluster: Cluster }): ReactNode => {
       Refresh
     </Button>
   );
-  const checkedAt = query.data?.checkedAt;
+  const { checkedAt, databasesCheckedAt } = query.data ?? {};
   const description = (
     <>
       Trouble inside the databases, the most severe first.{' '}
       {checkedAt !== undefined && (
         <>
           Last check: <Time at={checkedAt} />.
+        </>
+      )}
+      {databasesCheckedAt !== undefined && (
+        <>
+          {' '}
+          Keys, bloat and indexes: <Time at={databasesCheckedAt} />.
         </>
       )}
     </>
