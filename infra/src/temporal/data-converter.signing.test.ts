@@ -35,6 +35,10 @@ describe('signed payloads', () => {
     const signed = await codec.encode(CALL, activity('1'));
     await expect(codec.decode(change(signed), activity('1'))).rejects.toThrow('invalid signature');
   });
+  it('are refused in a Nexus operation, although they were signed without a context', async () => {
+    const nexus = { type: 'nexus', endpoint: 'e', service: 's', operation: 'o' } as const;
+    await expect(codec.decode(await codec.encode(CALL), nexus)).rejects.toThrow('Nexus operation o');
+  });
   it.each([
     ['another workflow', activity('1', 'op-2')],
     ['another activity', activity('2')],
