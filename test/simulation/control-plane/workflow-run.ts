@@ -43,6 +43,8 @@ export class WorkflowRun {
     const info = { ...ids, ...attributes, startTime: new Date(), historyLength: 0, historySize: 0, unsafe: { isReplaying: false } };
     const options = { info, now: Date.now(), randomnessSeed: [1], registeredActivityNames: new Set(['default']), getTimeOfDay: () => 0n };
     this.activator = new Activator(options as unknown as ConstructorParameters<typeof Activator>[0]);
+    // The SDK's worker sets it for every activation that has more than updates.
+    this.activator.checkConditions = true;
     this.activator.payloadConverter = JSON_PAYLOADS;
     this.activator.workflow = operationWorkflow as Workflow;
     this.activate(() => this.activator.startWorkflow({ arguments: [JSON_PAYLOADS.toPayload(input)] }));
