@@ -90,10 +90,13 @@ it('names the head of a queue for rows, on a node with or without the performanc
   await Promise.all(waiting);
 
   await caughtUp();
-  await session(['BEGIN', 'SELECT * FROM t LOCK IN SHARE MODE'], replica);
+  const reader = await session(['BEGIN', 'SELECT * FROM t LOCK IN SHARE MODE'], replica);
   await sql('UPDATE t SET n = 2');
   const expected = [{ node: replica.name, title: expect.stringMatching(/^Session \d+ blocks/) }];
   await holdsSoon(async () => expect(await scene.found('lock-queue', { lockWaitMs: 1 })).toMatchObject(expected));
+  // InnoDB's list of transactions is cached, so the next test could still see this wait.
+  await reader.client.query('COMMIT');
+  await scene.soon('lock-queue', 0, { lockWaitMs: 1 });
 });
 
 it('names the blocker of a change of a table, or the likely one, and is not blocked itself', async () => {
