@@ -18,7 +18,13 @@ export class ExtensionActivitiesOnDriver implements ExtensionActivities {
 
   async applyExtensions(context: StepContext, nodeId: string): Promise<{ notice?: string }> {
     const open = await this.clusters.open(context);
-    const notice = await partOf(open, 'extensions').apply(await claimedNode(open, nodeId), await this.clusters.credentials(context));
-    return notice === undefined ? {} : { notice };
+    try {
+      const notice = await partOf(open, 'extensions').apply(await claimedNode(open, nodeId), await this.clusters.credentials(context));
+      return notice === undefined ? {} : { notice };
+    } catch (error) {
+      // If the step is then skipped, the primary, which comes last, has missed the change too.
+      await this.clusters.ledger.requestRepair(context, 'a node may have missed a change of the extensions');
+      throw error;
+    }
   }
 }

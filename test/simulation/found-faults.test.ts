@@ -26,6 +26,7 @@ const FIXED: readonly (readonly [fault: string, example: string])[] = [
   ['The work folder of a backup stayed if a paused worker wrote late', 'back-up-cluster/replicas/take-backup/worker-pauses/machine.writeFile@1'],
   ['A late worker reserved log for a node that was gone', 'resize-cluster/pair-replacing/repoint-replicas/worker-runs-twice/server.followUpstream@1'],
   ['One broken connection failed the move of an endpoint', 'move-endpoint/group/move-endpoint/fails-once@1'],
+  ['A skipped step left the primary without a new extension', 'add-extensions/replicas-unlisted/publish/server-destroyed@1'],
   ['A cancelled reset left a password that nobody was told', 'reset-user-password/group/reset-password/cancel@1'],
   ['A former holder that a restore had set aside kept its proxy', 'restore-in-place/replicas-floating/move-endpoint/fails-once/movingAddress.release@1'],
   ['Requiring TLS succeeded although a node still accepted plaintext', 'renew-certificates/sync-plaintext/refuse-clear/fails-once/server.certify@1'],
