@@ -152,9 +152,12 @@ export const nextAutoRebootMs = (cluster: ExistingCluster, now: Date): number =>
   return occurrenceAt(window, Math.max(earliestMs, now.getTime() + LEAD_MS)).startMs;
 };
 
-/** Nobody watches a recurring reboot, so it waits until the watcher finds nothing wrong. Each node's reboot could cost a backup one of its three attempts. */
-export const whyNotRebooted = ({ name, nodes, backupWork }: ExistingCluster, seen: readonly NodeReading[]): string | undefined => {
-  if (backupWork?.kind === BACKUP) return `A backup of ${name} is running, and would have to start again.`;
+/** In an automatic update or reboot, each node's restart could cost a backup one of its three attempts. */
+export const whyBackupComesFirst = ({ name, backupWork }: ExistingCluster, origin: ScheduleOrder['origin']): string | undefined =>
+  backupWork?.kind === BACKUP && ['auto-update', 'auto-reboot'].includes(origin) ? `A backup of ${name} is running, and would have to start again.` : undefined;
+
+/** Nobody watches a recurring reboot, so it waits until the watcher finds nothing wrong. */
+export const whyNotRebooted = ({ name, nodes }: ExistingCluster, seen: readonly NodeReading[]): string | undefined => {
   const unwell = seen.find(({ condition }) => condition !== 'healthy');
   return unwell && `${nodes.find(({ id }) => id === unwell.nodeId)?.name ?? `The endpoint of ${name}`} is not healthy (${unwell.condition}).`;
 };

@@ -21,6 +21,7 @@ import {
   nextAutoUpdateMs,
   WAITING_MAX,
   whyHeld,
+  whyBackupComesFirst,
   whyNotRebooted,
 } from './schedule.decide.js';
 import { rebootsInWords, scheduleOf, waitingOf, type MaintenanceWindow, type ScheduleOrder, type StoredRequest } from './schedule.state.js';
@@ -200,8 +201,9 @@ describe('recurring reboots', () => {
     ]);
   });
 
-  it('wait for a backup, but not for its verification', () => {
-    const why = (kind: string): unknown => whyNotRebooted({ ...cluster, backupWork: { operationId: 'op', kind } }, []);
-    expect([why('back-up-cluster'), why('verify-backup')]).toEqual([expect.stringContaining('backup'), undefined]);
+  it('wait for a backup, as automatic updates do, but not for its verification', () => {
+    const origins = ['auto-reboot', 'auto-update', 'request'] as const;
+    const waiting = (kind: string): string[] => origins.filter((one) => whyBackupComesFirst({ ...cluster, backupWork: { operationId: 'op', kind } }, one));
+    expect([waiting('back-up-cluster'), waiting('verify-backup')]).toEqual([['auto-reboot', 'auto-update'], []]);
   });
 });

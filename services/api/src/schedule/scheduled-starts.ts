@@ -12,6 +12,7 @@ import {
   SCHEDULER,
   transferWarnings,
   whyHeld,
+  whyBackupComesFirst,
   whyNotRebooted,
   whyRiskier,
   type BackupSubject,
@@ -124,7 +125,9 @@ export class ScheduledStarts {
     const { nodes, lostAt } = await this.ports.readModels.readingsOf(cluster.id);
     // Once accepted, it could not wait for the next window.
     if (lostAt !== undefined && cluster.status === 'running') throw new Problem(409, NOT_NOW, `No worker is watching ${cluster.name}.`);
-    const whyNotNow = entry.origin === 'auto-reboot' ? whyNotRebooted(cluster, nodes) : operation.whyNotNow?.({ cluster, input: planned.request.input }, nodes);
+    const whyNotNow =
+      whyBackupComesFirst(cluster, entry.origin) ??
+      (entry.origin === 'auto-reboot' ? whyNotRebooted(cluster, nodes) : operation.whyNotNow?.({ cluster, input: planned.request.input }, nodes));
     if (whyNotNow !== undefined) throw new Problem(409, NOT_NOW, whyNotNow);
     if (entry.origin !== 'request') return;
     const agreed = { ...entry.request, at: entry.scheduled.at };
