@@ -6,7 +6,7 @@ import { build, stop, type Plugin } from 'esbuild';
 import { REPOSITORY_ROOT } from '../../support/repository-root.js';
 
 /** They have native code, are optional, or are also loaded by their path. */
-const EXTERNAL = ['@swc/core', 'webpack', 'ssh2', 'pg-native', 'cassandra-driver'];
+const EXTERNAL = ['@swc/core', '@temporalio/core-bridge', 'webpack', 'ssh2', 'pg-native', 'cassandra-driver'];
 
 const inPlace: Plugin = {
   name: 'in-place',
