@@ -2,7 +2,7 @@
 # Starts an empty server in a scratch folder, and fails with the end of its log unless it becomes ready. It lets nobody in.
 # bash try-preloading.sh INITDB CONFIG SERVER [ARGUMENT...]: CONFIG tells the server where the node's extensions are.
 set -eu
-initdb=$1 config=$2 data=$PWD/preload-check
+initdb=$1 config=$2 data=$PWD/preload-check status=0
 shift 2
 trap 'status=$?; set +e; [ -z "${server:-}" ] || kill -QUIT "$server" 2> /dev/null; wait; rm -rf "$data"; exit $status' EXIT
 rm -rf "$data"
