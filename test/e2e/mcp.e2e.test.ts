@@ -306,6 +306,7 @@ describe('in the end', () => {
     expect(stored.map(([name]) => name)).toEqual(expect.arrayContaining(['superuser', 'replication', 'token']));
     const secrets = [...stored, ['agent', token], ['source', SOURCE_PASSWORD], ['table', TABLE], ['column', 'checkpoints_timed']] as const;
     expect(secrets.filter(([, value]) => agent.results.some((text) => text.includes(value))).map(([name]) => name)).toEqual([]);
-    expect(Math.max(...agent.results.map(({ length }) => length))).toBeLessThanOrEqual(24_000);
+    const schema = JSON.stringify((await stack.api.get('/cluster-file-schema')).body);
+    expect(Math.max(...agent.results.filter((text) => text !== schema).map(({ length }) => length))).toBeLessThanOrEqual(24_000);
   });
 });

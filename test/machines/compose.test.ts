@@ -208,7 +208,7 @@ describe('docker-compose.yml', () => {
     await shell('docker compose exec worker test ! -r /var/lib/holdfast/keys/answer-signing.key');
     await signIn();
     await promote();
-    await expect(shell(`docker compose exec -e HOLDFAST_HOME=/tmp/other admin holdfast container recover /backups/none --identity none`)).rejects.toThrow(/\d+ tables/);
+    await expect(shell(`docker compose exec -e HOLDFAST_HOME=/tmp/other admin holdfast container recover /backups/none --identity none`)).rejects.toThrow('database-not-empty');
   }, TEST_MS);
 
   it('has lost no acknowledged write, and has run every command of the page', async () => {

@@ -124,7 +124,7 @@ describe('with approve-settings', () => {
     const { code, err } = await run('members', 'invite', 'carol', '--role', 'admin');
     expect([code, err]).toEqual([2, expect.stringContaining('proposals approve pr-')]);
     const id = held(await invite());
-    expect((await run('proposals', 'show', id)).out).toMatch(/"name":"ana2"[^]*Invite this person/);
+    expect((await run('proposals', 'show', id)).out).toMatch(/Name: ana2[^]*Invite this person/);
     expect(await run('proposals', 'approve', id)).toMatchObject({ code: 2, err: expect.stringContaining('confirmation-required') });
     expect(await run('proposals', 'approve', id, '--yes')).toMatchObject({ code: 0, out: expect.stringContaining('can repeat the request once') });
     expect((await invite()).status).toBe(201);

@@ -12,7 +12,10 @@ import { NAME, PATIENCE_MS } from '../operator.js';
 
 /** The keys stay below the limit of their alert, which would outlast the chapter. */
 const TROUBLES = {
-  postgresql: { cause: `create table nearly_full (id serial); select setval('nearly_full_id_seq', 1200000000)`, end: 'drop table nearly_full' },
+  postgresql: {
+    cause: `create table public.nearly_full (id serial); select setval('public.nearly_full_id_seq', 1200000000)`,
+    end: 'drop table public.nearly_full',
+  },
   mysql: { cause: 'CREATE TABLE nearly_full (id INT AUTO_INCREMENT PRIMARY KEY) AUTO_INCREMENT = 1200000000', end: 'DROP TABLE nearly_full' },
   redis: { cause: 'SETRANGE nearly_full 11000000 x', end: 'UNLINK nearly_full' },
 };

@@ -82,13 +82,13 @@ export const addOverview = (program: Command, words: readonly string[]): void =>
 /** Groups with many verbs. */
 const NOUNS: Readonly<Record<string, Sections>> = {
   clusters: {
-    'Daily commands': 'list show findings deploy connect configure stop start clone delete undelete release',
+    'Daily commands': 'list show findings logs deploy connect parameters configure stop start clone delete undelete release',
     Availability: 'fail-over failover-report repair resync reboot set-replication maintenance auto-failover auto-replace max-lag',
     Connections:
       'enable-pool disable-pool move-endpoint replace-endpoint names renew-certificates rotate-ca retire-ca rotate-passwords rotate-keys enable-acme disable-acme',
     Files: 'export schema',
     Versions: 'update upgrade rehearsal',
-    Settings: 'protect window delete-after support resize auto-grow tuning retune extensions cdc',
+    Settings: 'label protect window delete-after support resize auto-grow tuning retune extensions cdc',
   },
   backups: {
     'Daily commands': 'create list show restore verify download delete',

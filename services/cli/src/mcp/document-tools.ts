@@ -8,6 +8,8 @@ const getDocument = tool({
   name: 'get_document',
   description: 'Returns a cluster’s settings as a document for compare_documents. Without `cluster`, returns the JSON Schema of a list of documents.',
   input: z.strictObject({ cluster: CLUSTER.optional() }),
+  // A part of a schema would be a wrong schema.
+  isWhole: ({ cluster }) => cluster === undefined,
   run: ({ api }, { cluster }) =>
     cluster === undefined ? api.GET('/v1/cluster-file-schema') : api.GET('/v1/clusters/{cluster}/document', { params: { path: { cluster } } }),
 });

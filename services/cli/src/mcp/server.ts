@@ -76,11 +76,11 @@ class Transport extends StdioServerTransport {
 
 const newServer = (open: () => Promise<Session>): McpServer => {
   const server = new McpServer({ name: 'holdfast', title: 'Holdfast', version: cliVersion() }, { instructions: INSTRUCTIONS });
-  for (const { name, description, input, effect, run } of [...CLUSTER_TOOLS, ...HISTORY_TOOLS, ...DOCUMENT_TOOLS, ...CHANGE_TOOLS]) {
+  for (const { name, description, input, effect, isWhole, run } of [...CLUSTER_TOOLS, ...HISTORY_TOOLS, ...DOCUMENT_TOOLS, ...CHANGE_TOOLS]) {
     const annotations = { readOnlyHint: effect === undefined, destructiveHint: effect === 'removes', idempotentHint: true, openWorldHint: false };
     server.registerTool(name, { description, inputSchema: input, annotations }, async (args) => {
       try {
-        return resultOf(await run(await open(), args));
+        return resultOf(await run(await open(), args), isWhole?.(args));
       } catch (thrown) {
         return { ...resultOf(errorOf(thrown)), isError: true };
       }
@@ -90,9 +90,10 @@ const newServer = (open: () => Promise<Session>): McpServer => {
 };
 
 /** Every result and error passes through here. */
-const resultOf = (value: object): CallToolResult => ({
-  content: [{ type: 'text', text: JSON.stringify(bounded(commandName.inDocument(redacted(value)))) }],
-});
+const resultOf = (value: object, isWhole = false): CallToolResult => {
+  const shown = commandName.inDocument(redacted(value));
+  return { content: [{ type: 'text', text: JSON.stringify(isWhole ? shown : bounded(shown)) }] };
+};
 
 const errorOf = (thrown: unknown): Pick<Problem, 'code' | 'detail' | 'errors' | 'operationId'> & { remedy: string } => {
   if (!(thrown instanceof CliFailure)) {

@@ -7,6 +7,8 @@ export interface Tool<Args = unknown> {
   readonly input: z.ZodType<Args>;
   /** What it does to proposals. Absent if it only reads. */
   readonly effect?: 'adds' | 'removes';
+  /** Reports whether the result must not be cut. Only for results whose size depends on no user's data. */
+  readonly isWhole?: (args: Args) => boolean;
   /** Throws CliFailure. */
   readonly run: (session: Session, args: Args) => Promise<object>;
 }
