@@ -7,32 +7,6 @@ import { type Pair, unreplicatedTables } from '../migration/replication.js';
 import { quoteLiteral } from '../sql.js';
 import { PRIMARY } from './job.js';
 
-/** The tables and sequences in which extensions keep users' data, such as pg_cron's jobs. */
-export const EXTENSION_DATA = `
-  select c.oid::regclass::text as name, relkind = 'S' as "isSequence", condition
-  from pg_extension, unnest(extconfig, extcondition) as kept(id, condition), pg_class c where c.oid = id and extname <> 'timescaledb'`;
-
-/** pg_cron's log has no bound, and each side writes its own. */
-const LOGS = ['cron.job_run_details', 'cron.runid_seq'];
-
-export const carryExtensionData = async ({ writer, reader }: Pair): Promise<void> => {
-  const shape = { name: z.string(), isSequence: z.boolean(), condition: z.string() };
-  const [wanted, present] = await Promise.all([writer.rows(EXTENSION_DATA, shape), reader.rows(EXTENSION_DATA, shape)]);
-  for (const { name, isSequence, condition } of wanted) {
-    const there = present.find((each) => each.name === name);
-    if (!there || LOGS.includes(name)) continue;
-    const select = (where: string): string => `select coalesce(json_agg(each), '[]') from (select * from ${name} ${where}) as each`;
-    const [[rows = '[]'], [copied]] = await Promise.all([writer.texts(select(condition)), reader.texts(select(there.condition))]);
-    if (rows === copied) continue;
-    await reader.run(
-      isSequence
-        ? `select setval(${quoteLiteral(name)}, last_value, is_called) from json_to_recordset(${quoteLiteral(rows)}) as s(last_value int8, is_called bool)`
-        : `delete from ${name} ${there.condition};
-           insert into ${name} select * from json_populate_recordset(null::${name}, ${quoteLiteral(rows)}) on conflict do nothing`,
-    );
-  }
-};
-
 /** Of a row of pg_proc. */
 export const OTHER_SETTINGS = `array(select entry from unnest(proconfig) as entry where entry !~ '^search_path=')`;
 

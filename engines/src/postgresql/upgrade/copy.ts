@@ -17,7 +17,8 @@ import { quoteIdentifier, quoteLiteral, withSession } from '../sql.js';
 import { ADMINISTRATOR_EXTENSIONS } from '../spec/extensions.js';
 import { ensureAdministratorFunctions, scramVerifier, userOf } from '../users.js';
 import { ORDINARY_ROLES } from './checks.js';
-import { carryExtensionData, carrySearchPaths, EXTENSION_DATA, refuseIfDifferent } from './contents.js';
+import { carrySearchPaths, refuseIfDifferent } from './contents.js';
+import { carryExtensionData, extensionData } from './extension-data.js';
 import { carryGlobals, sessionOf } from './globals.js';
 import { inDatabase, type Servers, towards, type Upgrade, withDatabases, withServers } from './job.js';
 import { guardSchema } from './schema-guard.js';
@@ -183,7 +184,8 @@ const prepareDatabase = async (job: Upgrade, database: string, source: Link, tar
     ...[...wrappers, ...schemas.map(({ name }) => `schema ${name}`)].map((object) => `revoke all on ${object} from public`),
     ...(hasPublic ? ['grant usage on schema public to public'] : []),
   ].join(';');
-  return { preparedSchemas: schemas.map(({ oid }) => oid), upgrade: { leftOutTables: await source.texts(EXTENSION_DATA), beforePrivileges } };
+  const leftOutTables = (await extensionData(source)).map(({ name }) => name);
+  return { preparedSchemas: schemas.map(({ oid }) => oid), upgrade: { leftOutTables, beforePrivileges } };
 };
 
 const admitPool = (target: Link): Promise<void> => restorePoolLookup(sessionOf(target));

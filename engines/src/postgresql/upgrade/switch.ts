@@ -20,7 +20,8 @@ import {
   withPair,
 } from '../migration/replication.js';
 import { quoteLiteral } from '../sql.js';
-import { carryExtensionData, carrySearchPaths, refreshViews, refuseIfDifferent, refuseLargeObjects, withoutValues } from './contents.js';
+import { carrySearchPaths, refreshViews, refuseIfDifferent, refuseLargeObjects, withoutValues } from './contents.js';
+import { carryExtensionData } from './extension-data.js';
 import { carryGlobals } from './globals.js';
 import { PRIMARY, type Servers, towards, type Upgrade, withDatabases, withServers } from './job.js';
 import { endClients, fence, readState, stateTable, USER_DATABASES } from './state.js';

@@ -27,6 +27,12 @@ const joining = async (name: string): Promise<EngineNode> => {
   return node;
 };
 
+const REFUSES_SUPERUSERS = `create function public.unprivileged() returns int immutable language plpgsql as $$ begin
+  if (select rolsuper from pg_roles where rolname = current_user) then raise 'called by a superuser'; end if; return 1; end $$`;
+/** As in pg_partman 5. The planner of any query of the table calls the function of its index. */
+const leaveConfigurationToUser = (node: EngineNode): Promise<unknown> =>
+  run(node, superuser, 'alter table partman.part_config owner to app; set role app; create index on partman.part_config (public.unprivileged())');
+
 beforeAll(async () => {
   await scene.open();
   primary = await scene.installed('packages-1');
@@ -87,7 +93,7 @@ describe('pg_partman, pg_repack and HypoPG', () => {
   });
 
   // Debian 12 has only one version. extensions.ssh checks an upgrade to that of Debian 13.
-  it('pass the checks of a live upgrade, and work on its new node', async () => {
+  it('pass the checks of a live upgrade, run no user’s function as the superuser, and work on its new node', async () => {
     const fresh = await joining('packages-4');
     await engine.startAsPrimary(fresh, credentials);
     await run(primary, app, 'alter table events_default replica identity full');
@@ -96,6 +102,8 @@ describe('pg_partman, pg_repack and HypoPG', () => {
     const [version] = (await run(primary, app, `select extversion from pg_extension where extname = 'pg_partman'`)) as [string];
     const pretend = (other: string): Promise<unknown> =>
       run(primary, superuser, `update pg_extension set extversion = '${other}' where extname = 'pg_partman'`);
+    await run(primary, app, REFUSES_SUPERUSERS);
+    await leaveConfigurationToUser(primary);
     await pretend('3.2.1');
     expect(await upgrader.checkNewNodes(job)).toContainEqual(expect.objectContaining({ level: 'red', objects: [`app: pg_partman 3.2.1 (${version})`] }));
     await pretend(version);
@@ -103,12 +111,15 @@ describe('pg_partman, pg_repack and HypoPG', () => {
     expect(checks.filter(({ level }) => level !== 'green')).toEqual([]);
     const oneWay = { reverse: false, timeoutMs: PATIENCE_MS };
     await upgrader.copy(job, () => undefined);
+    await leaveConfigurationToUser(fresh);
+    await run(primary, app, `update partman.part_config set retention = '1000000'`);
     await upgrader.prepare(job, 'old', oneWay);
     await upgrader.handOver(job, 'old', oneWay);
     await upgrader.open(job, 'new', job.new);
     await upgrader.cleanUp(job, 'new', job.new);
     await scene.remove(primary);
     primary = fresh;
+    expect(await run(primary, app, 'select retention from partman.part_config')).toEqual(['1000000']);
     await expectThreeToWork(primary);
   });
 });
