@@ -83,7 +83,7 @@ const CHOICES = {
     further: ['redis-7', 'mysql-8.4', 'mariadb-10.11-group', 'mysql-8.4-group'],
   },
   'e2e/databases': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['postgresql', 'mariadb'], further: ['mysql'] },
-  'contract/findings-postgresql': { setting: 'HOLDFAST_TEST_BACKUPS', usual: ['postgresql-18'], further: ['postgresql-14'] },
+  'contract/findings-postgresql': { setting: 'HOLDFAST_TEST_BACKUPS', usual: ['postgresql-18'], further: ['postgresql-14', 'timescaledb-17'] },
   'contract/findings-mysql': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['mariadb-10.11', 'mysql-8.4'], further: ['mariadb-11.8', 'mysql-9.7'] },
   'contract/findings-redis': { setting: 'HOLDFAST_TEST_REDIS', usual: ['valkey-9'], further: ['redis-7'] },
   'e2e/sql-console': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['postgresql', 'mariadb'], further: ['mysql'] },

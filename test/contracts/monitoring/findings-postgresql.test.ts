@@ -193,6 +193,26 @@ it('finds invalid and duplicate indexes, and no others', async () => {
   await sql('drop table d');
 });
 
+if (process.env['HOLDFAST_TEST_BACKUPS']?.startsWith('timescaledb') === true) {
+  it('offers remedies that work on a hypertable', async () => {
+    const limits = { wastedBytes: MIB };
+    await sql(`create table h (at int not null, a int, body text); select create_hypertable('h', by_range('at', 100000));
+      insert into h select n, n, repeat('x', 50) from generate_series(1, 100000) n; create index h_a on h (a); create index h_again on h (a)`);
+    await expect(sql('create index h_broken on h ((1 / (a - 100000))) with (timescaledb.transaction_per_chunk)')).rejects.toThrow('division by zero');
+    const found = await scene.check();
+    expect(found.map(({ kind }) => kind).sort()).toEqual(['duplicate-index', 'invalid-index']);
+    for (const { statement } of found) await sql(statement);
+    await sql('delete from h where a % 10 > 0');
+    await holdsSoon(async () => {
+      await sql('vacuum analyze h');
+      expect(await scene.found('bloat', limits)).toHaveLength(3);
+    });
+    for (const { statement } of (await scene.found('bloat', limits)).reverse()) await sql(statement);
+    expect(await scene.check(limits)).toEqual([]);
+    await sql('drop table h');
+  });
+}
+
 it('calls an index unused only if no node uses it, and remembers uses through a reset and a failover', async () => {
   const use = async (query: string, node: EngineNode, index: string): Promise<void> => {
     await sql(`set enable_seqscan = off; ${query}`, node);

@@ -8,6 +8,9 @@ const majorOf = async (session: Session): Promise<number> =>
 /** pg_get_indexdef would lock each table, so expressions are compared as stored, without their positions in the statement. */
 const hashOf = (tree: string): string => `coalesce(hashtextextended(regexp_replace(${tree}::text, ':location -?[0-9]+', '', 'g'), 0), 0)`;
 
+/** Also true for other parents in such a database, for which a hypertable's remedies work too. */
+const IS_HYPERTABLE = `t.relkind = 'r' and t.relhassubclass and exists (select from pg_extension where extname = 'timescaledb')`;
+
 /**
  * A partition's index counts as part of its parent's, with which alone it can be dropped. So do the indexes of TimescaleDB's chunks.
  * The index of a foreign key may wait for months for the deletion of a referenced row, which without it would scan the whole table.
@@ -17,8 +20,8 @@ const indexesSql = (major: number): string => `
     select pg_partition_root(oid)::oid as root, sum(relpages) as pages from pg_class where relkind = 'i' and relispartition group by 1
   )
   select indexrelid::text as id, indexrelid::regclass::text as name, indrelid::regclass::text as table, indisvalid as "isValid", indisunique as "isUnique",
-    concat_ws(' ', i.relkind, i.relam, indimmediate, ${major >= 15 ? 'indnullsnotdistinct,' : ''} ${hashOf('indexprs')}, ${hashOf('indpred')},
-      (indkey::int2[])[indnkeyatts:]) as form,
+    concat_ws(' ', case when ${IS_HYPERTABLE} then 'H' else i.relkind::text end, i.relam, indimmediate, ${major >= 15 ? 'indnullsnotdistinct,' : ''}
+      ${hashOf('indexprs')}, ${hashOf('indpred')}, (indkey::int2[])[indnkeyatts:]) as form,
     indkey::text as keys, indclass::text as classes, indcollation::text as collations, indoption::text as options,
     i.relam = (select oid from pg_am where amname = 'btree') as "servesPrefixes",
     indisreplident or indisclustered or i.relispartition or indexrelid in (select conindid from pg_constraint) as "isRequired",
@@ -54,16 +57,18 @@ export const readIndexes = async (
 type Named = Pick<SeenIndex, 'name' | 'form'>;
 
 const isPartitioned = ({ form }: Named): boolean => form.startsWith('I');
+const isOfHypertable = ({ form }: Named): boolean => form.startsWith('H');
 
 const BLOCKS = 'That locks every partition, and all queries queue behind it while it waits, so set lock_timeout first.';
 
 export const dropping = (index: Named, advice: string): FindingRemedy =>
-  isPartitioned(index)
+  isPartitioned(index) || isOfHypertable(index)
     ? { advice: `${advice} ${BLOCKS}`, statement: `DROP INDEX ${index.name};` }
     : { advice, statement: `DROP INDEX CONCURRENTLY ${index.name};` };
 
 const repairing = (index: Named): FindingRemedy => {
   if (isPartitioned(index)) return { advice: 'A partition lacks its part. Create that, and add it with ALTER INDEX … ATTACH PARTITION.' };
+  if (isOfHypertable(index)) return dropping(index, 'Its build failed or was interrupted. Drop it, remove the cause, and create it again.');
   if (/_cc(?:new|old)\d*"?$/.test(index.name)) return dropping(index, 'An interrupted REINDEX has left it behind. Drop it.');
   const advice = 'Its build failed or was interrupted. Remove the cause, such as duplicate values, and build it again; or drop it.';
   return { advice, statement: `REINDEX INDEX CONCURRENTLY ${index.name};` };
