@@ -42,7 +42,8 @@ export const ensureWheels = async (tools: string, report: Report, withPostgres: 
     report(`Installing ${names}: pip install ${wheels.map(({ name }) => name).join(' ')} …`);
     const target = join(work, 'python');
     const options = ['--target', target, '--no-deps', '--only-binary', ':all:', '--no-input', '--disable-pip-version-check', '-q'];
-    await runWithRetries([...pip, 'install', ...options, ...(hashed ? ['--require-hashes'] : []), '-r', requirements], { timeoutMs: PIP_MS }, report);
+    const hashes = hashed ? ['--require-hashes'] : [];
+    await runWithRetries([...pip, 'install', ...options, ...hashes, '-r', requirements], { timeoutMs: PIP_MS, shownAs: 'pip install' }, report);
     await chmod(target, 0o755);
     await replace(target, tools, join(work, 'old'), withPostgres);
     report(`${names} ${wheels.length > 1 ? 'are' : 'is'} installed: ${pythonDirectory(tools)}`);
@@ -66,13 +67,18 @@ const replace = async (from: string, tools: string, aside: string, withPostgres:
   }
 };
 
-/** pip, which Debian packs apart from Python: the user's, else from the package, installed by root or unpacked and run from its wheel. */
+/** Prints the wheel of pip that Python comes with. Debian packs it apart, and its pip does not run on a later Python. */
+const BUNDLED_PIP = "import ensurepip, pathlib; print(next(pathlib.Path(ensurepip.__file__).parent.glob('_bundled/pip-*.whl')))";
+
+/** pip: the user's, else the one that Python comes with, else Debian's, installed by root or unpacked and run from its wheel. */
 export const pipCommand = async (work: string, report: Report): Promise<[string, ...string[]]> => {
   if (findProgram('python3') === undefined) {
     throw new ToolInstallFailed('Python 3 is missing. Install it (Debian, Ubuntu: apt-get install python3 python3-pip), then run this again.');
   }
   const own: [string, ...string[]] = ['python3', '-m', 'pip'];
   if (await works(own)) return own;
+  const bundled = await askProgram(['python3', '-c', BUNDLED_PIP], { timeoutMs: 120_000 });
+  if (bundled.exitCode === 0) return ['python3', join(bundled.text.trim(), 'pip')];
   if (!hasApt()) throw new ToolInstallFailed('Python 3 has no pip. Install it (python3 -m ensurepip, or the package python3-pip), then run this again.');
   if (process.getuid?.() === 0) {
     report('Installing pip: apt-get install python3-pip …');
@@ -111,5 +117,6 @@ export const installPinnedWheel = async ({ name, version, sha256 }: PinnedWheel,
   await writeFile(requirements, `${name}==${version} --hash=sha256:${sha256}\n`);
   const tags = ['--python-version', '3.11', '--implementation', 'cp', ...TAGS.flatMap((tag) => ['--platform', tag])];
   const options = ['--target', folder, '--no-deps', '--only-binary', ':all:', ...tags, '--no-input', '--disable-pip-version-check', '-q'];
-  await runWithRetries([...(await pipCommand(work, report)), 'install', ...options, '--require-hashes', '-r', requirements], { timeoutMs: INSTALL_MS }, report);
+  const pip = await pipCommand(work, report);
+  await runWithRetries([...pip, 'install', ...options, '--require-hashes', '-r', requirements], { timeoutMs: INSTALL_MS, shownAs: 'pip install' }, report);
 };
