@@ -39,7 +39,7 @@ const ownCpuSeconds = (postmaster: number): number => {
   return open.reduce((ticks, pid) => ticks + ticksOf(pid, 'own'), ticksOf(postmaster, 'children')) / TICKS_PER_SECOND;
 };
 
-const backgroundOf = async (stack: TestStack): Promise<number> => {
+export const backgroundOf = async (stack: TestStack): Promise<number> => {
   const worker = (await stack.status()).find(({ name }) => name === 'worker')?.pid;
   const background = childrenOf(Number(worker)).find((pid) => readProc(pid, 'cmdline').includes('background-main.js'));
   if (background === undefined) throw new Error('The worker has no background process.');

@@ -26,6 +26,7 @@ import { docker } from './docker.js';
 import { fleet } from './fleet.js';
 import { leases } from './leases.js';
 import { loadStorage } from './load-storage.js';
+import { logFlood } from './log-flood.js';
 import { longHistory } from './long-history.js';
 import { describeMachine, machineFacts, type MachineFacts } from './machine-facts.js';
 import { PUBLISHED_RUNS } from './published.js';
@@ -57,6 +58,7 @@ const BENCHMARKS: readonly Benchmark[] = [
   threeServers,
   sites,
   collecting,
+  logFlood,
   loadStorage,
 ];
 

@@ -30,9 +30,10 @@ export const PUBLISHED_RUNS: Readonly<Record<string, number | undefined>> = {
   audit: 3,
   'clusters-list': 5,
   compare: 5,
-  dashboard: 3,
+  dashboard: 5,
   package: 1,
   fleet: 1,
   collecting: undefined,
+  'log-flood': 5,
   'load-storage': 1,
 };
