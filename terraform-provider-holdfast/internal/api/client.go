@@ -203,7 +203,8 @@ func (c *Client) build(ctx context.Context, address string, request Request, key
 		sent.Header.Set("Content-Type", "application/json")
 	}
 	if key != "" {
-		sent.Header.Set("Idempotency-Key", key)
+		// With the canonical spelling, net/http repeats the request by itself, and hides that an attempt may have worked.
+		sent.Header["idempotency-key"] = []string{key}
 	}
 	if c.settings.Project != "" {
 		sent.Header.Set("Holdfast-Project", c.settings.Project)

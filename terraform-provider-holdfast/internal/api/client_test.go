@@ -162,3 +162,23 @@ func TestTheRepeatsAfterAnInterruptEnd(t *testing.T) {
 		t.Fatalf("got %v after %d requests", err, len(requests()))
 	}
 }
+
+func TestAChangeIsInDoubtIfTheServerDiesOnAReusedConnection(t *testing.T) {
+	var server *httptest.Server
+	server = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Method != http.MethodGet {
+			server.Listener.Close()
+			hangUp(w, r)
+		}
+	}))
+	t.Cleanup(server.Close)
+	client, _ := scripted(t)
+	client.settings.URL = server.URL
+	if err := client.Get(t.Context(), Path("clusters"), nil); err != nil {
+		t.Fatal(err)
+	}
+	err := client.Change(t.Context(), change(), nil)
+	if _, isInDoubt := errors.AsType[*InDoubt](err); !isInDoubt {
+		t.Errorf("got %v", err)
+	}
+}
