@@ -29,6 +29,7 @@ describe('a new password', () => {
     expect(await resetting(3)).toEqual(['configure', 'configure', 'configure']);
   });
   it("needs a permission of its own where it is the administrator's", () => {
-    expect([{}, { resetPassword: 'application' }, { resetPassword: 'administrator' }].map((input) => configureCluster.furtherPermission?.(input))).toEqual([undefined, undefined, 'credentials.administrator']);
+    const inputs = [{}, { resetPassword: 'application' }, { resetPassword: 'administrator' }];
+    expect(inputs.map((input) => configureCluster.furtherPermission?.(input))).toEqual([undefined, undefined, 'credentials.administrator']);
   });
 });
