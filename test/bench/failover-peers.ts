@@ -20,7 +20,7 @@ const execute = promisify(execFile);
 const HOST = '127.0.0.1';
 /** Debian 12 has pg_auto_failover for this version. */
 const POSTGRESQL = '/usr/lib/postgresql/15/bin';
-const PATRONI_VERSION = '4.1.5';
+const PATRONI_VERSION = '4.1.6';
 const PATRONI = join(toolsDirectory(), `patroni-${PATRONI_VERSION}`);
 /** The one on the PATH may lie where the servers' account cannot read. */
 const PYTHON = '/usr/bin/python3';

@@ -43,7 +43,7 @@ export const CONDA_PACKAGES: readonly string[] = [
 
 /** From their makers. */
 export const PYTHON_REQUIREMENTS: readonly string[] = [
-  'patroni==4.1.5 --hash=sha256:7aad8c1539e6c51c269a8005169dd54ddc7668437b7900fa6099d7894e224c84',
+  'patroni==4.1.6 --hash=sha256:7b07f9eb19b66dfb25dab6a2d3951919ce19b313d66db997611c815c0443a343',
   'python-etcd==0.4.5 --hash=sha256:f1b5ebb825a3e8190494f5ce1509fde9069f2754838ed90402a8c11e1f52b8cb',
   'ydiff==1.4.2 --hash=sha256:369be623dcde7954d98973fb9db1780d64f0353982bf3ac85818f3d62ff452b0',
 ];

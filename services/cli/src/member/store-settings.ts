@@ -16,7 +16,7 @@ export const ETCD_FILE = `${MEMBER.settings}/etcd.yaml`;
 export const PATRONI_FILE = `${MEMBER.settings}/patroni.yaml`;
 export const FALLBACK_FILE = `${MEMBER.settings}/postgresql.conf`;
 
-/** Applies where Patroni sets nothing. Despite strict mode, Patroni 4.1.5 names no standby for a new leader that has none, such as after its restart. */
+/** Applies where Patroni sets nothing. Despite strict mode, Patroni 4.1 names no standby for a new leader that has none, such as after its restart. */
 export const FALLBACK_SETTINGS = "synchronous_standby_names = 'ANY 1 (*)'\n";
 
 /** The least that Patroni accepts. */
