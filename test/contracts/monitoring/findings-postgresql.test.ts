@@ -209,7 +209,18 @@ if (process.env['HOLDFAST_TEST_BACKUPS']?.startsWith('timescaledb') === true) {
     });
     for (const { statement } of (await scene.found('bloat', limits)).reverse()) await sql(statement);
     expect(await scene.check(limits)).toEqual([]);
-    await sql('drop table h');
+  });
+
+  it('does not call the index of a hypertable invalid while it is being built', async () => {
+    await sql(`create function waits(int) returns int immutable language sql as 'select $1 from pg_advisory_xact_lock_shared(1)'`);
+    const [holder, builder] = [await session('select pg_advisory_lock(1)'), await session('select')];
+    const built = builder.client.query('create index h_slow on h (waits(a)) with (timescaledb.transaction_per_chunk)');
+    await holdsSoon(async () => expect(await sql(`select count(*)::int from pg_locks where locktype = 'advisory' and not granted`)).toEqual([1]));
+    const found = await scene.found('invalid-index');
+    await holder.client.query('select pg_advisory_unlock(1)');
+    await built;
+    await sql('drop table h; drop function waits');
+    expect(found).toEqual([]);
   });
 }
 

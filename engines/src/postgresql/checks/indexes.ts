@@ -11,6 +11,10 @@ const hashOf = (tree: string): string => `coalesce(hashtextextended(regexp_repla
 /** Also true for other parents in such a database, for which a hypertable's remedies work too. */
 const IS_HYPERTABLE = `t.relkind = 'r' and t.relhassubclass and exists (select from pg_extension where extname = 'timescaledb')`;
 
+/** TimescaleDB reports no progress for the hypertable of such a build. */
+const IS_BUILT_BY_CHUNK = `indexrelid in (select relation from pg_locks join pg_stat_activity using (pid)
+  where relation is not null and datname = current_database() and state = 'active' and query ~* 'transaction_per_chunk')`;
+
 /**
  * A partition's index counts as part of its parent's, with which alone it can be dropped. So do the indexes of TimescaleDB's chunks.
  * The index of a foreign key may wait for months for the deletion of a referenced row, which without it would scan the whole table.
@@ -32,7 +36,7 @@ const indexesSql = (major: number): string => `
   where indexrelid >= 16384 and t.relkind in ('r', 'm', 'p') and t.relpersistence <> 't' and not (i.relispartition and indisvalid)
     and t.relnamespace not in (select oid from pg_namespace where nspname ~ '^_timescaledb_')
     and indrelid not in (select objid from pg_depend where classid = 'pg_class'::regclass and deptype = 'e')
-    and (indisvalid or indrelid not in (select relid from pg_stat_progress_create_index where datname = current_database()))
+    and (indisvalid or indrelid not in (select relid from pg_stat_progress_create_index where datname = current_database()) and not ${IS_BUILT_BY_CHUNK})
   order by indisvalid, bytes desc limit ${CHECKED_MAX.indexes + 1}`;
 
 type IndexRow = Omit<SeenIndex, 'columns'> & Record<'keys' | 'classes' | 'collations' | 'options', string> & { isValid: boolean };
