@@ -13,7 +13,7 @@ import type { Server } from '../server.js';
 import { isGarbled, TAKES_CONNECTIONS } from '../sql.js';
 import { tryUpgrade } from '../trial/index.js';
 import { checkSearchPaths } from '../trial/routines.js';
-import { unconvertedExtensions } from './extension-data.js';
+import { keptByUsers, TIED_TO_KEPT, unconvertedExtensions } from './extension-data.js';
 import { inDatabase, type Upgrade, withServers } from './job.js';
 import { USER_DATABASES } from './state.js';
 
@@ -63,6 +63,7 @@ const objectRules = (job: Upgrade): ObjectRule[] => {
       'Drop them',
       `${shared('superuser-objects')}
        union all ${relations(`relkind not in ('i', 'I') and not ${belongsToExtension('pg_type', 'reltype')} and relowner not in (${ORDINARY_ROLES})`)}
+       union all ${keptByUsers(`relowner not in (${ORDINARY_ROLES})`)}
        union all select p.oid::regprocedure::text from ${FUNCTIONS} and proowner not in (${ORDINARY_ROLES})
        union all select 'event trigger ' || evtname from pg_event_trigger e
          where evtname !~ '${job.id}' and not ${belongsToExtension('pg_event_trigger', 'e.oid')}`,
@@ -72,10 +73,12 @@ const objectRules = (job: Upgrade): ObjectRule[] => {
       'red',
       'Tables whose owner may not read them, or repeat the writes of others',
       'Grant each owner all privileges on its table',
-      relations(`relkind = 'r' and exists (
+      `${relations(`relkind = 'r' and exists (
         select from (select 'SELECT' union select privilege_type from aclexplode(nullif(relacl, '{}'))) as used(privilege)
-        where privilege in ('SELECT', 'INSERT', 'UPDATE', 'DELETE', 'TRUNCATE') and not has_table_privilege(relowner, c.oid, privilege))`),
+        where privilege in ('SELECT', 'INSERT', 'UPDATE', 'DELETE', 'TRUNCATE') and not has_table_privilege(relowner, c.oid, privilege))`)}
+       union all ${keptByUsers(`relkind = 'r' and false in (select has_table_privilege(relowner, c.oid, unnest('{SELECT,INSERT,DELETE}'::text[])))`)}`,
     ],
+    ['extension-tables', 'red', 'Triggers on the tables of extensions, and foreign keys to them', 'Drop them until the upgrade is finished', TIED_TO_KEPT],
     [
       'truncate',
       'amber',
@@ -202,7 +205,13 @@ const checkEquipment = (job: Upgrade): Promise<Precheck[]> =>
     return [
       await checkConnection(job),
       noneOf('extensions', 'red', 'Extensions that the new version lacks', extensions, 'Drop them, or choose a version that has them.'),
-      noneOf('extension-data', 'red', 'Extensions whose data does not fit their new major version', unconverted, orOffline('Update them first')),
+      noneOf(
+        'extension-data',
+        'red',
+        'Extensions whose data does not fit their new major version',
+        unconverted,
+        orOffline('Update them first, or empty their tables and VACUUM them'),
+      ),
       noneOf('locales', 'red', 'Locales that the new machines lack', locales, orOffline('Install them there')),
       noneOf('removed-settings', 'amber', 'Settings of roles and databases that the new version lacks', removed, 'Reset them.'),
       noneOf('new-replication-settings', 'red', 'Settings that replication needs on the new nodes', low, SET_PARAMETERS),

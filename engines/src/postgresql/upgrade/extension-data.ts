@@ -1,9 +1,13 @@
 // The tables and sequences in which extensions keep users' data, such as pg_cron's jobs. Replication leaves them out.
 import { z } from 'zod';
-import type { ExtensionVersions } from '@holdfast/domain';
+import { type ExtensionVersions, MigrationRefused } from '@holdfast/domain';
+import { allEnded } from '@holdfast/infra/waiting';
+import { belongsToExtension, inWords } from '../migration/catalog.js';
 import type { Link } from '../migration/links.js';
 import { type Pair, withPair } from '../migration/replication.js';
 import { quoteLiteral } from '../sql.js';
+
+const IS_OF_USER = 'not (select rolsuper from pg_roles r where r.oid = relowner)';
 
 /**
  * An extension whose script runs with its creator's rights, such as pg_partman 5, leaves its tables to a user.
@@ -11,40 +15,102 @@ import { quoteLiteral } from '../sql.js';
  */
 const KEPT = `
   select c.oid::regclass::text as name, relkind = 'S' as "isSequence", condition, extname as extension, extversion as version,
-    not (select rolsuper from pg_roles r where r.oid = relowner) as "isOfUser"
+    ${IS_OF_USER} as "isOfUser",
+    array(select quote_ident(attname) from pg_attribute where attrelid = id and attnum > 0 and not attisdropped and attgenerated = '') as columns
   from pg_extension, unnest(extconfig, extcondition) as kept(id, condition), pg_class c where c.oid = id`;
 
-const SHAPE = { name: z.string(), isSequence: z.boolean(), condition: z.string(), extension: z.string(), version: z.string(), isOfUser: z.boolean() };
+const IS_KEPT = 'c.oid in (select unnest(extconfig) from pg_extension)';
+
+/** Names those of these tables that belong to a user and meet a condition on `pg_class c`. */
+export const keptByUsers = (condition: string): string => `select c.oid::regclass::text from pg_class c where ${IS_KEPT} and ${IS_OF_USER} and ${condition}`;
+
+/**
+ * A dump leaves out such a trigger, and either would act when the table's rows are replaced during a switch.
+ * A plain foreign key to rows that come with the extension, such as those of spatial_ref_sys, does no harm.
+ */
+export const TIED_TO_KEPT = `
+  select format('%I on %s', conname, conrelid::regclass) from pg_constraint join pg_class c on c.oid = confrelid
+    where ${IS_KEPT} and (${IS_OF_USER} or confdeltype not in ('a', 'r')) and not ${belongsToExtension('pg_class', 'conrelid')}
+  union all select format('%I on %s', tgname, tgrelid::regclass) from pg_trigger join pg_class c on c.oid = tgrelid
+    where ${IS_KEPT} and ${IS_OF_USER} and not tgisinternal and not ${belongsToExtension('pg_proc', 'tgfoid')}`;
+
+const SHAPE = {
+  name: z.string(),
+  isSequence: z.boolean(),
+  condition: z.string(),
+  extension: z.string(),
+  version: z.string(),
+  isOfUser: z.boolean(),
+  columns: z.array(z.string()),
+};
 type Kept = z.infer<z.ZodObject<typeof SHAPE>>;
 
-export const extensionData = (link: Link): Promise<Kept[]> => link.rows(`${KEPT} and extname <> 'timescaledb'`, SHAPE);
+/** Each after those that it refers to. */
+const ORDER = `(with recursive referred(relation) as (
+    select c.oid union select confrelid from referred join pg_constraint on conrelid = relation and contype = 'f')
+  select count(*) from referred)`;
+
+export const extensionData = (link: Link): Promise<Kept[]> => link.rows(`${KEPT} and extname <> 'timescaledb' order by ${ORDER}`, SHAPE);
 
 /** pg_cron's log has no bound, and each side writes its own. */
 const LOGS = ['cron.job_run_details', 'cron.runid_seq'];
 
+/** What both sides keep under one name, and the connections that may read and write it. */
+interface Carried {
+  readonly here: Kept;
+  readonly there: Kept;
+  readonly writer: Link;
+  readonly reader: Link;
+}
+
 export const carryExtensionData = async (pair: Pair): Promise<void> => {
   const [wanted, present] = await Promise.all([extensionData(pair.writer), extensionData(pair.reader)]);
   const carry = async (unprivileged: Pair): Promise<void> => {
-    for (const here of wanted) {
-      const there = present.find(({ name }) => name === here.name);
-      if (!there || LOGS.includes(here.name)) continue;
-      await carryRows((here.isOfUser ? unprivileged : pair).writer, here, (there.isOfUser ? unprivileged : pair).reader, there);
-    }
+    const linksFor = ({ isOfUser }: Kept): Pair => (isOfUser ? unprivileged : pair);
+    const carried = present.flatMap((there): Carried[] => {
+      const here = wanted.find(({ name }) => name === there.name);
+      return here && !LOGS.includes(here.name) ? [{ here, there, writer: linksFor(here).writer, reader: linksFor(there).reader }] : [];
+    });
+    for (const extension of new Set(carried.map(({ here }) => here.extension))) await carryTogether(carried.filter(({ here }) => here.extension === extension));
   };
   // Writes may be paused, so no further connections are opened without need.
   if (![...wanted, ...present].some(({ isOfUser }) => isOfUser)) return carry(pair);
   return withPair(pair.job, pair.database, pair.writer.side, carry, { isUnprivileged: true });
 };
 
-const carryRows = async (writer: Link, { name, isSequence, condition }: Kept, reader: Link, there: Kept): Promise<void> => {
-  const select = (where: string): string => `select coalesce(json_agg(each), '[]') from (select * from ${name} ${where}) as each`;
-  const [[rows = '[]'], [copied]] = await Promise.all([writer.texts(select(condition)), reader.texts(select(there.condition))]);
-  if (rows === copied) return;
-  await reader.run(
-    isSequence
-      ? `select setval(${quoteLiteral(name)}, last_value, is_called) from json_to_recordset(${quoteLiteral(rows)}) as s(last_value int8, is_called bool)`
-      : `delete from ${name} ${there.condition};
-         insert into ${name} select * from json_populate_recordset(null::${name}, ${quoteLiteral(rows)}) on conflict do nothing`,
+/** A column that only one version has keeps its default. */
+const compare = async ({ here, there, writer, reader }: Carried): Promise<{ columns: string; rows: string; isSame: boolean }> => {
+  const columns = here.columns.filter((column) => there.columns.includes(column)).join();
+  const select = ({ name, condition }: Kept): string => `select coalesce(json_agg(each), '[]') from (select ${columns} from ${name} ${condition}) as each`;
+  const [[rows = '[]'], [copied]] = await Promise.all([writer.texts(select(here)), reader.texts(select(there))]);
+  return { columns, rows, isSame: rows === copied };
+};
+
+/** An extension's tables may refer to each other, so if one differs, all are replaced. */
+const carryTogether = async (carried: readonly Carried[]): Promise<void> => {
+  const compared = await allEnded(carried.map(async (each) => ({ ...each.there, reader: each.reader, ...(await compare(each)) })));
+  for (const { name, reader, rows } of compared.filter(({ isSequence, isSame }) => isSequence && !isSame)) {
+    const state = `json_to_recordset(${quoteLiteral(rows)}) as s(last_value int8, is_called bool)`;
+    await reader.run(`select setval(${quoteLiteral(name)}, last_value, is_called) from ${state}`);
+  }
+  const tables = compared.filter(({ isSequence }) => !isSequence);
+  if (tables.every(({ isSame }) => isSame)) return;
+  for (const { name, condition, reader } of tables.toReversed()) await reader.run(`delete from ${name} ${condition}`);
+  for (const { name, columns, rows, reader } of tables) {
+    await reader.run(`insert into ${name} (${columns}) overriding system value
+      select ${columns} from json_populate_recordset(null::${name}, ${quoteLiteral(rows)}) on conflict do nothing`);
+  }
+};
+
+/** An extension's owner can add a table to it. Neither its script nor a dump creates that, so it shows once the target has the extensions. */
+export const refuseAddedTables = async (database: string, source: Link, target: Link): Promise<void> => {
+  const tables = `select c.oid::regclass::text from pg_class c where relkind = 'r' and ${belongsToExtension('pg_class', 'c.oid')}`;
+  const [filled, created] = await Promise.all([source.texts(`${tables} and ${IS_OF_USER} and pg_relation_size(c.oid) > 0`), target.texts(tables)]);
+  const added = filled.filter((name) => !created.includes(name));
+  if (added.length === 0) return;
+  throw new MigrationRefused(
+    `In ${database}, a live upgrade would lose these tables, which belong to an extension that does not create them: ${inWords(added)}. ` +
+      'Release each with ALTER EXTENSION … DROP TABLE, or upgrade with --offline.',
   );
 };
 

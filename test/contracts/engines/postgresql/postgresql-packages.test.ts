@@ -31,7 +31,12 @@ const REFUSES_SUPERUSERS = `create function public.unprivileged() returns int im
   if (select rolsuper from pg_roles where rolname = current_user) then raise 'called by a superuser'; end if; return 1; end $$`;
 /** As in pg_partman 5. The planner of any query of the table calls the function of its index. */
 const leaveConfigurationToUser = (node: EngineNode): Promise<unknown> =>
-  run(node, superuser, 'alter table partman.part_config owner to app; set role app; create index on partman.part_config (public.unprivileged())');
+  run(
+    node,
+    superuser,
+    `alter table partman.part_config_sub owner to app; alter table partman.part_config owner to app;
+     set role app; create index on partman.part_config (public.unprivileged())`,
+  );
 
 beforeAll(async () => {
   await scene.open();
@@ -91,35 +96,98 @@ describe('pg_partman, pg_repack and HypoPG', () => {
     const refusal = /cannot install the extension pg_partman: .* no package postgresql-18-partman\. It is available there for PostgreSQL 15/;
     await expect(engine.inPlace.prepare({ node: primary, from: '15', to: '18', credentials, signal: never() })).rejects.toThrow(refusal);
   });
+});
 
-  // Debian 12 has only one version. extensions.ssh checks an upgrade to that of Debian 13.
-  it('pass the checks of a live upgrade, run no user’s function as the superuser, and work on its new node', async () => {
-    const fresh = await joining('packages-4');
+// Debian 12 has only one version. extensions.ssh checks an upgrade to that of Debian 13.
+describe('a live upgrade with them', () => {
+  let fresh: EngineNode;
+  let job: UpgradeJob;
+  const copy = (): Promise<void> => upgrader.copy(job, () => undefined);
+  const failedChecks = async (): Promise<Record<string, unknown>> => {
+    const checks = [...(await upgrader.check(job, job.old, '15')).checks, ...(await upgrader.checkNewNodes(job))];
+    return Object.fromEntries(checks.filter(({ level }) => level !== 'green').map(({ id, objects }) => [id, objects]));
+  };
+
+  beforeAll(async () => {
+    fresh = await joining('packages-4');
     await engine.startAsPrimary(fresh, credentials);
-    await run(primary, app, 'alter table events_default replica identity full');
     const sides = { old: { primary, replicas: [] }, new: { primary: fresh, replicas: [] } };
-    const job: UpgradeJob = { id: '0123456789ab', credentials, signal: never(), log: () => undefined, ...sides };
+    job = { id: '0123456789ab', credentials, signal: never(), log: () => undefined, ...sides };
+    await run(primary, app, `alter table events_default replica identity full; ${REFUSES_SUPERUSERS}`);
+    await leaveConfigurationToUser(primary);
+    await run(
+      primary,
+      app,
+      `insert into partman.part_config (parent_table, control, partition_type, partition_interval, automatic_maintenance)
+         values ('public.unused', 'id', 'native', '10', 'off');
+       insert into partman.part_config_sub (sub_parent, sub_partition_type, sub_control, sub_partition_interval) values ('public.unused', 'native', 'id', '1')`,
+    );
+  });
+
+  it('is refused if an extension with data would get another major version', async () => {
     const [version] = (await run(primary, app, `select extversion from pg_extension where extname = 'pg_partman'`)) as [string];
     const pretend = (other: string): Promise<unknown> =>
       run(primary, superuser, `update pg_extension set extversion = '${other}' where extname = 'pg_partman'`);
-    await run(primary, app, REFUSES_SUPERUSERS);
-    await leaveConfigurationToUser(primary);
     await pretend('3.2.1');
-    expect(await upgrader.checkNewNodes(job)).toContainEqual(expect.objectContaining({ level: 'red', objects: [`app: pg_partman 3.2.1 (${version})`] }));
+    const failed = await failedChecks();
     await pretend(version);
-    const checks = [...(await upgrader.check(job, job.old, '15')).checks, ...(await upgrader.checkNewNodes(job))];
-    expect(checks.filter(({ level }) => level !== 'green')).toEqual([]);
-    const oneWay = { reverse: false, timeoutMs: PATIENCE_MS };
-    await upgrader.copy(job, () => undefined);
+    expect(failed).toMatchObject({ 'extension-data': [`app: pg_partman 3.2.1 (${version})`] });
+  });
+
+  it('is refused if a user has tied something to an extension’s table, or cannot write it', async () => {
+    await run(
+      primary,
+      app,
+      `create trigger own before update on partman.part_config for each row execute function suppress_redundant_updates_trigger();
+       create table notes (parent text primary key references partman.part_config); revoke delete on partman.part_config from app, pg_database_owner`,
+    );
+    await run(primary, superuser, 'create role mighty replication; alter table partman.part_config_sub owner to mighty');
+    const failed = await failedChecks();
+    await run(primary, app, 'drop trigger own on partman.part_config; drop table notes; grant delete on partman.part_config to app');
+    await run(primary, superuser, 'alter table partman.part_config_sub owner to app; drop role mighty');
+    expect(failed).toMatchObject({
+      'extension-tables': ['app: notes_parent_fkey on public.notes', 'app: own on partman.part_config'],
+      'owner-privileges': ['app: partman.part_config'],
+      'superuser-objects': ['app: partman.part_config_sub'],
+    });
+    expect(await failedChecks()).toEqual({});
+  });
+
+  it('does not leave out a table that a user has added to an extension', async () => {
+    await run(primary, app, 'create table added as select 1 as id');
+    await run(primary, superuser, 'alter extension pg_partman add table added');
+    await expect(copy()).rejects.toThrow(/public\.added.*ALTER EXTENSION/);
+    await run(primary, superuser, 'alter extension pg_partman drop table public.added; drop table public.added');
+  });
+
+  it('does not copy a database again because the old primary had no connection left', async () => {
+    const limit = (count: number): Promise<unknown> => run(primary, superuser, `alter role holdfast_migration_${job.id} connection limit ${count}`);
+    const copied = (): Promise<unknown> => run(fresh, superuser, `select 'public.orders'::regclass::int`);
+    await limit(0);
+    await expect(copy()).rejects.toThrow('too many connections');
+    const first = await copied();
+    await limit(-1);
+    await copy();
+    expect(await copied()).toEqual(first);
+  });
+
+  it('carries rows that refer to each other into tables with new columns, and runs no user’s function as the superuser', async () => {
     await leaveConfigurationToUser(fresh);
+    await run(fresh, superuser, 'alter table partman.part_config add later bool not null default true');
+    // As between the tables of postgis_topology, a deletion does not cascade.
+    const reference = 'add foreign key (sub_parent) references partman.part_config';
+    await run(fresh, superuser, `set role app; alter table partman.part_config_sub drop constraint part_config_sub_sub_parent_fkey, ${reference}`);
     await run(primary, app, `update partman.part_config set retention = '1000000'`);
+    const oneWay = { reverse: false, timeoutMs: PATIENCE_MS };
     await upgrader.prepare(job, 'old', oneWay);
     await upgrader.handOver(job, 'old', oneWay);
     await upgrader.open(job, 'new', job.new);
     await upgrader.cleanUp(job, 'new', job.new);
     await scene.remove(primary);
     primary = fresh;
-    expect(await run(primary, app, 'select retention from partman.part_config')).toEqual(['1000000']);
+    const kept = 'select retention, later from partman.part_config join partman.part_config_sub on sub_parent = parent_table';
+    expect(await run(primary, app, kept)).toEqual(['1000000', true]);
+    await run(primary, app, `delete from partman.part_config_sub; delete from partman.part_config where parent_table = 'public.unused'`);
     await expectThreeToWork(primary);
   });
 });
