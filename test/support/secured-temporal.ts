@@ -14,6 +14,8 @@ import { TemporalProcess } from './temporal-process.js';
 
 export const NAMESPACE = 'platform';
 const SERVER_NAME = 'temporal.example.org';
+/** The server's certificate names this address, and not the one in `env`. */
+export const CERTIFIED_ADDRESS = '127.0.0.2';
 /** `restricted` may not call the operator service, like every key of Temporal Cloud. */
 export const API_KEYS = { full: 'key-of-an-administrator', restricted: 'key-of-a-writer' };
 const GRPC = { permissionDenied: 7, unauthenticated: 16 };
@@ -69,7 +71,7 @@ export class SecuredTemporal {
     const [authority, other] = [await issuer.makeAuthority(request('authority')), await issuer.makeAuthority(request('other'))];
     const identities: Record<string, Identity> = {
       authority,
-      server: await issuer.issue(authority, request(SERVER_NAME)),
+      server: await issuer.issue(authority, { ...request(SERVER_NAME), addresses: [SERVER_NAME, CERTIFIED_ADDRESS] }),
       client: await issuer.issue(authority, request('holdfast')),
       'expired-client': await issuer.issue(authority, request('holdfast', -2)),
       'other-authority': other,
@@ -90,7 +92,7 @@ listen temporal
   timeout connect 5s
   timeout client 5m
   timeout server 5m
-  bind 127.0.0.1:${this.port} ssl crt ${this.file('server.crt')} ca-file ${this.file('authority.crt')} verify required alpn h2
+  bind 127.0.0.1:${this.port},${CERTIFIED_ADDRESS}:${this.port} ssl crt ${this.file('server.crt')} ca-file ${this.file('authority.crt')} verify required alpn h2
   acl full req.fhdr(authorization) -m str 'Bearer ${API_KEYS.full}'
   acl restricted req.fhdr(authorization) -m str 'Bearer ${API_KEYS.restricted}'
   ${refuse(GRPC.unauthenticated)} if !full !restricted

@@ -5,6 +5,7 @@ import {
 } from '@eventstore/db-client';
 import { EventStoreUnavailable, messageOf } from '@holdfast/domain';
 import { ConfigurationError } from '../configuration/index.js';
+import { allowTlsToAddresses } from '../grpc/index.js';
 import { NoAnswer, within } from '../networks/index.js';
 
 const RETRY_DELAY_MS = 100;
@@ -56,6 +57,7 @@ export class Connection {
     this.streamPrefix = streamPrefix;
     this.seeds = hosts.split(',');
     this.urlOf = (host) => `${host === undefined ? scheme : 'esdb'}://${login}${host ?? hosts}?${rest}`;
+    allowTlsToAddresses();
     this.client = createClient(this.urlOf());
   }
 

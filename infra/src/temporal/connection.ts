@@ -5,6 +5,7 @@ import { Client, Connection, isGrpcServiceError, type ConnectionOptions } from '
 import type { DataConverter } from '@temporalio/common';
 import { loadClientConnectConfig, type ClientConnectConfig } from '@temporalio/envconfig';
 import { ConfigurationError } from '../configuration/index.js';
+import { allowTlsToAddresses } from '../grpc/index.js';
 
 /** Where Temporal is, how to log in, and how payloads are read: see `createDataConverter`. */
 export interface TemporalPlace {
@@ -26,6 +27,7 @@ const RECONNECT_MS_MAX = 2_000;
 /** Connects lazily, so that a process can start while Temporal is down. Close it with `client.connection.close()`. Throws ConfigurationError. */
 export const connectTemporal = ({ address, namespace, variables = {}, dataConverter }: TemporalPlace): TemporalClient => {
   const access = { ...readAccess(variables), address };
+  allowTlsToAddresses();
   const connection = lazily(access, { connectTimeout: CONNECT_TIMEOUT_MS, channelArgs: { 'grpc.max_reconnect_backoff_ms': RECONNECT_MS_MAX } });
   return Object.assign(new Client({ connection, namespace, dataConverter }), { access: () => access });
 };

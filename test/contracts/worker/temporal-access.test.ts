@@ -7,7 +7,7 @@ import { checkTemporal, connectTemporal, ensureSearchAttributes, type TemporalCl
 import { WANTED_ATTRIBUTES } from '../../../services/worker/src/main/operations/workflow-run.js';
 import { eventually } from '../../support/api-client.js';
 import { REPOSITORY_ROOT } from '../../support/repository-root.js';
-import { API_KEYS, NAMESPACE, SecuredTemporal } from '../../support/secured-temporal.js';
+import { API_KEYS, CERTIFIED_ADDRESS, NAMESPACE, SecuredTemporal } from '../../support/secured-temporal.js';
 import { temporalProgram } from '../../support/temporal-server.js';
 
 const PATIENCE_MS = 60_000;
@@ -33,6 +33,12 @@ afterAll(async () => {
 
 it('takes certificates as text too, and empty variables as unset', () =>
   check({ TEMPORAL_TLS: '', TEMPORAL_TLS_SERVER_CA_CERT_PATH: '', TEMPORAL_TLS_SERVER_CA_CERT_DATA: readFileSync(temporal.file('authority.crt'), 'utf8') }));
+
+it('takes a certificate for an IP address, and only for that address', async () => {
+  await check({ TEMPORAL_TLS_SERVER_NAME: '', TEMPORAL_ADDRESS: temporal.env.TEMPORAL_ADDRESS.replace('127.0.0.1', CERTIFIED_ADDRESS) });
+  await check({ TEMPORAL_TLS_SERVER_NAME: CERTIFIED_ADDRESS });
+  for (const name of ['', '127.0.0.3']) await expect(check({ TEMPORAL_TLS_SERVER_NAME: name })).rejects.toThrow('a certificate for another name');
+}, PATIENCE_MS);
 
 it.each(['utf8', 'utf16le'] as const)('takes files that were saved on Windows, in %s', (encoding) => {
   const saved = (name: string): string => {
