@@ -72,7 +72,7 @@ it('adds an extension after showing its plan', async () => {
 it('finds an extension by its purpose, and asks for the consent that it needs', async () => {
   const { page } = await settingsOfNewCluster('stock');
   const [rows, dialog] = [page.getByRole('table', { name: 'Extensions' }).locator('tbody tr'), page.getByRole('dialog')];
-  await page.getByRole('button', { name: /^Show all/ }).scrollIntoViewIfNeeded();
+  await page.getByRole('button', { name: /^Show all \d+ extensions$/ }).scrollIntoViewIfNeeded();
   const faults = await checkScreen(page, 'extensions');
   await page.getByRole('searchbox', { name: 'Search extensions' }).fill('bloat');
   await holdsSoon(async () => expect(await rows.allInnerTexts()).toEqual([expect.stringContaining('pg_repack'), expect.stringContaining('<b>bloat</b>')]));

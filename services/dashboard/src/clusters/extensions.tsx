@@ -82,7 +82,7 @@ const ExtensionList = ({ cluster, items }: { cluster: Cluster; items: readonly E
       {found.length > shownMax && (
         <Group>
           <Button variant="default" size="xs" onClick={() => setShowsAll(true)}>
-            Show all {found.length}
+            Show all {found.length} extensions
           </Button>
         </Group>
       )}

@@ -144,7 +144,7 @@ const List = ({ items, drafts, setDrafts, wish, review }: ListProps): ReactNode 
       {found.length === 0 && <Text c="dimmed">No parameter that can be set matches.</Text>}
       {found.length > first.size && (
         <Button variant="subtle" onClick={() => setShowsAll(true)}>
-          Show all {found.length}
+          Show all {found.length} parameters
         </Button>
       )}
     </>
