@@ -18,7 +18,7 @@ import { ADMINISTRATOR_EXTENSIONS } from '../spec/extensions.js';
 import { ensureAdministratorFunctions, scramVerifier, userOf } from '../users.js';
 import { ORDINARY_ROLES } from './checks.js';
 import { carrySearchPaths, refuseIfDifferent } from './contents.js';
-import { carryExtensionData, extensionData, refuseAddedTables } from './extension-data.js';
+import { carryExtensionData, extensionData, refuseAdditions } from './extension-data.js';
 import { carryGlobals, sessionOf } from './globals.js';
 import { inDatabase, type Servers, towards, type Upgrade, withDatabases, withServers } from './job.js';
 import { guardSchema } from './schema-guard.js';
@@ -171,7 +171,7 @@ const prepareDatabase = async (job: Upgrade, database: string, source: Link, tar
     const create = `create extension if not exists ${name} schema ${schema} cascade`;
     await target.run(`do ${quoteLiteral(`begin set local role ${owner}; ${create}; exception when insufficient_privilege then ${create}; end`)}`);
   }
-  await refuseAddedTables(database, source, target);
+  await refuseAdditions(database, source, target);
   await target.run(`revoke create on database ${quoteIdentifier(database)} from public`);
   const administrator = userOf(job.credentials, 'administrator');
   if (administrator && (await source.texts(`select 1 where ${HAS_ADMINISTRATOR_SCHEMA}`)).length > 0) {

@@ -14,7 +14,8 @@ const IS_OF_USER = 'not (select rolsuper from pg_roles r where r.oid = relowner)
  * Even planning a query of such a table can call that user's functions, so the superuser never reads it.
  */
 const KEPT = `
-  select c.oid::regclass::text as name, relkind = 'S' as "isSequence", condition, extname as extension, extversion as version,
+  select c.oid::regclass::text as name, relkind = 'S' as "isSequence", extname as extension, extversion as version,
+    format('%s %s %s', case when relkind <> 'p' then 'only' end, c.oid::regclass, condition) as "rowSource",
     ${IS_OF_USER} as "isOfUser",
     array(select quote_ident(attname) from pg_attribute where attrelid = id and attnum > 0 and not attisdropped and attgenerated = '') as columns
   from pg_extension, unnest(extconfig, extcondition) as kept(id, condition), pg_class c where c.oid = id`;
@@ -32,12 +33,15 @@ export const TIED_TO_KEPT = `
   select format('%I on %s', conname, conrelid::regclass) from pg_constraint join pg_class c on c.oid = confrelid
     where ${IS_KEPT} and (${IS_OF_USER} or confdeltype not in ('a', 'r')) and not ${belongsToExtension('pg_class', 'conrelid')}
   union all select format('%I on %s', tgname, tgrelid::regclass) from pg_trigger join pg_class c on c.oid = tgrelid
-    where ${IS_KEPT} and ${IS_OF_USER} and not tgisinternal and not ${belongsToExtension('pg_proc', 'tgfoid')}`;
+    where ${IS_KEPT} and not tgisinternal and (${IS_OF_USER} or tgfoid in (select p.oid from pg_proc p join pg_roles r on r.oid = proowner where not rolsuper))
+      and not exists (select from pg_depend join pg_extension e on e.oid = refobjid
+        where classid = 'pg_proc'::regclass and objid = tgfoid and deptype = 'e' and c.oid = any(extconfig))`;
 
 const SHAPE = {
   name: z.string(),
   isSequence: z.boolean(),
-  condition: z.string(),
+  /** What follows FROM to name its own kept rows, without those of tables that inherit from it. */
+  rowSource: z.string(),
   extension: z.string(),
   version: z.string(),
   isOfUser: z.boolean(),
@@ -81,7 +85,7 @@ export const carryExtensionData = async (pair: Pair): Promise<void> => {
 /** A column that only one version has keeps its default. */
 const compare = async ({ here, there, writer, reader }: Carried): Promise<{ columns: string; rows: string; isSame: boolean }> => {
   const columns = here.columns.filter((column) => there.columns.includes(column)).join();
-  const select = ({ name, condition }: Kept): string => `select coalesce(json_agg(each), '[]') from (select ${columns} from ${name} ${condition}) as each`;
+  const select = ({ rowSource }: Kept): string => `select coalesce(json_agg(each), '[]') from (select ${columns} from ${rowSource}) as each`;
   const [[rows = '[]'], [copied]] = await Promise.all([writer.texts(select(here)), reader.texts(select(there))]);
   return { columns, rows, isSame: rows === copied };
 };
@@ -95,22 +99,30 @@ const carryTogether = async (carried: readonly Carried[]): Promise<void> => {
   }
   const tables = compared.filter(({ isSequence }) => !isSequence);
   if (tables.every(({ isSame }) => isSame)) return;
-  for (const { name, condition, reader } of tables.toReversed()) await reader.run(`delete from ${name} ${condition}`);
-  for (const { name, columns, rows, reader } of tables) {
-    await reader.run(`insert into ${name} (${columns}) overriding system value
-      select ${columns} from json_populate_recordset(null::${name}, ${quoteLiteral(rows)}) on conflict do nothing`);
+  for (const [reader, own] of Map.groupBy(tables, (table) => table.reader)) {
+    const inserts = own.map(
+      ({ name, columns, rows }) => `insert into ${name} (${columns}) overriding system value
+        select ${columns} from json_populate_recordset(null::${name}, ${quoteLiteral(rows)}) on conflict do nothing`,
+    );
+    // Statements that are sent together are one transaction.
+    await reader.run([...own.toReversed().map(({ rowSource }) => `delete from ${rowSource}`), ...inserts].join(';'));
   }
 };
 
-/** An extension's owner can add a table to it. Neither its script nor a dump creates that, so it shows once the target has the extensions. */
-export const refuseAddedTables = async (database: string, source: Link, target: Link): Promise<void> => {
-  const tables = `select c.oid::regclass::text from pg_class c where relkind = 'r' and ${belongsToExtension('pg_class', 'c.oid')}`;
-  const [filled, created] = await Promise.all([source.texts(`${tables} and ${IS_OF_USER} and pg_relation_size(c.oid) > 0`), target.texts(tables)]);
-  const added = filled.filter((name) => !created.includes(name));
+/** An owner can add a table to an extension, or a column to its table. Neither its script nor a dump creates those, which shows on the target. */
+export const refuseAdditions = async (database: string, source: Link, target: Link): Promise<void> => {
+  const members = `select c.oid::regclass::text from pg_class c where relkind in ('r', 'p') and ${belongsToExtension('pg_class', 'c.oid')}`;
+  const [tables, created] = await Promise.all([source.texts(`${members} and ${IS_OF_USER}`), target.texts(members)]);
+  const [wanted, present] = await Promise.all([extensionData(source), extensionData(target)]);
+  const addedColumns = wanted.flatMap(({ name, version, columns }) => {
+    const there = present.find((each) => each.name === name && each.version === version);
+    return columns.filter((column) => there?.columns.includes(column) === false).map((column) => `${name}.${column}`);
+  });
+  const added = [...tables.filter((name) => !created.includes(name)), ...addedColumns];
   if (added.length === 0) return;
   throw new MigrationRefused(
-    `In ${database}, a live upgrade would lose these tables, which belong to an extension that does not create them: ${inWords(added)}. ` +
-      'Release each with ALTER EXTENSION … DROP TABLE, or upgrade with --offline.',
+    `In ${database}, a live upgrade would lose these tables or columns, which were added to an extension: ${inWords(added)}. ` +
+      'Release such a table with ALTER EXTENSION … DROP TABLE and drop such a column, or upgrade with --offline.',
   );
 };
 
@@ -120,10 +132,10 @@ export const refuseAddedTables = async (database: string, source: Link, target: 
  */
 export const unconvertedExtensions = async (source: Link, newVersions: ExtensionVersions): Promise<string[]> => {
   const found = new Set<string>();
-  for (const { extension, version, name, condition, isOfUser } of await source.rows(`${KEPT} and relkind <> 'S'`, SHAPE)) {
+  for (const { extension, version, name, rowSource, isOfUser } of await source.rows(`${KEPT} and relkind <> 'S'`, SHAPE)) {
     const next = newVersions[extension] ?? version;
     if (next.split('.')[0] === version.split('.')[0]) continue;
-    const rows = isOfUser ? `where pg_relation_size(${quoteLiteral(name)}) > 0` : `from (select from ${name} ${condition}) as kept limit 1`;
+    const rows = isOfUser ? `where pg_relation_size(${quoteLiteral(name)}) > 0` : `from (select from ${rowSource}) as kept limit 1`;
     if ((await source.texts(`select 1 ${rows}`)).length > 0) found.add(`${extension} ${version} (${next})`);
   }
   return [...found];

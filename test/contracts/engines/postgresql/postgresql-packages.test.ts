@@ -120,7 +120,9 @@ describe('a live upgrade with them', () => {
       app,
       `insert into partman.part_config (parent_table, control, partition_type, partition_interval, automatic_maintenance)
          values ('public.unused', 'id', 'native', '10', 'off');
-       insert into partman.part_config_sub (sub_parent, sub_partition_type, sub_control, sub_partition_interval) values ('public.unused', 'native', 'id', '1')`,
+       insert into partman.part_config_sub (sub_parent, sub_partition_type, sub_control, sub_partition_interval) values ('public.unused', 'native', 'id', '1');
+       create table heirs (like partman.part_config_sub including all);
+       insert into heirs (sub_parent, sub_partition_type, sub_control, sub_partition_interval) values ('public.events', 'native', 'id', '1')`,
     );
   });
 
@@ -141,23 +143,36 @@ describe('a live upgrade with them', () => {
       `create trigger own before update on partman.part_config for each row execute function suppress_redundant_updates_trigger();
        create table notes (parent text primary key references partman.part_config); revoke delete on partman.part_config from app, pg_database_owner`,
     );
+    await run(primary, superuser, 'grant trigger on partman.custom_time_partitions to app');
+    await run(
+      primary,
+      app,
+      `create function noted() returns trigger language plpgsql set search_path = '' as 'begin return new; end';
+       create trigger own before insert on partman.custom_time_partitions for each row execute function noted()`,
+    );
     await run(primary, superuser, 'create role mighty replication; alter table partman.part_config_sub owner to mighty');
     const failed = await failedChecks();
-    await run(primary, app, 'drop trigger own on partman.part_config; drop table notes; grant delete on partman.part_config to app');
+    await run(
+      primary,
+      app,
+      'drop trigger own on partman.part_config; drop table notes; drop function noted cascade; grant delete on partman.part_config to app',
+    );
     await run(primary, superuser, 'alter table partman.part_config_sub owner to app; drop role mighty');
+    expect(failed['extension-tables']).toHaveLength(3);
     expect(failed).toMatchObject({
-      'extension-tables': ['app: notes_parent_fkey on public.notes', 'app: own on partman.part_config'],
+      'extension-tables': expect.arrayContaining(['app: notes_parent_fkey on public.notes', 'app: own on partman.part_config']),
       'owner-privileges': ['app: partman.part_config'],
       'superuser-objects': ['app: partman.part_config_sub'],
     });
     expect(await failedChecks()).toEqual({});
   });
 
-  it('does not leave out a table that a user has added to an extension', async () => {
-    await run(primary, app, 'create table added as select 1 as id');
+  it('does not leave out a table or a column that a user has added to an extension', async () => {
+    await run(primary, app, 'create table added (id int); alter table partman.part_config add note text');
     await run(primary, superuser, 'alter extension pg_partman add table added');
-    await expect(copy()).rejects.toThrow(/public\.added.*ALTER EXTENSION/);
+    await expect(copy()).rejects.toThrow(/public\.added, partman\.part_config\.note.*ALTER EXTENSION/);
     await run(primary, superuser, 'alter extension pg_partman drop table public.added; drop table public.added');
+    await run(primary, superuser, 'alter table partman.part_config drop note');
   });
 
   it('does not copy a database again because the old primary had no connection left', async () => {
@@ -174,19 +189,25 @@ describe('a live upgrade with them', () => {
   it('carries rows that refer to each other into tables with new columns, and runs no user’s function as the superuser', async () => {
     await leaveConfigurationToUser(fresh);
     await run(fresh, superuser, 'alter table partman.part_config add later bool not null default true');
+    for (const node of [primary, fresh]) await run(node, superuser, 'set role app; alter table public.heirs inherit partman.part_config_sub');
     // As between the tables of postgis_topology, a deletion does not cascade.
     const reference = 'add foreign key (sub_parent) references partman.part_config';
     await run(fresh, superuser, `set role app; alter table partman.part_config_sub drop constraint part_config_sub_sub_parent_fkey, ${reference}`);
     await run(primary, app, `update partman.part_config set retention = '1000000'`);
     const oneWay = { reverse: false, timeoutMs: PATIENCE_MS };
+    await run(fresh, superuser, `set role app; alter table partman.part_config add constraint fails check (retention is null)`);
     await upgrader.prepare(job, 'old', oneWay);
+    await expect(upgrader.handOver(job, 'old', oneWay)).rejects.toThrow('violates check constraint');
+    expect(await run(fresh, superuser, 'set role app; select count(*)::int from partman.part_config')).toEqual([2]);
+    await run(fresh, superuser, 'alter table partman.part_config drop constraint fails');
     await upgrader.handOver(job, 'old', oneWay);
     await upgrader.open(job, 'new', job.new);
     await upgrader.cleanUp(job, 'new', job.new);
     await scene.remove(primary);
     primary = fresh;
-    const kept = 'select retention, later from partman.part_config join partman.part_config_sub on sub_parent = parent_table';
+    const kept = 'select retention, later from partman.part_config join only partman.part_config_sub on sub_parent = parent_table';
     expect(await run(primary, app, kept)).toEqual(['1000000', true]);
+    expect(await run(primary, app, 'select count(*)::int from heirs')).toEqual([1]);
     await run(primary, app, `delete from partman.part_config_sub; delete from partman.part_config where parent_table = 'public.unused'`);
     await expectThreeToWork(primary);
   });
