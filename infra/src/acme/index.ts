@@ -5,6 +5,7 @@ import { Agent } from 'node:https';
 import { AcmeFailed, messageOf, type AcmeAuthority, type PublicIdentity, type Secrets, type TxtChange } from '@holdfast/domain';
 import type * as Acme from 'acme-client';
 import type { AcmeSettings } from '../configuration/acme.js';
+import { allowTlsToAddresses } from '../networks/tls-addresses.js';
 
 const REQUEST_MS = 30_000;
 /** About four minutes for a validation, and again for the issuance. */
@@ -113,6 +114,7 @@ class RateLimited extends Error {
 const loadLibrary = async ({ caFile }: AcmeSettings): Promise<typeof Acme> => {
   const ca = caFile === undefined ? undefined : await readSetting('HOLDFAST_ACME_CA_FILE', caFile);
   const acme = await import('acme-client');
+  allowTlsToAddresses();
   const { defaults, interceptors } = acme.axios;
   Object.assign(defaults, { timeout: REQUEST_MS, maxRedirects: 0, httpsAgent: ca === undefined ? undefined : new Agent({ ca }) });
   interceptors.request.clear();

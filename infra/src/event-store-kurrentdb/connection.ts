@@ -5,8 +5,8 @@ import {
 } from '@eventstore/db-client';
 import { EventStoreUnavailable, messageOf } from '@holdfast/domain';
 import { ConfigurationError } from '../configuration/index.js';
-import { allowTlsToAddresses } from '../grpc/index.js';
 import { NoAnswer, within } from '../networks/index.js';
+import { allowTlsToAddresses } from '../networks/tls-addresses.js';
 
 const RETRY_DELAY_MS = 100;
 const COMMIT_PAUSE_MS_MIN = 5;

@@ -5,7 +5,7 @@ import { Client, Connection, isGrpcServiceError, type ConnectionOptions } from '
 import type { DataConverter } from '@temporalio/common';
 import { loadClientConnectConfig, type ClientConnectConfig } from '@temporalio/envconfig';
 import { ConfigurationError } from '../configuration/index.js';
-import { allowTlsToAddresses } from '../grpc/index.js';
+import { allowTlsToAddresses } from '../networks/tls-addresses.js';
 
 /** Where Temporal is, how to log in, and how payloads are read: see `createDataConverter`. */
 export interface TemporalPlace {

@@ -3,8 +3,9 @@ import { randomBytes, X509Certificate } from 'node:crypto';
 import { Resolver } from 'node:dns/promises';
 import { once } from 'node:events';
 import { readFile, writeFile } from 'node:fs/promises';
+import { createServer as createProxy } from 'node:http';
 import { createServer } from 'node:https';
-import type { AddressInfo } from 'node:net';
+import { type AddressInfo, connect } from 'node:net';
 import { join } from 'node:path';
 import { AcmeClient } from '@holdfast/infra/acme';
 import { X509Issuer } from '@holdfast/infra/certificates';
@@ -50,6 +51,31 @@ it('gets a chain for a new key each time, with one account, and leaves no record
   expect(await client.order(NAME)).toMatchObject({ name: NAME });
   // Both use the same library of X.509.
   await new X509Issuer().makeAuthority({ name: 'after', issuedAt: new Date(), expiresAt: new Date(first.expiresAt) });
+});
+
+it('reaches a server at an IP address through a proxy', async () => {
+  await server.start();
+  const asked = new Set<string>();
+  const proxy = createProxy().on('connect', ({ url = '' }, socket) => {
+    asked.add(url);
+    const onward = connect(Number(url.split(':')[1]), '127.0.0.1', () => socket.write('HTTP/1.1 200 OK\r\n\r\n'));
+    for (const each of [socket, onward]) each.on('error', () => each.destroy());
+    socket.pipe(onward).pipe(socket);
+  });
+  await once(proxy.listen(0, '127.0.0.1'), 'listening');
+  const env = jest.replaceProperty(process, 'env', {
+    ...process.env,
+    https_proxy: `http://127.0.0.1:${(proxy.address() as AddressInfo).port}`,
+    no_proxy: '',
+    NO_PROXY: '',
+  });
+  try {
+    expect(await clientOf().order(NAME)).toMatchObject({ name: NAME });
+    expect([...asked]).toEqual([expect.stringMatching(/^127\.0\.0\.1:/)]);
+  } finally {
+    env.restore();
+    proxy.close();
+  }
 });
 
 it('binds an external account only to register, and refuses without a binding or with a wrong one', async () => {
