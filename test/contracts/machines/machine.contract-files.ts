@@ -20,6 +20,12 @@ export const files = (machine: () => Machine): void => {
       expect(await machine().fileExists('folder')).toBe(false);
       expect(await machine().fileExists('a file')).toBe(true);
     });
+    it('leave nothing of a write that was killed, once they are written again', async () => {
+      const [left, other] = ['.secret.0123456789ab.part', '.other.0123456789ab.part'];
+      await machine().run({ argv: ['touch', left, other], ...LIMIT });
+      await machine().writeFile('secret', 'new');
+      expect([await machine().fileExists(left), await machine().fileExists(other)]).toEqual([false, true]);
+    });
     it('fail to be read when they are not there', async () => {
       await expect(machine().readFile('not there')).rejects.toMatchObject({ code: 'ENOENT' });
     });

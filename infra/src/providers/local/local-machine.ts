@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto';
 import { constants, existsSync } from 'node:fs';
-import { open, readFile, readlink, realpath, rename, rm, stat, statfs, type FileHandle } from 'node:fs/promises';
+import { open, readdir, readFile, readlink, realpath, rename, rm, stat, statfs, type FileHandle } from 'node:fs/promises';
 import { createConnection } from 'node:net';
 import { availableParallelism, loadavg } from 'node:os';
 import { setImmediate } from 'node:timers/promises';
@@ -242,6 +242,10 @@ const converse = (address: string, text: string, timeoutMs: number): Promise<str
 
 const DEFAULT_MODE = 0o644;
 const STREAM_PIECE_BYTES = 256 * 1024;
+/** Earlier releases gave it no ending. */
+const PARTIAL_FILE = /^\.(.+)\.[0-9a-f]{12}(?:\.part)?$/;
+/** The partial files that this process is writing. */
+const beingWritten = new Set<string>();
 
 /**
  * Files of a machine. Its user owns the data directory and may put symbolic links there, which root must not follow out of it:
@@ -256,23 +260,31 @@ class MachineFiles {
   /** Writes atomically and durably. The folder must exist. */
   async write(path: string, content: string | Uint8Array | AsyncIterable<Uint8Array>, mode = DEFAULT_MODE, signal?: AbortSignal): Promise<void> {
     await this.inFolderOf(path, async (folder, inFolder, name) => {
-      const unfinished = inFolder(`.${name}.${randomBytes(6).toString('hex')}`);
+      const part = `.${name}.${randomBytes(6).toString('hex')}.part`;
+      const unfinished = inFolder(part);
       const flags = constants.O_WRONLY | constants.O_CREAT | constants.O_EXCL | constants.O_NOFOLLOW;
-      const file = await open(unfinished, flags, 0o600);
+      beingWritten.add(part);
+      let file: FileHandle | undefined;
       try {
+        file = await open(unfinished, flags, 0o600);
         await file.writeFile(content, signal ? { signal } : {});
         await file.chmod(mode);
         if (this.place.runAs) await file.chown(this.place.runAs.uid, this.place.runAs.gid);
         await file.sync();
         await this.fence.during(async () => {
           await rename(unfinished, inFolder(name));
+          // A write that was killed leaves its partial file, which may hold an old secret.
+          for (const left of await readdir(inFolder('.'))) {
+            if (PARTIAL_FILE.exec(left)?.[1] === name && !beingWritten.has(left)) await rm(inFolder(left), { force: true });
+          }
           await folder.sync();
         });
       } catch (problem) {
         await rm(unfinished, { force: true });
         throw problem;
       } finally {
-        await file.close();
+        beingWritten.delete(part);
+        await file?.close();
       }
     });
   }
