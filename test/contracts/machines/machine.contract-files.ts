@@ -21,10 +21,21 @@ export const files = (machine: () => Machine): void => {
       expect(await machine().fileExists('a file')).toBe(true);
     });
     it('leave nothing of a write that was killed, once they are written again', async () => {
-      const [left, other] = ['.secret.0123456789ab.part', '.other.0123456789ab.part'];
-      await machine().run({ argv: ['touch', left, other], ...LIMIT });
+      // No process has such an id.
+      const files = ['.secret.0123456789ab.part', '.secret.0123456789ab-4194305.part', '.secret.other.0123456789ab.part'];
+      await machine().run({ argv: ['touch', ...files], ...LIMIT });
       await machine().writeFile('secret', 'new');
-      expect([await machine().fileExists(left), await machine().fileExists(other)]).toEqual([false, true]);
+      expect(await Promise.all(files.map((file) => machine().fileExists(file)))).toEqual([false, false, true]);
+    });
+    it('can be written by two callers at once, and the last to end wins', async () => {
+      const isBegun = async () => (await machine().run({ argv: ['ls', '-A'], ...LIMIT })).stdout.includes('.shared.');
+      async function* slowly(): AsyncGenerator<Uint8Array> {
+        yield Buffer.from('slow');
+        await eventually('the first write has begun', isBegun);
+        await machine().writeFile('shared', 'quick');
+      }
+      await machine().upload('shared', slowly());
+      expect(await machine().readFile('shared')).toBe('slow');
     });
     it('fail to be read when they are not there', async () => {
       await expect(machine().readFile('not there')).rejects.toMatchObject({ code: 'ENOENT' });

@@ -102,11 +102,11 @@ export class DebianFiles {
   private async put(path: string, job: Content, mode: number): Promise<void> {
     const target = this.inData(path);
     const [folder, name] = [posix.dirname(target), posix.basename(target)];
-    const part = `${folder}/.${name}.${randomBytes(6).toString('hex')}.part`;
-    const argv: [string, ...string[]] = ['sh', '-c', WRITE, 'sh', part, folder, target, mode.toString(8), name];
+    const prefix = `${folder}/.${name}.${randomBytes(6).toString('hex')}`;
+    const argv: [string, ...string[]] = ['sh', '-c', WRITE, 'sh', prefix, folder, target, mode.toString(8), name];
     const { exitCode, stderr } = await capture(this.runner, { ...job, argv, as: 'account', fencingToken: this.fencingToken }).catch(async (problem: unknown) => {
       // Removes the partial file. If the machine cannot be reached, the next write of this file removes it.
-      await this.shell('rm -f -- "$1"', [part]).catch(() => undefined);
+      await this.shell('rm -f -- "$1"-*.part', [prefix]).catch(() => undefined);
       throw problem;
     });
     if (exitCode !== 0) throw failure(target, exitCode, stderr);

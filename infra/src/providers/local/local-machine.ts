@@ -1,4 +1,3 @@
-import { randomBytes } from 'node:crypto';
 import { constants, existsSync } from 'node:fs';
 import { open, readdir, readFile, readlink, realpath, rename, rm, stat, statfs, type FileHandle } from 'node:fs/promises';
 import { createConnection } from 'node:net';
@@ -18,6 +17,7 @@ import { endOrphanedCommands, Fence } from './fencing.js';
 import { LocalBuilds } from './local-builds.js';
 import { LocalServices } from './local-services.js';
 import { LocalUpdates } from './local-updates.js';
+import { isAbandoned, partialFileOf } from './partial-files.js';
 import type { MachinePlace } from './machine-directory.js';
 import { outputTail, runCommand } from './run-command.js';
 
@@ -242,10 +242,6 @@ const converse = (address: string, text: string, timeoutMs: number): Promise<str
 
 const DEFAULT_MODE = 0o644;
 const STREAM_PIECE_BYTES = 256 * 1024;
-/** Earlier releases gave it no ending. */
-const PARTIAL_FILE = /^\.(.+)\.[0-9a-f]{12}(?:\.part)?$/;
-/** The partial files that this process is writing. */
-const beingWritten = new Set<string>();
 
 /**
  * Files of a machine. Its user owns the data directory and may put symbolic links there, which root must not follow out of it:
@@ -260,13 +256,10 @@ class MachineFiles {
   /** Writes atomically and durably. The folder must exist. */
   async write(path: string, content: string | Uint8Array | AsyncIterable<Uint8Array>, mode = DEFAULT_MODE, signal?: AbortSignal): Promise<void> {
     await this.inFolderOf(path, async (folder, inFolder, name) => {
-      const part = `.${name}.${randomBytes(6).toString('hex')}.part`;
-      const unfinished = inFolder(part);
+      const unfinished = inFolder(partialFileOf(name));
       const flags = constants.O_WRONLY | constants.O_CREAT | constants.O_EXCL | constants.O_NOFOLLOW;
-      beingWritten.add(part);
-      let file: FileHandle | undefined;
+      const file = await open(unfinished, flags, 0o600);
       try {
-        file = await open(unfinished, flags, 0o600);
         await file.writeFile(content, signal ? { signal } : {});
         await file.chmod(mode);
         if (this.place.runAs) await file.chown(this.place.runAs.uid, this.place.runAs.gid);
@@ -275,7 +268,7 @@ class MachineFiles {
           await rename(unfinished, inFolder(name));
           // A write that was killed leaves its partial file, which may hold an old secret.
           for (const left of await readdir(inFolder('.'))) {
-            if (PARTIAL_FILE.exec(left)?.[1] === name && !beingWritten.has(left)) await rm(inFolder(left), { force: true });
+            if (isAbandoned(left, name)) await rm(inFolder(left), { force: true });
           }
           await folder.sync();
         });
@@ -283,8 +276,7 @@ class MachineFiles {
         await rm(unfinished, { force: true });
         throw problem;
       } finally {
-        beingWritten.delete(part);
-        await file?.close();
+        await file.close();
       }
     });
   }
