@@ -6,6 +6,7 @@ import { findEngine } from '@holdfast/engines/specs';
 import { operation, type Allowlist, type Resolved } from '../../lib/operation.js';
 import { invalid } from '../../lib/plan-operation.js';
 import { dangerIf } from '../../lib/plan-review.js';
+import { updateFirewall } from '../shared/cloud-steps.js';
 
 export const ALLOW_LOCKOUT = { type: 'flag', description: 'Apply the list even if it locks out your own address.' } as const;
 
@@ -64,15 +65,7 @@ export const restrictAccess = operation<typeof INPUT, AllowlistOrder>({
       deadline: '1m',
       do: ({ record }) => record({ type: 'AllowlistChanged', allowlist: allow }),
     });
-    if (cluster.cloud !== undefined) {
-      // Last, so that a cloud that is down cannot keep a client from being shut out.
-      forwardStep('update-firewall', {
-        title: 'Give the cloud’s firewall the list. If the cloud does not answer, that is done later.',
-        deadline: '2m',
-        do: ({ machines }) => machines.updateFirewall(),
-        skippable: 'by-watcher',
-      });
-    }
+    updateFirewall({ cluster, forwardStep });
     return {
       nodesTouched: cluster.nodes,
       whenLate: 'undo',

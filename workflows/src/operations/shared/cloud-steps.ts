@@ -13,6 +13,17 @@ export const updateAddresses = ({ cluster, step }: Pick<RunbookGiven, 'cluster' 
   });
 };
 
+/** Lists a step only on a cloud. It comes after the machines' own firewalls, so that a cloud that is down cannot keep anybody from being shut out. */
+export const updateFirewall = ({ cluster, forwardStep }: Pick<RunbookGiven, 'cluster' | 'forwardStep'>): void => {
+  if (cluster.cloud === undefined) return;
+  forwardStep('update-firewall', {
+    title: 'Give the cloud’s firewall the list. If the cloud does not answer, that is done later.',
+    deadline: '2m',
+    do: ({ machines }) => machines.updateFirewall(),
+    skippable: 'by-watcher',
+  });
+};
+
 /** Lists the steps that follow the creation of machines on a cloud. */
 export const settleOnCloud = ({ cluster, step }: Pick<RunbookGiven, 'cluster' | 'step'>, nodes: readonly ClusterNode[]): void => {
   if (cluster.endpointOnNodes?.isFromCloud === true && cluster.status === 'deploying') {

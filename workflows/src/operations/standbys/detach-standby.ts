@@ -1,6 +1,7 @@
 import type { Standby } from '@holdfast/domain';
 import { operation } from '../../lib/operation.js';
 import { namesOf } from '../../lib/plan-operation.js';
+import { updateFirewall } from '../shared/cloud-steps.js';
 import { attachOthers, chooseNode, promoteStandby, refuseUnlessStandby } from './switch-site.js';
 
 const DETACHED = { how: 'detached' } as const;
@@ -46,6 +47,7 @@ export const detachStandby = operation({
         do: ({ machines }) => machines.enforceAllowlist(),
         skippable: true,
       });
+      updateFirewall(given);
     }
     return {
       nodesTouched: cluster.nodes,

@@ -73,6 +73,12 @@ describe('a standby', () => {
     const plan = planOperation(existing(...servingStandby()), { kind: 'switch-site', input: { confirm: 'orders' } }, CONTEXT);
     expect(plan).toMatchObject({ plan: { warnings: expect.arrayContaining([expect.stringContaining('first backup')]) } });
   });
+  it('shuts its source out of the cloud’s firewall when it is detached', () => {
+    const cloud = { charges: [] };
+    const cluster = { ...existing(...servingStandby()), allowlist: ['10.0.0.0/8'], cloud } as unknown as ExistingCluster;
+    const result = planOperation(cluster, { kind: 'detach-standby', input: { confirm: 'orders' } }, CONTEXT);
+    expect(result.planned && result.plan.steps.map(({ name }) => name).slice(-2)).toEqual(['restrict-access', 'update-firewall']);
+  });
   it('states the loss of a forced switch, and refuses one that is not needed', () => {
     const forced = (standby: object) =>
       operationNamed('switch-site').withReadings!({ force: true }, existing(...servingStandby()), [{ nodeId: node(1).nodeId, standby } as NodeReading]);
