@@ -92,7 +92,7 @@ beforeAll(async () => {
   await run(old, app, SCHEMA);
   // As a newer minor version than that of the new nodes stores them.
   const options = `case attname when 'id' then '{pg_attver=7}' else '{pg_attver=50487896,n_distinct=-1}' end::text[]`;
-  await run(old, superuser, `update pg_attribute set attoptions = ${options} where attrelid = 'large'::regclass and attnum > 0`);
+  await run(old, superuser, `update pg_attribute set attoptions = ${options} where attrelid = 'public.large'::regclass and attnum > 0`);
   await run(old, analyst, `alter role current_user set search_path = "a, b", public; grant select on orders to admin`);
   await run(old, admin, `create database "Shop ""2""" template template0 encoding 'LATIN1' locale 'C' connection limit 50`);
   await run(

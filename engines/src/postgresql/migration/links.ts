@@ -252,7 +252,7 @@ const byPsql =
     await use(linkOf(job, 'source', send));
   };
 
-const QUERY_CANCELED = '57014';
+export const QUERY_CANCELED = '57014';
 
 /** The server looks for the file, which saves a command on the machine while writes are paused. */
 const ensureAuthority = async (job: Job, session: Session): Promise<void> => {

@@ -13,7 +13,7 @@ import type { Server } from '../server.js';
 import { isGarbled, TAKES_CONNECTIONS } from '../sql.js';
 import { tryUpgrade } from '../trial/index.js';
 import { checkSearchPaths } from '../trial/routines.js';
-import { keptByUsers, TIED_TO_KEPT, unconvertedExtensions } from './extension-data.js';
+import { keptByUsers, LARGE_KEPT, TIED_TO_KEPT, unconvertedExtensions } from './extension-checks.js';
 import { inDatabase, type Upgrade, withServers } from './job.js';
 import { USER_DATABASES } from './state.js';
 
@@ -79,6 +79,7 @@ const objectRules = (job: Upgrade): ObjectRule[] => {
        union all ${keptByUsers(`relkind = 'r' and false in (select has_table_privilege(relowner, c.oid, unnest('{SELECT,INSERT,DELETE}'::text[])))`)}`,
     ],
     ['extension-tables', 'red', 'Triggers on the tables of extensions, and foreign keys to them', 'Drop them until the upgrade is finished', TIED_TO_KEPT],
+    ['large-extension-tables', 'amber', 'Large tables of extensions, which are copied while writes pause', 'Delete rows from them', LARGE_KEPT],
     [
       'truncate',
       'amber',

@@ -7,7 +7,7 @@ import { renderPassfile } from '../configuration.js';
 import { LAYOUT, majorOf } from '../layout.js';
 import { belongsToExtension, HAS_ADMINISTRATOR_SCHEMA, IS_USER_SCHEMA, tablesOf } from '../migration/catalog.js';
 import { catchUp, type Copy, type DatabaseSetup, isCopied, note, noteCopied, transferDatabase } from '../migration/copy.js';
-import { ensureOwnRole, FILES, type Link, migrationLogin, nameOf, reverseRoleOf, writePrivateFile } from '../migration/links.js';
+import { ensureOwnRole, FILES, type Link, LONG_STATEMENT_MS, migrationLogin, nameOf, reverseRoleOf, writePrivateFile } from '../migration/links.js';
 import { enable, type Pair, publish, withPair } from '../migration/replication.js';
 import { finishRestart, reviveScheduler } from '../migration/scheduler.js';
 import { APPLY_SETTINGS, localeFor, refuseUnlessEmpty, setLoadSettings, setSubscriberSettings } from '../migration/target.js';
@@ -18,7 +18,9 @@ import { ADMINISTRATOR_EXTENSIONS } from '../spec/extensions.js';
 import { ensureAdministratorFunctions, scramVerifier, userOf } from '../users.js';
 import { ORDINARY_ROLES } from './checks.js';
 import { carrySearchPaths, refuseIfDifferent } from './contents.js';
-import { carryExtensionData, extensionData, refuseAdditions } from './extension-data.js';
+import { refuseAdditions } from './extension-checks.js';
+import { carryExtensionData } from './extension-data.js';
+import { extensionTables } from './extension-tables.js';
 import { carryGlobals, sessionOf } from './globals.js';
 import { inDatabase, type Servers, towards, type Upgrade, withDatabases, withServers } from './job.js';
 import { guardSchema } from './schema-guard.js';
@@ -185,7 +187,7 @@ const prepareDatabase = async (job: Upgrade, database: string, source: Link, tar
     ...[...wrappers, ...schemas.map(({ name }) => `schema ${name}`)].map((object) => `revoke all on ${object} from public`),
     ...(hasPublic ? ['grant usage on schema public to public'] : []),
   ].join(';');
-  const leftOutTables = (await extensionData(source)).map(({ name }) => name);
+  const leftOutTables = (await extensionTables(source)).map(({ name }) => name);
   return { preparedSchemas: schemas.map(({ oid }) => oid), upgrade: { leftOutTables, beforePrivileges } };
 };
 
@@ -193,7 +195,8 @@ const admitPool = (target: Link): Promise<void> => restorePoolLookup(sessionOf(t
 
 const follow = async (job: Upgrade, pair: Pair): Promise<void> => {
   await admitPool(pair.reader);
-  await carryExtensionData(pair);
+  const timeoutMs = LONG_STATEMENT_MS;
+  await withPair(job, pair.database, 'source', (patient) => carryExtensionData(patient, timeoutMs), { timeoutMs });
   await pair.reader.run(guardSchema(job));
   await subscribe(job, pair);
   await enable(pair);

@@ -1,142 +1,111 @@
-// The tables and sequences in which extensions keep users' data, such as pg_cron's jobs. Replication leaves them out.
+// Copies the extensions' tables and sequences that differ between the sides. The servers compare them, and the worker holds one batch at a time.
 import { z } from 'zod';
-import { type ExtensionVersions, MigrationRefused } from '@holdfast/domain';
+import { MigrationRefused } from '@holdfast/domain';
 import { allEnded } from '@holdfast/infra/waiting';
-import { belongsToExtension, inWords } from '../migration/catalog.js';
-import type { Link } from '../migration/links.js';
+import { inWords } from '../migration/catalog.js';
+import { type Link, QUERY_CANCELED, SideFailed } from '../migration/links.js';
 import { type Pair, withPair } from '../migration/replication.js';
 import { quoteLiteral } from '../sql.js';
+import { extensionTables, type Kept, NOT_CARRIED } from './extension-tables.js';
 
-const IS_OF_USER = 'not (select rolsuper from pg_roles r where r.oid = relowner)';
-
-/**
- * An extension whose script runs with its creator's rights, such as pg_partman 5, leaves its tables to a user.
- * Even planning a query of such a table can call that user's functions, so the superuser never reads it.
- */
-const KEPT = `
-  select c.oid::regclass::text as name, relkind = 'S' as "isSequence", extname as extension, extversion as version,
-    format('%s %s %s', case when relkind <> 'p' then 'only' end, c.oid::regclass, condition) as "rowSource",
-    ${IS_OF_USER} as "isOfUser",
-    array(select quote_ident(attname) from pg_attribute where attrelid = id and attnum > 0 and not attisdropped and attgenerated = '') as columns
-  from pg_extension, unnest(extconfig, extcondition) as kept(id, condition), pg_class c where c.oid = id`;
-
-const IS_KEPT = 'c.oid in (select unnest(extconfig) from pg_extension)';
-
-/** Names those of these tables that belong to a user and meet a condition on `pg_class c`. */
-export const keptByUsers = (condition: string): string => `select c.oid::regclass::text from pg_class c where ${IS_KEPT} and ${IS_OF_USER} and ${condition}`;
-
-/**
- * A dump leaves out such a trigger, and either would act when the table's rows are replaced during a switch.
- * A plain foreign key to rows that come with the extension, such as those of spatial_ref_sys, does no harm.
- */
-export const TIED_TO_KEPT = `
-  select format('%I on %s', conname, conrelid::regclass) from pg_constraint join pg_class c on c.oid = confrelid
-    where ${IS_KEPT} and (${IS_OF_USER} or confdeltype not in ('a', 'r')) and not ${belongsToExtension('pg_class', 'conrelid')}
-  union all select format('%I on %s', tgname, tgrelid::regclass) from pg_trigger join pg_class c on c.oid = tgrelid
-    where ${IS_KEPT} and not tgisinternal and (${IS_OF_USER} or tgfoid in (select p.oid from pg_proc p join pg_roles r on r.oid = proowner where not rolsuper))
-      and not exists (select from pg_depend join pg_extension e on e.oid = refobjid
-        where classid = 'pg_proc'::regclass and objid = tgfoid and deptype = 'e' and c.oid = any(extconfig))`;
-
-const SHAPE = {
-  name: z.string(),
-  isSequence: z.boolean(),
-  /** What follows FROM to name its own kept rows, without those of tables that inherit from it. */
-  rowSource: z.string(),
-  extension: z.string(),
-  version: z.string(),
-  isOfUser: z.boolean(),
-  columns: z.array(z.string()),
-};
-type Kept = z.infer<z.ZodObject<typeof SHAPE>>;
-
-/** Each after those that it refers to. */
-const ORDER = `(with recursive referred(relation) as (
-    select c.oid union select confrelid from referred join pg_constraint on conrelid = relation and contype = 'f')
-  select count(*) from referred)`;
-
-export const extensionData = (link: Link): Promise<Kept[]> => link.rows(`${KEPT} and extname <> 'timescaledb' order by ${ORDER}`, SHAPE);
-
-/** pg_cron's log has no bound, and each side writes its own. */
-const LOGS = ['cron.job_run_details', 'cron.runid_seq'];
+const BATCH_ROWS = 1_000;
+/** Rows are read, deleted and inserted, and each may take as long as a statement. */
+const PASSES = 3;
 
 /** What both sides keep under one name, and the connections that may read and write it. */
 interface Carried {
   readonly here: Kept;
   readonly there: Kept;
+  /** Those that both versions have. Any other keeps its default. */
+  readonly columns: string;
   readonly writer: Link;
   readonly reader: Link;
 }
 
-export const carryExtensionData = async (pair: Pair): Promise<void> => {
-  const [wanted, present] = await Promise.all([extensionData(pair.writer), extensionData(pair.reader)]);
-  const carry = async (unprivileged: Pair): Promise<void> => {
+/** Runs work on these tables, and says what to do if it is too late for that, or a statement takes too long. */
+type InTime = <T>(tables: readonly Carried[], work: () => Promise<T>) => Promise<T>;
+
+const timeLimit = (database: string, timeoutMs: number): InTime => {
+  const deadline = performance.now() + PASSES * timeoutMs;
+  return async (tables, work) => {
+    const tooSlow = (): Error => {
+      const names = inWords(tables.map(({ there }) => there.name));
+      return new MigrationRefused(`In ${database}, it took too long to copy the extension's data in ${names}. Delete rows there, and try again.`);
+    };
+    if (performance.now() > deadline) throw tooSlow();
+    return work().catch((error: unknown) => {
+      throw error instanceof SideFailed && error.sqlState === QUERY_CANCELED ? tooSlow() : error;
+    });
+  };
+};
+
+/** @param timeoutMs that of a statement on the pair's links */
+export const carryExtensionData = async (pair: Pair, timeoutMs: number): Promise<void> => {
+  const inTime = timeLimit(pair.database, timeoutMs);
+  const [wanted, present] = await Promise.all([extensionTables(pair.writer), extensionTables(pair.reader)]);
+  const carry = (unprivileged: Pair): Promise<void> => {
     const linksFor = ({ isOfUser }: Kept): Pair => (isOfUser ? unprivileged : pair);
     const carried = present.flatMap((there): Carried[] => {
       const here = wanted.find(({ name }) => name === there.name);
-      return here && !LOGS.includes(here.name) ? [{ here, there, writer: linksFor(here).writer, reader: linksFor(there).reader }] : [];
+      if (!here || NOT_CARRIED.includes(here.name)) return [];
+      const columns = here.columns.filter((column) => there.columns.includes(column)).join();
+      return [{ here, there, columns, writer: linksFor(here).writer, reader: linksFor(there).reader }];
     });
-    for (const extension of new Set(carried.map(({ here }) => here.extension))) await carryTogether(carried.filter(({ here }) => here.extension === extension));
+    return carryDiffering(carried, inTime);
   };
   // Writes may be paused, so no further connections are opened without need.
   if (![...wanted, ...present].some(({ isOfUser }) => isOfUser)) return carry(pair);
-  return withPair(pair.job, pair.database, pair.writer.side, carry, { isUnprivileged: true });
+  return withPair(pair.job, pair.database, pair.writer.side, carry, { isUnprivileged: true, timeoutMs });
 };
 
-/** A column that only one version has keeps its default. */
-const compare = async ({ here, there, writer, reader }: Carried): Promise<{ columns: string; rows: string; isSame: boolean }> => {
-  const columns = here.columns.filter((column) => there.columns.includes(column)).join();
-  const select = ({ rowSource }: Kept): string => `select coalesce(json_agg(each), '[]') from (select ${columns} from ${rowSource}) as each`;
-  const [[rows = '[]'], [copied]] = await Promise.all([writer.texts(select(here)), reader.texts(select(there))]);
-  return { columns, rows, isSame: rows === copied };
+const carryDiffering = async (carried: readonly Carried[], inTime: InTime): Promise<void> => {
+  const differences = await allEnded(carried.map((each) => inTime([each], () => differs(each))));
+  const differing = carried.filter((_, at) => differences[at]);
+  for (const sequence of differing.filter(({ there }) => there.isSequence)) await copySequence(sequence);
+  const names = new Set(differing.filter(({ there }) => !there.isSequence).map(({ there }) => there.name));
+  // A table's rows can be deleted only after those that refer to them. The loop also visits the names that it adds.
+  for (const name of names) for (const { there } of carried) if (there.refersTo.includes(name)) names.add(there.name);
+  const tables = carried.filter(({ there }) => names.has(there.name));
+  for (const [reader, own] of Map.groupBy(tables, (table) => table.reader)) await replaceRows(reader, own, inTime);
 };
 
-/** An extension's tables may refer to each other, so if one differs, all are replaced. */
-const carryTogether = async (carried: readonly Carried[]): Promise<void> => {
-  const compared = await allEnded(carried.map(async (each) => ({ ...each.there, reader: each.reader, ...(await compare(each)) })));
-  for (const { name, reader, rows } of compared.filter(({ isSequence, isSame }) => isSequence && !isSame)) {
-    const state = `json_to_recordset(${quoteLiteral(rows)}) as s(last_value int8, is_called bool)`;
-    await reader.run(`select setval(${quoteLiteral(name)}, last_value, is_called) from ${state}`);
-  }
-  const tables = compared.filter(({ isSequence }) => !isSequence);
-  if (tables.every(({ isSame }) => isSame)) return;
-  for (const [reader, own] of Map.groupBy(tables, (table) => table.reader)) {
-    const inserts = own.map(
-      ({ name, columns, rows }) => `insert into ${name} (${columns}) overriding system value
-        select ${columns} from json_populate_recordset(null::${name}, ${quoteLiteral(rows)}) on conflict do nothing`,
-    );
-    // Statements that are sent together are one transaction.
-    await reader.run([...own.toReversed().map(({ rowSource }) => `delete from ${rowSource}`), ...inserts].join(';'));
-  }
+const differs = async ({ here, there, columns, writer, reader }: Carried): Promise<boolean> => {
+  const digest = ({ rowSource }: Kept): string =>
+    `select concat(count(*), ' ', sum(hashtextextended(row(kept.*)::text collate "C", 0))) from (select ${columns} from ${rowSource}) as kept`;
+  const [[wanted], [present]] = await Promise.all([writer.texts(digest(here)), reader.texts(digest(there))]);
+  return wanted !== present;
 };
 
-/** An owner can add a table to an extension, or a column to its table. Neither its script nor a dump creates those, which shows on the target. */
-export const refuseAdditions = async (database: string, source: Link, target: Link): Promise<void> => {
-  const members = `select c.oid::regclass::text from pg_class c where relkind in ('r', 'p') and ${belongsToExtension('pg_class', 'c.oid')}`;
-  const [tables, created] = await Promise.all([source.texts(`${members} and ${IS_OF_USER}`), target.texts(members)]);
-  const [wanted, present] = await Promise.all([extensionData(source), extensionData(target)]);
-  const addedColumns = wanted.flatMap(({ name, version, columns }) => {
-    const there = present.find((each) => each.name === name && each.version === version);
-    return columns.filter((column) => there?.columns.includes(column) === false).map((column) => `${name}.${column}`);
-  });
-  const added = [...tables.filter((name) => !created.includes(name)), ...addedColumns];
-  if (added.length === 0) return;
-  throw new MigrationRefused(
-    `In ${database}, a live upgrade would lose these tables or columns, which were added to an extension: ${inWords(added)}. ` +
-      'Release such a table with ALTER EXTENSION … DROP TABLE and drop such a column, or upgrade with --offline.',
-  );
+const SEQUENCE = { value: z.string(), isCalled: z.boolean() };
+
+const copySequence = async ({ here: { name }, writer, reader }: Carried): Promise<void> => {
+  const { value, isCalled } = await writer.row(`select last_value::text as value, is_called as "isCalled" from ${name}`, SEQUENCE);
+  await reader.run(`select setval(${quoteLiteral(name)}, ${quoteLiteral(value)}, ${isCalled})`);
 };
 
-/**
- * Names the extensions of a database that keep rows, and would get another major version. Only their update scripts could convert the rows.
- * A user's table counts until a vacuum has removed its last row.
- */
-export const unconvertedExtensions = async (source: Link, newVersions: ExtensionVersions): Promise<string[]> => {
-  const found = new Set<string>();
-  for (const { extension, version, name, rowSource, isOfUser } of await source.rows(`${KEPT} and relkind <> 'S'`, SHAPE)) {
-    const next = newVersions[extension] ?? version;
-    if (next.split('.')[0] === version.split('.')[0]) continue;
-    const rows = isOfUser ? `where pg_relation_size(${quoteLiteral(name)}) > 0` : `from (select from ${rowSource}) as kept limit 1`;
-    if ((await source.texts(`select 1 ${rows}`)).length > 0) found.add(`${extension} ${version} (${next})`);
-  }
-  return [...found];
+/** One transaction on each side. After a failure the links are closed, which ends them. */
+const replaceRows = async (reader: Link, tables: readonly Carried[], inTime: InTime): Promise<void> => {
+  const writers = [...new Set(tables.map(({ writer }) => writer))];
+  const deletions = tables.toReversed().map(({ there }) => `delete from ${there.rowSource}`);
+  const emptied = inTime(tables, () => reader.run(['begin', ...deletions].join(';')));
+  await allEnded([emptied, ...writers.map((writer) => writer.run('begin isolation level repeatable read'))]);
+  for (const table of tables) await copyRows(table, inTime);
+  await allEnded([...writers, reader].map((link) => link.run('commit')));
+};
+
+const copyRows = async (table: Carried, inTime: InTime): Promise<void> => {
+  const { here, columns, writer } = table;
+  await writer.run(`declare batches no scroll cursor for select to_json(kept.*)::text as result from (select ${columns} from ${here.rowSource}) as kept`);
+  while (await inTime([table], () => copyBatch(table)));
+  await writer.run('close batches');
+};
+
+/** Returns whether more rows may follow. */
+const copyBatch = async ({ there: { name, refersTo }, columns, writer, reader }: Carried): Promise<boolean> => {
+  // Rows that refer to each other must be inserted by one statement.
+  const count = refersTo.includes(name) ? 'all' : BATCH_ROWS;
+  const rows = (await writer.run(`fetch ${count} from batches`)).map((row) => String(row['result']));
+  await reader.run(`insert into ${name} (${columns}) overriding system value
+    select ${columns} from json_populate_recordset(null::${name}, ${quoteLiteral(`[${rows.join()}]`)}) on conflict do nothing`);
+  return rows.length === count;
 };

@@ -165,7 +165,7 @@ const drain = async (job: Upgrade, servers: Servers, pairs: readonly Pair[], tim
   };
   await allEnded([drainServer(), ...pairs.map(drainDatabase)]);
   // After the roles, which pg_cron's jobs name.
-  await allEnded(pairs.map(carryExtensionData));
+  await allEnded(pairs.map((pair) => carryExtensionData(pair, timeoutMs)));
   await writer.run(`update ${stateTable(job)} set drained = true`);
 };
 

@@ -27,6 +27,7 @@ const joining = async (name: string): Promise<EngineNode> => {
   return node;
 };
 
+const LARGE = 'partman.custom_time_partitions';
 const REFUSES_SUPERUSERS = `create function public.unprivileged() returns int immutable language plpgsql as $$ begin
   if (select rolsuper from pg_roles where rolname = current_user) then raise 'called by a superuser'; end if; return 1; end $$`;
 /** As in pg_partman 5. The planner of any query of the table calls the function of its index. */
@@ -169,9 +170,10 @@ describe('a live upgrade with them', () => {
 
   it('does not leave out a table or a column that a user has added to an extension', async () => {
     await run(primary, app, 'create table added (id int); alter table partman.part_config add note text');
-    await run(primary, superuser, 'alter extension pg_partman add table added');
-    await expect(copy()).rejects.toThrow(/public\.added, partman\.part_config\.note.*ALTER EXTENSION/);
-    await run(primary, superuser, 'alter extension pg_partman drop table public.added; drop table public.added');
+    await run(primary, superuser, 'create table public.also (id int); alter extension pg_partman add table added; alter extension pg_partman add table also');
+    const refusal = await copy().then(String, String);
+    for (const named of ['public.added', 'public.also', 'partman.part_config.note', 'ALTER EXTENSION']) expect(refusal).toContain(named);
+    for (const table of ['public.added', 'public.also']) await run(primary, superuser, `alter extension pg_partman drop table ${table}; drop table ${table}`);
     await run(primary, superuser, 'alter table partman.part_config drop note');
   });
 
@@ -184,6 +186,33 @@ describe('a live upgrade with them', () => {
     await limit(-1);
     await copy();
     expect(await copied()).toEqual(first);
+  });
+
+  it('takes what was changed in an extension’s table back in a roll-back, and rewrites no other table', async () => {
+    const switchFrom = async (from: 'old' | 'new', to: 'old' | 'new'): Promise<void> => {
+      await upgrader.prepare(job, from, { reverse: true });
+      await upgrader.handOver(job, from, { reverse: true, timeoutMs: PATIENCE_MS });
+      await upgrader.open(job, to, job[to]);
+    };
+    const versions = (): Promise<unknown> => run(primary, app, 'select array(select xmin::text from partman.part_config order by 1)');
+    const before = await versions();
+    await switchFrom('old', 'new');
+    await run(fresh, app, 'update partman.part_config_sub set sub_premake = 7');
+    await switchFrom('new', 'old');
+    expect(await run(primary, app, 'select sub_premake from partman.part_config_sub')).toEqual([7]);
+    expect(await versions()).toEqual(before);
+  });
+
+  it('warns of an extension’s large table, and gives up a switch that copies it for too long', async () => {
+    await run(primary, superuser, `insert into ${LARGE} select repeat('x', 1000), n, 'empty' from generate_series(1, 20500) as n`);
+    expect(await failedChecks()).toMatchObject({ 'large-extension-tables': [expect.stringMatching(/^app: partman.custom_time_partitions \(2\d MB\)/)] });
+    await run(fresh, superuser, `alter table ${LARGE} add constraint slow check (child_table !~ '000$' or pg_sleep(1) is not null)`);
+    await upgrader.prepare(job, 'old', { reverse: false });
+    await expect(upgrader.handOver(job, 'old', { reverse: false, timeoutMs: 5_000 })).rejects.toThrow(`too long to copy the extension's data in ${LARGE}`);
+    await upgrader.takeBack(job, 'old');
+    await upgrader.open(job, 'old', job.old);
+    await run(fresh, superuser, `alter table ${LARGE} drop constraint slow`);
+    expect(await run(fresh, superuser, `select count(*)::int from ${LARGE}`)).toEqual([0]);
   });
 
   it('carries rows that refer to each other into tables with new columns, and runs no user’s function as the superuser', async () => {
@@ -201,6 +230,7 @@ describe('a live upgrade with them', () => {
     expect(await run(fresh, superuser, 'set role app; select count(*)::int from partman.part_config')).toEqual([2]);
     await run(fresh, superuser, 'alter table partman.part_config drop constraint fails');
     await upgrader.handOver(job, 'old', oneWay);
+    expect(await run(fresh, superuser, `select count(distinct child_table)::int from ${LARGE}`)).toEqual([20_500]);
     await upgrader.open(job, 'new', job.new);
     await upgrader.cleanUp(job, 'new', job.new);
     await scene.remove(primary);
